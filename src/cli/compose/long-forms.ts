@@ -57,6 +57,7 @@ function command(value: Value): Value {
 }
 
 function toDevice(value: Value): Value {
+  if (isMapping(value)) return { target: value['source'] ?? '', permissions: 'rwm', ...value }
   if (typeof value !== 'string') return value
   const [source = '', target = source, permissions = 'rwm'] = value.split(':')
   return { source, target, permissions }

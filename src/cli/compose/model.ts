@@ -265,7 +265,7 @@ export interface ServiceModel {
   }[]
   readonly gpus?: readonly ComposeDeviceRequest[]
   readonly shm_size?: string
-  readonly pid?: string
+  readonly pid?: string | null
   readonly ipc?: string
   readonly privileged?: boolean
   readonly security_opt?: readonly string[]

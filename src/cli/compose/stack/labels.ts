@@ -6,13 +6,16 @@ export function containerOptionLabels(service: ServiceModel): Environment {
   const { devices = [], security_opt: securityOptions = [], deploy } = service
   const requests = [...(service.gpus ?? []), ...(deploy?.resources?.reservations?.devices ?? [])]
   const isNamed = ({ driver }: ComposeDeviceRequest) => driver === 'cdi'
-  const paths = devices.map(({ source, target, permissions }) => `${source}:${target}:${permissions}`)
+  // A source that is not a path is a CDI name, such as `vendor.com/gpu=all`.
+  const paths = devices.map(({ source, target, permissions }) =>
+    source === target && !source.startsWith('/') ? source : `${source}:${target}:${permissions}`,
+  )
   const names = requests.filter(isNamed).flatMap(({ device_ids: ids = [] }) => ids)
   const labels: readonly (readonly [name: string, value: string | undefined])[] = [
     ['skep.devices', csv([...paths, ...names])],
     ['skep.gpus', gpus(requests.filter((request) => !isNamed(request)))],
-    ['skep.ipc', service.ipc],
-    ['skep.pid', service.pid],
+    ['skep.ipc', service.ipc || undefined],
+    ['skep.pid', service.pid || undefined],
     ['skep.privileged', service.privileged === true ? 'true' : undefined],
     ['skep.security-opt', csv(securityOptions.map((option) => option.replace(/^([\w-]+):/, '$1=')))],
     ['skep.shm-size', service.shm_size],

@@ -254,6 +254,21 @@ for (const [keys, mount] of mounts) {
   })
 }
 
+test('a device may omit its target and its permissions, or be a CDI name', () => {
+  const { Labels = {} } = serviceWith(
+    'devices: [{ source: /dev/a }, { source: /dev/b }, { source: /dev/c, target: /dev/d }, vendor.com/gpu=all]',
+  )
+  assert.equal(
+    Labels['skep.devices'],
+    '/dev/a:/dev/a:rwm,/dev/b:/dev/b:rwm,/dev/c:/dev/d:rwm,vendor.com/gpu=all',
+  )
+  checkSkepLabels(Labels, {})
+})
+
+test('an empty pid or ipc gets no label', () => {
+  for (const keys of ['pid: null', 'pid: "", ipc: ""']) assert.deepEqual(serviceWith(keys), serviceWith(''))
+})
+
 test('only the first colon of a security option becomes an equals sign', () => {
   const { Labels } = serviceWith('security_opt: ["label:level:s0:c1,c2"]')
   assert.equal(Labels?.['skep.security-opt'], '"label=level:s0:c1,c2"')
