@@ -137,5 +137,5 @@ function tagOf(node: unknown): string | undefined {
 
 function scalar(value: unknown): Value {
   if (typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean') return value
-  return typeof value === 'bigint' ? Number(value) : null
+  return null
 }

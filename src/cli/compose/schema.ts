@@ -14,7 +14,6 @@ const lenientSchema = JSON.parse(
  */
 export function checkSchema({ tree, positions }: Layer): void {
   const [, errors] = Errors(lenientSchema, tree)
-  if (errors.length === 0) return
   const located = errors.map((error) => ({ ...error, path: pointer(error.instancePath) }))
   const depth = Math.max(...located.map(({ path }) => path.length))
   const innermost = located.filter(({ path }) => path.length === depth)
