@@ -49,8 +49,8 @@ interface Situation {
   readonly before?: PlacedBinds
   readonly directory?: string
   readonly disk?: typeof disk
-  /** More YAML keys for each service. */
-  readonly keys?: string
+  /** More YAML keys for all services, or a list of them by service. */
+  readonly keys?: string | readonly string[]
 }
 
 /**
@@ -58,9 +58,9 @@ interface Situation {
  * @param mounts the `volumes` of the services s0, s1, and so on.
  */
 function place(mounts: readonly string[], situation: Situation = {}): Promise<PlacedBinds> {
-  const { onManager = false, before, directory = '/project' } = situation
+  const { onManager = false, before, directory = '/project', keys = 'image: a' } = situation
   const lines = mounts.map(
-    (volumes, at) => `  s${at}: { ${situation.keys ?? 'image: a'}, volumes: [${volumes}] }`,
+    (volumes, at) => `  s${at}: { ${typeof keys === 'string' ? keys : keys[at]}, volumes: [${volumes}] }`,
   )
   const device = 'volumes: { bound: { driver_opts: { type: none, o: bind, device: ./src } } }'
   const external = ['secrets: { key: { external: true } }', 'configs: { ini: { external: true } }']
@@ -181,6 +181,8 @@ test('a mount without :ro is not shipped if the service appears to write to it',
     ['image: a, command: [bash, -euc, touch /c/a]', conf, pinned],
     [shell('sed -e s/a/b/ -i /c/a'), conf, pinned],
     [shell('cp /b /d /c/a -v && app'), conf, pinned],
+    ['image: a, command: touch /c/a', conf, pinned],
+    ['image: a, entrypoint: cp /b /c/a', conf, pinned],
     [shell('mv /c/a /b'), conf, pinned],
     ['image: nginx, environment: [A=1, NGINX_ENVSUBST_TEMPLATE_DIR=/t]', `${folder}, ./half:/t/a:ro`, pinned],
     ['image: nginx, environment: [NGINX_ENVSUBST_OUTPUT_DIR=/c/a]', `${conf}, ${templates}`, pinned],
@@ -510,6 +512,27 @@ test('services that share files get no constraint if each already names a node',
   for (const constraint of ['node.id==x', 'node.hostname == x']) assert.deepEqual(await added(constraint), [])
   for (const constraint of ['node.hostname != x', 'node.labels.node.id==x'])
     assert.deepEqual(await added(constraint), [pinned, pinned])
+})
+
+test('services that share files get a constraint if only one of them names a node', async () => {
+  const keys = ['image: a', constrainedTo('node.hostname==node-1')]
+  const { services } = await place(['./certs:/a', './certs:/a:ro'], { keys })
+  assert.deepEqual(services.map(constraintsOf), [[pinned], ['node.hostname==node-1', pinned]])
+})
+
+test('nested folders of several services stay on the manager when a laptop deploys', async () => {
+  const mounts = ['./src:/a', './src/nginx:/a']
+  const before = await place(mounts, { onManager: true })
+  assert.deepEqual((await place(mounts, { before })).services, before.services)
+})
+
+test('an archive has no mount points if nothing is mounted below it', async () => {
+  const { secrets } = await place(['./src:/run:ro, /data'])
+  const entries = await unpackFiles(Buffer.from(secrets[0]?.Data ?? '', 'base64'))
+  assert.deepEqual(
+    entries.map(({ path }) => path),
+    ['.', './main.js'],
+  )
 })
 
 test('one service needs no constraint for its own nested mounts', async () => {

@@ -107,6 +107,10 @@ test('only the device of a bind volume is a path of the project', () => {
   )
 })
 
+test('a list in a single file loses its duplicates', () => {
+  assert.deepEqual(webWith('dns: [a, b, a]').dns, ['a', 'b'])
+})
+
 test('an address of an extra host loses its brackets', () => {
   assert.deepEqual(webWith('extra_hosts: ["a:[::1]", "b=::1"]').extra_hosts, ['a=::1', 'b=::1'])
 })
@@ -120,7 +124,7 @@ test("an env file sees the project's variables before those of the service", () 
   })
 })
 
-test('YAML has octal numbers, merges, resets and empty documents', () => {
+test('YAML has octal numbers, merges and resets, and a file may be empty', () => {
   const trees = (text: string) => parseDocuments('a.yaml', text).map(({ tree }) => tree)
   assert.deepEqual(trees('a: [010, 10, 1010, 010x, true, ~]'), [{ a: [8, 10, 1010, '010x', true, null] }])
   assert.deepEqual(trees('a: [x, !reset y]\nb: { c }'), [{ a: ['x'], b: { c: null } }])
