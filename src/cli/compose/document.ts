@@ -33,9 +33,7 @@ export function parseDocuments(file: string, text: string): readonly Layer[] {
   const lines = new LineCounter()
   const documents = parseAllDocuments(text, { lineCounter: lines, customTags: (tags) => [octal, ...tags] })
   if (!Array.isArray(documents)) return []
-  return documents
-    .filter(({ contents, errors }) => contents !== null || errors.length > 0)
-    .map((document) => new DocumentReader(file, lines, document).read())
+  return documents.map((document) => new DocumentReader(file, lines, document).read())
 }
 
 class DocumentReader {

@@ -79,8 +79,7 @@ function documents(file: string, { readFile, environment, directory, warn }: Loa
     checkSchema(layer)
     const long = changedByRules(layer, longForms)
     warnOfCutCommands(layer, warn)
-    const absolute = changedByRules(long, absolutePaths(directory, environment['HOME']))
-    return changed(absolute, (value, path) => (path.length === 2 ? uniqueItems(value, path) : value))
+    return changedByRules(long, absolutePaths(directory, environment['HOME']))
   })
 }
 

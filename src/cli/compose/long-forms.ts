@@ -16,7 +16,7 @@ import { parseVolume } from './volumes.js'
 /** These rules convert the short syntax of each Compose key to its long form, so that files can be merged. */
 
 function toList(value: Value): Value {
-  return isList(value) || value === null ? value : [value]
+  return isList(value) ? value : [value]
 }
 
 /** Converts `[A=1, B]` to `{A: '1', B: null}`, and all values to strings. */
@@ -46,10 +46,7 @@ function keyed(inner: Value): Rewrite {
 
 /** Returns a rule that converts a string `a` to `{[key]: a}`, and adds the defaults in `others`. */
 function named(key: string, others: Mapping = {}): Rewrite {
-  return (value) => {
-    if (isMapping(value)) return { ...others, ...value }
-    return typeof value === 'string' ? { [key]: value, ...others } : value
-  }
+  return (value) => (isMapping(value) ? { ...others, ...value } : { [key]: value, ...others })
 }
 
 function command(value: Value): Value {
