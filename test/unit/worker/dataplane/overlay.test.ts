@@ -228,3 +228,47 @@ test('a service can shorten the idle timeout of its connections', () => {
   assert.match(nftables, /ct timeout sk_idle-90-tcp-ip {[^}]*established : 90/)
   assert.doesNotMatch(planOverlay({ ...input, services, idleTimeouts: false }).nftables, /ct timeout/)
 })
+
+test('IPv4 broadcasts are copied to the other local containers, if there are any and the kernel can', () => {
+  const local = input.local.flatMap((one) => [one, { ...one, device: 'sko13', addresses: ['10.0.2.13'] }])
+  const { broadcast = '' } = planOverlay({ ...input, local, broadcast: true })
+  assert.deepEqual(broadcast.match(/iifname.*|ip ttl.*/g), [
+    'iifname != "sko11" dup to 10.0.2.11',
+    'iifname != "sko13" dup to 10.0.2.13',
+    'ip ttl 254 ip ttl set 255',
+  ])
+  assert.equal(planOverlay({ ...input, broadcast: true }).broadcast, '')
+  assert.equal(planOverlay({ ...input, local, broadcast: false }).broadcast, undefined)
+})
+
+test('only services with a usable virtual IP get a chain, in the order of their IDs', () => {
+  const services = byId(
+    web,
+    service('direct', []),
+    service('six', ['fd00:2::3']),
+    service('api', ['10.0.2.4']),
+  )
+  const { nftables, udpDestinations, sysctls } = planOverlay({ ...input, services, ipv6: false })
+  assert.deepEqual(nftables.match(/(?<=chain sk_svc-)\w+/g), ['api', 'web'])
+  assert.deepEqual(udpDestinations, [{ family: 'ipv4', address: '10.0.2.2' }])
+  assert.deepEqual(
+    [sysctls, planOverlay(input).sysctls].map((values) => values['net.ipv6.conf.all.forwarding']),
+    [undefined, '1'],
+  )
+})
+
+test("hairpin connections get the first subnet's gateway as their source", () => {
+  const subnets = [2, 3].map((at) => ({ subnet: `10.0.${at}.0/24`, gateway: `10.0.${at}.1` }))
+  const { nftables } = planOverlay({ ...input, network: { ...input.network, subnets } })
+  assert.deepEqual(nftables.match(/snat .*/g), ['snat ip to 10.0.2.1'])
+})
+
+test("nodes that are unknown or in another IP family are no peers, and a network's own MTU wins", () => {
+  const { forwarding, links } = planOverlay({
+    ...input,
+    network: { ...input.network, mtu: 1200 },
+    endpoints: byId(endpoint(1, 14), endpoint(2, 12), endpoint(9, 19)),
+    nodes: byId(node(1), { ...node(2), addr: 'fd77::2' }),
+  })
+  assert.deepEqual([forwarding, links[1]?.mtu], [[], 1200])
+})

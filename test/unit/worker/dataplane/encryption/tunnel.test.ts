@@ -1,13 +1,16 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { silentLog } from '../../../../../src/env/log.js'
 import { ProgramError, type Programs } from '../../../../../src/worker/dataplane/apply/programs.js'
 import { keyPairOf } from '../../../../../src/worker/dataplane/encryption/keys.js'
 import { periodMs, preferredSlot } from '../../../../../src/worker/dataplane/encryption/slots.js'
 import { Tunnel, type TunnelInput } from '../../../../../src/worker/dataplane/encryption/tunnel.js'
 import { emptyNamespace } from '../../../../../src/worker/dataplane/plan/desired.js'
 import type { NetworkTables } from '../../../../../src/model/data-path.js'
+import { peerChanges } from '../../../../../src/worker/dataplane/encryption/wireguard.js'
 import { endpoint, networkTable, networkTables } from '../../../../lib/network-tables.js'
 import { SimulatedEnv } from '../../../../lib/simulated-env.js'
+import { ScriptedPrograms } from '../scripted-programs.js'
 
 const hourMs = 3_600_000
 
@@ -225,4 +228,114 @@ test('a peer that wg refuses does not affect the others', async () => {
   )
   await tunnel.update(input(tablesWith('a=', 'b=')))
   assert.deepEqual(tunnel.refused, [])
+})
+
+test('kernel devices are created once, follow the MTU, and get their key and port back', async () => {
+  const programs = new ScriptedPrograms()
+  const tunnel = await Tunnel.open({ env: start(), programs, kind: 'kernel' })
+  await tunnel.update(input())
+  assert.deepEqual(
+    programs.take(/^ip/),
+    ['skwg0', 'skwg1'].flatMap((name) => [
+      `ip link add ${name} type wireguard`,
+      `ip link set ${name} mtu 1420 up`,
+    ]),
+  )
+
+  const host = new FakeHost()
+  const running = await open(start(), host)
+  await running.update(input(tablesWith('a=', 'b=')))
+  Object.assign(host.devices.get('skwg0') ?? {}, { port: '1' })
+  Object.assign(host.devices.get('skwg1') ?? {}, { key: '(none)' })
+  host.commands.length = 0
+  await running.update({ ...input(), mtu: 1300 })
+  assert.deepEqual(host.commands, [
+    'ip link set skwg0 mtu 1300 up',
+    'wg set skwg0 listen-port 51820 private-key',
+    'ip link set skwg1 mtu 1300 up',
+    'wg set skwg1 listen-port 51821 private-key',
+  ])
+})
+
+test('the next skepd removes the devices that remain, but not those of other programs', async () => {
+  const host = new FakeHost()
+  for (const name of ['skwg0', 'skwg1', 'vpn'])
+    host.devices.set(name, { key: '(none)', port: '0', peers: new Map() })
+  const tunnel = await open(start(), host)
+  assert.equal(tunnel.isNeeded, false)
+  host.devices.delete('skwg0')
+  for (let round = 0; round < 2; round++) await tunnel.update({ ...input(), networks: new Map() })
+  assert.deepEqual([host.commands, tunnel.refused, tunnel.problem], [['ip link del skwg1'], [], undefined])
+})
+
+test('a network that is not open needs the tunnel only if it is an encrypted ingress network', async () => {
+  const programs = new ScriptedPrograms()
+  const tunnel = await Tunnel.open({ env: start(), programs, kind: 'kernel' })
+  programs.take()
+  for (const [ingress, encrypted] of [
+    [false, true],
+    [true, false],
+    [true, true],
+  ] as const) {
+    const { networks } = networkTables([
+      networkTable({ id: 'plain' }),
+      networkTable({ id: 'n', ingress, encrypted }),
+    ])
+    await tunnel.update({ tables: { ...tablesWith('a='), networks }, networks: new Map(), mtu: 1420 })
+    const isNeeded = ingress && encrypted
+    assert.deepEqual([tunnel.isNeeded, programs.take(/PublicKey/).length], [isNeeded, isNeeded ? 1 : 0])
+  }
+  const { sysctls, addresses, routes } = tunnel.plan(emptyNamespace)
+  assert.deepEqual(sysctls, { 'net.ipv4.conf.skwg0.rp_filter': '2', 'net.ipv4.conf.skwg1.rp_filter': '2' })
+  assert.deepEqual(
+    addresses,
+    ['skwg0', 'skwg1'].map((device) => ({ device, address: '243.0.0.1/32' })),
+  )
+  assert.deepEqual(routes, [{ destination: '243.0.0.0/16', family: 4, device: 'skwg0' }])
+})
+
+test('a device that refuses every change is a problem until it works again', async () => {
+  const broken = new ProgramError('wg', '', 1, 'No such device')
+  const programs = new ScriptedPrograms({ addconf: broken })
+  const tunnel = await Tunnel.open({ env: start(), programs, kind: 'kernel' })
+  await tunnel.update(input(tablesWith('a=', 'b=')))
+  assert.match(tunnel.problem ?? '', /^cannot set up WireGuard: .*No such device/)
+  programs.outputs['addconf'] = ''
+  await tunnel.update(input(tablesWith('a=', 'b=')))
+  assert.equal(tunnel.problem, undefined)
+
+  programs.outputs['show all'] = broken
+  const unusable = await Tunnel.open({ env: start(), programs, kind: 'kernel' })
+  programs.take()
+  await unusable.update(input())
+  assert.deepEqual([unusable.publicKeys, programs.take()], [undefined, []])
+})
+
+test('a peer is set again if its allowed IPs differ, or if it is not connected at its other address', () => {
+  const desired = { publicKey: 'k', endpoint: '10.0.0.2:1', allowedIps: '243.0.0.2/32' }
+  for (const [actual, connected, isSet] of [
+    [{}, false, false],
+    [{ allowedIps: '(none)' }, true, true],
+    [{ endpoint: '10.0.0.9:1' }, true, false],
+    [{ endpoint: '10.0.0.9:1' }, false, true],
+  ] as const) {
+    const peers = new Map([['k', { ...desired, handshakeMs: 0, ...actual }]])
+    assert.deepEqual(
+      peerChanges([desired], peers, () => connected),
+      { set: isSet ? [desired] : [], remove: [] },
+    )
+  }
+})
+
+test('the log reports a refused peer once, and a device that was deleted', async (t) => {
+  const warn = t.mock.method(silentLog, 'warn')
+  const host = new FakeHost()
+  const tunnel = await open(start(), host)
+  await tunnel.update(input(tablesWith('bad=', 'b=')))
+  host.devices.delete('skwg1')
+  await tunnel.update(input(tablesWith('bad=', 'b=')))
+  assert.deepEqual(
+    warn.mock.calls.map((call) => call.arguments[0]),
+    [{ what: tunnel.refused[0] }, { device: 'skwg1' }],
+  )
 })

@@ -1,0 +1,497 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { DataPathEndpoint, DataPathNode, DataPathService } from '../../../../src/model/data-path.js'
+import { nodeMac } from '../../../../src/worker/dataplane/addresses.js'
+import type { LocalEndpoint } from '../../../../src/worker/dataplane/local-endpoint.js'
+import { allEntries, type ProxiedPort } from '../../../../src/worker/dataplane/plan/desired.js'
+import { idleTimeout } from '../../../../src/worker/dataplane/plan/idle-timeout.js'
+import { planMesh, portsOf, type MeshInput } from '../../../../src/worker/dataplane/plan/mesh.js'
+import {
+  claimKey,
+  isPort,
+  meshAddresses,
+  type HeldAddresses,
+} from '../../../../src/worker/dataplane/plan/published.js'
+import { sampleRules } from '../../../../src/worker/dataplane/plan/sample-rules.js'
+import { endpoint, networkTable, networkTables, service } from '../../../lib/network-tables.js'
+
+const prefix6 = 'fd73:6b65:7000'
+const node = (index: number, rest: Partial<DataPathNode> = {}) =>
+  [`node-${index}`, { id: `node-${index}`, index, addr: `192.0.2.${index}`, ...rest }] as const
+
+/** The task `tN` runs on `node-N`. Its mesh address is 241.0.0.1N. */
+const task = (at: number, rest: Partial<DataPathEndpoint> = {}) =>
+  endpoint(`t${at}`, [`10.0.1.${at + 10}`], { serviceId: 'web', nodeId: `node-${at}`, ...rest })
+
+const gateway: LocalEndpoint = {
+  id: 'e',
+  networkId: 'gateway',
+  sandbox: 's',
+  taskId: 't1',
+  device: 'skg1',
+  mac: 'mac',
+  addresses: ['242.0.0.2', `${prefix6}:2::2`],
+}
+
+interface Swarm extends Partial<MeshInput> {
+  readonly tasks?: readonly DataPathEndpoint[]
+  readonly nodes?: readonly ReturnType<typeof node>[]
+  readonly ports?: DataPathService['ports']
+  readonly options?: Partial<DataPathService['options']>
+  readonly encrypted?: boolean
+}
+
+/** Returns the input for `node-1`. By default, it and `node-2` each run a task that publishes 8080:80. */
+function inputOf(swarm: Swarm = {}): MeshInput {
+  const { tasks = [task(1), task(2)], nodes = [node(1), node(2)], encrypted = false } = swarm
+  const web = service('web', [], { ports: swarm.ports ?? [{ TargetPort: 80, PublishedPort: 8080 }] })
+  const ingress = networkTable({ id: 'ingress', ingress: true, encrypted }, tasks, [
+    { ...web, options: { ...web.options, ...swarm.options } },
+  ])
+  return {
+    tables: { ...networkTables([networkTable({ id: 'other' }), ingress]), nodes: new Map(nodes) },
+    networks: new Map(),
+    endpoints: [gateway],
+    silent: new Set(),
+    underlay: { address: '192.0.2.1', mtu: 1500 },
+    ipv6: true,
+    idleTimeouts: true,
+    ...swarm,
+  }
+}
+
+/** Returns the lines of each nftables object, by its name. */
+function objectsIn(nftables: string): ReadonlyMap<string, readonly string[]> {
+  const object = /^(?:chain|map|set|ct timeout) (\S+) \{\n((?: {2}.*\n)*)\}\n/gm
+  assert.equal(nftables.replaceAll(object, ''), '')
+  return new Map(
+    [...nftables.matchAll(object)].map(([, name = '', body = '']) => [name, body.match(/\S.*/g) ?? []]),
+  )
+}
+
+function planOf(swarm: Swarm = {}, held: HeldAddresses = 'all', proxied: readonly ProxiedPort[] = []) {
+  const input = inputOf(swarm)
+  const plan = planMesh(input, new Map(portsOf(input).map((port) => [claimKey(port), held])), proxied)
+  const objects = objectsIn(plan.nftables)
+  return {
+    ...plan,
+    ...allEntries(plan),
+    /** Returns the rules of a chain. */
+    rules: (name: string) => objects.get(name)?.filter((line) => !line.startsWith('type ')),
+    /** Returns the elements of a set or map. */
+    elements: (name: string) => /\{ (.*) \}/.exec(objects.get(name)?.[1] ?? '')?.[1]?.split(', ') ?? [],
+    objects,
+  }
+}
+
+const proxied = { protocol: 'tcp', address: `${prefix6}:2::2`, port: 80, proxyPort: 999 } as const
+const udp = [{ Protocol: 'udp', TargetPort: 53, PublishedPort: 53 }]
+
+test('every nftables object is well-formed, defined if it is used, and used if it is defined', () => {
+  const rulesets = [
+    planOf({}, 'all', [proxied]).nftables,
+    planOf({ tables: undefined }).nftables,
+    ...sampleRules({ ipv6: true, idleTimeouts: true }),
+  ]
+  for (const nftables of rulesets) {
+    const objects = objectsIn(nftables)
+    const used = new Set([...objects.values()].join().match(/sk_[\w-]+/g))
+    for (const name of used) assert.ok(objects.has(name), `${name} is missing`)
+    for (const [name, lines] of objects) {
+      const isHooked = /^type \w+ hook/.test(lines[0] ?? '')
+      assert.ok(isHooked ? lines.length > 1 : used.has(name) || name === 'sk_entries', `${name} is useless`)
+      for (const line of lines) {
+        assert.match(line, /^[a-z@]/)
+        assert.doesNotMatch(line, /undefined|NaN|\{ +\}/)
+      }
+    }
+  }
+})
+
+test('the sample rules use each feature that a host has, and no other', () => {
+  const [mesh = '', overlay = ''] = sampleRules({ ipv6: true, idleTimeouts: true })
+  const meshFeatures = [
+    'tcp dnat ip to numgen inc mod 2 map { 0 : 242.0.0.1, 1 : 241.0.0.12 } : 80',
+    'udp dnat ip to 241.0.0.13:80',
+    'jhash ip6 saddr mod 2',
+    'ct timeout set',
+    'ct mark set 0x5c000000',
+    'iifname != { "skg*", "eth0" } drop',
+    'iifname "eth0" jump sk_tag',
+    'tcp . 5 : goto sk_no-tcp-5',
+    '172.18.0.1',
+    '243.0.0.2 : 5b02:2',
+    '192.0.2.2 : 5b01:2',
+    '{ tcp . 8080 } drop',
+  ]
+  const overlayFeatures = [
+    '10.0.0.11 . 10.0.0.11',
+    'snat ip to 10.0.0.1',
+    'snat ip6 to fd00::1',
+    'ct timeout set',
+  ]
+  for (const feature of meshFeatures) assert.ok(mesh.includes(feature), feature)
+  for (const feature of overlayFeatures) assert.ok(overlay.includes(feature), feature)
+  assert.doesNotMatch(sampleRules({ ipv6: false, idleTimeouts: false }).join(), /ct timeout|sk_proxy|fd00/)
+})
+
+test('the host routes to local containers, to its peers and to their published containers', () => {
+  const plan = planOf()
+  const mac = '02:53:00:00:00:02'
+  assert.deepEqual(plan.links, [
+    { kind: 'bridge', name: 'skhost' },
+    {
+      kind: 'vxlan',
+      name: 'skmesh',
+      vxlanId: 4097,
+      port: 4789,
+      local: '192.0.2.1',
+      mac: '02:53:00:00:00:01',
+      mtu: 1450,
+    },
+  ])
+  assert.deepEqual(
+    plan.addresses.map(({ device, address }) => `${device} ${address}`).slice(0, 4),
+    ['skhost', 'skg1'].flatMap((device) => [`${device} 242.0.0.1/32`, `${device} ${prefix6}:2::1/128`]),
+  )
+  assert.deepEqual(plan.routes, [
+    { destination: '242.0.0.2/32', family: 4, device: 'skg1' },
+    { destination: `${prefix6}:2::2/128`, family: 6, device: 'skg1' },
+    { destination: '240.0.0.0/16', family: 4, device: 'skmesh' },
+    { destination: `${prefix6}::/112`, family: 6, device: 'skmesh' },
+    { destination: '241.0.0.12/32', family: 4, device: 'skmesh', via: '240.0.0.2' },
+    { destination: `${prefix6}:1::0:c/128`, family: 6, device: 'skmesh', via: `${prefix6}::2` },
+    { destination: 'default', family: 4, device: 'skmesh', via: '240.0.0.2', table: 0x5b000002 },
+    { destination: 'default', family: 6, device: 'skmesh', via: `${prefix6}::2`, table: 0x5b000002 },
+  ])
+  assert.deepEqual(plan.neighbours, [
+    ...gateway.addresses.map((address) => ({ device: 'skg1', address, mac: 'mac' })),
+    ...['240.0.0.2', `${prefix6}::2`].map((address) => ({ device: 'skmesh', address, mac })),
+  ])
+  assert.deepEqual(plan.forwarding, [{ device: 'skmesh', mac, destination: '192.0.2.2' }])
+  assert.deepEqual(plan.targets, [...gateway.addresses, '241.0.0.12', `${prefix6}:1::0:c`])
+})
+
+test('a host without IPv6 gets only the IPv4 entries', () => {
+  const [both, only4] = [planOf(), planOf({ ipv6: false })]
+  for (const kind of ['addresses', 'routes', 'neighbours', 'targets', 'iptables'] as const) {
+    const ipv4 = both[kind]?.filter((entry) => !/fd73|"family":6/.test(JSON.stringify(entry)))
+    assert.deepEqual(only4[kind], ipv4, kind)
+  }
+})
+
+test('the host forwards packets, and its devices ignore router advertisements and loopback addresses', () => {
+  const ofDevice = (device: string) => ({
+    [`net.ipv4.conf.${device}.rp_filter`]: '2',
+    [`net.ipv4.conf.${device}.route_localnet`]: '0',
+    [`net.ipv6.conf.${device}.accept_ra`]: '0',
+  })
+  assert.deepEqual(planOf().sysctls, {
+    'net.ipv4.ip_forward': '1',
+    'net.ipv6.conf.all.forwarding': '1',
+    ...ofDevice('skmesh'),
+    ...ofDevice('skg1'),
+  })
+  assert.deepEqual(planOf({ ipv6: false, tables: undefined }).sysctls, {
+    'net.ipv4.ip_forward': '1',
+    'net.ipv4.conf.skg1.rp_filter': '2',
+  })
+})
+
+test("iptables accepts Skep's traffic last, and applies Docker's isolation and DOCKER-USER first", () => {
+  const isolate = '-i skg+ -m conntrack ! --ctstate RELATED,ESTABLISHED,DNAT -j DOCKER-ISOLATION-STAGE-2'
+  const forward = [
+    `first FORWARD ${isolate}`,
+    `first DOCKER-ISOLATION-STAGE-1 ${isolate}`,
+    ...['-i skg+', '-o skg+', '-i skmesh', '-o skmesh'].map((match) => `last FORWARD ${match} -j ACCEPT`),
+  ]
+  const toProxy = `6 first INPUT -d ${prefix6}:2::1 -m conntrack --ctstate DNAT -j`
+  assert.deepEqual(
+    planOf().iptables?.map(({ family, position, chain, rule }) => `${family} ${position} ${chain} ${rule}`),
+    [
+      ...[4, 6].flatMap((family) => forward.map((rule) => `${family} ${rule}`)),
+      `${toProxy} ACCEPT`,
+      `${toProxy} DOCKER-USER`,
+    ],
+  )
+})
+
+test('the peers of the mesh are the real nodes that the VXLAN device can reach', () => {
+  const nodes = [node(1), node(2), node(3, { simulated: true }), node(4, { addr: 'fd00::4' })]
+  const tasks = [1, 2, 3, 9].map((at) => task(at))
+  const reached = (swarm: Swarm) => {
+    const { links, forwarding } = planOf({ nodes, tasks, ...swarm })
+    return [
+      ...links.flatMap((link) => (link.kind === 'vxlan' ? [link.local, link.mtu] : [])),
+      ...forwarding.map(({ destination }) => destination),
+    ]
+  }
+  assert.deepEqual(reached({}), ['192.0.2.1', 1450, '192.0.2.2'])
+  assert.deepEqual(reached({ underlay: { address: 'fd00::1', mtu: 1500 } }), ['fd00::1', 1430, 'fd00::4'])
+  assert.deepEqual(reached({ encrypted: true }), ['243.0.0.1', 1370, '243.0.0.2', '243.0.0.4'])
+  assert.deepEqual(reached({ nodes: [node(2)] }), [])
+  assert.deepEqual(planOf({ nodes, tasks, endpoints: [], ipv6: false }).targets, ['241.0.0.12'])
+})
+
+test('a connection from another entry node reaches the local container, and its replies return there', () => {
+  const { elements, rules } = planOf()
+  assert.deepEqual(elements('sk_here'), ['241.0.0.11 : 242.0.0.2'])
+  assert.deepEqual(elements('sk_here6'), [`${prefix6}:1::0:b : ${prefix6}:2::2`])
+  assert.deepEqual(elements('sk_entries'), ['02:53:00:00:00:02 : 0x5b000002'])
+  assert.deepEqual(elements('sk_targets'), ['242.0.0.2 . tcp . 80'])
+  assert.deepEqual(elements('sk_targets6'), [`${prefix6}:2::2 . tcp . 80`])
+  assert.ok(
+    rules('sk_guard-forward')?.includes(
+      'iifname "skmesh" ct status dnat ip daddr . meta l4proto . th dport @sk_targets accept',
+    ),
+  )
+  assert.deepEqual(
+    rules('sk_forw')?.map((rule) => rule.split(' set ')[1]),
+    ['rt mtu', '1390'],
+  )
+  assert.deepEqual(planOf({ endpoints: [] }).elements('sk_entries'), [])
+  const only4 = planOf({ endpoints: [{ ...gateway, addresses: ['242.0.0.2'] }] })
+  assert.deepEqual([only4.elements('sk_here6'), only4.elements('sk_entries').length], [[], 1])
+})
+
+test("a client whose replies would bypass this node gets the node's address", () => {
+  const { elements, rules } = planOf({ nodes: [node(1), node(2, { otherAddrs: ['10.9.0.2', 'fd00::2'] })] })
+  assert.deepEqual(elements('sk_returning'), ['192.0.2.2 . 241.0.0.12', '10.9.0.2 . 241.0.0.12'])
+  assert.deepEqual(elements('sk_returning6'), [`fd00::2 . ${prefix6}:1::0:c`])
+  assert.deepEqual(planOf().elements('sk_returning'), ['192.0.2.2 . 241.0.0.12'])
+  const sources = (chain: readonly string[] = []) => [...new Set(chain.map((rule) => rule.split(' to ')[1]))]
+  assert.deepEqual(sources(rules('sk_source')), ['240.0.0.1', `${prefix6}::1`])
+  assert.deepEqual(sources(planOf({ tables: undefined }).rules('sk_source')), [
+    '242.0.0.1',
+    `${prefix6}:2::1`,
+  ])
+})
+
+test("containers reach the host at Docker's gateway address, unless the host uses that address", () => {
+  const rules = (swarm: Swarm) =>
+    planOf(swarm)
+      .rules('sk_pre')
+      ?.filter((rule) => rule.includes('172.18.0.1'))
+  assert.deepEqual(rules({}), [])
+  assert.deepEqual(rules({ isDockerGatewayFree: true }), [
+    'iifname "skg*" ip daddr 172.18.0.1 meta l4proto . th dport vmap @sk_published',
+    'iifname "skg*" ip daddr 172.18.0.1 dnat ip to 242.0.0.1',
+  ])
+})
+
+test("loopback addresses from outside are not translated, and the host reaches its peers' mesh addresses", () => {
+  const { rules } = planOf()
+  assert.deepEqual(rules('sk_guard-loopback'), ['ip daddr 127.0.0.0/8 accept', 'ip saddr 127.0.0.0/8 accept'])
+  assert.ok(rules('sk_guard-out')?.includes('ip daddr 240.0.0.0/16 accept'))
+  assert.deepEqual(rules('sk_guard-vxlan-forward'), [
+    'udp dport 4789 ip ttl > 32 ip ttl set 32',
+    'udp dport 4789 ip6 hoplimit > 32 ip6 hoplimit set 32',
+  ])
+})
+
+test('only a container whose networks are all internal or unknown is isolated', () => {
+  const networks = new Map(
+    [true, false].map((internal) => [`${internal}`, networkTable({ id: `${internal}`, internal }).network]),
+  )
+  const isolated = (ids: readonly string[]) => {
+    const overlays = ids.map((networkId) => ({ ...gateway, id: networkId, networkId, device: 'sko1' }))
+    return planOf({ networks, endpoints: [...overlays, gateway] })
+      .elements('sk_internal')
+      .join()
+  }
+  assert.deepEqual([[], ['true'], ['unknown'], ['false'], ['true', 'false']].map(isolated), [
+    '',
+    '"skg1"',
+    '"skg1"',
+    '',
+    '',
+  ])
+})
+
+test("a gateway endpoint takes its task from the container's other endpoints", () => {
+  const { taskId: _, ...anonymous } = gateway
+  const endpoints = [anonymous, { ...gateway, id: 'overlay', networkId: 'other' }]
+  assert.deepEqual(planOf({ endpoints }).elements('sk_here'), ['241.0.0.11 : 242.0.0.2'])
+  assert.deepEqual(planOf({ endpoints: [anonymous] }).elements('sk_targets'), [])
+})
+
+test("a published port's rules follow the service's options", () => {
+  const rules = (options: Swarm['options'] = {}) =>
+    planOf({ options, ipv6: false })
+      .rules('sk_to-tcp-8080')
+      ?.map((rule) => rule.replace('meta nfproto ipv4 meta l4proto tcp ', ''))
+  const loopback = 'ip saddr 127.0.0.0/8 ip saddr set 242.0.0.1'
+  const targets = 'map { 0 : 242.0.0.2, 1 : 241.0.0.12 } : 80'
+  const dnat = `dnat ip to numgen inc mod 2 ${targets}`
+  for (const [options, expected] of [
+    [{}, [loopback, dnat]],
+    [{ ingress: 'local' }, [loopback, 'dnat ip to 242.0.0.2:80']],
+    [{ ingress: 'snat' }, [loopback, 'ct mark set 0x5c000000', dnat]],
+    [{ balancing: 'sourcehash' }, [loopback, `dnat ip to jhash ip saddr mod 2 seed 0x5b ${targets}`]],
+    [{ idleMs: 1500 }, [loopback, 'ct timeout set "sk_idle-2-tcp-ip"', dnat]],
+    [{ publishAddr: ['wg0'] }, ['meta iif != 0 iifname != { "skg*", "wg0" } drop', loopback, dnat]],
+    [{ publishAddr: ['wg0', '10.0.0.0/8'] }, [loopback, dnat]],
+  ] as const) {
+    assert.deepEqual(rules(options), expected, JSON.stringify(options))
+  }
+  assert.deepEqual(planOf({ tasks: [task(1)] }, ['fd00::1']).rules('sk_to-tcp-8080'), [
+    `ip6 daddr { fd00::1 } meta l4proto tcp dnat ip6 to [${prefix6}:2::2]:80`,
+  ])
+})
+
+test('an idle timeout also applies to connections that enter at other nodes', () => {
+  const { rules, objects } = planOf({ options: { idleMs: 5000 }, ipv6: false })
+  assert.deepEqual(
+    rules('sk_pre')?.filter((rule) => rule.includes('timeout')),
+    ['tcp', 'udp'].map(
+      (protocol) =>
+        `iifname "skmesh" ip daddr 241.0.0.11 meta l4proto ${protocol} ct timeout set "sk_idle-5-${protocol}-ip"`,
+    ),
+  )
+  assert.deepEqual(objects.get('sk_idle-5-udp-ip'), [
+    'protocol udp',
+    'l3proto ip',
+    'policy = { unreplied : 5, replied : 5 }',
+  ])
+  assert.equal(idleTimeout(5000, 'sctp', 'ip'), undefined)
+})
+
+test('a port refuses the clients of each reserved address that no container serves', () => {
+  const refusals = (swarm: Swarm, held: HeldAddresses) => {
+    const { rules } = planOf(swarm, held)
+    return rules('sk_no-tcp-8080') ?? rules('sk_no-udp-53')
+  }
+  assert.equal(refusals({}, 'all'), undefined)
+  assert.deepEqual(refusals({ ipv6: false }, 'all'), [
+    'meta nfproto ipv6 meta l4proto tcp reject with tcp reset',
+  ])
+  assert.deepEqual(refusals({ tasks: [], ports: udp }, ['10.0.0.1', '::', 'fd00::1']), [
+    'ip daddr { 10.0.0.1 } meta l4proto udp reject',
+    'meta nfproto ipv6 meta l4proto udp reject',
+  ])
+  assert.deepEqual(refusals({ tasks: [], ports: udp }, ['::1']), [
+    'ip6 daddr { ::1 } meta l4proto udp reject',
+  ])
+})
+
+test('the plan lists the UDP destinations that it translates', () => {
+  const destinations = (swarm: Swarm, held: HeldAddresses) =>
+    planOf({ ports: udp, ...swarm }, held).udpDestinations
+  assert.deepEqual(destinations({ ipv6: false }, 'all'), [{ family: 'ipv4', port: 53 }])
+  assert.deepEqual(destinations({}, ['10.0.0.1', '::', 'fd00::1']), [
+    { family: 'ipv4', address: '10.0.0.1', port: 53 },
+    { family: 'ipv6', port: 53 },
+  ])
+  assert.deepEqual(planOf().udpDestinations, [])
+  assert.deepEqual(planMesh(inputOf({ ports: udp }), new Map()).udpDestinations, [])
+})
+
+test('a host-mode port leads only to its own container, and containers can share its number', () => {
+  const hostPort = { protocol: 'tcp', hostPort: 81, containerPort: 80 } as const
+  const endpoints = [1, 2].map((at) => ({
+    ...gateway,
+    sandbox: `s${at}`,
+    addresses: [`242.0.0.${at}`],
+    hostPorts: [{ ...hostPort, ...(at === 1 && { hostAddr: '127.0.0.1' }) }],
+  }))
+  const swarm = {
+    endpoints,
+    ports: [
+      { PublishMode: 'host', PublishedPort: 82, TargetPort: 0 },
+      { PublishMode: 'host', PublishedPort: 81, TargetPort: 80 },
+    ],
+  }
+  const common = { protocol: 'tcp', port: 81, targetPort: 80, balancing: 'roundrobin', hidesClient: false }
+  assert.deepEqual(portsOf(inputOf(swarm)), [
+    { ...common, at: ['127.0.0.1'], container: { host: '242.0.0.1', port: 80 }, targets: ['242.0.0.1'] },
+    { ...common, at: [], targets: ['242.0.0.2'] },
+  ])
+  assert.deepEqual(portsOf(inputOf(swarm)).map(claimKey), ['tcp/81 127.0.0.1', 'tcp/81'])
+  assert.deepEqual(
+    planOf(swarm)
+      .rules('sk_to-tcp-81')
+      ?.join('\n')
+      .match(/242\S+:80/g),
+    ['242.0.0.1:80', '242.0.0.2:80'],
+  )
+  for (const plan of [planOf(swarm), planOf({ ...swarm, tables: undefined })])
+    assert.deepEqual(plan.elements('sk_targets'), ['242.0.0.1 . tcp . 80', '242.0.0.2 . tcp . 80'])
+})
+
+test('the IPv6 proxy gets only the clients of its own container, protocol and port', () => {
+  for (const other of [{ port: 81 }, { protocol: 'udp' }, { address: `${prefix6}:2::3` }] as const) {
+    const { rules } = planOf({}, 'all', [{ ...proxied, ...other }])
+    assert.deepEqual(rules('sk_to-tcp-8080'), planOf().rules('sk_to-tcp-8080'))
+    assert.equal(rules('sk_proxy-pre')?.length, 'address' in other ? 0 : 1)
+  }
+  assert.deepEqual(planOf({ tables: undefined }, 'all', [proxied]).rules('sk_proxy-pre'), [])
+  assert.equal(planOf().rules('sk_proxy-pre'), undefined)
+})
+
+test('a task has a mesh address only if its IPv4 address is inside the first 2^24 of the subnet', () => {
+  const subnets = ['fd00::/64', '10.0.0.0/7'].map((subnet) => ({ subnet, gateway: '' }))
+  const { network } = networkTable({ id: 'ingress', subnets })
+  const addressesOf = (...addresses: string[]) => meshAddresses(network, endpoint('t', addresses), true)
+  assert.deepEqual(addressesOf('fd00::1', '10.2.0.3'), ['241.2.0.3', `${prefix6}:1::2:3`])
+  for (const address of ['10.0.0.0', '11.0.0.0', '9.0.0.1', 'fd00::1'])
+    assert.deepEqual(addressesOf(address), [])
+  assert.deepEqual(meshAddresses({ ...network, subnets: [] }, task(1), true), [])
+  assert.deepEqual([0, 1, 65_535, 65_536].map(isPort), [false, true, true, false])
+})
+
+test('started containers get connections while none is serving, in the same order on all nodes', () => {
+  const started = { serving: false, phase: 'started' } as const
+  const targets = (...tasks: DataPathEndpoint[]) =>
+    portsOf(inputOf({ tasks, nodes: [1, 2, 3, 4].map((at) => node(at)), ipv6: false }))[0]?.targets
+  assert.deepEqual(targets(task(3, started), task(2, started), task(4, { serving: false })), [
+    '241.0.0.12',
+    '241.0.0.13',
+  ])
+  assert.deepEqual(targets(task(3, started), task(4), task(2)), ['241.0.0.12', '241.0.0.14'])
+  assert.deepEqual(targets(task(1), task(2, started), task(9)), ['242.0.0.2'])
+})
+
+test('a network accepts untagged packets only if it is unencrypted, and a peer without an address has no tag', () => {
+  assert.deepEqual(planOf().elements('sk_peers'), ['none', '5b01:2'])
+  assert.deepEqual(planOf({ encrypted: true }).elements('sk_peers'), ['5b02:2'])
+  const { elements } = planOf({ nodes: [node(1), node(2, { addr: '' }), node(3, { addr: 'fd00::3' })] })
+  assert.deepEqual([elements('sk_tags'), elements('sk_tags6')], [[], ['fd00::3 : 5b01:3']])
+})
+
+test('routing rules lead a marked reply through the tree to its entry node, and other packets past it', () => {
+  const { rules } = allEntries(
+    planMesh(inputOf({ nodes: [node(1), node(0x1234, { addr: '192.0.2.9' })], ipv6: false }), new Map()),
+  )
+  const marked = { family: 4, mark: 0x5b000000, mask: 0xff000000 }
+  assert.deepEqual(
+    rules.toSorted((a, b) => a.priority - b.priority),
+    [
+      { ...marked, priority: 500, action: { goto: 40_000 } },
+      { ...marked, priority: 39_999, not: true, action: { goto: 50_000 } },
+      { family: 4, priority: 40_000, mark: 0x5b001000, mask: 0xfffff000, action: { goto: 40_100 + 0x1 } },
+      {
+        family: 4,
+        priority: 40_100 + 0x1,
+        mark: 0x5b001200,
+        mask: 0xffffff00,
+        action: { goto: 41_000 + 0x12 },
+      },
+      {
+        family: 4,
+        priority: 41_000 + 0x12,
+        mark: 0x5b001230,
+        mask: 0xfffffff0,
+        action: { goto: 42_000 + 0x123 },
+      },
+      {
+        family: 4,
+        priority: 42_000 + 0x123,
+        mark: 0x5b001234,
+        mask: 0xffffffff,
+        action: { table: 0x5b001234 },
+      },
+      { family: 4, priority: 50_000, mark: 0, mask: 0, action: 'nop' },
+    ],
+  )
+  assert.equal(nodeMac(0x1234), '02:53:00:00:12:34')
+})
