@@ -20,3 +20,14 @@ test('a container waits for its table, an announced task also for its row, and n
   assert.deepEqual(await startedWithin(100), ['announced'])
   assert.deepEqual(await startedWithin(10_000), ['lost'])
 })
+
+test('neither a gateway endpoint nor a node without tables waits', async () => {
+  const env = new SimulatedEnv()
+  for (const [networkId, tables] of [
+    ['gateway', networkTables([])],
+    ['shop', undefined],
+  ] as const) {
+    void awaitTable(env, { networkId }, () => ({ tables, announced: new Set() }))
+    assert.equal(env.nextDueMs(), undefined)
+  }
+})

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, truncateSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, truncateSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { test, type TestContext } from 'node:test'
@@ -115,5 +115,40 @@ test(
     rmSync(`${path}.new`, { recursive: true })
     await supervisor.close()
     assert.deepEqual(await new BootFile(path).read(), emptyDnsConfig)
+  },
+)
+
+test("a change of only a zone's name, its containers, its services or the sandboxes is a change", () => {
+  const before = hostWith([1], 1)
+  for (const rest of [{ name: 'new' }, { endpoints: [] }, { services: [] }]) {
+    const zones = before.zones.map((zone) => ({ ...zone, ...rest }))
+    assert.equal(changesNothing(diffDns(before, { ...before, zones })), false)
+  }
+  assert.equal(changesNothing(diffDns(before, { ...before, sandboxes: [] })), false)
+})
+
+test(
+  'the file is rewritten only if it has appended changes, and only its owner can read it',
+  { skip: process.platform !== 'linux' },
+  async (t) => {
+    const { path, file } = newFile(t)
+    const [first, second] = [hostWith([1], 2), hostWith([1, 2], 2)]
+    const isRewritten = async (one: DnsConfigFile) => {
+      const before = statSync(path).ino
+      await one.compact(second)
+      return statSync(path).ino !== before
+    }
+    const reopened = async () => {
+      const next = new DnsConfigFile(path)
+      await next.read()
+      return next
+    }
+    await file.write(first, diffDns(emptyDnsConfig, first))
+    assert.deepEqual([await isRewritten(file), await isRewritten(await reopened())], [false, false])
+    await file.write(second, diffDns(first, second))
+    assert.deepEqual([await isRewritten(await reopened()), statSync(path).mode & 0o777], [true, 0o600])
+    await file.remove()
+    for (const one of [file, new DnsConfigFile(path)]) await one.compact(second)
+    assert.equal(existsSync(path), false)
   },
 )

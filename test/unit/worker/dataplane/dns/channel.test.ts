@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { ChildProcess } from 'node:child_process'
+import { Socket } from 'node:net'
 import { test } from 'node:test'
 import { Channel } from '../../../../../src/worker/dataplane/dns/channel.js'
 import { upstreamsOf } from '../../../../../src/worker/dataplane/dns/monitor/upstreams.js'
@@ -58,4 +59,22 @@ test("a container of internal networks never uses the host's resolvers", () => {
   assert.deepEqual(upstreams(true, true, []), [])
   assert.deepEqual(upstreams(false, false, ['::1']), ['::1 sandbox'])
   assert.deepEqual(upstreams(false, false, ['127.0.0.11']), ['::9 host'])
+})
+
+test('a socket is closed once it is sent or its message is malformed, and a failed send fails the request', async () => {
+  const failure = new Error('channel closed')
+  const peer = Object.assign(new ChildProcess(), {
+    send: (_message: unknown, _socket: unknown, done: (error: Error | null) => void) =>
+      done(errors.shift() ?? null),
+  })
+  const errors = [null, failure]
+  const channel = new Channel<string, string>(peer)
+  const [sent, stray] = [new Socket(), new Socket()]
+  const first = channel.request('a', sent)
+  await assert.rejects(channel.request('b'), failure)
+  peer.emit('message', { id: 'x' }, stray)
+  // Neither a request without a handler nor a response without a request has an effect.
+  for (const message of [{ id: 0, request: '' }, { id: 9 }, { id: 0, response: 'done' }])
+    peer.emit('message', message)
+  assert.deepEqual([(await first).body, sent.destroyed, stray.destroyed], ['done', true, true])
 })

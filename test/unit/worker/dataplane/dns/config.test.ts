@@ -38,6 +38,15 @@ test('a container searches its networks by name, internal ones last', () => {
   )
 })
 
+test('the search order does not depend on the order in which the networks were joined', () => {
+  for (const ids of ['api web vault', 'api vault web', 'web api vault', 'vault api web'])
+    assert.deepEqual(plan(ids.split(' ').map((id) => local('a', id))).sandboxes[0]?.networkIds, [
+      'api',
+      'web',
+      'vault',
+    ])
+})
+
 test('a zone outlives its table for as long as a container needs it', () => {
   const before = plan([local('a', 'web'), local('b', 'api')])
   assert.deepEqual(plan([local('a', 'web')], { tables: undefined }, before).zones, before.zones.slice(0, 1))
@@ -73,4 +82,43 @@ test('external names go to the engine, the user’s servers or the host’s, but
   assert.deepEqual(upstreams(internal, docker, true), ['127.0.0.11 from sandbox'])
   assert.deepEqual(upstreams(internal, { ...docker, ...chosen }), ['10.0.1.9 from sandbox'])
   assert.deepEqual(upstreams(['vault'], docker), [])
+})
+
+test('a sandbox combines what its endpoints know', () => {
+  const { sandboxes } = plan([
+    local('a', gatewayNetworkId, { addresses: ['242.0.0.2'], hasEngineResolver: true }),
+    local('a', 'web', { taskId: 't', links: ['DB:Store'], dnsServers: ['10.0.1.9'] }),
+  ])
+  assert.deepEqual(sandboxes, [
+    {
+      path: 'a',
+      taskId: 't',
+      networkIds: ['web'],
+      links: ['db:store'],
+      addresses: ['242.0.0.2', '10.0.1.3'],
+      hasEngineResolver: false,
+      servers: ['10.0.1.9'],
+      isInternal: false,
+    },
+  ])
+})
+
+test('a container without overlay networks is served only if the engine has no resolver', () => {
+  const { sandboxes } = plan([
+    local('a', gatewayNetworkId, { hasEngineResolver: true }),
+    local('b', gatewayNetworkId),
+  ])
+  assert.deepEqual(
+    sandboxes.map(({ path, isInternal, servers }) => [path, isInternal, servers]),
+    [['b', false, []]],
+  )
+})
+
+test('zones and sandboxes remain the same objects until their input changes', () => {
+  const [first, second] = [local('a', 'web'), local('a', 'api')]
+  const [before, after] = [plan([first, second]), plan([first, second])]
+  assert.equal(after.sandboxes[0], before.sandboxes[0])
+  assert.equal(after.zones[0], before.zones[0])
+  assert.deepEqual(plan([first, local('a', 'vault')]).sandboxes[0]?.networkIds, ['web', 'vault'])
+  assert.deepEqual(plan([first]).sandboxes[0]?.networkIds, ['web'])
 })

@@ -85,3 +85,38 @@ test('every damaged query is dropped or gets a well-formed response', () => {
     if (query !== undefined) decode(Buffer.isBuffer(query) ? query : errorResponse(query, rcode.nameError))
   }
 })
+
+test('a query is accepted up to each limit of the format, and refused beyond it', () => {
+  const good = message('web')
+  const withByte = (at: number, value: number) => Buffer.from(good).fill(value, at, at + 1)
+  const nameOf = (length: number) => `${`${'a'.repeat(63)}.`.repeat(3)}${'a'.repeat(length - 192)}`
+  for (const [what, bytes, expected] of [
+    ['the longest name', message(nameOf(253)), 'A'],
+    ['a longer name', message(nameOf(254)), rcode.formatError],
+    ['a long label', message('a'.repeat(64)), rcode.formatError],
+    ['the longest message', Buffer.concat([good], 4096), 'A'],
+    ['only a header', good.subarray(0, 12), rcode.formatError],
+    ['half a header', good.subarray(0, 11), undefined],
+    ['two questions', withByte(5, 2), rcode.formatError],
+    ['an update', withByte(2, 5 << 3), rcode.notImplemented],
+    ['the class CH', withByte(good.length - 1, 3), 'other'],
+    ['TXT', message('web', 'TXT'), 'other'],
+    ['MX', message('web', 'MX'), 'MX'],
+  ] as const) {
+    const result = readQuery(bytes)
+    assert.equal(Buffer.isBuffer(result) ? codeOf(result) : result?.type, expected, what)
+  }
+})
+
+test('only an OPT record raises the size limit, and not beyond that of a datagram', () => {
+  const sizeWith = (hex: string) => queryIn(Buffer.concat([message('web'), Buffer.from(hex, 'hex')])).udpSize
+  const records = ['0000291000', '000029ffff', '0100291000', '0000281000', '00002910']
+  assert.deepEqual(records.map(sizeWith), [4096, 65_507, 512, 512, 512])
+})
+
+test('a response may fill the size limit, and hold the longest valid name', () => {
+  const query = queryIn(message('web'))
+  assert.equal(decode(recordsResponse(query, ['10.0.0.1'], query.head.length + 16)).flag_tc, false)
+  const longest = `${`${'a'.repeat(63)}.`.repeat(3)}${'a'.repeat(61)}`
+  assert.equal(respond(message('x', 'PTR'), [longest]).answers?.length, 1)
+})

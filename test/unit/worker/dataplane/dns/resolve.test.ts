@@ -154,3 +154,35 @@ test('reverse lookups resolve only container addresses, and forward all others',
   assert.equal(ask([shop], '2.1.0.10.in-addr.arpa', 'PTR'), 'unknown')
   assert.equal(ask([shop], 'example.com'), 'unknown')
 })
+
+test('a link makes an alias resolve like its name, only for the container that has it', () => {
+  assert.deepEqual(ask([shop], 'store', 'A', { links: ['tool:my-store', 'web:store'] }), ['10.0.1.2'])
+  assert.equal(ask([shop], 'store'), 'unknown')
+})
+
+test("only the tasks of a dnsrr service get its peers by the service's name", () => {
+  assert.deepEqual(ask([shop], 'web', 'A', { taskId: 'web.1' }), ['10.0.1.2'])
+  assert.deepEqual(ask([shop], 'web', 'A', { taskId: 'db.1' }), ['10.0.1.2'])
+})
+
+test('only a starting task reaches itself, and only by the names of its service', () => {
+  const tasks = [
+    endpoint('new', ['10.0.1.3'], { serviceId: 'web', serving: false, phase: 'starting' }),
+    endpoint('draining', ['10.0.1.4'], { serviceId: 'web', serving: false }),
+  ]
+  const table = networkTable({ id: 'n' }, tasks, [service('web', ['10.0.1.2'])])
+  assert.deepEqual(ask([table], 'web', 'A', { taskId: 'draining' }), ['10.0.1.2'])
+  assert.deepEqual(ask([table], 'draining', 'A', { taskId: 'new' }), ['10.0.1.4'])
+})
+
+test('a container can have the name of a service without tasks, or no name', () => {
+  const endpoints = [endpoint('web', ['10.0.1.3']), endpoint('x', ['10.0.1.4'], { names: [] })]
+  const table = networkTable({ id: 'n' }, endpoints, [service('web', ['10.0.1.2'])])
+  assert.deepEqual(ask([table], 'web'), ['10.0.1.3'])
+  assert.equal(ask([table], '4.1.0.10.in-addr.arpa', 'PTR'), 'unknown')
+})
+
+test('three addresses appear in all six orders', () => {
+  const table = networkTable({ id: 'n' }, [endpoint('db', ['10.0.1.3', '10.0.1.4', '10.0.1.5'])])
+  assert.equal(new Set(Array.from({ length: 100 }, () => String(ask([table], 'db')))).size, 6)
+})
