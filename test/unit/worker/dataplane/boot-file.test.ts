@@ -35,3 +35,9 @@ test('a file that is removed does not come back', async () => {
   await Promise.all([file.write(state), file.remove()])
   assert.ok(!existsSync(path))
 })
+
+test('a missing file is no error, but an unreadable one is', async () => {
+  await new BootFile(path).remove()
+  assert.equal(await new BootFile(path).read(), undefined)
+  await assert.rejects(new BootFile(folder).read(), /EISDIR/)
+})

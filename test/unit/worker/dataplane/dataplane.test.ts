@@ -1,17 +1,34 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
+import files from 'node:fs/promises'
+import net, { Server, Socket, type TcpNetConnectOpts } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
+import koffi from 'koffi'
+import { silentLog } from '../../../../src/env/log.js'
+import type { DataPathNode, NetworkTable } from '../../../../src/model/data-path.js'
+import { SwarmError } from '../../../../src/model/errors.js'
+import { DirectPrograms } from '../../../../src/worker/dataplane/apply/direct-programs.js'
 import { NamespaceFile } from '../../../../src/worker/dataplane/apply/namespace-file.js'
-import { ProgramError } from '../../../../src/worker/dataplane/apply/programs.js'
+import { Namespace } from '../../../../src/worker/dataplane/apply/namespace.js'
+import { firewallWarning } from '../../../../src/worker/dataplane/apply/probe.js'
+import { HostPrograms, ProgramError } from '../../../../src/worker/dataplane/apply/programs.js'
+import { NetworkPlugin } from '../../../../src/worker/dataplane/attach/index.js'
 import { KernelDataPath } from '../../../../src/worker/dataplane/dataplane.js'
+import { DnsSupervisor } from '../../../../src/worker/dataplane/dns/supervisor.js'
 import { Tunnel } from '../../../../src/worker/dataplane/encryption/tunnel.js'
 import type { LocalEndpoint } from '../../../../src/worker/dataplane/local-endpoint.js'
+import { NodeNetwork } from '../../../../src/worker/dataplane/node-network.js'
 import { Parts } from '../../../../src/worker/dataplane/parts.js'
 import { emptyNamespace } from '../../../../src/worker/dataplane/plan/desired.js'
+import { claimKey, type HostPortClaim } from '../../../../src/worker/dataplane/plan/published.js'
+import { PortHolder } from '../../../../src/worker/dataplane/ports/holder.js'
+import { Ipv6Proxy } from '../../../../src/worker/dataplane/ports/ipv6-proxy.js'
+import { DriftWatch } from '../../../../src/worker/dataplane/watch/drift-watch.js'
 import { endpoint, networkTable, networkTables, service } from '../../../lib/network-tables.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'
+import { shareBuiltinMocks } from './builtin-mocks.js'
 import { ScriptedPrograms } from './scripted-programs.js'
 
 const table = networkTable(
@@ -33,8 +50,8 @@ const local: LocalEndpoint = {
   addresses: ['10.0.1.9'],
 }
 
-/** A data path whose commands reach no kernel. Each namespace has the device `sko1`. */
-async function aHost(t: TestContext) {
+/** A data path whose commands reach no kernel. Each namespace has the devices `sko1` and `skg1`. */
+async function aHost(t: TestContext, { hasDns = false, wireguard = false, hostIpv6 = false } = {}) {
   t.mock.method(NamespaceFile.prototype, 'ensure', () => Promise.resolve('found'))
   t.mock.method(NamespaceFile.prototype, 'exists', () => Promise.resolve(true))
   // This would look for the namespaces of the machine.
@@ -44,14 +61,16 @@ async function aHost(t: TestContext) {
   const programs = new ScriptedPrograms({
     'list chains': '{"nftables":[]}',
     '-j addr show': JSON.stringify([{ ifname: 'eth0', mtu: 9000, addr_info: [{ local: '192.0.2.1' }] }]),
-    '-d -batch': '[{"ifname":"sko1"}]',
+    '-d -batch': '[{"ifname":"sko1"},{"ifname":"skg1"}]',
   })
-  const facts = { ipv6: false, hostIpv6: false, idleTimeouts: true, broadcast: false, wireguard: undefined }
+  const facts = { ipv6: false, hostIpv6, idleTimeouts: true, broadcast: false, wireguard: undefined }
   const release = t.mock.fn(() => Promise.resolve())
+  const dns = new DnsSupervisor(env, stateDir)
+  const dnsUpdate = t.mock.method(dns, 'update', () => Promise.resolve())
   const start = async () => {
-    const tunnel = await Tunnel.open({ env, programs, kind: undefined })
+    const tunnel = await Tunnel.open({ env, programs, kind: wireguard ? 'kernel' : undefined })
     const started = new KernelDataPath(
-      { env, addr: '', stateDir, libc: undefined },
+      { env, addr: '', stateDir, libc: undefined, ...(hasDns && { dns }) },
       programs,
       facts,
       tunnel,
@@ -64,7 +83,7 @@ async function aHost(t: TestContext) {
   const dataPath = await start()
   t.after(() => rmSync(stateDir, { recursive: true }))
   await dataPath.setTables(tables)
-  return { env, programs, stateDir, release, dataPath, start }
+  return { env, programs, stateDir, release, dataPath, start, dns, dnsUpdate }
 }
 
 test('networks and endpoints reach the kernel, survive a restart, and end with the swarm', async (t) => {
@@ -181,4 +200,439 @@ test('a device is deleted also if its part is unknown, and a known part forgets 
   routes = []
   await parts.apply(['host'])
   assert.deepEqual([deletions, programs.take(/route del/)], [2, []])
+})
+
+const gateway: LocalEndpoint = {
+  ...local,
+  id: 'g1',
+  networkId: 'gateway',
+  taskId: 'task',
+  device: 'skg1',
+  addresses: ['242.0.0.2', 'fd73:6b65:7000:2::2'],
+}
+const http = { protocol: 'tcp', hostPort: 8080, containerPort: 80 } as const
+
+/** Reserves every port without a socket. */
+const holdAll = (t: TestContext) =>
+  t.mock.method(
+    PortHolder.prototype,
+    'hold',
+    async (claims: readonly HostPortClaim[]) => new Map(claims.map((claim) => [claimKey(claim), 'all'])),
+  )
+
+test('each change plans only the parts that depend on it', async (t) => {
+  const { dataPath } = await aHost(t)
+  const apply = t.mock.method(Parts.prototype, 'apply')
+  const withTable = (one: NetworkTable) =>
+    dataPath.setTables({ ...tables, networks: new Map([['web', one]]) })
+  for (const [change, parts] of [
+    [() => dataPath.openNetwork(network), 'web host'],
+    [() => dataPath.openNetwork({ ...network }), 'web'],
+    [() => dataPath.setTables(tables), ''],
+    [() => withTable({ ...table, services: new Map() }), 'web'],
+    [() => withTable({ ...table, endpoints: new Map() }), 'web host'],
+    [() => dataPath.setTables(tables), 'web host'],
+    [() => dataPath.setTables({ ...tables, port: 4790 }), 'web host'],
+    [() => dataPath.attach(local), 'web'],
+    [() => dataPath.attach(gateway), 'host'],
+    [() => dataPath.attach({ ...local, id: 'e2', sandbox: 'other' }), 'web'],
+    [() => dataPath.noteListening('task'), ''],
+    [() => dataPath.detach('e1', () => Promise.resolve()), 'web host'],
+    [() => dataPath.closeNetwork('web'), 'web host'],
+    [() => dataPath.detach('e2'), ''],
+  ] as const) {
+    apply.mock.resetCalls()
+    await change()
+    assert.equal(apply.mock.calls.flatMap((call) => call.arguments[0]).join(' '), parts, String(change))
+  }
+})
+
+test("a gateway endpoint belongs to the host's namespace, and a network's changed properties are saved", async (t) => {
+  const { programs, dataPath, start } = await aHost(t)
+  await dataPath.attach(gateway)
+  await dataPath.openNetwork(network)
+  assert.doesNotMatch(programs.take(/sk-web/).join(), /skg1/)
+  await dataPath.openNetwork({ ...network, name: 'renamed' })
+  assert.deepEqual((await start()).networks(), [{ ...network, name: 'renamed' }])
+})
+
+test('a container is refused if another container or program has its host port', async (t) => {
+  const { dataPath } = await aHost(t)
+  holdAll(t)
+  t.mock.method(PortHolder.prototype, 'problem', ({ port }: HostPortClaim) =>
+    port === 22 ? 'sshd has it' : undefined,
+  )
+  await dataPath.attach({ ...gateway, id: 'plain' })
+  const attach = (id: string, ...ports: number[]) =>
+    dataPath.attach({ ...gateway, id, hostPorts: ports.map((hostPort) => ({ ...http, hostPort })) })
+  await attach('first', 80, 81)
+  await assert.rejects(attach('second', 82, 81), {
+    message: 'port 81/tcp of the host: another container has it',
+  })
+  await assert.rejects(attach('third', 22), { message: 'port 22/tcp of the host: sshd has it' })
+  await attach('fourth', 82)
+  assert.deepEqual(
+    dataPath.endpoints().map(({ id }) => id),
+    ['plain', 'first', 'fourth'],
+  )
+})
+
+test('a port gets the IPv6 proxy once it listens only on IPv4, and a restart without tables keeps the proxy', async (t) => {
+  const { env, programs, dataPath, start } = await aHost(t, { hostIpv6: true })
+  holdAll(t)
+  const update = t.mock.method(Ipv6Proxy.prototype, 'update', async () => [])
+  const proxied = () =>
+    update.mock.calls.at(-1)?.arguments[0]?.flatMap(({ ports }) => ports.map(({ port }) => port))
+  await dataPath.attach({ ...gateway, hostPorts: [http] })
+  assert.deepEqual(proxied(), [])
+  programs.outputs['ss -Hlntu'] = 'tcp LISTEN 0 1 0.0.0.0:80 *'
+  await dataPath.noteListening('task')
+  assert.deepEqual(proxied(), [80])
+  await env.advanceAsync(0)
+  programs.outputs['ss -Hlntu'] = 'tcp LISTEN 0 1 *:80 *'
+  await env.advanceAsync(1000)
+  assert.deepEqual(proxied(), [])
+
+  await dataPath.close()
+  update.mock.resetCalls()
+  const next = await start()
+  await next.reconcile()
+  assert.equal(proxied(), undefined)
+  await next.remove()
+  assert.deepEqual(proxied(), [])
+})
+
+test('the DNS server learns of each change, and a container that gets no DNS is refused', async (t) => {
+  const { dataPath, dns, dnsUpdate } = await aHost(t, { hasDns: true })
+  const [removed, closed] = [t.mock.method(dns, 'remove', async () => {}), t.mock.method(dns, 'close')]
+  const known = () => {
+    const { tables, endpoints = [], announced = [] } = dnsUpdate.mock.calls.at(-1)?.arguments[0] ?? {}
+    return [tables?.networks.size, endpoints.length, ...announced]
+  }
+  await dataPath.openNetwork(network)
+  await dataPath.attach(local)
+  await dataPath.announce('task')
+  assert.deepEqual(known(), [1, 1, 'task'])
+  dataPath.withdraw('task')
+  await dataPath.detach('e1')
+  assert.deepEqual(known(), [1, 0])
+  t.mock.method(dns, 'problem', () => 'no DNS')
+  t.mock.getter(dns, 'warnings', () => ['no DNS'])
+  await assert.rejects(dataPath.attach(local), { message: 'no DNS' })
+  assert.deepEqual(dataPath.description.warnings, ['no DNS'])
+  await dataPath.remove()
+  await dataPath.close()
+  await dataPath.announce('late')
+  await dataPath.setTables(tables)
+  assert.deepEqual([known()[0], removed.mock.callCount(), closed.mock.callCount()], [undefined, 1, 1])
+})
+
+for (const hasDns of [true, false]) {
+  test(`an announcement ${hasDns ? "waits for its own task's row in the table" : 'does not wait without a DNS server'}`, async (t) => {
+    const { env, dataPath } = await aHost(t, { hasDns })
+    await dataPath.openNetwork(network)
+    await dataPath.attach({ ...local, taskId: 'new' })
+    const announced: string[] = []
+    for (const id of ['new', 'other']) void dataPath.announce(id).then(() => announced.push(id))
+    await settle()
+    assert.deepEqual(announced.toSorted(), hasDns ? ['other'] : ['new', 'other'])
+    await dataPath.close()
+    await env.advanceAsync(10_000)
+    assert.equal(announced.length, 2)
+  })
+}
+
+test("the description has the host's other addresses, its keys, and the firewalls in the way", async (t) => {
+  const { programs, dataPath } = await aHost(t, { wireguard: true })
+  const chain = { family: 'inet', table: 'wall', name: 'fwd', hook: 'forward', policy: 'drop' }
+  const addr_info = ['192.0.2.1', '192.0.2.99'].map((local) => ({ local, scope: 'global' }))
+  programs.outputs['list chains'] = JSON.stringify({ nftables: [{ chain }] })
+  programs.outputs['-j addr show'] = JSON.stringify([{ ifname: 'eth0', mtu: 1400, addr_info }])
+  assert.notDeepEqual(await dataPath.reconcile(), [])
+  const { otherAddrs, publicKeys, warnings } = dataPath.description
+  assert.deepEqual(
+    [otherAddrs, publicKeys?.length, warnings],
+    [['192.0.2.99'], 2, [firewallWarning('inet wall fwd')]],
+  )
+  programs.take()
+  await dataPath.openNetwork({ ...network, encrypted: true })
+  assert.match(programs.take().join(), /link add skwg0.*skwg0 mtu 1320.*link add vx0/s)
+})
+
+test('the route to the oldest real peer decides the underlay, and a peer with an invalid address is reported', async (t) => {
+  const { programs, dataPath } = await aHost(t)
+  const rows: DataPathNode[] = [
+    { id: 'node-1', index: 1, addr: '198.51.100.1' },
+    { id: 'young', index: 9, addr: '192.0.2.9' },
+    { id: 'old', index: 4, addr: '192.0.2.4' },
+    { id: 'younger', index: 10, addr: '192.0.2.10' },
+    { id: 'simulated', index: 2, addr: '192.0.2.2', simulated: true },
+    { id: 'bad', index: 3, addr: '::' },
+  ]
+  programs.take()
+  await dataPath.setTables({ ...tables, nodes: new Map(rows.map((row) => [row.id, row])) })
+  assert.deepEqual(programs.take(/route get/), ['ip -j route get 192.0.2.4'])
+  const failures = [
+    { networkId: 'host', what: 'no traffic goes to node bad: :: cannot be the address of another node' },
+  ]
+  assert.deepEqual([dataPath.failures, await dataPath.diff('web')], [failures, failures])
+})
+
+test("a failure of the host's part is reported for every network, and retried with the next change", async (t) => {
+  const { programs, dataPath } = await aHost(t)
+  await dataPath.openNetwork(network)
+  programs.outputs['nft -f'] = new ProgramError('nft', '', 1, 'refused')
+  await assert.rejects(dataPath.setTables({ ...tables, port: 4790, networks: new Map() }), /refused/)
+  await assert.rejects(dataPath.openNetwork({ ...network, id: 'new' }), /refused/)
+  await assert.rejects(dataPath.openNetwork(network), /refused/)
+  const failures = [
+    { networkId: 'host', what: "cannot set up the host's network: nft: refused" },
+    { networkId: 'web', what: 'cannot set up network web: nft: refused' },
+  ]
+  assert.deepEqual([new Set(await dataPath.diff()), dataPath.networks()], [new Set(failures), [network]])
+  programs.outputs['nft -f'] = ''
+  await dataPath.attach(local)
+  assert.deepEqual(dataPath.failures, [])
+})
+
+test('a failure to open a network is forgotten after a minute', async (t) => {
+  const { env, dataPath } = await aHost(t)
+  await dataPath.setTables({ ...tables, networks: new Map() })
+  await assert.rejects(dataPath.openNetwork({ ...network, encrypted: true }))
+  await env.advanceAsync(59_999)
+  assert.equal(dataPath.failures.length, 1)
+  await env.advanceAsync(1)
+  assert.deepEqual(dataPath.failures, [])
+})
+
+test('a node without networks leaves the host alone, and a restarted one deletes nothing before it has tables', async (t) => {
+  const { env, programs, dataPath, start } = await aHost(t)
+  await dataPath.setTables({ ...tables, networks: new Map() })
+  programs.take()
+  await env.advanceAsync(10_000)
+  assert.deepEqual(programs.take(), [])
+  await dataPath.openNetwork(network)
+  await dataPath.close()
+  const repair = t.mock.method(Namespace.prototype, 'repair')
+  await (await start()).reconcile()
+  assert.deepEqual(
+    repair.mock.calls.map((call) => call.arguments[0].isIncomplete),
+    [true, true],
+  )
+})
+
+test("a change of the host's MTU reaches the networks", async (t) => {
+  const { env, programs, dataPath } = await aHost(t)
+  await dataPath.openNetwork(network)
+  const apply = t.mock.method(Parts.prototype, 'apply')
+  for (const [mtu, parts] of [
+    [9000, ['host']],
+    [1400, ['web', 'host']],
+  ] as const) {
+    programs.outputs['-j addr show'] = JSON.stringify([
+      { ifname: 'eth0', mtu, addr_info: [{ local: '192.0.2.1' }] },
+    ])
+    // The sweep requests the read, which starts 100 ms later.
+    await env.advanceAsync(mtu === 9000 ? 0 : 4900)
+    apply.mock.resetCalls()
+    await env.advanceAsync(100)
+    assert.deepEqual(
+      [apply.mock.calls.map((call) => call.arguments[0]), dataPath.mtu(network)],
+      [[parts], mtu - 50],
+    )
+  }
+})
+
+test("connections to a silent peer's published tasks are deleted on the host, and those of closed networks nowhere", async (t) => {
+  const { programs, dataPath } = await aHost(t)
+  const ingress = networkTable({ id: 'ingress', ingress: true }, [...table.endpoints.values()])
+  await dataPath.setTables({ ...networkTables([table, ingress]), nodes })
+  await dataPath.setSilentPeers(new Set(['node-2']))
+  assert.deepEqual(programs.take(/SYN_SENT/), [
+    'conntrack -D -f ipv4 -p tcp --state SYN_SENT --reply-src 241.0.0.2',
+  ])
+})
+
+test('each sweep plans the host again while it has a tunnel, a port that is taken, or a broken proxy', async (t) => {
+  const { env, dataPath } = await aHost(t)
+  const has = { tunnel: false, port: false, proxy: false }
+  t.mock.getter(Tunnel.prototype, 'isNeeded', () => has.tunnel)
+  t.mock.getter(PortHolder.prototype, 'warnings', () => (has.port ? ['taken'] : []))
+  t.mock.method(Ipv6Proxy.prototype, 'isIntact', async () => !has.proxy)
+  // Without notifications, the sweep would also compare all parts and read the host's addresses.
+  t.mock.method(Parts.prototype, 'repair', async () => [])
+  const doubts = t.mock.method(DriftWatch.prototype, 'doubtHost', () => undefined)
+  const apply = t.mock.method(Parts.prototype, 'apply')
+  const sweep = async () => {
+    for (const { mock } of [apply, doubts]) mock.resetCalls()
+    await env.advanceAsync(5000)
+    return apply.mock.calls.flatMap((call) => call.arguments[0])
+  }
+  assert.deepEqual(await sweep(), [])
+  for (const reason of ['tunnel', 'port', 'proxy'] as const) {
+    has[reason] = true
+    assert.deepEqual([await sweep(), doubts.mock.callCount()], [['host'], 1], reason)
+    has[reason] = false
+  }
+  await dataPath.setTables({ ...tables, nodes: new Map([...nodes].filter(([id]) => id !== 'node-2')) })
+  await sweep()
+  assert.equal(doubts.mock.callCount(), 2, 'the oldest peer has left')
+  t.mock.getter(Ipv6Proxy.prototype, 'problem', () => 'it hangs')
+  assert.deepEqual(dataPath.failures, [{ networkId: 'host', what: 'it hangs' }])
+})
+
+test('the log reports an unusable peer once, and a change that fails in the background', async (t) => {
+  const { dataPath } = await aHost(t)
+  await dataPath.openNetwork(network)
+  await dataPath.attach(local)
+  const warn = t.mock.method(silentLog, 'warn')
+  for (let round = 0; round < 2; round++)
+    await dataPath.setTables({
+      ...tables,
+      nodes: new Map([...nodes, ['bad', { id: 'bad', index: 9, addr: '::' }]]),
+    })
+  t.mock.method(Namespace.prototype, 'apply', () => Promise.reject(new Error('refused')))
+  await dataPath.detach('e1', () => Promise.resolve())
+  await settle()
+  assert.deepEqual(
+    warn.mock.calls.map((call) => call.arguments[0]),
+    [{ what: dataPath.failures.at(-1)?.what }, { error: 'refused' }],
+  )
+})
+
+test('parts report their changes to the observer, and only namespaces without a part count as left behind', async (t) => {
+  t.mock.method(files, 'readdir', () => Promise.resolve(['sk-kept', 'sk-left', 'sk-closed']))
+  shareBuiltinMocks(t)
+  t.mock.method(NamespaceFile.prototype, 'ensure', () => Promise.resolve('found'))
+  t.mock.method(NamespaceFile.prototype, 'exists', () => Promise.resolve(true))
+  const programs = new ScriptedPrograms({ '-d -batch': '[]' })
+  const events: string[] = []
+  const observer = {
+    observe: (id: string) => events.push(id),
+    forget: (id: string) => events.push(`no ${id}`),
+  }
+  const plan = async (id: string) => (id === 'kept' ? { ...emptyNamespace, name: 'sk-kept' } : undefined)
+  const parts = new Parts(new SimulatedEnv(), programs, plan, observer)
+  assert.deepEqual([await parts.apply(['kept', 'kept']), await parts.apply(['closed'])], [[], []])
+  assert.deepEqual(events.splice(0), ['kept', 'kept', 'no closed'])
+  const exists = (id: string) => parts.between(id, () => true)
+  assert.deepEqual([await exists('kept'), await exists('closed')], [true, undefined])
+  programs.take()
+  await parts.removeOthers()
+  assert.deepEqual(programs.take(/netns del/), ['ip netns del sk-left', 'ip netns del sk-closed'])
+  t.mock.getter(Namespace.prototype, 'refused', () => ['an entry'])
+  assert.deepEqual(parts.refused, [{ networkId: 'kept', what: 'an entry' }])
+  await parts.close()
+  assert.deepEqual([await parts.apply(['kept']), events], [[], []])
+})
+
+/** Fakes a host on which `NodeNetwork` passes every check as root, and gets the lock unless `isLocked`. */
+function aNode(t: TestContext, { uid = 0, isLocked = false } = {}) {
+  const env = new SimulatedEnv()
+  const folder = mkdtempSync(join(tmpdir(), 'skep-node-network-'))
+  t.after(() => rmSync(folder, { recursive: true }))
+  const trials = 'vxlan bridge veth nftables rules'.replaceAll(' ', '\n')
+  const programs = new ScriptedPrograms({ 'unshare --net sh': trials, 'list chains': '{"nftables":[]}' })
+  for (const { prototype } of [DirectPrograms, HostPrograms])
+    t.mock.method(prototype, 'run', programs.run.bind(programs))
+  t.mock.method(process as Required<typeof process>, 'getuid', () => uid)
+  t.mock.method(Server.prototype, 'listen', function (this: Server, _: string, done: () => void) {
+    if (isLocked) this.emit('error', { code: 'EADDRINUSE' })
+    else done()
+  })
+  const unlock = t.mock.method(Server.prototype, 'close', (done: () => void) => done())
+  // Without koffi, nothing subscribes to the kernel's notifications.
+  t.mock.method(koffi, 'load', () => assert.fail('no koffi'))
+  const stop = t.mock.fn()
+  const plugin = t.mock.method(NetworkPlugin, 'start', () => Promise.resolve({ stop }))
+  return {
+    env,
+    folder,
+    programs,
+    unlock,
+    plugin,
+    stop,
+    open: () => NodeNetwork.open(env, join(folder, 'a/b')),
+  }
+}
+
+test('a host that cannot have a data path gets a stand-in, which refuses networks with the reason', async (t) => {
+  for (const [host, problem] of [
+    [{ uid: 1000 }, /does not run as root/],
+    [{ isLocked: true }, /another skepd carries/],
+    [{}, /the socket is taken/],
+  ] as const) {
+    await t.test(problem.source, async (t) => {
+      const { folder, programs, plugin, open } = aNode(t, host)
+      plugin.mock.mockImplementation(() =>
+        Promise.reject(new SwarmError('FailedPrecondition', 'the socket is taken')),
+      )
+      const node = await open()
+      const { dataPath } = node
+      assert.match(node.description.problem ?? '', problem)
+      await assert.rejects(dataPath.openNetwork(network), problem)
+      await assert.rejects(dataPath.attach(local), problem)
+      assert.deepEqual([dataPath.mtu(network), dataPath.mtu({ ...network, mtu: 900 })], [1500, 900])
+      const lists = [
+        dataPath.endpoints(),
+        dataPath.networks(),
+        dataPath.failures,
+        await dataPath.reconcile(),
+        await dataPath.diff(),
+      ]
+      assert.deepEqual(lists, [[], [], [], [], []])
+      programs.take()
+      await node.setTables(tables)
+      await node.remove()
+      await node.close()
+      assert.deepEqual([programs.take(), statSync(join(folder, 'a/b')).mode & 0o777], [[], 0o700])
+    })
+  }
+})
+
+test("an unexpected failure to open the node's network is thrown, and frees the lock", async (t) => {
+  const { programs, unlock, plugin, open } = aNode(t)
+  plugin.mock.mockImplementation(() => Promise.reject(new Error('a bug')))
+  await assert.rejects(open(), /a bug/)
+  programs.outputs['list chains'] = new Error('no memory')
+  await assert.rejects(open(), /no memory/)
+  assert.equal(unlock.mock.callCount(), 2)
+})
+
+test('a node probes its peers only if there is an ingress network, and avoids the silent ones', async (t) => {
+  const { env, programs, stop, unlock, open } = aNode(t)
+  t.mock.method(net, 'connect', ({ host, port }: TcpNetConnectOpts) => {
+    const socket = new Socket()
+    // Only a reset proves that a peer is up.
+    process.nextTick(() =>
+      socket.emit('error', { code: `${host}:${port}` === '240.0.0.2:9' ? 'ECONNREFUSED' : 'EHOSTUNREACH' }),
+    )
+    return socket
+  })
+  shareBuiltinMocks(t)
+  const node = await open()
+  const [setTables, setSilentPeers, remove] = (['setTables', 'setSilentPeers', 'remove'] as const).map(
+    (name) => t.mock.method(node.dataPath, name, () => Promise.resolve()),
+  )
+  assert.deepEqual([node.port, node.description.problem], [undefined, undefined])
+  await node.setTables(tables)
+  assert.deepEqual(
+    [node.peers, node.tables, node.port, programs.take(/skep_probe/).length],
+    [[], tables, 4789, 1],
+  )
+  await node.setTables({ ...networkTables([table, networkTable({ id: 'ingress', ingress: true })]), nodes })
+  await env.advanceAsync(2000)
+  assert.deepEqual(node.peers, [
+    { addr: '192.0.2.2', isSilent: false },
+    { addr: '192.0.2.3', isSilent: true },
+  ])
+  assert.deepEqual(setSilentPeers?.mock.calls[0]?.arguments, [new Set(['node-3'])])
+  await node.remove()
+  assert.deepEqual([node.peers, node.tables, programs.take(/skep_probe/).length], [[], undefined, 1])
+  await node.close()
+  assert.deepEqual(
+    [setTables, remove, stop, unlock].map((one) => one?.mock.callCount()),
+    [2, 1, 1, 1],
+  )
+  assert.equal(env.nextDueMs(), undefined)
 })

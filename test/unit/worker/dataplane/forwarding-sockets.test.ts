@@ -6,6 +6,7 @@ import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { isOnLoopback, listeningSockets } from '../../../../src/worker/dataplane/ports/listening-sockets.js'
 import { openForwarding } from '../../../../src/worker/dataplane/ports/sockets.js'
+import { eventually } from '../../../lib/eventually.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
 import { ScriptedPrograms } from './scripted-programs.js'
 
@@ -75,4 +76,31 @@ test('without koffi, ss lists the sockets of a container', async () => {
       ['tcp/81', '[::1]', true],
     ],
   )
+})
+
+test("a container's reset reaches the forwarded TCP client", async (t) => {
+  const container = createServer((socket) => socket.once('data', () => socket.resetAndDestroy()))
+  await once(container.listen(0, host), 'listening')
+  const to = { host, port: (container.address() as AddressInfo).port }
+  const socket = await openForwarding(new SimulatedEnv(), { protocol: 'tcp', address: host, port: 0, to })
+  t.after(() => [socket, container].forEach((one) => one.close()))
+  const client = connect(socket.port, host)
+  client.write('hello')
+  await assert.rejects(text(client), /ECONNRESET/)
+})
+
+test('only the allowed UDP clients are forwarded, each with its own state, which ends with the socket', async (t) => {
+  const env = new SimulatedEnv()
+  const container = createSocket('udp4').bind(0, host)
+  const clients = ['127.0.0.2', host, host].map((address) => createSocket('udp4').bind(0, address))
+  t.after(() => [container, ...clients].forEach((one) => one.close()))
+  await Promise.all([container, ...clients].map((one) => once(one, 'listening')))
+  const to = { host, port: container.address().port }
+  const socket = await openForwarding(env, { protocol: 'udp', address: host, port: 0, to, onlyFrom: host })
+  const received = new Map<number, string>()
+  container.on('message', (message, { port }) => received.set(port, message.toString()))
+  for (const [at, client] of clients.entries()) client.send(`${at}`, socket.port, host)
+  await eventually('the datagrams', () => received.size >= 2)
+  socket.close()
+  assert.deepEqual([[...received.values()].toSorted(), env.nextDueMs()], [['1', '2'], undefined])
 })

@@ -25,3 +25,12 @@ test('invalid addresses and duplicate keys of peers are dropped, and the rest is
     ['thief', 'zone', 'twin'],
   )
 })
+
+test('simulated nodes and nodes without keys are kept as they are, also before this node is listed', () => {
+  const rows = [
+    { id: 'simulated', index: 2, addr: '', simulated: true as const },
+    { id: 'plain', index: 3, addr: '10.0.0.3' },
+  ]
+  const nodes = new Map(rows.map((row) => [row.id, row]))
+  assert.deepEqual(usableNodes({ nodeId: 'self', nodes }), { nodes, faults: [] })
+})

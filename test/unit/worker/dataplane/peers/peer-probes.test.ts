@@ -1,7 +1,12 @@
 import assert from 'node:assert/strict'
+import { fstatSync, openSync } from 'node:fs'
+import { constants } from 'node:os'
 import { test, type TestContext } from 'node:test'
+import { silentLog } from '../../../../../src/env/log.js'
 import { PeerProbes, type Probe } from '../../../../../src/worker/dataplane/peers/peer-probes.js'
 import type { NetworkTables } from '../../../../../src/model/data-path.js'
+import { loadLibc, SystemCallError } from '../../../../../src/worker/dataplane/netlink/libc.js'
+import { probeWith } from '../../../../../src/worker/dataplane/peers/probe.js'
 import { endpoint, networkTable, networkTables } from '../../../../lib/network-tables.js'
 import { SimulatedEnv } from '../../../../lib/simulated-env.js'
 
@@ -71,4 +76,108 @@ test('with many peers, each is probed less often', async (t) => {
   probes.update(tablesOf(1001))
   await env.advanceAsync(10_000)
   assert.equal(asked.length, 2000)
+})
+
+test('draining containers, local ones and those of unknown nodes cause no probes', (t) => {
+  const { probes } = start(t)
+  const endpoints = [1, 2, 3, 9].map((at) =>
+    endpoint(`t${at}`, [], { nodeId: `node-${at}`, serving: at !== 2 }),
+  )
+  probes.update({ ...networkTables([networkTable({ id: 'web' }, endpoints)]), nodes: tablesOf(3).nodes })
+  assert.deepEqual([...probes.probed], ['node-3'])
+})
+
+test('a peer is silent after exactly three timeouts, and remains so in new tables unless its index changes', (t) => {
+  const { env, dead, changes, probes } = start(t)
+  dead.add(2)
+  probes.update(tablesOf(2))
+  env.advance(2499)
+  assert.equal(changes.length, 0)
+  env.advance(1)
+  probes.update(tablesOf(2))
+  assert.deepEqual(changes, [['node-2']])
+  probes.update({ ...tablesOf(2), nodes: new Map([['node-2', { id: 'node-2', index: 7, addr: '' }]]) })
+  assert.deepEqual(changes, [['node-2'], []])
+})
+
+test('a change is reported also if the number of silent peers stays the same', (t) => {
+  const { env, dead, changes, probes } = start(t)
+  probes.update(tablesOf(4))
+  dead.add(2).add(4)
+  env.advance(5000)
+  dead.add(3)
+  env.advance(1500)
+  dead.delete(2)
+  env.advance(1000)
+  assert.deepEqual(changes, [
+    ['node-2', 'node-4'],
+    ['node-3', 'node-4'],
+  ])
+})
+
+test('every probe is closed, and no peer is skipped when they take turns', () => {
+  const env = new SimulatedEnv()
+  const [asked, open] = [new Set<number>(), new Set<number>()]
+  const probe: Probe = (index) => {
+    for (const set of [asked, open]) set.add(index)
+    return { state: () => 'responded', close: () => open.delete(index) }
+  }
+  const probes = new PeerProbes(env, probe, () => undefined)
+  probes.update(tablesOf(151))
+  env.advance(1000)
+  probes.close()
+  assert.deepEqual([asked.size, open.size, env.nextDueMs()], [150, 0, undefined])
+})
+
+test("a probe through libc connects to the peer's port 9, and a reset counts as a response", async () => {
+  const libc = await loadLibc()
+  const { EINPROGRESS, EALREADY, ECONNREFUSED, EHOSTUNREACH } = constants.errno
+  for (const [outcome, expected] of [
+    [0, 'responded'],
+    [-ECONNREFUSED, 'responded'],
+    [undefined, 'failed'],
+  ] as const) {
+    const results = [-EINPROGRESS, -EALREADY, outcome]
+    const opened: number[] = []
+    const socket = () => {
+      opened.push(openSync('/dev/null', 'r'))
+      return opened[0] ?? -1
+    }
+    const connect = (_: unknown, address: unknown) => {
+      assert.deepEqual(address, Buffer.from('02000009f000012c'.padEnd(32, '0'), 'hex'))
+      const result = results.shift()
+      if (result === undefined) throw new SystemCallError('connect', EHOSTUNREACH)
+      return result
+    }
+    const probe = probeWith({ ...libc, bind: (_, name) => (name === 'socket' ? socket : connect) })(300)
+    assert.deepEqual(
+      [probe.state(), probe.state(), probe.state(), opened.length],
+      ['pending', expected, expected, 1],
+    )
+    probe.close()
+    assert.throws(() => fstatSync(opened[0] ?? 0), /EBADF/)
+  }
+})
+
+test('a probe that gets no socket fails, but other errors are thrown', async () => {
+  const libc = await loadLibc()
+  const failingWith = (error: Error) => probeWith({ ...libc, bind: () => () => assert.fail(error) })(2)
+  const probe = failingWith(new SystemCallError('socket', constants.errno.EMFILE))
+  assert.equal(probe.state(), 'failed')
+  probe.close()
+  assert.throws(() => failingWith(new TypeError('a bug')), /a bug/)
+})
+
+test('the log names each peer when it becomes silent, but not when it recovers', (t) => {
+  const warn = t.mock.method(silentLog, 'warn')
+  const { env, dead, probes } = start(t)
+  probes.update(tablesOf(3))
+  for (const change of [() => dead.add(2), () => dead.add(3), () => dead.clear()]) {
+    change()
+    env.advance(5000)
+  }
+  assert.deepEqual(
+    warn.mock.calls.map((call) => call.arguments[0]),
+    [{ nodes: ['node-2'] }, { nodes: ['node-3'] }],
+  )
 })
