@@ -1,4 +1,3 @@
-import { hostPrefix } from '../addresses.js'
 import {
   linkWords,
   protocol,
@@ -162,18 +161,11 @@ function routeOf(route: JsonRecord, isHost: boolean): readonly (readonly [string
   const family = 'pref' in route || `${destination}${via}`.includes(':') ? 6 : 4
   return [
     [
-      routeKey(
-        destination === 'default' ? destination : plainPrefix(destination),
-        family,
-        text(route, 'table') || 'main',
-      ),
+      routeKey(destination, family, text(route, 'table') || 'main'),
       routeWords(text(route, 'dev'), via === '' ? undefined : via),
     ],
   ]
 }
-
-const plainPrefix = (destination: string) =>
-  destination.includes('/') ? destination : hostPrefix(destination)
 
 function forwardingOf(
   entry: JsonRecord,
