@@ -1,15 +1,20 @@
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { test, type TestContext } from 'node:test'
 import { ProgramError } from '../../../../src/worker/dataplane/apply/programs.js'
 import { chooseGatewayAddresses } from '../../../../src/worker/dataplane/attach/gateway-addresses.js'
 import { chooseHostPorts, type DesiredHostPort } from '../../../../src/worker/dataplane/attach/host-ports.js'
-import { NamedNamespaces } from '../../../../src/worker/dataplane/attach/named-namespaces.js'
+import {
+  NamedNamespaces,
+  type NamespaceSpec,
+} from '../../../../src/worker/dataplane/attach/named-namespaces.js'
 import { createVeth, removeVeth } from '../../../../src/worker/dataplane/attach/veth.js'
 import type { DataPath } from '../../../../src/worker/dataplane/interface.js'
 import type { LocalEndpoint } from '../../../../src/worker/dataplane/local-endpoint.js'
 import { NoDataPath } from '../../../../src/worker/dataplane/no-data-path.js'
+import { MemoryDataPath } from '../../../lib/memory-data-path.js'
 import { dualStackNetwork } from '../../../lib/network-tables.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { fakeRoot } from './fake-root.js'
 import { ScriptedPrograms } from './scripted-programs.js'
 
 const envChoosing = (choose: (bound: number) => number) =>
@@ -105,4 +110,103 @@ test("a task's namespace has an interface for each network, and a gateway unless
     await namespaces.remove(taskId)
   }
   assert.deepEqual([endpoints.size, open.size], [0, 0])
+})
+
+/** Returns the namespaces of a host with IPv6, and a function that builds one and returns the commands. */
+function tasks(t: TestContext) {
+  const [root, dataPath, programs] = [fakeRoot(t), new MemoryDataPath(), new ScriptedPrograms()]
+  root.write('/proc/net/if_inet6')
+  const namespaces = new NamedNamespaces(
+    envChoosing(() => 0),
+    dataPath,
+    programs,
+  )
+  const build = async (taskId: string, fields: Partial<NamespaceSpec> = {}) => {
+    await namespaces.build({ taskId, networks: [], isPublished: false, hostPorts: [], ...fields })
+    root.write(`/run/netns/sk-t-${taskId}`)
+    return programs.take().flatMap((call) => call.replace(/\b(sk[go])\w{12}\b/, '$1').split('\n'))
+  }
+  return { root, dataPath, programs, namespaces, build }
+}
+
+const attachment = (id: string, internal: boolean) => ({
+  network: { ...dualStackNetwork, id, internal, subnets: [] },
+  addresses: ['10.0.2.9/24'],
+})
+
+test('a task without networks gets only a gateway endpoint, with IPv6 if the host has it', async (t) => {
+  const { root, dataPath, build } = tasks(t)
+  assert.deepEqual(await build('a'), [
+    'ip netns delete sk-t-a',
+    'ip netns add sk-t-a',
+    'ip link add name skg up type veth peer name eth0 netns sk-t-a',
+    'ip -n sk-t-a -batch -',
+    'link set lo up',
+    'link set eth0 address 02:42:f2:00:00:02 up',
+    'addr add 242.0.0.2/16 dev eth0',
+    'addr add fd73:6b65:7000:2::2/64 dev eth0 nodad',
+    'route replace 0.0.0.0/0 via 242.0.0.1 dev eth0',
+    'route replace ::/0 via fd73:6b65:7000:2::1 dev eth0',
+  ])
+  root.remove('/proc/net/if_inet6')
+  await build('b')
+  const { device: _device, ...endpoint } = dataPath.attached.get('b.gateway') ?? {}
+  assert.deepEqual(endpoint, {
+    id: 'b.gateway',
+    networkId: 'gateway',
+    taskId: 'b',
+    sandbox: '/run/netns/sk-t-b',
+    mac: '02:42:f2:00:00:03',
+    addresses: ['242.0.0.3'],
+  })
+})
+
+test("a task's host port is not one that another task has", async (t) => {
+  const { dataPath, build } = tasks(t)
+  const hostPorts = [{ protocol: 'tcp', containerPort: 80, from: 80, to: 81 } as const]
+  await build('a')
+  for (const taskId of ['b', 'c']) await build(taskId, { hostPorts })
+  assert.deepEqual(
+    dataPath.endpoints().map((endpoint) => endpoint.hostPorts?.[0]?.hostPort),
+    [undefined, 80, 81],
+  )
+  await assert.rejects(build('d', { hostPorts }), /port is already allocated/)
+})
+
+test('a namespace is built again if its file or one of its endpoints is missing', async (t) => {
+  const { root, dataPath, programs, namespaces, build } = tasks(t)
+  assert.deepEqual(await namespaces.taskIds(), [])
+  const networks = [attachment('inner', true), attachment('outer', false)]
+  const added = async () => (await build('a', { networks })).filter((line) => line.startsWith('ip link add'))
+  const all = [
+    'ip link add name sko mtu 1450 netns sk-inner up type veth peer name eth0 mtu 1450 netns sk-t-a',
+    'ip link add name sko mtu 1450 netns sk-outer up type veth peer name eth1 mtu 1450 netns sk-t-a',
+    'ip link add name skg up type veth peer name eth2 netns sk-t-a',
+  ]
+  assert.deepEqual([await added(), await added()], [all, []])
+  root.move('/run/netns/sk-t-a', '/run/netns/sk-web')
+  assert.deepEqual(await added(), all)
+  dataPath.attached.delete('a.gateway')
+  assert.deepEqual([await added(), await namespaces.taskIds()], [all, ['a']])
+
+  const closed = t.mock.method(dataPath, 'closeNetwork')
+  await namespaces.remove('a')
+  assert.deepEqual(
+    programs.take(/link delete/).map((call) => call.split(' link')[0]),
+    ['ip -n sk-inner', 'ip -n sk-outer', 'ip'],
+  )
+  assert.deepEqual(
+    closed.mock.calls.flatMap((call) => call.arguments),
+    ['inner', 'outer'],
+  )
+  programs.outputs['netns delete'] = failure('Device or resource busy')
+  await assert.rejects(namespaces.remove('a'), /busy/)
+  root.remove('/run/netns')
+  root.write('/run/netns')
+  await assert.rejects(namespaces.taskIds(), { code: 'ENOTDIR' })
+})
+
+test('a node that has used all gateway addresses says so', () => {
+  const all = Object.assign(new Set<string>(), { has: () => true })
+  assert.throws(() => chooseGatewayAddresses(new SimulatedEnv(), all), /no address left in 242.0.0.0\/16/)
 })

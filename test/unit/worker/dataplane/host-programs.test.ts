@@ -1,12 +1,14 @@
 import assert from 'node:assert/strict'
 import { Server } from 'node:net'
 import { test } from 'node:test'
+import koffi from 'koffi'
 import { forgetConnections, forgetUnaccepted } from '../../../../src/worker/dataplane/apply/connections.js'
+import { DirectPrograms } from '../../../../src/worker/dataplane/apply/direct-programs.js'
 import { prepareForwarding } from '../../../../src/worker/dataplane/apply/forwarding.js'
 import { Iptables } from '../../../../src/worker/dataplane/apply/iptables.js'
 import { readKernel } from '../../../../src/worker/dataplane/apply/kernel.js'
 import { lockHostNetwork } from '../../../../src/worker/dataplane/apply/lock.js'
-import { ProgramError } from '../../../../src/worker/dataplane/apply/programs.js'
+import { HostPrograms, ProgramError } from '../../../../src/worker/dataplane/apply/programs.js'
 import { UdpFlows } from '../../../../src/worker/dataplane/apply/udp-flows.js'
 import { emptyNamespace } from '../../../../src/worker/dataplane/plan/desired.js'
 import { ScriptedPrograms } from './scripted-programs.js'
@@ -214,4 +216,107 @@ test("the host's kernel state contains only Skep's entries, and a namespace's st
     [own.links, own.addresses, own.neighbours, own.forwarding, own.sysctls].map(({ size }) => size),
     [2, 2, 2, 2, 0],
   )
+})
+
+test("a namespace's state omits automatic routes, and shows a link that learns as different", async () => {
+  const vxlan = { info_kind: 'vxlan', info_data: { id: 7, port: 4789, local6: 'fd00::1', learning: true } }
+  const links = [
+    null,
+    { ifname: 'vx0', address: 'MAC', linkinfo: vxlan },
+    { ifname: 'sko1', linkinfo: { info_kind: 'veth' } },
+  ]
+  const routes = [
+    { dst: '10.0.2.0/24', protocol: 'kernel' },
+    { dst: 'fd00::/64', protocol: 'ra' },
+    { dst: '10.0.3.0/24', protocol: 'boot' },
+    { dst: 'default' },
+    { dst: 'default', pref: 'medium' },
+  ].map((route) => ({ type: 'unicast', dev: 'vx0', ...route }))
+  const programs = new ScriptedPrograms({
+    '-batch': ['Warning', JSON.stringify(links), JSON.stringify(routes)].join('\n'),
+    '-6 rule show': '[{"priority":1,"protocol":"83"}]',
+    fdb: '\n',
+    sysctl: 'net.a = 1 \n',
+  })
+  const { entries } = await readKernel(programs, 'sk-a', ['net.a'])
+  assert.deepEqual(programs.take(), [
+    'ip -n sk-a -j -d -batch -\naddr show\nroute show table all\nneigh show nud permanent\nrule show',
+    'ip -n sk-a -j -d -6 rule show',
+    'bridge -n sk-a -j fdb show',
+    'nsenter --net=/run/netns/sk-a sh -c sysctl "$@" 2>/dev/null || true sh net.a',
+  ])
+  assert.deepEqual(
+    Object.values(entries).flatMap((entry: Map<string, string>) => [...entry]),
+    [
+      ['vx0', 'address MAC type vxlan id 7 dstport 4789 local fd00::1 nolearning learning'],
+      ['vx0', ''],
+      ['net.a', '1'],
+      ['10.0.3.0/24 table main', 'dev vx0'],
+      ['0.0.0.0/0 table main', 'dev vx0'],
+      ['::/0 table main', 'dev vx0'],
+      ['fwmark 0x0/0x0 pref 1 nop', ''],
+    ],
+  )
+  await readKernel(programs, undefined, [])
+  assert.equal(programs.take(/route show table all proto 83\n/).length, 1)
+})
+
+test('an iptables rule matches its listing, which has more words in another order', async () => {
+  const programs = new ScriptedPrograms({
+    'iptables -w': '-A INPUT -d 242.0.0.1/32 -p udp -m udp --dport 53 -j ACCEPT\n-A INPUT -p tcp -j ACCEPT',
+  })
+  const rule = (family: 4 | 6, text: string) =>
+    ({ family, chain: 'INPUT', position: 'last', rule: text }) as const
+  const desired = [
+    rule(4, '-p udp -d 242.0.0.1 --dport 53 -j ACCEPT'),
+    rule(4, '-p tcp -m tcpmss -j ACCEPT'),
+    rule(6, '-j ACCEPT'),
+  ]
+  assert.deepEqual(await new Iptables(programs).differences(desired), [
+    'missing iptables rule INPUT -p tcp -m tcpmss -j ACCEPT',
+    'missing ip6tables rule INPUT -j ACCEPT',
+  ])
+})
+
+test("a UDP destination concerns only its family's flows, and addresses are read only if its port has flows", async () => {
+  const programs = new ScriptedPrograms({
+    '-L -f ipv6': 'udp src=fd00::9 dst=fd00::1 sport=40000 dport=53 src=fd00::1 dst=fd00::9\n',
+    '-o addr show': '2: eth0    inet6 fd00::1/64 scope global',
+  })
+  const commands = async (port4: number, port6: number) => {
+    const udpDestinations = [
+      { family: 'ipv4', port: port4 } as const,
+      { family: 'ipv6', port: port6 } as const,
+    ]
+    await new UdpFlows(undefined, programs).update({ ...emptyNamespace, udpDestinations })
+    return programs.take()
+  }
+  const listings = ['conntrack -L -f ipv4 -p udp', 'conntrack -L -f ipv6 -p udp']
+  assert.deepEqual(await commands(53, 54), listings)
+  assert.deepEqual(await commands(54, 53), [
+    ...listings,
+    'ip -o addr show',
+    'conntrack -D -f ipv6 -p udp --orig-dst fd00::1 --reply-src fd00::1 --orig-port-dst 53',
+  ])
+})
+
+test('programs also run on a host where koffi does not load', async (t) => {
+  t.mock.method(koffi, 'load', () => assert.fail('no binary for this processor'))
+  const scripted = new ScriptedPrograms()
+  await new DirectPrograms(scripted).run('ip', ['link', 'set', 'a', 'up'])
+  assert.deepEqual(scripted.take(), ['ip link set a up'])
+
+  const programs = new HostPrograms()
+  const large = 'x'.repeat(2_000_000)
+  assert.ok((await programs.run('cat', [], large)) === large)
+  await assert.rejects(programs.run('sh', ['-c', 'exit 3'], large), {
+    exitCode: 3,
+    message: /: exit code 3$/,
+  })
+  // The result does not wait for the program's child, which keeps the pipes open.
+  await assert.rejects(
+    programs.run('sh', ['-c', '(sleep 20; echo late >&2) & kill -KILL $$']),
+    /killed by SIGKILL$/,
+  )
+  await assert.rejects(programs.run('skep-missing', []), { isMissing: true })
 })

@@ -21,11 +21,11 @@ import {
   type EntryEvent,
   type LinkEvent,
 } from '../../../../src/worker/dataplane/watch/route-events.js'
+import { messageOf } from './fake-netlink.js'
 
 /** The kernel reports a change in the format of the request that made it. */
 function eventOf(command: string, device = /dev (\S+)/.exec(command)?.[1] ?? '') {
-  const request = parseIpCommand(command)?.request({ index: 5, namespaceFd: () => 9 }) ?? assert.fail(command)
-  const [message = assert.fail()] = decodeMessages(encodeMessage(request, 1))
+  const [message = assert.fail()] = decodeMessages(encodeMessage(messageOf(command), 1))
   return routeEventOf(message, (index) => (index === 5 ? device : ''))
 }
 
@@ -97,6 +97,49 @@ test('a link event reports the carrier, and a deleted link is down', () => {
   )
   const running = link({ index: 0, name: '', mtu: '0' })
   assert.deepEqual([added, deleted], [running, { ...running, isDeleted: true, isUp: false }])
+})
+
+test('events that no plan can contain are ignored', () => {
+  /** Decodes the message of a command after one of its bytes has changed. */
+  const changed = (command: string, at: number, value: number) => {
+    const message = messageOf(command)
+    message.payload.writeUInt8(value, at)
+    return routeEventOf({ ...message, sequence: 0 }, () => 'a')
+  }
+  const [bridgeFamily, otherFamily, linkScope] = [7, 128, 253]
+  assert.equal(changed('link set a up', 0, bridgeFamily), undefined)
+  assert.equal(changed('addr replace 10.0.0.1/24 dev a', 0, otherFamily), undefined)
+  assert.equal(changed('addr replace fe80::1/64 dev a', 3, linkScope), undefined)
+  assert.equal(changed('route replace 10.0.0.0/24 table main dev a', 0, otherFamily), undefined)
+  assert.equal(eventOf(`fdb replace ${mac} dev a self`), undefined)
+  // A neighbour that the kernel has learned (NUD_REACHABLE) is not Skep's.
+  assert.deepEqual(changed(`neigh replace 10.0.0.2 dev a lladdr ${mac} nud permanent`, 8, 2), {
+    kind: 'neighbours',
+    key: '10.0.0.2 dev a',
+    value: undefined,
+    device: 'a',
+  })
+})
+
+test('an event may lack attributes: a route without a destination is the default route', () => {
+  const decode = (type: number, ...parts: Buffer[]) =>
+    routeEventOf({ type, flags: 0, sequence: 0, payload: Buffer.concat(parts) }, () => '')
+  const header = Buffer.alloc(12).fill(2, 0, 1)
+  const foreign = { device: '', origin: 'foreign' }
+  assert.deepEqual(decode(25, header, encodeAttribute(15, 254)), {
+    ...foreign,
+    kind: 'routes',
+    key: '0.0.0.0/0 table main',
+    value: undefined,
+  })
+  assert.deepEqual(decode(32, header), {
+    ...foreign,
+    kind: 'rules4',
+    key: 'fwmark 0x0/0x0 pref 0 nop',
+    value: '',
+  })
+  const vxlan = decode(16, Buffer.alloc(16), encodeAttribute(18, [encodeAttribute(1, 'vxlan')]))
+  assert.match(vxlan?.kind === 'link' ? `${vxlan.words}` : '', /id 0 dstport 0 .* learning$/)
 })
 
 test('routing rules and device settings are decoded', () => {
@@ -181,6 +224,17 @@ test('events count as drift only if the kernel ends up different from what Skep 
     ['mtus', true, { ...bridge, mtu: '1400' }],
     ['links', true, { ...bridge, isDeleted: true }],
     ['links', true, { ...bridge, name: 'renamed' }],
+    ['routes', true, link({ name: 'renamed' })],
+    [undefined, true, link({ name: 'skg1', mtu: '1400' })],
+    [undefined, true, 'addr del 10.0.0.1/32 dev skg2'],
+    [undefined, true, 'route replace 242.0.0.2/32 table main dev skg1 proto 2'],
+    ['routes', true, 'route replace 242.0.0.3/32 table main dev skg2 proto 83', link({ isUp: false })],
+    [
+      'neighbours',
+      true,
+      `neigh replace 10.0.0.1 dev skg1 lladdr ${mac} nud permanent`,
+      link({ isUp: false }),
+    ],
   ]
   for (const [expected, ...args] of cases) assert.equal(drift(...args), expected, JSON.stringify(args))
 })
@@ -194,6 +248,7 @@ test("only changes of the host's own links, addresses and routes concern its rou
   )
   assert.ok(changesUplink(eth0, { ...eth0, isRunning: false }))
   assert.ok(!changesUplink(eth0, undefined))
+  assert.ok(changesUplink(link({ name: 'myveth' }), eth0))
   for (const name of ['veth1', 'skc1', 'skg1']) assert.ok(!changesUplink(link({ name }), eth0))
 
   const routing = new HostRouting()
@@ -232,6 +287,11 @@ test("an nftables event concerns Skep's iptables rules, another firewall, or nei
       [false, true, 6, 2, 'filter', 'myForward'],
       [false, true, 6, 1, 'filter', 'FORWARD'],
       [false, false, 9, 1, 'filter'],
+      [false, true, 6, 2, 'filter2', 'FORWARD'],
+      [false, false, 6, 2, 'filter', 'INPUT_direct'],
+      [false, false, 6, 2, 'filter', 'FORWARD_direct'],
+      [true, false, 6, 2, 'filter', 'INPUT'],
+      [false, false, 6, 1, 'skep_probe', 'sk_in'],
       [false, false, 6, 1, 'skep', 'sk_in'],
       [false, true, 6, 1, 'skeptic', 'sk_in'],
     ]

@@ -1,6 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { changesBetween } from '../../../../src/worker/dataplane/apply/compare.js'
+import {
+  addressOfHostRoute,
+  changesBetween,
+  differences,
+  withoutDevices,
+} from '../../../../src/worker/dataplane/apply/compare.js'
 import { desiredEntries } from '../../../../src/worker/dataplane/apply/entries.js'
 import { KnownEntries } from '../../../../src/worker/dataplane/apply/known-entries.js'
 import { routeTo } from '../../../../src/worker/dataplane/plan/mesh-nodes.js'
@@ -87,4 +92,81 @@ test('deleting a device removes only its own entries', () => {
   const known = knowing(plan([first, other]))
   known.dropDevice('skg1')
   assert.deepEqual(known.entries, desiredEntries(plan([other])))
+})
+
+test('an entry whose value changes is replaced in place', () => {
+  const entries = (mtu: number, last: number) =>
+    desiredEntries({
+      ...plan([], { ...vxlan(1), mtu }),
+      sysctls: { 'net.ipv6.neigh.default.a': `${last}`, 'net.ipv6.neigh.skmesh.a': `${last}` },
+      routes: [{ destination: 'default', family: 4, device: 'skmesh', via: `10.0.0.${last}` }],
+      neighbours: [{ device: 'skmesh', address: '10.0.0.9', mac: `0${last}` }],
+      forwarding: [{ device: 'skmesh', mac: '09', destination: `10.0.0.${last}` }],
+    })
+  const nothing = { ip: [], bridge: [], rules4: [], rules6: [] }
+  assert.deepEqual(changesBetween(entries(1450, 1), entries(1400, 2)), {
+    sysctls: ['net.ipv6.neigh.default.a=2'],
+    deviceSysctls: ['net.ipv6.neigh.skmesh.a=2'],
+    deletedLinks: [],
+    newLinks: [],
+    add: {
+      ...nothing,
+      ip: [
+        'link set skmesh mtu 1400',
+        'neigh replace 10.0.0.9 dev skmesh lladdr 02 nud permanent',
+        'route replace 0.0.0.0/0 table main via 10.0.0.2 dev skmesh onlink proto 83',
+      ],
+      bridge: ['fdb replace 09 dev skmesh dst 10.0.0.2 self permanent'],
+    },
+    remove: nothing,
+    gone: [],
+  })
+})
+
+test('a device is brought up before it gets an address or a route, and so is a new link', () => {
+  const raised = (desired: DesiredNamespace) =>
+    changesBetween(desiredEntries(plan([])), desiredEntries(desired)).add.ip.filter((line) =>
+      line.endsWith(' up'),
+    )
+  assert.deepEqual(raised(plan([{ routes: [routeTo('242.0.0.2', 'skg1')] }])), ['link set skg1 up'])
+  assert.deepEqual(raised(plan([{ addresses: [{ device: 'skg2', address: '::1/128' }] }])), [
+    'link set skg2 up',
+  ])
+  assert.deepEqual(raised(plan([], vxlan(2))), ['link set skmesh up'])
+})
+
+test('without a device, the entries are those of a plan that never had it', () => {
+  const rest = {
+    ...plan([first], { kind: 'bridge', name: 'skhost' }),
+    sysctls: { 'net.ipv4.ip_forward': '1' },
+  }
+  const all = { ...rest, links: [...rest.links, vxlan(1)], groups: [first, remote] }
+  assert.deepEqual(withoutDevices(desiredEntries(all), new Set(['skmesh'])), desiredEntries(rest))
+})
+
+test('each kind of entry has a name in the differences', () => {
+  const rules = ([4, 6] as const).map(
+    (family) => ({ family, priority: 1, mark: 0, mask: 0, action: 'nop' }) as const,
+  )
+  const desired = desiredEntries({ ...plan([first], { kind: 'bridge', name: 'skhost' }), rules })
+  assert.deepEqual(differences(desiredEntries(emptyNamespace), desired), [
+    'missing link skhost type bridge',
+    'missing MTU skhost 1500',
+    'missing sysctl net.ipv4.conf.skg1.rp_filter 2',
+    'missing address 242.0.0.1/32 dev skg1',
+    'missing route 242.0.0.2/32 table main dev skg1',
+    'missing neighbour 242.0.0.2 dev skg1 lladdr 02:42:00:00:00:01',
+    'missing IPv4 rule fwmark 0x0/0x0 pref 1 nop',
+    'missing IPv6 rule fwmark 0x0/0x0 pref 1 nop',
+  ])
+})
+
+test('only a host route in the main table stands for a container', () => {
+  const keys = [
+    '10.0.0.2/32 table main',
+    'fd00::2/128 table main',
+    '10.0.0.0/24 table main',
+    '10.0.0.3/32 table 9',
+  ]
+  assert.deepEqual(keys.flatMap(addressOfHostRoute), ['10.0.0.2', 'fd00::2'])
 })

@@ -1,10 +1,17 @@
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { test, type TestContext } from 'node:test'
 import { Namespace } from '../../../../src/worker/dataplane/apply/namespace.js'
 import { ProgramError, type Programs } from '../../../../src/worker/dataplane/apply/programs.js'
+import { freeVxlanId } from '../../../../src/worker/dataplane/apply/vxlan-owner.js'
 import { nftChain } from '../../../../src/worker/dataplane/plan/nft.js'
-import type { DesiredNamespace, DesiredRoute } from '../../../../src/worker/dataplane/plan/desired.js'
+import {
+  emptyNamespace,
+  type DesiredNamespace,
+  type DesiredRoute,
+} from '../../../../src/worker/dataplane/plan/desired.js'
 import { silentLog } from '../../../../src/env/log.js'
+import { fakeRoot } from './fake-root.js'
+import { ScriptedPrograms } from './scripted-programs.js'
 
 /** A fake kernel with one device. It accepts every command, unless a test makes one fail once. */
 class FakePrograms implements Programs {
@@ -151,4 +158,318 @@ test('a peer that bridge refuses does not affect the others', async () => {
   assert.deepEqual(namespace.refused, ['cannot add the way to another node: bridge: Invalid argument'])
   await namespace.repair(desired([], 11))
   assert.deepEqual(namespace.refused, [])
+})
+
+const failure = (stderr: string) => new ProgramError('program', '', 1, stderr)
+const path = '/run/netns/sk-a'
+const enter = `nsenter --net=${path}`
+const mac = '02:53:00:00:00:0a'
+const vxlanWords = `address ${mac} type vxlan id 7 dstport 4789 local 10.77.0.1 nolearning`
+const rule = { priority: 500, mark: 1, mask: 3 }
+const overlay: DesiredNamespace = {
+  name: 'sk-a',
+  links: [{ kind: 'vxlan', name: 'vx0', vxlanId: 7, port: 4789, local: '10.77.0.1', mac, mtu: 1450 }],
+  sysctls: { 'net.ipv4.conf.vx0.rp_filter': '2', 'net.ipv4.conf.all.rp_filter': '0' },
+  addresses: ['10.0.2.1/32', 'FD00:0::1/128'].map((address) => ({ device: 'vx0', address })),
+  routes: [{ destination: 'default', family: 6, device: 'vx0', via: 'FD00::2', table: 9 }],
+  neighbours: [{ device: 'vx0', address: '240.0.0.2', mac: mac.toUpperCase() }],
+  forwarding: [{ device: 'vx0', mac: mac.toUpperCase(), destination: '10.77.0.2' }],
+  rules: [
+    { ...rule, family: 4, action: { table: 9 } },
+    { ...rule, family: 4, action: 'nop' },
+    { ...rule, family: 6, action: { goto: 600 }, not: true },
+  ],
+  nftables: nftChain('sk_in', []),
+  broadcast: nftChain('sk_copy', []),
+}
+
+/** Returns the output of the `ip` batch that reads a namespace. */
+const listing = (links: object[], routes: object[] = [], rules: object[] = []) =>
+  [links, routes, [], rules].map((list) => JSON.stringify(list)).join('\n')
+const bridge = (ifname: string) => ({ ifname, mtu: 1500, linkinfo: { info_kind: 'bridge' } })
+const hostRoute = (dst: string, dev: string) => ({ type: 'unicast', dst, dev })
+
+/** Returns the namespace `sk-a`, which does not exist yet. Its programs create and mount the namespace's file. */
+function named(t: TestContext, log = silentLog) {
+  const [root, programs] = [fakeRoot(t), new ScriptedPrograms()]
+  root.write('/run/netns/other')
+  const run: Programs['run'] = (program, args, input) => {
+    if (args.join(' ') === 'netns add sk-a') root.write(path, 'namespace')
+    // Like `mount`, this fails if the file is missing.
+    if (program === 'mount') root.write(path, `${root.read(path)}namespace`)
+    return programs.run(program, args, input)
+  }
+  const namespace = new Namespace('sk-a', { run }, log)
+  t.after(() => namespace.close())
+  return { root, programs, namespace }
+}
+
+test('a new namespace is filled without reading it: devices, then entries, then rules', async (t) => {
+  const { programs, namespace } = named(t)
+  assert.deepEqual(namespace.applied, { entries: undefined, transactions: 0 })
+  assert.deepEqual(await namespace.differences(overlay), ['missing namespace sk-a'])
+  assert.deepEqual(await namespace.repair(overlay), [])
+  assert.deepEqual(programs.take().join('\n').split('\n'), [
+    'ip netns add sk-a',
+    `${enter} sysctl -q -w net.ipv4.conf.all.rp_filter=0`,
+    `ip link add vx0 netns sk-a ${vxlanWords}`,
+    'ip -n sk-a -force -batch -',
+    'link set vx0 up',
+    'link set vx0 mtu 1450',
+    'addr replace 10.0.2.1/32 dev vx0',
+    'addr replace fd00::1/128 dev vx0 nodad',
+    `neigh replace 240.0.0.2 dev vx0 lladdr ${mac} nud permanent`,
+    'route replace ::/0 table 9 via fd00::2 dev vx0 onlink proto 83',
+    'ip -n sk-a -force -batch -',
+    'rule add fwmark 0x1/0x3 pref 500 table 9 protocol 83',
+    'rule add fwmark 0x1/0x3 pref 500 nop protocol 83',
+    'ip -n sk-a -6 -force -batch -',
+    'rule add not fwmark 0x1/0x3 pref 500 goto 600 protocol 83',
+    'bridge -n sk-a -force -batch -',
+    `fdb replace ${mac} dev vx0 dst 10.77.0.2 self permanent`,
+    `${enter} sysctl -q -w net.ipv4.conf.vx0.rp_filter=2`,
+    ...`${enter} nft -f -\ntable inet skep {\n${overlay.nftables}}`.split('\n'),
+    ...`${enter} nft -f -\ntable ip skep {\n${overlay.broadcast}}`.split('\n'),
+  ])
+  assert.equal(namespace.applied.transactions, 2)
+  assert.equal(namespace.lacks('vx0'), false)
+})
+
+test('entries that leave the plan are deleted, and a deleted link takes its entries with it', async (t) => {
+  const { programs, namespace } = named(t)
+  await namespace.apply(overlay)
+  programs.take()
+  const bare = { ...emptyNamespace, nftables: overlay.nftables }
+  await namespace.apply({ ...bare, links: overlay.links })
+  assert.deepEqual(programs.take().join('\n').split('\n'), [
+    'ip -n sk-a -force -batch -',
+    'route del ::/0 table 9 via fd00::2 dev vx0 onlink',
+    'neigh del 240.0.0.2 dev vx0',
+    'addr del 10.0.2.1/32 dev vx0',
+    'addr del fd00::1/128 dev vx0',
+    'bridge -n sk-a -force -batch -',
+    `fdb del ${mac} dev vx0 self`,
+    'ip -n sk-a -force -batch -',
+    'rule del fwmark 0x1/0x3 pref 500 table 9 protocol 83',
+    'rule del fwmark 0x1/0x3 pref 500 nop protocol 83',
+    'ip -n sk-a -6 -force -batch -',
+    'rule del not fwmark 0x1/0x3 pref 500 goto 600 protocol 83',
+  ])
+  await namespace.apply({ ...overlay, rules: [] })
+  programs.take()
+  await namespace.apply(bare)
+  assert.deepEqual(programs.take(), ['ip -n sk-a -force -batch -\nlink del vx0'])
+})
+
+test("a namespace's deleted or unmounted file is restored from the open one", async (t) => {
+  const { root, programs, namespace } = named(t)
+  await namespace.apply(emptyNamespace)
+  assert.deepEqual([await namespace.repair(emptyNamespace), programs.take(/^mount/)], [[], []])
+  root.remove(path)
+  assert.deepEqual(await namespace.repair(emptyNamespace), ['missing namespace sk-a'])
+  assert.match(
+    programs.take().join('\n'),
+    /^mount --no-canonicalize --bind \/proc\/\d+\/fd\/\d+ \S+sk-a\n.*-batch/,
+  )
+  root.write(path, 'an ordinary file')
+  await namespace.apply(emptyNamespace)
+  assert.deepEqual([programs.take(/^mount/).length, root.openFiles().length], [1, 1])
+  await namespace.close()
+  assert.deepEqual(root.openFiles(), [])
+  root.remove(path)
+  root.write(`${path}/folder`)
+  await assert.rejects(namespace.apply(emptyNamespace), { code: 'EISDIR' })
+})
+
+test('a namespace is removed after its links, and a missing one needs no command', async (t) => {
+  const { root, programs, namespace } = named(t)
+  const removal = async () => {
+    programs.take()
+    await namespace.remove()
+    assert.deepEqual([root.openFiles(), namespace.applied.entries], [[], undefined])
+    return programs.take(/^(?![^]*show)/)
+  }
+  await namespace.apply(emptyNamespace)
+  programs.outputs['addr show'] = listing([bridge('gw0'), { ifname: 'lo' }])
+  assert.deepEqual(await removal(), ['ip -n sk-a -force -batch -\nlink del gw0', 'ip netns del sk-a'])
+  await namespace.apply(emptyNamespace)
+  root.remove(path)
+  assert.deepEqual(await removal(), [])
+})
+
+test("the host loses only Skep's devices, routing rules, table and iptables rules", async () => {
+  const programs = new ScriptedPrograms({
+    'addr show': listing(
+      ['eth0', 'skhost', 'skwg', 'skwg12', 'skg1', 'skhost2', 'myskg'].map((ifname) => ({ ifname })),
+      [],
+      [{ priority: 1, protocol: '83' }, { priority: 2 }],
+    ),
+    'iptables -w': '-A FORWARD -i skg+ -j ACCEPT',
+  })
+  await new Namespace(undefined, programs, silentLog).remove()
+  assert.deepEqual(programs.take(/^(?![^]*(show|-S))/), [
+    'ip -force -batch -\nlink del skhost\nlink del skwg\nlink del skwg12\nlink del skg1',
+    'ip -force -batch -\nrule del fwmark 0x0/0x0 pref 1 nop protocol 83',
+    'nft -f -\ntable inet skep\ndelete table inet skep',
+    'iptables-restore --noflush -w 10\n*filter\n-D FORWARD -i skg+ -j ACCEPT\nCOMMIT',
+  ])
+})
+
+test('a repair reports and fixes what others have changed, and a comparison only reports it', async () => {
+  const plan: DesiredNamespace = {
+    ...desired([route(2)], 11),
+    sysctls: { 'net.ipv4.ip_forward': '1' },
+    iptables: [{ family: 4, chain: 'FORWARD', position: 'last', rule: '-i skg+ -j ACCEPT' }],
+    broadcast: nftChain('sk_copy', []),
+  }
+  const programs = new ScriptedPrograms({
+    'addr show': listing([{ ifname: 'skg1' }], [hostRoute('242.0.0.9', 'skg1')]),
+    'sh net.ipv4.ip_forward': 'net.ipv4.ip_forward = 0',
+    unshare: nftChain('sk_any', []),
+  })
+  const namespace = new Namespace(undefined, programs, silentLog)
+  assert.deepEqual(await namespace.repair(plan), [])
+  // An earlier skepd may have sent connections to the address of the old route.
+  assert.deepEqual(programs.take(/DROP|^conntrack/), [
+    'iptables -w 10 -P FORWARD DROP',
+    'conntrack -D -f ipv4 --reply-src 242.0.0.9',
+  ])
+  const expected = [
+    'changed sysctl net.ipv4.ip_forward 1',
+    'missing route 242.0.0.2/32 table main dev skg1',
+    'foreign route 242.0.0.9/32 table main dev skg1',
+    'missing nftables table inet skep',
+    'missing nftables table ip skep',
+    'missing iptables rule FORWARD -i skg+ -j ACCEPT',
+  ]
+  const changes = /DROP|^conntrack|-restore|-force|^sysctl|^nft -f/
+  assert.deepEqual(await namespace.differences({ ...plan, isIncomplete: true }), [])
+  assert.deepEqual([await namespace.differences(plan), programs.take(changes)], [expected, []])
+  assert.deepEqual(await namespace.repair(plan), expected)
+  assert.deepEqual(
+    programs.take(changes).map((call) => call.split(' ')[0]),
+    ['iptables-restore', 'sysctl', 'ip', 'nft', 'ip', 'nft'],
+  )
+})
+
+test('a repair that finds nothing changes nothing, even if the plan has dropped a sysctl', async () => {
+  const plan = { ...desired([], 11), udpDestinations: [{ family: 'ipv4', port: 53 } as const] }
+  const programs = new ScriptedPrograms({ 'sh net.a': 'net.a = 1', 'list table': plan.nftables })
+  const namespace = new Namespace(undefined, programs, silentLog)
+  await namespace.apply({ ...plan, sysctls: { 'net.a': '1' } })
+  programs.take()
+  assert.deepEqual([await namespace.repair(plan), await namespace.differences(plan)], [[], []])
+  assert.deepEqual(programs.take(/^(nft -f|iptables|conntrack)/), [])
+  for (const doubt of [async () => namespace.doubtRules(), () => namespace.remove()]) {
+    await doubt()
+    await namespace.apply(plan)
+    assert.deepEqual(programs.take(/^conntrack/), ['conntrack -L -f ipv4 -p udp'])
+  }
+})
+
+test("an incomplete plan removes nothing, and keeps an earlier skepd's rules", async () => {
+  const programs = new ScriptedPrograms({
+    'addr show': listing([bridge('skhost'), bridge('skmesh')], [hostRoute('242.0.0.9', 'skhost')]),
+  })
+  const namespace = new Namespace(undefined, programs, silentLog)
+  const links = ['skmesh', 'skg9'].flatMap((name) => overlay.links.map((link) => ({ ...link, name })))
+  const plan = { ...desired([], 11), links, isIncomplete: true }
+  programs.outputs['list table'] = nftChain('sk_old', [])
+  await namespace.apply(plan)
+  assert.deepEqual(programs.take(/ del |^nft -f/), ['ip -force -batch -\nlink del skmesh'])
+  assert.equal(namespace.applied.entries, undefined)
+  programs.outputs['list table'] = failure('No such file or directory')
+  await namespace.apply(plan)
+  assert.equal(programs.take(/^nft -f/).length, 1)
+})
+
+test('only the failure of a program makes skepd read the kernel again', async () => {
+  const programs = new ScriptedPrograms()
+  const namespace = new Namespace(undefined, programs, silentLog)
+  await namespace.apply(desired([], 11))
+  programs.take()
+  programs.outputs['nft -f'] = new RangeError('a bug')
+  await assert.rejects(namespace.apply(desired([], 12)), RangeError)
+  assert.deepEqual(programs.take(/show/), [])
+})
+
+test('a refused peer is logged once and is not drift, but any other missing peer is', async (t) => {
+  const warnings: object[] = []
+  const { programs, namespace } = named(t, { ...silentLog, warn: (fields) => warnings.push(fields) })
+  const forwarding = [2, 3, 4].map((at) => ({ device: 'a', mac: `0${at}`, destination: `10.77.0.${at}` }))
+  const plan = { ...emptyNamespace, forwarding }
+  await namespace.apply(emptyNamespace)
+  Object.assign(programs.outputs, {
+    'addr show': listing([{ ifname: 'a' }]),
+    '10.77.0.2': failure('no\nexpected any of\n  the input  \n^^^'),
+    '10.77.0.3': failure(`no\n${'x'.repeat(200)}`),
+  })
+  await namespace.apply(plan)
+  assert.deepEqual(await namespace.repair(plan), ['missing fdb entry 04 dev a dst 10.77.0.4'])
+  assert.deepEqual(warnings, [
+    { error: 'program: no: the input' },
+    { error: `program: no: ${'x'.repeat(120)}` },
+  ])
+  await namespace.remove()
+  assert.deepEqual(namespace.refused, [])
+  for (const error of [
+    new ProgramError('bridge', 'killed', undefined, ''),
+    Object.assign(new Error(), { exitCode: 1 }),
+  ]) {
+    programs.outputs['10.77.0.2'] = error
+    await assert.rejects(namespace.repair(plan), error)
+  }
+})
+
+const vxlanLine = (name: string, id: number) => `12: ${name}@if3: <UP> \\ vxlan id ${id} local 10.77.0.1\n`
+
+test('a link whose VXLAN ID is taken is created again once the ID is free', async (t) => {
+  const { programs, namespace } = named(t)
+  const attempts = async (error: RegExp, plan = overlay) => {
+    await assert.rejects(namespace.repair(plan), error)
+    return programs.take(/^ip link (add|del)/).map((call) => call.split(' ', 4).join(' '))
+  }
+  programs.outputs['link add'] = failure('File exists')
+  programs.outputs['sysctl -q'] = failure('an earlier error')
+  // Skep's own error wins, because it has advice.
+  assert.deepEqual(await attempts(/VXLAN id 7 is in use/), ['ip link add vx0'])
+  programs.outputs['sysctl -q'] = ''
+  Object.assign(programs.outputs, { [`${enter} ip`]: '', 'show type vxlan': vxlanLine('skmesh', 7) })
+  assert.deepEqual(await attempts(/File exists/), [
+    'ip link add vx0',
+    'ip link del skmesh',
+    'ip link add vx0',
+  ])
+  assert.deepEqual(await attempts(/File exists/, { ...overlay, links: [{ kind: 'bridge', name: 'gw0' }] }), [
+    'ip link add gw0',
+  ])
+  programs.outputs['link add'] = failure('not supported')
+  assert.deepEqual(await attempts(/not supported/), ['ip link add vx0'])
+})
+
+test("a VXLAN ID is freed only if it belongs to Skep's leftovers, and otherwise its owner is named", async (t) => {
+  const root = fakeRoot(t)
+  const show = 'ip -d -o link show type vxlan'
+  const programs = new ScriptedPrograms({
+    [`netns/other ${show}`]: vxlanLine('vx0', 1),
+    [`sk-old ${show}`]: vxlanLine('vx9', 11) + vxlanLine('vx0', 1),
+    [`sk-used ${show}`]: vxlanLine('vx0', 2),
+    [`netns/1-abc ${show}`]: vxlanLine('vxlan0', 3),
+    [show]: vxlanLine('flannel', 4),
+  })
+  const free = (id: number) => freeVxlanId(programs, id, new Set(['sk-used']))
+  await assert.rejects(free(4), /VXLAN id 4 is in use by device flannel of the host: remove it/)
+  for (const name of ['netns/other', 'netns/sk-old', 'netns/sk-used', 'docker/netns/1-abc'])
+    root.write(`/run/${name}`)
+  await assert.rejects(free(2), /by the network of namespace sk-used:/)
+  await assert.rejects(free(3), /by device vxlan0 of Docker's swarm mode, in \/run\/docker\/netns\/1-abc:/)
+  await assert.rejects(free(5), /by a device in another network namespace:/)
+  await free(1)
+  assert.deepEqual(programs.take(/ del /), [
+    'nsenter --net=/run/netns/sk-old ip link del vx0',
+    'ip netns del sk-old',
+  ])
+  root.remove('/run/netns')
+  root.write('/run/netns')
+  await assert.rejects(free(1), { code: 'ENOTDIR' })
 })

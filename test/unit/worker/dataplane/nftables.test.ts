@@ -95,3 +95,34 @@ test('a difference names the individual rule', () => {
   assert.deepEqual(objectDifferences(new Map(), listing('drop')), ['missing nftables table inet skep'])
   assert.deepEqual(objectDifferences(listing('drop'), listing('drop')), [])
 })
+
+test('removed objects are emptied first, and chains are deleted before the objects that they may use', () => {
+  const before = nftObjects(`${vips()}ct timeout sk_t {\n}\n${nftChain('sk_a', [])}set sk_s {\n}\n`)
+  assert.deepEqual(updatingScript(before, new Map())?.trimEnd().split('\n'), [
+    'flush map inet skep sk_vips',
+    'flush chain inet skep sk_a',
+    'flush set inet skep sk_s',
+    'delete chain inet skep sk_a',
+    'delete map inet skep sk_vips',
+    'delete ct timeout inet skep sk_t',
+    'delete set inet skep sk_s',
+  ])
+})
+
+test('a timeout object cannot change in place, even beside a chain that can', () => {
+  const objects = (value: number) =>
+    nftObjects(`ct timeout sk_t {\npolicy = { close : ${value} }\n}\n${nftChain('sk_a', [`mark ${value}`])}`)
+  assert.equal(updatingScript(objects(1), objects(2)), undefined)
+  const matching = (type: string) => nftObjects(nftChain('sk_a', [`fib daddr type ${type} accept`]))
+  assert.match(updatingScript(matching('local'), matching('unicast')) ?? '', /^flush chain/)
+})
+
+test('a difference names a missing chain, a foreign chain, and rules in another order', () => {
+  const actual = nftObjects(nftChain('sk_a', ['drop', 'accept']) + nftChain('sk_other', []))
+  const desired = nftObjects(nftChain('sk_a', ['accept', 'drop']) + nftChain('sk_b', []))
+  assert.deepEqual(objectDifferences(actual, desired), [
+    'changed nftables chain sk_a: another order',
+    'missing nftables chain sk_b',
+    'foreign nftables chain sk_other',
+  ])
+})

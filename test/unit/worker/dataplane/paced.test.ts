@@ -24,3 +24,29 @@ test('work that keeps requesting itself slows down to the rate limit, but does n
   paced.stop()
   assert.equal(await runsAfter(10_000), 22)
 })
+
+test('requests during the delay share a run, and those during a run cause one more, unless it is stopped', async () => {
+  const env = new SimulatedEnv()
+  const runs: (() => void)[] = []
+  const paced = new Paced(
+    env,
+    { delayMs: 50, burst: 10, perSecond: 1 },
+    () => new Promise((end) => runs.push(end)),
+  )
+  const runsAfter = async (ms: number, ...steps: ('request' | 'finish' | 'stop')[]) => {
+    for (const step of steps) {
+      if (step === 'finish') runs.at(-1)?.()
+      else paced[step]()
+    }
+    await env.advanceAsync(ms)
+    return runs.length
+  }
+  assert.equal(await runsAfter(49, 'request', 'request'), 0)
+  assert.equal(await runsAfter(1), 1)
+  assert.equal(await runsAfter(1000, 'request', 'request'), 1)
+  assert.equal(await runsAfter(1000, 'finish'), 2)
+  assert.equal(await runsAfter(1000, 'finish'), 2)
+  assert.equal(await runsAfter(1000, 'request'), 3)
+  assert.equal(await runsAfter(1000, 'stop', 'finish'), 3)
+  assert.equal(await runsAfter(1000, 'request'), 3)
+})

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
-import { foreignFirewalls, probeHost } from '../../../../src/worker/dataplane/apply/probe.js'
+import { beforeEach, mock, test } from 'node:test'
+import { firewallWarning, foreignFirewalls, probeHost } from '../../../../src/worker/dataplane/apply/probe.js'
 import { ProgramError, type Programs } from '../../../../src/worker/dataplane/apply/programs.js'
-import { needs } from '../../../lib/needs.js'
+import { fakeRoot } from './fake-root.js'
+import { ScriptedPrograms } from './scripted-programs.js'
 
 /** Returns fake programs whose output a callback computes from the program's name and input. */
 const host = (output: (program: string, input: string) => string): Programs => ({
@@ -13,7 +14,10 @@ const everything = 'vxlan bridge veth nftables ipv6 nftables6 timeouts broadcast
   ' ',
   '\n',
 )
-const skip = needs('netns')
+
+let uid = 0
+mock.method(process as { getuid(): number }, 'getuid', () => uid)
+beforeEach(() => void (uid = 0))
 
 /** Returns an empty cache of probe results, as on a host that has just booted. */
 function bootFile() {
@@ -27,14 +31,14 @@ function bootFile() {
   }
 }
 
-test('missing programs are named with their packages', { skip }, async () => {
+test('missing programs are named with their packages', async () => {
   const programs = host((program) => (program === 'sh' ? 'nft\nconntrack\n' : ''))
   assert.deepEqual(await probeHost(programs, bootFile()), {
     problem: 'nft, conntrack not found: install nftables, conntrack',
   })
 })
 
-test('a kernel without VXLAN is reported with its own error text', { skip }, async () => {
+test('a kernel without VXLAN is reported with its own error text', async () => {
   const programs = host((program) =>
     program === 'unshare' ? everything.replace('vxlan', '-vxlan Error: Unknown device type.') : '',
   )
@@ -43,7 +47,7 @@ test('a kernel without VXLAN is reported with its own error text', { skip }, asy
   })
 })
 
-test('a container without privileges cannot create namespaces', { skip }, async () => {
+test('a container without privileges cannot create namespaces', async () => {
   const programs = host((program) => {
     if (program !== 'unshare') return ''
     throw new ProgramError('unshare', 'exit code 1', 1, 'unshare failed: Operation not permitted')
@@ -53,7 +57,7 @@ test('a container without privileges cannot create namespaces', { skip }, async 
   })
 })
 
-test('only failed checks are repeated before the next boot', { skip }, async () => {
+test('only failed checks are repeated before the next boot', async () => {
   const file = bootFile()
   const tried: string[] = []
   const programs = (output: string) =>
@@ -71,10 +75,18 @@ test('only failed checks are repeated before the next boot', { skip }, async () 
 })
 
 test('a firewall that drops forwarded packets is reported, unless it is iptables or accepts Skep’s packets', async () => {
-  const chain = (table: string, name: string) => ({
-    chain: { family: 'inet', table, name, hook: 'forward', policy: 'drop' },
+  const chain = (table: string, name: string, fields = {}) => ({
+    chain: { family: 'inet', table, name, hook: 'forward', policy: 'drop', ...fields },
   })
-  const chains = [chain('filter', 'FORWARD'), chain('wall', 'fwd'), chain('open', 'fwd')]
+  const chains = [
+    { metainfo: {} },
+    chain('filter', 'FORWARD'),
+    chain('filter', 'fwd'),
+    chain('wall', 'FORWARD'),
+    chain('wall', 'in', { hook: 'input' }),
+    chain('wall', 'pass', { policy: 'accept' }),
+    chain('open', 'fwd'),
+  ]
   const programs: Programs = {
     run: (_, args) =>
       Promise.resolve(
@@ -85,5 +97,73 @@ test('a firewall that drops forwarded packets is reported, unless it is iptables
             : '',
       ),
   }
-  assert.deepEqual(await foreignFirewalls(programs), ['inet wall fwd'])
+  assert.deepEqual(await foreignFirewalls(programs), ['inet filter fwd', 'inet wall FORWARD'])
+  assert.match(firewallWarning('inet filter fwd'), /^nftables chain inet filter fwd drops forwarded packets/)
+})
+
+test('a skepd that is not root has no data path', async () => {
+  uid = 1000
+  assert.deepEqual(await probeHost(new ScriptedPrograms(), bootFile()), {
+    problem: 'skepd does not run as root, so it cannot set up networks between nodes',
+  })
+})
+
+/** Probes a host on which the named checks fail. */
+function probeWithout(failing: readonly string[], outputs: ScriptedPrograms['outputs'] = {}) {
+  const lines = everything.split('\n').map((name) => (failing.includes(name) ? `-${name} no ${name}` : name))
+  const programs = {
+    unshare: lines.join('\n'),
+    'nft --version': 'nft 1\n',
+    'sh -c sysctl -n': '0\n',
+    ...outputs,
+  }
+  return probeHost(new ScriptedPrograms(programs), bootFile())
+}
+
+test('a missing feature that Skep needs is a problem', async () => {
+  for (const [failing, problem] of [
+    [['bridge'], 'the kernel of this host lacks bridges: no bridge'],
+    [['veth'], 'the kernel of this host lacks veth pairs: no veth'],
+    [['rules'], 'the kernel of this host lacks policy routing: no rules'],
+    [['nftables6'], "nft 1 cannot load Skep's rules on this kernel: no nftables6"],
+    [['ipv6', 'nftables'], "nft 1 cannot load Skep's rules on this kernel: no nftables"],
+  ] as const)
+    assert.deepEqual(await probeWithout(failing), { problem })
+  assert.deepEqual(await probeWithout([], { unshare: '' }), {
+    problem: 'the kernel of this host lacks VXLAN devices: no reason given',
+  })
+  await assert.rejects(probeWithout([], { unshare: new RangeError() }), RangeError)
+})
+
+test('a missing optional feature is a fact', async (t) => {
+  const root = fakeRoot(t)
+  const all = { ipv6: true, hostIpv6: true, idleTimeouts: true, broadcast: true, wireguard: 'kernel' }
+  const check = async (changed: object, ...args: Parameters<typeof probeWithout>) =>
+    assert.deepEqual(await probeWithout(...args), { facts: { ...all, ...changed } })
+  await check({}, [])
+  await check({ ipv6: false, hostIpv6: false }, ['ipv6', 'nftables6'])
+  await check({ hostIpv6: false }, [], { 'sh -c sysctl -n': '1\n' })
+  await check({ idleTimeouts: false }, ['timeouts'])
+  await check({ broadcast: false }, ['broadcast'])
+  await check({ wireguard: undefined }, ['wireguard'])
+  root.write('/dev/net/tun')
+  await check({ wireguard: 'userspace' }, ['wireguard'])
+  await check({ wireguard: undefined }, ['wireguard'], { 'command -v wireguard-go': new Error('not found') })
+})
+
+test('all checks are repeated for another version of nft, or for other capabilities', async () => {
+  const [file, programs] = [bootFile(), new ScriptedPrograms({ 'unshare --net sh': everything })]
+  await probeHost(programs, file)
+  const passed = (await file.read()) ?? assert.fail('nothing was saved')
+  assert.match(passed.capabilities, /^CapEff:\t\w+$/)
+  const [script] = programs.take(/^unshare/)
+  for (const [changed, expected] of [
+    [{}, []],
+    [{ nft: 'older' }, [script]],
+    [{ capabilities: 'fewer' }, [script]],
+  ] as const) {
+    await file.write({ ...passed, ...changed })
+    await probeHost(programs, file)
+    assert.deepEqual(programs.take(/^unshare/), expected)
+  }
 })

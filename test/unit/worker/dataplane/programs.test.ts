@@ -5,6 +5,7 @@ import { closeSync, existsSync, mkdtempSync, openSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
 import { HostPrograms, ProgramError } from '../../../../src/worker/dataplane/apply/programs.js'
 import { Spawner } from '../../../../src/worker/dataplane/apply/spawn.js'
 import { loadLibc } from '../../../../src/worker/dataplane/netlink/libc.js'
@@ -49,6 +50,38 @@ test('a program does not inherit the ignored SIGPIPE of Node.js', async () => {
 test('a program that hangs is killed', async () => {
   const request = { program: 'sleep', args: ['60'], input: '', env: process.env, timeoutMs: 1 }
   assert.equal((await new Spawner(await loadLibc()).run(request)).status, 'SIGKILL')
+})
+
+test("an error quotes a batch's failed lines, and only a program that cannot start is missing", async () => {
+  const script = 'printf "Command failed -:12\\nCommand failed -:99\\nnot found\\n" >&2; exit 1'
+  const batch = `${'good\n'.repeat(11)}bad\ngood\n`
+  await assert.rejects(new HostPrograms().run('sh', ['-c', script], batch), {
+    message: `sh -c ${script}: in "bad"\nCommand failed -:99\nnot found`,
+    isMissing: false,
+  })
+  await assert.rejects(new HostPrograms().run('/dev/null', []), { message: /EACCES$/, isMissing: false })
+  assert.equal(new ProgramError('sh', 'exit code 1', 1, '\n').message, 'sh: exit code 1')
+})
+
+test('a program gets the C locale and the system folders in its PATH', async () => {
+  const output = await new HostPrograms().run('/bin/sh', ['-c', 'echo "$LC_ALL $PATH"'])
+  assert.ok(output.startsWith(`C ${process.env['PATH']}:/usr/local/sbin:`), output)
+})
+
+test('at most eight programs run at once', async (t) => {
+  let [running, most] = [0, 0]
+  t.mock.method(Spawner.prototype, 'run', async () => {
+    most = Math.max(most, ++running)
+    await setImmediate()
+    running--
+    return { status: 0, stdout: '', stderr: '' }
+  })
+  const programs = new HostPrograms()
+  for (let round = 0; round < 2; round++) {
+    most = 0
+    await Promise.all(Array.from({ length: 20 }, () => programs.run('true', [])))
+    assert.equal(most, 8)
+  }
 })
 
 test('running out of file descriptors fails only the call that starts the program', async () => {

@@ -4,6 +4,7 @@ import { ProgramError } from '../../../../src/worker/dataplane/apply/programs.js
 import { Ruleset } from '../../../../src/worker/dataplane/apply/ruleset.js'
 import { nftChain } from '../../../../src/worker/dataplane/plan/nft.js'
 import { silentLog } from '../../../../src/env/log.js'
+import { ScriptedPrograms } from './scripted-programs.js'
 
 test('a table that somebody deletes right after it was loaded is reported as missing', async () => {
   const programs = {
@@ -33,4 +34,42 @@ test('rules that cannot be compared are loaded again', async () => {
   assert.deepEqual(await ruleset.differences(), [])
   await ruleset.load(body)
   assert.deepEqual(scripts, [scripts[0], scripts[0]])
+})
+
+const [accepting, dropping] = [nftChain('sk_in', ['accept']), nftChain('sk_in', ['drop'])]
+
+test('the whole table is replaced at first, and after a failure or a removal', async () => {
+  const programs = new ScriptedPrograms()
+  const ruleset = new Ruleset(undefined, programs, silentLog)
+  const load = async (body: string) => {
+    await ruleset.load(body)
+    return programs.take(/chain/).map((script) => (script.includes('delete table') ? 'replace' : 'update'))
+  }
+  assert.deepEqual(
+    [await load(accepting), await load(dropping), await load(`\n${dropping}`)],
+    [['replace'], ['update'], []],
+  )
+  programs.outputs['nft'] = new Error('refused')
+  await assert.rejects(ruleset.load(accepting), /refused/)
+  programs.outputs['nft'] = ''
+  programs.take()
+  assert.deepEqual(await load(dropping), ['replace'])
+  await ruleset.remove()
+  assert.deepEqual([await load(dropping), ruleset.transactions], [['replace'], 5])
+})
+
+test('the expected listing is produced once for each load, and not for an empty table', async () => {
+  const programs = new ScriptedPrograms({ 'unshare --net': accepting, 'nft list table ip skep': accepting })
+  const ruleset = new Ruleset(undefined, programs, silentLog, 'ip skep')
+  const compare = async () => [await ruleset.differences(), programs.take(/^unshare/).length]
+  ruleset.assumeEmpty()
+  assert.deepEqual(await compare(), [['foreign nftables chain sk_in'], 0])
+  await ruleset.load(accepting)
+  assert.deepEqual(await compare(), [[], 1])
+  await ruleset.load(accepting)
+  assert.deepEqual(await compare(), [[], 0])
+  for (const error of [new ProgramError('nft', '', 1, 'not permitted'), new Error('No such file')]) {
+    programs.outputs['nft list table ip skep'] = error
+    await assert.rejects(ruleset.differences(), error)
+  }
 })
