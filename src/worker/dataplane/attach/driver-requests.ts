@@ -41,7 +41,7 @@ const DriverPortBinding = Type.Object({
   HostPortEnd: Type.Optional(Port),
 })
 export type DriverPortBinding = Readonly<Static<typeof DriverPortBinding>>
-export const PortBindings = optional(Type.Array(DriverPortBinding))
+export const PortBindings = Type.Array(DriverPortBinding)
 
 /**
  * Returns a function that validates a value from the engine. It throws `SwarmError` InvalidArgument if the value does

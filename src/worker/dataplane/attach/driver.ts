@@ -229,7 +229,7 @@ export class NetworkDriver {
   /** Publishes a container's host ports. Docker calls this for the gateway endpoint, which has the default route. */
   async #publish(request: unknown): Promise<object> {
     const { EndpointID, Options } = checkPublish(request)
-    const desired = (checkBindings(Options?.[portMap]) ?? []).flatMap(desiredPort)
+    const desired = checkBindings(Options?.[portMap] ?? []).flatMap(desiredPort)
     await this.#portChoices.run(async () => {
       const endpoint = this.#endpoint(EndpointID)
       if (endpoint?.networkId !== gatewayNetworkId || endpoint.hostPorts !== undefined) return

@@ -1,16 +1,19 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, it } from 'node:test'
+import { silentLog } from '../../../../src/env/log.js'
 import type { Programs } from '../../../../src/worker/dataplane/apply/programs.js'
 import { driverOptions, NetworkPlugin } from '../../../../src/worker/dataplane/attach/index.js'
+import { NetworkRecords } from '../../../../src/worker/dataplane/attach/network-records.js'
 import { request } from '../../../lib/http-client.js'
 import { MemoryDataPath } from '../../../lib/memory-data-path.js'
 import { dualStackNetwork } from '../../../lib/network-tables.js'
-import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'
 
 const network = { ...dualStackNetwork, id: 'swarmnet1234567' }
+const generic = (options: object) => ({ 'com.docker.network.generic': options })
 
 describe('the network driver for Docker', () => {
   let dir = ''
@@ -47,7 +50,6 @@ describe('the network driver for Docker', () => {
     commands = []
     listeners = ''
     await startPlugin()
-    const generic = (options: object) => ({ 'com.docker.network.generic': options })
     await driver('CreateNetwork', {
       NetworkID: 'overlay',
       Options: generic(driverOptions({ kind: 'overlay', network })),
@@ -211,10 +213,215 @@ describe('the network driver for Docker', () => {
         { NetworkID: 'x', EndpointID: 'y' },
         /network x is not known to skepd/,
       ],
+      ['NetworkDriver.CreateNetwork', { NetworkID: 'x' }, /only skepd can create/],
+      ...['{', '{"kind":"overlay"}', '{"kind":"overlay","network":{}}', ['{"kind":"gateway"}']].map(
+        (skep): [string, object, RegExp] => [
+          'NetworkDriver.CreateNetwork',
+          { NetworkID: 'x', Options: generic({ skep }) },
+          /only skepd can create/,
+        ],
+      ),
+      ['NetworkDriver.DeleteNetwork', { NetworkID: '' }, /does not understand: \/NetworkID/],
+      ['NetworkDriver.Join', overlayEnd, /Join that Skep does not understand/],
+      ['NetworkDriver.Leave', {}, /endpoint that Skep does not understand/],
+      ['NetworkDriver.ProgramExternalConnectivity', {}, /Connectivity that Skep does not understand/],
+      ['NetworkDriver.CreateEndpoint', { ...overlayEnd, Interface: { Address: 1 } }, /does not understand/],
+      ['NetworkDriver.CreateEndpoint', overlayEnd, /is not an IPv4 address/],
+      [
+        'NetworkDriver.CreateEndpoint',
+        { ...overlayEnd, Interface: { Address: 'fd00::1/64' } },
+        /not an IPv4/,
+      ],
+      ...['002:00:00:00:00:01', '02:00:00:00:00:011'].map((MacAddress): [string, object, RegExp] => [
+        'NetworkDriver.CreateEndpoint',
+        { ...overlayEnd, Interface: { MacAddress } },
+        /invalid MAC address/,
+      ]),
+      [
+        'NetworkDriver.DiscoverNew',
+        { text: 'x'.repeat(2 ** 24 + 1 - '{"text":""}'.length) },
+        /exceeds 16777216 bytes/,
+      ],
       ['NetworkDriver.Dance', {}, /has no NetworkDriver.Dance/],
       ['constructor', {}, /has no constructor/],
     ]
     for (const [name, body, message] of cases) assert.match(String((await call(name, body))['Err']), message)
+  })
+
+  it('responds to the calls that need no work, also without a body', async () => {
+    assert.deepEqual(await driver('EndpointOperInfo', overlayEnd), { Value: {} })
+    assert.deepEqual([await driver('DiscoverNew', {}), await driver('DiscoverDelete', {})], [{}, {}])
+    const { text } = await request({ socketPath: join(dir, 'skep.sock') }, 'POST', '/Plugin.Activate')
+    assert.equal(text, '{"Implements":["NetworkDriver"]}')
+  })
+
+  it("takes an endpoint's values from the engine, then from its options, then from its network", async () => {
+    const [first, second] = ['02:00:00:00:00:01', '02:00:00:00:00:02']
+    const endpoint = {
+      'skep.mac': first,
+      'skep.address': '10.0.2.12/24,fd00:2::12/64',
+      'skep.links': 'a:b,c:d',
+    }
+    const Options = generic(driverOptions({ kind: 'overlay', network, endpoint }))
+    await driver('CreateNetwork', { NetworkID: 'overlay', Options })
+    const create = async (fields: object) =>
+      (await driver('CreateEndpoint', { ...overlayEnd, ...fields }))['Interface']
+    const Address = '10.0.2.11/24'
+    assert.deepEqual(await create({ Interface: { Address, MacAddress: second } }), {})
+    for (const [option, MacAddress] of [
+      [second, second],
+      ['', '02:42:0a:00:02:0b'],
+      [7, '02:42:0a:00:02:0b'],
+    ])
+      assert.deepEqual(await create({ Interface: { Address }, Options: { 'skep.mac': option } }), {
+        MacAddress,
+      })
+    assert.deepEqual(await create({}), {
+      MacAddress: first,
+      Address: '10.0.2.12/24',
+      AddressIPv6: 'fd00:2::12/64',
+    })
+    await driver('Join', { ...overlayEnd, SandboxKey: '/ns/1' })
+    const { device: _device, ...attached } = dataPath.attached.get('end1') ?? {}
+    assert.deepEqual(attached, {
+      id: 'end1',
+      networkId: network.id,
+      sandbox: '/ns/1',
+      hasEngineResolver: true,
+      mac: first,
+      addresses: ['10.0.2.12', 'fd00:2::12'],
+      links: ['a:b', 'c:d'],
+    })
+  })
+
+  it('gives a container in an internal network no gateway, unless its task is published', async () => {
+    const Options = generic(driverOptions({ kind: 'overlay', network: { ...network, internal: true } }))
+    await driver('CreateNetwork', { NetworkID: 'overlay', Options })
+    assert.equal((await joinOverlay()).joined['DisableGatewayService'], true)
+    await driver('CreateEndpoint', {
+      ...overlayEnd,
+      Interface: { Address: '10.0.2.11/24' },
+      Options: { 'skep.published': '1' },
+    })
+    commands = []
+    const joined = await driver('Join', { ...overlayEnd, SandboxKey: '/ns/2' })
+    assert.deepEqual(Object.keys(joined), ['InterfaceName', 'StaticRoutes'])
+    assert.match(
+      commands.join('\n'),
+      /^ip -n \S+ link delete .*\nip link add /,
+      'the old interface is replaced',
+    )
+  })
+
+  it("keeps a gateway endpoint on the host, with nothing of another container's", async () => {
+    await joinOverlay()
+    commands = []
+    const gateways = async (AddressIPv6: string) => {
+      await driver('CreateEndpoint', {
+        ...gatewayEndpoint,
+        Interface: { Address: '242.0.0.2/16', AddressIPv6 },
+      })
+      const { InterfaceName: _name, ...rest } = await driver('Join', {
+        ...gatewayEndpoint,
+        SandboxKey: '/ns/2',
+      })
+      const attached = dataPath.attached.get('gateway1') ?? assert.fail()
+      assert.ok(!('taskId' in attached || 'dnsServers' in attached))
+      await driver('DeleteEndpoint', gatewayEndpoint)
+      return rest
+    }
+    assert.deepEqual(await gateways(''), { Gateway: '242.0.0.1' })
+    assert.match(
+      commands.join('\n'),
+      /^ip link add name (skg\w{12}) up type veth peer name skc\w{12}\nip link delete dev \1$/,
+    )
+    assert.deepEqual(await gateways('fd00::2/64'), {
+      Gateway: '242.0.0.1',
+      GatewayIPv6: 'fd73:6b65:7000:2::1',
+    })
+  })
+
+  it('finds the task in any endpoint of the container, but only for the gateway endpoint', async () => {
+    const joinPlain = async (EndpointID: string) => {
+      await driver('CreateEndpoint', { ...overlayEnd, EndpointID, Interface: { Address: '10.0.2.12/24' } })
+      await driver('Join', { ...overlayEnd, EndpointID, SandboxKey: '/ns/1' })
+    }
+    await joinPlain('before')
+    await joinOverlay()
+    await joinPlain('after')
+    await joinGatewayEndpoint()
+    assert.deepEqual(
+      dataPath.endpoints().map(({ taskId, dnsServers }) => taskId && [taskId, dnsServers?.length]),
+      [undefined, ['task1', 2], undefined, ['task1', 2]],
+    )
+  })
+
+  it('publishes ports only once, only for a gateway endpoint, and only of known protocols', async () => {
+    const web = { Proto: 6, Port: 80, HostPort: 80, HostIP: '10.0.0.1' }
+    const Options = { 'com.docker.network.portmap': [web] }
+    assert.deepEqual(await publish(web), {})
+    await joinOverlay()
+    await joinGatewayEndpoint()
+    commands = []
+    assert.deepEqual(await driver('ProgramExternalConnectivity', { ...overlayEnd, Options }), {})
+    assert.deepEqual(await driver('ProgramExternalConnectivity', gatewayEndpoint), {})
+    assert.deepEqual([await publish({ ...web, Proto: 1 }), commands], [{}, []])
+    assert.match(String((await publish({ ...web, Port: 65536 }))['Err']), /port map that Skep does not/)
+    assert.deepEqual([await publish(web), await publish({ ...web, HostPort: 81 })], [{}, {}])
+    assert.deepEqual(
+      dataPath.endpoints().map(({ hostPorts }) => hostPorts),
+      [undefined, [{ protocol: 'tcp', containerPort: 80, hostPort: 80, hostAddr: '10.0.0.1' }]],
+    )
+    const second = { ...gatewayEndpoint, EndpointID: 'gateway2' }
+    await driver('CreateEndpoint', { ...second, Interface: { Address: '242.0.0.3/16' } })
+    await driver('Join', { ...second, SandboxKey: '/ns/2' })
+    assert.deepEqual(await driver('ProgramExternalConnectivity', { ...second, Options }), {
+      Err: 'Bind for 10.0.0.1:80 failed: port is already allocated',
+    })
+  })
+
+  it("keeps a swarm network open until the last of the engine's networks for it is deleted", async () => {
+    for (const [NetworkID, id] of [
+      ['twin', network.id],
+      ['other', 'other'],
+    ] as const) {
+      const Options = generic(driverOptions({ kind: 'overlay', network: { ...network, id } }))
+      await driver('CreateNetwork', { NetworkID, Options })
+    }
+    const openAfter = async (NetworkID: string) => {
+      assert.deepEqual(await driver('DeleteNetwork', { NetworkID }), {})
+      return [...dataPath.open.keys()]
+    }
+    assert.deepEqual(await openAfter('overlay'), [network.id, 'other'])
+    assert.deepEqual(await openAfter('twin'), ['other'])
+    assert.deepEqual(await openAfter('gateway'), ['other'])
+    const saved = await NetworkRecords.open(new SimulatedEnv(), join(dir, 'networks.json'))
+    assert.deepEqual([saved.get('twin'), saved.get('other')?.kind], [undefined, 'overlay'])
+  })
+
+  it('keeps its files private, and reports a damaged list of networks', async () => {
+    const errors: object[] = []
+    const env = new SimulatedEnv(1, { log: { ...silentLog, error: (fields) => errors.push(fields) } })
+    const path = join(dir, 'a/b/networks.json')
+    await (await NetworkRecords.open(env, path)).set('gateway', { kind: 'gateway' })
+    const modes = ['a/b', 'a/b/networks.json', 'skep.sock'].map(
+      (name) => statSync(join(dir, name)).mode & 0o777,
+    )
+    assert.deepEqual([modes, errors], [[0o700, 0o600, 0o600], []])
+    writeFileSync(path, '{"gateway":{"kind":"unknown"}}')
+    assert.deepEqual([(await NetworkRecords.open(env, path)).get('gateway'), errors], [undefined, [{ path }]])
+    await assert.rejects(NetworkRecords.open(env, dir), { code: 'EISDIR' })
+  })
+
+  it('finishes a call in progress before it stops', async (t) => {
+    let stopped: Promise<void> | undefined
+    t.mock.method(dataPath, 'closeNetwork', () => {
+      stopped = plugin.stop()
+      return settle()
+    })
+    assert.deepEqual(await driver('DeleteNetwork', { NetworkID: 'overlay' }), {})
+    await stopped
+    await startPlugin()
   })
 
   it('does not take over a socket that another process serves', async () => {
