@@ -201,6 +201,7 @@ describe('the network driver for Docker', () => {
   })
 
   it('refuses unknown requests with a reason', async () => {
+    const damaged = [{ id: '' }, { subnets: [{}] }]
     const cases: readonly [name: string, body: object, message: RegExp][] = [
       ['NetworkDriver.CreateNetwork', { NetworkID: 'x', Options: {} }, /only skepd can create/],
       [
@@ -214,13 +215,16 @@ describe('the network driver for Docker', () => {
         /network x is not known to skepd/,
       ],
       ['NetworkDriver.CreateNetwork', { NetworkID: 'x' }, /only skepd can create/],
-      ...['{', '{"kind":"overlay"}', '{"kind":"overlay","network":{}}', ['{"kind":"gateway"}']].map(
-        (skep): [string, object, RegExp] => [
-          'NetworkDriver.CreateNetwork',
-          { NetworkID: 'x', Options: generic({ skep }) },
-          /only skepd can create/,
-        ],
-      ),
+      ...[
+        '{',
+        '{"kind":"overlay"}',
+        ...damaged.map((fields) => JSON.stringify({ kind: 'overlay', network: { ...network, ...fields } })),
+        ['{"kind":"gateway"}'],
+      ].map((skep): [string, object, RegExp] => [
+        'NetworkDriver.CreateNetwork',
+        { NetworkID: 'x', Options: generic({ skep }) },
+        /only skepd can create/,
+      ]),
       ['NetworkDriver.DeleteNetwork', { NetworkID: '' }, /does not understand: \/NetworkID/],
       ['NetworkDriver.Join', overlayEnd, /Join that Skep does not understand/],
       ['NetworkDriver.Leave', {}, /endpoint that Skep does not understand/],

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { constants } from 'node:os'
 import { test, type TestContext } from 'node:test'
 import { silentLog } from '../../../../src/env/log.js'
 import { desiredEntries } from '../../../../src/worker/dataplane/apply/entries.js'
@@ -100,6 +101,8 @@ async function watching(t: TestContext) {
     failures: new Map<string, string>(),
     refused: [] as Drift[],
     tend: () => Promise.resolve(),
+    /** Resolves when the parts have no other work. */
+    idle: Promise.resolve(),
   }
   const namespace = new Namespace(undefined, programs, silentLog)
   t.mock.getter(namespace, 'applied', () => state.applied)
@@ -113,7 +116,7 @@ async function watching(t: TestContext) {
       ...state,
       repair: async (ids) => note('repair', ids),
       apply: async (ids) => note('apply', ids),
-      between: async (_, work) => work(namespace),
+      between: (_, work) => state.idle.then(() => work(namespace)),
       noteRepairs: (id, differences) => note(`${id}:`, differences),
     }),
     partIds: () => state.ids,
@@ -142,6 +145,8 @@ test('a notification leads to the cheapest repair that covers it, and to none if
     [['repair host'], 'route', undefined, deleted],
     [[], 'route', netns, deleted, restored, setting(5), { type: 4, flags: 0, payload: Buffer.alloc(0) }],
     [['repair web'], 'route', netns, linkMessage(5, 'skg1', 'mtu 1400')],
+    // A link that is already down has no routes to lose.
+    [[], 'route', netns, linkMessage(5, 'skg1', 'mtu 1300')],
     [[], 'route', netns, linkMessage(6, 'eth0', 'mtu 1400')],
     [['repair web'], 'route', netns, messageOf('addr replace 10.0.0.1/24 dev eth0', 6)],
     [['read host'], 'route', undefined, messageOf('addr replace 10.0.0.1/24 dev eth0', 6)],
@@ -181,6 +186,41 @@ test("skepd's own transactions are not drift, and one that changed nothing canno
   assert.deepEqual(await within(), [])
   kernel.notify('netfilter', netns, ...transaction(1, 'skep'))
   assert.deepEqual(await within(), ['doubt rules', 'apply web', 'web: changed nftables rules'])
+})
+
+test('against a program that keeps changing the host, repairs and reads slow down to one for each sweep', async (t) => {
+  const { kernel, within } = await watching(t)
+  const fight = async (seconds: number) => {
+    const done: string[] = []
+    for (let second = 0; second < seconds; second++) {
+      kernel.notify('route', undefined, 'overrun')
+      done.push(...(await within()))
+    }
+    return done
+  }
+  assert.equal((await fight(4)).length, 8)
+  await fight(20)
+  assert.deepEqual((await fight(10)).sort(), ['read host', 'read host', 'repair host', 'repair host'])
+})
+
+test('a part that is removed while its check or repair waits is left alone', async (t) => {
+  const { root, kernel, env, programs, state, watch, observe, within } = await watching(t)
+  root.write(sysctlFile('rp_filter'), '0\n')
+  programs.outputs['iptables -w'] = ''
+  kernel.notify('route', undefined, setting(5))
+  kernel.notify('netfilter', undefined, ...transaction(2, 'filter', 'FORWARD'))
+  await settle()
+  // Runs the checks, but not yet the repairs that they request.
+  env.advance(50)
+  await settle()
+  let release: () => void = () => undefined
+  state.idle = new Promise((resolve) => (release = resolve))
+  observe('host', host)
+  await within()
+  programs.take()
+  watch.forget('host')
+  release()
+  assert.deepEqual([await within(), programs.take()], [[], []])
 })
 
 test('a check includes the notifications that have not been read yet', async (t) => {
@@ -378,6 +418,12 @@ test('a change of a legacy iptables rule is noticed, but not one of its counters
   assert.ok(legacy.hasChanged())
   // Only the layout of a very large table counts.
   rules = legacyRules(kernel, 131_073)
+  assert.deepEqual([0, 1].map(changes), [true, false])
+  // The same holds for a table whose size changes while it is read.
+  rules = legacyRules(kernel)
+  const read = kernel.getsockopt
+  kernel.getsockopt = (level, option, value) =>
+    read(level, option, value) || (option === 65 ? -constants.errno.EAGAIN : 0)
   assert.deepEqual([0, 1].map(changes), [true, false])
   assert.equal(kernel.openSockets, 0)
 })

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
-import { Server } from 'node:net'
+import { once } from 'node:events'
+import { connect, Server } from 'node:net'
 import { test } from 'node:test'
 import koffi from 'koffi'
 import { forgetConnections, forgetUnaccepted } from '../../../../src/worker/dataplane/apply/connections.js'
@@ -29,7 +30,10 @@ test('only one process holds the lock of the host, and other errors are reported
   for (let round = 0; round < 2; round++) {
     const release = (await lockHostNetwork()) ?? assert.fail('the lock is taken')
     assert.equal(await lockHostNetwork(), undefined)
+    // A client cannot delay the release, because its connection is closed at once.
+    await once(connect(name).resume(), 'close')
     await release()
+    await assert.rejects(release(), { code: 'ERR_SERVER_NOT_RUNNING' })
   }
   name = '/dev/null/lock'
   await assert.rejects(lockHostNetwork(), { syscall: 'listen' })

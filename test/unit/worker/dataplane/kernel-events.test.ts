@@ -138,6 +138,9 @@ test('an event may lack attributes: a route without a destination is the default
     key: 'fwmark 0x0/0x0 pref 0 nop',
     value: '',
   })
+  // The kernel reports an IPv6 address without IFA_LOCAL.
+  const address = [Buffer.of(10, 128, 0, 0, 0, 0, 0, 0), encodeAttribute(1, Buffer.alloc(16).fill(1, 15))]
+  assert.deepEqual(decode(20, ...address), { kind: 'addresses', key: '::1/128 dev ', value: '', device: '' })
   const vxlan = decode(16, Buffer.alloc(16), encodeAttribute(18, [encodeAttribute(1, 'vxlan')]))
   assert.match(vxlan?.kind === 'link' ? `${vxlan.words}` : '', /id 0 dstport 0 .* learning$/)
 })

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
+import { readlinkSync } from 'node:fs'
 import { constants } from 'node:os'
-import { test, type TestContext } from 'node:test'
+import { mock, test, type TestContext } from 'node:test'
+import koffi from 'koffi'
 import { DirectPrograms } from '../../../../src/worker/dataplane/apply/direct-programs.js'
 import { loadLibc, SystemCallError } from '../../../../src/worker/dataplane/netlink/libc.js'
 import {
@@ -13,12 +15,22 @@ import {
 import { NetlinkSocket } from '../../../../src/worker/dataplane/netlink/socket.js'
 import { settle } from '../../../lib/simulated-env.js'
 import { errorMessage, FakeNetlink, linkMessage, messageOf } from './fake-netlink.js'
-import { fakeRoot } from './fake-root.js'
+import { fakeRoot, openFiles } from './fake-root.js'
 import { ScriptedPrograms } from './scripted-programs.js'
 
 const { EBADF, EEXIST, EINVAL, ENODEV } = constants.errno
 const bytes = (hex: string) => Buffer.from(hex.replaceAll(' ', ''), 'hex')
 const empty = Buffer.alloc(0)
+
+/** The files that were passed to `setns`. It is the only fake function of the C library, because it needs root. */
+const entered: string[] = []
+const library = koffi.load(null)
+mock.method(koffi, 'load', () => ({
+  func: (declaration: string) =>
+    declaration.includes('setns')
+      ? (fd: number) => entered.push(readlinkSync(`/proc/self/fd/${fd}`))
+      : library.func(declaration),
+}))
 
 test('a command becomes the header and attributes that rtnetlink defines', () => {
   const [down, up] = ['00'.repeat(16), `${'00'.repeat(8)} 01000000 01000000`]
@@ -103,11 +115,16 @@ test('a failed system call throws, unless the caller expects its error', async (
     reason: 'bad file descriptor',
   })
   assert.equal(new SystemCallError('call', 4000).reason, 'Unknown system error -4000')
-  assert.equal(
-    libc.inNamespace(undefined, () => 7),
-    7,
-  )
-  assert.throws(() => libc.inNamespace('/dev/null', () => assert.fail('entered')), /setns: /)
+})
+
+test('a thread returns to its namespace after work in another one, even if the work fails', async () => {
+  const libc = await loadLibc()
+  const [own, other] = [readlinkSync('/proc/self/ns/net'), '/dev/zero']
+  const enteredByWork = (path?: string) => libc.inNamespace(path, () => entered.splice(0))
+  assert.deepEqual([enteredByWork(), enteredByWork(other), entered.splice(0)], [[], [other], [own]])
+  assert.throws(() => libc.inNamespace(other, () => assert.fail('failed')), /failed/)
+  assert.deepEqual(entered, [other, own])
+  assert.ok(!openFiles().some((path) => entered.includes(path)))
 })
 
 test('a socket joins its groups, and gets the largest buffer that the process may have', (t) => {
@@ -276,6 +293,23 @@ test("the deletion of a link reports the kernel's refusal, unless the link is al
   during(...others, linkMessage(5, 'veth1', 'up', 17))
   assert.equal(await remove(), '')
   await settle()
+})
+
+test('at most two links are deleted at once, so that other work still gets a thread', async (t) => {
+  const { run } = await direct(t)
+  const waiting: (() => void)[] = []
+  t.mock.method(
+    NetlinkSocket.prototype,
+    'requestInPool',
+    () => new Promise((end) => waiting.push(() => end([]))),
+  )
+  const deletions = ['a', 'b', 'c', 'd'].map((name) => run(`ip link delete dev ${name}`))
+  for (let round = 0; round < 2; round++) {
+    await settle()
+    assert.equal(waiting.length, 2)
+    for (const finish of waiting.splice(0)) finish()
+  }
+  await Promise.all(deletions)
 })
 
 test('sysctls are written to their files, and a missing one does not stop the others', async (t) => {

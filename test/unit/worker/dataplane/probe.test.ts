@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { beforeEach, mock, test } from 'node:test'
 import { firewallWarning, foreignFirewalls, probeHost } from '../../../../src/worker/dataplane/apply/probe.js'
 import { ProgramError, type Programs } from '../../../../src/worker/dataplane/apply/programs.js'
+import { sampleRules } from '../../../../src/worker/dataplane/plan/sample-rules.js'
 import { fakeRoot } from './fake-root.js'
 import { ScriptedPrograms } from './scripted-programs.js'
 
@@ -166,4 +167,22 @@ test('all checks are repeated for another version of nft, or for other capabilit
     await probeHost(programs, file)
     assert.deepEqual(programs.take(/^unshare/), expected)
   }
+})
+
+test('each check of nftables loads the rules of its own feature only', async () => {
+  const programs = new ScriptedPrograms()
+  await probeHost(programs, bootFile())
+  const checks = programs
+    .take(/^unshare/)
+    .join()
+    .split('\nif out=')
+  const check = (name: string) => checks.find((text) => text.includes(`then echo ${name};`)) ?? ''
+  for (const [name, ipv6, idleTimeouts] of [
+    ['nftables', false, false],
+    ['nftables6', true, false],
+    ['timeouts', false, true],
+  ] as const)
+    for (const rules of sampleRules({ ipv6, idleTimeouts }))
+      assert.ok(check(name).includes(`{\n${rules}}`), name)
+  assert.match(check('broadcast'), /"ve0" dup to 10\.0\.0\.2/)
 })

@@ -9,6 +9,7 @@ import { setImmediate } from 'node:timers/promises'
 import { HostPrograms, ProgramError } from '../../../../src/worker/dataplane/apply/programs.js'
 import { Spawner } from '../../../../src/worker/dataplane/apply/spawn.js'
 import { loadLibc } from '../../../../src/worker/dataplane/netlink/libc.js'
+import { openFiles } from './fake-root.js'
 
 test('a killed program causes no delay, even if its children keep running', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'skep-programs-'))
@@ -66,6 +67,20 @@ test("an error quotes a batch's failed lines, and only a program that cannot sta
 test('a program gets the C locale and the system folders in its PATH', async () => {
   const output = await new HostPrograms().run('/bin/sh', ['-c', 'echo "$LC_ALL $PATH"'])
   assert.ok(output.startsWith(`C ${process.env['PATH']}:/usr/local/sbin:`), output)
+})
+
+test("a program's children cannot delay its result beyond the timeout, and no socket stays open", async () => {
+  const sockets = () => openFiles().filter((path) => path.startsWith('socket:'))
+  const before = sockets()
+  const spawner = new Spawner(await loadLibc())
+  const args = ['-c', '(sleep 20; echo late) &']
+  const request = { program: 'sh', args, input: '', env: process.env, timeoutMs: 50 }
+  assert.equal((await spawner.run(request)).stdout, '')
+  await assert.rejects(spawner.run({ ...request, env: {}, program: 'skep-missing' }), { code: 'ENOENT' })
+  assert.deepEqual(
+    sockets().filter((socket) => !before.includes(socket)),
+    [],
+  )
 })
 
 test('at most eight programs run at once', async (t) => {
