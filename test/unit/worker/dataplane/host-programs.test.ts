@@ -322,5 +322,5 @@ test('programs also run on a host where koffi does not load', async (t) => {
     programs.run('sh', ['-c', '(sleep 20; echo late >&2) & kill -KILL $$']),
     /killed by SIGKILL$/,
   )
-  await assert.rejects(programs.run('skep-missing', []), { isMissing: true })
+  await assert.rejects(programs.run('/skep/missing', []), { isMissing: true })
 })
