@@ -126,7 +126,7 @@ export function callNode(
       response.on('data', (chunk: Buffer) => {
         length += chunk.length
         if (length <= maxResponseBytes) chunks.push(chunk)
-        else request.destroy(clusterError('Internal', `the answer to ${name} is too long`))
+        else response.destroy(clusterError('Internal', `the answer to ${name} is too long`))
       })
       response.on('error', (error) => {
         cancelTimer()

@@ -32,6 +32,8 @@ import { realEnv as env } from '../../lib/real-env.js'
 // OpenSSL compares dates with the machine's clock.
 const root = newRoot(env)
 const node = (fields: Partial<NodeIdentity> & { readonly expiryMs?: number }) => newNode(env, root, fields)
+/** A busy machine must not cause a timeout. */
+const timeoutMs = 60_000
 const expired = { expiryMs: -60_000 }
 
 /** Starts a cluster port with one route and one call of each kind. It treats the node `gone` as removed. */
@@ -315,4 +317,16 @@ test('a connection counts as that of a node only if the node belongs to the swar
     proven.mock.calls.map((call) => call.arguments[1].nodeId),
     ['known'],
   )
+})
+
+test('a client refuses a response that is too long, and a server that it cannot verify', async (t) => {
+  const { address } = await listen(t)
+  const options = { tls: clientTlsOptions(node({})), timeoutMs }
+  const call = (maxResponseBytes: number) =>
+    callNode(env, address, 'other', {}, { ...options, maxResponseBytes })
+  const { length } = '{"result":"node1"}'
+  assert.deepEqual(await call(length), { result: 'node1', localAddress: '127.0.0.1' })
+  await assert.rejects(call(length - 1), { code: 'Internal' })
+  const verify = () => assert.fail('somebody else')
+  await assert.rejects(openSocket(env, address, '/session', { ...options, verify }), /somebody else/)
 })
