@@ -193,3 +193,53 @@ describe('addresses of a node', () => {
     })
   })
 })
+
+const card = (...addresses: string[]): NetworkInterface => ({ ...eth0, addresses })
+
+test('detection prefers network cards to bridges, then IPv4 to IPv6, and skips link-local addresses', () => {
+  const cases = [
+    [[card('fd00::5', '10.0.0.5')], '10.0.0.5'],
+    [[bridge, card('169.254.0.1', 'FEBF::1', 'fd00::fe80')], 'fd00::fe80'],
+    [[lo, bridge, card('fe80::1')], '172.17.0.1'],
+  ] as const
+  for (const [interfaces, host] of cases)
+    assert.equal(resolved({ listenAddr: '[::]:1' }, interfaces).advertise.host, host)
+  assert.throws(
+    () => resolved({}, [card('10.0.0.5', '10.0.0.6')]),
+    /on interface eth0 \(10.0.0.5 and 10.0.0.6\)/,
+  )
+  assert.equal(dataPathAddress('eth0', [card('fe80::1', 'fd00::5')]), 'fd00::5')
+  assert.equal(dataPathAddress('eth0', [card('fd00::5', '10.0.0.5')]), '10.0.0.5')
+})
+
+test('the local address is the listen address, else the advertised one if it is local, else the only one', () => {
+  const two = [card('10.0.0.5', 'fd00::5'), eth1]
+  assert.equal(resolved({ listenAddr: 'eth1', advertiseAddr: '10.0.0.5' }, two).local, '10.1.0.5')
+  assert.equal(resolved({ advertiseAddr: '10.0.0.5' }, two).local, '10.0.0.5')
+  assert.equal(resolved({ advertiseAddr: '198.51.100.7' }, [eth1]).local, '10.1.0.5')
+  assert.throws(() => resolved({ advertiseAddr: '198.51.100.7' }, two), /must specify a listening address/)
+})
+
+test('an address without a host, or with a wrong port, is refused', () => {
+  for (const text of [':1', '10.0.0.5:65536', '10.0.0.5:1x']) {
+    assert.throws(() => resolved({ listenAddr: text }, [eth0]), /listen address must be/)
+    assert.throws(() => resolved({ advertiseAddr: text }, [eth0]), /advertise address must be/)
+  }
+  assert.throws(() => dataPathAddress('::', [eth0]), /data path address must be/)
+  assert.deepEqual(parseHostPort('h:65535', 1), { host: 'h', port: 65535 })
+})
+
+test('a restart keeps the saved state itself if there is no better address', () => {
+  const state = { listenAddr: '0.0.0.0:1', advertiseAddr: '10.0.0.5:1', dataPathAddr: '', localAddr: '' }
+  const cases = [
+    [{ advertiseFrom: 'eth1' }, undefined],
+    [{ advertiseFrom: '', advertiseAddr: 'name.example:1' }, ''],
+    [{ advertiseAddr: 'a:b:c' }, 'eth1'],
+    [{ listenAddr: 'a:b:c' }, 'eth1'],
+    ...[':1', 'a:b:c', '0.0.0.0', 'eth7'].map((flag) => [{}, flag] as const),
+  ] as const
+  for (const [fields, flag] of cases) {
+    const saved = { ...state, ...fields }
+    assert.equal(currentAddresses(saved, [eth0, eth1], flag), saved, JSON.stringify([fields, flag]))
+  }
+})

@@ -1,7 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { dirname } from 'node:path'
 import { collect, readBackup, writeBackup, type BackupManifest } from '../../../src/node/backup/format.js'
 import { readTar, tarEnd, tarHeader, tarPadding } from '../../../src/node/backup/tar.js'
+import { unpackBackup } from '../../../src/node/backup/restore.js'
+import { SwarmDirectory } from '../../../src/node/state-file.js'
+import { createBackup } from '../../../src/node/backup/backup.js'
+import { KeyReadWriter } from '../../../src/ca/index.js'
+import { realEnv } from '../../lib/real-env.js'
+import { newNode, newRoot, temporaryFolder } from '../ca/helpers.js'
 
 const manifest: BackupManifest = {
   format: 'skep-backup',
@@ -94,4 +101,90 @@ test('files can be listed without reading them', async () => {
     'certificates/swarm-node.key 1536',
     'raft/manager.db 100000',
   ])
+})
+
+test('a tar header has the fields of the ustar format, and files are padded to whole blocks', () => {
+  const fields = tarHeader('name', 9, 0o600, 8999).toString().split(/\0+/)
+  assert.equal(fields.join('|'), 'name|0000600|0000000|0000000|00000000011|00000000010|006571| 0|ustar|00|')
+  assert.deepEqual(
+    [0, 1, 512, 1000].map((size) => tarPadding(size).length),
+    [0, 511, 0, 24],
+  )
+  assert.equal(tarEnd.length, 1024)
+})
+
+test('a backup with a wrong manifest or without checksums is refused', async () => {
+  const tar = (name: string, text: string) =>
+    Buffer.concat([
+      tarHeader(name, text.length, 0o600, 0),
+      Buffer.from(text),
+      tarPadding(text.length),
+      tarEnd,
+    ])
+  const padded = (bytes: number) => tar('backup.json', JSON.stringify(manifest).padEnd(bytes))
+  const cases = [
+    [tar('backup.json', '{'), /its backup.json is no JSON/],
+    [tar('backup.json', '{}'), /its backup.json is none that this version reads/],
+    [tar('SHA256SUMS', ''), /it is none/],
+    [tar('SHA256SUMS', `${'0'.repeat(64)}  lost\n`), /its lost is damaged/],
+    [padded(2 ** 20), /its SHA256SUMS is missing/],
+    [padded(2 ** 20 + 1), /its backup.json is too long/],
+    [(await archive()).fill('c', 0, 1), /it is not a tar archive/],
+  ] as const
+  for (const [bytes, text] of cases) await assert.rejects(read(bytes), text)
+})
+
+test('a restore accepts each file of a manager once, and makes only certificates public', async () => {
+  const modes = new Map<string, number>()
+  const disk = {
+    ...realEnv.files,
+    async write(path: string, content: string | AsyncIterable<Uint8Array>, mode: number) {
+      for await (const _ of content) modes.set(path, mode)
+    },
+    syncFolder: () => Promise.resolve(),
+  }
+  const unpack = (...names: string[]) => {
+    const more = names.map((name) => ({ name, content: Buffer.from('x') }))
+    return unpackBackup(
+      disk,
+      new SwarmDirectory(disk, '/data'),
+      writeBackup(manifest, [...files, ...more], 0),
+    )
+  }
+  await assert.rejects(unpack('../other'), /once; see \.\.\/other$/)
+  await assert.rejects(unpack('raft/manager.db'), /once; see raft\/manager.db$/)
+  await assert.rejects(unpack('certificates/swarm-node.crt'), /once; see certificates\/swarm-root-ca.crt$/)
+  await unpack('certificates/swarm-node.crt', 'certificates/swarm-root-ca.crt')
+  assert.deepEqual([...modes.values()], [0o600, 0o600, 0o600, 0o644, 0o644])
+})
+
+test('a backup of a locked manager has its key file, and a database that matches its data keys', async (t) => {
+  const directory = new SwarmDirectory(realEnv.files, temporaryFolder(t))
+  directory.create()
+  const credentials = newNode(realEnv, newRoot(realEnv))
+  const options = { unlockKey: Buffer.alloc(32) }
+  const keys = await KeyReadWriter.create(realEnv.files, directory.certificates, credentials, options)
+  const addresses = { listenAddr: 'a', advertiseAddr: 'b', dataPathAddr: '', localAddr: '' }
+  const state = { ...addresses, managers: [{ nodeId: 'other', addr: 'c' }] }
+  const backUp = (copyDatabase: (path: string) => Promise<void>) =>
+    createBackup(realEnv, { directory, keys, state, hostname: 'host', copyDatabase }, undefined)
+
+  let copies = 0
+  const { content } = await backUp(async (path) => {
+    await realEnv.files.write(path, `copy ${++copies}`, 0o600)
+    if (copies === 1) await keys.createDataKey(realEnv)
+  })
+  const result = await read(await collect(content))
+  const text = (name: string) => String(result.found.get(name))
+  assert.deepEqual(
+    [result.manifest.lockedBy, text('raft/manager.db'), text('certificates/swarm-node.key')],
+    ['unlockKey', 'copy 2', realEnv.files.read(directory.keyFile)],
+  )
+  assert.deepEqual(JSON.parse(text('node-state.json')), { ...addresses, newCluster: true })
+
+  const failed = backUp((path) =>
+    realEnv.files.write(path, 'half', 0o600).then(() => assert.fail('disk full')),
+  )
+  await assert.rejects(failed, /disk full/)
+  assert.deepEqual(realEnv.files.list(dirname(directory.managerDatabase)), [])
 })

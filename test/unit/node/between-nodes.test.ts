@@ -1,10 +1,22 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { once } from 'node:events'
 import { SwarmError } from '../../../src/model/errors.js'
 import { formatHostPort } from '../../../src/node/addresses.js'
 import { decodeError, decodeOrigin, encodeError } from '../../../src/node/cluster-port/cluster-calls.js'
-import { lookUpNames } from '../../../src/node/host-names.js'
+import { lookUpNames, nodeAddresses } from '../../../src/node/host-names.js'
+import { peerConnection } from '../../../src/node/cluster-port/peer-socket.js'
+import { managerSockets } from '../../../src/node/manager-sockets.js'
+import { Tunnels } from '../../../src/node/tunnels.js'
+import { readIssued } from '../../../src/node/certificates.js'
+import { CloseCode } from '../../../src/wire/index.js'
+import { PeerClose } from '../../../src/raft/transport/connection.js'
+import { hostProbeOf } from '../../../src/node/host-probes.js'
+import { defaultSwarmSpec } from '../../../src/model/cluster-defaults.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { webSocketPair } from '../../lib/web-socket-pair.js'
+import { instantStore } from '../../lib/instant-store.js'
+import { aNode, newObject } from '../../lib/builders.js'
 
 test('an error keeps its code between nodes, and an unexpected one reveals nothing', () => {
   const passed = (error: unknown) => {
@@ -37,4 +49,75 @@ test('names that DNS does not resolve within three seconds are left out', async 
   const names = lookUpNames(env, ['known.example:1', 'slow.example', 'missing.example', '10.0.0.1', ''])
   await env.advanceAsync(3000)
   assert.deepEqual([...(await names)], [['known.example', '10.0.0.5']])
+})
+
+test("the daemon's default address may be a DNS name", async (t) => {
+  const env = new SimulatedEnv()
+  t.mock.method(env.network, 'lookUp', () => Promise.resolve('10.0.0.5'))
+  const requested = { listenAddr: '127.0.0.1:1', advertiseAddr: '', dataPathAddr: '' }
+  assert.equal((await nodeAddresses(env, requested, 'known.example')).advertiseAddr, 'known.example:1')
+  assert.equal(env.nextDueMs(), undefined)
+})
+
+test('a malformed response to a request for a certificate is refused', () => {
+  assert.throws(() => readIssued({}), { code: 'Internal' })
+})
+
+test('a Raft connection keeps its messages and its end for a late listener', async (t) => {
+  const { near, far } = await webSocketPair(t)
+  const [sender, receiver] = [peerConnection(near), peerConnection(far)]
+  const send = (text: string) => new Promise<void>((resolve) => sender.send(Buffer.from(text), resolve))
+  const closed = Promise.all([once(near, 'close'), once(far, 'close')])
+  await send('early')
+  sender.close(4000, 'the reason')
+  await closed
+  await send('late')
+  const heard: unknown[] = []
+  receiver.onMessage((data) => heard.push(String(data)))
+  receiver.onClose((code, reason) => heard.push(code, reason))
+  assert.deepEqual(heard, ['early', 4000, 'the reason'])
+})
+
+test('a manager that is starting closes each connection with a code that allows a retry', async (t) => {
+  const env = new SimulatedEnv()
+  const routes = managerSockets(env, () => undefined, new Tunnels(env, () => Promise.resolve()))
+  for (const [path, code] of [
+    ['/session', CloseCode.NotLeader],
+    ['/relay', CloseCode.NotLeader],
+    ['/logs', CloseCode.NotLeader],
+    ['/raft', PeerClose.NotReady],
+  ] as const) {
+    const { near, far } = await webSocketPair(t)
+    routes.get(path)?.accept(far, { nodeId: 'n', role: 'manager', clusterId: 'c' }, '', undefined)
+    assert.equal((await once(near, 'close'))[0], code, path)
+  }
+})
+
+test('only a host with a real, working data path and an address can be probed', async () => {
+  const store = instantStore(new SimulatedEnv())
+  const addr = '10.0.0.5'
+  const nodes = [
+    aNode({ id: 'real', dataPath: { addr } }),
+    aNode({ id: 'simulated', dataPath: { addr, simulated: true } }),
+    aNode({ id: 'broken', dataPath: { addr, problem: 'no vxlan' } }),
+    aNode({ id: 'unseen', dataPath: { addr: '' }, status: { state: 'down', message: '', addr: '' } }),
+  ]
+  const probed = () => ['missing', ...nodes.map(({ id }) => id)].filter((id) => hostProbeOf(store.view, id))
+  await store.update((tx) => {
+    for (const node of nodes) tx.create('nodes', newObject(node))
+  })
+  assert.deepEqual(probed(), [])
+  await store.update((tx) => {
+    tx.create('clusters', {
+      id: 'c',
+      spec: defaultSwarmSpec,
+      rootCa: { certPem: '', lastForcedRotation: 0 },
+      joinTokens: { worker: 'w', manager: 'm' },
+      defaultAddressPools: null,
+      subnetSize: 24,
+      dataPathPort: 4789,
+      blacklistedCertificates: {},
+    })
+  })
+  assert.deepEqual(probed(), ['real'])
 })

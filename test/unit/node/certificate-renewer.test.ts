@@ -12,6 +12,7 @@ import {
 import type { IssuedCertificate } from '../../../src/wire/index.js'
 import { SwarmError } from '../../../src/model/errors.js'
 import { CertificateRenewer, type RenewerOptions } from '../../../src/node/certificate-renewer.js'
+import { sleep } from '../../../src/env/env.js'
 import { newImportedRoot } from '../../lib/certificates.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 import { newNode, newRoot } from '../ca/helpers.js'
@@ -163,4 +164,42 @@ test('a stopped renewer requests nothing', async (t) => {
   renewer.renewNow()
   await env.advanceAsync(100 * dayMs)
   assert.deepEqual(state.asked, [])
+})
+
+test('a renewal that is requested during another one follows it', async (t) => {
+  const { env, state, renewer, managers, issue } = newRenewer(t)
+  managers.respond = (csrPem) => sleep(env, 1000).then(() => issue(csrPem))
+  renewer.renewNow()
+  await env.advanceAsync(500)
+  renewer.renewNow()
+  await env.advanceAsync(hourMs)
+  assert.deepEqual([state.asked, state.unlockKeys], [[0, 1000], []])
+})
+
+test('a certificate that arrives after a stop is not saved', async (t) => {
+  const { env, state, renewer, managers, issue } = newRenewer(t)
+  managers.respond = (csrPem) => sleep(env, 1000).then(() => issue(csrPem))
+  renewer.renewNow()
+  await env.advanceAsync(500)
+  await Promise.all([renewer.stop(), env.advanceAsync(500)])
+  assert.equal(state.renewed, 0)
+})
+
+test('a role that is already known starts no renewal, and a renewal can remove the unlock key', async (t) => {
+  const { env, state, renewer, managers, issue } = newRenewer(t)
+  managers.respond = (csrPem) => Promise.resolve({ ...issue(csrPem), unlockKeyVersion: 5 })
+  for (let session = 0; session < 2; session++) {
+    renewer.roleIs('manager')
+    await env.advanceAsync(0)
+  }
+  assert.deepEqual([state.asked, state.unlockKeys], [[0], [undefined]])
+})
+
+test('a valid certificate for another key is refused', async (t) => {
+  const { env, state, renewer, managers, issue } = newRenewer(t)
+  const { certificatePem } = state.credentials
+  managers.respond = (csrPem) => Promise.resolve({ ...issue(csrPem), certificatePem })
+  renewer.renewNow()
+  await env.advanceAsync(0)
+  assert.deepEqual([state.asked.length, state.renewed], [1, 0])
 })

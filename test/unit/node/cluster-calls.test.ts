@@ -12,6 +12,9 @@ import { eventually } from '../../lib/eventually.js'
 import { aManager, newNode, newRoot } from '../ca/helpers.js'
 import { realEnv as env } from '../../lib/real-env.js'
 
+/** A busy machine must not cause a timeout. */
+const timeoutMs = 60_000
+
 setFlagsFromString('--expose-gc')
 const collectGarbage = runInNewContext('gc') as () => void
 
@@ -29,7 +32,7 @@ test('a keep-alive connection does not retain the bodies that it sent', async (t
   })
   const address = await server.listen({ host: '127.0.0.1', port: 0 })
   const write = () =>
-    callNode(env, address, 'write', 'x'.repeat(300_000), { tls: clientTlsOptions(manager), agent })
+    callNode(env, address, 'write', 'x'.repeat(300_000), { tls: clientTlsOptions(manager), agent, timeoutMs })
   const heldBytes = () => {
     collectGarbage()
     return process.memoryUsage().arrayBuffers
@@ -47,7 +50,7 @@ test("a port without TLS is reported with Go's error text", async (t) => {
   t.after(() => server.close())
   await new Promise((resolve) => server.once('listening', resolve))
   const { port } = server.address() as AddressInfo
-  await assert.rejects(callNode(env, { host: '127.0.0.1', port }, 'root-ca', {}, { tls: {} }), {
+  await assert.rejects(callNode(env, { host: '127.0.0.1', port }, 'root-ca', {}, { tls: {}, timeoutMs }), {
     code: 'Unavailable',
     message: /handshake failed: tls: first record does not look like a TLS handshake"$/,
   })

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { after, before, describe, test } from 'node:test'
 import { certificateIdentity, createCsr, generateKey, parseCertificate } from '../../../src/ca/index.js'
+import type { IoEnv } from '../../../src/env/io.js'
 import { SwarmError } from '../../../src/model/errors.js'
 import { readIssued } from '../../../src/node/certificates.js'
 import { callPrefix } from '../../../src/node/cluster-port/cluster-calls.js'
@@ -10,11 +11,15 @@ import { encodeMemberContext } from '../../../src/raft/index.js'
 import { helloFrame, messagesFrame, transportVersion } from '../../../src/raft/transport/frames.js'
 import { CloseCode, protocolVersion } from '../../../src/wire/index.js'
 import { agentMessageSchemas } from '../../../src/wire/messages.js'
+import { ClusterServer } from '../../../src/node/cluster-port/cluster-server.js'
+import { latestClusterVersion } from '../../../src/model/cluster-version.js'
 import { PortCluster, type ClusterPeer } from '../../lib/cluster-port.js'
 import { eventually } from '../../lib/eventually.js'
-import { realEnv as env } from '../../lib/real-env.js'
+import { realEnv } from '../../lib/real-env.js'
 
-// OpenSSL compares dates with the machine's clock.
+// OpenSSL compares dates with the machine's clock. No test here waits for a timeout, so a busy machine must not cause
+// one: a silent session, for example, would be closed after five seconds.
+const env: IoEnv = { ...realEnv, after: (ms, fn) => realEnv.after(ms < 2000 ? ms : 20 * ms, fn) }
 
 const lines = readFileSync('docs/security.md', 'utf8').split('\n')
 
@@ -179,6 +184,22 @@ describe('the cluster port', () => {
     assert.deepEqual(await Promise.all(codes), Array(4).fill(CloseCode.NodeRemoved))
     assert.equal(stays.readyState, stays.OPEN)
     stays.terminate()
+  })
+
+  test('a manager joins Raft only if it responds itself at its address', async () => {
+    const peer = peerOf('manager')
+    const join = (addr: string) =>
+      peer.call('join-raft', { memberId: 'm', addr, clusterVersion: latestClusterVersion })
+    for (const result of [{ nodeId: 'another' }, {}, null]) {
+      const calls = new Map([['probe', () => Promise.resolve(result)]])
+      const routes = { sockets: new Map(), calls, roleOf: () => undefined }
+      const server = new ClusterServer(env, peer.identity.clusterId, peer.keys.credentials, routes)
+      const { port } = await server.listen({ host: '127.0.0.1', port: 0 })
+      await assert.rejects(
+        join(`127.0.0.1:${port}`).finally(() => server.close()),
+        /another node answers/,
+      )
+    }
   })
 
   test('a witness certificate cannot be used to lead or to stop a manager', async () => {

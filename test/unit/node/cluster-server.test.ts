@@ -7,6 +7,8 @@ import { setImmediate } from 'node:timers/promises'
 import { connect as connectTls } from 'node:tls'
 import {
   clientTlsOptions,
+  joinTlsOptions,
+  KeyReadWriter,
   lenientTlsOptions,
   peerIdentity,
   type NodeCredentials,
@@ -23,17 +25,28 @@ import {
 import { ConnectionCounter, type ConnectionLimits } from '../../../src/node/cluster-port/connection-limits.js'
 import { openSocket } from '../../../src/node/cluster-port/open-socket.js'
 import { CloseCode } from '../../../src/wire/index.js'
+import { SwarmError } from '../../../src/model/errors.js'
+import { tryToListen } from '../../../src/node/cluster-port/listen.js'
+import { bind } from '../../../src/node/cluster-port/bind.js'
+import { dialMember } from '../../../src/node/raft-dial.js'
+import { formatHostPort } from '../../../src/node/addresses.js'
+import { encodeMemberContext } from '../../../src/raft/index.js'
+import { askForRoot } from '../../../src/node/certificates.js'
+import { ManagerClient } from '../../../src/node/manager-client.js'
 import { Attacker, closed } from '../../lib/attacker.js'
 import { eventually } from '../../lib/eventually.js'
 import { findProgram } from '../../lib/needs.js'
-import { aManager, newNode, newRoot } from '../ca/helpers.js'
+import { aManager, newNode, newRoot, temporaryFolder } from '../ca/helpers.js'
 import { realEnv as env } from '../../lib/real-env.js'
+import { SimulatedEnv } from '../../lib/simulated-env.js'
 
 // OpenSSL compares dates with the machine's clock.
 const root = newRoot(env)
 const node = (fields: Partial<NodeIdentity> & { readonly expiryMs?: number }) => newNode(env, root, fields)
 /** A busy machine must not cause a timeout. */
 const timeoutMs = 60_000
+/** An environment whose clock stands still, so that a call with a fixed timeout cannot time out. */
+const stillEnv = () => new SimulatedEnv(1, { startMs: env.nowMs() })
 const expired = { expiryMs: -60_000 }
 
 /** Starts a cluster port with one route and one call of each kind. It treats the node `gone` as removed. */
@@ -69,13 +82,13 @@ async function listen(
   const open = async (path: string, credentials: NodeCredentials) => {
     const socket = await openSocket(env, address, path, {
       tls: clientTlsOptions(credentials),
-      timeoutMs: 5000,
+      timeoutMs,
     })
     socket.terminate()
     return 'open'
   }
   const call = async (name: string, credentials: NodeCredentials) =>
-    (await callNode(env, address, name, {}, { tls: clientTlsOptions(credentials) })).result
+    (await callNode(env, address, name, {}, { tls: clientTlsOptions(credentials), timeoutMs })).result
   return { server, address, open, call }
 }
 
@@ -126,7 +139,7 @@ test('a demoted manager keeps its connections for a moment, and loses those that
   t.after(() => server.close())
   const { port } = await server.listen({ host: '127.0.0.1', port: 0 })
   const tls = clientTlsOptions(node({ nodeId: 'demoted' }))
-  const open = (path: string) => openSocket(env, { host: '127.0.0.1', port }, path, { tls, timeoutMs: 5000 })
+  const open = (path: string) => openSocket(env, { host: '127.0.0.1', port }, path, { tls, timeoutMs })
   const [session, relay] = await Promise.all([open('/session'), open('/relay')])
   t.after(() => session.terminate())
   const ended = new Promise((resolve) => relay.once('close', resolve))
@@ -157,7 +170,7 @@ test(
     const { address } = await listen(t)
     const socket = await openSocket(env, address, '/session', {
       tls: clientTlsOptions(node({})),
-      timeoutMs: 5000,
+      timeoutMs,
     })
     t.after(() => socket.terminate())
     const filter = `( sport = :${address.port} or dport = :${address.port} )`
@@ -192,6 +205,7 @@ test('a node can identify a manager whose certificate has expired', async (t) =>
       {},
       {
         tls: lenientTlsOptions(clientTlsOptions(worker)),
+        timeoutMs,
         verify: (socket) => {
           if (!mayRespond(peerIdentity(socket, lenient))) throw new Error('somebody else')
         },
@@ -227,7 +241,7 @@ test('when anonymous clients hold too many connections, the oldest are closed, a
   const openSession = (nodeId: string) =>
     openSocket(env, address, '/session', {
       tls: clientTlsOptions(node({ nodeId, role: 'worker' })),
-      timeoutMs: 5000,
+      timeoutMs,
     })
   const session = await openSession('worker1')
   t.after(() => session.terminate())
@@ -295,7 +309,7 @@ test('only managers may make heavy calls, and a worker waits after many calls', 
   }
   const { address } = await listen(t, node(aManager), undefined, frozen)
   const call = (role: NodeRole, args: unknown) =>
-    callNode(env, address, 'other', args, { tls: clientTlsOptions(node({ role })), timeoutMs: 20_000 })
+    callNode(env, address, 'other', args, { tls: clientTlsOptions(node({ role })), timeoutMs })
   const heavy = Array.from({ length: 2000 }, () => 0)
   await call('manager', heavy)
   await assert.rejects(call('worker', heavy), /too many values/)
@@ -312,11 +326,71 @@ test('a connection counts as that of a node only if the node belongs to the swar
   const proven = t.mock.method(ConnectionCounter.prototype, 'proven')
   const { address } = await listen(t)
   for (const nodeId of ['gone', 'known'])
-    await callNode(env, address, 'other', {}, { tls: clientTlsOptions(node({ nodeId })) })
+    await callNode(env, address, 'other', {}, { tls: clientTlsOptions(node({ nodeId })), timeoutMs })
   assert.deepEqual(
     proven.mock.calls.map((call) => call.arguments[1].nodeId),
     ['known'],
   )
+})
+
+test('the body of a call is limited by the role of its sender', async (t) => {
+  const { address } = await listen(t)
+  const cases = [
+    [joinTlsOptions(), 16 * 1024],
+    [clientTlsOptions(node({ role: 'worker' })), 256 * 1024],
+  ] as const
+  for (const [tls, maxBytes] of cases) {
+    // JSON adds two quotes.
+    const call = (bytes: number) => callNode(env, address, 'other', 'x'.repeat(bytes - 2), { tls, timeoutMs })
+    await call(maxBytes)
+    // The server may close the connection before the client has read the reason.
+    await assert.rejects(call(maxBytes + 1), SwarmError)
+  }
+  await callNode(env, address, 'other', 'x'.repeat(300_000), { tls: clientTlsOptions(node({})), timeoutMs })
+})
+
+test('a manager may forward the call of any node, and a worker only its own', async (t) => {
+  const { address } = await listen(t)
+  const forward = async (sender: Partial<NodeIdentity>, nodeId?: string) => {
+    const identity = nodeId === undefined ? undefined : { ...aManager, nodeId }
+    const options = {
+      tls: clientTlsOptions(node(sender)),
+      origin: { identity, remoteAddress: '' },
+      timeoutMs,
+    }
+    return (await callNode(env, address, 'other', {}, options)).result
+  }
+  const worker = { nodeId: 'w', role: 'worker' } as const
+  assert.deepEqual(
+    await Promise.all([forward({}, 'w'), forward({}, 'gone'), forward({}), forward(worker, 'w')]),
+    ['w', 'nobody', 'nobody', 'w'],
+  )
+  await assert.rejects(forward(worker, 'other'), { code: 'PermissionDenied' })
+  await assert.rejects(forward(worker), { code: 'PermissionDenied' })
+  // A former manager gets an error that lets its caller try another manager.
+  await assert.rejects(forward({ nodeId: 'gone' }, 'w'), { code: 'Unavailable', message: /only managers/ })
+})
+
+test('only a node keeps its connection after a call, and unknown requests are refused', async (t) => {
+  const { address, open, call } = await listen(t)
+  const manager = node({})
+  const post = (body: string) => `POST /call/other HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\n${body}`
+  const cases = [
+    [manager, post('1'), /^HTTP.1.1 200 .*application.json.*keep-alive.*"node1"/s],
+    [manager, post('{'), /^HTTP.1.1 400 .*keep-alive.*is not JSON/s],
+    [node({ nodeId: 'gone' }), post('1'), /^HTTP.1.1 200 .*Connection: close/s],
+    [node({ nodeId: 'gone' }), post('{'), /^HTTP.1.1 400 .*Connection: close/s],
+    [manager, post('1').replace('POST', 'PUT'), /^HTTP.1.1 404 .*Connection: close/s],
+    [manager, post('1').replace('call', 'fail'), /^HTTP.1.1 404 /],
+  ] as const
+  for (const [credentials, request, response] of cases) {
+    const socket = connectTls({ ...address, ...clientTlsOptions(credentials) })
+    socket.write(request)
+    assert.match(String(await once(socket, 'data')), response)
+    socket.destroy()
+  }
+  await assert.rejects(open('/unknown', manager), /refuses this node: 404/)
+  await assert.rejects(call('unknown', manager), { code: 'Unimplemented' })
 })
 
 test('a client refuses a response that is too long, and a server that it cannot verify', async (t) => {
@@ -329,4 +403,81 @@ test('a client refuses a response that is too long, and a server that it cannot 
   await assert.rejects(call(length - 1), { code: 'Internal' })
   const verify = () => assert.fail('somebody else')
   await assert.rejects(openSocket(env, address, '/session', { ...options, verify }), /somebody else/)
+})
+
+test('a port that is in use is reported, and port 0 is replaced by the bound one', async (t) => {
+  const { address } = await listen(t)
+  await assert.rejects(tryToListen(env.network, address), /could not listen on 127.0.0.1:\d+ .*EADDRINUSE/)
+  const routes = { sockets: new Map(), calls: new Map(), roleOf: () => undefined }
+  for (const advertisedPort of [0, 4000]) {
+    const server = new ClusterServer(env, aManager.clusterId, node({}), routes)
+    t.after(() => server.close())
+    const bound = await bind(server, { listenAddr: '127.0.0.1:0', advertiseAddr: `name:${advertisedPort}` })
+    const { port } = bound.listen
+    assert.deepEqual(bound.state, {
+      listenAddr: `127.0.0.1:${port}`,
+      advertiseAddr: `name:${advertisedPort || port}`,
+    })
+    for (const wrong of [{ listenAddr: 'a:b' }, { advertiseAddr: 'a:b' }])
+      await assert.rejects(bind(server, { ...bound.state, ...wrong }), /no usable addresses/)
+  }
+})
+
+test('a Raft connection opens only to the manager or witness that the member names', async (t) => {
+  const dial = async (server: Partial<NodeIdentity>, addr?: string) => {
+    const { address } = await listen(t, node(server))
+    const keys = await KeyReadWriter.create(env.files, temporaryFolder(t), node({ nodeId: 'dialer' }))
+    const context = encodeMemberContext({ nodeId: 'node1', addr: addr ?? formatHostPort(address) })
+    const connection = await dialMember(stillEnv(), keys)({ id: 'm1', kind: 'voter', context })
+    connection.close(1000, '')
+  }
+  await dial({ role: 'witness' })
+  await assert.rejects(dial({ nodeId: 'another' }), /ALTNAME_INVALID/)
+  await assert.rejects(dial({ role: 'worker' }), /another node answers/)
+  await assert.rejects(dial({}, 'a:b'), /member m1 has no usable address/)
+})
+
+/** Starts a cluster port whose call `name` has this handler. */
+async function responding(t: TestContext, name: string, handler: () => Promise<unknown>, own = node({})) {
+  const calls = new Map([[name, handler]])
+  const server = new ClusterServer(env, aManager.clusterId, own, {
+    sockets: new Map(),
+    calls,
+    roleOf: ({ role }) => role,
+  })
+  t.after(() => server.close())
+  return server.listen({ host: '127.0.0.1', port: 0 })
+}
+
+test('a malformed root is refused, and a failed handler reveals nothing', async (t) => {
+  for (const result of [null, 'text', {}, { rootPem: 7 }]) {
+    const address = await responding(t, 'root-ca', () => Promise.resolve(result))
+    await assert.rejects(askForRoot(stillEnv(), address), /malformed answer to the request for the root/)
+  }
+  const address = await responding(t, 'root-ca', () => Promise.reject(new Error('secret')))
+  await assert.rejects(askForRoot(stillEnv(), address), { code: 'Internal', message: /its log says why/ })
+})
+
+test('a node asks a manager with an expired certificate for its own only if it knows that manager', async (t) => {
+  const keys = await KeyReadWriter.create(
+    env.files,
+    temporaryFolder(t),
+    node({ nodeId: 'w', role: 'worker' }),
+  )
+  const cases = [
+    [{}, 'other', /reached/],
+    [expired, 'node1', /reached/],
+    [expired, 'other', /does not know it as a manager/],
+  ] as const
+  for (const [fields, nodeId, text] of cases) {
+    const reached = () => Promise.reject(new SwarmError('NotFound', 'reached'))
+    const addr = formatHostPort(await responding(t, 'certificate', reached, node(fields)))
+    const managers = [nodeId, 'third'].map((id) => ({ nodeId: id, addr }))
+    const client = new ManagerClient(stillEnv(), keys, managers, () => assert.fail())
+    await assert.rejects(client.requestCertificate(''), text)
+  }
+  await assert.rejects(
+    new ManagerClient(env, keys, [], () => assert.fail()).dialSession(1),
+    /no manager is known/,
+  )
 })

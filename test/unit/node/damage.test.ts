@@ -7,6 +7,10 @@ import { bootstrapCluster } from '../../../src/node/bootstrap.js'
 import { planInit } from '../../../src/node/init-request.js'
 import { Replica } from '../../../src/node/replica.js'
 import { SwarmDirectory } from '../../../src/node/state-file.js'
+import { databaseFailure, taskDatabaseFailure } from '../../../src/node/damage.js'
+import { DatabaseError, Sealer } from '../../../src/env/db/index.js'
+import { openManagerDatabase } from '../../../src/node/manager-database.js'
+import { SwarmError } from '../../../src/model/errors.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 import { newLocalNode } from './fixture.js'
 import { realEnv } from '../../lib/real-env.js'
@@ -49,6 +53,8 @@ const damages: readonly [what: string, path: string, content: string | undefined
     /but its node-state\.json is missing: continue that swarm with/,
   ],
   ['a damaged state', 'node-state.json', '{', /node-state\.json is damaged/],
+  ['a foreign state', 'node-state.json', '{}', /node-state\.json is damaged: it is not a node's state/],
+  ['a database of one byte', 'raft/manager.db', 'x', /is damaged: the file is empty/],
 ]
 
 const filesIn = ({ path }: SwarmDirectory): string[] =>
@@ -70,3 +76,34 @@ for (const [what, path, content, text] of damages) {
     assert.deepEqual(filesIn(directory), files)
   })
 }
+
+test('only errors that mean damage are reported as damage', () => {
+  const sqlite = (code: string) => new DatabaseError('db', code, 'failed')
+  for (const error of [sqlite('SQLITE_FULL'), new SwarmError('Unavailable', 'busy')]) {
+    assert.equal(databaseFailure('db', error), error)
+    assert.equal(taskDatabaseFailure('db', error), error)
+  }
+  for (const error of [sqlite('SQLITE_CORRUPT_INDEX'), sqlite('SQLITE_NOTADB')]) {
+    assert.match(databaseFailure('db', error).message, /db of this manager is damaged: failed/)
+    assert.match(String(taskDatabaseFailure('db', error)), /db is damaged: failed. Remove it/)
+  }
+})
+
+test("a manager's database is refused if its tables or manifests were changed", async (t) => {
+  const sealer = Sealer.of(Buffer.alloc(32), 1)
+  const cases = [
+    ['CREATE TABLE stored_objects (id)', /cannot use .*data format 1/],
+    ['DROP TABLE manifests', /the table manifests is missing or has changed/],
+    ['PRAGMA user_version = 0', /the table manifests is missing or has changed/],
+    ['DELETE FROM manifests', /is damaged/],
+  ] as const
+  for (const [index, [sql, text]] of cases.entries()) {
+    const path = join(root, `changed-${index}.db`)
+    const { db } = await openManagerDatabase(env, path, sealer, true)
+    await db.write([{ sql, params: [] }])
+    // Reusing the connection saves the start of a thread.
+    const reopen = t.mock.method(env, 'openDatabase', () => Promise.resolve(db))
+    await assert.rejects(openManagerDatabase(env, path, sealer), text)
+    reopen.mock.restore()
+  }
+})

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { sessionCost } from '../../../src/node/cluster-port/costs.js'
+import { once } from 'node:events'
+import { sessionCost, witnessCost } from '../../../src/node/cluster-port/costs.js'
 import { FairShares } from '../../../src/node/cluster-port/fair-share.js'
 import { asksForLogs, encodeLogFrame, encodeMessage } from '../../../src/wire/index.js'
 import { eventually } from '../../lib/eventually.js'
@@ -61,4 +62,54 @@ test('log data is cheap only if a manager has asked for it', () => {
   assert.ok(sessionCost(frame, true, false) > 30 * sessionCost(frame, true, true))
   assert.ok(asksForLogs(encodeMessage({ subscriptionId: 's', bytes: 1, type: 'log-credit' })))
   assert.ok(!asksForLogs(encodeMessage({ type: 'log-unsubscribe', subscriptionId: 's' })))
+})
+
+test('a megabyte costs 50 ms, and a small message a fixed amount', () => {
+  const megabyte = Buffer.alloc(2 ** 20)
+  const cases = [
+    [costOf(''), 0.5],
+    [costOf('1'.repeat(2 ** 20)), 50.5],
+    [costOf('{"type":"network-ack","revision":123}'), 0.04],
+    [sessionCost(megabyte, true, false), 50.02],
+    [sessionCost(megabyte, true, true), 0.52],
+    [witnessCost(Buffer.alloc(1000)), 0.51],
+  ] as const
+  for (const [cost, expected] of cases)
+    assert.ok(Math.abs(cost - expected) < 0.005, `${cost} is not ${expected}`)
+  const ack = encodeMessage({ type: 'network-ack', revision: 7 })
+  for (const text of [`1${ack}`, `${ack}1`]) assert.ok(costOf(text) > 0.5, text)
+})
+
+test('once a minute, the shares that are full and have no connection are forgotten', async (t) => {
+  const env = new SimulatedEnv()
+  env.advance(100_000)
+  const shares = new FairShares(env)
+  const all = () => ['idle', 'spent', 'connected'].map((nodeId) => shares.of(nodeId, '/session'))
+  const before = all()
+  before[1]?.spend(100_000)
+  before[2]?.limit((await webSocketPair(t)).far, () => 0)
+  const kept = () => all().map((share, index) => share === before[index])
+  env.advance(59_999)
+  assert.deepEqual(kept(), [true, true, true])
+  env.advance(1)
+  assert.deepEqual(kept(), [false, true, true])
+})
+
+test('connections stay paused while their share is overdrawn, and the last one cancels the timer', async (t) => {
+  const env = new SimulatedEnv()
+  const share = new FairShares(env).of('n1', '/session')
+  const [{ far: first }, { far: second }] = [await webSocketPair(t), await webSocketPair(t)]
+  share.spend(550)
+  for (const socket of [first, second]) share.limit(socket, () => 0)
+  share.spend(50)
+  env.advance(1000)
+  assert.deepEqual([first.isPaused, second.isPaused], [true, true])
+  for (const [socket, dueMs] of [
+    [first, 2000],
+    [second, undefined],
+  ] as const) {
+    socket.terminate()
+    await once(socket, 'close')
+    assert.equal(env.nextDueMs(), dueMs)
+  }
 })

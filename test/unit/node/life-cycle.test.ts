@@ -1,6 +1,7 @@
 // Runs real nodes on the machines of the cluster simulation, so that long timeouts take no time.
 import assert from 'node:assert/strict'
 import { mock, test } from 'node:test'
+import { once } from 'node:events'
 import { formatUnlockKey, KeyReadWriter } from '../../../src/ca/index.js'
 import { clusterOf } from '../../../src/model/cluster-of.js'
 import { latestClusterVersion } from '../../../src/model/cluster-version.js'
@@ -9,6 +10,13 @@ import { FairShare } from '../../../src/node/cluster-port/fair-share.js'
 import type { Node } from '../../../src/node/node.js'
 import { WorkerRole } from '../../../src/node/roles/worker.js'
 import { SimExecutor } from '../../../src/worker/executor/sim/executor.js'
+import { attachmentClient } from '../../../src/node/attachments/calls.js'
+import { addressesOf, ownerOf } from '../../../src/node/attachments/memberships.js'
+import { WitnessDirectory } from '../../../src/node/roles/witness-directory.js'
+import { UnsupportedStateError } from '../../../src/store/unsupported.js'
+import { Store } from '../../../src/store/store.js'
+import { ManagerServer } from '../../../src/node/manager-server.js'
+import { Replica } from '../../../src/node/replica.js'
 import type { Cluster } from '../../sim/cluster/cluster.js'
 import { unfinishedWork } from '../../sim/cluster/convergence.js'
 import { Invariants } from '../../sim/cluster/invariants.js'
@@ -26,12 +34,16 @@ const nodeOf = ({ node }: Machine): Node => node ?? assert.fail('no node runs')
 const stateOf = (machine: Machine) => nodeOf(machine).status().state
 const idOf = ({ membership }: Machine) => membership?.identity.nodeId ?? ''
 const settingsOf = ({ manager }: Machine) => (manager && clusterOf(manager.view)) ?? assert.fail('no manager')
+const managersOf = (machine: Machine) => nodeOf(machine).membership?.managers ?? assert.fail('no member')
 
 class Swarm {
   readonly cluster: Cluster
   readonly operator: Operator
+  /** The log lines of all machines. */
+  readonly log: readonly string[]
 
-  constructor(cluster: Cluster) {
+  constructor(cluster: Cluster, log: readonly string[]) {
+    this.log = log
     this.cluster = cluster
     this.operator = new Operator(cluster, new Invariants(cluster))
     // The invariants forbid the state `error`, which these tests cause on purpose.
@@ -59,6 +71,14 @@ class Swarm {
     assert.deepEqual(unfinishedWork(this.cluster), [])
   }
 
+  /** Returns the simulated milliseconds that `work` takes. */
+  async time(work: () => Promise<unknown>): Promise<number> {
+    const { clock } = this.cluster.world
+    const startMs = clock.nowMs
+    await work()
+    return clock.nowMs - startMs
+  }
+
   /** Returns the file system of a machine. */
   files({ disk }: Machine) {
     const { clock } = this.cluster.world
@@ -69,12 +89,14 @@ class Swarm {
 /** Declares a test that starts with a swarm of one manager. */
 function history(name: string, play: (swarm: Swarm, first: Machine) => Promise<void>): void {
   test(name, async () => {
-    const { failure } = await simulateHistory(1, async (cluster) => {
-      const swarm = new Swarm(cluster)
+    const log: string[] = []
+    const start = async (cluster: Cluster) => {
+      const swarm = new Swarm(cluster, log)
       const first = await swarm.add()
       assert.equal(await nodeOf(first).init({ ListenAddr }), idOf(first))
       await play(swarm, first)
-    })
+    }
+    const { failure } = await simulateHistory(1, start, (line) => log.push(line))
     assert.equal(failure, undefined)
   })
 }
@@ -128,7 +150,9 @@ history('a refused join leaves nothing, and a slow one continues in the backgrou
   const join = (fields = {}) => nodeOf(machine).join({ ...request, ...fields })
   await assert.rejects(join({ JoinToken: '' }), /token/)
   await assert.rejects(join({ JoinToken: `SWMTKN-1-${'1'.repeat(50)}-${'1'.repeat(25)}` }), /fingerprint/)
-  await assert.rejects(join({ RemoteAddrs: [`${first.address}:1`] }), /refused.*No manager .* at 192/)
+  const nobody = () =>
+    assert.rejects(join({ RemoteAddrs: [`${first.address}:1`] }), /refused.*No manager .* at 192/)
+  assert.equal(Math.round((await swarm.time(nobody)) / 1000), 8, 'five attempts, two seconds apart')
   assert.deepEqual([stateOf(machine), swarm.files(machine).list('/data/swarm')], ['inactive', []])
 
   swarm.cluster.network.dark.add(first.address)
@@ -143,6 +167,7 @@ history('a refused join leaves nothing, and a slow one continues in the backgrou
   swarm.cluster.network.dark.clear()
   await swarm.until(() => stateOf(machine) === 'active')
   assert.equal(first.manager?.view.nodes.get(idOf(machine))?.spec.Availability, 'drain')
+  assert.equal(nodeOf(machine).status().error, '')
 })
 
 history(
@@ -151,10 +176,10 @@ history(
     const worker = await swarm.join('worker')
     await Promise.all([worker.stop(), first.stop()])
     await worker.start()
-    await nodeOf(worker).settled()
+    assert.equal(Math.round((await swarm.time(() => nodeOf(worker).settled())) / 1000), 8)
     assert.equal(stateOf(worker), 'pending')
     await first.start()
-    await nodeOf(first).settled()
+    assert.ok((await swarm.time(() => nodeOf(first).settled())) < 5000)
     assert.equal(stateOf(first), 'active')
     await swarm.converge()
     await first.manager?.control.removeNode({ id: idOf(worker), force: true })
@@ -173,6 +198,8 @@ history(
     await first.start()
     await pause(swarm.cluster.world, 5000)
     assert.match(nodeOf(first).status().error, /node-state.json is missing/)
+    // The pauses double, from 200 ms.
+    assert.equal(swarm.log.filter((line) => line.includes('could not start as a member')).length, 5)
     await assert.rejects(nodeOf(first).leave(false), /may lose the consensus/)
     await assert.rejects(nodeOf(first).recover({ ...sameAddresses, force: true }), /set --advertise-addr/)
     await files.rename('/data/saved', '/data/swarm/node-state.json')
@@ -199,8 +226,16 @@ history('a locked manager accepts only its unlock key', async (swarm, first) => 
   await assert.rejects(node.leave(false), /encrypted and locked/)
   await assert.rejects(node.unlock(formatUnlockKey(Buffer.alloc(32))), /invalid key provided/)
   assert.equal(stateOf(second), 'locked')
-  await node.unlock(key)
+
+  // After a correct key, the node retries a failed start without asking for the key again.
+  const files = swarm.files(second)
+  await files.rename('/data/swarm/certificates/swarm-root-ca.crt', '/data/saved')
+  await assert.rejects(node.unlock(key), /could not be started: .* is missing/)
+  await files.rename('/data/saved', '/data/swarm/certificates/swarm-root-ca.crt')
   await swarm.converge()
+  await swarm.operator.updateNode(idOf(second), { Role: 'worker' })
+  await swarm.converge()
+  assert.equal((await KeyReadWriter.load(files, '/data/swarm/certificates')).state, 'loaded')
 })
 
 history('managers come and go, and each of them serves reads and writes', async (swarm, first) => {
@@ -232,12 +267,15 @@ history('managers come and go, and each of them serves reads and writes', async 
 history('the last manager recovers a swarm that has lost its quorum', async (swarm, first) => {
   await swarm.operator.deployDatabase()
   const lost = await swarm.join('manager')
+  const { joinTokens } = settingsOf(first)
   const formerManagers = [{ nodeId: idOf(lost), hostname: lost.name }]
   const node = nodeOf(first)
   await assert.rejects(node.recover({ ...sameAddresses, force: false }), /needs no recovery/)
   lost.losePower()
   await pause(swarm.cluster.world, 10_000)
   await assert.rejects(node.manager(), /does not have a leader/)
+  const write = first.manager?.control.createConfig({ spec: { Name: 'c', Data: 'YQ==' } })
+  await assert.rejects(Promise.resolve(write), /does not have a leader/)
   assert.deepEqual(await node.recover({ ...sameAddresses, force: false }), {
     nodeId: idOf(first),
     advertiseAddr: `${first.address}:2377`,
@@ -256,6 +294,11 @@ history('the last manager recovers a swarm that has lost its quorum', async (swa
   await node.init({ ListenAddr, ForceNewCluster: true, DefaultAddrPool: ['10.7.0.0/16'], DataPathPort: 5000 })
   const { defaultAddressPools, dataPathPort } = settingsOf(first)
   assert.deepEqual([defaultAddressPools, dataPathPort], [['10.7.0.0/16'], 5000])
+  const before = settingsOf(first)
+  await node.init({ ListenAddr, ForceNewCluster: true })
+  assert.deepEqual(settingsOf(first), before)
+  assert.deepEqual(before.joinTokens, joinTokens)
+  assert.equal(before.unlockKey, undefined)
 })
 
 history('a witness follows a new root, keeps the quorum, and survives a restart', async (swarm, first) => {
@@ -360,4 +403,224 @@ history('without its engine, a node creates no swarm, but a manager restarts', a
   } finally {
     describe.mock.restore()
   }
+})
+
+history(
+  'a worker attaches containers through a follower, which forwards to the leader',
+  async (swarm, first) => {
+    const follower = await swarm.join('manager')
+    const worker = await swarm.join('worker')
+    await first.manager?.control.createNetwork({ spec: { Name: 'web', Driver: 'overlay', Attachable: true } })
+    await swarm.converge()
+    const managers = managersOf(worker)
+    const call = (name: string, args: unknown) => {
+      managers.remotes.learn([{ nodeId: idOf(follower), addr: `${follower.address}:2377` }])
+      return managers.call(name, args)
+    }
+    const client = attachmentClient(call)
+    assert.equal((await client.find('web')).name, 'web')
+    const task = await client.attach({ containerId: 'a', network: 'web', addresses: [], names: ['old'] })
+    assert.deepEqual([ownerOf(task), addressesOf(task).length], ['a', 1])
+    await client.rename(task.id, 'b', ['new'])
+    assert.deepEqual(await client.list('a'), [])
+    assert.deepEqual(
+      (await client.list('b')).map(({ networks }) => networks[0]?.aliases),
+      [['new']],
+    )
+    await client.detach(task.id)
+    assert.deepEqual(await client.list(), [])
+    for (const name of ['find-network', 'attach-network', 'name-attachment', 'detach-network'])
+      await assert.rejects(call(name, {}), /malformed request about an attachment/)
+    await assert.rejects(call('find-network', { network: 'x'.repeat(256) }), /malformed request/)
+    await assert.rejects(
+      call('attach-network', { network: 'web', addresses: ['', '', ''] }),
+      /malformed request/,
+    )
+    await assert.rejects(call('network-attachments', { containerId: 7 }), /malformed request/)
+
+    // Only managers may name the origin of a call, and a forwarded call is not forwarded again.
+    const origin = { identity: first.membership?.identity, remoteAddress: 'elsewhere' }
+    await assert.rejects(managers.call('root-ca', {}, { origin }), { code: 'PermissionDenied' })
+    await assert.rejects(
+      managersOf(first).call('root-ca', {}, { origin, othersOnly: true }),
+      /more than one redirect to leader from: elsewhere/,
+    )
+    await assert.rejects(managersOf(first).call('open-tunnel', {}), /malformed request for a tunnel/)
+  },
+)
+
+history('each manager reaches the engine and the logs of a worker', async (swarm, first) => {
+  const follower = await swarm.join('manager')
+  const worker = await swarm.join('worker')
+  await swarm.operator.deployDatabase()
+  await swarm.converge()
+  for (const machine of [first, follower]) {
+    const tunnel = await nodeOf(machine).connectToEngine(idOf(worker), machine === first ? '' : 'exec by me')
+    tunnel.write('GET /_ping HTTP/1.1\r\nHost: engine\r\n\r\n')
+    assert.match(String(await once(tunnel, 'data')), /^HTTP\/1.1 /)
+    tunnel.destroy()
+    const manager = await nodeOf(machine).manager()
+    const selector = { serviceIds: manager.view.services.list().map(({ id }) => id), taskIds: [] }
+    const options = { follow: false, stdout: true, stderr: true }
+    for await (const batch of manager.logs(selector, options, new AbortController().signal)) assert.ok(batch)
+  }
+  const announced = swarm.log.filter((line) => line.includes('opens a tunnel'))
+  assert.equal(announced.length, 1)
+  assert.match(announced.join(), /"purpose":"exec by me"/)
+  assert.deepEqual(
+    swarm.log.filter((line) => /host\d (warn|error): /.test(line)),
+    [],
+  )
+})
+
+history('a node that cannot choose an address uses the one that managers see', async (swarm, first) => {
+  for (const role of ['worker', 'manager'] as const) {
+    const machine = await swarm.add()
+    const JoinToken = settingsOf(first).joinTokens[role]
+    await nodeOf(machine).join({ ListenAddr, AdvertiseAddr: 'eth9', RemoteAddrs: [first.address], JoinToken })
+    await swarm.converge()
+    assert.equal(nodeOf(machine).status().nodeAddr, machine.address)
+    const host = role === 'manager' ? machine.address : '0.0.0.0'
+    assert.equal(nodeOf(machine).membership?.state.advertiseAddr, `${host}:2377`)
+  }
+})
+
+history('a worker remembers new managers, and needs no others after a restart', async (swarm, first) => {
+  const worker = await swarm.join('worker')
+  const second = await swarm.join('manager')
+  await swarm.converge()
+  await worker.stop()
+  await swarm.operator.updateNode(idOf(first), { Role: 'worker' })
+  await swarm.until(() => first.manager === undefined)
+  await worker.start()
+  await swarm.converge()
+  assert.deepEqual(nodeOf(worker).status().remoteManagers, [
+    { nodeId: idOf(second), addr: `${second.address}:2377` },
+  ])
+})
+
+history(
+  'nodes whose certificates have expired renew them, and a worker follows a new root',
+  async (swarm) => {
+    await swarm.join('manager')
+    const worker = await swarm.join('worker')
+    await swarm.converge()
+    const { machines } = swarm.cluster
+    for (const machine of machines) machine.kill()
+    swarm.cluster.skip(100 * 24 * 3600_000)
+    for (const machine of machines) await machine.start()
+    await swarm.converge()
+    const before = worker.membership?.keys.credentials
+    await swarm.operator.rotateRoot()
+    await swarm.converge()
+    // The worker has its new certificate, but has missed the switch to the new root.
+    await worker.stop()
+    await swarm
+      .files(worker)
+      .write('/data/swarm/certificates/swarm-root-ca.crt', before?.rootPem ?? '', 0o644)
+    await worker.start()
+    await swarm.until(() => stateOf(worker) === 'active')
+    assert.notEqual(worker.membership?.keys.credentials.rootPem, before?.rootPem)
+  },
+)
+
+history(
+  'a new swarm has the availability of its request, and a forced init needs no old one',
+  async (swarm) => {
+    const machine = await swarm.add()
+    await nodeOf(machine).init({ ListenAddr, Availability: 'drain', ForceNewCluster: true })
+    assert.equal(machine.manager?.view.nodes.get(idOf(machine))?.spec.Availability, 'drain')
+    // A forced init also continues a swarm whose state file is lost.
+    const { id } = settingsOf(machine)
+    await machine.stop()
+    await swarm.files(machine).remove('/data/swarm/node-state.json')
+    await machine.start()
+    await nodeOf(machine).init({ ListenAddr, ForceNewCluster: true })
+    await pause(swarm.cluster.world, 1000)
+    assert.deepEqual([stateOf(machine), settingsOf(machine).id], ['active', id])
+  },
+)
+
+history(
+  'a witness that is removed from Raft joins again, until it is removed from the swarm',
+  async (swarm, first) => {
+    await swarm.join('manager')
+    const witness = await swarm.join('witness')
+    await swarm.converge()
+    const member = () => first.manager?.members.find(idOf(witness))
+    const before = member()?.id
+    await first.manager?.members.remove(idOf(witness))
+    await swarm.until(() => ![undefined, before].includes(member()?.id))
+    await swarm.converge()
+    const state = new WitnessDirectory(swarm.files(witness), '/data').readState()
+    assert.deepEqual(
+      [state?.listenAddr, state?.advertiseAddr, state?.managers.length],
+      [ListenAddr, `${witness.address}:2377`, 2],
+    )
+    const failed = mock.method(swarm.cluster.world, 'fail', () => undefined)
+    await first.manager?.control.removeNode({ id: idOf(witness), force: true })
+    await swarm.until(() => failed.mock.callCount() > 0)
+    assert.match(
+      String(failed.mock.calls[0]?.arguments[0]),
+      /was removed from the swarm; to join again, empty/,
+    )
+  },
+)
+
+history('a promoted node retries the start of its manager, with growing pauses', async (swarm) => {
+  const worker = await swarm.join('worker')
+  const start = mock.method(ManagerServer, 'start', () => Promise.reject(new Error('no port')), { times: 3 })
+  await swarm.operator.updateNode(idOf(worker), { Role: 'manager' })
+  await swarm.converge()
+  start.mock.restore()
+  const pauses = swarm.log.flatMap((line) => /could not start.*"delayMs":(\d+)/.exec(line)?.[1] ?? [])
+  assert.deepEqual(pauses, ['200', '400', '800'])
+})
+
+history(
+  'a recovery that fails is tried again, and frees the cluster port meanwhile',
+  async (swarm, first) => {
+    mock.method(Replica, 'open', () => Promise.reject(new Error('the disk fails')), { times: 1 })
+    await assert.rejects(nodeOf(first).recover({ ...sameAddresses, force: true }), /the disk fails/)
+    assert.equal(stateOf(first), 'error')
+    await swarm.until(() => stateOf(first) === 'active')
+  },
+)
+
+history('a manager stops if it cannot read an entry of the log, and reports why', async (swarm, first) => {
+  const unsupported = new UnsupportedStateError('the table "quotas"')
+  const control = first.manager?.control ?? assert.fail()
+  await swarm.converge()
+  mock.method(Store.prototype, 'apply', () => assert.fail(unsupported), { times: 1 })
+  const refused = assert.rejects(control.createConfig({ spec: { Name: 'c', Data: 'YQ==' } }))
+  await swarm.until(() => first.manager === undefined)
+  await refused
+  const { state, error, controlAvailable } = nodeOf(first).status()
+  assert.deepEqual([state, error, controlAvailable], ['error', unsupported.message, false])
+})
+
+history(
+  'a manager without a quorum makes only a stale backup, and can leave by force',
+  async (swarm, first) => {
+    const second = await swarm.join('manager')
+    first.losePower()
+    await pause(swarm.cluster.world, 10_000)
+    const node = nodeOf(second)
+    await assert.rejects(node.backup({ unlockKey: '', stale: false }), /does not have a leader/)
+    await assert.rejects(node.backup({ unlockKey: '', stale: true }), /send a key to encrypt the backup/)
+    await node.leave(true)
+    assert.equal(stateOf(second), 'inactive')
+    assert.match(swarm.log.join('\n'), /could not resign from raft/)
+  },
+)
+
+history('a node that has stopped or left does nothing more', async (swarm, first) => {
+  const [second, worker] = [await swarm.join('manager'), await swarm.join('worker')]
+  await swarm.converge()
+  await nodeOf(worker).leave(false)
+  for (const machine of [second, first]) await nodeOf(machine).stop()
+  await pause(swarm.cluster.world, 1000)
+  const lines = swarm.log.length
+  await pause(swarm.cluster.world, 90_000)
+  assert.deepEqual(swarm.log.slice(lines), [])
 })

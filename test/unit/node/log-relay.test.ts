@@ -1,12 +1,15 @@
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { once } from 'node:events'
 import type { WebSocket } from 'ws'
 import type { LogBatch, LogRequest } from '../../../src/model/logs.js'
 import { clusterError } from '../../../src/model/errors.js'
 import { readLogs, serveLogs } from '../../../src/node/log-relay.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 import { webSocketPair } from '../../lib/web-socket-pair.js'
+import { eventually } from '../../lib/eventually.js'
 
 const request: LogRequest = {
   selector: { serviceIds: ['web'], taskIds: [] },
@@ -68,4 +71,33 @@ test('a reader reports a broken connection, but not its own cancellation or a no
   const unreachable = () => Promise.reject(new Error('no leader'))
   await assert.rejects(readLogs(unreachable, request, t.signal).next(), { code: 'Unavailable' })
   assert.equal((await readLogs(unreachable, request, AbortSignal.abort()).next()).done, true)
+})
+
+test('the leader refuses a malformed request for logs', async (t) => {
+  const { near, far } = await webSocketPair(t)
+  serveLogs(new SimulatedEnv(1), far, () => assert.fail('read'))
+  const closed = once(near, 'close')
+  near.send(JSON.stringify({ ...request, selector: {}, starts: [] }))
+  assert.match(String(await once(near, 'message')), /malformed request for logs/)
+  assert.equal((await closed)[0], 1000)
+})
+
+test('a slow reader holds the leader back, and one that leaves ends the read', async (t) => {
+  const { near, far } = await webSocketPair(t)
+  const large = { messages: [{ source, timestampNs: 1n, data: Buffer.alloc(100_000) }] }
+  const ends: boolean[] = []
+  serveLogs(new SimulatedEnv(1), far, async function* (_request, signal) {
+    try {
+      for (;;) yield await nextTurn(large)
+    } finally {
+      ends.push(signal.aborted)
+    }
+  })
+  const logs = readLogs(() => Promise.resolve(near), request, t.signal)
+  await logs.next()
+  await eventually('the reader to pause', () => near.isPaused)
+  assert.ok(far.bufferedAmount < 400_000)
+  await logs.return()
+  await eventually('the read to end', () => ends.length === 1)
+  assert.deepEqual(ends, [true])
 })

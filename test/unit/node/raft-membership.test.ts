@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { clusterError } from '../../../src/model/errors.js'
-import { leaveRaft } from '../../../src/node/raft-membership.js'
+import { joinRaft, leaveRaft } from '../../../src/node/raft-membership.js'
+import { memberRemovedText } from '../../../src/raft/transport/connection.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 
 const ready = () => Promise.resolve()
@@ -34,4 +35,30 @@ test('leaving Raft fails after 12 s, if the managers refuse, or if there is no l
     leaveRaft(env, () => Promise.reject(noLeader), passing),
     noLeader,
   )
+})
+
+test('a manager asks to join Raft, with backoff, until it is a member, is removed, or stops', async () => {
+  const cases = [
+    { last: () => Promise.resolve({ addr: 'seen' }), outcome: { addr: 'seen' } },
+    { last: () => Promise.reject(new Error(memberRemovedText)), outcome: 'removed' },
+    { last: passing, outcome: 'stopped' },
+    { last: passing, isMember: true, outcome: { addr: 'own' } },
+  ]
+  for (const { last, isMember = false, outcome } of cases) {
+    const env = new SimulatedEnv()
+    const stopping = new AbortController()
+    const responses = [passing, () => Promise.resolve('malformed'), last]
+    const askedMs: number[] = []
+    const options = {
+      memberId: 'm1',
+      addr: 'own',
+      firstDelayMs: 300,
+      isMember: () => isMember && askedMs.length === 3,
+      callManagers: () => (responses[askedMs.push(env.monotonicMs()) - 1] ?? passing)(),
+    }
+    const joined = joinRaft(env, options, stopping.signal)
+    await env.advanceAsync(isMember ? 1000 : 999)
+    stopping.abort()
+    assert.deepEqual([await joined, askedMs], [outcome, [300, 400, 600]])
+  }
 })

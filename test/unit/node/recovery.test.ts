@@ -61,3 +61,16 @@ test('settings of a forced init are added to the existing ones, and never turn a
     EncryptionConfig: { AutoLockManagers: true },
   })
 })
+
+test('a restored manager keeps its data path address only together with its advertised one', () => {
+  const two = [...interfaces, { name: 'eth1', addresses: ['10.1.0.5'], isLoopback: false, isDevice: true }]
+  const state = { ...at('127.0.0.2:4000', '10.0.0.5:4000'), dataPathAddr: 'eth1' }
+  const kept = { listenAddr: '127.0.0.2:4000', advertiseAddr: '10.0.0.5:4000', dataPathAddr: 'eth1' }
+  assert.deepEqual(restoredAddresses(state, nothing, two), kept)
+  assert.equal(restoredAddresses(state, { ...nothing, advertiseAddr: 'eth0' }, two).dataPathAddr, '')
+  assert.deepEqual(restoredAddresses(at('a:b:c', '0.0.0.0:1'), nothing, two), {
+    listenAddr: '0.0.0.0:2377',
+    advertiseAddr: '0.0.0.0:1',
+    dataPathAddr: '',
+  })
+})

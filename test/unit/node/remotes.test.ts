@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Remotes, type WeightedManager } from '../../../src/node/remotes.js'
 import { formatHostPort } from '../../../src/node/addresses.js'
+import { SwarmError } from '../../../src/model/errors.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 
 const three: readonly WeightedManager[] = [
@@ -82,4 +83,35 @@ test('the managers that a session names replace the known ones, unless the list 
   between(picks(remotes, 900)['10.0.0.3:2377'], 200, 400, 'c with the weight of the others')
   assert.equal(remotes.learn([{ nodeId: 'b', addr: '10.0.0.9:2377' }]), true)
   assert.deepEqual(picks(remotes, 10), { '10.0.0.9:2377': 10 })
+})
+
+test('a call is tried once for each manager, but only after a transient failure', async () => {
+  const cases = [
+    [three, 'Unavailable', 3, 'refused'],
+    [three, 'NotFound', 1, 'refused'],
+    [[], 'Unavailable', 0, 'no manager is known'],
+  ] as const
+  for (const [managers, code, attempts, text] of cases) {
+    const remotes = new Remotes(new SimulatedEnv(1), managers)
+    const failed: string[] = []
+    const asked = remotes.ask((address) => {
+      failed.push(formatHostPort(address))
+      return Promise.reject(new SwarmError(code, 'refused'))
+    })
+    await assert.rejects(asked, { code, message: new RegExp(text) })
+    assert.equal(failed.length, attempts)
+    for (const addr of failed) assert.equal(remotes.hasFailed(addr), code === 'Unavailable')
+  }
+})
+
+test('a manager asks itself if it knows no other one, or if both have failed at once', () => {
+  const own = { host: '127.0.0.1', port: 2377 }
+  for (const count of [1, 2]) {
+    const env = new SimulatedEnv(1)
+    const remotes = new Remotes(env, three.slice(0, count))
+    for (const addr of ['127.0.0.1:2377', '10.0.0.2:2377']) remotes.failed(addr)
+    assert.equal(remotes.pickOwnFirst(own, 'a'), own)
+    env.advance(30_000)
+    assert.equal(remotes.hasFailed('127.0.0.1:2377'), false)
+  }
 })

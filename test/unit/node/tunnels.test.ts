@@ -1,8 +1,6 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { test } from 'node:test'
-import { silentLog } from '../../../src/env/log.js'
-import { systemEnv } from '../../../src/env/system.js'
 import type { TunnelRequest } from '../../../src/manager/manager.js'
 import { SwarmError } from '../../../src/model/errors.js'
 import { Tunnels } from '../../../src/node/tunnels.js'
@@ -15,7 +13,8 @@ const worker = { nodeId: 'n2', role: 'worker', clusterId: 'c' } as const
 
 test('only the node that was asked can open the tunnel', async (context) => {
   const asked: TunnelRequest[] = []
-  const tunnels = new Tunnels(systemEnv(silentLog), async (request) => void asked.push(request))
+  const env = new SimulatedEnv(1)
+  const tunnels = new Tunnels(env, async (request) => void asked.push(request))
   const opened = tunnels.open('n2', 'exec by me: ls')
   const [request] = asked
   assert.equal(request?.nodeId, 'n2')
@@ -24,18 +23,24 @@ test('only the node that was asked can open the tunnel', async (context) => {
     const { near, far } = await webSocketPair(context)
     tunnels.accept(far, identity)
     near.send(greeting)
-    return { near, closed: once(near, 'close') as Promise<[number]> }
+    const closed = once(near, 'close') as Promise<[number]>
+    await once(far, 'message')
+    // The manager waits one second for a refused connection to close.
+    env.advance(1000)
+    return { near, closed }
   }
   const greeting = JSON.stringify({ tunnelId: request.tunnelId })
   for (const { closed } of [
     await come({ ...worker, nodeId: 'n3' }, greeting),
     await come(worker, JSON.stringify({ tunnelId: 'another' })),
     await come(worker, 'no JSON'),
+    await come(worker, greeting.padEnd(1025)),
   ]) {
     assert.equal((await closed)[0], CloseCode.NotFound)
   }
-  const { near: node } = await come(worker, greeting)
+  const { near: node } = await come(worker, greeting.padEnd(1024))
   const stream = await opened
+  assert.equal(env.nextDueMs(), undefined)
   // Ignore the error that the test's cleanup causes.
   stream.on('error', () => undefined)
   stream.write('hello')
@@ -73,4 +78,11 @@ test('a connection that does not name its tunnel is closed', async (context) => 
   const closed = once(near, 'close')
   env.advance(5000)
   await closed
+})
+
+test('a tunnel that is refused for good fails at once', async () => {
+  const env = new SimulatedEnv(1)
+  const refusal = new SwarmError('NotFound', 'no such node')
+  await assert.rejects(new Tunnels(env, () => Promise.reject(refusal)).open('n2', ''), refusal)
+  assert.equal(env.nextDueMs(), undefined)
 })

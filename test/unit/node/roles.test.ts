@@ -1,0 +1,113 @@
+import assert from 'node:assert/strict'
+import { join } from 'node:path'
+import { test, type TestContext } from 'node:test'
+import { KeyReadWriter, type NodeRole } from '../../../src/ca/index.js'
+import { silentLog } from '../../../src/env/log.js'
+import { removeNetworks } from '../../../src/node/host.js'
+import { Membership } from '../../../src/node/membership.js'
+import { admit, type AdmissionOptions } from '../../../src/node/roles/witness-admission.js'
+import { WitnessDirectory } from '../../../src/node/roles/witness-directory.js'
+import { WitnessMember } from '../../../src/node/roles/witness-member.js'
+import { WorkerRole } from '../../../src/node/roles/worker.js'
+import type { SavedNodeState } from '../../../src/node/state-file.js'
+import { Agent } from '../../../src/worker/agent/index.js'
+import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { newNode, newRoot, temporaryFolder } from '../ca/helpers.js'
+import { newHost } from './fixture.js'
+
+const env = new SimulatedEnv()
+const root = newRoot(env)
+const saved = { listenAddr: '0.0.0.0:1', advertiseAddr: '10.0.0.5:1', managers: [] }
+
+/** The folder of a witness that has joined. */
+async function aWitness(t: TestContext, role: NodeRole = 'witness') {
+  const directory = new WitnessDirectory(env.files, temporaryFolder(t))
+  const keys = await KeyReadWriter.create(env.files, directory.certificates, newNode(env, root, { role }))
+  await directory.writeState(saved)
+  const start = async (options: AdmissionOptions = {}) =>
+    (await admit(env, directory, options, t.signal)).state
+  const write = (name: string, text: string) => env.files.write(join(directory.path, name), text, 0o600)
+  return { directory, keys, start, write }
+}
+
+test('a witness restarts with its saved addresses, unless flags replace them', async (t) => {
+  const { start } = await aWitness(t)
+  assert.deepEqual(await start(), saved)
+  assert.deepEqual(await start({ listenAddr: '::', advertiseAddr: 'name:9' }), {
+    ...saved,
+    listenAddr: '[::]:2377',
+    advertiseAddr: 'name:9',
+  })
+  await assert.rejects(start({ listenAddr: 'a:b' }), /invalid address "a:b"/)
+})
+
+test('a witness without its state or its key needs both a token and a manager', async (t) => {
+  for (const name of ['state.json', 'certificates']) {
+    const { directory, start } = await aWitness(t)
+    await env.files.remove(join(directory.path, name))
+    for (const options of [{ joinToken: 'token' }, { manager: 'a:b' }])
+      await assert.rejects(start(options), /holds no witness yet/)
+  }
+})
+
+test('a witness refuses files that are damaged, locked or of another node', async (t) => {
+  await assert.rejects((await aWitness(t, 'manager')).start(), /a node that is not a witness/)
+  const { directory, keys, start, write } = await aWitness(t)
+  await keys.setUnlockKey(Buffer.alloc(32), 1)
+  await assert.rejects(start(), /is locked/)
+  await write('state.json', '{')
+  await assert.rejects(start(), /cannot read .*state.json: .*JSON/)
+  await write('state.json', '{}')
+  await assert.rejects(start(), /it is not a witness's state/)
+  await write('vote.json', '{')
+  const never = () => assert.fail()
+  const options = { directory, keys, nodeId: 'n', addr: never, onRemoved: never, onFatal: never }
+  await assert.rejects(WitnessMember.start(env, options), /cannot read the vote in .*docker node rm/)
+})
+
+test('a worker reports the problem and the warnings of its data path', async (t) => {
+  const { keys } = await aWitness(t, 'worker')
+  const state = { ...saved, dataPathAddr: '', localAddr: '' }
+  const never = () => assert.fail()
+  const options = { ...newHost(env), openStorage: never, onRemoved: never }
+  const worker = new WorkerRole(env, new Membership<SavedNodeState>(env, keys, state, never), options)
+  t.mock.getter(Agent.prototype, 'dataPath', () => ({ addr: '', problem: 'no vxlan', warnings: ['slow'] }))
+  assert.deepEqual(worker.warnings, [
+    'WARNING: containers of this node do not reach those of other nodes: no vxlan',
+    'WARNING: slow',
+  ])
+})
+
+test('a member writes only what has changed, trusts only a root that signed it, and ends with its stop', async (t) => {
+  const { keys } = await aWitness(t, 'worker')
+  const written: object[] = []
+  const membership = new Membership<object>(env, keys, {}, (state) =>
+    Promise.resolve(void written.push(state)),
+  )
+  membership.listen({ onCredentials: () => written.push(keys.credentials) })
+  const manager = { nodeId: 'm', addr: '10.0.0.1:2377' }
+  const managers = [{ ...manager, weight: 1 }]
+  for (const rootCaPem of ['', root.certificate.pem, newRoot(env).certificate.pem])
+    membership.onSession({ managers, rootCaPem, node: { role: 'worker', certificateStatus: 'issued' } })
+  assert.equal(env.nextDueMs(), undefined, 'no renewal is due')
+  await membership.stop()
+  await membership.save({})
+  assert.deepEqual(written, [{ managers: [manager] }])
+})
+
+test('a node that leaves removes its own network, even if the engine fails or hangs', async () => {
+  const cases = [
+    [() => Promise.resolve(), []],
+    [() => Promise.reject(new Error('failed')), [{ err: 'failed' }]],
+    [() => new Promise<void>(() => undefined), [{ err: 'the engine is slow to answer' }]],
+  ] as const
+  for (const [removeInEngine, warnings] of cases) {
+    const events: unknown[] = []
+    const logging = new SimulatedEnv(1, { log: { ...silentLog, warn: (fields) => events.push(fields) } })
+    const host = newHost(logging)
+    Object.assign(host.executor, { removeNetworks: removeInEngine })
+    const network = { ...host.network, remove: () => Promise.resolve(void events.push('removed')) }
+    await Promise.all([removeNetworks(logging, { ...host, network }), logging.advanceAsync(10_000)])
+    assert.deepEqual(events, [...warnings, 'removed'])
+  }
+})
