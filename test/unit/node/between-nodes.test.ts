@@ -28,6 +28,13 @@ test('an error keeps its code between nodes, and an unexpected one reveals nothi
   assert.deepEqual([decodeError({ code: 'Newer' }).code, decodeError(7).code], ['Unknown', 'Internal'])
 })
 
+test('the origin of a forwarded call may have any role of a node', () => {
+  const origin = (role: string) => ({ identity: { nodeId: 'n', role, clusterId: 'c' }, remoteAddress: 'a' })
+  for (const role of ['manager', 'worker', 'witness'])
+    assert.deepEqual(decodeOrigin(JSON.stringify(origin(role))), origin(role))
+  assert.throws(() => decodeOrigin(JSON.stringify(origin('root'))), { code: 'InvalidArgument' })
+})
+
 test('a malformed origin of a forwarded call is refused', () => {
   for (const text of ['{', '{}', '{"remoteAddress":"a","identity":{}}'])
     assert.throws(() => decodeOrigin(text), { code: 'InvalidArgument' })

@@ -19,7 +19,7 @@ import { realEnv } from '../../lib/real-env.js'
 
 // OpenSSL compares dates with the machine's clock. No test here waits for a timeout, so a busy machine must not cause
 // one: a silent session, for example, would be closed after five seconds.
-const env: IoEnv = { ...realEnv, after: (ms, fn) => realEnv.after(ms < 2000 ? ms : 20 * ms, fn) }
+const env: IoEnv = { ...realEnv, after: (ms, fn) => realEnv.after(ms < 5000 ? ms : 10 * ms, fn) }
 
 const lines = readFileSync('docs/security.md', 'utf8').split('\n')
 
@@ -186,7 +186,7 @@ describe('the cluster port', () => {
     stays.terminate()
   })
 
-  test('a manager joins Raft only if it responds itself at its address', async () => {
+  test('a manager joins Raft only if it responds itself at its address', async (t) => {
     const peer = peerOf('manager')
     const join = (addr: string) =>
       peer.call('join-raft', { memberId: 'm', addr, clusterVersion: latestClusterVersion })
@@ -195,10 +195,8 @@ describe('the cluster port', () => {
       const routes = { sockets: new Map(), calls, roleOf: () => undefined }
       const server = new ClusterServer(env, peer.identity.clusterId, peer.keys.credentials, routes)
       const { port } = await server.listen({ host: '127.0.0.1', port: 0 })
-      await assert.rejects(
-        join(`127.0.0.1:${port}`).finally(() => server.close()),
-        /another node answers/,
-      )
+      t.after(() => server.close())
+      await assert.rejects(join(`127.0.0.1:${port}`), /another node answers/)
     }
   })
 

@@ -8,6 +8,7 @@ import { latestClusterVersion } from '../../../src/model/cluster-version.js'
 import { clusterError } from '../../../src/model/errors.js'
 import { FairShare } from '../../../src/node/cluster-port/fair-share.js'
 import type { Node } from '../../../src/node/node.js'
+import { SwarmDirectory } from '../../../src/node/state-file.js'
 import { WorkerRole } from '../../../src/node/roles/worker.js'
 import { SimExecutor } from '../../../src/worker/executor/sim/executor.js'
 import { attachmentClient } from '../../../src/node/attachments/calls.js'
@@ -77,6 +78,12 @@ class Swarm {
     const startMs = clock.nowMs
     await work()
     return clock.nowMs - startMs
+  }
+
+  /** Returns the fields of each log line that has this text. */
+  logged(text: string): readonly unknown[] {
+    const lines = this.log.filter((line) => line.includes(text))
+    return lines.map((line): unknown => JSON.parse(line.slice(line.indexOf('{'))))
   }
 
   /** Returns the file system of a machine. */
@@ -199,7 +206,10 @@ history(
     await pause(swarm.cluster.world, 5000)
     assert.match(nodeOf(first).status().error, /node-state.json is missing/)
     // The pauses double, from 200 ms.
-    assert.equal(swarm.log.filter((line) => line.includes('could not start as a member')).length, 5)
+    assert.deepEqual(
+      swarm.logged('could not start as a member'),
+      Array(5).fill({ err: nodeOf(first).status().error }),
+    )
     await assert.rejects(nodeOf(first).leave(false), /may lose the consensus/)
     await assert.rejects(nodeOf(first).recover({ ...sameAddresses, force: true }), /set --advertise-addr/)
     await files.rename('/data/saved', '/data/swarm/node-state.json')
@@ -209,6 +219,8 @@ history(
     await files.write('/data/swarm/incomplete', '', 0o600)
     await first.start()
     assert.deepEqual([stateOf(first), files.list('/data/swarm')], ['inactive', []])
+    assert.deepEqual(swarm.logged('was interrupted; deleting'), [{ path: '/data/swarm' }])
+    assert.deepEqual(swarm.logged('address of this node has changed'), [])
   },
 )
 
@@ -248,6 +260,7 @@ history('managers come and go, and each of them serves reads and writes', async 
     assert.equal(swarm.files(third).size('/data/swarm/raft/manager.db') !== undefined, Role === 'manager')
     assert.equal(third.membership?.keys.dataKey !== undefined, Role === 'manager')
   }
+  assert.deepEqual(swarm.logged('is a worker now'), [{ node: idOf(third) }])
   await (await nodeOf(second).manager()).control.createConfig({ spec: { Name: 'c', Data: 'YQ==' } })
   assert.equal((await nodeOf(third).manager()).view.configs.size, 1)
 
@@ -347,6 +360,7 @@ history(
     assert.equal(first.manager?.members.has(idOf(third)), false)
     swarm.cluster.network.dark.clear()
     await swarm.converge()
+    assert.deepEqual(swarm.logged('this manager was removed'), [{ node: idOf(third) }])
   },
 )
 
@@ -464,9 +478,9 @@ history('each manager reaches the engine and the logs of a worker', async (swarm
     const options = { follow: false, stdout: true, stderr: true }
     for await (const batch of manager.logs(selector, options, new AbortController().signal)) assert.ok(batch)
   }
-  const announced = swarm.log.filter((line) => line.includes('opens a tunnel'))
-  assert.equal(announced.length, 1)
-  assert.match(announced.join(), /"purpose":"exec by me"/)
+  assert.deepEqual(swarm.logged('opens a tunnel'), [
+    { manager: `${follower.address}:2377`, purpose: 'exec by me' },
+  ])
   assert.deepEqual(
     swarm.log.filter((line) => /host\d (warn|error): /.test(line)),
     [],
@@ -515,6 +529,9 @@ history(
     await swarm.converge()
     // The worker has its new certificate, but has missed the switch to the new root.
     await worker.stop()
+    // The next certificates of the managers have no chain to the old root.
+    for (const { node } of machines) node?.membership?.renewer.renewNow()
+    await pause(swarm.cluster.world, 5000)
     await swarm
       .files(worker)
       .write('/data/swarm/certificates/swarm-root-ca.crt', before?.rootPem ?? '', 0o644)
@@ -557,9 +574,15 @@ history(
       [state?.listenAddr, state?.advertiseAddr, state?.managers.length],
       [ListenAddr, `${witness.address}:2377`, 2],
     )
+    assert.deepEqual(swarm.logged('witness was removed'), [{ node: idOf(witness) }])
+    // The simulation treats the end of a witness as a failure.
     const failed = mock.method(swarm.cluster.world, 'fail', () => undefined)
-    await first.manager?.control.removeNode({ id: idOf(witness), force: true })
-    await swarm.until(() => failed.mock.callCount() > 0)
+    try {
+      await first.manager?.control.removeNode({ id: idOf(witness), force: true })
+      await swarm.until(() => failed.mock.callCount() > 0)
+    } finally {
+      failed.mock.restore()
+    }
     assert.match(
       String(failed.mock.calls[0]?.arguments[0]),
       /was removed from the swarm; to join again, empty/,
@@ -575,6 +598,7 @@ history('a promoted node retries the start of its manager, with growing pauses',
   start.mock.restore()
   const pauses = swarm.log.flatMap((line) => /could not start.*"delayMs":(\d+)/.exec(line)?.[1] ?? [])
   assert.deepEqual(pauses, ['200', '400', '800'])
+  assert.deepEqual(swarm.logged('has a new certificate'), [{ role: 'manager' }])
 })
 
 history(
@@ -586,6 +610,17 @@ history(
     await swarm.until(() => stateOf(first) === 'active')
   },
 )
+
+history('a manager follows the new address of its machine', async (swarm, first) => {
+  await first.stop()
+  const directory = new SwarmDirectory(swarm.files(first), '/data')
+  const state = directory.readState() ?? assert.fail()
+  await directory.writeState({ ...state, advertiseAddr: '192.168.0.77:2377', dataPathAddr: 'eth0' })
+  await first.start()
+  await swarm.converge()
+  assert.deepEqual(swarm.logged('has changed'), [{ from: '192.168.0.77:2377', to: state.advertiseAddr }])
+  assert.equal(first.manager?.view.nodes.get(idOf(first))?.dataPath?.addr, first.address)
+})
 
 history('a manager stops if it cannot read an entry of the log, and reports why', async (swarm, first) => {
   const unsupported = new UnsupportedStateError('the table "quotas"')
@@ -610,7 +645,7 @@ history(
     await assert.rejects(node.backup({ unlockKey: '', stale: true }), /send a key to encrypt the backup/)
     await node.leave(true)
     assert.equal(stateOf(second), 'inactive')
-    assert.match(swarm.log.join('\n'), /could not resign from raft/)
+    assert.match(JSON.stringify(swarm.logged('could not resign from raft')), /does not have a leader/)
   },
 )
 

@@ -57,7 +57,7 @@ test('a witness refuses files that are damaged, locked or of another node', asyn
   await assert.rejects(start(), /is locked/)
   await write('state.json', '{')
   await assert.rejects(start(), /cannot read .*state.json: .*JSON/)
-  await write('state.json', '{}')
+  await write('state.json', JSON.stringify({ ...saved, managers: [{}] }))
   await assert.rejects(start(), /it is not a witness's state/)
   await write('vote.json', '{')
   const never = () => assert.fail()

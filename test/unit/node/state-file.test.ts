@@ -40,6 +40,16 @@ test("a directory with a swarm's data is not mistaken for an unfinished attempt"
   assert.ok(existsSync(join(swarm.certificates, 'swarm-node.crt')))
 })
 
+test('a state whose managers have no address is damaged', (t) => {
+  const swarm = directory(t)
+  swarm.create()
+  writeFileSync(
+    join(swarm.path, 'node-state.json'),
+    JSON.stringify({ ...state, managers: [{ nodeId: 'm' }] }),
+  )
+  assert.throws(() => swarm.readState(), /it is not a node's state/)
+})
+
 test('temporary backup copies are deleted after a crash', async (t) => {
   const swarm = directory(t)
   await swarm.removeLeftovers()
