@@ -208,7 +208,7 @@ history(
     // The pauses double, from 200 ms.
     assert.deepEqual(
       swarm.logged('could not start as a member'),
-      Array(5).fill({ err: nodeOf(first).status().error }),
+      Array.from({ length: 5 }, () => ({ err: nodeOf(first).status().error })),
     )
     await assert.rejects(nodeOf(first).leave(false), /may lose the consensus/)
     await assert.rejects(nodeOf(first).recover({ ...sameAddresses, force: true }), /set --advertise-addr/)
