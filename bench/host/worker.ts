@@ -26,7 +26,8 @@ export async function measureWorkerGrowth(lab: Lab, idleMs: number): Promise<Fig
   await lab.manager('POST', '/networks/create', { Name: 'ingress', Driver: 'overlay', Ingress: true, IPAM })
   const empty = await measureEmptyHost(lab)
   const line = [fleetProgram, String(large.nodes), outsideAddress, await lab.workerToken()]
-  const fleet = lab.outside.spawn('crowd', process.execPath, line)
+  // The simulated workers stand for other machines, so they get only the CPU time that the host leaves.
+  const fleet = lab.outside.spawn('crowd', 'chrt', ['--idle', '0', process.execPath, ...line])
   await eventually('the simulated workers to join', () => fleet.log().includes('joined'))
   const figures = await measureLargeHost(lab, empty, idleMs)
   fleet.assertRunning()

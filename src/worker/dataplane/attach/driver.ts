@@ -1,5 +1,6 @@
 import type { Env } from '../../../env/env.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
+import type { DataPathNetwork } from '../../../model/data-path.js'
 import { SwarmError } from '../../../model/errors.js'
 import { withoutPrefix } from '../../../model/ip.js'
 import { gatewayAddress, gatewayAddress6 } from '../addresses.js'
@@ -64,6 +65,8 @@ export class NetworkDriver {
   readonly #programs: Programs
   readonly #records: NetworkRecords
   readonly #planned = new Map<string, Planned>()
+  /** The networks that are still opening after `CreateNetwork`, by ID. These promises never reject. */
+  readonly #openings = new Map<string, Promise<unknown>>()
   /** Serializes the choice of host ports, so that two containers never get the same one. */
   readonly #portChoices = new SerialQueue()
 
@@ -100,18 +103,26 @@ export class NetworkDriver {
         'only skepd can create networks with the driver skep: create an overlay network instead',
       )
     }
-    if (purpose.kind === 'overlay') await this.#dataPath.openNetwork(purpose.network)
     await this.#records.set(NetworkID, purpose)
+    if (purpose.kind === 'overlay') this.#openAhead(purpose.network)
     return {}
+  }
+
+  /** Opens a network while the engine creates its first container. If that fails, `Join` retries and reports why. */
+  #openAhead(network: DataPathNetwork): void {
+    if (this.#openings.has(network.id)) return
+    const forget = () => this.#openings.delete(network.id)
+    this.#openings.set(network.id, this.#dataPath.openNetwork(network).then(forget, forget))
   }
 
   async #deleteNetwork(request: unknown): Promise<object> {
     const { NetworkID } = checkDeleteNetwork(request)
     const purpose = this.#records.get(NetworkID)
     await this.#records.delete(NetworkID)
-    if (purpose?.kind === 'overlay' && !this.#records.carries(purpose.network.id)) {
-      await this.#dataPath.closeNetwork(purpose.network.id)
-    }
+    if (purpose?.kind !== 'overlay') return {}
+    const { id } = purpose.network
+    await this.#openings.get(id)
+    if (!this.#records.carries(id)) await this.#dataPath.closeNetwork(id)
     return {}
   }
 
@@ -197,6 +208,7 @@ export class NetworkDriver {
     if (purpose.kind === 'gateway') {
       await createVeth(this.#programs, { pair })
     } else {
+      await this.#openings.get(purpose.network.id)
       // Opens the network again, because after a reboot the engine still has it but the kernel does not.
       await this.#dataPath.openNetwork(purpose.network)
       const mtu = this.#dataPath.mtu(purpose.network)

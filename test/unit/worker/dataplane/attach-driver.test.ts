@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import { silentLog } from '../../../../src/env/log.js'
+import { SwarmError } from '../../../../src/model/errors.js'
 import type { Programs } from '../../../../src/worker/dataplane/apply/programs.js'
 import { driverOptions, NetworkPlugin } from '../../../../src/worker/dataplane/attach/index.js'
 import { NetworkRecords } from '../../../../src/worker/dataplane/attach/network-records.js'
@@ -148,6 +149,27 @@ describe('the network driver for Docker', () => {
       },
     )
     assert.match(device ?? '', /^skg/, 'firewall rules recognize gateway endpoints by this prefix')
+  })
+
+  it('opens a network in the background, and reports a failure when a container joins', async (t) => {
+    const events: string[] = []
+    let fail: () => void = () => undefined
+    const failing = new Promise<void>((resolve) => (fail = resolve))
+    t.mock.method(dataPath, 'openNetwork', async () => {
+      events.push('begins')
+      await failing
+      events.push('fails')
+      throw new SwarmError('FailedPrecondition', 'network web: no VXLAN')
+    })
+    const Options = { 'com.docker.network.generic': driverOptions({ kind: 'overlay', network }) }
+    assert.deepEqual(await driver('CreateNetwork', { NetworkID: 'overlay', Options }), {})
+    const joining = joinOverlay()
+    await driver('DiscoverNew', {})
+    await driver('DiscoverNew', {})
+    fail()
+    assert.deepEqual((await joining).joined, { Err: 'network web: no VXLAN' })
+    // The two attempts must not overlap: the second would skip the wait for an encrypted network's tunnel.
+    assert.deepEqual(events, ['begins', 'fails', 'begins', 'fails'])
   })
 
   it('accepts repeated requests, and requests for missing objects', async () => {
