@@ -99,10 +99,7 @@ const indexes = {
     /** Indexed by the `volumeKey` of each data mount. */
     localVolume: {
       hasSameKeys: (a: Task, b: Task) => a.spec === b.spec,
-      keysOf: (task: Task) => {
-        const keys = dataMountsOf(task).map(volumeKey)
-        return keys.length > 1 ? [...new Set(keys)] : keys
-      },
+      keysOf: (task: Task) => dataMountsOf(task).map(volumeKey),
     },
     /** Indexed by the ID of each cluster volume assigned to the task. */
     volume: indexBy(

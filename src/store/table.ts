@@ -222,10 +222,6 @@ export class Table<T extends Meta, I extends string> implements ReadTable<T, I> 
     else known.object = object
     for (const index of this.#indexes.values()) reindex(index, row, old, object)
   }
-
-  clear(): void {
-    for (const { id } of this.unsorted()) this.set(id, undefined)
-  }
 }
 
 function reindex<T>(

@@ -184,7 +184,7 @@ export class Draft implements Tx {
     if (table !== 'tasks') return undefined
     const { spec, ...rest } = object as NewObject<Task>
     const shared = this.#head.services.get(rest.serviceId ?? '')?.spec.TaskTemplate
-    return shared !== undefined && shared === spec ? { op: 'create-sharing', table, object: rest } : undefined
+    return shared === spec ? { op: 'create-sharing', table, object: rest } : undefined
   }
 }
 

@@ -92,7 +92,7 @@ test('an object is found under each of its keys, and not under those it has lost
   assert.deepEqual(table.by('colour', 'red'), [thing('a', 2, ['red', 'green'])])
   table.set('b', undefined)
   assert.deepEqual(ids(table.by('colour', 'blue')), [])
-  table.clear()
+  table.set('a', undefined)
   assert.deepEqual(ids(table.by('colour', 'green')), [])
   assert.equal(table.size, 0)
 })
@@ -131,10 +131,12 @@ test('removing a missing object, or storing the same one again, changes nothing'
   assert.equal(table.list(), before)
 })
 
-test('an object that has the same key twice is listed once', () => {
+test('an object that has the same key twice is listed once, and can be removed', () => {
   const table = things()
   table.set('a', thing('a', 1, ['red', 'red']))
   assert.deepEqual(ids(table.by('colour', 'red')), ['a'])
+  table.set('a', undefined)
+  assert.equal(table.countBy('colour', 'red'), 0)
 })
 
 test('the list under a key loses its last object when that is removed', () => {
@@ -143,4 +145,18 @@ test('the list under a key loses its last object when that is removed', () => {
   table.by('colour', 'red')
   table.set('c', undefined)
   assert.deepEqual(ids(table.by('colour', 'red')), ['a', 'b'])
+})
+
+test('an update computes no index keys if their part of the object is the same', () => {
+  let computed = 0
+  const keys = (colours: readonly string[]) => {
+    computed++
+    return colours
+  }
+  const table = new Table<Thing, 'colour'>({ colour: indexBy(({ colours }: Thing) => colours, keys) })
+  const first = thing('a', 1, ['red'])
+  table.set('a', first)
+  table.set('a', { ...first, version: 2 })
+  assert.equal(computed, 1)
+  assert.equal(table.by('colour', 'red')[0]?.version, 2)
 })
