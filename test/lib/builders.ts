@@ -1,10 +1,26 @@
 import { latestClusterVersion } from '../../src/model/cluster-version.js'
-import type { Network, Node, Service, Task } from '../../src/model/objects.js'
+import type { Cluster, Network, Node, Service, Task } from '../../src/model/objects.js'
 import { TaskState } from '../../src/model/task-state.js'
 
 /** Builders for complete test objects. Tests pass only the fields that matter to them. */
 
 const meta = { version: 1, createdAtMs: 0, updatedAtMs: 0 }
+
+export function aCluster(fields: Partial<Cluster> = {}): Cluster {
+  return {
+    ...meta,
+    id: 'cluster',
+    spec: { Name: 'default' },
+    clusterVersion: latestClusterVersion,
+    rootCa: { certPem: '', lastForcedRotation: 0 },
+    joinTokens: { worker: '', manager: '' },
+    defaultAddressPools: null,
+    subnetSize: 24,
+    dataPathPort: 4789,
+    blacklistedCertificates: {},
+    ...fields,
+  }
+}
 
 export function aNode(fields: Partial<Node> & { readonly id: string }): Node {
   return {

@@ -66,3 +66,22 @@ test('a new clock starts at the wall clock, however long the process has run', (
   env.advance(hourMs)
   assert.equal(new ClusterClock(env).nowMs(), env.nowMs())
 })
+
+test('the time that a member has run since its start does not count as downtime', () => {
+  const env = new SimulatedEnv(1, { startMs: hourMs })
+  const clock = new ClusterClock(env)
+  clock.learn('tasks', aTask({ id: 't', madeAtMs: 1000, updatedAtMs: 0 }))
+  // This timestamp is not newer, so the wall clock of its writer does not count.
+  clock.learn('tasks', aTask({ id: 'u', madeAtMs: 1000, updatedAtMs: 500 }))
+  env.advance(5000)
+  clock.resume()
+  assert.equal(clock.nowMs(), 1000 + hourMs + 5000)
+})
+
+test('an object without a timestamp does not set a new clock', () => {
+  const env = new SimulatedEnv()
+  const clock = new ClusterClock(env)
+  clock.learn('nodes', aNode({ id: 'n' }))
+  clock.learn('networks', aNetwork({ id: 'n' }))
+  assert.equal(clock.nowMs(), env.nowMs())
+})

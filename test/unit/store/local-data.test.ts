@@ -9,6 +9,7 @@ import {
   dataLeftBy,
   followsData,
   hasStarted,
+  hostnameOfCopy,
   inheritsData,
   isNonLocal,
   isUnrecorded,
@@ -21,7 +22,7 @@ import {
   holdVolumes,
   namedVolume,
 } from '../../../src/store/volume-moves.js'
-import { aNode, aService, aTask, newObject } from '../../lib/builders.js'
+import { aCluster, aNode, aService, aTask, newObject } from '../../lib/builders.js'
 import { instantStore } from '../../lib/instant-store.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 
@@ -99,6 +100,30 @@ test('tasks prefer their data, except those of global services and parallel jobs
   assert.equal(stickinessOf((await aStore()).view, dbTask({ serviceAnnotations })), 'require')
 })
 
+test('the label of the swarm is the default, and nothing is sticky in cluster version 1', async () => {
+  const store = await aStore({ services: [db({ Labels: { 'skep.sticky': 'prefer' } })] })
+  const stickiness = () =>
+    [dbTask(), aTask({ id: 'unlabelled' })].map((task) => stickinessOf(store.view, task))
+  const cluster = aCluster({ spec: { Labels: { 'skep.sticky': 'require' } } })
+  await store.update((tx) => tx.create('clusters', newObject(cluster)))
+  assert.deepEqual(stickiness(), ['prefer', 'require'])
+  await store.update((tx) => tx.update('clusters', cluster.id, { clusterVersion: 1 }))
+  assert.deepEqual(stickiness(), ['off', 'off'])
+})
+
+test('a copy on a node without a description is named by the node ID', async () => {
+  const store = await aStore()
+  await store.update((tx) => tx.update('nodes', 'a', { description: undefined }))
+  const copy = await store.update((tx) => ensureCopy(tx, data, 'a'))
+  assert.equal(hostnameOfCopy(store.view, copy), 'a')
+})
+
+test('the ID of a copy is the same in every build', async () => {
+  const { view } = await aStore({ copies: { a: {} } })
+  // The start of the SHA-256 of `a volume data`.
+  assert.equal(copyOn(view, data, 'a')?.id, '84edc6e87be036d497798125d')
+})
+
 test('the volumes of a sticky task need a record once it may have written to them', async () => {
   const { view } = await aStore()
   const { Pending, Assigned, Running, Complete, Failed } = TaskState
@@ -145,6 +170,7 @@ test('the first replica inherits the data of a replica that scaling has removed'
     ['db.2', 'db.3', 'db.4', 'db.5', 'web.5', 'db'].filter((user) => inheritsData(view, dbTask(), user)),
     ['db.4', 'db.5'],
   )
+  assert.equal(inheritsData((await aStore({ services: [db({ Mode: {} })] })).view, dbTask(), 'db.5'), false)
   assert.equal(inheritsData(view, dbTask({ slot: 2 }), 'db.5'), false)
   assert.equal(inheritsData((await aStore()).view, dbTask(), 'db.5'), false)
   assert.equal(inheritsData((await aStore({ services: [db({})] })).view, dbTask(), 'db.5'), false)
@@ -210,6 +236,7 @@ test('a move holds the volume on both nodes, and then gives its users to the tar
 
 test('an abandoned move releases the volume, and deletes the unused records that it has created', async () => {
   const failed = await aMove({ a: {} })
+  assert.deepEqual(failed.move().placeholders, [copyOn(failed.store.view, data, 'b')?.id])
   await failed.store.update((tx) => abandonMove(tx, failed.move(), 'disk full'))
   assert.deepEqual(failed.records(), { a: [[], [], undefined] })
   assert.deepEqual([failed.move().state, failed.move().error], ['failed', 'disk full'])

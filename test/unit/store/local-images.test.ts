@@ -2,7 +2,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Node, Task } from '../../../src/model/objects.js'
 import { TaskState } from '../../../src/model/task-state.js'
-import { acceptsImageCalls, imageWaitText, recordImages, setHolder } from '../../../src/store/local-images.js'
+import {
+  acceptsImageCalls,
+  hostnameOf,
+  imageWaitText,
+  recordImages,
+  setHolder,
+} from '../../../src/store/local-images.js'
 import { aNode, aService, aTask, newObject } from '../../lib/builders.js'
 import { instantStore } from '../../lib/instant-store.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
@@ -92,4 +98,25 @@ test('a service waits for its image only while a task runs another one', async (
   ]
   for (const task of tasks)
     assert.equal(imageWaitText((await aStore([aNode({ id: 'a' })], task)).view, service), undefined)
+})
+
+test('a service without constraints waits for every node', async () => {
+  const { view } = await aStore([aNode({ id: 'excluded' })])
+  const anywhere = aService({ id: 'web', spec: { Labels, TaskTemplate: { ContainerSpec } } })
+  assert.equal(imageWaitText(view, anywhere), 'waits for its image to reach excluded')
+})
+
+test('a node that has not described itself is named by its ID', () => {
+  const { description: _unknown, ...joining } = aNode({ id: 'joining' })
+  assert.equal(hostnameOf(joining), 'joining')
+})
+
+test('a new image has its builder as the only holder, and a holder is listed once', async () => {
+  const store = await aStore([])
+  await store.update((tx) => {
+    tx.update('localImages', digest, { failures: { builder: 'full' } })
+    setHolder(tx, digest, 'builder', true)
+  })
+  const image = store.view.localImages.get(digest)
+  assert.deepEqual([image?.holders, image?.failures], [['builder'], {}])
 })

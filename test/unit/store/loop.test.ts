@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { silentLog } from '../../../src/env/log.js'
 import { LoopRunner, type Loop } from '../../../src/store/loop.js'
-import { aService, newObject } from '../../lib/builders.js'
+import { aNode, aService, newObject } from '../../lib/builders.js'
 import { memoryStore } from '../../lib/memory-log.js'
 import { settle, SimulatedEnv } from '../../lib/simulated-env.js'
 
@@ -10,7 +11,10 @@ function setUp(
   onTick: (tick: number, signal: AbortSignal) => Promise<void> | void = () => undefined,
   hasWork: () => boolean = () => true,
 ) {
-  const env = new SimulatedEnv()
+  const warnings: unknown[] = []
+  const env = new SimulatedEnv(1, {
+    log: { ...silentLog, warn: (fields: unknown) => void warnings.push(fields) },
+  })
   const { store } = memoryStore(env)
   const calls: string[] = []
   let wakeUp: () => void = () => undefined
@@ -29,12 +33,13 @@ function setUp(
           calls.push('tick')
           await onTick(++ticks, signal)
         },
+        completeNode: (_tx, node) => ({ ...node, witness: true }),
         stop: () => void calls.push('stop'),
       }
     },
   ])
   const create = (id: string) => store.update((tx) => void tx.create('services', newObject(aService({ id }))))
-  return { env, calls, runner, create, wake: () => wakeUp() }
+  return { env, store, calls, warnings, runner, create, wake: () => wakeUp() }
 }
 
 test('a loop ticks after its start, and once for all commits of a turn', async () => {
@@ -151,4 +156,44 @@ test('stop aborts the running tick and waits for it, and no tick follows', async
   wake()
   await env.advanceAsync(60_000)
   assert.deepEqual(calls, ['start 0', 'tick', 'stop'])
+})
+
+test('the state dump and the log show what a loop is doing, and how often it has failed', async () => {
+  let fail: (error: Error) => void = () => undefined
+  const { env, runner, warnings } = setUp(() => new Promise((_, reject) => (fail = reject)))
+  const state = (isRunning: boolean, isDesired: boolean, failures: number) => [
+    { loop: 'noting loop', isRunning, isDesired, failures },
+  ]
+  assert.deepEqual(runner.state, state(false, false, 0))
+  runner.start()
+  await env.advanceAsync(0)
+  assert.deepEqual(runner.state, state(true, false, 0))
+  fail(new Error('not now'))
+  await settle()
+  assert.deepEqual(runner.state, state(false, true, 1))
+
+  await env.advanceAsync(100)
+  const stopped = runner.stop()
+  fail(new Error('aborted'))
+  await stopped
+  assert.deepEqual(runner.state, state(false, false, 1), 'an aborted tick is no failure')
+  assert.deepEqual(warnings, [{ loop: 'noting loop', err: 'not now' }])
+})
+
+test('a loop can be stopped before its start, or before its first tick', async () => {
+  await setUp().runner.stop()
+  const { env, calls, runner } = setUp()
+  runner.start()
+  await runner.stop()
+  await env.advanceAsync(60_000)
+  assert.deepEqual(calls, ['start 0', 'stop'])
+})
+
+test('a loop completes new objects until it stops', async () => {
+  const { store, runner } = setUp()
+  const create = (id: string) => store.update((tx) => tx.create('nodes', newObject(aNode({ id }))))
+  runner.start()
+  assert.equal((await create('a')).witness, true)
+  await runner.stop()
+  assert.equal((await create('b')).witness, undefined)
 })

@@ -4,13 +4,21 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { DatabaseThread } from '../../../src/env/db/database-thread.js'
-import { Sealer } from '../../../src/env/db/index.js'
-import { readSegmentState, type ObjectDatabase } from '../../../src/store/segments.js'
+import { blobColumn, Sealer } from '../../../src/env/db/index.js'
+import { silentLog } from '../../../src/env/log.js'
+import type { TableName } from '../../../src/model/objects.js'
+import {
+  FlushSegments,
+  putSegmentState,
+  readSegmentState,
+  type ObjectDatabase,
+} from '../../../src/store/segments.js'
 import {
   encodeSnapshot,
   loadObjects,
   ObjectPersistence,
   objectSchema,
+  type Companion,
 } from '../../../src/store/persistence.js'
 import { stateHash } from '../../../src/store/state-hash.js'
 import type { Store, Tx } from '../../../src/store/store.js'
@@ -21,7 +29,8 @@ import { memoryStore, type MemoryLog } from '../../lib/memory-log.js'
 import { seededRandom, SimulatedEnv } from '../../lib/simulated-env.js'
 import { realEnv } from '../../lib/real-env.js'
 
-const sealer = Sealer.of(new Uint8Array(32).fill(7))
+const dataKey = new Uint8Array(32).fill(7)
+const sealer = Sealer.of(dataKey)
 
 /** A database whose writes fail after `writesLeft` more of them. */
 class FragileDatabase implements ObjectDatabase {
@@ -54,16 +63,26 @@ async function openDatabase(t: TestContext) {
 }
 
 /** Starts a member on the database as a restart would: loads the objects, and then applies the rest of the log. */
-async function openMember(db: ObjectDatabase, entries: MemoryLog['entries'] = []) {
-  const env = new SimulatedEnv()
+async function openMember(db: ObjectDatabase, entries: MemoryLog['entries'] = [], companion?: Companion) {
+  const errors: unknown[] = []
+  const env = new SimulatedEnv(1, {
+    log: { ...silentLog, error: (fields: unknown) => void errors.push(fields) },
+  })
   const { store, log } = memoryStore(env)
   const { appliedIndex, objects } = await loadObjects(db, sealer)
   log.entries.push(...entries)
   if (appliedIndex > 0) store.restore(appliedIndex, objects)
   const persisted: number[] = []
-  const persistence = new ObjectPersistence(env, db, sealer, store, (index) => persisted.push(index))
+  const persistence = new ObjectPersistence(
+    env,
+    db,
+    sealer,
+    store,
+    (index) => persisted.push(index),
+    companion,
+  )
   for (const { index, data } of entries) if (index > appliedIndex) store.apply(index, data)
-  return { env, store, log, persistence, persisted, loadedIndex: appliedIndex }
+  return { env, store, log, persistence, persisted, errors, loadedIndex: appliedIndex }
 }
 
 const createServices = (store: Store, ...ids: string[]) =>
@@ -85,6 +104,19 @@ async function createMany(store: Store, prefix: string, count: number): Promise<
 /** Returns the numbers of the flushes that have segments on disk. */
 const flushesOnDisk = async (thread: DatabaseThread) =>
   (await thread.read('SELECT DISTINCT flush FROM segments ORDER BY flush')).map(({ flush }) => flush)
+
+/** A companion that writes one note, encrypted with `sealer`. */
+async function aCompanion(db: ObjectDatabase) {
+  await db.write([{ sql: 'CREATE TABLE notes (id INTEGER PRIMARY KEY, data BLOB)', params: [] }])
+  const ops = [
+    { sql: 'INSERT INTO notes VALUES (1, ?)', params: [sealer.seal(Buffer.from('hello'), 'note')] },
+  ]
+  return {
+    ops,
+    sealed: { table: 'notes', column: 'data', key: ['id'], context: () => 'note' },
+    take: () => ({ ops, done: () => void ops.pop() }),
+  }
+}
 
 test('a restart finds the objects as of the persisted index', async (t) => {
   const { db } = await openDatabase(t)
@@ -231,6 +263,7 @@ test('a staged snapshot takes effect once it is installed: in memory, on disk, a
   assert.equal(laggard.store.appliedIndex, 50)
   assert.equal(stateHash(laggard.store.view), stateHash(leader.store.view))
   assert.deepEqual(laggard.persisted, [1, 50])
+  assert.equal((await readSegmentState(thread, sealer)).entries, 1100)
   const restarted = await openMember(db)
   assert.equal(restarted.loadedIndex, 50)
   assert.equal(stateHash(restarted.store.view), stateHash(leader.store.view))
@@ -312,4 +345,100 @@ test('a member that is killed at any moment returns to the state of its log', as
     member = await openMember(db, log.entries)
     assert.equal(stateHash(member.store.view), stateHash(store.view), `seed ${seed}, life ${life}`)
   }
+})
+
+test('a flush that fails in the background is logged and retried, with the data of its companion', async (t) => {
+  const { db } = await openDatabase(t)
+  const companion = await aCompanion(db)
+  const { env, store, persisted, errors } = await openMember(db, [], companion)
+  await createServices(store, 'a')
+  db.writesLeft = 0
+  env.advance(5000)
+  await eventually('the failure', () => errors.length > 0)
+  assert.deepEqual([errors, companion.ops.length], [[{ err: 'the disk is full' }], 1])
+  db.writesLeft = Infinity
+  env.advance(5000)
+  await eventually('the retry', () => persisted.length > 0)
+  assert.deepEqual([await db.read('SELECT id FROM notes'), companion.ops], [[{ id: 1 }], []])
+})
+
+test('a flush without changes writes nothing, and no flush is due after a stop', async (t) => {
+  const { db } = await openDatabase(t)
+  const { env, store, persistence, persisted, errors } = await openMember(db)
+  await createServices(store, 'a')
+  await persistence.flush()
+  assert.equal(env.nextDueMs(), undefined)
+  await persistence.flush()
+  assert.deepEqual(persisted, [1])
+
+  await createServices(store, 'b')
+  db.writesLeft = 0
+  env.advance(5000)
+  await assert.rejects(persistence.stop(), /disk is full/)
+  assert.deepEqual([errors.length, env.nextDueMs()], [1, undefined])
+})
+
+test('a stop discards a staged snapshot, and refuses a new one', async (t) => {
+  const { db } = await openDatabase(t)
+  const { store, persistence } = await openMember(db)
+  const staged = await persistence.stage(50, encodeSnapshot(realEnv, store.view))
+  await persistence.stop()
+  await assert.rejects(staged.install(), /discarded already/)
+  await assert.rejects(persistence.stage(50, encodeSnapshot(realEnv, store.view)), /stopping/)
+})
+
+test('a stop during the last write of a snapshot discards it', async (t) => {
+  const { db } = await openDatabase(t)
+  let stopped: Promise<void> | undefined
+  const { store, persistence } = await openMember({
+    read: (...args) => db.read(...args),
+    write: (...args) => {
+      stopped ??= persistence.stop()
+      return db.write(...args)
+    },
+  })
+  const staged = await persistence.stage(50, encodeSnapshot(realEnv, store.view))
+  await assert.rejects(staged.install(), /discarded already/)
+  await stopped
+})
+
+test('after resealing, the objects and the data of a companion need only the new key', async (t) => {
+  const { db } = await openDatabase(t)
+  const companion = await aCompanion(db)
+  const { env, store, persistence } = await openMember(db, [], companion)
+  await createServices(store, 'a')
+  await persistence.stop()
+  const newKey = new Uint8Array(32).fill(8)
+  const both = new Sealer(
+    new Map([
+      [sealer.currentKeyId, dataKey],
+      [9, newKey],
+    ]),
+    9,
+  )
+  for (const along of [undefined, companion])
+    await new ObjectPersistence(env, db, both, store, () => undefined, along).reseal(
+      new AbortController().signal,
+    )
+
+  const onlyNew = new Sealer(new Map([[9, newKey]]), 9)
+  const { objects, manifest } = await loadObjects(db, onlyNew)
+  assert.deepEqual(objects, [{ table: 'services', object: store.view.services.get('a') }])
+  assert.deepEqual(manifest, { name: 'object tables', summary: await readSegmentState(db, onlyNew) })
+  const [note = {}] = await db.read('SELECT data FROM notes')
+  assert.equal(Buffer.from(onlyNew.open(blobColumn(note, 'data'), 'note')).toString(), 'hello')
+})
+
+test('a load returns the tables of a newer build, and notices missing segments', async (t) => {
+  const { db } = await openDatabase(t)
+  const segments = new FlushSegments(sealer, await readSegmentState(db, sealer), false)
+  const table = 'quotas' as TableName
+  const object = { id: 'q', version: 1, createdAtMs: 0, updatedAtMs: 0 }
+  await db.write([
+    ...segments.put({ table, objects: [object], gone: [] }),
+    ...putSegmentState(sealer, segments.stateAt(1)),
+  ])
+  assert.deepEqual((await loadObjects(db, sealer)).objects, [{ table, object }])
+  await db.write([{ sql: 'DELETE FROM segments', params: [] }])
+  await assert.rejects(loadObjects(db, sealer), /it has 0 of 1 stored objects/)
 })

@@ -56,6 +56,7 @@ test('the indexes of tasks follow each change of a task', () => {
     [{ serviceId: 'b' }, 'slot', 'b/slot/1'],
     [{ slot: 0 }, 'slot', 'b/slot/0'],
     [{ nodeId: 'n' }, 'slot', 'b/node/n'],
+    [{ nodeId: 'o' }, 'slot', 'b/node/o'],
     [{ slot: 2 }, 'slot', 'b/slot/2'],
     [{ nodeId: 'm' }, 'node', 'm'],
     [{ networks: [{ networkId: 'net', addresses: [], aliases: [] }] }, 'network', 'net'],

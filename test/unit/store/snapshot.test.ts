@@ -14,6 +14,7 @@ async function filled() {
     const TaskTemplate = { ContainerSpec: { Image: 'büsybox\n' } }
     tx.create('services', newObject(aService({ id: 's', spec: { Name: 's', TaskTemplate } })))
     tx.create('nodes', newObject(aNode({ id: 'n' })))
+    tx.create('localImages', { id: 'i', platform: {}, holders: ['n'], failures: {} })
     for (let at = 0; at < 500; at++)
       tx.create('tasks', newObject(aTask({ id: `t${at}`, serviceId: 's', spec: TaskTemplate })))
     tx.create('tasks', newObject(aTask({ id: 'other', spec: { ForceUpdate: 1 } })))
@@ -51,7 +52,8 @@ test('tasks of one service carry their spec once, and share it afterwards', asyn
   const text = Buffer.concat(await collect(encodeSnapshot(realEnv, store.view))).toString()
   assert.equal(text.match(/ContainerSpec/g)?.length, 2, 'once for the service, once for all tasks')
   const { view } = restored(await collect(decodeSnapshot(cut(Buffer.from(text), 1000))))
-  assert.equal(view.tasks.get('t1')?.spec, view.tasks.get('t2')?.spec)
+  for (const id of ['t1', 't2'])
+    assert.equal(view.tasks.get(id)?.spec, view.services.get('s')?.spec.TaskTemplate)
 })
 
 test('a snapshot does not contain later writes', async () => {
@@ -73,11 +75,37 @@ test('an incomplete stream is refused', async () => {
     'cut within a line': bytes.subarray(0, bytes.length - 20),
     'cut between lines': Buffer.from(`${lines.slice(0, 100).join('\n')}\n`),
     'one line missing': Buffer.from(lines.toSpliced(2, 1).join('\n')),
+    'no spec': Buffer.from(lines.filter((line) => !line.startsWith('{"spec"')).join('\n')),
+    'a partial line behind the end': Buffer.from(`${bytes.toString()}{`),
     'no beginning': Buffer.from(lines.slice(1).join('\n')),
     'another format': Buffer.from(['{"format":"skep objects 99"}', ...lines.slice(1)].join('\n')),
-    'goes on': Buffer.from(`${bytes.toString()}{"end":502}\n`),
+    'goes on': Buffer.from(`${bytes.toString()}{"end":504}\n`),
     empty: Buffer.alloc(0),
   }
   for (const [what, content] of Object.entries(broken))
     await assert.rejects(collect(decodeSnapshot(cut(content, 999))), /snapshot/, what)
+})
+
+test('tasks with copies of the previous spec share it with their service', async () => {
+  const TaskTemplate = { ForceUpdate: 1 }
+  const source = restored([
+    { table: 'services', object: aService({ id: 's', spec: {}, previousSpec: { TaskTemplate } }) },
+    { table: 'tasks', object: aTask({ id: 't', spec: { ...TaskTemplate } }) },
+    { table: 'tasks', object: aTask({ id: 'u', spec: { ...TaskTemplate } }) },
+  ])
+  const { view } = restored(await collect(decodeSnapshot(encodeSnapshot(realEnv, source.view))))
+  for (const id of ['t', 'u'])
+    assert.equal(view.tasks.get(id)?.spec, view.services.get('s')?.previousSpec?.TaskTemplate)
+})
+
+test('a snapshot is sent in pieces, each of which ends with the line that reaches 64 kB', async () => {
+  const spec = { Labels: { text: 'x'.repeat(40_000) } }
+  const { view } = restored(
+    ['a', 'b', 'c', 'd', 'e'].map((id) => ({ table: 'services', object: aService({ id, spec }) })),
+  )
+  const pieces = await collect(encodeSnapshot(realEnv, view))
+  assert.deepEqual(
+    pieces.map(({ length }) => Math.floor(length / 40_000)),
+    [2, 2, 1],
+  )
 })

@@ -6,9 +6,9 @@ import { TaskState } from '../../../src/model/task-state.js'
 import { decodeActions, encodeActions } from '../../../src/store/action.js'
 import { stateHash } from '../../../src/store/state-hash.js'
 import { Store, type Commit, type Tx } from '../../../src/store/store.js'
-import { aNode, aService, aTask, newObject } from '../../lib/builders.js'
+import { aCluster, aNode, aService, aTask, newObject } from '../../lib/builders.js'
 import { memoryStore } from '../../lib/memory-log.js'
-import { seededRandom, SimulatedEnv } from '../../lib/simulated-env.js'
+import { seededRandom, settle, SimulatedEnv, withWallClock } from '../../lib/simulated-env.js'
 
 function open() {
   const env = new SimulatedEnv()
@@ -43,7 +43,7 @@ test('1.2 writes are visible when their transaction resolves, with index and tim
 })
 
 test('1.2 an update changes the given fields, removes those given as undefined, and shares the others', async () => {
-  const { env, store } = open()
+  const { env, store, log } = open()
   await store.update((tx) => tx.create('services', service('s', { specVersion: 3, previousSpecVersion: 2 })))
   const before = store.view.services.get('s')
   env.advance(5)
@@ -54,6 +54,10 @@ test('1.2 an update changes the given fields, removes those given as undefined, 
   assert.equal(after.spec, before?.spec)
   assert.deepEqual([after.version, after.updatedAtMs - after.createdAtMs], [2, 5])
   assert.equal(before?.specVersion, 3)
+  const fields = { set: { specVersion: 4 }, unset: ['previousSpecVersion'] }
+  assert.deepEqual(decodeActions(log.entries[1]?.data ?? assert.fail()), [
+    { op: 'update', table: 'services', id: 's', updatedAtMs: env.nowMs(), ...fields },
+  ])
 })
 
 test('transactions build on those in flight, and each gets its own entry', async () => {
@@ -169,13 +173,15 @@ test('a transaction changes nothing if the log refuses its entry', async () => {
   assert.equal(store.view.services.size, 1)
 })
 
-test('an entry that is too large is refused', async () => {
-  const { store } = open()
-  await assert.rejects(
-    store.update((tx) => tx.create('services', labelled('s', { huge: 'x'.repeat(2 ** 21) }))),
-    { code: 'InvalidArgument' },
-  )
-  assert.equal(await store.update((tx) => tx.services.size), 0)
+test('an entry may have 1.5 MiB, and a larger one is refused', async () => {
+  const { store, log } = open()
+  const create = (id: string, length: number) =>
+    store.update((tx) => tx.create('services', labelled(id, { text: 'x'.repeat(length) })))
+  await create('a', 0)
+  const room = 1_572_864 - (log.entries[0]?.data.length ?? 0)
+  await create('b', room)
+  await assert.rejects(create('c', room + 1), { code: 'InvalidArgument' })
+  assert.equal(await store.update((tx) => tx.services.size), 2)
 })
 
 test('1.6 names are unique whatever their case, also among writes in flight, and free after a removal', async () => {
@@ -213,7 +219,8 @@ test('1.6 nodes may have the same name', async () => {
   const { store } = open()
   const description = { Hostname: 'twin' }
   await store.update((tx) => {
-    for (const id of ['a', 'b']) tx.create('nodes', newObject(aNode({ id, description })))
+    for (const id of ['a', 'b'])
+      tx.create('nodes', newObject(aNode({ id, description, spec: { Name: 'twin' } })))
   })
   assert.equal(store.view.nodes.by('name', 'twin').length, 2)
 })
@@ -242,6 +249,9 @@ test('a transaction ends with its callback, and cannot start another one', async
   let kept: Tx | undefined
   await store.update((tx) => void (kept = tx))
   assert.throws(() => kept?.remove('services', 's'), /over/)
+  const removeCompleter = store.addCompleter({ completeService: () => assert.fail('completed too late') })
+  assert.throws(() => kept?.create('services', service('s')), /over/)
+  removeCompleter()
   let inner: Promise<unknown> = Promise.resolve()
   await store.update(() => {
     inner = store.update(() => undefined)
@@ -467,4 +477,131 @@ test('an own entry that returns at another index stops the process', () => {
   const store = new Store(new SimulatedEnv(), { propose: (data) => proposed.push(data) })
   void store.update((tx) => tx.create('nodes', newObject(aNode({ id: 'n' }))))
   assert.throws(() => store.apply(2, proposed[0] ?? assert.fail()), /entry 1 came back as 2/)
+})
+
+test('an object lists the last 16 versions that had its spec, if both users and managers write it', async () => {
+  const { store } = open()
+  const versions = () => store.view.services.get('s')?.sameSpecVersions
+  await store.update((tx) => {
+    tx.create('services', service('s'))
+    tx.create('tasks', newObject(aTask({ id: 't' })))
+    tx.update('services', 's', {})
+  })
+  assert.deepEqual(versions(), [], 'no client has seen the service before its update')
+  assert.deepEqual((await store.update((tx) => tx.update('services', 's', {}))).sameSpecVersions, [1])
+  for (let index = 3; index <= 19; index++) await store.update((tx) => tx.update('services', 's', {}))
+  assert.deepEqual(versions(), [3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18])
+  await store.update((tx) => tx.update('services', 's', { spec: { Name: 's' } }))
+  assert.deepEqual(versions(), [])
+  assert.equal('sameSpecVersions' in (await store.update((tx) => tx.update('tasks', 't', {}))), false)
+})
+
+test('a revision is logged without its spec only if the service has that spec', async () => {
+  const { store, log } = open()
+  await store.update((tx) => {
+    const { spec } = tx.create('services', service('s'))
+    const fields = { number: 1, specVersion: 0, setAtMs: 0, replacedBy: 'update' } as const
+    tx.create('revisions', { ...fields, id: 'current', serviceId: 's', spec })
+    tx.create('revisions', { ...fields, id: 'older', serviceId: 's', spec: { Name: 'older' } })
+    tx.create('revisions', { ...fields, id: 'orphan', serviceId: 'gone', spec })
+  })
+  assert.deepEqual(
+    log.entries.flatMap(({ data }) => decodeActions(data)).map(({ op }) => op),
+    ['create', 'create-sharing', 'create', 'create'],
+  )
+  assert.deepEqual(
+    follower(log)
+      .view.revisions.list()
+      .map(({ spec }) => spec.Name),
+    ['s', 'older', 's'],
+  )
+})
+
+test('a task cannot share the spec of a missing service', () => {
+  const object = aTask({ id: 't', serviceId: 'gone' })
+  const entry = encodeActions([{ op: 'create-sharing', table: 'tasks', object }])
+  assert.throws(() => open().store.apply(1, entry), /service gone not found/)
+})
+
+test('objects without a name do not conflict', async () => {
+  const { store } = open()
+  await store.update((tx) => {
+    for (const id of ['a', 'b']) tx.create('services', service(id, { spec: {} }))
+  })
+  assert.equal(store.view.services.size, 2)
+})
+
+test('a table cannot be written before the cluster version has its feature', async () => {
+  const { store } = open()
+  await store.update((tx) => tx.create('clusters', newObject(aCluster({ clusterVersion: 2 }))))
+  await assert.rejects(
+    store.update((tx) => tx.create('localImages', { id: 'i', platform: {}, holders: [], failures: {} })),
+    /needs cluster version 3/,
+  )
+})
+
+test('completers add to new nodes, but not to objects of other tables', async () => {
+  const { store } = open()
+  store.addCompleter({ completeNode: (_, node) => ({ ...node, witness: true }) })
+  const created = await store.update((tx) => [
+    tx.create('nodes', newObject(aNode({ id: 'n' }))),
+    tx.create('configs', { id: 'c', spec: { Name: 'c' } }),
+  ])
+  assert.deepEqual(
+    created.map((object) => 'witness' in object),
+    [true, false],
+  )
+})
+
+test('an empty entry ends a write in flight only if it takes the place of that write', async () => {
+  const store = new Store(new SimulatedEnv(), { propose: () => 2 })
+  let isLost = false
+  store.update((tx) => tx.create('services', service('s'))).catch(() => (isLost = true))
+  store.apply(1, new Uint8Array())
+  await settle()
+  assert.equal(isLost, false)
+  store.apply(2, new Uint8Array())
+  await settle()
+  assert.equal(isLost, true)
+})
+
+test("a write in flight is lost if another leader's entry precedes it", async () => {
+  const store = new Store(new SimulatedEnv(), { propose: () => 2 })
+  const write = store.update((tx) => tx.create('services', service('mine')))
+  store.apply(1, encodeActions([{ op: 'create', table: 'services', object: aService({ id: 'theirs' }) }]))
+  await assert.rejects(write, { code: 'Unknown' })
+})
+
+test('a member learns the cluster time from restored objects and from entries', () => {
+  const { store } = open()
+  store.restore(1, [{ table: 'tasks', object: aTask({ id: 't', madeAtMs: 1000 }) }])
+  assert.equal(store.clock.nowMs(), 1000)
+  store.apply(
+    2,
+    encodeActions([{ op: 'create', table: 'tasks', object: aTask({ id: 'u', madeAtMs: 2000 }) }]),
+  )
+  assert.equal(store.clock.nowMs(), 2000)
+})
+
+test('the time from a proposal to its commit is measured', async () => {
+  const env = new SimulatedEnv()
+  const measured: unknown[] = []
+  const { store } = memoryStore({
+    ...withWallClock(env, { aheadMs: 0 }),
+    measure: (name, ms) => void measured.push([name, ms]),
+  })
+  env.advance(100)
+  const write = store.update((tx) => tx.create('services', service('s')))
+  env.advance(7)
+  await write
+  assert.deepEqual(measured, [['transaction', 7]])
+})
+
+test('states that differ in one field have different hashes', () => {
+  const hashOf = (specVersion: number) => {
+    const { store } = open()
+    store.restore(1, [{ table: 'services', object: aService({ id: 's', specVersion }) }])
+    return stateHash(store.view)
+  }
+  assert.notEqual(hashOf(1), hashOf(2))
 })

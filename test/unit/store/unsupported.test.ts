@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
+import { latestClusterVersion } from '../../../src/model/cluster-version.js'
 import { decodeSnapshot } from '../../../src/store/snapshot.js'
+import { checkSupported } from '../../../src/store/unsupported.js'
 import { aService, newObject } from '../../lib/builders.js'
 import { memoryStore } from '../../lib/memory-log.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
@@ -15,6 +17,7 @@ test('a log entry from a newer build changes nothing, not even through its known
     'the table "quotas"': [known, { op: 'create', table: 'quotas', object: { id: 'q' } }],
     'the operation "merge"': [known, { op: 'merge', table: 'services', id: 's' }],
     'cluster version 99': [known, { op: 'update', table: 'clusters', id: 'c', set: { clusterVersion: 99 } }],
+    'cluster version 98': [known, { op: 'create', table: 'clusters', object: { clusterVersion: 98 } }],
     'another encoding of log entries': { actions: [known] },
   })) {
     assert.throws(() => store.apply(1, Buffer.from(JSON.stringify(entry))), refusal(what))
@@ -31,4 +34,9 @@ test('a snapshot of a newer build is refused', async () => {
     const content = Readable.from(lines.map((one) => Buffer.from(`${JSON.stringify(one)}\n`)))
     await assert.rejects(decodeSnapshot(content).next(), refusal(what))
   }
+})
+
+test('only the version of the cluster itself can be too new', () => {
+  assert.doesNotThrow(() => checkSupported('clusters', { clusterVersion: latestClusterVersion }))
+  assert.doesNotThrow(() => checkSupported('nodes', { clusterVersion: 99 }))
 })

@@ -75,3 +75,21 @@ test('a tick ends with the first error of its writes, and reports the others as 
   await assert.rejects(work.end(), /config first not found/)
   assert.ok(isDone)
 })
+
+test('a commit that takes 5 ms is not late yet', async () => {
+  const { dirty } = aTick(9, 5)
+  await settle()
+  assert.equal(dirty.size, 6)
+})
+
+test('IDs are handled in sorted order, and other events get a turn after every 100 objects', async () => {
+  const work = new Work(memoryStore(new SimulatedEnv()).store, new AbortController().signal)
+  const order: string[] = []
+  setImmediate(() => order.push('other'))
+  await work.updateEach(new Set(['d', 'b', 'a', 'c']), (_tx, id) => {
+    order.push(id)
+    if (id === 'c') setImmediate(() => order.push('other'))
+    return 49
+  })
+  assert.deepEqual(order, ['a', 'b', 'other', 'c', 'd', 'other'])
+})
