@@ -54,7 +54,7 @@ export class LeaderCalls implements LeaderRelay {
         tls,
         timeoutMs: forwardTimeoutMs,
         agent: this.#agent,
-        ...(origin !== undefined && { origin }),
+        origin,
       })
       return result
     } catch (error) {

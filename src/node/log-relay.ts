@@ -42,7 +42,6 @@ export function serveLogs(env: Env, socket: WebSocket, read: ReadLogs): void {
   socket.once('close', () => gone.abort())
   socket.once('message', (data) => {
     sendLogs(socket, wholeBuffer(data), read, gone.signal).catch((error: unknown) => {
-      if (gone.signal.aborted) return
       socket.send(JSON.stringify(encodeError(error)))
       socket.close(closeNormal)
     })
@@ -95,7 +94,7 @@ export async function* readLogs(
     wake()
   }
   const onAbort = () => socket.terminate()
-  signal.addEventListener('abort', onAbort, { once: true })
+  signal.addEventListener('abort', onAbort)
   socket.on('message', (data, isBinary) => {
     try {
       const bytes = wholeBuffer(data)

@@ -23,7 +23,7 @@ export interface ManagerServerOptions {
   readonly identity: NodeIdentity
   readonly state: SavedNodeState
   /** Set only when this manager creates the swarm. */
-  readonly bootstrap?: Bootstrap
+  readonly bootstrap?: Bootstrap | undefined
   readonly images: Pick<NodeImages, 'find' | 'save'>
   readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
   /** Saves the addresses once the port is open. They contain the assigned port if the user asked for port 0. */

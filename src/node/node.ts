@@ -489,7 +489,6 @@ export class Node {
 
   /** The keys of this node's manager, even if it could not start. */
   async #managerKeys(): Promise<KeyReadWriter> {
-    if (this.#state === 'locked') throw this.#noManager()
     const { membership } = this
     if (membership === undefined && !this.#directory.holdsCertificate) throw this.#noManager()
     const keys = membership?.keys ?? (await this.#directory.loadKeys())

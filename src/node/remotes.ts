@@ -56,7 +56,7 @@ export class Remotes {
       .map(({ addr }) => ({ addr, weight: this.#weightOf(addr) }))
     const total = choices.reduce((sum, { weight }) => sum + weight, 0)
     let at = this.#env.randomInt(Math.max(1, total))
-    const chosen = choices.find(({ weight }) => (at -= weight) < 0) ?? choices[0]
+    const chosen = choices.find(({ weight }) => (at -= weight) < 0)
     return chosen === undefined ? undefined : parseHostPort(chosen.addr, defaultClusterPort)
   }
 

@@ -54,7 +54,7 @@ export interface CallOptions {
   /** Size limit for the response. Set it if the peer may not be a manager. */
   readonly maxResponseBytes?: number
   /** The original caller. Set it when a manager forwards another node's call. */
-  readonly origin?: Pick<Caller, 'identity' | 'remoteAddress'>
+  readonly origin?: Pick<Caller, 'identity' | 'remoteAddress'> | undefined
 }
 
 export interface CallResponse {

@@ -180,7 +180,7 @@ export class ManagerRole {
       onBound: ({ listenAddr, advertiseAddr }) =>
         membership.save({ ...membership.state, listenAddr, advertiseAddr }),
       onRemoved: () => this.#onEvicted(raftMemberId),
-      ...(bootstrap !== undefined && { bootstrap }),
+      bootstrap,
     })
     this.#server = server
     managers.own = {
