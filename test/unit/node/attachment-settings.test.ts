@@ -11,6 +11,7 @@ import {
   engineEndpoint,
   localEndpoint,
   requestLabel,
+  type EndpointRequest,
 } from '../../../src/node/attachments/requests.js'
 import { linksOption, macOption } from '../../../src/worker/dataplane/attach/index.js'
 import type { HostConfig } from '../../../src/worker/engine/types.js'
@@ -115,4 +116,30 @@ test('a label cannot name a namespace outside of the folder of namespaces', () =
   const idOf = (namespaceId: string) =>
     containerRequestOf({ [requestLabel]: JSON.stringify({ endpoints: {}, host, namespaceId }) })?.namespaceId
   assert.deepEqual(['a1', 'a/../b'].map(idOf), ['a1', undefined])
+})
+
+test('on Podman, only the network that the network mode names replaces it', () => {
+  const prepared = ['lan1', 'lan2'].map((NetworkMode) => ({
+    attachment,
+    plan: { NetworkMode, NetworkingConfig: {} },
+  }))
+  const modeOf = (second: EndpointRequest) =>
+    podmanBody({ HostConfig: { NetworkMode: 'db' } }, { requests: [web, second], others: {} }, prepared)
+      .HostConfig?.NetworkMode
+  const db = { ...web, network: 'db' }
+  assert.deepEqual([modeOf({ ...db, mode: 'db' }), modeOf(db)], ['lan2', 'db'])
+})
+
+test('on Podman, a container without host settings keeps its labels, and stores empty settings', () => {
+  const prepared = [{ attachment, plan: {} }]
+  const { Labels } = podmanBody({ Labels: { own: '1' } }, { requests: [web], others: {} }, prepared)
+  assert.deepEqual(
+    [Labels?.['own'], containerRequestOf(Labels)?.host],
+    ['1', { NetworkMode: '', Dns: [], PortBindings: {} }],
+  )
+})
+
+test('a stored request that lacks a field is ignored', () => {
+  assert.equal(endpointRequestOf({ DriverOpts: { 'skep.request': '{"network":"web"}' } }), undefined)
+  assert.equal(containerRequestOf({ [requestLabel]: '{"endpoints":{},"host":{}}' }), undefined)
 })

@@ -17,6 +17,7 @@ import { SimulatedEnv } from '../../lib/simulated-env.js'
 import { webSocketPair } from '../../lib/web-socket-pair.js'
 import { instantStore } from '../../lib/instant-store.js'
 import { aNode, newObject } from '../../lib/builders.js'
+import { FairShare } from '../../../src/node/cluster-port/fair-share.js'
 
 test('an error keeps its code between nodes, and an unexpected one reveals nothing', () => {
   const passed = (error: unknown) => {
@@ -127,4 +128,27 @@ test('only a host with a real, working data path and an address can be probed', 
     })
   })
   assert.deepEqual(probed(), ['real'])
+})
+
+test('a manager cuts off a witness that sends, but leaves more than 64 KiB unread', async (t) => {
+  const env = new SimulatedEnv()
+  const routes = managerSockets(env, () => undefined, new Tunnels(env, () => Promise.resolve()))
+  const { far } = await webSocketPair(t)
+  const terminate = t.mock.method(far, 'terminate')
+  const share = new FairShare(env)
+  routes.get('/raft')?.accept(far, { nodeId: 'n', role: 'witness', clusterId: 'c' }, '', share)
+  let unread = 64 * 1024
+  t.mock.getter(far, 'bufferedAmount', () => unread)
+  far.emit('message', Buffer.alloc(1000), true)
+  assert.deepEqual([terminate.mock.callCount(), share.isFull], [0, false])
+  unread++
+  far.emit('message', Buffer.alloc(1000), true)
+  assert.equal(terminate.mock.callCount(), 1)
+})
+
+test('the routes that carry a stream of messages from other roles take one for each turn', () => {
+  const env = new SimulatedEnv()
+  const routes = managerSockets(env, () => undefined, new Tunnels(env, () => Promise.resolve()))
+  const paths = [...routes].filter(([, { isOnePerTurn }]) => isOnePerTurn).map(([path]) => path)
+  assert.deepEqual(paths, ['/session', '/raft'])
 })

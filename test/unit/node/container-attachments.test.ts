@@ -30,6 +30,7 @@ import { aNetwork, aTask } from '../../lib/builders.js'
 import { settle, SimulatedEnv } from '../../lib/simulated-env.js'
 import { FakeEngine } from '../routes/fake-backend.js'
 import { FakeExecutor } from '../../lib/fake-executor.js'
+import { logged } from './logged.js'
 
 const attachment = (
   id: string,
@@ -371,7 +372,7 @@ function aRecordingNode(t: TestContext, fields: Partial<ContainerInspect> = {}, 
   t.after(() => attachments.stop())
   const client = new EngineClient(engine)
   const reconciler = new Reconciler({ env, engine: client, executor, managers, signal: t.signal }, 'box')
-  return Object.assign(node, { env, managers, attachments, client, reconciler })
+  return Object.assign(node, { env, engine, managers, attachments, client, reconciler })
 }
 
 const failWith = (code: SwarmError['code']) => () => Promise.reject(new SwarmError(code, 'refused'))
@@ -529,12 +530,14 @@ test('a running container that was disconnected releases its address and its net
 })
 
 test('a container restarts if its address is taken, but not if managers are down', async (t) => {
-  const { managers, reconciler, changes } = aRecordingNode(t, { ...running, ...withAddress })
+  const { env, managers, reconciler, changes } = aRecordingNode(t, { ...running, ...withAddress })
+  const warnings = logged(t, env, 'warn')
   t.mock.method(managers, 'attach', failWith('Unavailable'), { times: 1 })
   await assert.rejects(reconciler.reconcile('keep'), { code: 'Unavailable' })
   assert.deepEqual(changes, [])
   managers.taken.push('10.0.1.9')
   assert.equal(await reconciler.reconcile('keep'), true)
+  assert.deepEqual(warnings, [{ container: 'box', network: 'web' }])
   assert.deepEqual(changes, ['POST /containers/box/stop', 'POST /containers/box/start'])
 })
 
@@ -688,11 +691,166 @@ test('a running container whose namespace address is unknown restarts', async (t
 
 test('a failed restart does not end a sweep, and a node leaves even without managers', async (t) => {
   const node = aRecordingNode(t, stranded)
+  const warnings = logged(t, node.env, 'warn')
   node.failing = '/containers/box/start'
   node.networks = [{ Id: 'old', Name: 'old', Labels: { 'skep.build': 'old' } }]
   await node.attachments.sweep()
   assert.equal(node.changes.at(-1), 'DELETE /networks/old')
   node.managers.isDown = true
   await node.attachments.leave()
+  assert.deepEqual(warnings, [{ container: 'box', err: 'the engine fails' }, { err: 'no manager' }])
   assert.equal(node.env.nextDueMs(), undefined)
+})
+
+test('a node asks the engine only for the events that change attachments', async (t) => {
+  const node = aRecordingNode(t)
+  const stream = t.mock.method(node.engine, 'stream', (_request: EngineRequest) =>
+    Promise.reject(new Error('down')),
+  )
+  await node.attachments.start('box', started)
+  const { method, path = '' } = stream.mock.calls[0]?.arguments.at(0) ?? {}
+  const filters = {
+    type: ['container', 'network'],
+    event: ['start', 'die', 'died', 'destroy', 'remove', 'rename', 'disconnect'],
+  }
+  assert.deepEqual([method, decodeURIComponent(path)], ['GET', `/events?filters=${JSON.stringify(filters)}`])
+})
+
+test('a node follows the events of its members and of standalone starts, and sweeps for missed ones', async (t) => {
+  const node = aRecordingNode(t, { ...running, ...withAddress })
+  await node.attachments.start('box', started)
+  const list = t.mock.method(node.managers, 'list')
+  const listed = async (...events: readonly (readonly [string, string])[]) => {
+    list.mock.resetCalls()
+    for (const [Action, ID] of events)
+      node.eventStreams[0]?.write(`${JSON.stringify({ Action, Actor: { ID } })}\n`)
+    await node.env.advanceAsync(0)
+    return list.mock.calls.map((call) => call.arguments[0] ?? 'all')
+  }
+  assert.deepEqual(await listed(), ['all', 'box'])
+  assert.deepEqual(await listed(['die', 'stranger'], ['rename', 'box']), ['box'])
+  assert.deepEqual(await listed(['start', 'stranger']), ['stranger'])
+})
+
+test('each failure of the engine is logged, and the work is tried again', async (t) => {
+  const node = aRecordingNode(t, { ...running, ...withAddress })
+  const lines = logged(t, node.env, 'debug')
+  node.failing = '/events'
+  await node.attachments.start('box', started)
+  node.failing = '/containers/json?all=1'
+  assert.equal(await node.attachments.releaseStopped(), 0)
+  node.failing = '/containers/box/json'
+  await node.attachments.sweep()
+  const failure = { err: 'the engine fails' }
+  assert.deepEqual(lines, [{ err: 'the engine refused to send its events: status 500' }, failure, failure])
+})
+
+test('sweeps continue after the last member has gone', async (t) => {
+  const node = aRecordingNode(t, { ...running, ...withAddress })
+  await node.attachments.sweep()
+  node.box = aBox({ NetworkSettings: {} })
+  await node.env.advanceAsync(120_000)
+  assert.deepEqual([node.managers.addresses, node.env.nextDueMs()], [[], 180_000])
+})
+
+test('requests about other containers cost no call to the engine while the node has no members', async (t) => {
+  const node = aRecordingNode(t, { ...running, ...withAddress })
+  const call = t.mock.method(node.engine, 'call')
+  assert.equal(await node.attachments.update('box', started), undefined)
+  assert.deepEqual([await node.attachments.releaseStopped(), call.mock.callCount()], [0, 0])
+
+  await node.attachments.sweep()
+  assert.equal(await node.attachments.update('box', started), 'started')
+  assert.equal(await node.attachments.update('missing', started), undefined)
+  node.box = aBox({ Id: 'stranger' })
+  assert.equal(await node.attachments.update('box', started), undefined)
+})
+
+test('a stopped container keeps its network for five seconds after its last event', async (t) => {
+  const node = aRecordingNode(t, { ...running, ...withAddress })
+  await node.attachments.sweep()
+  await node.env.advanceAsync(0)
+  assert.equal(node.env.nextDueMs(), 60_000)
+  node.box = aBox({ ...stateOf('exited'), ...withAddress })
+  await node.attachments.sweep()
+  await node.env.advanceAsync(3000)
+  await node.attachments.sweep()
+  await node.env.advanceAsync(4999)
+  assert.equal(node.planned.length, 1)
+  await node.env.advanceAsync(1)
+  assert.deepEqual([node.planned, node.attachments.networksOf('box')], [[], []])
+})
+
+test('a removed container releases its network at once', async (t) => {
+  const node = aRecordingNode(t, { ...running, ...withAddress })
+  await node.reconciler.reconcile('keep')
+  t.mock.method(node.client, 'inspect', () => Promise.resolve(undefined))
+  await node.reconciler.prepareStart()
+  assert.equal(await node.reconciler.reconcile('keep'), false)
+  assert.deepEqual([node.managers.addresses, node.planned], [[], []])
+})
+
+test('a container of an older release keeps the attachment of its namespace while it runs', async (t) => {
+  const older = { HostConfig: { NetworkMode: `ns:${namespacePath('own')}` }, NetworkSettings: {} }
+  const cases: readonly (readonly [Partial<ContainerInspect>, readonly string[]])[] = [
+    [{ ...older, ...running }, ['own']],
+    [older, []],
+    [{ ...older, ...running, HostConfig: {} }, []],
+  ]
+  for (const [fields, kept] of cases) {
+    const { managers, reconciler } = aRecordingNode(t, fields, 'podman')
+    for (const id of ['own', 'stale']) managers.tasks.set(id, attachment(id, 'box', '10.0.1.2'))
+    await reconciler.reconcile('keep')
+    assert.deepEqual([...managers.tasks.keys()], kept)
+  }
+})
+
+test('a container in two networks releases only the one that it has left', async (t) => {
+  const node = aRecordingNode(t, { ...running, NetworkSettings: { Networks: { web: {}, db: {} } } })
+  const db = attachment('db', 'box', '10.0.2.2', ['name'])
+  const network = aNetwork({ id: 'net2', spec: { Name: 'db' } })
+  node.managers.tasks.set('db', { ...db, networks: db.networks.map((one) => ({ ...one, network })) })
+  await node.reconciler.reconcile('keep')
+  const [web] = node.planned
+  await node.reconciler.reconcile('keep')
+  assert.deepEqual(
+    node.planned.map(({ id }) => id),
+    ['a2', 'db'],
+  )
+  assert.equal(node.planned[0], web)
+  node.box = aBox(running)
+  await node.reconciler.reconcile('keep')
+  assert.deepEqual([node.planned, node.managers.addresses], [[web], ['10.0.1.2']])
+})
+
+test("a new endpoint stores the network's name and ID, and gets new addresses despite its own MAC address", async (t) => {
+  const settings = { MacAddress: '02:00:00:00:00:01' }
+  const node = aRecordingNode(t, inWeb(engineEndpoint({ network: 'net1', networkId: '', settings })))
+  node.plan = { NetworkingConfig: { EndpointsConfig: { web: {} } } }
+  await node.reconciler.prepareStart()
+  assert.deepEqual(node.bodies[1], {
+    Container: 'box',
+    EndpointConfig: engineEndpoint({ ...request, settings }),
+  })
+  assert.deepEqual(node.planned[0]?.spec.ContainerSpec, { DNSConfig: { Nameservers: [] } })
+})
+
+test('a refused start removes no container that runs, or that lacks --rm', async (t) => {
+  for (const fields of [{}, { ...running, HostConfig: { AutoRemove: true } }]) {
+    const node = aRecordingNode(t, fields)
+    t.mock.method(Reconciler.prototype, 'prepareStart', failWith('Unknown'), { times: 1 })
+    await assert.rejects(node.attachments.start('box', started), /refused/)
+    assert.deepEqual(node.changes, [])
+  }
+})
+
+test('a build and a Podman container that is being created ask for no address and no name', async (t) => {
+  for (const kind of ['docker', 'podman']) {
+    const { managers, attachments } = aRecordingNode(t, {}, kind)
+    const attach = t.mock.method(managers, 'attach')
+    await attachments.build('web', started)
+    await attachments.create({ HostConfig: { NetworkMode: 'web' } }, started)
+    const asked = attach.mock.calls.map(({ arguments: [{ addresses, names }] }) => ({ addresses, names }))
+    assert.deepEqual(asked, [{ addresses: [], names: [] }])
+  }
 })

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { cpSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
@@ -14,6 +14,7 @@ import { SwarmError } from '../../../src/model/errors.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 import { newLocalNode } from './fixture.js'
 import { realEnv } from '../../lib/real-env.js'
+import { SqliteLog } from '../../../src/raft/index.js'
 
 const env = new SimulatedEnv(7)
 const state = {
@@ -23,6 +24,7 @@ const state = {
   localAddr: '',
   raftMemberId: 'member',
 }
+const sealer = Sealer.of(Buffer.alloc(32), 1)
 let root: string
 
 /** Creates a manager's data as it is after its first start. */
@@ -90,12 +92,11 @@ test('only errors that mean damage are reported as damage', () => {
 })
 
 test("a manager's database is refused if its tables or manifests were changed", async (t) => {
-  const sealer = Sealer.of(Buffer.alloc(32), 1)
   const cases = [
     ['CREATE TABLE stored_objects (id)', /cannot use .*data format 1/],
     ['DROP TABLE manifests', /the table manifests is missing or has changed/],
     ['PRAGMA user_version = 0', /the table manifests is missing or has changed/],
-    ['DELETE FROM manifests', /is damaged/],
+    ['DELETE FROM manifests', /is damaged: the content of the .* is not what this manager wrote/],
   ] as const
   for (const [index, [sql, text]] of cases.entries()) {
     const path = join(root, `changed-${index}.db`)
@@ -105,5 +106,32 @@ test("a manager's database is refused if its tables or manifests were changed", 
     const reopen = t.mock.method(env, 'openDatabase', () => Promise.resolve(db))
     await assert.rejects(openManagerDatabase(env, path, sealer), text)
     reopen.mock.restore()
+    await assert.rejects(db.read('SELECT 1'), /closed/)
+  }
+})
+
+test("a manager's database is refused if its log has dropped entries that its objects lack", async (t) => {
+  const path = join(root, 'compacted.db')
+  const { db } = await openManagerDatabase(env, path, sealer, true)
+  const log = new SqliteLog(db, sealer)
+  await log.compact({ ...(await log.load()).snapshot, index: 1 })
+  t.mock.method(env, 'openDatabase', () => Promise.resolve(db))
+  await assert.rejects(openManagerDatabase(env, path, sealer), /the objects are older than the raft log/)
+})
+
+test("a manager's database is refused for damage that only a write would meet", async () => {
+  const path = join(root, 'header.db')
+  await (await openManagerDatabase(env, path, sealer, true)).db.close()
+  const whole = readFileSync(path)
+  // The offsets are those of https://sqlite.org/fileformat.html#the_database_header.
+  const lostPage = Buffer.concat([whole, Buffer.alloc(whole.readUInt16BE(16))])
+  lostPage.writeUInt32BE(whole.readUInt32BE(28) + 1, 28)
+  const readOnly = Buffer.from(whole).fill(3, 18, 19)
+  for (const [content, text] of [
+    [lostPage, /is damaged: Page \d+.* never used/],
+    [readOnly, /readonly/],
+  ] as const) {
+    writeFileSync(path, content)
+    await assert.rejects(openManagerDatabase(env, path, sealer), text)
   }
 })

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -11,6 +12,7 @@ import { eventually } from '../../lib/eventually.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 import { newNode, newRoot } from '../ca/helpers.js'
 import { realEnv } from '../../lib/real-env.js'
+import { logged } from './logged.js'
 
 const env = new SimulatedEnv(5)
 const notes: SealedColumn = {
@@ -106,11 +108,13 @@ test('an interrupted rotation continues at the next start', async (t) => {
   const { keys, sealer, db } = await newFolder(t)
   await write(db, sealer, 'a', 300)
   const stuck = { reseal: () => Promise.reject(new Error('the process ends')) }
+  const errors = logged(t, env, 'error')
   const first = new DataKeyRotation(env, keys, sealer, [stuck])
   await keys.setUnlockKey(createUnlockKey(env), 7)
   await eventually('the rotation to begin', () => keys.pendingDataKey?.id === 2)
   await write(db, sealer, 'b', 20)
   await first.stop()
+  assert.deepEqual(errors, [{ err: 'the process ends' }])
   assert.deepEqual(await keyIds(db, sealer), [1, 2])
 
   const { dataKey, pendingDataKey } = keys
@@ -133,4 +137,25 @@ test('a rotation that had not begun before a restart begins after it', async (t)
   await eventually('the new data key', () => keys.pendingDataKey === undefined && keys.dataKey?.id === 2)
   await rotation.stop()
   assert.deepEqual(await keyIds(db, sealer), [2])
+})
+
+test('a stop aborts a rotation without an error, and no rotation begins afterwards', async (t) => {
+  const { keys, sealer } = await newFolder(t)
+  const errors = logged(t, env, 'error')
+  const signals: AbortSignal[] = []
+  const slow = {
+    async reseal(signal: AbortSignal) {
+      signals.push(signal)
+      await once(signal, 'abort')
+      signal.throwIfAborted()
+    },
+  }
+  await keys.setUnlockKey(createUnlockKey(env), 7)
+  await new DataKeyRotation(env, keys, sealer, [slow]).stop()
+  assert.deepEqual([keys.pendingDataKey, signals], [undefined, []])
+
+  const rotation = new DataKeyRotation(env, keys, sealer, [slow])
+  await eventually('the rotation to begin', () => signals.length === 1)
+  await rotation.stop()
+  assert.deepEqual([keys.dataKey?.id, keys.pendingDataKey?.id, errors], [1, 2, []])
 })

@@ -26,6 +26,12 @@ import { Operator } from '../../sim/cluster/operator.js'
 import * as program from '../../sim/cluster/program.js'
 import { simulateHistory } from '../../sim/cluster/simulation.js'
 import { pause } from '../../sim/cluster/world.js'
+import { ManagerMembers } from '../../../src/manager/manager-members.js'
+import { ManagerClient } from '../../../src/node/manager-client.js'
+import { RaftDriver } from '../../../src/raft/index.js'
+import { PeerTransport } from '../../../src/raft/transport/index.js'
+import { ObjectPersistence } from '../../../src/store/persistence.js'
+import { ManagerRole } from '../../../src/node/roles/manager.js'
 
 const build = { ...program, clusterVersion: latestClusterVersion }
 const ListenAddr = '0.0.0.0:2377'
@@ -36,6 +42,9 @@ const stateOf = (machine: Machine) => nodeOf(machine).status().state
 const idOf = ({ membership }: Machine) => membership?.identity.nodeId ?? ''
 const settingsOf = ({ manager }: Machine) => (manager && clusterOf(manager.view)) ?? assert.fail('no manager')
 const managersOf = (machine: Machine) => nodeOf(machine).membership?.managers ?? assert.fail('no member')
+const keyOf = (machine: Machine) =>
+  formatUnlockKey(Buffer.from(settingsOf(machine).unlockKey ?? '', 'base64'))
+const failWith = (text: string) => () => Promise.reject(new Error(text))
 
 class Swarm {
   readonly cluster: Cluster
@@ -95,7 +104,8 @@ class Swarm {
 
 /** Declares a test that starts with a swarm of one manager. */
 function history(name: string, play: (swarm: Swarm, first: Machine) => Promise<void>): void {
-  test(name, async () => {
+  test(name, async (t) => {
+    t.after(() => mock.reset())
     const log: string[] = []
     const start = async (cluster: Cluster) => {
       const swarm = new Swarm(cluster, log)
@@ -149,6 +159,7 @@ history('a node reports its membership, and keeps nothing after it has left', as
     assert.deepEqual(nodeOf(machine).status(), inactive)
     assert.deepEqual(swarm.files(machine).list('/data/swarm'), [])
   }
+  assert.deepEqual(swarm.logged('could not resign'), [])
 })
 
 history('a refused join leaves nothing, and a slow one continues in the background', async (swarm, first) => {
@@ -228,7 +239,7 @@ history('a locked manager accepts only its unlock key', async (swarm, first) => 
   await nodeOf(first).init({ ListenAddr, ForceNewCluster: true, AutoLockManagers: true })
   const second = await swarm.join('manager')
   await swarm.converge()
-  const key = formatUnlockKey(Buffer.from(settingsOf(first).unlockKey ?? '', 'base64'))
+  const key = keyOf(first)
   await assert.rejects(nodeOf(second).unlock(key), /swarm is not locked/)
   second.kill()
   await second.start()
@@ -279,6 +290,7 @@ history('managers come and go, and each of them serves reads and writes', async 
 
 history('the last manager recovers a swarm that has lost its quorum', async (swarm, first) => {
   await swarm.operator.deployDatabase()
+  await swarm.join('worker')
   const lost = await swarm.join('manager')
   const { joinTokens } = settingsOf(first)
   const formerManagers = [{ nodeId: idOf(lost), hostname: lost.name }]
@@ -293,12 +305,13 @@ history('the last manager recovers a swarm that has lost its quorum', async (swa
     nodeId: idOf(first),
     advertiseAddr: `${first.address}:2377`,
     formerManagers,
-    nodes: 2,
+    nodes: 3,
     services: 1,
     secrets: 0,
     configs: 0,
     networks: 1,
   })
+  assert.match(JSON.stringify(swarm.logged('info: the swarm has no leader')), /does not have a leader/)
   const moved = await node.recover({ force: true, listenAddr: '0.0.0.0:4000', advertiseAddr: '' })
   assert.equal(moved.advertiseAddr, `${first.address}:4000`)
   const named = await node.recover({ force: true, listenAddr: '', advertiseAddr: 'eth0' })
@@ -315,9 +328,17 @@ history('the last manager recovers a swarm that has lost its quorum', async (swa
 })
 
 history('a witness follows a new root, keeps the quorum, and survives a restart', async (swarm, first) => {
+  const accept = mock.method(PeerTransport.prototype, 'accept')
   const second = await swarm.join('manager')
   const witness = await swarm.join('witness')
   await swarm.converge()
+  const peers = new Map(accept.mock.calls.map(({ arguments: [, peer] }) => [peer.nodeId, peer.isWitness]))
+  assert.deepEqual(
+    [first, second, witness].map((machine) => peers.get(idOf(machine))),
+    [false, false, true],
+  )
+  const { Hostname, Engine } = first.manager?.view.nodes.get(idOf(witness))?.description ?? {}
+  assert.deepEqual([Hostname, Engine?.EngineVersion], [witness.name, 'witness'])
   await swarm.operator.rotateRoot()
   await swarm.converge()
   await witness.stop()
@@ -413,6 +434,7 @@ history('without its engine, a node creates no swarm, but a manager restarts', a
   try {
     await assert.rejects(nodeOf(await swarm.add()).init({ ListenAddr }), /no engine/)
     await first.start()
+    assert.equal(await swarm.time(() => nodeOf(first).settled()), 0)
     await swarm.until(() => swarm.cluster.leader === first)
   } finally {
     describe.mock.restore()
@@ -450,6 +472,14 @@ history(
       call('attach-network', { network: 'web', addresses: ['', '', ''] }),
       /malformed request/,
     )
+    const names = Array.from({ length: 257 }, () => 'a')
+    await assert.rejects(call('name-attachment', { id: '', containerId: '', names }), /malformed request/)
+    // An older node names its container only in a second call.
+    await call('attach-network', { network: 'web', addresses: [] })
+    assert.deepEqual(
+      (await client.list('')).map(({ networks }) => networks[0]?.aliases),
+      [[]],
+    )
     await assert.rejects(call('network-attachments', { containerId: 7 }), /malformed request/)
 
     // Only managers may name the origin of a call, and a forwarded call is not forwarded again.
@@ -458,6 +488,14 @@ history(
     await assert.rejects(
       managersOf(first).call('root-ca', {}, { origin, othersOnly: true }),
       /more than one redirect to leader from: elsewhere/,
+    )
+    assert.deepEqual(await call('probe', {}), { nodeId: idOf(follower) })
+    const joinAt = (addr: string) =>
+      managersOf(follower).call('join-raft', { memberId: 'new', addr, clusterVersion: latestClusterVersion })
+    await assert.rejects(joinAt('a:b'), /malformed address a:b/)
+    await assert.rejects(
+      joinAt(`${first.address}:2377`),
+      /could not connect to prospective new cluster member/,
     )
     await assert.rejects(managersOf(first).call('open-tunnel', {}), /malformed request for a tunnel/)
   },
@@ -659,3 +697,233 @@ history('a node that has stopped or left does nothing more', async (swarm, first
   await pause(swarm.cluster.world, 90_000)
   assert.deepEqual(swarm.log.slice(lines), [])
 })
+
+history(
+  'a follower asks for the reachable managers at most once a second, and waits as long',
+  async (swarm, first) => {
+    const follower = nodeOf(await swarm.join('manager'))
+    await swarm.converge()
+    const learn = mock.method(ManagerServer.prototype, 'learnReachabilities')
+    await assert.rejects(nodeOf(first).leave(false), /leaves 1 managers out of 2/)
+    const counts = [learn.mock.callCount()]
+    for (const pauseMs of [1000, 800, 300]) {
+      await pause(swarm.cluster.world, pauseMs)
+      await follower.manager()
+      counts.push(learn.mock.callCount())
+    }
+    assert.deepEqual(counts, [0, 1, 1, 2])
+
+    await pause(swarm.cluster.world, 1000)
+    learn.mock.mockImplementationOnce(() => new Promise(() => undefined))
+    assert.equal(Math.round((await swarm.time(() => follower.manager())) / 1000), 1)
+    learn.mock.mockImplementationOnce(failWith('refused'))
+    await pause(swarm.cluster.world, 1000)
+    await follower.manager()
+    assert.deepEqual(swarm.logged('could not ask the leader'), [{ err: 'refused' }])
+  },
+)
+
+history(
+  'a restarted manager knows the others, and joins Raft again only at a new address',
+  async (swarm, first) => {
+    const second = await swarm.join('manager')
+    await swarm.converge()
+    const join = mock.method(ManagerMembers.prototype, 'join')
+    await second.stop()
+    await second.start()
+    assert.deepEqual(
+      nodeOf(second).status().remoteManagers,
+      [first, second].map((machine) => ({ nodeId: idOf(machine), addr: `${machine.address}:2377` })),
+    )
+    await assert.rejects(nodeOf(second).leave(false), /may lose the consensus/)
+    await swarm.converge()
+    assert.equal(join.mock.callCount(), 0)
+
+    await second.stop()
+    const directory = new SwarmDirectory(swarm.files(second), '/data')
+    const addr = `${second.address}:4000`
+    await directory.writeState({
+      ...(directory.readState() ?? assert.fail()),
+      listenAddr: addr,
+      advertiseAddr: addr,
+    })
+    await second.start()
+    await swarm.until(() => first.manager?.members.find(idOf(second))?.addr === addr)
+    assert.deepEqual(managersOf(second).own?.address, { host: second.address, port: 4000 })
+  },
+)
+
+history(
+  'a manager that listens on all IPv6 addresses calls itself on the loopback address',
+  async (swarm) => {
+    const machine = await swarm.add()
+    await nodeOf(machine).init({ ListenAddr: '[::]:2377', AdvertiseAddr: 'eth0', DataPathAddr: 'eth0' })
+    assert.deepEqual(managersOf(machine).own?.address, { host: '::1', port: 2377 })
+    assert.equal(nodeOf(machine).membership?.state.dataPathAddr, 'eth0')
+  },
+)
+
+history('a promoted node whose manager cannot start refuses requests, and still stops', async (swarm) => {
+  const worker = await swarm.join('worker')
+  const start = mock.method(ManagerServer, 'start', failWith('no port'))
+  await swarm.operator.updateNode(idOf(worker), { Role: 'manager' })
+  await swarm.until(() => start.mock.callCount() === 6)
+  const node = nodeOf(worker)
+  await assert.rejects(node.manager(), /Manager is being prepared/)
+  await assert.rejects(node.recover({ ...sameAddresses, force: true }), /Manager is being prepared/)
+  await assert.rejects(node.leave(false), /may lose the consensus/)
+  assert.ok((await swarm.time(() => node.stop())) < 1000)
+  assert.deepEqual([start.mock.callCount(), swarm.logged('could not ask the leader')], [6, []])
+})
+
+history(
+  'a manager heeds one notice of its removal, and none for a former member or after its stop',
+  async (swarm, first) => {
+    await swarm.join('manager')
+    const start = mock.method(ManagerServer, 'start')
+    const third = await swarm.join('manager')
+    const notify = (index: number) => (start.mock.calls[index] ?? assert.fail()).arguments[2].onRemoved()
+    const member = () => first.manager?.members.find(idOf(third))?.id
+    const [former, node] = [member(), idOf(third)]
+    notify(0)
+    notify(0)
+    await swarm.until(() => ![undefined, former].includes(member()))
+    await swarm.converge()
+    notify(0)
+    await nodeOf(third).stop()
+    notify(1)
+    assert.deepEqual(swarm.logged('this manager was removed'), [{ node }])
+  },
+)
+
+history('autolock replaces the keys that were on disk unencrypted, and no others', async (swarm, first) => {
+  const second = await swarm.join('worker')
+  await swarm.operator.changeAutolock()
+  await swarm.until(() => swarm.logged('with a new data key').length > 0)
+  await swarm.operator.updateNode(idOf(second), { Role: 'manager' })
+  await swarm.converge()
+  const renewed = swarm.log.flatMap(
+    (line) => /(host\d) info: this node has a new certificate/.exec(line)?.[1] ?? [],
+  )
+  assert.deepEqual(renewed, [first.name, second.name])
+
+  // Without a quorum, an unlock returns after its timeout.
+  const key = keyOf(first)
+  for (const machine of [first, second]) machine.kill()
+  for (const machine of [first, second]) await machine.start()
+  assert.deepEqual(swarm.logged('has no session with a manager yet'), [])
+  assert.equal(Math.round((await swarm.time(() => nodeOf(first).unlock(key))) / 1000), 20)
+  assert.deepEqual([stateOf(first), swarm.logged('has no session with a manager yet')], ['pending', [{}]])
+  await nodeOf(second).unlock(key)
+  assert.equal(stateOf(second), 'active')
+})
+
+history('a manager logs the failures that it can survive', async (swarm, first) => {
+  await swarm.join('manager')
+  await swarm.converge()
+  const once = { times: 1 }
+  mock.method(RaftDriver.prototype, 'compactTo', failWith('no compaction'), once)
+  mock.method(KeyReadWriter.prototype, 'setUnlockKey', failWith('no lock'), once)
+  await swarm.operator.changeAutolock()
+  await pause(swarm.cluster.world, 6000)
+  mock.method(ManagerClient.prototype, 'open', failWith('no tunnel'), once)
+  await assert.rejects(nodeOf(first).connectToEngine(idOf(first), ''), { code: 'Unavailable' })
+  mock.method(RaftDriver.prototype, 'transferLeadership', failWith('no successor'), once)
+  await first.stop()
+  const texts = [
+    'could not compact',
+    'could not encrypt the key',
+    'could not open the tunnel',
+    'no other manager took',
+  ]
+  assert.deepEqual(
+    texts.flatMap((text) => swarm.logged(text)),
+    [
+      { err: 'no compaction' },
+      { err: 'no lock' },
+      { manager: `${first.address}:2377`, err: 'no tunnel' },
+      { err: 'no successor' },
+    ],
+  )
+})
+
+history('only a leader with other members hands over when it stops', async (swarm, first) => {
+  const transfer = mock.method(RaftDriver.prototype, 'transferLeadership')
+  await first.stop()
+  await first.start()
+  await swarm.converge()
+  await (await swarm.join('manager')).stop()
+  assert.equal(transfer.mock.callCount(), 0)
+})
+
+history(
+  'a new manager gets a snapshot of a compacted log, and stops if it cannot read it',
+  async (swarm, first) => {
+    // By default, the log keeps 500 entries.
+    const start = RaftDriver.start.bind(RaftDriver)
+    mock.method(RaftDriver, 'start', (...[env, options]: Parameters<typeof start>) =>
+      start(env, { ...options, logEntriesForSlowFollowers: 0 }),
+    )
+    await first.stop()
+    await first.start()
+    await swarm.converge()
+    await first.manager?.control.createConfig({ spec: { Name: 'c', Data: 'YQ==' } })
+    await pause(swarm.cluster.world, 6000)
+    const stage = mock.method(ObjectPersistence.prototype, 'stage')
+    stage.mock.mockImplementationOnce(failWith('the disk is full'))
+    const second = await swarm.join('manager')
+    assert.deepEqual(
+      [stateOf(second), second.manager?.view.configs.size, stage.mock.callCount()],
+      ['active', 1, 2],
+    )
+
+    const third = await swarm.join('worker')
+    const unsupported = new UnsupportedStateError('the table "quotas"')
+    stage.mock.mockImplementation(() => Promise.reject(unsupported))
+    await swarm.operator.updateNode(idOf(third), { Role: 'manager' })
+    await swarm.until(() => stateOf(third) === 'error' && third.manager === undefined)
+    assert.deepEqual(swarm.logged('could not start as a member'), [{ err: unsupported.message }])
+  },
+)
+
+history('a manager crashes if it cannot apply an entry for an unknown reason', async (swarm, first) => {
+  await swarm.converge()
+  const crash = mock.method(swarm.cluster.world, 'fail', () => undefined)
+  const bug = new Error('a bug')
+  mock.method(Store.prototype, 'apply', () => assert.fail(bug), { times: 1 })
+  void first.manager?.control.createConfig({ spec: { Name: 'c', Data: 'YQ==' } }).catch(() => undefined)
+  await swarm.until(() => crash.mock.callCount() > 0)
+  crash.mock.restore()
+  const [error] = crash.mock.calls[0]?.arguments ?? []
+  assert.deepEqual([error instanceof Error && error.cause, stateOf(first)], [bug, 'active'])
+})
+
+history('a node accepts an expired certificate only from a manager that it knows', async (swarm, first) => {
+  const managers = managersOf(await swarm.join('worker'))
+  await swarm.converge()
+  const askAs = (nodeId: string) => {
+    managers.remotes.learn(['another', nodeId].map((id) => ({ nodeId: id, addr: `${first.address}:2377` })))
+    return managers.requestCertificate('no request')
+  }
+  await assert.rejects(askAs('stranger'), { code: 'InvalidArgument' })
+  swarm.cluster.skip(100 * 24 * 3600_000)
+  await assert.rejects(askAs('stranger'), /does not know it as a manager/)
+  await assert.rejects(askAs(idOf(first)), { code: 'InvalidArgument' })
+})
+
+history(
+  'a removed node deletes the containers of its tasks, and logs what it cannot delete',
+  async (swarm, first) => {
+    const worker = await swarm.join('worker')
+    await swarm.operator.updateNode(idOf(first), { Availability: 'drain' })
+    await swarm.operator.deployDatabase()
+    await swarm.converge()
+    const containers = () => [...worker.engine.containers()].length
+    assert.equal(containers(), 1)
+    mock.method(ManagerRole.prototype, 'stop', failWith('the last step fails'), { times: 1 })
+    await first.manager?.control.removeNode({ id: idOf(worker), force: true })
+    await pause(swarm.cluster.world, 20_000)
+    assert.deepEqual([containers(), swarm.logged('could not start as a member').length], [0, 1])
+    assert.deepEqual(swarm.logged('could not delete the containers'), [{ err: 'the last step fails' }])
+  },
+)

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { Readable } from 'node:stream'
+import { PassThrough, Readable } from 'node:stream'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { once } from 'node:events'
@@ -10,6 +10,8 @@ import { readLogs, serveLogs } from '../../../src/node/log-relay.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 import { webSocketPair } from '../../lib/web-socket-pair.js'
 import { eventually } from '../../lib/eventually.js'
+import { logged } from './logged.js'
+import { encodeLogStarts } from '../../../src/wire/index.js'
 
 const request: LogRequest = {
   selector: { serviceIds: ['web'], taskIds: [] },
@@ -100,4 +102,38 @@ test('a slow reader holds the leader back, and one that leaves ends the read', a
   await logs.return()
   await eventually('the read to end', () => ends.length === 1)
   assert.deepEqual(ends, [true])
+})
+
+test('a reader that keeps up is never paused', async (t) => {
+  const { near, far } = await webSocketPair(t)
+  const pause = t.mock.method(near, 'pause')
+  const batches = new PassThrough({ objectMode: true })
+  serveLogs(new SimulatedEnv(1), far, () => batches)
+  const logs = readLogs(() => Promise.resolve(near), request, t.signal)
+  for (let count = 0; count < 5; count++) {
+    batches.write({ messages: [{ source, timestampNs: 1n, data: Buffer.alloc(100_000) }] })
+    assert.equal((await logs.next()).done, false)
+  }
+  await logs.return()
+  assert.equal(pause.mock.callCount(), 0)
+})
+
+test('the leader waits for a frame to leave only if more than the window is unsent', async (t) => {
+  const { near, far } = await webSocketPair(t)
+  const send = t.mock.method(far, 'send', () => undefined)
+  t.mock.getter(far, 'bufferedAmount', () => send.mock.callCount() * 128 * 1024)
+  serveLogs(new SimulatedEnv(1), far, () => Readable.from(Array.from({ length: 10 }, () => batch)))
+  near.send(JSON.stringify({ ...request, starts: encodeLogStarts(request.starts) }))
+  await eventually('the window to fill', () => send.mock.callCount() >= 3)
+  await nextTurn()
+  assert.equal(send.mock.callCount(), 3)
+})
+
+test('the leader survives an error of the connection to a reader', async (t) => {
+  const { far } = await webSocketPair(t)
+  const env = new SimulatedEnv(1)
+  const lines = logged(t, env, 'debug')
+  serveLogs(env, far, () => assert.fail('read'))
+  far.emit('error', new Error('reset'))
+  assert.deepEqual(lines, [{ err: 'reset' }])
 })

@@ -115,3 +115,30 @@ test('a manager asks itself if it knows no other one, or if both have failed at 
     assert.equal(remotes.hasFailed('127.0.0.1:2377'), false)
   }
 })
+
+test('a failure divides a weight by 64, and no manager has less than one lot', (t) => {
+  const env = new SimulatedEnv(1)
+  const remotes = new Remotes(env, [
+    { nodeId: 'a', addr: 'a:1' },
+    { nodeId: 'b', addr: 'b:1', weight: 2 },
+    { nodeId: 'c', addr: 'c:1', weight: 0 },
+  ])
+  // Draws each lot in turn.
+  let draws = 0
+  t.mock.method(env, 'randomInt', (bound: number) => draws++ % bound)
+  assert.deepEqual(picks(remotes, 769), { 'a:1': 640, 'b:1': 128, 'c:1': 1 })
+  for (const addr of ['a:1', 'b:1', 'c:1']) remotes.failed(addr)
+  assert.deepEqual(picks(remotes, 26), { 'a:1': 20, 'b:1': 4, 'c:1': 2 })
+})
+
+test('a manager that knows no others still calls itself', async () => {
+  const own = { host: '127.0.0.1', port: 2377 }
+  const remotes = new Remotes(new SimulatedEnv(1), [])
+  assert.equal(
+    await remotes.ask(
+      (address) => Promise.resolve(address),
+      () => own,
+    ),
+    own,
+  )
+})

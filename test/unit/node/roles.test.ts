@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { KeyReadWriter, type NodeRole } from '../../../src/ca/index.js'
+import { KeyReadWriter, nodeTlsOptions, type NodeRole } from '../../../src/ca/index.js'
 import { silentLog } from '../../../src/env/log.js'
 import { removeNetworks } from '../../../src/node/host.js'
 import { Membership } from '../../../src/node/membership.js'
 import { admit, type AdmissionOptions } from '../../../src/node/roles/witness-admission.js'
-import { WitnessDirectory } from '../../../src/node/roles/witness-directory.js'
+import { WitnessDirectory, type WitnessState } from '../../../src/node/roles/witness-directory.js'
 import { WitnessMember } from '../../../src/node/roles/witness-member.js'
 import { WorkerRole } from '../../../src/node/roles/worker.js'
 import type { SavedNodeState } from '../../../src/node/state-file.js'
@@ -14,8 +15,15 @@ import { Agent } from '../../../src/worker/agent/index.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 import { newNode, newRoot, temporaryFolder } from '../ca/helpers.js'
 import { newHost } from './fixture.js'
+import { logged } from './logged.js'
+import { parseHostPort } from '../../../src/node/addresses.js'
+import { openSocket } from '../../../src/node/cluster-port/open-socket.js'
+import { LeaderCalls } from '../../../src/node/leader-calls.js'
+import { WitnessRole } from '../../../src/node/roles/witness.js'
+import { PeerClose } from '../../../src/raft/transport/index.js'
 
-const env = new SimulatedEnv()
+// TLS checks certificates against the real clock.
+const env = new SimulatedEnv(1, { startMs: Date.now() })
 const root = newRoot(env)
 const saved = { listenAddr: '0.0.0.0:1', advertiseAddr: '10.0.0.5:1', managers: [] }
 
@@ -63,6 +71,79 @@ test('a witness refuses files that are damaged, locked or of another node', asyn
   const never = () => assert.fail()
   const options = { directory, keys, nodeId: 'n', addr: never, onRemoved: never, onFatal: never }
   await assert.rejects(WitnessMember.start(env, options), /cannot read the vote in .*docker node rm/)
+})
+
+/** A witness on a free port that no manager answers. `onSave` runs whenever it saves its state. */
+async function aWitnessRole(t: TestContext, onSave: () => Promise<void> = () => Promise.resolve()) {
+  const { directory, keys, write } = await aWitness(t)
+  const own = new SimulatedEnv(1, { startMs: Date.now() })
+  const state = { listenAddr: '127.0.0.1:0', advertiseAddr: '127.0.0.1:0', managers: [] }
+  const membership = new Membership<WitnessState>(own, keys, state, onSave)
+  const never = () => assert.fail()
+  const role = new WitnessRole(own, membership, {
+    directory,
+    description: {},
+    onSession: never,
+    onEnded: never,
+  })
+  const dialAs = (nodeId: string) => {
+    const address = parseHostPort(membership.state.listenAddr, 0) ?? assert.fail()
+    const tls = nodeTlsOptions(newNode(env, root, { nodeId }), membership.nodeId)
+    return openSocket(own, address, '/raft', { tls, timeoutMs: 1000 })
+  }
+  return { role, membership, write, dialAs }
+}
+
+test('a witness asks managers to retry while it starts, and frees its port if the start fails', async (t) => {
+  const codes: unknown[] = []
+  const witness = await aWitnessRole(t, async () => {
+    codes.push((await once(await witness.dialAs('manager'), 'close'))[0])
+  })
+  await witness.write('vote.json', '{')
+  await assert.rejects(witness.role.start(), /cannot read the vote/)
+  assert.deepEqual(codes, [PeerClose.NotReady])
+  await assert.rejects(witness.dialAs('manager'), { code: 'ECONNREFUSED' })
+})
+
+test('a witness that knows its Raft members accepts only them, and the managers of its session', async (t) => {
+  const { role, membership, dialAs } = await aWitnessRole(t)
+  await role.start()
+  try {
+    const accepts = async (nodeId: string) => (await dialAs(nodeId)).terminate()
+    await accepts('stranger')
+    t.mock.getter(WitnessMember.prototype, 'nodeIds', () => ['member'])
+    membership.managers.remotes.learn(['listed', 'other'].map((nodeId) => ({ nodeId, addr: '127.0.0.1:1' })))
+    await accepts('member')
+    await accepts('listed')
+    await assert.rejects(accepts('stranger'), /refuses this node: 403/)
+  } finally {
+    await role.stop()
+  }
+})
+
+test('a node that knows no manager, or no address of the leader, does not dial', async (t) => {
+  const { keys } = await aWitness(t, 'manager')
+  const { managers } = new Membership<object>(env, keys, {}, () => assert.fail())
+  await assert.rejects(managers.dialSession(1000), /no manager is known/)
+  for (const leader of [undefined, { nodeId: 'n', addr: ':2377' }, { nodeId: 'n', addr: 'a:b' }]) {
+    const calls = new LeaderCalls(env, keys, () => leader)
+    for (const attempt of [() => calls.call('probe', {}), () => calls.dialSessions()])
+      await assert.rejects(attempt, { code: 'Unavailable', message: /does not have a leader/ })
+  }
+})
+
+test('a member logs what it cannot save or trust, and goes on', async (t) => {
+  const { keys } = await aWitness(t, 'worker')
+  const [errors, warnings] = [logged(t, env, 'error'), logged(t, env, 'warn')]
+  const membership = new Membership<object>(env, keys, {}, () => Promise.reject(new Error('no state')))
+  t.mock.method(keys, 'saveRoot', () => Promise.reject(new Error('no root')))
+  const managers = [{ nodeId: 'm', addr: '10.0.0.1:2377', weight: 1 }]
+  const foreign = newRoot(env).certificate.pem
+  for (const rootCaPem of ['', foreign, root.certificate.pem + foreign])
+    membership.onSession({ managers, rootCaPem, node: { role: 'worker', certificateStatus: 'issued' } })
+  await membership.stop()
+  assert.deepEqual(errors, [{ err: 'no state' }, { err: 'no root' }])
+  assert.deepEqual(warnings.map(Object.keys), [['err']])
 })
 
 test('a worker reports the problem and the warnings of its data path', async (t) => {
