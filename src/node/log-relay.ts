@@ -85,6 +85,11 @@ export async function* readLogs(
   const socket = await dial().catch((error: unknown) => {
     throw clusterError('Unavailable', errorText(error), { cause: error })
   })
+  // The listener below would miss an abort that came during the dial.
+  if (signal.aborted) {
+    socket.terminate()
+    return
+  }
   const unread: { readonly batch: LogBatch; readonly bytes: number }[] = []
   let unreadBytes = 0
   let end: { readonly error: SwarmError | undefined } | undefined

@@ -137,3 +137,13 @@ test('the leader survives an error of the connection to a reader', async (t) => 
   far.emit('error', new Error('reset'))
   assert.deepEqual(lines, [{ err: 'reset' }])
 })
+
+test('a reader that is cancelled while it connects sends no request, and closes the connection', async (t) => {
+  const { near, far } = await webSocketPair(t)
+  far.once('message', () => far.send('{'))
+  const reader = new AbortController()
+  const logs = readLogs(() => Promise.resolve(near), request, reader.signal).next()
+  reader.abort()
+  assert.equal((await logs).done, true)
+  assert.notEqual(near.readyState, near.OPEN)
+})
