@@ -86,6 +86,14 @@ test('a Raft connection keeps its messages and its end for a late listener', asy
   assert.deepEqual(heard, ['early', 4000, 'the reason'])
 })
 
+test('a Raft connection that breaks gives the error of its socket as the reason', async (t) => {
+  const { far } = await webSocketPair(t)
+  const reason = new Promise((resolve) => peerConnection(far).onClose((_code, text) => resolve(text)))
+  far.emit('error', new Error('reset'))
+  far.terminate()
+  assert.equal(await reason, 'reset')
+})
+
 test('a manager that is starting closes each connection with a code that allows a retry', async (t) => {
   const env = new SimulatedEnv()
   const routes = managerSockets(env, () => undefined, new Tunnels(env, () => Promise.resolve()))

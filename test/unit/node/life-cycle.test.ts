@@ -28,10 +28,11 @@ import { simulateHistory } from '../../sim/cluster/simulation.js'
 import { pause } from '../../sim/cluster/world.js'
 import { ManagerMembers } from '../../../src/manager/manager-members.js'
 import { ManagerClient } from '../../../src/node/manager-client.js'
-import { RaftDriver } from '../../../src/raft/index.js'
-import { PeerTransport } from '../../../src/raft/transport/index.js'
+import { NotLeaderError, RaftDriver } from '../../../src/raft/index.js'
+import { memberRemovedText, PeerTransport } from '../../../src/raft/transport/index.js'
 import { ObjectPersistence } from '../../../src/store/persistence.js'
 import { ManagerRole } from '../../../src/node/roles/manager.js'
+import { ClusterServer } from '../../../src/node/cluster-port/cluster-server.js'
 
 const build = { ...program, clusterVersion: latestClusterVersion }
 const ListenAddr = '0.0.0.0:2377'
@@ -147,6 +148,7 @@ history('a node reports its membership, and keeps nothing after it has left', as
       certificateExpiresMs: machine.membership?.keys.certificate.notAfterMs,
     })
     assert.ok('agent' in nodeOf(machine).diagnosis)
+    assert.deepEqual(nodeOf(machine).attachments?.networksOf('unknown'), [])
     await assert.rejects(nodeOf(machine).init({ ListenAddr }), /already part of a swarm/)
     await assert.rejects(nodeOf(machine).join({ ListenAddr }), /already part of a swarm/)
   }
@@ -171,6 +173,12 @@ history('a refused join leaves nothing, and a slow one continues in the backgrou
   const nobody = () =>
     assert.rejects(join({ RemoteAddrs: [`${first.address}:1`] }), /refused.*No manager .* at 192/)
   assert.equal(Math.round((await swarm.time(nobody)) / 1000), 8, 'five attempts, two seconds apart')
+  assert.deepEqual(JSON.stringify(swarm.logged('no manager answers; retrying')).match(/(?<="attempt":)\d/g), [
+    '1',
+    '2',
+    '3',
+    '4',
+  ])
   assert.deepEqual([stateOf(machine), swarm.files(machine).list('/data/swarm')], ['inactive', []])
 
   swarm.cluster.network.dark.add(first.address)
@@ -222,7 +230,8 @@ history(
       Array.from({ length: 5 }, () => ({ err: nodeOf(first).status().error })),
     )
     await assert.rejects(nodeOf(first).leave(false), /may lose the consensus/)
-    await assert.rejects(nodeOf(first).recover({ ...sameAddresses, force: true }), /set --advertise-addr/)
+    await assert.rejects(nodeOf(first).recover({ ...sameAddresses, force: false }), /set --advertise-addr/)
+    assert.deepEqual(swarm.logged('the swarm has no leader'), [])
     await files.rename('/data/saved', '/data/swarm/node-state.json')
     await swarm.until(() => stateOf(first) === 'active')
 
@@ -925,5 +934,115 @@ history(
     await pause(swarm.cluster.world, 20_000)
     assert.deepEqual([containers(), swarm.logged('could not start as a member').length], [0, 1])
     assert.deepEqual(swarm.logged('could not delete the containers'), [{ err: 'the last step fails' }])
+  },
+)
+
+history(
+  'a write that Raft refuses fails, and a lost leadership has the text of Docker',
+  async (swarm, first) => {
+    await swarm.converge()
+    const { control } = await nodeOf(first).manager()
+    for (const [error, text] of [
+      [new NotLeaderError(undefined), /does not have a leader/],
+      [new Error('too large'), /too large/],
+    ] as const) {
+      mock.method(RaftDriver.prototype, 'propose', () => assert.fail(error), { times: 1 })
+      await assert.rejects(control.createConfig({ spec: { Name: 'c', Data: 'YQ==' } }), text)
+    }
+  },
+)
+
+history('a log from which Raft cannot start is reported as damage', async (_swarm, first) => {
+  await first.stop()
+  mock.method(RaftDriver, 'start', failWith('a gap'), { times: 1 })
+  await first.start()
+  assert.match(nodeOf(first).status().error, /manager.db of this manager is damaged: a gap/)
+})
+
+history('a manager whose member ID the leader refuses joins with a new one', async (swarm, first) => {
+  const worker = await swarm.join('worker')
+  const join = mock.method(ManagerMembers.prototype, 'join')
+  join.mock.mockImplementationOnce(() =>
+    Promise.reject(clusterError('FailedPrecondition', memberRemovedText)),
+  )
+  await swarm.operator.updateNode(idOf(worker), { Role: 'manager' })
+  await swarm.until(() => first.manager?.members.has(idOf(worker)) === true)
+  assert.equal(new Set(join.mock.calls.map((call) => JSON.stringify(call.arguments[0]))).size, 2)
+})
+
+history(
+  'a witness learns its address and its removal from the leader after a restart',
+  async (swarm, first) => {
+    await swarm.join('manager')
+    const witness = await swarm.join('witness')
+    await swarm.converge()
+    const id = idOf(witness)
+    const member = () => first.manager?.members.find(id)?.id
+    const former = member()
+    await witness.stop()
+    await first.manager?.members.remove(id)
+    const directory = new WitnessDirectory(swarm.files(witness), '/data')
+    await directory.writeState({ ...(directory.readState() ?? assert.fail()), advertiseAddr: ListenAddr })
+    await witness.start()
+    await swarm.until(() => ![undefined, former].includes(member()))
+    await swarm.converge()
+    assert.equal(directory.readState()?.advertiseAddr, `${witness.address}:2377`)
+
+    // It ends if it cannot forget its vote, because it must not vote twice.
+    mock.method(WitnessDirectory.prototype, 'forgetVote', failWith('read-only'))
+    const failed = mock.method(swarm.cluster.world, 'fail', () => undefined)
+    await first.manager?.members.remove(id)
+    await swarm.until(() => failed.mock.callCount() > 0)
+    failed.mock.restore()
+    assert.match(String(failed.mock.calls[0]?.arguments[0]), /read-only/)
+  },
+)
+
+history(
+  'a witness checks the connections of the former managers only when their list changes',
+  async (swarm, first) => {
+    const second = await swarm.join('manager')
+    await swarm.join('witness')
+    await swarm.converge()
+    const recheck = mock.method(ClusterServer.prototype, 'recheck')
+    const checked = () => recheck.mock.calls.map((call) => call.arguments[0])
+    await swarm.operator.rotateRoot()
+    await swarm.converge()
+    assert.deepEqual(checked(), [])
+    await swarm.join('manager')
+    await swarm.converge()
+    assert.deepEqual(
+      checked().filter((ids) => ids.has(idOf(first))),
+      [new Set([first, second].map(idOf))],
+    )
+  },
+)
+
+history(
+  'a joining node also keeps the address through which it has reached the swarm',
+  async (swarm, first) => {
+    await swarm.converge()
+    const own = { nodeId: idOf(first), addr: `${first.address}:2377` }
+    const hidden = { nodeId: 'hidden', addr: '10.9.9.9:2377' }
+    const { dispatcher } = await nodeOf(first).manager()
+    const write = mock.method(SwarmDirectory.prototype, 'writeState')
+    for (const [listed, kept] of [
+      [
+        [hidden, own],
+        [hidden, own],
+      ],
+      [[hidden], [hidden, { ...own, nodeId: '' }]],
+    ] as const) {
+      write.mock.resetCalls()
+      mock.getter(dispatcher, 'managers', () => listed.map((manager) => ({ ...manager, weight: 1 })), {
+        times: 1,
+      })
+      await swarm.join('worker')
+      const saved = write.mock.calls[0]?.arguments[0].managers
+      assert.deepEqual(
+        saved?.map(({ nodeId, addr }) => ({ nodeId, addr })),
+        kept,
+      )
+    }
   },
 )

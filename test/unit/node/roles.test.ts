@@ -152,6 +152,7 @@ test('a worker reports the problem and the warnings of its data path', async (t)
   const never = () => assert.fail()
   const options = { ...newHost(env), openStorage: never, onRemoved: never }
   const worker = new WorkerRole(env, new Membership<SavedNodeState>(env, keys, state, never), options)
+  assert.deepEqual(worker.warnings, [])
   t.mock.getter(Agent.prototype, 'dataPath', () => ({ addr: '', problem: 'no vxlan', warnings: ['slow'] }))
   assert.deepEqual(worker.warnings, [
     'WARNING: containers of this node do not reach those of other nodes: no vxlan',

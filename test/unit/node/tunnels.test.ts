@@ -8,6 +8,7 @@ import { CloseCode } from '../../../src/wire/index.js'
 import { runFor } from '../../lib/run-for.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 import { webSocketPair } from '../../lib/web-socket-pair.js'
+import { logged } from './logged.js'
 
 const worker = { nodeId: 'n2', role: 'worker', clusterId: 'c' } as const
 
@@ -34,6 +35,7 @@ test('only the node that was asked can open the tunnel', async (context) => {
     await come({ ...worker, nodeId: 'n3' }, greeting),
     await come(worker, JSON.stringify({ tunnelId: 'another' })),
     await come(worker, 'no JSON'),
+    await come(worker, '{}'),
     await come(worker, greeting.padEnd(1025)),
   ]) {
     assert.equal((await closed)[0], CloseCode.NotFound)
@@ -85,4 +87,13 @@ test('a tunnel that is refused for good fails at once', async () => {
   const refusal = new SwarmError('NotFound', 'no such node')
   await assert.rejects(new Tunnels(env, () => Promise.reject(refusal)).open('n2', ''), refusal)
   assert.equal(env.nextDueMs(), undefined)
+})
+
+test('a manager survives an error of a tunnel', async (context) => {
+  const env = new SimulatedEnv(1)
+  const lines = logged(context, env, 'debug')
+  const { far } = await webSocketPair(context)
+  new Tunnels(env, () => Promise.resolve()).accept(far, worker)
+  far.emit('error', new Error('reset'))
+  assert.deepEqual(lines, [{ err: 'reset' }])
 })
