@@ -1,7 +1,8 @@
 import { Argument, Command } from 'commander'
 import { dockerSocket, movedDockerSocket } from '../../model/docker-socket.js'
 import { formatOption } from '../flags.js'
-import { isSocketOn, switchOff, switchOn } from './switch.js'
+import { isSocketOn } from './daemons.js'
+import { switchOff, switchOn } from './switch.js'
 
 const stateTexts = {
   on: `The socket is on: skepd serves ${dockerSocket}, and dockerd listens on ${movedDockerSocket}.`,

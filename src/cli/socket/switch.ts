@@ -1,8 +1,5 @@
-import { existsSync } from 'node:fs'
-import { mkdir, readdir, rm, rmdir, writeFile } from 'node:fs/promises'
-import { dirname } from 'node:path'
 import { containersShape, readResponse } from '../../worker/engine/responses.js'
-import { dockerSocket, dockerSocketFdName, movedDockerSocket } from '../../model/docker-socket.js'
+import { dockerSocket, movedDockerSocket } from '../../model/docker-socket.js'
 import { EngineConnection, readAll } from '../../worker/engine/docker/connection.js'
 import { sleep } from '../../env/env.js'
 import { silentLog } from '../../env/log.js'
@@ -10,13 +7,20 @@ import { systemEnv } from '../../env/system.js'
 import { taskIdLabel } from '../../worker/executor/container-config.js'
 import { errorText } from '../../model/errors.js'
 import { usualSocket } from '../endpoint.js'
-import { commandLineOf, execute, propertyOf, systemctl } from './systemd.js'
-import { checkDockerd, dockerDropIn, serviceDropIn, socketUnit, unitFiles } from './units.js'
+import {
+  checkHost,
+  installUnits,
+  isSocketOn,
+  removeUnits,
+  socketAccess,
+  startDaemons,
+  stopDaemons,
+  tryEach,
+} from './daemons.js'
+import { isActive } from './systemd.js'
 
 const requestTimeoutMs = 60_000
 const retryMs = 500
-
-export const isSocketOn = (): boolean => existsSync(dockerDropIn)
 
 /**
  * Hands Docker's socket to skepd. Restarts both daemons and the containers.
@@ -24,28 +28,12 @@ export const isSocketOn = (): boolean => existsSync(dockerDropIn)
  * @throws {Error} if the host is not supported, which changes nothing, or if the switch fails, which is then undone.
  */
 export async function switchOn(): Promise<readonly string[]> {
-  if (!existsSync('/run/systemd/system'))
-    throw new Error('this host does not run systemd: use a context instead')
-  const taken = [socketUnit, serviceDropIn].find((path) => existsSync(path))
-  if (taken !== undefined) throw new Error(`${taken} already exists: move it away`)
-  const ofSocket = (name: string) => propertyOf('docker.socket', name)
-  const warnings = checkDockerd(await commandLineOf('docker.service'), await ofSocket('Listen'))
-  await checkSkepd()
-  const files = unitFiles({
-    user: await ofSocket('SocketUser'),
-    group: await ofSocket('SocketGroup'),
-    mode: await ofSocket('SocketMode'),
-  })
+  const warnings = await checkHost()
+  const access = await socketAccess()
   const containers = await standaloneContainers(dockerSocket)
   try {
-    // dockerd stops first, because it needs skepd's network plugin to stop containers.
-    await systemctl('stop docker.socket docker.service')
-    await systemctl('stop skepd.service')
-    for (const [path, text] of Object.entries(files)) {
-      await mkdir(dirname(path), { recursive: true })
-      await writeFile(path, text)
-    }
-    await systemctl('enable --no-reload skepd.socket skepd.service')
+    await stopDaemons()
+    await installUnits(access)
     await startDaemons()
     await untilServed(dockerSocket)
   } catch (error) {
@@ -76,43 +64,11 @@ export async function switchOff(): Promise<readonly string[]> {
 }
 
 /**
- * Lets skepd validate its settings as if it already had the socket. If it failed to start after the switch, every
- * client would hang.
- */
-async function checkSkepd(): Promise<void> {
-  const args = await commandLineOf('skepd.service')
-  if (args.length === 0)
-    throw new Error('skepd.service is not running: start it, or see "journalctl -u skepd"')
-  const script = `LISTEN_PID=$$ LISTEN_FDS=1 LISTEN_FDNAMES=${dockerSocketFdName} exec "$@" --validate`
-  await execute('sh', ['-c', script, 'sh', ...args])
-}
-
-/**
  * Removes Skep's systemd files and restarts both daemons.
  * @returns the errors of the steps that failed.
  */
-function restoreUnits(): Promise<readonly string[]> {
-  return tryEach(
-    () => systemctl('stop docker.socket docker.service'),
-    () => systemctl('stop skepd.socket skepd.service'),
-    () => systemctl('disable --no-reload skepd.socket'),
-    async () => {
-      for (const path of [movedDockerSocket, socketUnit, serviceDropIn, dockerDropIn])
-        await rm(path, { force: true })
-      for (const folder of [dirname(serviceDropIn), dirname(dockerDropIn)])
-        if (existsSync(folder) && (await readdir(folder)).length === 0) await rmdir(folder)
-    },
-    startDaemons,
-  )
-}
-
-async function startDaemons(): Promise<void> {
-  await systemctl('daemon-reload')
-  // Reset the start counters, because Docker's unit allows only three starts a minute. The command fails harmlessly for
-  // a unit that is not loaded.
-  await tryEach(() => systemctl('reset-failed docker.service docker.socket skepd.service'))
-  await systemctl('start docker.socket')
-  await systemctl('start skepd.service docker.service')
+async function restoreUnits(): Promise<readonly string[]> {
+  return [...(await removeUnits()), ...(await tryEach(startDaemons))]
 }
 
 /**
@@ -149,7 +105,7 @@ async function standaloneContainers(socketPath: string): Promise<readonly string
 async function startContainers(ids: readonly string[]): Promise<readonly string[]> {
   if (ids.length === 0) return []
   // Prefer skepd's socket, because only skepd can start containers that are attached to swarm networks.
-  const hasSkepd = (await propertyOf('skepd.service', 'ActiveState')) === 'active'
+  const hasSkepd = await isActive('skepd.service')
   const socketPath = hasSkepd && !isSocketOn() ? usualSocket(process.env) : dockerSocket
   return tryEach(
     () => untilServed(socketPath),
@@ -165,14 +121,4 @@ async function request(socketPath: string, method: 'GET' | 'POST', path: string)
   const body = await readAll(response.body)
   if (response.status >= 400) throw new Error(`${method} ${path} failed: ${body.toString().trim()}`)
   return body
-}
-
-/**
- * Runs all steps in order, and continues after a failure.
- * @returns the error messages.
- */
-async function tryEach(...steps: readonly (() => Promise<unknown>)[]): Promise<readonly string[]> {
-  const errors: string[] = []
-  for (const step of steps) await step().catch((error: unknown) => errors.push(errorText(error)))
-  return errors
 }
