@@ -17,6 +17,7 @@ export interface AssignedTask extends Pick<
   | 'assignedGenericResources'
   | 'registryAuth'
   | 'jobIteration'
+  | 'migrated'
 > {
   readonly networks: readonly {
     readonly network: Pick<Network, 'id' | 'spec' | 'driverState' | 'ipam'>

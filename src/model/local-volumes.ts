@@ -1,4 +1,5 @@
-import type { LocalVolume, Service, Task } from './objects.js'
+import { posix } from 'node:path'
+import type { FormerContainer, LocalVolume, Service, Task } from './objects.js'
 import type { Mount, TaskSpec } from './spec/index.js'
 import { expandContainerSpec, taskTemplateContext, TemplateError } from './template.js'
 
@@ -62,6 +63,21 @@ export function declaredDataMounts(spec: TaskSpec | undefined): readonly DataMou
     if ((type || 'bind') !== 'bind' || mount.ReadOnly === true || systemPath.test(source)) return none
     return [{ type: 'bind', source: source.replace(/(?<=[^/])\/+$/, ''), index }]
   })
+}
+
+/** Mounts volumes that were anonymous by their names. The other mounts keep their indexes. */
+export function withNamedVolumes(
+  mounts: readonly Mount[],
+  volumes: FormerContainer['volumes'],
+): readonly Mount[] {
+  const isAt = (target: string) => (mount: Mount) => posix.join(mount.Target ?? '', '.') === target
+  const named = [...mounts]
+  for (const { name, target } of volumes) {
+    const at = named.findIndex(isAt(target))
+    if (at === -1) named.push({ Type: 'volume', Source: name, Target: target })
+    else if (named[at]?.Type === 'volume' && !named[at].Source) named[at] = { ...named[at], Source: name }
+  }
+  return named
 }
 
 /** Whether a task may keep data on its node. */

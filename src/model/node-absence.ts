@@ -1,4 +1,5 @@
-import type { Node } from './objects.js'
+import type { Node, Task } from './objects.js'
+import { TaskState } from './task-state.js'
 
 /** The extent of a graceful shutdown: only the daemon, also the engine with its containers, or the whole host. */
 export type StopScope = 'daemon' | 'engine' | 'host'
@@ -9,4 +10,12 @@ export const restartGraceMs = 120_000
 /** True if the node's containers must get no connections, whatever state their tasks last reported. */
 export function isOutOfService(node: Node | undefined): boolean {
   return node?.status.state === 'down' || node?.status.evidence === 'engine-stopped'
+}
+
+/**
+ * Whether the task waits for its host to switch from Docker. Its node is then never marked as down, because the task
+ * would start elsewhere without its data, while its old container may still run.
+ */
+export function awaitsMigration({ migrated, status, desiredState }: Task): boolean {
+  return migrated !== undefined && status.state < TaskState.Running && desiredState <= TaskState.Complete
 }

@@ -131,6 +131,16 @@ export interface Task extends Meta {
   readonly stopReason?: string
   /** Set once the task's local data is recorded in `localVolumes`, so that this happens only once. Not in the API. */
   readonly volumesRecorded?: true
+  /** Set if the task had a node in Docker's swarm when `skep migrate` took that over. Not in the API. */
+  readonly migrated?: FormerContainer
+}
+
+/** What a task keeps of the container that it had in Docker's swarm. */
+export interface FormerContainer {
+  /** The container's image, if the name in the spec means another image by now. */
+  readonly imageId?: string
+  /** The container's anonymous volumes, and their paths in it. */
+  readonly volumes: readonly { readonly name: string; readonly target: string }[]
 }
 
 /** The restart history of a task: how earlier tasks with the same slot and spec ended. */

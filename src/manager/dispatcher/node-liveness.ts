@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
-import type { StopScope } from '../../model/node-absence.js'
+import { awaitsMigration, type StopScope } from '../../model/node-absence.js'
 import type { NodeFacts } from '../../model/node-facts.js'
 import { statusAddress } from '../../model/node-address.js'
 import type { Evidence, Node } from '../../model/objects.js'
@@ -269,7 +269,7 @@ export class NodeLiveness {
 
   /** Marks a node as down after its timeout. If many nodes vanished together, the brake keeps its tasks in place. */
   #vanished(nodeId: string, cause: Absence['cause'], evidence?: Evidence): void {
-    if (this.#host.isAlive(nodeId)) {
+    if (this.#host.isAlive(nodeId) || this.#view.tasks.by('node', nodeId).some(awaitsMigration)) {
       this.#awaitReturn(nodeId, { cause, graceMs: reconnectMs })
       return
     }

@@ -1,3 +1,4 @@
+import { withNamedVolumes } from '../../model/local-volumes.js'
 import type { ContainerCreateBody, EngineMount, HostConfig, PortBinding } from '../engine/types.js'
 import { parseContainerOptions } from '../../model/container-options.js'
 import { localDigestOfTask, localImageTag } from '../../model/local-images.js'
@@ -23,11 +24,12 @@ export interface FileMount {
 }
 
 /** @throws {TaskError} if the task has no image or no container spec (a plugin task, for example). */
-export function containerSpecOf(task: Pick<AssignedTask, 'spec'>): ContainerSpec {
+export function containerSpecOf(task: Pick<AssignedTask, 'spec' | 'migrated'>): ContainerSpec {
   const spec = task.spec.ContainerSpec
   if (spec === undefined) throw new TaskError('dockerexec: unsupported runtime: only containers can run here')
   if (spec.Image === undefined || spec.Image === '') throw new TaskError(imageRequiredText)
-  return spec
+  const { volumes = [] } = task.migrated ?? {}
+  return volumes.length === 0 ? spec : { ...spec, Mounts: withNamedVolumes(spec.Mounts ?? [], volumes) }
 }
 
 export function templateContext(task: AssignedTask, { node }: Dependencies): TemplateContext {
@@ -132,6 +134,7 @@ function systemLabels(task: AssignedTask): Record<string, string> {
 
 /** The name of the task's image on its node's engine. */
 export function engineImageOf(task: AssignedTask): string {
+  if (task.migrated?.imageId !== undefined) return task.migrated.imageId
   const digest = localDigestOfTask(task)
   return digest === undefined ? familiarImage(containerSpecOf(task).Image ?? '') : localImageTag(digest)
 }

@@ -44,6 +44,8 @@ export class Images {
   async ensure(image: string, task: AssignedTask, signal: AbortSignal): Promise<void> {
     if (usesLocalImage(task.serviceAnnotations.labels))
       return awaitCopy(this.#env, () => this.#api.hasImage(image, signal), signal)
+    // A pull could upgrade the application in the middle of a migration.
+    if (task.migrated !== undefined && (await this.#api.hasImage(image, signal))) return
     const { registryAuth } = task
     const key = `${image} ${registryAuth ?? ''}`
     const fetch =
