@@ -11,6 +11,8 @@ export interface Host {
   readonly hostname: string
   readonly executor: Executor
   readonly engine: HostEngine
+  /** Whether the service manager will start the engine once skepd is ready, as it does at boot. */
+  readonly isEngineQueued?: () => Promise<boolean>
   /** Checks this host for faults, when a manager asks. */
   readonly examine: () => Promise<readonly Finding[]>
   /** Returns the name of the engine's own network with this name or ID, if there is one. */

@@ -71,7 +71,7 @@ export async function startRoles(
   try {
     await manager.start(bootstrap)
     // Only a new swarm requires the engine to be up. Otherwise, the manager starts without waiting for it.
-    await worker.agent.startInTime(bootstrap !== undefined)
+    await worker.agent.startInTime(bootstrap !== undefined, await host.isEngineQueued?.())
   } catch (error) {
     await membership.stop()
     await manager.stop()

@@ -61,6 +61,8 @@ const describeEveryMs = 20_000
 const applyRetryMs = 1000
 /** Limits how long the agent waits for the engine when it starts or describes the node. */
 const engineTimeoutMs = 3000
+/** Enough to open the database, and to report it as damaged. */
+const openMs = 300
 const untriedDriver = "the container engine has not tried skepd's network driver yet"
 /** Limits how long `stop` and `leave` wait for a start that is still running. */
 const startingMs = 6000
@@ -124,13 +126,14 @@ export class Agent {
   /**
    * Starts the agent. If the engine is slow, or is down and not required, the start continues in the background and
    * `waitReason` returns the reason.
+   * @param isEngineQueued true if the engine starts only after skepd is ready, so that waiting for it is useless.
    * @throws {DatabaseError} when the database cannot be opened.
    * @throws {SwarmError} Unavailable when the engine is required but down.
    */
-  async startInTime(isEngineRequired: boolean): Promise<void> {
+  async startInTime(isEngineRequired: boolean, isEngineQueued = false): Promise<void> {
     try {
       const started = this.start().then(() => true)
-      if ((await inTime(this.#env, engineTimeoutMs, started)) === true) return
+      if ((await inTime(this.#env, isEngineQueued ? openMs : engineTimeoutMs, started)) === true) return
       this.#waitReason = 'the container engine is slow to answer'
     } catch (error) {
       if (!isTransient(error)) throw error
