@@ -61,7 +61,7 @@ if [ $1 -eq 0 ]; then
   systemctl --no-reload disable --now skepd.service >/dev/null 2>&1 || :
   # End the processes that outlive skepd.
   systemctl kill skepd.service >/dev/null 2>&1 || :
-  systemctl stop 'skep-*.scope' >/dev/null 2>&1 || :
+  systemctl stop 'skep-*.scope' 'skep-migrate*.service' >/dev/null 2>&1 || :
 fi
 
 %postun

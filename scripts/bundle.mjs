@@ -49,6 +49,8 @@ export async function bundle(out) {
     skep: 'src/cli/main.ts',
     // Holds the API's socket for containers while skepd restarts.
     'relay-main': 'src/worker/executor/socket-mounts/relay-main.ts',
+    // Switches a host from Docker's swarm mode, which restarts skepd.
+    'migration-main': 'src/cli/migrate/migration-main.ts',
     // Entry points of threads and child processes, which the programs start by file name.
     worker: 'src/env/db/worker.ts',
     'checkpoint-worker': 'src/env/db/checkpoint-worker.ts',

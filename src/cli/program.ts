@@ -12,6 +12,7 @@ const loaders = new Map<string, () => Promise<CommandUnknownOpts>>([
   ['explain', async () => (await import('./explain/command.js')).explainCommand],
   ['history', async () => (await import('./history/command.js')).historyCommand],
   ['label', async () => (await import('./label/command.js')).labelCommand],
+  ['migrate', async () => (await import('./migrate/command.js')).migrateCommand],
   ['net', async () => (await import('./net/command.js')).netCommand],
   ['drain', async () => (await import('./drain/command.js')).drainCommand],
   ['rebalance', async () => (await import('./rebalance/command.js')).rebalanceCommand],

@@ -1,4 +1,5 @@
 import { fileURLToPath } from 'node:url'
+import { isSystemService } from '../env/detached.js'
 import { createApp } from '../routes/app.js'
 import type { NodeNetwork } from '../worker/dataplane/node-network.js'
 import { dockerSocket } from '../model/docker-socket.js'
@@ -8,6 +9,7 @@ import type { Env } from '../env/env.js'
 import { systemEnv } from '../env/system.js'
 import { systemFiles } from '../env/system-files.js'
 import { systemNetwork, withSystemIo } from '../env/system-io.js'
+import { startingEngine } from '../worker/engine/starting.js'
 import { createExecutor } from '../worker/executor/index.js'
 import { SocketMounts } from '../worker/executor/socket-mounts/index.js'
 import { errorText, SwarmError } from '../model/errors.js'
@@ -19,6 +21,7 @@ import { BrowserGuard } from '../routes/http/browsers.js'
 import { banner, formatAddress } from './banner.js'
 import { isLoopback, type DaemonConfig, type ListenAddress } from './config.js'
 import { createDoctor } from './doctor.js'
+import { offerMigration } from './migration.js'
 import { hostNetwork, networkBackend, openNetwork } from './network.js'
 import { claimDataFormat } from './data-format.js'
 import { lockDataRoot, writePidfile } from './data-root.js'
@@ -183,6 +186,7 @@ async function createNode(
     labels: config.labels,
     dataRoot: config.dataRoot,
     simulated: config.simulated,
+    awaitsMigration: isSystemService() && spawned === undefined,
   })
   cleanup.add('the connection to the engine', () => engine.close())
   // With `--engine auto`, we learn only after opening the engine whether it is simulated and needs no network.
@@ -205,6 +209,7 @@ async function createNode(
       hostname: config.hostname,
       executor,
       engine,
+      isEngineQueued: async () => isSystemService() && (await startingEngine()) !== undefined,
       findLocalNetwork: (nameOrId) => findLocalNetwork(engine, nameOrId),
       network: hostNetwork(env, network),
       examine: () => doctor.examine(),
@@ -275,6 +280,8 @@ async function start(
     addresses.push(bound)
     env.log.info({}, `API listen on ${formatAddress(bound)}`)
   }
+  if (engine instanceof DockerEngine && isSystemService() && prepared.spawned === undefined)
+    cleanup.add('the offer to migrate', offerMigration(env, config, { engine, network, node }))
   if (program === 'skepd') {
     const started = {
       version,

@@ -40,13 +40,16 @@ export async function startDetached(env: Env, program: DetachedProgram): Promise
   child.unref()
 }
 
+/** Whether systemd runs this process as root. */
+export const isSystemService = (): boolean =>
+  process.ppid === 1 && process.getuid?.() === 0 && existsSync('/run/systemd/system')
+
 /** Returns a command prefix that runs a program outside skepd's systemd service, so it survives `systemctl kill`. */
 export function ownScope(
   env: Env,
   { name, description }: Pick<DetachedProgram, 'name' | 'description'>,
 ): readonly string[] {
-  const isService = process.ppid === 1 && process.getuid?.() === 0 && existsSync('/run/systemd/system')
-  if (!isService) return []
+  if (!isSystemService()) return []
   const unit = [`--unit=skep-${name}-${newId(env)}`, `--description=${description}`]
   return ['systemd-run', '--scope', '--quiet', '--collect', ...unit]
 }

@@ -20,6 +20,8 @@ export interface OpenEngineOptions {
   readonly labels: readonly string[]
   /** The engine that already runs this node's tasks. `auto` always chooses it, even if it starts later than skepd. */
   readonly known?: KnownEngine | undefined
+  /** Accepts an engine in Docker's swarm mode, because `skep migrate` can take that swarm over. */
+  readonly awaitsMigration?: boolean
   /** The folder in which the simulated engine saves its state. */
   readonly dataRoot: string
   readonly simulated: { readonly cpus: number | undefined; readonly memoryBytes: number | undefined }
@@ -30,11 +32,11 @@ export interface OpenEngineOptions {
  * @throws {SwarmError} if the requested engine cannot be used, or a detected engine is in Docker's swarm mode.
  */
 export async function openEngine(env: Env, options: OpenEngineOptions): Promise<HostEngine> {
-  const { engine, known } = options
+  const { engine, known, awaitsMigration = false } = options
   if (engine === 'simulated') return openSimulatedEngine(env, options)
-  if (engine === 'auto' && known !== undefined) return openNamed(env, known)
+  if (engine === 'auto' && known !== undefined) return openNamed(env, known, awaitsMigration)
   if (engine === 'auto') {
-    const found = await findEngine(env)
+    const found = await findEngine(env, awaitsMigration)
     if (found !== undefined) return found
     const starting = await startingEngine()
     return starting === undefined
@@ -43,18 +45,19 @@ export async function openEngine(env: Env, options: OpenEngineOptions): Promise<
   }
   if (engine.startsWith('unix://')) {
     const socketPath = engine.slice('unix://'.length)
-    return openNamed(env, known?.socketPath === socketPath ? known : unknownEngine(socketPath))
+    const named = known?.socketPath === socketPath ? known : unknownEngine(socketPath)
+    return openNamed(env, named, awaitsMigration)
   }
   throw new SwarmError('InvalidArgument', `unknown engine ${engine}: want auto, simulated or unix:///path`)
 }
 
 /** Opens a specific engine, and tolerates that it is not running yet, which is common during boot. */
-async function openNamed(env: Env, known: KnownEngine): Promise<HostEngine> {
+async function openNamed(env: Env, known: KnownEngine, awaitsMigration: boolean): Promise<HostEngine> {
   // Do not connect yet: systemd accepts connections for dockerd, but starts it only once skepd is ready.
   const isDocker = isDockerSocket(known.socketPath) || known.socketPath === movedDockerSocket
   if (isDocker && (await startingEngine()) === dockerSocket) return DockerEngine.expect(env, known)
   try {
-    return await DockerEngine.open(env, known.socketPath, known)
+    return await DockerEngine.open(env, known.socketPath, known, awaitsMigration)
   } catch (error) {
     if (!hasCode(error, 'Unavailable')) throw error
     env.log.warn({ err: error.message }, 'the container engine does not answer; waiting for it')
@@ -62,11 +65,11 @@ async function openNamed(env: Env, known: KnownEngine): Promise<HostEngine> {
   }
 }
 
-async function findEngine(env: Env): Promise<HostEngine | undefined> {
+async function findEngine(env: Env, awaitsMigration: boolean): Promise<HostEngine | undefined> {
   for (const path of usualSockets(process.env['XDG_RUNTIME_DIR'])) {
     if (!existsSync(path)) continue
     try {
-      return await DockerEngine.open(env, path)
+      return await DockerEngine.open(env, path, unknownEngine(path), awaitsMigration)
     } catch (error) {
       if (hasCode(error, 'FailedPrecondition')) throw error
       env.log.warn({ path, err: errorText(error) }, 'a container engine was found but cannot be used')

@@ -12,6 +12,7 @@ import {
   askVersions,
   containerRootOf,
   refuseSwarm,
+  SwarmModeError,
   unknownEngine,
   type EngineFacts,
   type HostIds,
@@ -52,13 +53,20 @@ export class DockerEngine implements HostEngine {
    * Connects to an engine, and reads its version and features. A slow engine counts as unavailable until it responds.
    * @throws {SwarmError} Unavailable if it cannot be reached; FailedPrecondition if it is in Docker's swarm mode,
    * shares no API version with Skep, or is not a container engine.
+   * @param awaitsMigration accepts an engine in swarm mode. It counts as unavailable until it has left that mode.
    */
-  static async open(env: Env, socketPath: string, known = unknownEngine(socketPath)): Promise<DockerEngine> {
+  static async open(
+    env: Env,
+    socketPath: string,
+    known = unknownEngine(socketPath),
+    awaitsMigration = false,
+  ): Promise<DockerEngine> {
     const engine = new DockerEngine(env, known)
     const responded = engine.#resume().then(
       () => true,
       (error: unknown) => {
         if (hasCode(error, 'DeadlineExceeded')) return false
+        if (awaitsMigration && error instanceof SwarmModeError) return true
         throw error
       },
     )
@@ -82,6 +90,20 @@ export class DockerEngine implements HostEngine {
       socketPath: this.#connection.socketPath,
       facts: this.#facts,
       ...(info !== undefined && { info: JSON.parse(info.body.toString()) as Record<string, unknown> }),
+    }
+  }
+
+  /**
+   * Asks whether the engine is in Docker's own swarm mode.
+   * @throws {SwarmError} Unavailable if it does not respond.
+   */
+  async isInSwarmMode(): Promise<boolean> {
+    try {
+      await this.#refresh()
+      return false
+    } catch (error) {
+      if (error instanceof SwarmError && error.cause instanceof SwarmModeError) return true
+      throw error
     }
   }
 
@@ -228,7 +250,8 @@ export class DockerEngine implements HostEngine {
     try {
       await this.#ask()
     } catch (error) {
-      if (this.#isExpected) throw new SwarmError('Unavailable', this.#expectedText(error), { cause: error })
+      if (this.#isExpected && !(error instanceof SwarmModeError))
+        throw new SwarmError('Unavailable', this.#expectedText(error), { cause: error })
       // Report every failure as Unavailable, so that tasks wait until the engine is fixed.
       throw isUnavailable(error) ? error : new SwarmError('Unavailable', errorText(error), { cause: error })
     }

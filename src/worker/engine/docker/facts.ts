@@ -116,14 +116,17 @@ function factsOf(
 const textOf = (header: string | string[] | undefined): string | undefined =>
   typeof header === 'string' ? header : undefined
 
-/** @throws {SwarmError} FailedPrecondition if the engine is in Docker's own swarm mode. */
+/** The engine is in Docker's own swarm mode, which Skep replaces. */
+export class SwarmModeError extends SwarmError {}
+
+/** @throws {SwarmModeError} FailedPrecondition. */
 export function refuseSwarm(info: EngineInfo, description: string): void {
   const state = info.Swarm?.LocalNodeState ?? ''
   if (state === '' || state === 'inactive') return
-  throw new SwarmError(
+  throw new SwarmModeError(
     'FailedPrecondition',
     `${description} is itself in swarm mode (${state}), and Skep replaces that mode: ` +
-      'save what you need (docs/migrate.md) and run "docker swarm leave" on that engine, or start skepd with --engine simulated',
+      'take that swarm over with "skep migrate" (docs/migrate.md), run "docker swarm leave" on that engine, or start skepd with --engine simulated',
   )
 }
 

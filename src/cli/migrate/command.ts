@@ -1,0 +1,115 @@
+import { Command, Option } from 'commander'
+import { sleep } from '../../env/env.js'
+import { silentLog } from '../../env/log.js'
+import { systemEnv } from '../../env/system.js'
+import { DaemonClient, DaemonError } from '../daemon-client.js'
+import { formatOption } from '../flags.js'
+import { readKeyFile } from '../recovery/backup.js'
+import { ask } from './prompt.js'
+import {
+  migrationSocket,
+  type Goal,
+  type MigrationProgress,
+  type MigrationReport,
+  type MigrationStatus,
+} from './protocol.js'
+import { goalTexts, linesDisplay, progressLines, reportText } from './text.js'
+
+const env = systemEnv(silentLog)
+const pollMs = 200
+/** Covers a restart of the service, or its start after a boot. */
+const reconnectTimeoutMs = 10_000
+
+export const migrateCommand = new Command('migrate')
+  .summary("Take over Docker's swarm, or give it back")
+  .description(
+    `Switches all hosts of a running swarm from Docker's swarm mode to Skep. All objects keep their IDs. Each task restarts
+once, on its node. Run it as root on a manager, with Skep installed on all hosts.
+
+It first shows what will happen, and asks. The hosts then continue even without this command. After a crash or a lost
+terminal, the same command shows the progress again.`,
+  )
+  .option('--check', 'Only show what would happen. Exit with 1 if there are obstacles', false)
+  .addOption(new Option('--undo', "Return to Docker's swarm mode").default(false).conflicts('finish'))
+  .option('--finish', "Delete Docker's saved swarm, and with it the way back", false)
+  .option('--skip <HOST...>', 'Continue without hosts that will never start again', [])
+  .option('--key-file <FILE>', "File with the swarm's unlock key, if this manager is locked")
+  .option('-y, --yes', 'Do not ask', false)
+  .addOption(formatOption('What to print'))
+  .action(async ({ check, undo, finish, skip, keyFile, yes, format }) => {
+    if (process.getuid?.() !== 0) throw new Error('only root can migrate a swarm: run it with sudo')
+    const goal: Goal = undo ? 'undo' : finish ? 'finish' : 'switch'
+    const request = { goal, skip }
+    const print = (text: string) => format === 'text' && console.log(text)
+    const { progress } = await unlocked(keyFile)
+    // A switch stays the current order after its end, so that the command can confirm it.
+    const continues = progress?.goal === goal && (goal === 'switch' || !progress.isDone)
+    let report: MigrationReport | undefined
+    if (!continues || (check && goal !== 'switch')) {
+      report = (await call('/check', request)) as MigrationReport
+      print(reportText(report))
+      if (check || report.obstacles.length > 0) return conclude(report, format)
+      if (!yes && !/^y(es)?$/i.test(await ask(`\n${goalTexts[goal].question} [y/N] `, 'add --yes')))
+        throw new Error('cancelled; nothing has changed')
+      print('')
+    } else if (check) throw new Error('the switch has begun: "skep migrate" shows it')
+    if (!continues || !progress.isDone) {
+      const second = (await call('/start', request)) as MigrationReport | null
+      if (second !== null && second.obstacles.length > 0) {
+        print(reportText(second))
+        return conclude(second, format)
+      }
+    }
+    const outcome = await watch(format === 'text' ? linesDisplay(process.stdout) : () => undefined)
+    if (format === 'json') console.log(JSON.stringify({ ...report, ...outcome }, undefined, 2))
+    if (outcome.goal !== goal)
+      throw new Error(outcome.failure ?? `another command has begun an ${outcome.goal}`)
+    print(['', goalTexts[goal].done, ...outcome.warnings.map((text) => `  - ${text}`)].join('\n'))
+    if (outcome.warnings.length > 0) process.exitCode = 2
+  })
+
+/** Ends a run that has changed nothing. */
+function conclude(report: MigrationReport, format: string): void {
+  const hasObstacles = report.obstacles.length > 0
+  if (format === 'json') console.log(JSON.stringify(report, undefined, 2))
+  else console.log(`\n${hasObstacles ? 'Nothing has changed. Remove the obstacles first.' : 'No obstacles.'}`)
+  process.exitCode = hasObstacles ? 1 : 0
+}
+
+/** Gives the service the unlock key if it needs one, or if the user names one. */
+async function unlocked(keyFile: string | undefined): Promise<MigrationStatus> {
+  const status = (await call('/status')) as MigrationStatus
+  if (keyFile === undefined && !status.isLocked) return status
+  const key =
+    keyFile === undefined
+      ? await ask('Unlock key: ', 'add --key-file', { isSecret: true })
+      : readKeyFile(keyFile)
+  await call('/unlock', { key })
+  return status
+}
+
+async function watch(show: (lines: readonly string[]) => void): Promise<MigrationProgress> {
+  for (;;) {
+    const { progress } = (await call('/status')) as MigrationStatus
+    if (progress === undefined) throw new Error('this host no longer coordinates the migration')
+    show(progressLines(progress))
+    if (progress.isDone) return progress
+    await sleep(env, pollMs)
+  }
+}
+
+async function call(path: string, json: object = {}): Promise<unknown> {
+  const untilMs = env.monotonicMs() + reconnectTimeoutMs
+  for (;;) {
+    try {
+      return await new DaemonClient(`unix://${migrationSocket}`).json('POST', path, { json })
+    } catch (cause) {
+      if (cause instanceof DaemonError) throw cause
+      if (env.monotonicMs() > untilMs) {
+        const advice = `If it is, run "systemctl restart skepd", and see "journalctl -u skepd -u skep-migrate"`
+        throw new Error(`this host is not in Docker's swarm mode or in a migration. ${advice}`, { cause })
+      }
+      await sleep(env, pollMs)
+    }
+  }
+}

@@ -1,0 +1,275 @@
+import { join } from 'node:path'
+import { inTime } from '../../env/deadline.js'
+import { newId } from '../../env/id.js'
+import { SerialQueue } from '../../env/serial-queue.js'
+import { errorText, SwarmError } from '../../model/errors.js'
+import { Shape } from '../../model/shape.js'
+import { readHiddenData } from './docker-state/raft-data.js'
+import type { HostContext } from './host/context.js'
+import { readJournal } from './host/journal.js'
+import { stageNode } from './host/stage.js'
+import { dockerNodeOf } from './host/steps.js'
+import { readJsonFile, writeJsonFile } from './json-file.js'
+import { Order, OrderSchema, type SavedOrder } from './order.js'
+import { importObjects } from './plan/objects.js'
+import {
+  hostsOf,
+  isManager,
+  planSwitch,
+  planUndo,
+  reportFinish,
+  reportSwitch,
+  reportUndo,
+  type HostResponses,
+} from './plan/survey.js'
+import type { HostCalls } from './port.js'
+import { runClean, runSwitch, runUndo } from './procedures.js'
+import type {
+  Goal,
+  Inventory,
+  MigrationPlan,
+  MigrationProgress,
+  MigrationReport,
+  PlannedHost,
+} from './protocol.js'
+import { isRunning, readServices, readSwarmObjects } from './swarm-objects.js'
+
+export interface OrderRequest {
+  readonly goal: Goal
+  /** Names of hosts that are gone for good. */
+  readonly skip: readonly string[]
+}
+
+/** The other hosts, as this one reaches them. */
+export interface Peers {
+  ownNodeId(): Promise<string>
+  callsOf(host: PlannedHost): Promise<HostCalls>
+}
+
+/** A report, and the function that prepares its order. */
+interface Survey {
+  readonly report: MigrationReport
+  readonly prepare: () => Promise<SavedOrder>
+}
+
+const orderShape = new Shape(OrderSchema)
+/** Long enough for an election. */
+const skepTimeoutMs = 20_000
+const emptyOrder = { done: [], skipped: [], taskIds: [], isEarly: false }
+
+/** Plans the orders that a user gives on this manager, and drives them to their end, also after a restart. */
+export class Coordinator {
+  readonly #host: HostContext
+  readonly #peers: Peers
+  readonly #path: string
+  readonly #changes = new SerialQueue()
+  #current: { readonly order: Order; readonly ended: Promise<void> } | undefined
+
+  constructor(host: HostContext, peers: Peers) {
+    this.#host = host
+    this.#peers = peers
+    this.#path = join(host.settings.folder, 'order.json')
+  }
+
+  get progress(): MigrationProgress | undefined {
+    return this.#current?.order.progress
+  }
+
+  /** Continues the order on disk. @returns whether there is one. */
+  resume(): boolean {
+    const saved = readJsonFile(this.#host.env.files, this.#path, orderShape)
+    if (saved !== undefined) this.#run(saved)
+    return saved !== undefined
+  }
+
+  /** Changes nothing. @throws {SwarmError} FailedPrecondition if this host cannot give the order. */
+  async check(request: OrderRequest): Promise<MigrationReport> {
+    return (await this.#survey(request)).report
+  }
+
+  /** Begins an order, unless the report has obstacles. If it is in progress already, only skips hosts. */
+  start(request: OrderRequest): Promise<MigrationReport | undefined> {
+    return this.#changes.run(async () => {
+      const order = this.#current?.order
+      if (order?.plan.goal === request.goal && !order.progress.isDone) {
+        await order.skip(await this.#skippedIds(order.plan, request))
+        return undefined
+      }
+      const { report, prepare } = await this.#survey(request)
+      if (report.obstacles.length === 0) await this.#replace(await prepare())
+      return report
+    })
+  }
+
+  /** Gives up this host's order, because another manager has taken over. */
+  async resign(): Promise<void> {
+    await this.#stop()
+    await this.#host.env.files.remove(this.#path)
+    this.#current = undefined
+  }
+
+  async #stop(): Promise<void> {
+    this.#current?.order.stop()
+    await this.#current?.ended
+  }
+
+  async #replace(saved: SavedOrder): Promise<void> {
+    await this.#stop()
+    await this.#save(saved)
+    this.#run(saved)
+  }
+
+  #save(saved: SavedOrder): Promise<void> {
+    return writeJsonFile(this.#host.env.files, this.#path, saved)
+  }
+
+  #run(saved: SavedOrder): void {
+    const { env } = this.#host
+    const order = new Order(env, saved, {
+      save: (next) => this.#save(next),
+      callsOf: (host) => this.#peers.callsOf(host),
+    })
+    const ended = this.#drive(order).catch((error: unknown) =>
+      env.log.warn({ goal: saved.plan.goal, err: errorText(error) }, 'gave up an order'),
+    )
+    this.#current = { order, ended }
+  }
+
+  async #drive(order: Order): Promise<void> {
+    const { plan, saved } = order
+    const changes = plan.goal === 'switch' ? await runSwitch(order, this.#host) : []
+    if (plan.goal === 'undo') await runUndo(order, this.#host)
+    if (plan.goal === 'finish') await runClean(order)
+    if (changes.length === 0) return order.end()
+    const undo: SavedOrder = {
+      ...emptyOrder,
+      plan: { ...plan, id: newId(this.#host.env), goal: 'undo' },
+      skipped: saved.skipped,
+      isEarly: true,
+      failure: `nothing has switched, because the swarm changed meanwhile (${changes.join(', ')}): run the command again`,
+    }
+    await this.#save(undo)
+    this.#run(undo)
+  }
+
+  async #survey(request: OrderRequest): Promise<Survey> {
+    const { env, settings } = this.#host
+    const coordinatorId = await this.#peers.ownNodeId()
+    const head = { id: newId(env), goal: request.goal, coordinatorId }
+    const known = readJsonFile(env.files, this.#path, orderShape) ?? readJournal(env.files, settings.folder)
+    if (known === undefined) {
+      if (request.goal === 'switch') return this.#surveySwitch(head, request)
+      throw refusal('this host is not part of a migration')
+    }
+    const { plan } = known
+    const nameOf = (id: string) => plan.hosts.find(({ nodeId }) => nodeId === id)?.hostname ?? id
+    if (request.goal === 'switch') {
+      const command = `skep migrate${plan.goal === 'switch' ? '' : ` --${plan.goal}`}`
+      throw refusal(
+        `a migration has begun: "${command}" on ${nameOf(plan.coordinatorId)} shows and continues it`,
+      )
+    }
+    if (request.goal === 'undo' && plan.goal === 'finish') throw refusal('"skep migrate --finish" has begun')
+    if (!plan.hosts.some((host) => host.nodeId === coordinatorId && isManager(host)))
+      throw refusal(
+        `run this command on a manager: ${plan.hosts
+          .filter(isManager)
+          .map(({ hostname }) => hostname)
+          .join(', ')}`,
+      )
+    const skipped = await this.#skippedIds(plan, request)
+    const responses = await this.#ask(
+      plan.hosts.filter(({ nodeId }) => !skipped.includes(nodeId)),
+      request.goal,
+    )
+    if (request.goal === 'finish') {
+      const order = { ...emptyOrder, plan: { ...plan, ...head }, skipped }
+      return { report: reportFinish(responses), prepare: () => Promise.resolve(order) }
+    }
+    const now = await this.#readSkep()
+    const isEarly = [...responses.inventories.values()].every(({ phase }) =>
+      ['docker', 'prepared'].includes(phase),
+    )
+    const order = {
+      ...emptyOrder,
+      plan: { ...planUndo(plan, now, responses.inventories), ...head },
+      skipped,
+      isEarly,
+    }
+    return { report: reportUndo(plan, now, responses), prepare: () => Promise.resolve(order) }
+  }
+
+  async #surveySwitch(
+    head: Pick<MigrationPlan, 'id' | 'goal' | 'coordinatorId'>,
+    { skip }: OrderRequest,
+  ): Promise<Survey> {
+    const { env, dockerd, folders } = this.#host
+    if (skip.length > 0)
+      throw refusal('a new switch cannot skip a host: remove it with "docker node rm --force"')
+    const node = await dockerNodeOf(this.#host)
+    const objects = await readSwarmObjects(dockerd)
+    const [hidden, responses, plugins] = await Promise.all([
+      readHiddenData(env.files, folders.docker, node.keys.dataKeys),
+      this.#ask(hostsOf(objects), 'switch'),
+      readServices(dockerd, { runtime: ['plugin'] }),
+    ])
+    const { inventories } = responses
+    // Lists omit the services of plugins. With them, the report shows that Skep refuses them.
+    const swarm = {
+      objects: { ...objects, services: [...objects.services, ...plugins] },
+      hidden,
+      inventories,
+    }
+    return {
+      report: reportSwitch(swarm, responses, env.nowMs()),
+      async prepare() {
+        const plan = { ...planSwitch(swarm), ...head }
+        await stageNode(env, folders.staged, node, plan, {
+          objects: importObjects(swarm, env.nowMs()),
+          inventories,
+        })
+        return { ...emptyOrder, plan, taskIds: objects.tasks.filter(isRunning).map(({ ID }) => ID) }
+      },
+    }
+  }
+
+  /** @returns undefined if this host is not in Skep's swarm, or if that swarm has no leader. */
+  async #readSkep() {
+    const { env, folders, skepd } = this.#host
+    if (!folders.skep.holdsCertificate) return undefined
+    return inTime(env, skepTimeoutMs, readSwarmObjects(skepd)).catch((error: unknown) => {
+      env.log.warn({ err: errorText(error) }, "could not read Skep's swarm")
+      return undefined
+    })
+  }
+
+  async #ask(hosts: readonly PlannedHost[], goal: Goal): Promise<HostResponses> {
+    const inventories = new Map<string, Inventory>()
+    const failures = new Map<string, string>()
+    const ask = async (host: PlannedHost) => {
+      // After a rotation and a reboot, the other managers no longer have the key of Docker's saved swarm.
+      const unlockKeys = isManager(host) && goal === 'undo' ? this.#host.keys.unlockKeys : []
+      try {
+        inventories.set(host.nodeId, await (await this.#peers.callsOf(host)).inventory({ goal, unlockKeys }))
+      } catch (error) {
+        failures.set(host.nodeId, errorText(error))
+      }
+    }
+    await Promise.all(hosts.map(ask))
+    return { hosts, inventories, failures }
+  }
+
+  async #skippedIds({ hosts }: MigrationPlan, { skip }: OrderRequest): Promise<readonly string[]> {
+    const ownId = await this.#peers.ownNodeId()
+    return skip.map((name) => {
+      const [host, ...others] = hosts.filter(({ hostname, nodeId }) => [hostname, nodeId].includes(name))
+      if (host === undefined) throw refusal(`cannot skip ${name}: the migration has no such host`)
+      if (others.length > 0)
+        throw refusal(`cannot skip ${name}: several hosts have this name. Use the node's ID`)
+      if (host.nodeId === ownId) throw refusal(`cannot skip ${name}: it is this host`)
+      return host.nodeId
+    })
+  }
+}
+
+const refusal = (text: string) => new SwarmError('FailedPrecondition', text)

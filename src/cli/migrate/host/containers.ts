@@ -1,0 +1,159 @@
+// The containers of this host's engine during a migration.
+import Type, { type Static } from 'typebox'
+import { Shape } from '../../../model/shape.js'
+import { stringMap } from '../../../model/spec/schema.js'
+import { driverName } from '../../../worker/dataplane/attach/index.js'
+import { swarmNetworkIdLabel } from '../../../worker/engine/swarm-networks.js'
+import { stopTimeoutSeconds, taskIdLabel } from '../../../worker/executor/container-config.js'
+import { userSource } from '../../../worker/executor/socket-mounts/sources.js'
+import { filtersQuery, tolerating, type DockerApi } from '../docker-api.js'
+import type { Inventory, MigrationPlan } from '../protocol.js'
+
+const text = Type.String()
+const labels = Type.Optional(stringMap())
+
+const ContainerSchema = Type.Object({
+  Id: text,
+  Names: Type.Array(text),
+  /** The image's name, or its ID if the name means another image by now. */
+  Image: text,
+  ImageID: text,
+  State: text,
+  Labels: labels,
+  Mounts: Type.Optional(
+    Type.Array(Type.Partial(Type.Object({ Type: text, Name: text, Source: text, Destination: text }))),
+  ),
+})
+type ListedContainer = Static<typeof ContainerSchema>
+
+const containersShape = new Shape(Type.Array(ContainerSchema))
+const inspectShape = new Shape(Type.Object({ HostConfig: Type.Object({ AutoRemove: Type.Boolean() }) }))
+const networksShape = new Shape(
+  Type.Array(Type.Object({ Id: text, Name: text, Scope: text, Driver: text, Labels: labels })),
+)
+const volumesShape = new Shape(
+  Type.Object({ Volumes: Type.Optional(Type.Array(Type.Object({ Name: text, Driver: text }))) }),
+)
+
+const holderLabel = 'skep.migration'
+const serviceIdLabel = 'com.docker.swarm.service.id'
+const stopMarginMs = 60_000
+
+const list = (engine: DockerApi, filters: Parameters<typeof filtersQuery>[0]) =>
+  engine.get(`/containers/json?all=1&${filtersQuery(filters)}`, containersShape)
+
+const taskContainers = (engine: DockerApi) => list(engine, { label: [taskIdLabel] })
+
+/** The engine names anonymous volumes with 64 hexadecimal digits. */
+const anonymousVolumesOf = ({ Mounts = [] }: ListedContainer) =>
+  Mounts.filter(({ Type, Name = '' }) => Type === 'volume' && /^[0-9a-f]{64}$/.test(Name)).map(
+    ({ Name = '', Destination = '' }) => ({ name: Name, target: Destination }),
+  )
+
+/** Lists the containers of tasks, and the local volumes. */
+export async function taskData(engine: DockerApi): Promise<Pick<Inventory, 'taskContainers' | 'volumes'>> {
+  const { Volumes = [] } = await engine.get('/volumes', volumesShape)
+  return {
+    taskContainers: (await taskContainers(engine)).map((container) => ({
+      taskId: container.Labels?.[taskIdLabel] ?? '',
+      ...(container.Image === container.ImageID && { imageId: container.ImageID }),
+      volumes: anonymousVolumesOf(container),
+    })),
+    volumes: Volumes.filter(({ Driver }) => Driver === 'local').map(({ Name }) => Name),
+  }
+}
+
+/** Sorts the running containers that are no tasks by whether they can start again in the other swarm. */
+export async function standaloneContainers(
+  engine: DockerApi,
+): Promise<{ readonly returning: readonly string[]; readonly lost: Inventory['lostContainers'] }> {
+  const reasons = new Map<string, string>()
+  for (const { Id, Name, Scope, Labels } of await engine.get('/networks', networksShape)) {
+    if (Scope !== 'swarm' && Labels?.[swarmNetworkIdLabel] === undefined) continue
+    for (const member of await list(engine, { network: [Id] }))
+      reasons.set(member.Id, `it is in the swarm's network ${Name}. Create it again afterwards`)
+  }
+  const running = await list(engine, { status: ['running'] })
+  const returning: string[] = []
+  const lost: Inventory['lostContainers'][number][] = []
+  for (const { Id, Names, Labels, Mounts = [] } of running.toReversed()) {
+    if (Labels?.[taskIdLabel] !== undefined) continue
+    const inspected = await tolerating([404], engine.get(`/containers/${Id}/json`, inspectShape))
+    if (inspected?.HostConfig.AutoRemove === true) reasons.set(Id, 'it was started with --rm')
+    if (Mounts.some(({ Source = '' }) => userSource(Source) !== Source))
+      reasons.set(Id, "it mounts Skep's socket. Create it again afterwards")
+    const reason = reasons.get(Id)
+    if (reason === undefined) returning.push(Id)
+    else lost.push({ name: Names[0]?.slice(1) ?? Id, reason })
+  }
+  return { returning, lost }
+}
+
+/**
+ * Mounts the tasks' anonymous volumes in a container that never starts. Both swarms delete such volumes with a task's
+ * container, but the engine keeps a volume that another container mounts.
+ */
+export async function holdVolumes(engine: DockerApi, planId: string): Promise<void> {
+  const owners = (await taskContainers(engine)).filter((one) => anonymousVolumesOf(one).length > 0)
+  const [first] = owners
+  if (first === undefined) return
+  const Mounts = owners.flatMap(anonymousVolumesOf).map(({ name }, at) => ({
+    Type: 'volume',
+    Source: name,
+    Target: `/held/${at}`,
+    VolumeOptions: { NoCopy: true },
+  }))
+  const body = {
+    Image: first.ImageID,
+    Entrypoint: ['none'],
+    Labels: { [holderLabel]: planId },
+    HostConfig: { NetworkMode: 'none', Mounts },
+  }
+  await tolerating([409], engine.send('POST', `/containers/create?name=skep-migration-${planId}`, body))
+}
+
+/** Removes the containers of `holdVolumes`. The engine keeps volumes that are mounted by name. */
+export async function releaseVolumes(engine: DockerApi): Promise<void> {
+  for (const { Id } of await list(engine, { label: [holderLabel] }))
+    await tolerating([404], engine.send('DELETE', `/containers/${Id}?v=1`))
+}
+
+/**
+ * Stops the containers of all tasks with their grace periods, which dockerd would cut short. Removes them without their
+ * volumes, because the tasks get new containers with the same names.
+ */
+export async function removeTasks(
+  engine: DockerApi,
+  graceSeconds: MigrationPlan['graceSeconds'],
+): Promise<void> {
+  const remove = async ({ Id, Labels }: ListedContainer) => {
+    const seconds = graceSeconds[Labels?.[serviceIdLabel] ?? ''] ?? stopTimeoutSeconds({ spec: {} })
+    const timeoutMs = seconds * 1000 + stopMarginMs
+    await tolerating(
+      [304, 404],
+      engine.send('POST', `/containers/${Id}/stop?t=${seconds}`, undefined, timeoutMs),
+    )
+    // The swarm's own agent may be removing the container too.
+    await tolerating([404, 409], engine.send('DELETE', `/containers/${Id}?force=1`))
+  }
+  for (let left = await taskContainers(engine); left.length > 0; left = await taskContainers(engine))
+    await Promise.all(left.map(remove))
+}
+
+/** Stops the containers that are no tasks, each with its own timeout. */
+export async function stopStandalone(engine: DockerApi): Promise<void> {
+  const running = await list(engine, { status: ['running', 'restarting'] })
+  const stop = ({ Id }: ListedContainer) =>
+    tolerating([304, 404], engine.send('POST', `/containers/${Id}/stop`))
+  await Promise.all(running.filter(({ Labels }) => Labels?.[taskIdLabel] === undefined).map(stop))
+}
+
+/** Removes the networks that need skepd. Docker's swarm mode starts no task while Skep's `docker_gwbridge` exists. */
+export async function removeSkepNetworks(engine: DockerApi): Promise<void> {
+  for (const { Id, Driver, Labels } of await engine.get('/networks', networksShape)) {
+    if (Driver !== driverName && Labels?.[swarmNetworkIdLabel] === undefined) continue
+    for (const member of await list(engine, { network: [Id], status: ['running'] }))
+      await engine.send('POST', `/networks/${Id}/disconnect`, { Container: member.Id, Force: true })
+    await tolerating([404], engine.send('DELETE', `/networks/${Id}`))
+  }
+}

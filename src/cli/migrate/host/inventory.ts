@@ -1,0 +1,103 @@
+import { lstatSync, statSync } from 'node:fs'
+import { parseCertificate } from '../../../ca/index.js'
+import { packageVersion } from '../../../env/package-version.js'
+import { latestClusterVersion } from '../../../model/cluster-version.js'
+import { errorText } from '../../../model/errors.js'
+import { parseGenericResources } from '../../../worker/executor/generic-resources.js'
+import { checkHost, tryEach } from '../../socket/daemons.js'
+import { execute } from '../../socket/systemd.js'
+import { obstacleIf } from '../plan/obstacles.js'
+import type { Goal, Inventory } from '../protocol.js'
+import { standaloneContainers, taskData } from './containers.js'
+import type { HostContext } from './context.js'
+import { readJournal } from './journal.js'
+
+type Findings = Pick<Inventory, 'obstacles' | 'warnings'>
+
+/** Describes this host for an order with this goal. Changes nothing. */
+export async function takeInventory(host: HostContext, goal: Goal): Promise<Inventory> {
+  const { settings, keys } = host
+  const phase = phaseOf(host)
+  const docker = await keys.docker()
+  const checks = { switch: checkSwitch, undo: checkUndo, finish: () => ({ obstacles: [], warnings: [] }) }
+  const [findings, containers, wireGuard] = await Promise.all([
+    checks[goal](host),
+    containersFor(host, goal, phase),
+    tryEach(() => execute('wg', ['--version'])),
+  ])
+  return {
+    release: packageVersion(),
+    clusterVersion: latestClusterVersion,
+    certificatePem: typeof docker === 'object' ? docker.credentials.certificatePem : '',
+    hostname: settings.hostname,
+    genericResources: parseGenericResources(settings.genericResources),
+    hasWireGuard: wireGuard.length === 0,
+    phase,
+    ...findings,
+    ...containers,
+  }
+}
+
+function phaseOf({ env, settings, folders }: HostContext): Inventory['phase'] {
+  const journal = readJournal(env.files, settings.folder)
+  if (journal === undefined) return 'docker'
+  if (!journal.hasStoppedTasks) return 'prepared'
+  const hasSwitched = journal.plan.goal !== 'undo' && folders.isSaved && !folders.staged.holdsCertificate
+  return hasSwitched ? 'skep' : 'switching'
+}
+
+async function containersFor({ dockerd }: HostContext, goal: Goal, phase: Inventory['phase']) {
+  const none = { taskContainers: [], volumes: [], lostContainers: [] }
+  if (goal === 'finish') return none
+  try {
+    const [data, { lost }] = await Promise.all([taskData(dockerd), standaloneContainers(dockerd)])
+    // An undo does not restart the engine of a host that has not switched.
+    return { ...data, lostContainers: goal === 'undo' && phase !== 'skep' ? [] : lost }
+  } catch (error) {
+    // In the middle of a switch, dockerd is stopped and has no containers.
+    if (phase === 'switching' || phase === 'skep') return none
+    throw error
+  }
+}
+
+async function checkSwitch(host: HostContext): Promise<Findings> {
+  const { settings, dockerRoot, folders } = host
+  if (phaseOf(host) !== 'docker') return { obstacles: [], warnings: [] }
+  let warnings: readonly string[] = []
+  const failures = await tryEach(async () => (warnings = await checkHost()))
+  const folder = lstatSync(folders.docker)
+  return {
+    warnings,
+    obstacles: [
+      ...failures.map((text) => ({ problem: "skepd cannot take Docker's socket", cure: text })),
+      ...obstacleIf(
+        settings.networkProblem !== undefined,
+        'overlay networks would not work',
+        `${settings.networkProblem}. Then restart skepd`,
+      ),
+      ...obstacleIf(
+        folders.skep.holdsCertificate,
+        'skepd is in another swarm',
+        `Run "docker -H unix://${settings.skepdSocket} swarm leave --force" there`,
+      ),
+      ...obstacleIf(folders.isSaved, `${folders.saved} is left from an earlier migration`, 'Delete it'),
+      ...obstacleIf(
+        !folder.isDirectory() || folder.dev !== statSync(dockerRoot).dev,
+        `${folders.docker} is a link or a mount point, so it cannot be renamed`,
+        'Stop dockerd, and move the files into a plain folder of that name',
+      ),
+    ],
+  }
+}
+
+async function checkUndo({ env, keys }: HostContext): Promise<Findings> {
+  try {
+    const { credentials } = await keys.mustOpenDocker()
+    const hasExpired = parseCertificate(credentials.certificatePem).notAfterMs < env.nowMs()
+    const cure = 'Docker cannot renew it. Keep Skep, or skip this host'
+    return { obstacles: obstacleIf(hasExpired, "Docker's saved certificate has expired", cure), warnings: [] }
+  } catch (error) {
+    const cure = "If the unlock key was rotated, give Docker's last one with --key-file"
+    return { obstacles: [{ problem: errorText(error), cure }], warnings: [] }
+  }
+}

@@ -1,0 +1,32 @@
+import { join } from 'node:path'
+import Type from 'typebox'
+import type { Files } from '../../../env/io.js'
+import { Shape } from '../../../model/shape.js'
+import type { Spec } from '../../../model/spec/index.js'
+import { readJsonFile, writeJsonFile } from '../json-file.js'
+import { PlanSchema } from '../protocol.js'
+
+const text = Type.String()
+
+const JournalSchema = Type.Object({
+  plan: PlanSchema,
+  /** dockerd's data root. */
+  dockerRoot: text,
+  /** Who could use Docker's socket before the switch. */
+  socketAccess: Type.Object({ user: text, group: text, mode: text }),
+  /** The IDs of the standalone containers to start again. */
+  containers: Type.Array(text),
+  hasStoppedTasks: Type.Boolean(),
+})
+const shape = new Shape(JournalSchema)
+
+/** What a host must remember of a migration. It contains no spec, secret or key. */
+export type HostJournal = Spec<typeof JournalSchema>
+
+export const journalPath = (folder: string): string => join(folder, 'journal.json')
+
+export const readJournal = (files: Files, folder: string): HostJournal | undefined =>
+  readJsonFile(files, journalPath(folder), shape)
+
+export const writeJournal = (files: Files, folder: string, journal: HostJournal): Promise<void> =>
+  writeJsonFile(files, journalPath(folder), journal)

@@ -1,0 +1,84 @@
+import { inTime } from '../../../env/deadline.js'
+import type { Env } from '../../../env/env.js'
+import { SerialQueue } from '../../../env/serial-queue.js'
+import { errorText, SwarmError } from '../../../model/errors.js'
+import type { HostStep, MigrationPlan } from '../protocol.js'
+
+/** A call returns after this time even if its step goes on, so that a coordinator soon notices a dead host. */
+export const stepCallMs = 2000
+
+export interface StepRunnerHost {
+  /** The plan in this host's journal. */
+  currentPlan(): MigrationPlan | undefined
+  /** The IDs of the nodes that are managers now. A certificate does not show a demotion or removal. */
+  managerIds(): Promise<readonly string[]>
+  perform(step: HostStep, plan: MigrationPlan): Promise<void>
+}
+
+/** Decides who may give this host an order, and runs the steps one at a time. */
+export class StepRunner {
+  readonly #env: Env
+  readonly #host: StepRunnerHost
+  readonly #queue = new SerialQueue()
+  #running: { readonly key: string; readonly ended: Promise<true> } | undefined
+
+  constructor(env: Env, host: StepRunnerHost) {
+    this.#env = env
+    this.#host = host
+  }
+
+  /** @throws {SwarmError} PermissionDenied. */
+  async requireManager(callerId: string): Promise<void> {
+    if (!(await this.#host.managerIds()).includes(callerId))
+      throw new SwarmError('PermissionDenied', `this host does not know node ${callerId} as a manager`)
+  }
+
+  /**
+   * Begins a step, or continues to wait for it.
+   * @returns whether the step has ended.
+   * @throws {SwarmError} PermissionDenied; Aborted if another order has this host; Unknown if the step fails.
+   */
+  async run(callerId: string, step: HostStep, plan: MigrationPlan): Promise<boolean> {
+    if (callerId !== plan.coordinatorId)
+      throw new SwarmError('PermissionDenied', 'only the coordinator of an order may send its steps')
+    const key = `${callerId} ${plan.id} ${step}`
+    if (this.#running?.key !== key) {
+      await this.#admit(step, plan)
+      this.#running = { key, ended: this.#queue.run(() => this.#perform(step, plan)) }
+    }
+    const running = this.#running
+    const forget = () => {
+      if (this.#running === running) this.#running = undefined
+    }
+    const hasEnded = await inTime(this.#env, stepCallMs, running.ended).catch((error: unknown) => {
+      forget()
+      throw error
+    })
+    if (hasEnded === true) forget()
+    return hasEnded === true
+  }
+
+  async #admit(step: HostStep, plan: MigrationPlan): Promise<void> {
+    const current = this.#host.currentPlan()
+    if (current?.id === plan.id && current.coordinatorId === plan.coordinatorId) return
+    const opensOrder =
+      (step === 'prepare' && current === undefined) ||
+      (step === 'recall' && plan.goal === 'undo') ||
+      (step === 'clean' && (current === undefined || plan.goal === 'finish'))
+    if (!opensOrder) throw new SwarmError('Aborted', 'the host follows another order')
+    await this.requireManager(plan.coordinatorId)
+  }
+
+  async #perform(step: HostStep, plan: MigrationPlan): Promise<true> {
+    try {
+      // Another order may have come while this step waited in the queue.
+      await this.#admit(step, plan)
+      this.#env.log.info({ step }, 'beginning a step of the migration')
+      await this.#host.perform(step, plan)
+      return true
+    } catch (cause) {
+      this.#env.log.warn({ step, err: errorText(cause) }, 'a step of the migration failed')
+      throw cause instanceof SwarmError ? cause : new SwarmError('Unknown', errorText(cause), { cause })
+    }
+  }
+}

@@ -1,0 +1,204 @@
+// The steps that a coordinator asks of a host. Each can be repeated after a crash at any point.
+import { certificateIdentity, parseCertificate } from '../../../ca/index.js'
+import { inTime } from '../../../env/deadline.js'
+import { sleep } from '../../../env/env.js'
+import { errorText, SwarmError } from '../../../model/errors.js'
+import { HostPrograms } from '../../../worker/dataplane/apply/programs.js'
+import { DaemonError } from '../../daemon-client.js'
+import {
+  installUnits,
+  isSocketOn,
+  removeUnits,
+  socketAccess,
+  startDaemons,
+  stopDaemons,
+  stopDockerd,
+  tryEach,
+} from '../../socket/daemons.js'
+import { execute, isActive, systemctl } from '../../socket/systemd.js'
+import { tolerating, type DockerApi } from '../docker-api.js'
+import { readDockerAddresses } from '../docker-state/node-files.js'
+import type { HostStep, MigrationPlan } from '../protocol.js'
+import { setAvailability } from '../swarm-objects.js'
+import {
+  holdVolumes,
+  releaseVolumes,
+  removeSkepNetworks,
+  removeTasks,
+  standaloneContainers,
+  stopStandalone,
+} from './containers.js'
+import type { HostContext } from './context.js'
+import { journalPath, readJournal, writeJournal, type HostJournal } from './journal.js'
+import { removeLeftovers } from './leftovers.js'
+import { stageNode, type DockerNode } from './stage.js'
+
+type Step = (host: HostContext, plan: MigrationPlan) => Promise<void>
+
+/** How long a manager tries to reach Skep's leader. Without a leader, no task can move anyway. */
+const pauseTimeoutMs = 15_000
+const retryMs = 250
+const dockerdStopMs = 2000
+
+export const hostSteps: Readonly<Record<HostStep, Step>> = {
+  async prepare(host, plan) {
+    await begin(host, plan)
+    const node = await dockerNodeOf(host)
+    const { nodeId } = certificateIdentity(parseCertificate(node.keys.credentials.certificatePem))
+    // The founder has staged its folder before it gave the order.
+    if (nodeId !== plan.coordinatorId) await stageNode(host.env, host.folders.staged, node, plan)
+  },
+
+  async 'stop-tasks'(host, plan) {
+    await amend(host, { hasStoppedTasks: true })
+    await Promise.all([removeTasks(host.dockerd, plan.graceSeconds), stopStandalone(host.dockerd)])
+  },
+
+  async 'stop-docker'({ env, folders }) {
+    const stopped = stopDockerd()
+    // A manager that has lost its majority waits 20 s for a leader before it stops. It has no containers left to stop.
+    if ((await inTime(env, dockerdStopMs, stopped)) === undefined)
+      await tryEach(() => systemctl('kill --signal=KILL docker.service'))
+    await stopped
+    await stopDaemons()
+    await folders.save()
+    await removeLeftovers(new HostPrograms())
+  },
+
+  async 'start-skep'(host) {
+    if (host.folders.staged.holdsCertificate) {
+      // After a reboot, both daemons run again.
+      await stopDaemons()
+      await installUnits(journalOf(host).socketAccess)
+      await host.folders.activate()
+    }
+    await startDaemons()
+    await unlock(host, host.skepd)
+  },
+
+  async 'start-containers'(host) {
+    const { env, dockerd } = host
+    await dockerd.send('GET', '/version')
+    for (const id of journalOf(host).containers) {
+      await tolerating([304, 404], dockerd.send('POST', `/containers/${id}/start`)).catch(
+        (error: unknown) => {
+          if (!(error instanceof DaemonError)) throw error
+          env.log.error({ container: id, err: error.message }, 'could not start a container again')
+        },
+      )
+    }
+    await amend(host, { containers: [] })
+  },
+
+  async recall(host, plan) {
+    if (!(await isActive('docker.service'))) await startDaemons('docker.service')
+    await begin(host, plan)
+  },
+
+  async 'pause-skep'({ env, folders, skepd }) {
+    if (!folders.skep.holdsCertificate || !(await isActive('skepd.service'))) return
+    const untilMs = env.monotonicMs() + pauseTimeoutMs
+    for (;;) {
+      const [err] = await tryEach(() => tolerating([503], setAvailability(skepd, 'all', ['active', 'pause'])))
+      if (err === undefined) return
+      if (env.monotonicMs() > untilMs)
+        return env.log.warn({ err }, "could not pause the nodes of Skep's swarm")
+      await sleep(env, retryMs)
+    }
+  },
+
+  async 'leave-skep'({ env, folders, dockerd, skepd }, plan) {
+    if (!folders.isSaved) return
+    await removeTasks(dockerd, plan.graceSeconds)
+    if (await isActive('skepd.service')) await tolerating([503], skepd.send('POST', '/swarm/leave?force=1'))
+    else {
+      // A skepd that cannot start must not block the way back. Its table exists only if it has run since the boot.
+      await env.files.remove(folders.skep.path)
+      await tryEach(() => execute('nft', ['delete', 'table', 'inet', 'skep']))
+    }
+    await removeSkepNetworks(dockerd)
+  },
+
+  async 'start-docker'(host) {
+    const { env, folders } = host
+    if (folders.isSaved) {
+      await stopDockerd()
+      const failures = await removeUnits()
+      if (isSocketOn()) throw new Error(`could not give the socket back: ${failures.join('; ')}`)
+      await folders.restore()
+    }
+    await startDaemons().catch((error: unknown) => {
+      env.log.warn({ err: errorText(error) }, 'could not start both daemons; starting dockerd alone')
+      return startDaemons('docker.service')
+    })
+    await unlock(host, host.dockerd)
+    if (host.keys.unlockKeys.length === 0 || (await canCreateSwarmNetworks(host.dockerd))) return
+    await stopDockerd()
+    throw new Error('dockerd lost its swarm networks when it was unlocked, and must start again')
+  },
+
+  async clean({ env, settings, folders, dockerd }, { goal }) {
+    await releaseVolumes(dockerd)
+    if (goal === 'finish') await env.files.remove(folders.saved)
+    // The journal goes first, because a coordinator's order in the same folder brings this step back after a crash.
+    await env.files.remove(journalPath(settings.folder))
+    await env.files.remove(settings.folder)
+  },
+}
+
+/** @throws {SwarmError} FailedPrecondition if this host is not in Docker's swarm, or is locked. */
+export async function dockerNodeOf({ env, folders, keys }: HostContext): Promise<DockerNode> {
+  const addresses = readDockerAddresses(env.files, folders.ofDockerSwarm)
+  if (addresses === undefined)
+    throw new SwarmError('FailedPrecondition', "this host is not in Docker's swarm")
+  return { keys: await keys.mustOpenDocker(), addresses }
+}
+
+/** Unlocks a daemon, if it is a locked manager. */
+export async function unlock({ keys }: HostContext, daemon: DockerApi): Promise<void> {
+  for (const UnlockKey of keys.unlockKeys) {
+    // The daemon refuses a key that is not its own, and any key if it is not locked.
+    await tolerating([400, 401, 409, 503], daemon.send('POST', '/swarm/unlock', { UnlockKey }))
+  }
+}
+
+/**
+ * An unlock can leave dockerd's network layer outside the swarm, so that it rejects all tasks until it restarts. This
+ * race is in dockerd (`UnlockSwarm`, seen in 28.5). The invalid name keeps the probe from creating a network.
+ */
+function canCreateSwarmNetworks(dockerd: DockerApi): Promise<boolean> {
+  return dockerd
+    .send('POST', '/networks/create', { Name: 'skep probe', Driver: 'bridge', Scope: 'swarm' })
+    .then(
+      () => true,
+      (error: unknown) => !errorText(error).includes('when swarm is not active'),
+    )
+}
+
+/** Accepts an order, and secures the anonymous volumes before anything stops. */
+async function begin(
+  { env, settings, dockerRoot, dockerd }: HostContext,
+  plan: MigrationPlan,
+): Promise<void> {
+  const before = readJournal(env.files, settings.folder)
+  const { returning } = await standaloneContainers(dockerd)
+  await writeJournal(env.files, settings.folder, {
+    plan,
+    dockerRoot,
+    socketAccess: before?.socketAccess ?? (await socketAccess()),
+    containers: [...new Set([...(before?.containers ?? []), ...returning])],
+    hasStoppedTasks: before?.hasStoppedTasks ?? false,
+  })
+  await holdVolumes(dockerd, plan.id)
+}
+
+function journalOf({ env, settings }: HostContext): HostJournal {
+  const journal = readJournal(env.files, settings.folder)
+  if (journal === undefined)
+    throw new SwarmError('FailedPrecondition', `${journalPath(settings.folder)} is missing`)
+  return journal
+}
+
+function amend(host: HostContext, changes: Partial<HostJournal>): Promise<void> {
+  return writeJournal(host.env.files, host.settings.folder, { ...journalOf(host), ...changes })
+}

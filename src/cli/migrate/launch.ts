@@ -1,0 +1,28 @@
+import { existsSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+import { execute, isActive, systemctl } from '../socket/systemd.js'
+import type { MigrationSettings } from './protocol.js'
+
+const unit = 'skep-migrate.service'
+const program = fileURLToPath(new URL('./migration-main.js', import.meta.url))
+
+/** Runs the migration service in a unit of its own, because it must stop and start skepd. */
+export async function launchMigrationService(settings: MigrationSettings): Promise<void> {
+  if (await isActive(unit)) {
+    if (existsSync(settings.folder)) return
+    // The service is idle, and skepd may have new settings or a new release.
+    await systemctl(`stop ${unit}`)
+  }
+  const properties = ['Restart=on-failure', 'RestartSec=1', 'StartLimitIntervalSec=0']
+  await execute('systemd-run', [
+    '--quiet',
+    '--collect',
+    `--unit=${unit}`,
+    "--description=Migration between Docker's swarm mode and Skep",
+    ...properties.map((property) => `--property=${property}`),
+    process.execPath,
+    program,
+    // systemd would expand `$` and `%` in JSON.
+    Buffer.from(JSON.stringify(settings)).toString('base64url'),
+  ])
+}

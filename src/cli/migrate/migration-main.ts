@@ -1,0 +1,35 @@
+// The migration service: `node migration-main.js SETTINGS`. skepd starts it, see `launch.ts`.
+import { rmSync } from 'node:fs'
+import { pino } from 'pino'
+import { sleep } from '../../env/env.js'
+import { systemEnv } from '../../env/system.js'
+import { withSystemIo } from '../../env/system-io.js'
+import { errorText } from '../../model/errors.js'
+import { serveControlSocket } from './control-socket.js'
+import { openHost } from './host/context.js'
+import { migrationSocket, type MigrationSettings } from './protocol.js'
+import { MigrationService } from './service.js'
+
+const refreshMs = 5000
+/** After its last step, the service stays for this long, so that a coordinator can learn that the step has ended. */
+const lingerMs = 60_000
+
+// Without a handler, SIGUSR1 makes Node.js open its debugger on a port that every local user can reach.
+process.on('SIGUSR1', () => undefined)
+const settings = JSON.parse(Buffer.from(process.argv[2] ?? '', 'base64url').toString()) as MigrationSettings
+const env = withSystemIo(systemEnv(pino({ base: null }, pino.destination(2))))
+const service = new MigrationService(await openHost(env, settings))
+await service.start()
+await serveControlSocket(migrationSocket, service)
+
+let failure = ''
+for (let neededAtMs = env.monotonicMs(); env.monotonicMs() - neededAtMs < lingerMs;) {
+  await service.refresh().catch((error: unknown) => {
+    if (errorText(error) !== failure) env.log.error({ err: errorText(error) }, 'cannot take orders; retrying')
+    failure = errorText(error)
+  })
+  await sleep(env, refreshMs)
+  if (service.isNeeded) neededAtMs = env.monotonicMs()
+}
+rmSync(migrationSocket, { force: true })
+process.exit(0)

@@ -1,0 +1,201 @@
+import Type from 'typebox'
+import { sleep, type Env } from '../../env/env.js'
+import { SerialQueue } from '../../env/serial-queue.js'
+import { errorText } from '../../model/errors.js'
+import type { Spec } from '../../model/spec/index.js'
+import { isManager } from './plan/survey.js'
+import type { HostCalls } from './port.js'
+import {
+  PlanSchema,
+  type HostStep,
+  type MigrationPlan,
+  type MigrationProgress,
+  type PlannedHost,
+} from './protocol.js'
+
+const texts = Type.Array(Type.String())
+
+export const OrderSchema = Type.Object({
+  plan: PlanSchema,
+  /** The names of the actions that have ended. Those of a host end with its node ID. */
+  done: texts,
+  /** The node IDs of hosts that the user has given up. */
+  skipped: texts,
+  /** The tasks that ran when a switch was planned. */
+  taskIds: texts,
+  /** True for an undo if no host has stopped a task. */
+  isEarly: Type.Boolean(),
+  /** Why a switch was given up, and is being undone. */
+  failure: Type.Optional(Type.String()),
+})
+
+/** The coordinator's journal. */
+export type SavedOrder = Spec<typeof OrderSchema>
+
+export interface OrderHost {
+  save(order: SavedOrder): Promise<void>
+  callsOf(host: PlannedHost): Promise<HostCalls>
+}
+
+/** Resolves with true when it has ended, or with false to be called again. */
+type Action = (show: (state: string) => void) => Promise<boolean>
+
+const pollMs = 200
+const retryMs = 500
+
+const stepTexts: Readonly<Record<HostStep, string>> = {
+  prepare: 'preparing',
+  'stop-tasks': 'stopping tasks',
+  'stop-docker': 'stopping Docker',
+  'start-skep': 'starting Skep',
+  'start-containers': 'starting containers',
+  recall: 'preparing',
+  'pause-skep': 'pausing the nodes',
+  'leave-skep': "leaving Skep's swarm",
+  'start-docker': 'starting Docker',
+  clean: 'cleaning up',
+}
+
+/** An order in progress. It retries each action until it succeeds, and never repeats one that it has saved as done. */
+export class Order {
+  readonly #env: Env
+  readonly #host: OrderHost
+  readonly #stopping = new AbortController()
+  readonly #saves = new SerialQueue()
+  readonly #lines = new Map<string, { readonly state: string; readonly problem?: string }>()
+  #saved: SavedOrder
+  #isDone = false
+  #warnings: readonly string[] = []
+
+  constructor(env: Env, saved: SavedOrder, host: OrderHost) {
+    this.#env = env
+    this.#saved = saved
+    this.#host = host
+  }
+
+  get saved(): SavedOrder {
+    return this.#saved
+  }
+
+  get plan(): MigrationPlan {
+    return this.#saved.plan
+  }
+
+  /** The hosts that take part. */
+  get hosts(): readonly PlannedHost[] {
+    return this.plan.hosts.filter((host) => !this.#isSkipped(host))
+  }
+
+  get progress(): MigrationProgress {
+    const { plan, failure } = this.#saved
+    const hosts = plan.hosts.map((host) => ({
+      hostname: host.hostname,
+      ...(this.#isSkipped(host)
+        ? { state: 'skipped' }
+        : (this.#lines.get(host.nodeId) ?? { state: 'waiting' })),
+    }))
+    const warnings = this.#warnings
+    return {
+      goal: plan.goal,
+      isDone: this.#isDone,
+      ...(failure !== undefined && { failure }),
+      warnings,
+      hosts,
+    }
+  }
+
+  /** Shows a state for these hosts. */
+  show(state: string, hosts = this.hosts): void {
+    for (const { nodeId } of hosts) this.#lines.set(nodeId, { state })
+  }
+
+  warn(warnings: readonly string[]): void {
+    this.#warnings = warnings
+  }
+
+  end(): void {
+    this.#isDone = true
+  }
+
+  /** Makes all actions reject. Their current attempts still end first. */
+  stop(): void {
+    this.#stopping.abort(new Error('another order has replaced this one'))
+  }
+
+  skip(nodeIds: readonly string[]): Promise<void> {
+    return this.#amend(({ skipped }) => ({ skipped: [...new Set([...skipped, ...nodeIds])] }))
+  }
+
+  hasDone(name: string, host?: PlannedHost): boolean {
+    return this.#saved.done.includes(keyOf(name, host))
+  }
+
+  /** Runs `work` for all hosts at once, and waits for all of them. */
+  async onEachHost(work: (host: PlannedHost) => Promise<void>, hosts = this.hosts): Promise<void> {
+    for (const result of await Promise.allSettled(hosts.map(work)))
+      if (result.status === 'rejected') throw result.reason
+  }
+
+  /** Lets a host run steps, one after the other. */
+  async steps(host: PlannedHost, ...steps: readonly HostStep[]): Promise<void> {
+    for (const step of steps) await this.once(step, this.stepAction(host, step), host)
+    this.show('waiting for the other hosts', [host])
+  }
+
+  stepAction(host: PlannedHost, step: HostStep): Action {
+    // A digest could reveal a weak password in a spec, so workers get none.
+    const plan = isManager(host) ? this.plan : { ...this.plan, digests: [], homes: [] }
+    return async (show) => {
+      if (this.#lines.get(host.nodeId)?.state !== stepTexts[step]) show(stepTexts[step])
+      return (await this.#host.callsOf(host)).step({ step, plan })
+    }
+  }
+
+  /** Runs an action to its end, unless the journal has it. @param host is absent for an action on the whole swarm. */
+  async once(name: string, action: Action, host?: PlannedHost): Promise<void> {
+    if (this.hasDone(name, host)) return
+    await this.until(action, host)
+    await this.until(async () => {
+      await this.#amend(({ done }) => ({ done: [...done, keyOf(name, host)] }))
+      return true
+    }, host)
+  }
+
+  /** Repeats an action until it has ended, or its host is skipped. */
+  async until(action: Action, host?: PlannedHost): Promise<void> {
+    const { signal } = this.#stopping
+    const shown = () => (host === undefined ? this.hosts : [host])
+    const note = (problem?: string) => {
+      for (const { nodeId } of shown()) {
+        const { state = 'waiting' } = this.#lines.get(nodeId) ?? {}
+        this.#lines.set(nodeId, { state, ...(problem !== undefined && { problem }) })
+      }
+    }
+    while (host === undefined || !this.#isSkipped(host)) {
+      signal.throwIfAborted()
+      try {
+        const hasEnded = await action((state) => this.show(state, shown()))
+        note()
+        if (hasEnded) return
+        await sleep(this.#env, pollMs, signal)
+      } catch (error) {
+        note(errorText(error))
+        await sleep(this.#env, retryMs, signal)
+      }
+    }
+  }
+
+  #isSkipped({ nodeId }: PlannedHost): boolean {
+    return this.#saved.skipped.includes(nodeId)
+  }
+
+  #amend(changes: (order: SavedOrder) => Partial<SavedOrder>): Promise<void> {
+    return this.#saves.run(async () => {
+      const next = { ...this.#saved, ...changes(this.#saved) }
+      await this.#host.save(next)
+      this.#saved = next
+    })
+  }
+}
+
+const keyOf = (name: string, host?: PlannedHost) => (host === undefined ? name : `${name} ${host.nodeId}`)

@@ -1,0 +1,89 @@
+import { joinedNetworks } from '../../../model/joined-networks.js'
+import { isDockerSocket } from '../../../model/docker-socket.js'
+import { declaredDataMounts } from '../../../model/local-volumes.js'
+import type { Inventories } from '../protocol.js'
+import type { ApiNetwork, ApiService, ApiTask, SwarmObjects } from '../swarm-objects.js'
+import { anonymousVolumesIn, runningTasksIn } from './homes.js'
+
+/** What the rules know about a service. */
+interface ServiceFacts extends Pick<ApiService, 'Spec'> {
+  readonly networks: readonly ApiNetwork[]
+  readonly usesMesh: boolean
+  readonly hasAnonymousVolumes: boolean
+  /** True if an active node has no task of the service, not even one that has ended. */
+  readonly skipsNodes: boolean
+}
+
+/** The rows of docs/differences.md that can break a working service, each with the test for the services that it concerns. */
+const rules: readonly (readonly [text: string, concerns: (service: ServiceFacts) => boolean])[] = [
+  [
+    "Containers see the client's address. Rules in DOCKER-USER must name the container's port, not the published one",
+    ({ usesMesh }) => usesMesh,
+  ],
+  [
+    'A published port no longer gives a task in an internal network access to the outside',
+    ({ usesMesh, networks }) => usesMesh && networks.length > 0 && networks.every(({ Internal }) => Internal),
+  ],
+  [
+    'Encrypted networks use WireGuard. Open 51820/udp and 51821/udp between the nodes',
+    ({ networks }) => networks.some(({ Options }) => Options?.['encrypted'] !== undefined),
+  ],
+  [
+    'Other containers cannot reach an address that a container adds to its interface, as keepalived does',
+    ({ Spec, networks }) =>
+      networks.length > 0 &&
+      (Spec.TaskTemplate?.ContainerSpec?.CapabilityAdd ?? []).some((name) => /NET_ADMIN|ALL/.test(name)),
+  ],
+  [
+    'New tasks start on the node that has their data, if it can run them',
+    ({ Spec }) => Spec.Mode?.Replicated !== undefined && declaredDataMounts(Spec.TaskTemplate).length > 0,
+  ],
+  [
+    'Anonymous volumes are kept now. The next update starts with empty ones, as in Docker',
+    ({ hasAnonymousVolumes }) => hasAnonymousVolumes,
+  ],
+  [
+    "The mounted Docker socket reaches Skep's API",
+    ({ Spec }) =>
+      (Spec.TaskTemplate?.ContainerSpec?.Mounts ?? []).some(({ Source = '' }) => isDockerSocket(Source)),
+  ],
+  [
+    'A port in host mode without a published number gets a new one',
+    ({ Spec }) =>
+      (Spec.EndpointSpec?.Ports ?? []).some((port) => port.PublishMode === 'host' && !port.PublishedPort),
+  ],
+  [
+    'Tasks of a lost or drained node are replaced, although the restart condition is "none"',
+    ({ Spec }) =>
+      Spec.Mode?.Replicated !== undefined && Spec.TaskTemplate?.RestartPolicy?.Condition === 'none',
+  ],
+  [
+    'A global job also runs on matching nodes that joined after its last run',
+    ({ Spec, skipsNodes }) => Spec.Mode?.GlobalJob !== undefined && skipsNodes,
+  ],
+]
+
+/** Lists what will behave differently, and for which services. */
+export function differencesOf(objects: SwarmObjects, inventories: Inventories): readonly string[] {
+  const [tasksOf, volumesOf] = [runningTasksIn(objects), anonymousVolumesIn(inventories)]
+  const services = objects.services.map((service): ServiceFacts => {
+    const { ID, Spec } = service
+    const targets = joinedNetworks(Spec).map(({ Target }) => Target)
+    const isOn = (nodeId: string) => (task: ApiTask) => task.ServiceID === ID && task.NodeID === nodeId
+    return {
+      Spec,
+      networks: objects.networks.filter(({ Id, Driver }) => Driver === 'overlay' && targets.includes(Id)),
+      usesMesh: (Spec.EndpointSpec?.Ports ?? []).some(({ PublishMode }) => PublishMode !== 'host'),
+      hasAnonymousVolumes: tasksOf(service).some((task) => volumesOf(task).length > 0),
+      get skipsNodes() {
+        return objects.nodes.some(
+          (node) => node.Spec.Availability === 'active' && !objects.tasks.some(isOn(node.ID)),
+        )
+      },
+    }
+  })
+  return rules.flatMap(([text, concerns]) => {
+    const names = services.filter(concerns).map(({ Spec }) => Spec.Name ?? '')
+    return names.length === 0 ? [] : `${names.sort().join(', ')}: ${text}`
+  })
+}

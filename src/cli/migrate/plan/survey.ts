@@ -1,0 +1,192 @@
+// Decides what an order will do, and whether it can.
+import { stopTimeoutSeconds } from '../../../worker/executor/container-config.js'
+import {
+  migrationPort,
+  type Goal,
+  type Inventories,
+  type Inventory,
+  type MigrationPlan,
+  type MigrationReport,
+  type PlannedHost,
+} from '../protocol.js'
+import { hostnameOf, isRunning, type SwarmObjects } from '../swarm-objects.js'
+import { changesSince, digestsOf } from './changes.js'
+import { differencesOf } from './differences.js'
+import { anonymousVolumesIn, findHomes, moveHomes, runningTasksIn } from './homes.js'
+import { addressOf, type DockerSwarm } from './objects.js'
+import { obstacleIf, obstaclesOf } from './obstacles.js'
+
+/** The responses of the hosts that an order concerns. */
+export interface HostResponses {
+  readonly hosts: readonly PlannedHost[]
+  readonly inventories: Inventories
+  /** Why the other hosts did not respond, by node ID. */
+  readonly failures: ReadonlyMap<string, string>
+}
+
+type PlanContent = Omit<MigrationPlan, 'id' | 'goal' | 'coordinatorId'>
+
+export const hostsOf = ({ nodes }: SwarmObjects): readonly PlannedHost[] =>
+  nodes
+    .map((node) => ({
+      nodeId: node.ID,
+      hostname: hostnameOf(node),
+      addr: addressOf(node),
+      ...(node.ManagerStatus?.Addr !== undefined && { managerAddr: node.ManagerStatus.Addr }),
+      wasActive: node.Spec.Availability === 'active',
+    }))
+    .sort((a, b) => a.hostname.localeCompare(b.hostname, 'en', { numeric: true }))
+
+export const isManager = ({ managerAddr }: PlannedHost): boolean => managerAddr !== undefined
+
+/** Whether these hosts include a majority of the swarm's managers. */
+export const hasMajority = (some: readonly PlannedHost[], all: readonly PlannedHost[]): boolean =>
+  2 * some.filter(isManager).length > all.filter(isManager).length
+
+export const count = (number: number, noun: string): string => `${number} ${noun}${number === 1 ? '' : 's'}`
+
+export function reportSwitch(swarm: DockerSwarm, responses: HostResponses, nowMs: number): MigrationReport {
+  const { objects, hidden, inventories } = swarm
+  const { nodes, services, tasks, networks, secrets, configs, unlockKey } = objects
+  const stacks = new Set(services.flatMap(({ Spec }) => Spec.Labels?.['com.docker.stack.namespace'] ?? []))
+  const logins = services.filter(({ ID }) => hidden.logins.get(ID)?.current)
+  const managers = nodes.filter(({ ManagerStatus }) => ManagerStatus !== undefined)
+  const ofHosts = reportHosts('switch', responses)
+  return {
+    ...ofHosts,
+    summary: [
+      `${count(nodes.length, 'node')} (${count(managers.length, 'manager')}), with labels and certificates`,
+      `${count(services.length, 'service')}, ${count(stacks.size, 'stack')} and ${count(logins.length, 'registry login')}`,
+      `${count(networks.length, 'network')}, ${count(secrets.length, 'secret')} and ${count(configs.length, 'config')}`,
+      `The root CA${unlockKey === '' ? '' : ', the unlock key'} and the join tokens`,
+      `${count(tasks.filter(isRunning).length, 'running task')}. Each restarts once, on its node, with its volumes but without its logs`,
+    ],
+    differences: [...differencesOf(objects, inventories), ...ofHosts.differences],
+    obstacles: [...obstaclesOf(swarm, nowMs), ...ofHosts.obstacles],
+  }
+}
+
+export function planSwitch({ objects, inventories }: DockerSwarm): PlanContent {
+  return {
+    hosts: hostsOf(objects),
+    graceSeconds: graceOf(objects),
+    digests: digestsOf(objects),
+    homes: findHomes(objects, inventories),
+  }
+}
+
+/** @param now Skep's swarm. Undefined if it does not respond, or has not been founded. */
+export function reportUndo(
+  plan: MigrationPlan,
+  now: SwarmObjects | undefined,
+  responses: HostResponses,
+): MigrationReport {
+  const { homes } = planUndo(plan, now, responses.inventories)
+  const nameOf = (id: string) => plan.hosts.find(({ nodeId }) => nodeId === id)?.hostname ?? id
+  const added = (now?.nodes ?? []).filter(({ ID }) => !plan.hosts.some(({ nodeId }) => nodeId === ID))
+  const hasSkep = [...responses.inventories.values()].some(({ phase }) => phase === 'skep')
+  const ofHosts = reportHosts('undo', responses)
+  return {
+    ...ofHosts,
+    summary: [
+      `${count(responses.hosts.length, 'node')}, with the services and settings from before the switch`,
+    ],
+    differences: homes
+      .filter(({ nodeIds }) => nodeIds.length > 0)
+      .map(({ name, nodeIds, volumes }) => {
+        const mounts = volumes.length > 0 ? ', and mounts its anonymous volumes by name' : ''
+        return `${name} gets a constraint for ${[...new Set(nodeIds)].map(nameOf).join(', ')}${mounts}`
+      }),
+    lostChanges:
+      now === undefined
+        ? ["All changes in Skep's swarm. It does not respond, so they cannot be listed"].filter(() => hasSkep)
+        : [...changesSince(plan.digests, now), ...lostVolumes(now, homes, responses.inventories)],
+    obstacles: [
+      ...added.map((node) => ({
+        problem: `Node ${hostnameOf(node)} joined after the switch, so Docker does not know it`,
+        cure: 'Move its volumes away, let it leave the swarm, and remove it with "docker node rm"',
+      })),
+      ...obstacleIf(
+        !hasMajority(responses.hosts, plan.hosts),
+        "Docker's swarm needs most of its managers",
+        'Skip fewer of them',
+      ),
+      ...ofHosts.obstacles,
+    ],
+  }
+}
+
+export function planUndo(
+  plan: MigrationPlan,
+  now: SwarmObjects | undefined,
+  inventories: Inventories,
+): PlanContent {
+  if (now === undefined) return plan
+  return { ...plan, graceSeconds: graceOf(now), homes: moveHomes(plan.homes, findHomes(now, inventories)) }
+}
+
+export function reportFinish(responses: HostResponses): MigrationReport {
+  const { hosts, inventories } = responses
+  const ofHosts = reportHosts('finish', responses)
+  const late = hosts.filter(({ nodeId }) => (inventories.get(nodeId)?.phase ?? 'skep') !== 'skep')
+  return {
+    ...ofHosts,
+    summary: [`Docker's saved swarm on ${count(hosts.length, 'host')}. Afterwards, --undo no longer works`],
+    obstacles: [
+      ...late.map(({ hostname }) => ({
+        problem: `Host ${hostname} does not run Skep`,
+        cure: 'Complete the switch with "skep migrate", or go back with "skep migrate --undo"',
+      })),
+      ...ofHosts.obstacles,
+    ],
+  }
+}
+
+function reportHosts(goal: Goal, { hosts, inventories, failures }: HostResponses): MigrationReport {
+  const each = <T>(items: (inventory: Inventory, hostname: string) => readonly T[]) =>
+    hosts.flatMap(({ nodeId, hostname }) => {
+      const inventory = inventories.get(nodeId)
+      return inventory === undefined ? [] : items(inventory, hostname)
+    })
+  const unreachable = hosts.flatMap(({ nodeId, hostname }) => {
+    const failure = failures.get(nodeId)
+    const cure =
+      goal === 'switch'
+        ? `Install Skep there, restart skepd, and open port ${migrationPort}/tcp for this manager`
+        : `Start it. If it is locked, run this command there first. If it is gone for good, add --skip ${hostname}`
+    return failure === undefined ? [] : { problem: `Host ${hostname} does not respond: ${failure}`, cure }
+  })
+  return {
+    goal,
+    summary: [],
+    differences: each(({ warnings }, name) => warnings.map((text) => `${name}: ${text}`)),
+    lostChanges: [],
+    lostContainers: each(({ lostContainers }, hostname) =>
+      lostContainers.map(({ name, reason }) => `${name} on ${hostname}: ${reason}`),
+    ),
+    obstacles: [
+      ...unreachable,
+      ...each(({ obstacles }, name) =>
+        obstacles.map(({ problem, cure }) => ({ problem: `On ${name}, ${problem}`, cure })),
+      ),
+    ],
+  }
+}
+
+/** Docker can mount an anonymous volume again only by name, which all replicas would share. */
+function lostVolumes(now: SwarmObjects, homes: MigrationPlan['homes'], inventories: Inventories) {
+  const [tasksOf, volumesOf] = [runningTasksIn(now), anonymousVolumesIn(inventories)]
+  return now.services
+    .filter(({ ID }) => homes.some(({ serviceId, volumes }) => serviceId === ID && volumes.length === 0))
+    .filter((service) => tasksOf(service).some((task) => volumesOf(task).length > 0))
+    .map(
+      ({ Spec }) => `the tasks of ${Spec.Name} get empty anonymous volumes. The old ones stay on the hosts`,
+    )
+}
+
+function graceOf({ tasks }: SwarmObjects): MigrationPlan['graceSeconds'] {
+  const seconds: Record<string, number> = {}
+  for (const { ServiceID = '', Spec } of tasks.filter(isRunning))
+    seconds[ServiceID] = Math.max(seconds[ServiceID] ?? 0, stopTimeoutSeconds({ spec: Spec }))
+  return seconds
+}

@@ -1,0 +1,105 @@
+// The port on which the hosts of a migration talk, with the certificates of their nodes.
+import Type, { type TSchema } from 'typebox'
+import {
+  certificateIdentity,
+  nodeTlsOptions,
+  parseCertificate,
+  type NodeCredentials,
+} from '../../ca/index.js'
+import type { IoEnv } from '../../env/io.js'
+import { errorText, SwarmError } from '../../model/errors.js'
+import { Shape } from '../../model/shape.js'
+import type { Spec } from '../../model/spec/index.js'
+import type { HostPort } from '../../node/addresses.js'
+import { callNode } from '../../node/cluster-port/cluster-calls.js'
+import { ClusterServer, type CallHandler } from '../../node/cluster-port/cluster-server.js'
+import { InventoryCallSchema, InventorySchema, StepCallSchema, type Inventory } from './protocol.js'
+
+/** What a host does for one coordinator. */
+export interface HostCalls {
+  inventory(args: Spec<typeof InventoryCallSchema>): Promise<Inventory>
+  /** @returns whether the step has ended. */
+  step(args: Spec<typeof StepCallSchema>): Promise<boolean>
+}
+
+const shapes = {
+  inventoryCall: new Shape(InventoryCallSchema),
+  inventory: new Shape(InventorySchema),
+  stepCall: new Shape(StepCallSchema),
+  hasEnded: new Shape(Type.Boolean()),
+}
+/** An inventory waits for dockerd, which is slow while its swarm has no leader. */
+const timeoutsMs = { inventory: 45_000, step: 30_000 }
+/** A worker is trusted less than a manager, so its response has a limit. */
+const maxResponseBytes = 16 * 1024 * 1024
+
+/**
+ * Creates the port's server. It refuses clients without a manager's certificate of this swarm.
+ * @param callsOf gets the caller's node ID, and must check that the node is still a manager.
+ */
+export function migrationServer(
+  env: IoEnv,
+  credentials: NodeCredentials,
+  callsOf: (callerId: string) => HostCalls,
+): ClusterServer {
+  const handler =
+    <S extends TSchema>(
+      shape: Shape<S>,
+      call: (calls: HostCalls, args: Spec<S>) => Promise<unknown>,
+    ): CallHandler =>
+    async (args, { sender }) => {
+      if (sender?.role !== 'manager')
+        throw new SwarmError('PermissionDenied', 'only a manager of this swarm can order a migration')
+      return call(callsOf(sender.nodeId), checked(shape, args)).catch((cause: unknown) => {
+        // The server would hide the text of other errors, but the user needs it.
+        throw cause instanceof SwarmError ? cause : new SwarmError('Unknown', errorText(cause), { cause })
+      })
+    }
+  const { clusterId } = certificateIdentity(parseCertificate(credentials.certificatePem))
+  return new ClusterServer(env, clusterId, credentials, {
+    sockets: new Map(),
+    calls: new Map([
+      ['inventory', handler(shapes.inventoryCall, (calls, args) => calls.inventory(args))],
+      ['step', handler(shapes.stepCall, (calls, args) => calls.step(args))],
+    ]),
+    roleOf: ({ role }) => role,
+  })
+}
+
+/** Returns the calls of another host, which must prove that it is the node `nodeId`. */
+export function remoteHost(
+  env: IoEnv,
+  credentials: NodeCredentials,
+  nodeId: string,
+  address: HostPort,
+): HostCalls {
+  const call = async (name: keyof HostCalls, args: object) => {
+    const options = {
+      tls: nodeTlsOptions(credentials, nodeId),
+      timeoutMs: timeoutsMs[name],
+      maxResponseBytes,
+    }
+    try {
+      return (await callNode(env, address, name, args, options)).result
+    } catch (error) {
+      if (!(error instanceof SwarmError)) throw error
+      const text = error.message.replace(
+        /^rpc error: .*desc = (?:"transport: (?:Error while dialing: )?)?|"$/g,
+        '',
+      )
+      throw new SwarmError(error.code, error.message.startsWith('rpc') ? text : error.message, {
+        cause: error,
+      })
+    }
+  }
+  return {
+    inventory: async (args) => checked(shapes.inventory, await call('inventory', args)),
+    step: async (args) => checked(shapes.hasEnded, await call('step', args)),
+  }
+}
+
+/** @throws {SwarmError} InvalidArgument. */
+export function checked<S extends TSchema>(shape: Shape<S>, value: unknown): Spec<S> {
+  if (shape.validate(value)) return value as Spec<S>
+  throw new SwarmError('InvalidArgument', `a message has an unknown format${shape.errors(value)}`)
+}

@@ -1,0 +1,24 @@
+import { createInterface } from 'node:readline/promises'
+import { Writable } from 'node:stream'
+
+/**
+ * Asks the user on the terminal.
+ * @param alternative says what to do without a terminal.
+ * @throws {Error} if there is no terminal, or the user ends the input.
+ */
+export async function ask(question: string, alternative: string, { isSecret = false } = {}): Promise<string> {
+  if (!process.stdin.isTTY) throw new Error(`there is no terminal to ask on: ${alternative}`)
+  const output = isSecret ? new Writable({ write: (_chunk, _encoding, done) => done() }) : process.stderr
+  const lines = createInterface({ input: process.stdin, output, terminal: true })
+  const closed = new AbortController()
+  lines.once('close', () => closed.abort())
+  if (isSecret) process.stderr.write(question)
+  try {
+    return (await lines.question(question, { signal: closed.signal })).trim()
+  } catch (cause) {
+    throw new Error('cancelled', { cause })
+  } finally {
+    lines.close()
+    if (isSecret) process.stderr.write('\n')
+  }
+}

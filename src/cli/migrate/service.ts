@@ -1,0 +1,157 @@
+import { isDeepStrictEqual } from 'node:util'
+import { certificateIdentity, parseCertificate, type NodeCredentials } from '../../ca/index.js'
+import { inTime } from '../../env/deadline.js'
+import { SerialQueue } from '../../env/serial-queue.js'
+import { errorText, hasCode, SwarmError } from '../../model/errors.js'
+import type { ClusterServer } from '../../node/cluster-port/cluster-server.js'
+import { Coordinator } from './coordinator.js'
+import { readDockerAddresses } from './docker-state/node-files.js'
+import { readInfo, type HostContext } from './host/context.js'
+import { takeInventory } from './host/inventory.js'
+import { readJournal } from './host/journal.js'
+import { StepRunner } from './host/step-runner.js'
+import { hostSteps, unlock } from './host/steps.js'
+import { isManager } from './plan/survey.js'
+import { migrationServer, remoteHost, type HostCalls } from './port.js'
+import { migrationPort, type MigrationStatus, type PlannedHost } from './protocol.js'
+
+/** Limits the wait for skepd's list of managers, which the journal's list can replace. */
+const infoTimeoutMs = 5000
+
+/** One host's part of a migration. It takes orders on the migration's port, and coordinates those of its own user. */
+export class MigrationService {
+  readonly coordinator: Coordinator
+  readonly #host: HostContext
+  readonly #runner: StepRunner
+  readonly #refreshes = new SerialQueue()
+  #credentials: NodeCredentials | 'locked' | undefined
+  #server: ClusterServer | undefined
+
+  constructor(host: HostContext) {
+    this.#host = host
+    this.#runner = new StepRunner(host.env, {
+      currentPlan: () => this.#journal?.plan,
+      managerIds: () => this.#managerIds(),
+      perform: async (step, plan) => {
+        if (plan.coordinatorId !== (await this.#ownNodeId())) await this.coordinator.resign()
+        await hostSteps[step](host, plan)
+      },
+    })
+    this.coordinator = new Coordinator(host, {
+      ownNodeId: () => this.#ownNodeId(),
+      callsOf: (other) => this.#callsOf(other),
+    })
+  }
+
+  /** Continues the order on disk. Without one, deletes what an interrupted attempt has staged. */
+  async start(): Promise<void> {
+    const { env, settings } = this.#host
+    if (!this.coordinator.resume() && this.#journal === undefined) await env.files.remove(settings.folder)
+  }
+
+  /** False if this host is not in Docker's swarm, and has no migration to finish. */
+  get isNeeded(): boolean {
+    const { env, settings, folders } = this.#host
+    return (
+      env.files.list(settings.folder).length > 0 ||
+      readDockerAddresses(env.files, folders.docker) !== undefined
+    )
+  }
+
+  async status(): Promise<MigrationStatus> {
+    if (typeof this.#credentials !== 'object') await this.refresh()
+    const { progress } = this.coordinator
+    return { isLocked: this.#credentials === 'locked', ...(progress !== undefined && { progress }) }
+  }
+
+  /** Opens this manager's keys, and unlocks its daemon. @throws {SwarmError} Unauthenticated for a wrong key. */
+  async unlock(key: string): Promise<void> {
+    const { env, keys, folders, dockerd, skepd } = this.#host
+    await keys.unlock(key)
+    await this.refresh()
+    // The daemon responds only when its swarm has a leader, which may need the other hosts first.
+    unlock(this.#host, folders.isSaved ? skepd : dockerd).catch((error: unknown) =>
+      env.log.warn({ err: errorText(error) }, 'could not unlock the daemon'),
+    )
+  }
+
+  /** Reads the node's certificate again, because the daemons renew it. Opens the port once there is one. */
+  refresh(): Promise<void> {
+    return this.#refreshes.run(async () => {
+      const before = this.#credentials
+      const credentials = await this.#host.keys.credentials()
+      // A host that has just left the migration keeps its credentials, to tell the coordinator so.
+      this.#credentials = typeof credentials !== 'object' && typeof before === 'object' ? before : credentials
+      if (typeof credentials !== 'object') return
+      if (this.#server === undefined) await this.#listen(credentials)
+      else if (!isDeepStrictEqual(textsOf(before), textsOf(credentials)))
+        this.#server.setCredentials(credentials)
+    })
+  }
+
+  async #listen(credentials: NodeCredentials): Promise<void> {
+    const server = migrationServer(this.#host.env, credentials, (callerId) => this.#callsFor(callerId))
+    // `::` also accepts IPv4, but fails on a host without IPv6.
+    await server
+      .listen({ host: '::', port: migrationPort })
+      .catch(() => server.listen({ host: '0.0.0.0', port: migrationPort }))
+    this.#server = server
+  }
+
+  #callsFor(callerId: string): HostCalls {
+    return {
+      inventory: async ({ goal, unlockKeys }) => {
+        await this.#runner.requireManager(callerId)
+        for (const key of unlockKeys) {
+          await this.#host.keys.unlock(key).catch((error: unknown) => {
+            if (!hasCode(error, 'Unauthenticated')) throw error
+          })
+        }
+        return takeInventory(this.#host, goal)
+      },
+      step: ({ step, plan }) => this.#runner.run(callerId, step, plan),
+    }
+  }
+
+  async #callsOf({ nodeId, addr }: PlannedHost): Promise<HostCalls> {
+    const ownId = await this.#ownNodeId()
+    if (nodeId === ownId) return this.#callsFor(ownId)
+    return remoteHost(this.#host.env, await this.#ownCredentials(), nodeId, {
+      host: addr,
+      port: migrationPort,
+    })
+  }
+
+  /** Asks the daemon that runs this host's swarm. In the middle of a migration, only the journal knows the managers. */
+  async #managerIds(): Promise<readonly string[]> {
+    const { env, dockerd, skepd } = this.#host
+    const journal = this.#journal
+    const ownId = await this.#ownNodeId()
+    const info = await (journal === undefined
+      ? readInfo(dockerd)
+      : inTime(env, infoTimeoutMs, readInfo(skepd)).catch(() => undefined))
+    const live = (info?.Swarm.RemoteManagers ?? []).map(({ NodeID }) => NodeID)
+    const planned = (journal?.plan.hosts ?? []).filter(isManager).map(({ nodeId }) => nodeId)
+    // Root on this host needs no permission from others.
+    return [ownId, ...(live.length > 0 ? live : planned)]
+  }
+
+  async #ownCredentials(): Promise<NodeCredentials> {
+    if (typeof this.#credentials !== 'object') await this.refresh()
+    if (typeof this.#credentials === 'object') return this.#credentials
+    const reason =
+      this.#credentials === 'locked' ? 'is locked: run "skep migrate" to give it the key' : 'is in no swarm'
+    throw new SwarmError('FailedPrecondition', `this host ${reason}`)
+  }
+
+  async #ownNodeId(): Promise<string> {
+    return certificateIdentity(parseCertificate((await this.#ownCredentials()).certificatePem)).nodeId
+  }
+
+  get #journal() {
+    return readJournal(this.#host.env.files, this.#host.settings.folder)
+  }
+}
+
+const textsOf = (credentials: NodeCredentials | 'locked' | undefined) =>
+  typeof credentials === 'object' ? [credentials.certificatePem, credentials.rootPem] : []

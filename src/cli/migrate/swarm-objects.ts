@@ -1,0 +1,190 @@
+// The objects of a swarm as the API shows them. Docker and Skep use the same shapes.
+import Type, { type Static, type TProperties, type TSchema } from 'typebox'
+import { joinedNetworks } from '../../model/joined-networks.js'
+import { Shape } from '../../model/shape.js'
+import {
+  ConfigSpecSchema,
+  EndpointSpecSchema,
+  GenericResourceSchema,
+  NetworkSpecSchema,
+  NodeDescriptionSchema,
+  NodeSpecSchema,
+  PortConfigSchema,
+  SecretSpecSchema,
+  ServiceSpecSchema,
+  SwarmSpecSchema,
+  TaskSpecSchema,
+  type Spec,
+} from '../../model/spec/index.js'
+import { stringMap } from '../../model/spec/schema.js'
+import { filtersQuery, tolerating, type DockerApi } from './docker-api.js'
+
+const text = Type.String()
+const integer = Type.Integer({ format: 'int64' })
+/** A struct whose fields Go omits if they are empty. */
+const partial = <P extends TProperties>(fields: P) => Type.Partial(Type.Object(fields))
+const optional = <P extends TProperties>(fields: P) => partial(fields).properties
+const VersionSchema = partial({ Index: integer })
+const head = { ID: text, Version: VersionSchema, CreatedAt: text, UpdatedAt: text }
+
+const SwarmSchema = Type.Object({
+  ...head,
+  Spec: SwarmSpecSchema,
+  TLSInfo: Type.Object({ TrustRoot: text }),
+  RootRotationInProgress: Type.Boolean(),
+  JoinTokens: Type.Object({ Worker: text, Manager: text }),
+  ...optional({ DefaultAddrPool: Type.Array(text), SubnetSize: integer, DataPathPort: integer }),
+})
+
+const NodeSchema = Type.Object({
+  ...head,
+  Spec: NodeSpecSchema,
+  Description: NodeDescriptionSchema,
+  Status: partial({ State: text, Addr: text }),
+  ManagerStatus: Type.Optional(partial({ Reachability: text, Addr: text })),
+})
+
+const ServiceSchema = Type.Object({
+  ...head,
+  Spec: ServiceSpecSchema,
+  ...optional({
+    PreviousSpec: ServiceSpecSchema,
+    Endpoint: partial({
+      Spec: EndpointSpecSchema,
+      Ports: Type.Array(PortConfigSchema),
+      VirtualIPs: Type.Array(partial({ NetworkID: text, Addr: text })),
+    }),
+    UpdateStatus: partial({ State: text, StartedAt: text, CompletedAt: text, Message: text }),
+    JobStatus: partial({ JobIteration: VersionSchema, LastExecution: text }),
+  }),
+})
+
+const AttachedNetworkSchema = Type.Object({
+  ID: text,
+  Spec: partial({
+    DriverConfiguration: partial({ Options: stringMap() }),
+    IPAMOptions: partial({ Configs: Type.Array(partial({ Subnet: text, Range: text, Gateway: text })) }),
+  }),
+})
+
+const TaskSchema = Type.Object({
+  ...head,
+  Spec: TaskSpecSchema,
+  DesiredState: text,
+  Status: Type.Object({
+    State: text,
+    Timestamp: text,
+    ...optional({
+      Message: text,
+      Err: text,
+      ContainerStatus: partial({ ContainerID: text, PID: integer, ExitCode: integer }),
+    }),
+  }),
+  ...optional({
+    ServiceID: text,
+    Slot: integer,
+    NodeID: text,
+    NetworksAttachments: Type.Array(
+      Type.Object({ Network: AttachedNetworkSchema, Addresses: Type.Optional(Type.Array(text)) }),
+    ),
+    GenericResources: Type.Array(GenericResourceSchema),
+    JobIteration: VersionSchema,
+  }),
+})
+
+const NetworkSchema = Type.Object({ Id: text, Created: text, ...NetworkSpecSchema.properties })
+const SecretSchema = Type.Object({ ...head, Spec: SecretSpecSchema })
+const ConfigSchema = Type.Object({ ...head, Spec: ConfigSpecSchema })
+
+export type ApiNode = Spec<typeof NodeSchema>
+export type ApiService = Spec<typeof ServiceSchema>
+export type ApiTask = Spec<typeof TaskSchema>
+export type ApiNetwork = Spec<typeof NetworkSchema>
+
+export interface SwarmObjects {
+  readonly swarm: Spec<typeof SwarmSchema>
+  /** `SWMKEY-1-…`, or empty without autolock. */
+  readonly unlockKey: string
+  readonly nodes: readonly ApiNode[]
+  readonly services: readonly ApiService[]
+  readonly tasks: readonly ApiTask[]
+  readonly networks: readonly ApiNetwork[]
+  /** The swarm's counterparts of `host` and `bridge`, if a spec names them. Lists omit them. */
+  readonly predefinedNetworks: readonly ApiNetwork[]
+  readonly secrets: readonly Spec<typeof SecretSchema>[]
+  readonly configs: readonly Spec<typeof ConfigSchema>[]
+}
+
+const listOf = <S extends TSchema>(schema: S) => new Shape(Type.Array(schema))
+const shapes = {
+  swarm: new Shape(SwarmSchema),
+  unlockKey: new Shape(Type.Object({ UnlockKey: text })),
+  node: new Shape(NodeSchema),
+  nodes: listOf(NodeSchema),
+  services: listOf(ServiceSchema),
+  tasks: listOf(TaskSchema),
+  network: new Shape(NetworkSchema),
+  networks: listOf(NetworkSchema),
+  secrets: listOf(SecretSchema),
+  configs: listOf(ConfigSchema),
+}
+
+type Filters = Parameters<typeof filtersQuery>[0]
+
+export const readNode = (api: DockerApi, id: string): Promise<ApiNode> => api.get(`/nodes/${id}`, shapes.node)
+
+export const readNodes = (api: DockerApi): Promise<readonly ApiNode[]> => api.get('/nodes', shapes.nodes)
+
+export const readServices = (api: DockerApi, filters: Filters = {}): Promise<readonly ApiService[]> =>
+  api.get(`/services?${filtersQuery(filters)}`, shapes.services)
+
+export const readTasks = (api: DockerApi, filters: Filters = {}): Promise<readonly ApiTask[]> =>
+  api.get(`/tasks?${filtersQuery(filters)}`, shapes.tasks)
+
+export const readUnlockKey = async (api: DockerApi): Promise<string> =>
+  (await api.get('/swarm/unlockkey', shapes.unlockKey)).UnlockKey
+
+/** Reads all objects from a manager. @throws like `DockerApi.get`. */
+export async function readSwarmObjects(api: DockerApi): Promise<SwarmObjects> {
+  const swarm = await api.get('/swarm', shapes.swarm)
+  const [unlockKey, nodes, services, tasks, all, secrets, configs] = await Promise.all([
+    readUnlockKey(api),
+    readNodes(api),
+    readServices(api),
+    readTasks(api),
+    api.get('/networks', shapes.networks),
+    api.get('/secrets', shapes.secrets),
+    api.get('/configs', shapes.configs),
+  ])
+  const networks = all.filter(({ Scope }) => Scope === 'swarm')
+  const specs = services.flatMap(({ Spec, PreviousSpec = {} }) => [Spec, PreviousSpec])
+  const unlisted = new Set(specs.flatMap(joinedNetworks).flatMap(({ Target }) => Target ?? []))
+  for (const { Id } of networks) unlisted.delete(Id)
+  const found: (Static<typeof NetworkSchema> | undefined)[] = await Promise.all(
+    // A previous spec may name a network that was removed.
+    [...unlisted].map((id) => tolerating([404], api.get(`/networks/${id}?scope=swarm`, shapes.network))),
+  )
+  const predefinedNetworks = found.filter((network) => network !== undefined)
+  return { swarm, unlockKey, nodes, services, tasks, networks, predefinedNetworks, secrets, configs }
+}
+
+export const hostnameOf = ({ ID, Description }: ApiNode): string => Description.Hostname ?? ID
+
+export const isRunning = ({ Status, DesiredState }: ApiTask): boolean =>
+  Status.State === 'running' && ['running', 'complete'].includes(DesiredState)
+
+/** Changes the availability of those of these nodes that are `from`. */
+export async function setAvailability(
+  api: DockerApi,
+  nodeIds: readonly string[] | 'all',
+  [from, to]: readonly ['active', 'pause'] | readonly ['pause', 'active'],
+): Promise<void> {
+  const chosen = (await readNodes(api)).filter(
+    ({ ID, Spec }) => Spec.Availability === from && (nodeIds === 'all' || nodeIds.includes(ID)),
+  )
+  await Promise.all(
+    chosen.map(({ ID, Version, Spec }) =>
+      api.send('POST', `/nodes/${ID}/update?version=${Version.Index}`, { ...Spec, Availability: to }),
+    ),
+  )
+}

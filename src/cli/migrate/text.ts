@@ -1,0 +1,66 @@
+import { table } from '../table.js'
+import type { Goal, MigrationProgress, MigrationReport } from './protocol.js'
+
+interface GoalTexts {
+  readonly summary: string
+  readonly question: string
+  readonly done: string
+}
+
+export const goalTexts: Readonly<Record<Goal, GoalTexts>> = {
+  switch: {
+    summary: 'Moves from Docker to Skep',
+    question: 'Switch all hosts now? Docker and all containers restart.',
+    done: 'Skep runs the swarm. To go back, run "skep migrate --undo". To stay, run "skep migrate --finish".',
+  },
+  undo: {
+    summary: 'Returns to Docker',
+    question: 'Return all hosts to Docker now?',
+    done: 'Docker runs the swarm.',
+  },
+  finish: {
+    summary: 'Will be deleted',
+    question: 'Delete it now?',
+    done: 'The migration is finished.',
+  },
+}
+
+export function reportText(report: MigrationReport): string {
+  const { goal, summary, differences, lostChanges, lostContainers, obstacles } = report
+  const section = (title: string, items: readonly string[]) =>
+    items.length === 0 ? [] : [[`${title}:`, ...items.map((item) => `  - ${item}`)].join('\n')]
+  return [
+    ...section(goalTexts[goal].summary, summary),
+    ...section('Will be different', differences),
+    ...section('Will be lost', lostChanges),
+    ...section('Containers that will not return', lostContainers),
+    ...section(
+      'Obstacles',
+      obstacles.map(({ problem, cure }) => `${problem}\n    ${cure}`),
+    ),
+  ].join('\n\n')
+}
+
+/** Returns one line for each host. */
+export const progressLines = ({ hosts }: MigrationProgress): readonly string[] =>
+  table(
+    hosts.map(({ hostname, state, problem }) => [
+      hostname,
+      problem === undefined ? state : `${state}; retrying after: ${problem}`,
+    ]),
+  )
+
+/** Returns a function that shows lines. It overwrites them on a terminal, and otherwise prints those that changed. */
+export function linesDisplay(out: NodeJS.WriteStream): (lines: readonly string[]) => void {
+  let shown: readonly string[] = []
+  return (lines) => {
+    const changed = lines.filter((line, at) => line !== shown[at])
+    if (changed.length === 0) return
+    // The cursor cannot move up beyond the top of the screen.
+    if (out.isTTY && lines.length < out.rows) {
+      const up = shown.length === 0 ? '' : `\u001b[${shown.length}A`
+      out.write(up + lines.map((line) => `\r\u001b[K${line.slice(0, out.columns - 1)}\n`).join(''))
+    } else out.write(changed.map((line) => `${line}\n`).join(''))
+    shown = lines
+  }
+}

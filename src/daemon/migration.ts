@@ -1,0 +1,60 @@
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { sleep, type Env } from '../env/env.js'
+import { errorText } from '../model/errors.js'
+import type { Node } from '../node/node.js'
+import type { NodeNetwork } from '../worker/dataplane/node-network.js'
+import type { DockerEngine } from '../worker/engine/index.js'
+import { mountsFolder, upstreamSocket } from '../worker/executor/socket-mounts/sources.js'
+import type { DaemonConfig } from './config.js'
+
+const retryMs = 1000
+
+interface DaemonParts {
+  readonly engine: DockerEngine
+  readonly network: NodeNetwork | undefined
+  readonly node: Node
+}
+
+/**
+ * Starts the service behind `skep migrate` if the engine is in Docker's swarm mode, or if a migration is not finished.
+ * On other hosts, skepd never loads that code.
+ * @returns a function that ends the wait for the engine.
+ */
+export function offerMigration(
+  env: Env,
+  config: DaemonConfig,
+  { engine, network, node }: DaemonParts,
+): () => void {
+  const { dataRoot, hostname, genericResources } = config
+  const folder = join(dataRoot, 'migration')
+  const stopping = new AbortController()
+
+  async function isNeeded(): Promise<boolean> {
+    if (existsSync(folder)) return true
+    while (node.status().state === 'inactive') {
+      // At boot, the engine starts after skepd.
+      const isInSwarmMode = await engine.isInSwarmMode().catch(() => undefined)
+      if (isInSwarmMode === true)
+        env.log.info({}, `the engine is in Docker's swarm mode; waiting for "skep migrate"`)
+      if (isInSwarmMode !== undefined) return isInSwarmMode
+      await sleep(env, retryMs, stopping.signal)
+    }
+    return false
+  }
+
+  async function offer(): Promise<void> {
+    if (!(await isNeeded())) return
+    const { launchMigrationService } = await import('../cli/migrate/launch.js')
+    const { problem } = network?.description ?? {}
+    const skepdSocket = join(dataRoot, mountsFolder, upstreamSocket)
+    const settings = { dataRoot, folder, skepdSocket, hostname, genericResources }
+    await launchMigrationService({ ...settings, ...(problem !== undefined && { networkProblem: problem }) })
+  }
+
+  offer().catch((error: unknown) => {
+    if (!stopping.signal.aborted)
+      env.log.error({ err: errorText(error) }, 'could not start the migration service')
+  })
+  return () => stopping.abort()
+}
