@@ -11,6 +11,7 @@ import { hostFlags, measureHost } from './host/suite.js'
 import { reportOf } from './lib/report.js'
 import { below, formatRow, header, type Row } from './lib/table.js'
 import { measureLimits } from './limits.js'
+import { measureMigration } from './migrate.js'
 import { measureNetworkControl } from './network-control.js'
 import { measureSimulatedNodes } from './simulated-nodes.js'
 import { measureStart } from './start.js'
@@ -48,6 +49,7 @@ const suites: Readonly<Record<string, () => Promise<void>>> = {
     for (const row of await measureNetworkControl(env)) onRow(row)
     await printThroughput()
   },
+  migrate: () => measureMigration(onRow),
   // This suite prints its own table.
   host: async () => {
     rows.push(...(await measureHost(values)))

@@ -1,23 +1,35 @@
 import { execFile, spawnSync } from 'node:child_process'
-import { existsSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
+import { cpSync, existsSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { cacheFolder } from './cache.js'
 import { removeCgroups } from './cgroups.js'
+import { currentDockerUsr } from './current-docker.js'
 import { DaemonProcess } from './daemon-process.js'
 import { cgroupParent } from './dockerd.js'
 import { eventually } from './eventually.js'
 import { online } from './sandbox.js'
+import type { Switch } from './switch.js'
 
 const execute = promisify(execFile)
 
-/** `bookworm` is Debian 12, and `trixie` is Debian 13. */
-const suite = process.env['SKEP_TEST_DEBIAN'] ?? 'trixie'
+export interface DebianOptions {
+  /** `bookworm` is Debian 12 with Docker 20.10, and `trixie` is Debian 13. */
+  readonly suite?: string
+  /** Replaces Debian 13's engine with the current one. */
+  readonly currentDocker?: boolean
+  /** Connects the system to a switch, as `host-N` with the address 10.201.0.N. By default, it is alone. */
+  readonly port?: { readonly at: Switch; readonly number: number }
+}
+
+const defaultSuite = process.env['SKEP_TEST_DEBIAN'] ?? 'trixie'
 /** The cached Debian installation. It takes a minute to create, and uses 470 MB. */
-const installed = () => join(cacheFolder(), `debian-${suite}`)
-const docker = suite === 'bookworm' ? 'docker.io' : 'docker.io,docker-cli'
-const packages = `systemd,dbus,${docker},iptables,iproute2,nftables,conntrack,procps`
+const installed = (suite: string) => join(cacheFolder(), `debian-${suite}`)
+const enginePrograms = [
+  ...['dockerd', 'docker-proxy', 'runc'].map((name) => `sbin/${name}`),
+  ...['containerd', 'containerd-shim-runc-v2'].map((name) => `bin/${name}`),
+]
 
 /** Joins the cgroup $1 in every hierarchy, so that systemd sees and changes only what is below it. */
 const isolate = `
@@ -29,10 +41,13 @@ for tree in /sys/fs/cgroup /sys/fs/cgroup/*; do
   done
   echo $$ >$tree/$1/cgroup.procs
 done
-exec unshare --mount --propagation slave --pid --fork --kill-child --net --uts --ipc --cgroup sh -euc "$2" sh "$3" "$4"
+exec unshare --mount --propagation slave --pid --fork --kill-child --net --uts --ipc --cgroup sh -euc "$2" sh "$3" "$4" "$5"
 `
 
-/** Boots Debian's systemd on the files in $1, and keeps its changes in $2. All mounts vanish with the namespace. */
+/**
+ * Boots Debian's systemd on the files in $1, and keeps its changes in $2. $3 is its port on a switch, if any.
+ * All mounts vanish with the namespace.
+ */
 const boot = `
 mount --bind "$2" /mnt
 mkdir -p /mnt/upper /mnt/work /mnt/root /mnt/docker
@@ -57,14 +72,22 @@ done
 mkdir dev/pts dev/shm old
 mount -t devpts -o newinstance,ptmxmode=0666 devpts dev/pts
 ln -s pts/ptmx dev/ptmx
-echo debian >etc/hostname
 # The kernel belongs to the machine outside.
 ln -sf /dev/null etc/systemd/system/systemd-modules-load.service
 ip link set lo up
-ip link add eth0 type veth peer name eth0peer
-ip addr add 10.200.0.2/24 dev eth0
-ip link set eth0 up
-ip link set eth0peer up
+if [ -z "$3" ]; then
+  echo debian >etc/hostname
+  ip link add eth0 type veth peer name eth0peer
+  ip addr add 10.200.0.2/24 dev eth0
+  ip link set eth0 up
+  ip link set eth0peer up
+else
+  echo "host-$3" >etc/hostname
+  echo unplugged
+  until ip link set eth0 up 2>/dev/null; do sleep 0.02; done
+  ip addr add "10.201.0.$3/24" dev eth0
+  ip route add default via 10.201.0.254
+fi
 pivot_root . old
 umount --lazy old
 rmdir old
@@ -75,24 +98,27 @@ exec /lib/systemd/systemd
 /** A fresh Debian with Docker, booted in its own namespaces, so that it leaves nothing on the host. Needs `debian`. */
 export class Debian {
   readonly #dir = mkdtempSync(join(tmpdir(), 'skep-debian-'))
-  #process = this.#spawn()
+  readonly #suite: string
+  readonly #port: DebianOptions['port']
+  #process: DaemonProcess
 
-  private constructor() {}
-
-  #spawn(): DaemonProcess {
-    const line = ['--pdeathsig', 'KILL', 'sh', '-euc', isolate, 'sh']
-    return new DaemonProcess('debian', 'setpriv', [
-      ...line,
-      cgroupParent(this.#dir),
-      boot,
-      installed(),
-      this.#dir,
-    ])
+  private constructor(suite: string, { currentDocker, port }: DebianOptions) {
+    this.#suite = suite
+    this.#port = port
+    for (const path of currentDocker === true ? enginePrograms : [])
+      cpSync(join(currentDockerUsr(), path), join(this.#dir, 'upper/usr', path))
+    this.#process = this.#spawn()
   }
 
-  static async boot(): Promise<Debian> {
-    if (!existsSync(installed())) install()
-    const debian = new Debian()
+  #spawn(): DaemonProcess {
+    const line = ['--pdeathsig', 'KILL', 'sh', '-euc', isolate, 'sh', cgroupParent(this.#dir), boot]
+    const args = [installed(this.#suite), this.#dir, String(this.#port?.number ?? '')]
+    return new DaemonProcess('debian', 'setpriv', [...line, ...args])
+  }
+
+  static async boot({ suite = defaultSuite, ...options }: DebianOptions = {}): Promise<Debian> {
+    if (!existsSync(installed(suite))) install(suite)
+    const debian = new Debian(suite, options)
     try {
       await debian.#booted()
       return debian
@@ -102,9 +128,17 @@ export class Debian {
     }
   }
 
-  /** Ends all processes at once, as a power cut does, and boots again. */
+  /** Ends all processes at once, as a power cut does. */
+  async cutPower(): Promise<void> {
+    if (this.#process.running) this.#port?.at.disconnect(this.#port.number)
+    this.#process.signal('SIGKILL')
+    await this.#process.exit()
+    await removeCgroups(cgroupParent(this.#dir))
+  }
+
+  /** Cuts the power, and boots again. */
   async reboot(): Promise<void> {
-    await this.#halt()
+    await this.cutPower()
     this.#process = this.#spawn()
     await this.#booted()
   }
@@ -116,6 +150,10 @@ export class Debian {
   }
 
   async #booted(): Promise<void> {
+    if (this.#port !== undefined) {
+      await eventually('Debian to ask for its link', () => this.#process.log().includes('unplugged'))
+      this.#port.at.connect(this.#port.number, this.#initPid)
+    }
     await eventually('Debian to boot', async () => {
       this.#process.assertRunning()
       return (await this.run('systemctl is-system-running')).startsWith('running')
@@ -139,14 +177,8 @@ export class Debian {
   }
 
   async stop(): Promise<void> {
-    await this.#halt()
+    await this.cutPower()
     rmSync(this.#dir, { recursive: true })
-  }
-
-  async #halt(): Promise<void> {
-    this.#process.signal('SIGKILL')
-    await this.#process.exit()
-    await removeCgroups(cgroupParent(this.#dir))
   }
 
   get #initPid(): number {
@@ -154,11 +186,13 @@ export class Debian {
   }
 }
 
-function install(): void {
-  const part = mkdtempSync(`${installed()}-`)
+function install(suite: string): void {
+  const docker = suite === 'bookworm' ? 'docker.io' : 'docker.io,docker-cli'
+  const packages = `systemd,dbus,${docker},iptables,iproute2,nftables,conntrack,procps`
+  const part = mkdtempSync(`${installed(suite)}-`)
   const done = spawnSync(...online('mmdebstrap', '--variant=apt', `--include=${packages}`, suite, part), {
     encoding: 'utf8',
   })
   if (done.status !== 0) throw new Error(`mmdebstrap: ${done.stderr}`)
-  renameSync(part, installed())
+  renameSync(part, installed(suite))
 }

@@ -1,0 +1,48 @@
+import assert from 'node:assert/strict'
+import type { Debian } from '../lib/debian.js'
+import { request } from '../lib/http-client.js'
+
+/** The fields that a migration changes, by list. docs/migrate.md names them too. */
+const changedFields: Readonly<Record<string, readonly RegExp[]>> = {
+  '/swarm': [],
+  '/nodes': [/^ManagerStatus\.Leader$/, /^Description\.Engine\.Plugins$/],
+  '/services': [],
+  '/tasks': [/^Status\.(Timestamp|ContainerStatus|PortStatus)$/, /^Volumes$/],
+  '/networks?filters={"scope":["swarm"]}': [/^Created$/, /^Containers$/],
+  '/secrets': [],
+  '/configs': [],
+}
+const changedEverywhere = [/(^|\.)(Version|UpdatedAt)$/, /\.vxlanid_list$/]
+
+/** Reads all objects of the swarm as lines of `LIST ID FIELD = VALUE`, without the fields that a migration changes. */
+export async function apiFields(host: Debian, apiVersion: string): Promise<readonly string[]> {
+  const read = async ([path, fields]: [string, readonly RegExp[]]) => {
+    const socketPath = host.path('run/docker.sock')
+    const reply = await request({ socketPath }, 'GET', encodeURI(`/v${apiVersion}${path}`))
+    const objects = [reply.json()].flat() as { readonly ID?: string; readonly Id?: string }[]
+    return objects.flatMap((object) =>
+      linesOf(object, [...fields, ...changedEverywhere]).map(
+        (line) => `${path.replace(/\?.*/, '')} ${object.ID ?? object.Id} ${line}`,
+      ),
+    )
+  }
+  return (await Promise.all(Object.entries(changedFields).map(read))).flat()
+}
+
+export function assertSameFields(actual: readonly string[], expected: readonly string[]): void {
+  const only = (these: readonly string[], others: readonly string[], sign: string) =>
+    these.filter((line) => !others.includes(line)).map((line) => `${line} (${sign})`)
+  const differences = [...only(expected, actual, 'before'), ...only(actual, expected, 'after')].sort()
+  assert.ok(differences.length === 0, differences.join('\n'))
+}
+
+/** Times have milliseconds. An empty list or object counts as absent, as it does for a client in Go. */
+function linesOf(value: unknown, changed: readonly RegExp[], path = ''): readonly string[] {
+  if (value === null || changed.some((pattern) => pattern.test(path))) return []
+  if (typeof value === 'object')
+    return Object.entries(value).flatMap(([name, field]) =>
+      linesOf(field, changed, path === '' ? name : `${path}.${name}`),
+    )
+  const isTime = typeof value === 'string' && /^\d{4}-.*Z$/.test(value)
+  return [`${path} = ${JSON.stringify(isTime ? new Date(value) : value)}`]
+}
