@@ -54,7 +54,7 @@ const before: Readonly<Record<string, string>> = {
     sed -i s/1.27/1.28/ compose.yaml`,
   'docs/hosts.md': addNode2,
   'docs/metrics.md': 'docker swarm init && docker service create -d --name web --replicas 3 busybox',
-  'docs/migrate.md': `docker swarm init
+  'docs/migrate-by-hand.md': `docker swarm init
     echo abc | docker config create site.yml -`,
   'docs/moving-volumes.md': `${addNode2}
     docker node update --availability pause node-2`,
@@ -109,6 +109,7 @@ const notRun: Readonly<Record<string, readonly string[]>> = {
   ],
   'changes /usr/local/bin': ['dockerd'],
   'needs systemd or a firewall': ['systemctl', 'ufw', 'firewall-cmd'],
+  'migrate/docker-28': ['sudo skep migrate'],
   'e2e/packages': [
     'apt install',
     'dnf install',
