@@ -6,8 +6,9 @@ import { request } from '../lib/http-client.js'
 const changedFields: Readonly<Record<string, readonly RegExp[]>> = {
   '/swarm': [],
   '/nodes': [/^ManagerStatus\.Leader$/, /^Description\.Engine\.Plugins$/],
-  '/services': [],
-  '/tasks': [/^Status\.(Timestamp|ContainerStatus|PortStatus)$/, /^Volumes$/],
+  // Docker leaves this copy of the spec empty if the service has no port and no virtual IP.
+  '/services': [/^Endpoint\.Spec\.Mode$/],
+  '/tasks': [/^Status\.(Timestamp|ContainerStatus|PortStatus)$/, /^Volumes$/, /\.IPAMOptions\.Driver\.Name$/],
   '/networks?filters={"scope":["swarm"]}': [/^Created$/, /^Containers$/],
   '/secrets': [],
   '/configs': [],
