@@ -1,16 +1,29 @@
 import { groupBy } from '../../../env/group-by.js'
 import { declaredDataMounts, withNamedVolumes } from '../../../model/local-volumes.js'
+import type { FormerContainer } from '../../../model/objects.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import type { Inventories, MigrationPlan, ServiceHome } from '../protocol.js'
 import { isRunning, type ApiService, type ApiTask, type SwarmObjects } from '../swarm-objects.js'
 
+/**
+ * Returns a function that finds a task's container. Only the task's own host counts, or a worker could choose the image
+ * and the volumes of a task on a manager.
+ */
+export function containersIn(inventories: Inventories): (task: ApiTask) => FormerContainer {
+  const containers = new Map(
+    [...inventories].flatMap(([nodeId, { taskContainers }]) =>
+      taskContainers.map(({ taskId, ...container }) => [`${nodeId} ${taskId}`, container]),
+    ),
+  )
+  return ({ NodeID, ID }) => containers.get(`${NodeID} ${ID}`) ?? { volumes: [] }
+}
+
 /** Returns a function that finds the anonymous volumes of a task's container. */
 export function anonymousVolumesIn(inventories: Inventories): (task: ApiTask) => ServiceHome['volumes'] {
-  const containers = [...inventories.values()].flatMap(({ taskContainers }) => taskContainers)
-  const byTask = new Map(containers.map(({ taskId, volumes }) => [taskId, volumes]))
-  return ({ ID, Spec }) =>
-    (byTask.get(ID) ?? []).filter(
-      ({ name }) => !Spec.ContainerSpec?.Mounts?.some(({ Source }) => Source === name),
+  const containerOf = containersIn(inventories)
+  return (task) =>
+    containerOf(task).volumes.filter(
+      ({ name }) => !task.Spec.ContainerSpec?.Mounts?.some(({ Source }) => Source === name),
     )
 }
 

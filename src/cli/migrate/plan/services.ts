@@ -9,6 +9,7 @@ import type { NewObject } from '../../../store/action.js'
 import type { HiddenData } from '../docker-state/raft-data.js'
 import type { Inventories } from '../protocol.js'
 import type { ApiService, ApiTask, SwarmObjects } from '../swarm-objects.js'
+import { containersIn } from './homes.js'
 import { hasIpv6 } from './networks.js'
 
 /** Docker's API hides the versions of specs. Later updates use log indexes, which are higher than these. */
@@ -90,11 +91,7 @@ export function importTasks(
   inventories: Inventories,
 ): readonly NewObject<Task>[] {
   const serviceById = new Map(services.map((service) => [service.id, service]))
-  const containers = new Map(
-    [...inventories.values()].flatMap(({ taskContainers }) =>
-      taskContainers.map(({ taskId, ...container }) => [taskId, container]),
-    ),
-  )
+  const containerOf = containersIn(inventories)
   const dualStack = new Set(objects.networks.filter(hasIpv6).map(({ Id }) => Id))
   const kept = objects.tasks.filter(({ DesiredState }) => DesiredState !== 'remove')
   return [...groupBy(byAge(kept), slotOf).values()].flatMap((slot) =>
@@ -110,7 +107,7 @@ export function importTasks(
       const lacksAddress = task.networks.some(({ networkId }) => dualStack.has(networkId))
       return {
         ...withState(task, lacksAddress ? TaskState.New : TaskState.Assigned, 'moves from Docker to Skep'),
-        migrated: containers.get(task.id) ?? { volumes: [] },
+        migrated: containerOf(found),
       }
     }),
   )
