@@ -140,7 +140,8 @@ function ofNetwork(network: ApiNetwork, { objects }: DockerSwarm): Found {
       validateNetworkSpec(networkSpecOf(network, objects), false),
     ),
     ...obstacleIf(
-      network.Driver === 'overlay' && !hasIpv4,
+      // Docker shows no driver for a network whose subnet it could not allocate.
+      (network.Driver || 'overlay') === 'overlay' && !hasIpv4,
       `Network ${network.Name} has no IPv4 subnet`,
       cure,
     ),
