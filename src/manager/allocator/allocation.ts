@@ -77,9 +77,9 @@ export class Allocation {
     this.#indexOfNode.set(id, index)
   }
 
-  restoreTask({ id, status, networks }: Task): void {
-    // A task in state NEW may list requested addresses, but holds none yet.
-    if (status.state === TaskState.New || status.state > TaskState.Running) return
+  restoreTask({ id, status, networks, migrated }: Task): void {
+    // A task in state NEW may list requested addresses, but holds none yet, unless it has them from Docker.
+    if ((status.state === TaskState.New && migrated === undefined) || status.state > TaskState.Running) return
     const held = networks.flatMap(({ networkId, addresses }) =>
       addresses.map((address) => ({ networkId, address })),
     )
@@ -141,6 +141,8 @@ export class Allocation {
    * @throws {AllocationError} without allocating anything.
    */
   allocateTask(view: View, task: NewObject<Task>, service: Service | undefined): readonly TaskNetwork[] {
+    // It takes its addresses from Docker again below.
+    if (task.migrated !== undefined) this.freeTask(task.id)
     const taken: Held[] = []
     try {
       const networks = taskNetworks(view, task, service, this.#ingressId).map(({ networkId, aliases }) => {

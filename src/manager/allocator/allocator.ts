@@ -460,7 +460,9 @@ function portsOf({ services, tasks }: View, id: string): number {
 }
 
 /** The container of a network attachment already exists, so its task skips the scheduler and the agent. */
-function nextStatus({ spec }: NewObject<Task>) {
+function nextStatus({ spec, migrated }: NewObject<Task>) {
+  // Docker has placed it. The scheduler would refuse a node that is paused.
+  if (migrated !== undefined) return { state: TaskState.Assigned, message: 'moves from Docker to Skep' }
   return spec.NetworkAttachmentSpec === undefined
     ? { state: TaskState.Pending, message: 'pending task scheduling' }
     : { state: TaskState.Running, message: 'started' }
