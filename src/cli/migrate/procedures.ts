@@ -83,7 +83,8 @@ export async function runUndo(order: Order, { env, dockerd }: OwnDaemons): Promi
     return true
   })
   await Promise.all(
-    order.plan.homes.filter(isSpread).map(async (home) => {
+    order.plan.homes.map(async (home) => {
+      if (!order.hasDone(emptyingOf(home))) return
       for (let replicas = 1; replicas <= home.replicas; replicas++) {
         const hasPlaced = limited(env, placeTimeoutMs, () => docker.scale(home, replicas))
         await order.once(`scale ${home.serviceId} ${replicas}`, hasPlaced)
@@ -115,6 +116,9 @@ export async function runClean(order: Order): Promise<void> {
   )
   order.show('done')
 }
+
+/** Names the decision to scale a spread service to zero. The undo scales only these services up again. */
+const emptyingOf = ({ serviceId }: ServiceHome) => `empty ${serviceId}`
 
 const activeIds = ({ plan }: Order) =>
   plan.hosts.filter(({ wasActive }) => wasActive).map(({ nodeId }) => nodeId)
@@ -183,11 +187,14 @@ class DockerServices {
 
   /** Constrains the services while all nodes are paused. Spread ones get no replicas yet. */
   async pin(): Promise<true> {
-    const waiting = await this.#waitingTasks()
+    const [services, waiting] = await Promise.all([readServices(this.#dockerd), this.#waitingTasks()])
     for (const home of this.#order.plan.homes) {
+      // A user may have removed the service since the switch was planned.
+      if (!services.some(({ ID }) => ID === home.serviceId)) continue
       // If no host has stopped its tasks, only a crash can have ended one.
       if (this.#order.saved.isEarly && !waiting.some(({ ServiceID }) => ServiceID === home.serviceId))
         continue
+      if (isSpread(home)) await this.#order.once(emptyingOf(home), () => Promise.resolve(true))
       await this.#update(home, 0, specForRestart)
     }
     return true
