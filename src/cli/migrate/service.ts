@@ -127,9 +127,12 @@ export class MigrationService {
     const { env, dockerd, skepd } = this.#host
     const journal = this.#journal
     const ownId = await this.#ownNodeId()
-    const info = await (journal === undefined
-      ? readInfo(dockerd)
-      : inTime(env, infoTimeoutMs, readInfo(skepd)).catch(() => undefined))
+    const ofDocker = journal === undefined ? await readInfo(dockerd) : undefined
+    // After `--finish`, a host has no journal and runs Skep, but a coordinator may repeat its last step.
+    const info =
+      ofDocker !== undefined && ofDocker.Swarm.LocalNodeState !== 'inactive'
+        ? ofDocker
+        : await inTime(env, infoTimeoutMs, readInfo(skepd)).catch(() => undefined)
     const live = (info?.Swarm.RemoteManagers ?? []).map(({ NodeID }) => NodeID)
     const planned = (journal?.plan.hosts ?? []).filter(isManager).map(({ nodeId }) => nodeId)
     // Root on this host needs no permission from others.
