@@ -99,9 +99,12 @@ export class DockerEngine implements HostEngine {
    */
   async isInSwarmMode(): Promise<boolean> {
     try {
-      await this.#refresh()
+      // The facts count as fresh while another call waits for `/info`, so this asks by itself.
+      const { body } = await this.call({ method: 'GET', path: '/info' })
+      refuseSwarm(readResponse(infoShape, 'GET /info', body), this.description)
       return false
     } catch (error) {
+      if (error instanceof SwarmModeError) return true
       if (error instanceof SwarmError && error.cause instanceof SwarmModeError) return true
       throw error
     }
