@@ -1,0 +1,161 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Goal } from '../../../../src/cli/migrate/protocol.js'
+import { FakeDocker } from './fake-docker.js'
+import { FakeHosts, type FakeHost } from './fake-hosts.js'
+
+const swarmsOf = ({ hosts }: FakeHosts) => hosts.map(({ swarm }) => swarm).join(' ')
+const availabilityOf = ({ docker }: FakeHosts) =>
+  docker.objects.nodes.map(({ Spec }) => Spec.Availability).join(' ')
+
+async function complete(lab: FakeHosts, goal: Goal, skipped: readonly string[] = []): Promise<void> {
+  lab.give(goal, skipped)
+  assert.ok(await lab.run(150_000), JSON.stringify(lab.order?.progress))
+}
+
+function assertIsBack(lab: FakeHosts): void {
+  assert.equal(swarmsOf(lab), 'docker docker docker docker')
+  assert.equal(availabilityOf(lab), 'active active active active')
+  assert.deepEqual([lab.docker.nodesOf('db'), lab.docker.nodesOf('local')], [['w1'], ['w1', 'm3', 'm2']])
+  assert.ok(lab.hosts.every(({ journal }) => journal === undefined))
+}
+
+/** Plays a scenario once for each of its moments whose name has this prefix, and lets `fault` happen at that moment. */
+async function atEachMoment(
+  fault: (lab: FakeHosts, host?: FakeHost) => void,
+  scenario: (lab: FakeHosts) => Promise<void>,
+  prefix = '',
+): Promise<number> {
+  for (let chosen = 0; ; chosen++) {
+    const lab = new FakeHosts()
+    const moments: string[] = []
+    lab.onMoment = (name, host) =>
+      name.startsWith(prefix) && moments.push(name) === chosen + 1 && fault(lab, host)
+    await scenario(lab).catch((cause: unknown) => {
+      throw new Error(`after a fault at "${moments[chosen]}"`, { cause })
+    })
+    if (moments.length <= chosen) return chosen
+  }
+}
+
+/** Restarts the coordinator at once, or reboots a host. */
+function crash(lab: FakeHosts, host?: FakeHost): void {
+  if (host === undefined) return lab.restartCoordinator()
+  lab.kill(host)
+  lab.env.after(2000, () => lab.boot(host))
+}
+
+test('a switch survives a crash after each saved action, and before and after each step', async () => {
+  const moments = await atEachMoment(crash, async (lab) => {
+    await complete(lab, 'switch')
+    assert.equal(swarmsOf(lab), 'skep skep skep skep')
+  })
+  assert.ok(moments > 60, `${moments} moments`)
+})
+
+test('an undo survives these crashes too', async () => {
+  const moments = await atEachMoment(crash, async (lab) => {
+    lab.assumeSwitched()
+    await complete(lab, 'undo')
+    assertIsBack(lab)
+  })
+  assert.ok(moments > 60, `${moments} moments`)
+})
+
+test('an undo can replace a switch after each saved action', async () => {
+  await atEachMoment(
+    (lab) => lab.order?.plan.goal === 'switch' && lab.env.after(0, () => lab.give('undo')),
+    async (lab) => {
+      await complete(lab, 'switch')
+      if (lab.order?.plan.goal === 'undo') return assertIsBack(lab)
+      assert.equal(swarmsOf(lab), 'skep skep skep skep')
+    },
+    'saved',
+  )
+})
+
+test('an undo leaves alone a node that the user had paused, and a service without data', async () => {
+  const docker = new FakeDocker()
+  docker.node('m1').Spec.Availability = 'pause'
+  const lab = new FakeHosts(docker)
+  await complete(lab, 'switch')
+  await complete(lab, 'undo')
+  assert.equal(availabilityOf(lab), 'pause active active active')
+  assert.deepEqual(new Set(docker.updates), new Set(['db', 'local']))
+})
+
+const meanwhile: Readonly<Record<string, (docker: FakeDocker) => unknown>> = {
+  'service local was changed': (docker) =>
+    (docker.service('local').Spec.Mode = { Replicated: { Replicas: 1 } }),
+  'service local was removed': ({ objects }) => objects.services.splice(1, 1),
+}
+for (const [text, change] of Object.entries(meanwhile)) {
+  test(`nothing stops if ${text} during the preparation, and the undo keeps that change`, async () => {
+    const lab = new FakeHosts()
+    lab.onMoment = (name) => name === 'before prepare w1' && change(lab.docker)
+    await complete(lab, 'switch')
+    assert.deepEqual(lab.changes, [text])
+    await complete(lab, 'undo')
+    assert.deepEqual(
+      lab.steps.filter((step) => step.startsWith('stop')),
+      [],
+    )
+    assert.deepEqual([availabilityOf(lab), lab.docker.updates], ['active active active active', []])
+  })
+}
+
+test('an undo ignores a service that was removed after the hosts began to stop', async () => {
+  const lab = new FakeHosts()
+  lab.onMoment = (name) => name === 'after stop-tasks m1' && lab.docker.objects.services.shift()
+  await complete(lab, 'switch')
+  await complete(lab, 'undo')
+  assert.deepEqual(lab.docker.nodesOf('local'), ['w1', 'm3', 'm2'])
+})
+
+test('nothing stops if a task has moved away from its data, but another new task does no harm', async () => {
+  const lab = new FakeHosts()
+  for (const name of ['db', 'dual']) {
+    const at = lab.docker.objects.tasks.indexOf(lab.docker.task(name))
+    lab.docker.objects.tasks = lab.docker.objects.tasks.with(at, {
+      ...lab.docker.task(name),
+      ID: name,
+      NodeID: 'm2',
+    })
+  }
+  await complete(lab, 'switch')
+  assert.deepEqual(lab.changes, ['service db got a new task'])
+})
+
+test('a switch waits for a lost host until the user skips it', async () => {
+  for (const [moment, waiting] of [
+    ['before prepare m2', 'docker docker docker docker'],
+    ['before stop-tasks m2', 'skep docker skep skep'],
+  ]) {
+    const lab = new FakeHosts()
+    lab.onMoment = (name) => name === moment && lab.kill(lab.host('m2'))
+    lab.give('switch')
+    assert.equal(await lab.run(), false)
+    assert.equal(swarmsOf(lab), waiting)
+    assert.equal(lab.order?.progress.hosts[1]?.problem, 'the host is down')
+    await lab.order.skip(['m2'])
+    lab.restartCoordinator()
+    assert.equal(await lab.run(), true)
+    assert.deepEqual(
+      lab.order.progress.hosts.map(({ state }) => state.split(':')[0]),
+      ['done', 'skipped', 'done', 'done'],
+    )
+    await complete(lab, 'finish', ['m2'])
+    assert.equal(swarmsOf(lab), 'skep docker skep skep')
+  }
+})
+
+test("the founder waits while two of Docker's three managers may still run", async () => {
+  const lab = new FakeHosts()
+  lab.onMoment = (name, host) => /^before stop-docker m[23]/.test(name) && host && lab.kill(host)
+  lab.give('switch')
+  assert.equal(await lab.run(), false)
+  assert.equal(swarmsOf(lab), 'none docker docker skep')
+  lab.onMoment = () => undefined
+  for (const id of ['m2', 'm3']) lab.boot(lab.host(id))
+  assert.equal(await lab.run(), true)
+})
