@@ -257,3 +257,23 @@ test('heartbeats of all nodes are due at the same tenths of a second, so that th
   }
   await cluster.dispatcher.stop()
 })
+
+for (const [until, patch] of Object.entries({
+  'the task is shut down, as by a drain': { desiredState: TaskState.Shutdown },
+  'the task has run': { status: { state: TaskState.Running, timestampMs: 0, message: 'started' } },
+})) {
+  test(`a node whose task awaits its migration is not DOWN until ${until}`, async () => {
+    const cluster = await Fixture.start()
+    await cluster.addTask('t')
+    await cluster.store.update((tx) => void tx.update('tasks', 't', { migrated: { volumes: [] } }))
+    await cluster.run(150_000)
+    await cluster.changeLeader()
+    await cluster.run(60_000)
+    assert.equal(cluster.node('n2')?.status.state, 'down')
+    assert.notEqual(cluster.node()?.status.state, 'down')
+    await cluster.store.update((tx) => void tx.update('tasks', 't', patch))
+    await cluster.run(30_000)
+    assert.equal(cluster.node()?.status.state, 'down')
+    await cluster.dispatcher.stop()
+  })
+}

@@ -352,6 +352,17 @@ test('an agent starts while its engine hangs, and adopts its tasks when the engi
   await node.stop()
 })
 
+test('an agent waits only briefly for an engine that starts after skepd', async () => {
+  for (const isEngineQueued of [false, true]) {
+    const node = new Fixture()
+    node.engine.listTaskContainers = () => new Promise(() => undefined)
+    let hasStarted = false
+    void node.agent.startInTime(false, isEngineQueued).then(() => (hasStarted = true))
+    await node.run(500)
+    assert.equal(hasStarted, isEngineQueued)
+  }
+})
+
 test('a node starts without its engine, and resumes its tasks when the engine is back', async () => {
   const node = new Fixture()
   const describe = node.engine.describe.bind(node.engine)

@@ -16,6 +16,7 @@ class SlowEngine {
   isSlow = false
   isPodman = false
   cpus = 2
+  swarmState: string | undefined
   readonly #server = createServer(({ url = '' }, response) => {
     const Components = this.isPodman ? [{ Name: 'Podman Engine' }] : []
     if (this.isPodman) response.setHeader('Libpod-API-Version', '4.3.1')
@@ -23,8 +24,12 @@ class SlowEngine {
       response.end(JSON.stringify({ Version: 'x', ApiVersion: '1.44', MinAPIVersion: '1.24', Components }))
     else if (!url.endsWith('/info')) response.end('{}')
     else if (this.isSlow) this.waiting.push(response)
-    else response.end(JSON.stringify({ NCPU: this.cpus }))
+    else response.end(this.#info)
   })
+
+  get #info(): string {
+    return JSON.stringify({ NCPU: this.cpus, Swarm: this.swarmState && { LocalNodeState: this.swarmState } })
+  }
 
   start(): Promise<void> {
     return new Promise((resolve) => {
@@ -33,7 +38,7 @@ class SlowEngine {
   }
 
   respond(): void {
-    for (const response of this.waiting.splice(0)) response.end(JSON.stringify({ NCPU: this.cpus }))
+    for (const response of this.waiting.splice(0)) response.end(this.#info)
   }
 
   stop(): void {
@@ -141,4 +146,37 @@ test('a restart notices that Docker has replaced Podman', async (t) => {
   const { known } = await DockerEngine.open(env, host.socketPath)
   host.isPodman = false
   assert.equal((await DockerEngine.open(env, host.socketPath, known)).kind, 'docker')
+})
+
+test('an engine in swarm mode is accepted only for a migration, and is unavailable until it leaves', async (t) => {
+  const { host, env } = slowEngine(t)
+  host.swarmState = 'active'
+  await host.start()
+  const named = { ...options, engine: `unix://${host.socketPath}` }
+  await assert.rejects(openEngine(env, named), { code: 'FailedPrecondition', message: /"skep migrate"/ })
+  const engine = await openEngine(env, { ...named, awaitsMigration: true })
+  assert.ok(engine instanceof DockerEngine)
+  const call = () => engine.call({ method: 'GET', path: '/containers/json' })
+  assert.equal(await engine.isInSwarmMode(), true)
+  await assert.rejects(call(), { code: 'Unavailable', message: /is itself in swarm mode/ })
+  host.swarmState = 'inactive'
+  assert.equal(await engine.isInSwarmMode(), false)
+  assert.equal((await call()).status, 200)
+})
+
+test('swarm mode is noticed in an engine that starts late, while another call waits for it', async (t) => {
+  const { host, env } = slowEngine(t)
+  const engine = await openEngine(env, { ...options, engine: `unix://${host.socketPath}` })
+  assert.ok(engine instanceof DockerEngine)
+  await assert.rejects(engine.isInSwarmMode(), { code: 'Unavailable' })
+  host.swarmState = 'locked'
+  host.isSlow = true
+  await host.start()
+  const refused = assert.rejects(engine.call({ method: 'GET', path: '/containers/json' }))
+  await eventually('the request', () => host.waiting.length > 0)
+  const isInSwarmMode = engine.isInSwarmMode()
+  host.isSlow = false
+  host.respond()
+  await refused
+  assert.equal(await isInSwarmMode, true)
 })

@@ -33,6 +33,25 @@ describe('container of a task', () => {
     assert.deepEqual([cleared([]), cleared(['b'])], [[], ['']])
   })
 
+  it('has the image and the anonymous volumes that a migrated task had in Docker', () => {
+    const Mounts = [
+      { Type: 'volume', Target: '/declared/' },
+      { Type: 'volume', Source: 'named', Target: '/named' },
+    ]
+    const volumes = ['of-image', 'declared', 'named'].map((name) => ({
+      name: `old-${name}`,
+      target: `/${name}`,
+    }))
+    const migrated = { imageId: 'sha256:old', volumes }
+    const { Image, HostConfig } = containerConfig(task({ Mounts }, { migrated }), dependencies)
+    assert.equal(Image, 'sha256:old')
+    assert.deepEqual(
+      HostConfig?.Mounts?.map(({ Source, Target }) => `${Source} ${Target}`),
+      ['old-declared /declared/', 'named /named', 'old-of-image /of-image'],
+    )
+    assert.equal(containerConfig(task({}, { migrated: { volumes } }), dependencies).Image, 'nginx:latest')
+  })
+
   it('has the labels of the spec, overridden by the system labels', () => {
     const { Labels } = containerConfig(
       task({ Labels: { a: 'b', 'com.docker.swarm.task.id': 'forged' } }),

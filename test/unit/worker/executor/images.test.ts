@@ -51,6 +51,15 @@ describe('images of tasks', () => {
     assert.deepEqual(api.logins, ['of the service'])
   })
 
+  it('are pulled for a migrated task only if the engine lacks them', async () => {
+    const task = { ...aTask({ Image: image }), migrated: { volumes: [] } }
+    for (const local of [true, false]) {
+      const api = Object.assign(new FakeApi(() => undefined), { local })
+      await new Images(systemEnv(silentLog), api, {}).ensure(image, task, never)
+      assert.equal(api.logins.length, local ? 0 : 1)
+    }
+  })
+
   it('are pulled once for all tasks that ask at the same time with the same login', async () => {
     const api = new FakeApi(() => undefined)
     const images = new Images(systemEnv(silentLog), api, {})
