@@ -1,16 +1,27 @@
+import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
+import { join } from 'node:path'
 import { test } from 'node:test'
-import { clientTlsOptions } from '../../src/ca/index.js'
+import { fileURLToPath } from 'node:url'
+import { clientTlsOptions, privateKeyPem } from '../../src/ca/index.js'
+import { remoteHost } from '../../src/cli/migrate/port.js'
 import type { HostPort } from '../../src/node/addresses.js'
 import { stolenCredentials } from '../lib/attacker.js'
 import { TestCluster } from '../lib/cluster.js'
+import { DaemonProcess } from '../lib/daemon-process.js'
+import { eventually } from '../lib/eventually.js'
 import { allOf, fuzz } from '../lib/fuzz/fuzz.js'
 import { installGauges } from '../lib/fuzz/gauge.js'
 import { httpProtocol, type HttpSample } from '../lib/fuzz/http.js'
 import { streamAttacks } from '../lib/fuzz/stream-attacks.js'
 import { dialTls, handshakeProtocol, respondsOverTls } from '../lib/fuzz/tls.js'
+import { request } from '../lib/http-client.js'
 import { needs } from '../lib/needs.js'
+import { realEnv } from '../lib/real-env.js'
 import { WitnessProcess } from '../lib/witness-process.js'
+import { newNode, newRoot } from '../unit/ca/helpers.js'
+import { aPlan } from '../unit/cli/migrate/fixture.js'
 
 const probe = { line: 'POST /call/probe', body: {} }
 const description = { Hostname: 'evil', Resources: { NanoCPUs: 1e9 } }
@@ -72,5 +83,47 @@ test('cluster ports withstand any input', { skip: needs('cli', 'schedstat') }, a
     gauges: [await gaugeOf(witness.pid)],
     log: () => witness.log(),
     ...onPort({ host: '127.0.0.2', port: cluster.port }),
+  })
+})
+
+test("the migration's sockets withstand any input", { skip: needs('schedstat') }, async (t) => {
+  const { gaugeOf, folder } = await installGauges(t)
+  const root = newRoot(realEnv)
+  const manager = newNode(realEnv, root, { nodeId: 'm1' })
+  writeFileSync(
+    join(folder, 'credentials.json'),
+    JSON.stringify({ ...manager, key: privateKeyPem(manager.key) }),
+  )
+  const program = fileURLToPath(new URL('../lib/migration-process.js', import.meta.url))
+  const service = new DaemonProcess('the migration service', process.execPath, [program, folder])
+  t.after(() => service.signal('SIGKILL'))
+  const port = {
+    host: '127.0.0.1',
+    port: Number(await eventually('its port', () => /^\d+$/m.exec(service.log())?.[0])),
+  }
+  const target = { gauges: [await gaugeOf(service.pid)], log: () => service.log() }
+
+  // The cluster port has the same server, and gets the attacks of strangers.
+  const step = { step: 'prepare', plan: aPlan() } as const
+  const calls = httpProtocol([
+    { line: 'POST /call/step', body: step },
+    { line: 'POST /call/inventory', body: { goal: 'undo', unlockKeys: ['SWMKEY-1-a'] } },
+  ])
+  await fuzz(t, 'migration port', {
+    ...target,
+    attacks: streamAttacks(dialTls(port, clientTlsOptions(manager)), calls, 'no flood'),
+    serves: () => remoteHost(realEnv, manager, 'm1', port).step(step),
+  })
+
+  const socketPath = join(folder, 'migration.sock')
+  const requests = httpProtocol([
+    { line: 'POST /status', body: {} },
+    { line: 'POST /unlock', body: { key: 'SWMKEY-1-a' } },
+    ...['check', 'start'].map((name) => ({ line: `POST /${name}`, body: { goal: 'undo', skip: ['host'] } })),
+  ])
+  await fuzz(t, 'migration socket', {
+    ...target,
+    attacks: streamAttacks(() => ({ socket: connect(socketPath) }), requests),
+    serves: async () => assert.equal((await request({ socketPath }, 'POST', '/status')).status, 200),
   })
 })

@@ -6,6 +6,7 @@ import { test } from 'node:test'
 /** For each call that creates a server or a UDP socket, grouped by file: its rows in docs/sockets.md. */
 const rowsByCall: Readonly<Record<string, readonly (readonly string[])[]>> = {
   'src/routes/app.ts': [['API over a unix socket', 'API over TCP']],
+  'src/cli/migrate/control-socket.ts': [['migration socket']],
   'src/cli/ui/command.ts': [['`skep ui`']],
   'src/daemon/listeners.ts': [['API over a unix socket'], ['API over TCP']],
   'src/daemon/metrics-server.ts': [['metrics']],
@@ -16,7 +17,7 @@ const rowsByCall: Readonly<Record<string, readonly (readonly string[])[]>> = {
   'src/worker/dataplane/ports/sockets.ts': Array.from({ length: 3 }, () => ['published port', 'IPv6 proxy']),
   'src/worker/executor/socket-mounts/relay-main.ts': [['socket mount']],
   'src/node/cluster-port/cluster-server.ts': [
-    ['cluster port', 'port of a witness'],
+    ['cluster port', 'port of a witness', 'migration port'],
     ['cluster port'],
     ['cluster port'],
   ],
