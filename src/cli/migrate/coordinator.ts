@@ -41,7 +41,7 @@ export interface OrderRequest {
 }
 
 /** The other hosts, as this one reaches them. */
-export interface Peers {
+export interface OtherHosts {
   ownNodeId(): Promise<string>
   callsOf(host: PlannedHost): Promise<HostCalls>
 }
@@ -60,12 +60,12 @@ const emptyOrder = { done: [], skipped: [], taskIds: [], isEarly: false }
 /** Plans the orders that a user gives on this manager, and drives them to their end, also after a restart. */
 export class Coordinator {
   readonly #host: HostContext
-  readonly #peers: Peers
+  readonly #peers: OtherHosts
   readonly #path: string
   readonly #changes = new SerialQueue()
   #current: { readonly order: Order; readonly ended: Promise<void> } | undefined
 
-  constructor(host: HostContext, peers: Peers) {
+  constructor(host: HostContext, peers: OtherHosts) {
     this.#host = host
     this.#peers = peers
     this.#path = join(host.settings.folder, 'order.json')

@@ -171,7 +171,8 @@ export class Order {
         this.#lines.set(nodeId, { state, ...(problem !== undefined && { problem }) })
       }
     }
-    while (host === undefined || !this.#isSkipped(host)) {
+    const isSkipped = () => host !== undefined && this.#isSkipped(host)
+    while (!isSkipped()) {
       signal.throwIfAborted()
       try {
         const hasEnded = await action((state) => this.show(state, shown()))

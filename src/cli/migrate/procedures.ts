@@ -56,6 +56,14 @@ export async function runSwitch(order: Order, { dockerd, skepd }: OwnDaemons): P
     order.show(order.hasDone('await-tasks', host) ? 'done' : "joining Skep's swarm", [host])
     await order.once('await-tasks', (show) => hasArrived(order, host, skepd, show), host)
   })
+  order.warn(
+    plan.hosts
+      .filter((host) => !order.hosts.includes(host))
+      .map(
+        ({ hostname, nodeId }) =>
+          `The tasks of ${hostname} wait until you run "docker node rm --force ${nodeId}"`,
+      ),
+  )
   return []
 }
 
@@ -190,10 +198,13 @@ class DockerServices {
     const [services, waiting] = await Promise.all([readServices(this.#dockerd), this.#waitingTasks()])
     for (const home of this.#order.plan.homes) {
       // A user may have removed the service since the switch was planned.
-      if (!services.some(({ ID }) => ID === home.serviceId)) continue
-      // If no host has stopped its tasks, only a crash can have ended one.
-      if (this.#order.saved.isEarly && !waiting.some(({ ServiceID }) => ServiceID === home.serviceId))
-        continue
+      const service = services.find(({ ID }) => ID === home.serviceId)
+      if (service === undefined) continue
+      // If no host has stopped its tasks, only a crash can have ended one. New replicas wait too, but have no data.
+      const hasCrashed =
+        waiting.some(({ ServiceID }) => ServiceID === home.serviceId) &&
+        (service.Spec.Mode?.Replicated?.Replicas ?? 0) <= home.replicas
+      if (this.#order.saved.isEarly && !hasCrashed) continue
       if (isSpread(home)) await this.#order.once(emptyingOf(home), () => Promise.resolve(true))
       await this.#update(home, 0, specForRestart)
     }

@@ -52,6 +52,8 @@ const HomeSchema = Type.Object({
   replicas: Type.Integer(),
   /** The node of each slot, lowest slot first. Empty unless the service is replicated and has local data. */
   nodeIds: texts,
+  /** The numbers of these slots. Empty unless the name of a volume or a path contains the slot. */
+  slots: Type.Array(Type.Integer()),
   /** The anonymous volumes of a service with one task. */
   volumes: anonymousVolumes,
 })
@@ -127,7 +129,7 @@ export interface MigrationProgress {
   readonly isDone: boolean
   /** Why the coordinator gave up a switch, and undoes it. */
   readonly failure?: string
-  /** What the user must look at after an undo, such as a task that is not with its data. */
+  /** What the user must look at afterwards, such as a task that is not with its data. */
   readonly warnings: readonly string[]
   /** `problem` is the error of the last attempt. The coordinator retries. */
   readonly hosts: readonly { readonly hostname: string; readonly state: string; readonly problem?: string }[]

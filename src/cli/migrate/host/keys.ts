@@ -24,7 +24,7 @@ export class HostKeys {
     return [...this.#unlockKeys]
   }
 
-  /** Remembers a key. @throws {SwarmError} Unauthenticated if it opens none of this node's key files. */
+  /** Remembers a key. @throws {SwarmError} Unauthenticated if this node's key files need another one. */
   async unlock(text: string): Promise<void> {
     const key = parseUnlockKey(text)
     const opensSkep = (await this.#folders.skep.loadKeys(key).catch(() => undefined))?.unlockKey !== undefined

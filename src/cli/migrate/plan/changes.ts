@@ -13,7 +13,13 @@ export function digestsOf(objects: SwarmObjects): readonly ObjectDigest[] {
     digest: createHash('sha256').update(JSON.stringify(value)).digest('base64url'),
   })
   const ofFiles = (kind: string, files: typeof configs) =>
-    files.map(({ ID, Spec }) => digest(ID, `${kind} ${Spec.Name}`, Object.entries(Spec.Labels ?? {}).sort()))
+    files.map(({ ID, Spec }) =>
+      digest(
+        ID,
+        `${kind} ${Spec.Name}`,
+        Object.entries(Spec.Labels ?? {}).sort(([a], [b]) => (a < b ? -1 : 1)),
+      ),
+    )
   return [
     digest('spec', "the swarm's configuration", canonical(SwarmSpecSchema, swarm.Spec)),
     digest('root', 'the root CA', swarm.TLSInfo.TrustRoot),

@@ -4,6 +4,7 @@ import { declaredDataMounts } from '../../../model/local-volumes.js'
 import type { Inventories } from '../protocol.js'
 import type { ApiNetwork, ApiService, ApiTask, SwarmObjects } from '../swarm-objects.js'
 import { anonymousVolumesIn, runningTasksIn } from './homes.js'
+import { hasIpv6 } from './networks.js'
 
 /** What the rules know about a service. */
 interface ServiceFacts extends Pick<ApiService, 'Spec'> {
@@ -27,6 +28,10 @@ const rules: readonly (readonly [text: string, concerns: (service: ServiceFacts)
   [
     'Encrypted networks use WireGuard. Open 51820/udp and 51821/udp between the nodes',
     ({ networks }) => networks.some(({ Options }) => Options?.['encrypted'] !== undefined),
+  ],
+  [
+    'A network with the IPv6 flag but without an IPv6 subnet loses the flag. Its containers had no IPv6 address',
+    ({ networks }) => networks.some((network) => network.EnableIPv6 === true && !hasIpv6(network)),
   ],
   [
     'Other containers cannot reach an address that a container adds to its interface, as keepalived does',

@@ -45,7 +45,11 @@ export function findHomes(objects: SwarmObjects, inventories: Inventories): read
     const hasData =
       Mode?.Replicated !== undefined && declaredDataMounts(TaskTemplate).length + volumes.length > 0
     const nodeIds = hasData ? tasks.map(({ NodeID = '' }) => NodeID) : []
-    return { serviceId: service.ID, name, replicas: Mode?.Replicated?.Replicas ?? 0, nodeIds, volumes }
+    const isBySlot = TaskTemplate?.ContainerSpec?.Mounts?.some(({ Source = '' }) =>
+      Source.includes('.Task.Slot'),
+    )
+    const slots = hasData && isBySlot === true ? tasks.map(({ Slot = 0 }) => Slot) : []
+    return { serviceId: service.ID, name, replicas: Mode?.Replicated?.Replicas ?? 0, nodeIds, slots, volumes }
   })
 }
 
@@ -57,7 +61,8 @@ export function moveHomes(
   return atSwitch.map((home) => {
     const current = now.find(({ serviceId }) => serviceId === home.serviceId)
     if (current === undefined || current.nodeIds.length === 0) return home
-    return { ...home, nodeIds: current.nodeIds, volumes: home.replicas === 1 ? current.volumes : [] }
+    const { nodeIds, slots, volumes } = current
+    return { ...home, nodeIds, slots, volumes: home.replicas === 1 ? volumes : [] }
   })
 }
 
@@ -119,15 +124,15 @@ export function unconverged(
   })
 }
 
-/** Returns a warning for each replica that runs away from its data. Docker moves a replica whose task fails. */
+/** Returns a warning for each replica that runs without the volumes of its slot. Docker chooses slots and nodes. */
 export function misplaced({ homes, hosts }: MigrationPlan, tasks: readonly ApiTask[]): readonly string[] {
   const nameOf = (id = '') => hosts.find(({ nodeId }) => nodeId === id)?.hostname ?? id
-  return homes.filter(isSpread).flatMap(({ serviceId, name, nodeIds }) =>
-    tasks.flatMap((task) => {
-      const home = nodeIds[(task.Slot ?? 0) - 1]
-      if (task.ServiceID !== serviceId || !isRunning(task) || home === undefined || home === task.NodeID)
-        return []
-      return `Replica ${name}.${task.Slot} runs on ${nameOf(task.NodeID)}, but its volumes are on ${nameOf(home)}`
-    }),
-  )
+  return tasks.filter(isRunning).flatMap(({ ServiceID, Slot = 0, NodeID }) => {
+    const home = homes.find(({ serviceId, slots }) => serviceId === ServiceID && slots.length > 0)
+    const nodeId = home?.nodeIds[home.slots.indexOf(Slot)]
+    if (home === undefined || nodeId === NodeID) return []
+    const reason =
+      nodeId === undefined ? 'this slot did not run before' : `its volumes are on ${nameOf(nodeId)}`
+    return `Replica ${home.name}.${Slot} runs on ${nameOf(NodeID)}, but ${reason}`
+  })
 }

@@ -74,11 +74,11 @@ export function revisionsFrom(service: NewObject<Service>): readonly NewObject<R
 }
 
 /** Identifies the slot of a task, or its node if the service is global. */
-export const slotOf = ({ ServiceID, Slot = 0, NodeID, JobIteration }: ApiTask): string =>
+const slotOf = ({ ServiceID, Slot = 0, NodeID, JobIteration }: ApiTask): string =>
   `${ServiceID}.${Slot === 0 && JobIteration === undefined ? NodeID : Slot}`
 
 /** Sorts tasks, oldest first. */
-export const byAge = (tasks: readonly ApiTask[]): readonly ApiTask[] =>
+const byAge = (tasks: readonly ApiTask[]): readonly ApiTask[] =>
   tasks.toSorted((a, b) => metaOf(a).createdAtMs - metaOf(b).createdAtMs)
 
 /**

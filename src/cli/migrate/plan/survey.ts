@@ -12,7 +12,7 @@ import {
 import { hostnameOf, isRunning, type SwarmObjects } from '../swarm-objects.js'
 import { changesSince, digestsOf } from './changes.js'
 import { differencesOf } from './differences.js'
-import { anonymousVolumesIn, findHomes, moveHomes, runningTasksIn } from './homes.js'
+import { anonymousVolumesIn, findHomes, isSpread, moveHomes, runningTasksIn } from './homes.js'
 import { addressOf, type DockerSwarm } from './objects.js'
 import { obstacleIf, obstaclesOf } from './obstacles.js'
 
@@ -93,9 +93,14 @@ export function reportUndo(
     ],
     differences: homes
       .filter(({ nodeIds }) => nodeIds.length > 0)
-      .map(({ name, nodeIds, volumes }) => {
+      .map((home) => {
+        const { name, nodeIds, slots, volumes } = home
         const mounts = volumes.length > 0 ? ', and mounts its anonymous volumes by name' : ''
-        return `${name} gets a constraint for ${[...new Set(nodeIds)].map(nameOf).join(', ')}${mounts}`
+        const isRenumbered = isSpread(home) && slots.some((slot, at) => slot !== at + 1)
+        const numbers = isRenumbered
+          ? `. Its slots (${slots.join(', ')}) start at 1 again, and so mount other volumes`
+          : ''
+        return `${name} gets a constraint for ${[...new Set(nodeIds)].map(nameOf).join(', ')}${mounts}${numbers}`
       }),
     lostChanges:
       now === undefined

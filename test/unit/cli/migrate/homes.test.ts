@@ -16,6 +16,7 @@ const aHome = (nodeIds: readonly string[], fields: Partial<ServiceHome> = {}): S
   name: 'db',
   replicas: nodeIds.length,
   nodeIds,
+  slots: [],
   volumes: [],
   ...fields,
 })

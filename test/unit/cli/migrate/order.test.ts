@@ -18,6 +18,7 @@ function assertIsBack(lab: FakeHosts): void {
   assert.equal(availabilityOf(lab), 'active active active active')
   assert.deepEqual([lab.docker.nodesOf('db'), lab.docker.nodesOf('local')], [['w1'], ['w1', 'm3', 'm2']])
   assert.ok(lab.hosts.every(({ journal }) => journal === undefined))
+  assert.deepEqual(lab.order?.progress.warnings, [])
 }
 
 /** Plays a scenario once for each of its moments whose name has this prefix, and lets `fault` happen at that moment. */
@@ -104,6 +105,33 @@ for (const [text, change] of Object.entries(meanwhile)) {
   })
 }
 
+test('an undo keeps the replicas that a user added during the preparation', async () => {
+  const lab = new FakeHosts()
+  lab.onMoment = (name) => {
+    if (name !== 'before prepare w1') return
+    lab.docker.service('local').Spec.Mode = { Replicated: { Replicas: 4 } }
+    lab.docker.orchestrate()
+  }
+  await complete(lab, 'switch')
+  await complete(lab, 'undo')
+  assert.deepEqual([lab.docker.nodesOf('local').length, lab.docker.updates], [4, []])
+})
+
+test('an undo names a service that does not run, and a replica that is not with its volumes', async () => {
+  const lab = new FakeHosts()
+  await complete(lab, 'switch')
+  lab.docker.service('dual').UpdateStatus = { State: 'updating' }
+  lab.give('undo')
+  assert.equal(await lab.run(60_000), false)
+  const second = lab.docker.objects.tasks.find(({ Slot }) => Slot === 2)
+  Object.assign(second ?? {}, { NodeID: 'w1' })
+  assert.equal(await lab.run(120_000), true)
+  assert.deepEqual(lab.order?.progress.warnings, [
+    'Service dual does not run all its tasks yet: see "docker service ps --no-trunc dual"',
+    'Replica local.2 runs on host-w1, but its volumes are on host-m3',
+  ])
+})
+
 test('an undo ignores a service that was removed after the hosts began to stop', async () => {
   const lab = new FakeHosts()
   lab.onMoment = (name) => name === 'after stop-tasks m1' && lab.docker.objects.services.shift()
@@ -144,6 +172,9 @@ test('a switch waits for a lost host until the user skips it', async () => {
       lab.order.progress.hosts.map(({ state }) => state.split(':')[0]),
       ['done', 'skipped', 'done', 'done'],
     )
+    assert.deepEqual(lab.order.progress.warnings, [
+      'The tasks of host-m2 wait until you run "docker node rm --force m2"',
+    ])
     await complete(lab, 'finish', ['m2'])
     assert.equal(swarmsOf(lab), 'skep docker skep skep')
   }

@@ -147,6 +147,7 @@ Will be different:
   - idle: Containers see the client's address
   - idle: A published port no longer
   - idle: Encrypted networks use WireGuard
+  - dual: A network with the IPv6 flag
   - db, idle: New tasks start on the node
   - db: Anonymous volumes are kept
   - paused: Tasks of a lost or drained node
