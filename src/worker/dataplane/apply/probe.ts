@@ -102,7 +102,8 @@ export async function probeHost(
       script.length === 0 ? '' : await run.run('unshare', ['--net', 'sh'], `set -f\n${script.join('\n')}\n`)
     lines = output.split('\n')
   } catch (error) {
-    if (!(error instanceof ProgramError)) throw error
+    // A timeout on an overloaded host says nothing about its kernel, so the start fails and can be repeated.
+    if (!(error instanceof ProgramError) || (error.exitCode === undefined && !error.isMissing)) throw error
     return { problem: `skepd cannot make network namespaces: ${errorText(error)}` }
   }
   for (const [name, command] of open) if (lines.includes(name)) passed.add(command)

@@ -58,6 +58,14 @@ test('a container without privileges cannot create namespaces', async () => {
   })
 })
 
+test('a check that times out is an error, not a lasting lack of the host', async () => {
+  const programs = host((program) => {
+    if (program === 'unshare') throw new ProgramError('unshare', 'killed', undefined, '')
+    return ''
+  })
+  await assert.rejects(probeHost(programs, bootFile()), /unshare: killed/)
+})
+
 test('only failed checks are repeated before the next boot', async () => {
   const file = bootFile()
   const tried: string[] = []
