@@ -156,7 +156,9 @@ export class Debian {
     }
     await eventually('Debian to boot', async () => {
       this.#process.assertRunning()
-      return (await this.run('systemctl is-system-running')).startsWith('running')
+      const state = await this.run('systemctl is-system-running || true')
+      // A migration continues at once, and may have killed dockerd by now.
+      return state === 'running\n' || (this.#port !== undefined && state === 'degraded\n')
     })
   }
 
