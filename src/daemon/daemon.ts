@@ -259,10 +259,7 @@ async function start(
   await Promise.all([node.start(), app.ready()])
 
   const listeners = new Listeners(app.server, guard, config.tls, config.socketGroup)
-  cleanup.add('the listeners', () => {
-    listeners.stopAccepting()
-    listeners.destroyConnections()
-  })
+  cleanup.add('the listeners', () => listeners.close())
   if (config.metrics !== undefined && metrics !== undefined) {
     const text = () =>
       metrics.text(env, backend, () => prepared.spawned?.metrics() ?? Promise.resolve(undefined))
@@ -272,8 +269,21 @@ async function start(
     cleanup.add('the metrics', served.close)
     env.log.info({ port: served.port }, 'serving metrics')
   }
-  if (prepared.socketMounts !== undefined)
+  if (prepared.socketMounts !== undefined) {
     await listeners.listen({ kind: 'unix', path: prepared.socketMounts.upstreamPath })
+    // Most nodes never need this socket, so they do not load its code. Relays wait until it is open.
+    void prepared.socketMounts
+      .discoveryUpstreamPath()
+      .then(async (path) => {
+        const server = (await import('./discovery.js')).discoveryServer(env, node, version)
+        const limited = new Listeners(server, guard, undefined)
+        cleanup.add('the discovery socket', () => limited.close())
+        await limited.listen({ kind: 'unix', path })
+      })
+      .catch((error: unknown) =>
+        env.log.error({ err: errorText(error) }, 'cannot serve the discovery socket'),
+      )
+  }
   const addresses: ListenAddress[] = []
   for (const address of config.listeners) {
     const bound = await listeners.listen(address)

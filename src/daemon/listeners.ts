@@ -66,12 +66,9 @@ export class Listeners {
       : address
   }
 
-  /** Stops accepting new connections. Open connections continue. */
-  stopAccepting(): void {
+  /** Stops listening, and ends all connections. */
+  close(): void {
     for (const server of this.#servers) server.close()
-  }
-
-  destroyConnections(): void {
     for (const socket of this.#sockets) socket.destroy()
   }
 }

@@ -2,7 +2,7 @@ import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
 
 /** The limit of pipelined requests per connection. Docker's clients and browsers send one request at a time. */
-const maxPipelined = 16
+const defaultMaxPipelined = 16
 const maxUpgradeDelayMs = 2000
 const tinyChunkBytes = 16
 const maxTinyChunksPerTurn = 2048
@@ -12,7 +12,7 @@ const maxTinyChunksPerTurn = 2048
  * connection in a single event loop turn, starts all requests in them at once, and keeps them in memory. Call this
  * after adding the server's handlers.
  */
-export function limitRequests(server: Server): void {
+export function limitRequests(server: Server, maxPipelined = defaultMaxPipelined): void {
   const pending = new WeakMap<Duplex, Set<ServerResponse>>()
   const admit = (request: IncomingMessage, response: ServerResponse): boolean => {
     const { socket } = request

@@ -24,6 +24,7 @@ export const features = {
   localImages: { since: 3, title: 'running an image without a registry' },
   portAddresses: { since: 3, title: 'publishing single ports at an address' },
   shippedFiles: { since: 3, title: 'shipping the files of a project' },
+  discovery: { since: 4, title: 'a socket for discovery' },
 } as const satisfies Readonly<Record<string, { since: number; title: string }>>
 
 export type Feature = keyof typeof features
@@ -37,6 +38,7 @@ export const tableFeatures: Readonly<Partial<Record<TableName, Feature>>> = {
 
 /** The service, container and swarm labels added after cluster version 1, with the feature that each requires. */
 export const labelFeatures: ReadonlyMap<string, Feature> = new Map([
+  ['skep.api', 'discovery'],
   ['skep.files', 'shippedFiles'],
   ['skep.sticky', 'localData'],
   ['skep.volume-copies', 'localData'],

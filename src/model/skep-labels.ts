@@ -1,6 +1,7 @@
 import { allowLabel, checkAllowLabel } from './allow.js'
 import { brakeDelayLabel, checkBrakeLabel } from './brake.js'
 import { containerOptionLabels, parseContainerOptions } from './container-options.js'
+import { apiLabel } from './discovery.js'
 import { SwarmError } from './errors.js'
 import { checkImageSourceLabel, imageSourceLabel } from './local-images.js'
 import { networkLabelNames, parseNetworkLabels } from './network-labels.js'
@@ -17,6 +18,7 @@ const simPrefix = 'skep.sim.'
 export const serviceLabelNames: readonly string[] = [
   ...placementLabelNames,
   ...containerOptionLabels,
+  apiLabel,
   ...networkLabelNames,
   imageSourceLabel,
 ]

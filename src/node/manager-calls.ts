@@ -11,6 +11,7 @@ import { attachmentHandlers } from './attachments/calls.js'
 import { certificateCall, rootCaCall } from './certificates.js'
 import { callNode, type Caller } from './cluster-port/cluster-calls.js'
 import type { CallHandler } from './cluster-port/cluster-server.js'
+import { discover, discoverCall } from './discovery/calls.js'
 import type { LeaderCalls } from './leader-calls.js'
 import { joinRaftCall, leaveRaftCall, probeCall } from './raft-membership.js'
 import { managersOnlyText } from './refusals.js'
@@ -73,6 +74,12 @@ export function managerCalls(env: IoEnv, options: ManagerCallOptions): ReadonlyM
     ...Object.entries(attachmentHandlers).map(([name, handler]) =>
       onLeader(name, (args, caller, manager) => handler(manager, memberOf(caller).nodeId, args)),
     ),
+    onLeader(discoverCall, async (args, caller, manager) => {
+      const { nodeId } = memberOf(caller)
+      // A leader that was replaced must not serve a node whose task has ended since.
+      await repeatable(() => manager.readBarrier())
+      return discover(manager, nodeId, args)
+    }),
     onLeader(reachabilityCall, (_args, caller, manager) => {
       managerOf(caller)
       return Promise.resolve(manager.members.reachabilities())

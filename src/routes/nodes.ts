@@ -47,7 +47,7 @@ function encoder(manager: ManagerBackend): (node: Node) => Buffer {
   return (node) => encodeNode(node, manager.managerStatus(node))
 }
 
-function selectNodes(nodes: readonly Node[], filters: Filters): readonly Node[] {
+export function selectNodes(nodes: readonly Node[], filters: Filters): readonly Node[] {
   const roles = filters.words('role', ['worker', 'manager'])
   const memberships = filters.words('membership', ['accepted', 'pending'])
   const selected = nodes.filter((node) => {

@@ -2,6 +2,7 @@ import type { FastifyInstance } from 'fastify'
 import { findNode, findService, findTask } from '../manager/control/lookup.js'
 import { SwarmError } from '../model/errors.js'
 import { taskName, type Task } from '../model/objects.js'
+import type { ServiceSpec } from '../model/spec/index.js'
 import { parseTaskState } from '../model/task-state.js'
 import { isTaskDirty } from '../manager/orchestrator/dirty.js'
 import type { View } from '../store/store.js'
@@ -47,7 +48,12 @@ function encoder(view: View): (task: Task) => Buffer {
   return (task) => encodeTask(task, findNetwork)
 }
 
-function selectTasks(view: View, filters: Filters): readonly Task[] {
+/** @param labelsOf returns the labels that the filter `label` sees. */
+export function selectTasks(
+  view: View,
+  filters: Filters,
+  labelsOf = (task: Task): ServiceSpec['Labels'] => task.serviceAnnotations.labels,
+): readonly Task[] {
   const serviceIds = filters.get('service').map((ref) => findService(view, ref).id)
   const nodeIds = filters.get('node').map((ref) => findNode(view, ref).id)
   const states = desiredStates(filters)
@@ -62,7 +68,7 @@ function selectTasks(view: View, filters: Filters): readonly Task[] {
       (states.length === 0 || states.includes(task.desiredState)) &&
       filters.allowsPrefixOf('id', task.id) &&
       filters.allowsPrefixOf('name', filters.has('name') ? taskName(task) : '') &&
-      filters.allowsLabels('label', task.serviceAnnotations.labels) &&
+      filters.allowsLabels('label', labelsOf(task)) &&
       (!filters.has('_up-to-date') || isUpToDate(task)),
   )
   return filters.has('name') ? selected.sort(byName) : selected

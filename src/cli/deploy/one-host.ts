@@ -1,6 +1,7 @@
 import { mountsOf } from '../compose/files/binds.js'
 import { keepsVolumes } from '../compose/files/kept-volumes.js'
 import { constraintsOf, type DeployedService } from '../compose/files/on-node.js'
+import { usesDiscovery } from '../../model/discovery.js'
 import { isDockerSocket } from '../../model/docker-socket.js'
 import { commonVolumeKeys, declaredDataMounts } from '../../model/local-volumes.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
@@ -96,7 +97,9 @@ function hasDataIn(
   )
 }
 
-function readsSocket({ TaskTemplate: task }: ServiceSpec): boolean {
+function readsSocket({ Labels, TaskTemplate: task }: ServiceSpec): boolean {
+  // The socket for discovery shows the same on every node.
+  if (usesDiscovery(Labels)) return false
   return task?.ContainerSpec?.Mounts?.some(({ Source = '' }) => isDockerSocket(Source)) === true
 }
 

@@ -1,3 +1,5 @@
+import { nodeHasFeature } from '../../model/cluster-version.js'
+import { usesDiscovery } from '../../model/discovery.js'
 import type { Config, Secret, Task } from '../../model/objects.js'
 import { TaskState } from '../../model/task-state.js'
 import type { View } from '../../store/store.js'
@@ -166,6 +168,17 @@ function fileAssignment(view: View, { kind, id }: FileRef): FileAssignment | und
   return { id, name, data, ...(templating?.Name === undefined ? {} : { templating: templating.Name }) }
 }
 
+/**
+ * Returns a spec that the node must reject if it would give a task with `skep.api` the full socket. The scheduler
+ * avoids such nodes, but a node can return from an older backup after it got the task.
+ */
+function safeSpec(view: View, { spec, serviceAnnotations, nodeId = '' }: Task): Task['spec'] {
+  if (!usesDiscovery(serviceAnnotations.labels) || nodeHasFeature(view.nodes.get(nodeId) ?? {}, 'discovery'))
+    return spec
+  const Mounts = [{ Type: 'discovery socket, which needs a newer skepd', Target: '/' }]
+  return { ...spec, ContainerSpec: { ...spec.ContainerSpec, Mounts } }
+}
+
 export function taskAssignment(view: View, task: Task): AssignedTask {
   const {
     createdAtMs: _created,
@@ -176,6 +189,7 @@ export function taskAssignment(view: View, task: Task): AssignedTask {
   } = task
   return {
     ...rest,
+    spec: safeSpec(view, task),
     networks: task.networks.flatMap(({ networkId, addresses, aliases }) => {
       const network = view.networks.get(networkId)
       if (network === undefined) return []

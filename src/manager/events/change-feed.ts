@@ -51,8 +51,8 @@ export class ChangeFeed {
     return this.#store.view
   }
 
-  /** Changes after `version`, oldest first. Undefined if some of them are no longer known. */
-  since(version: number): readonly Changed[] | undefined {
+  /** Changes after `version`, oldest first. Undefined if some are no longer known, or if they exceed `limit`. */
+  since(version: number, limit = Infinity): readonly Changed[] | undefined {
     if (version < this.#knownSince || version > this.version) return undefined
     const { view } = this
     const written = watchedTables.flatMap((table) =>
@@ -62,6 +62,7 @@ export class ChangeFeed {
         .map((object): Changed => ({ table, id: object.id, version: object.version })),
     )
     const removed = this.#removals.filter((removal) => removal.version > version)
+    if (written.length + removed.length > limit) return undefined
     return [...written, ...removed].sort((a, b) => a.version - b.version)
   }
 

@@ -1,5 +1,6 @@
 import { nodeMatches, tryParseConstraints } from '../../model/constraint.js'
 import { sameContainerOptions } from '../../model/container-options.js'
+import { usesDiscovery } from '../../model/discovery.js'
 import type { Node, Service, Task } from '../../model/objects.js'
 import type { EndpointSpec, TaskSpec } from '../../model/spec/index.js'
 import { TaskState } from '../../model/task-state.js'
@@ -27,7 +28,8 @@ type DirtyService = Pick<Service, 'spec' | 'specVersion' | 'registryAuth'>
 export function isTaskDirty(service: DirtyService, task: DirtyTask, node: Node | undefined): boolean {
   if (task.specVersion === service.specVersion) return false
   if (task.endpoint !== undefined && !sameEndpoint(service.spec.EndpointSpec, task.endpoint.spec)) return true
-  // Only the labels that set container options make a task outdated.
+  // Only the labels that change the container make a task outdated.
+  if (usesDiscovery(service.spec.Labels) !== usesDiscovery(task.serviceAnnotations.labels)) return true
   if (!sameContainerOptions(service.spec.Labels, task.serviceAnnotations.labels)) return true
   const desired: TaskSpec = service.spec.TaskTemplate ?? {}
   if (task.spec === desired) return authDiffers(service, task)

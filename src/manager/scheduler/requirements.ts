@@ -1,6 +1,7 @@
 import { isDockerSocket } from '../../model/docker-socket.js'
 import type { Feature } from '../../model/cluster-version.js'
 import { tryParseConstraints, type Constraint } from '../../model/constraint.js'
+import { usesDiscovery } from '../../model/discovery.js'
 import { usesLocalImage } from '../../model/local-images.js'
 import type { Task } from '../../model/objects.js'
 import { placementOf, spreadDescriptors, type AffinityTerm, type Strategy } from '../../model/placement.js'
@@ -99,6 +100,7 @@ function featuresOf({ spec, serviceAnnotations }: Task): readonly Feature[] {
   const mounts = spec.ContainerSpec?.Mounts ?? []
   const needed: Feature[] = []
   if (mounts.some(({ Source = '' }) => isDockerSocket(Source))) needed.push('socketMounts')
+  if (usesDiscovery(serviceAnnotations.labels)) needed.push('discovery')
   if (usesLocalImage(serviceAnnotations.labels)) needed.push('localImages')
   if (spec.ContainerSpec?.Labels?.[shippedFilesLabel] !== undefined) needed.push('shippedFiles')
   return needed

@@ -42,6 +42,11 @@ export const toNetworkInspect = cached((network: Network): NetworkInspect => {
   }
 })
 
+/** Removes the `Containers` field, which network lists do not include. */
+export function toSummary({ Containers: _containers, ...summary }: NetworkInspect): Partial<NetworkInspect> {
+  return summary
+}
+
 /** Encodes a network as it appears in a task's attachments. Shape: moby api/types/swarm/network.go. */
 export const encodeAttachedNetwork = cached((network: Network) => {
   const { spec, driverState, ipam } = network

@@ -42,7 +42,7 @@ export function sendList<T>(
 ): FastifyReply {
   if (objects.length <= sliceLength) return sendEncoded(reply, Buffer.concat(slice(objects, 0, encode)))
   reply.raw.setHeader('Content-Type', 'application/json')
-  return reply.code(200).send(Readable.from(slices(objects, encode), { objectMode: false }))
+  return reply.code(200).send(Readable.from(listSlices(objects, encode), { objectMode: false }))
 }
 
 /** Encodes a JSON array into one buffer, for a response that is cached. Yields to the event loop between slices. */
@@ -65,8 +65,12 @@ export async function assembleList<T>(objects: readonly T[], encode: (object: T)
   return list
 }
 
-async function* slices<T>(objects: readonly T[], encode: (object: T) => Buffer): AsyncGenerator<Buffer> {
-  for (let start = 0; start < objects.length; start += sliceLength) {
+/** Encodes a JSON array, one slice in each turn of the event loop. */
+export async function* listSlices<T>(
+  objects: readonly T[],
+  encode: (object: T) => Buffer,
+): AsyncGenerator<Buffer> {
+  for (let start = 0; start === 0 || start < objects.length; start += sliceLength) {
     if (start > 0) await nextTurn()
     yield Buffer.concat(slice(objects, start, encode))
   }

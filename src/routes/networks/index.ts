@@ -1,7 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import { isOlderThan } from '../../model/api-version.js'
 import type { Plain, RouteContext } from '../context.js'
-import type { NetworkInspect } from '../convert/network.js'
+import { toSummary } from '../convert/network.js'
 import { sendJson, sendNothing } from '../http/response.js'
 import { relay } from '../http/engine.js'
 import { Filters } from '../http/filters.js'
@@ -92,9 +92,4 @@ export function networkRoutes(app: FastifyInstance, context: RouteContext): void
   )
 
   connectRoutes(app, context)
-}
-
-/** Removes the `Containers` field, which network lists do not include. */
-function toSummary({ Containers: _containers, ...summary }: NetworkInspect): Partial<NetworkInspect> {
-  return summary
 }

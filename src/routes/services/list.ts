@@ -53,7 +53,7 @@ function encodeWithStatus(service: Service, view: View): Buffer {
   return buffer
 }
 
-function selectServices(services: readonly Service[], filters: Filters): readonly Service[] {
+export function selectServices(services: readonly Service[], filters: Filters): readonly Service[] {
   const runtimes = filters.has('runtime') ? filters.get('runtime') : ['container']
   const selected = services.filter(
     ({ id, spec }) =>

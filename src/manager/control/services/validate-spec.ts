@@ -1,3 +1,4 @@
+import { checkDiscovery } from '../../../model/discovery.js'
 import { clusterError, type SwarmError } from '../../../model/errors.js'
 import { checkServiceOrNetworkName } from '../../../model/names.js'
 import { checkSkepLabels } from '../../../model/skep-labels.js'
@@ -24,6 +25,7 @@ export function validateServiceSpec(spec: ServiceSpec): void {
   validateUpdateConfig('rollback', spec.RollbackConfig)
   validateEndpointSpec(spec)
   checkSkepLabels(spec.Labels ?? {}, task.ContainerSpec?.Labels ?? {})
+  checkDiscovery(spec)
 }
 
 export function isJob({ Mode: mode }: ServiceSpec): boolean {

@@ -1,5 +1,7 @@
 import type { ContainerInspect } from '../../engine/responses.js'
+import type { ContainerCreateBody } from '../../engine/types.js'
 import { sleep, type Env } from '../../../env/env.js'
+import { apiLabel, devicePathOf, usesDiscovery } from '../../../model/discovery.js'
 import { errorText, SwarmError, hasCode } from '../../../model/errors.js'
 import type { LogMessage, LogOptions } from '../../../model/logs.js'
 import { taskName, type ContainerStatus } from '../../../model/objects.js'
@@ -97,13 +99,34 @@ export class DockerController implements Controller {
         containerConfig(task, this.#dependencies, mounts, network),
         this.#host.api.engine.apiVersion,
       )
-      const body = (await this.#host.socketMounts?.redirect(config)) ?? config
+      const body = usesDiscovery(task.serviceAnnotations.labels)
+        ? await this.#withDiscoverySocket(config, signal)
+        : ((await this.#host.socketMounts?.redirect(config)) ?? config)
       try {
         await this.#host.api.createContainer(taskName(task), body, signal)
       } catch (error) {
         await this.#afterCreateFailed(error, image, signal)
       }
     })
+  }
+
+  async #withDiscoverySocket(config: ContainerCreateBody, signal: AbortSignal): Promise<ContainerCreateBody> {
+    const { api, socketMounts } = this.#host
+    if (socketMounts === undefined)
+      throw new TaskError(`${apiLabel}=discover needs a skepd that runs on Linux`)
+    const mounts = containerConfig(this.#task, this.#dependencies).HostConfig?.Mounts ?? []
+    const sourcesOf = (type: string) => mounts.flatMap(({ Type, Source }) => (Type === type && Source) || [])
+    const volumes: string[] = []
+    // A volume that exists keeps its own options, whatever the spec says.
+    for (const name of sourcesOf('volume')) {
+      try {
+        const { Driver, Options } = await api.inspectVolume(name, signal)
+        if (Driver === 'local') volumes.push(...devicePathOf(Options))
+      } catch (error) {
+        if (!isNotFound(error)) throw error
+      }
+    }
+    return socketMounts.restrict(config, { binds: sourcesOf('bind'), volumes })
   }
 
   async #writeFiles(files: readonly PlannedFile[], signal: AbortSignal): Promise<readonly FileMount[]> {

@@ -1,7 +1,8 @@
 import { closeSync, mkdirSync, openSync, readdirSync, type Stats } from 'node:fs'
-import { chmod, chown, mkdir, realpath, rmdir, stat } from 'node:fs/promises'
-import { basename, dirname, join } from 'node:path'
+import { chmod, chown, mkdir, rmdir, stat } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
 import { mountsShape } from '../../engine/responses.js'
+import { bypassText } from '../../../model/discovery.js'
 import { dockerSocket } from '../../../model/docker-socket.js'
 import type { DockerEngine } from '../../engine/index.js'
 import type { ContainerCreateBody } from '../../engine/types.js'
@@ -9,12 +10,15 @@ import { isListening, pathThrough } from '../../../env/detached.js'
 import type { Env } from '../../../env/env.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import { errorText, isTransient, SwarmError } from '../../../model/errors.js'
+import { findBypass, resolveLinks } from './bypass.js'
 import { renewDeadMounts } from './dead-mounts.js'
 import { startRelay } from './relay.js'
 import {
   bindSources,
+  discoveryFolder,
   mapBindSources,
   mountsFolder,
+  relayFolders,
   relaySocket,
   relaySource,
   upstreamSocket,
@@ -22,6 +26,12 @@ import {
 } from './sources.js'
 
 const checkIntervalMs = 2000
+/** Every user in the container may connect, because the folder keeps the host's users out. Prometheus is not root. */
+const discoveryAccess = { uid: 0, gid: 0, mode: 0o666 }
+/** Keeps a hostile task from using up the memory and the file descriptors of the relay and of skepd. */
+export const maxDiscoveryClients = 64
+
+type WithHostConfig = Pick<ContainerCreateBody, 'HostConfig'>
 
 /**
  * Gives Skep's API to containers that mount the socket of the engine or of skepd. They get the socket of a relay
@@ -30,25 +40,26 @@ const checkIntervalMs = 2000
 export class SocketMounts {
   readonly #env: Env
   readonly #dataRoot: string
-  readonly #folder: string
-  readonly #folderFd: number
+  readonly #dataRootFd: number
   readonly #apiSockets: readonly string[]
-  /** The socket paths that have a relay, as users specified them. */
-  readonly #sources = new Set<string>()
+  /** The paths of the relays' sockets. */
+  readonly #relays = new Set<string>()
   readonly #queue = new SerialQueue()
   #engine: DockerEngine | undefined
   #mayHaveDeadMounts = true
   #isClosed = false
+  #onDiscovery: (() => void) | undefined
 
   private constructor(env: Env, dataRoot: string, apiSockets: readonly string[]) {
     this.#env = env
     this.#dataRoot = dataRoot
     this.#apiSockets = apiSockets
-    this.#folder = join(dataRoot, mountsFolder)
-    mkdirSync(this.#folder, { recursive: true, mode: 0o710 })
-    this.#folderFd = openSync(this.#folder, 'r')
-    for (const entry of readdirSync(this.#folder, { withFileTypes: true }))
-      if (entry.isDirectory()) this.#sources.add(userSource(join(this.#folder, entry.name, relaySocket)))
+    for (const folder of relayFolders.map((name) => join(dataRoot, name))) {
+      mkdirSync(folder, { recursive: true, mode: 0o710 })
+      for (const entry of readdirSync(folder, { withFileTypes: true }))
+        if (entry.isDirectory()) this.#relays.add(join(folder, entry.name, relaySocket))
+    }
+    this.#dataRootFd = openSync(dataRoot, 'r')
   }
 
   /**
@@ -63,12 +74,19 @@ export class SocketMounts {
 
   /** The socket on which skepd must serve its API for the relays. The path is valid only in this process. */
   get upstreamPath(): string {
-    return pathThrough(this.#folderFd, upstreamSocket)
+    return pathThrough(this.#dataRootFd, join(mountsFolder, upstreamSocket))
+  }
+
+  /** Resolves when a task has mounted the discovery socket, with the path on which skepd must then serve it. */
+  async discoveryUpstreamPath(): Promise<string> {
+    if (![...this.#relays].some(isForDiscovery))
+      await new Promise<void>((resolve) => (this.#onDiscovery = resolve))
+    return pathThrough(this.#dataRootFd, join(discoveryFolder, upstreamSocket))
   }
 
   /** Whether a container of this node has ever mounted a relay. */
   get isUsed(): boolean {
-    return this.#sources.size > 0
+    return this.#relays.size > 0
   }
 
   /** Sets the engine. Until this is called, `redirect` changes nothing. */
@@ -81,7 +99,7 @@ export class SocketMounts {
    * @returns `body` itself if it has no such mount.
    * @throws {SwarmError} Unknown if a relay cannot start.
    */
-  async redirect<T extends Pick<ContainerCreateBody, 'HostConfig'>>(body: T): Promise<T> {
+  async redirect<T extends WithHostConfig>(body: T): Promise<T> {
     const engine = this.#engine
     const hostConfig = body.HostConfig ?? {}
     // Leave malformed mounts unchanged, so that the engine rejects them with its own error.
@@ -90,29 +108,55 @@ export class SocketMounts {
     const sockets = [engine.socketPath, ...this.#apiSockets]
     // Stack files mount Docker's socket path even on Podman hosts. Redirect it too, unless something listens there.
     if ((await statSocket(dockerSocket)) === undefined) sockets.push(dockerSocket)
-    const known = await Promise.all(sockets.map(resolveLinks))
-    const relays = new Map<string, string>()
-    for (const source of sources) {
-      if (!known.includes(await resolveLinks(source))) continue
-      await this.#ensureRelay(source)
-      // With `--userns-remap`, the container's root must reach the socket.
-      await chownIfAllowed(this.#folder, { uid: -1, gid: engine.containerRoot.gid })
-      relays.set(source, relaySource(this.#dataRoot, source))
-    }
-    if (relays.size === 0) return body
-    return { ...body, HostConfig: mapBindSources(hostConfig, (source) => relays.get(source) ?? source) }
+    return this.#withRelays(engine, body, await leadingTo(sockets, sources), mountsFolder)
+  }
+
+  /**
+   * Like `redirect`, for a task with `skep.api=discover`: its relays lead to the discovery socket.
+   * @param paths the host paths of the task's bind mounts and volumes. Skep's own files for secrets are not among them.
+   * @throws {SwarmError} PermissionDenied if one of the paths may lead to a full API; Unknown if a relay cannot start.
+   */
+  async restrict<T extends WithHostConfig>(
+    body: T,
+    paths: Record<'binds' | 'volumes', readonly string[]>,
+  ): Promise<T> {
+    const engine = this.#engine
+    if (engine === undefined) throw new SwarmError('Unavailable', 'the engine is not open yet')
+    const sockets = [engine.socketPath, ...this.#apiSockets, dockerSocket]
+    const sources = await leadingTo(sockets, paths.binds)
+    const others = [...paths.binds.filter((path) => !sources.includes(path)), ...paths.volumes]
+    const bypass = await findBypass(others, [...sockets, this.#dataRoot])
+    if (bypass !== undefined) throw new SwarmError('PermissionDenied', bypassText(`the mount of ${bypass}`))
+    return this.#withRelays(engine, body, sources, discoveryFolder)
+  }
+
+  async #withRelays<T extends WithHostConfig>(
+    engine: DockerEngine,
+    body: T,
+    sources: readonly string[],
+    folder: string,
+  ): Promise<T> {
+    if (sources.length === 0) return body
+    const relayOf = (source: string) => relaySource(this.#dataRoot, source, folder)
+    for (const source of sources) await this.#ensureRelay(relayOf(source))
+    // With `--userns-remap`, the container's root must reach the socket.
+    await chownIfAllowed(join(this.#dataRoot, folder), { uid: -1, gid: engine.containerRoot.gid })
+    const HostConfig = mapBindSources(body.HostConfig ?? {}, (source) =>
+      sources.includes(source) ? relayOf(source) : source,
+    )
+    return { ...body, HostConfig }
   }
 
   /** Stops supervising the relays. They keep running. */
   close(): void {
     this.#isClosed = true
-    closeSync(this.#folderFd)
+    closeSync(this.#dataRootFd)
   }
 
   async #supervise(): Promise<void> {
     if (this.#isClosed) return
     try {
-      for (const source of this.#sources) await this.#ensureRelay(source)
+      for (const path of this.#relays) await this.#ensureRelay(path)
       if (this.#mayHaveDeadMounts && this.isUsed && this.#engine !== undefined) {
         this.#mayHaveDeadMounts = false
         await renewDeadMounts(this.#env, this.#engine)
@@ -125,34 +169,40 @@ export class SocketMounts {
     this.#env.after(checkIntervalMs, () => void this.#supervise())
   }
 
-  async #ensureRelay(source: string): Promise<void> {
+  async #ensureRelay(path: string): Promise<void> {
     try {
-      await this.#queue.run(() => this.#reconcile(source))
+      await this.#queue.run(() => this.#reconcile(path))
     } catch (error) {
-      const text = `cannot serve the API to containers that mount ${source}: ${errorText(error)}`
+      const text = `cannot serve the API to containers that mount ${userSource(path)}: ${errorText(error)}`
       throw new SwarmError('Unknown', text, { cause: error })
     }
   }
 
-  /** Starts the relay for `source` if it is not running, and copies the original socket's owner and mode to it. */
-  async #reconcile(source: string): Promise<void> {
-    const path = relaySource(this.#dataRoot, source)
+  /** Starts the relay at `path` if it is not running, and copies the original socket's owner and mode to it. */
+  async #reconcile(path: string): Promise<void> {
+    const source = userSource(path)
+    const isLimited = isForDiscovery(path)
     // At boot, the original socket may not exist yet. Then use the owner and mode of the previous relay's socket.
-    const desired = (await statSocket(source)) ?? (await statSocket(path)) ?? { uid: 0, gid: 0, mode: 0o660 }
+    const desired = isLimited
+      ? discoveryAccess
+      : ((await statSocket(source)) ?? (await statSocket(path)) ?? { uid: 0, gid: 0, mode: 0o660 })
     if (!(await isListening(path))) {
       await mkdir(dirname(path), { recursive: true })
       // Remove the folder that an engine creates when the source of a mount is missing.
       if ((await statIfPresent(path))?.isDirectory()) await rmdir(path)
-      await startRelay(this.#env, dirname(path))
+      await startRelay(this.#env, dirname(path), isLimited ? maxDiscoveryClients : Infinity)
       this.#env.log.info({ source }, 'started the relay for containers that mount this socket')
-      this.#sources.add(source)
+      this.#relays.add(path)
+      if (isLimited) this.#onDiscovery?.()
       this.#mayHaveDeadMounts = true
     }
     const { uid, gid, mode } = await stat(path)
     if (uid !== desired.uid || gid !== desired.gid) await chownIfAllowed(path, desired)
-    if (mode !== desired.mode) await chmod(path, desired.mode)
+    if (((mode ^ desired.mode) & 0o7777) !== 0) await chmod(path, desired.mode)
   }
 }
+
+const isForDiscovery = (relay: string) => relay.split('/').at(-3) === discoveryFolder
 
 const statIfPresent = (path: string): Promise<Stats | undefined> => stat(path).catch(() => undefined)
 
@@ -161,9 +211,11 @@ async function statSocket(path: string): Promise<Stats | undefined> {
   return found?.isSocket() ? found : undefined
 }
 
-/** Like `realpath`, but the last parts of the path need not exist. */
-function resolveLinks(path: string): Promise<string> {
-  return realpath(path).catch(async () => join(await resolveLinks(dirname(path)), basename(path)))
+/** Returns the `sources` that name one of the `sockets`, maybe through links. */
+async function leadingTo(sockets: readonly string[], sources: readonly string[]): Promise<readonly string[]> {
+  const known = await Promise.all(sockets.map(resolveLinks))
+  const resolved = await Promise.all(sources.map(resolveLinks))
+  return sources.filter((_, at) => known.includes(resolved[at] ?? ''))
 }
 
 /** Changes the owner as far as permitted: a non-root user can only change the group, to one of their own. */

@@ -1,6 +1,6 @@
 // The relay: a program that listens on a socket in its working directory, and pipes each connection to skepd. It
 // survives restarts and upgrades of skepd, so it must stay compatible: it knows only two file names, and parses
-// nothing.
+// nothing. Its argument limits the number of clients.
 import { once } from 'node:events'
 import { lstatSync, renameSync, rmSync } from 'node:fs'
 import { connect, createServer, type Socket } from 'node:net'
@@ -46,6 +46,7 @@ process.umask(0o177)
 const temporary = 'new.sock'
 rmSync(temporary, { force: true })
 const server = createServer({ allowHalfOpen: true }, (client) => void relay(client))
+server.maxConnections = Number(process.argv[2] ?? Infinity)
 await once(server.listen(temporary), 'listening')
 const { ino } = lstatSync(temporary)
 renameSync(temporary, relaySocket)

@@ -9,11 +9,11 @@ const program = fileURLToPath(new URL('./relay-main.js', import.meta.url))
  * Starts a relay in `folder`, and waits until it listens. The relay exits when its socket is deleted or replaced.
  * @throws {Error} with the relay's output if it cannot start.
  */
-export function startRelay(env: Env, folder: string): Promise<void> {
+export function startRelay(env: Env, folder: string, maxClients: number): Promise<void> {
   return startDetached(env, {
     name: 'relay',
     description: 'API socket of Skep for containers',
-    args: [program],
+    args: [program, String(maxClients)],
     cwd: folder,
   })
 }

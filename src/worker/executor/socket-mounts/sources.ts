@@ -5,20 +5,23 @@ import { unescape } from 'node:querystring'
 // extra state: DATA_ROOT/socket-mounts/%2Fvar%2Frun%2Fdocker.sock/api.sock.
 
 export const mountsFolder = 'socket-mounts'
+/** Like `mountsFolder`, for tasks with `skep.api=discover`. skepd serves only their requests on its socket there. */
+export const discoveryFolder = 'discovery-mounts'
+export const relayFolders: readonly string[] = [mountsFolder, discoveryFolder]
 /** The file name of the socket in each relay's folder. Containers mount this socket. */
 export const relaySocket = 'api.sock'
-/** The file name of the socket in `mountsFolder` on which skepd listens for the relays. */
+/** The file name of the socket in each of `relayFolders` on which skepd listens for the relays. */
 export const upstreamSocket = 'skepd.sock'
 
 /** Returns the path of the relay socket that the engine mounts instead of `source`. */
-export function relaySource(dataRoot: string, source: string): string {
-  return join(dataRoot, mountsFolder, encodeURIComponent(source), relaySocket)
+export function relaySource(dataRoot: string, source: string, folder = mountsFolder): string {
+  return join(dataRoot, folder, encodeURIComponent(source), relaySocket)
 }
 
 /** The reverse of `relaySource`. Returns other paths unchanged. */
 export function userSource(source: string): string {
-  const [folder, name = '', file] = source.split('/').slice(-3)
-  return folder === mountsFolder && file === relaySocket ? unescape(name) : source
+  const [folder = '', name = '', file] = source.split('/').slice(-3)
+  return relayFolders.includes(folder) && file === relaySocket ? unescape(name) : source
 }
 
 /** A container's `HostConfig`, or a container as inspect and list show it. */

@@ -1,0 +1,96 @@
+import { Type, type Static } from 'typebox'
+import type { Manager } from '../../manager/manager.js'
+import { apiLabel, usesDiscovery } from '../../model/discovery.js'
+import { clusterError } from '../../model/errors.js'
+import type { Task } from '../../model/objects.js'
+import { Shape } from '../../model/shape.js'
+import { TaskState } from '../../model/task-state.js'
+import type { View } from '../../store/store.js'
+import { redact, type Discoverable } from './redact.js'
+
+/** Asks the leader for the objects that the discovery socket shows. */
+export const discoverCall = 'discover'
+
+export const discoverableTables = ['nodes', 'networks', 'services', 'tasks'] as const
+
+/** The most objects in one response, so that it takes the leader only milliseconds. */
+export const pageLength = 500
+
+const RequestSchema = Type.Union([
+  /** Asks for the changes after a `version`. */
+  Type.Object({ since: Type.Integer() }),
+  /** Asks for the next page of a table, in the order of the IDs. */
+  Type.Object({ table: Type.Enum(discoverableTables), afterId: Type.String() }),
+])
+const requestShape = new Shape(RequestSchema)
+export type DiscoveryRequest = Static<typeof RequestSchema>
+
+/** The current state of one object. `object` is absent if it was removed, or is hidden. */
+export interface DiscoveredChange<K extends keyof Discoverable = keyof Discoverable> {
+  readonly table: K
+  readonly id: string
+  readonly object?: Discoverable[K]
+}
+
+export interface DiscoveryResponse {
+  /** The version of the store. */
+  readonly version: number
+  /** Absent if the changes `since` that version are unknown or too many. The node must then list the tables. */
+  readonly changes?: readonly DiscoveredChange[]
+  /** The managers' states, which change without a new version. */
+  readonly managers: readonly {
+    readonly nodeId: string
+    readonly leader: boolean
+    readonly reachability: 'unknown' | 'unreachable' | 'reachable'
+    readonly addr: string
+  }[]
+}
+
+/**
+ * Responds to a node's `discoverCall`.
+ * @throws {SwarmError} PermissionDenied unless the node has a task with the label; InvalidArgument.
+ */
+export function discover(
+  manager: Pick<Manager, 'view' | 'changes' | 'managerStatus'>,
+  nodeId: string,
+  request: unknown,
+): DiscoveryResponse {
+  const { view, changes: feed } = manager
+  if (!view.tasks.by('node', nodeId).some(mayDiscover))
+    throw clusterError('PermissionDenied', `node ${nodeId} has no task with the label ${apiLabel}=discover`)
+  if (!requestShape.validate(request))
+    throw clusterError('InvalidArgument', 'malformed request for discovery')
+  const changed = 'since' in request ? feed.since(request.since, pageLength) : page(view, request)
+  const changes = changed?.flatMap(({ table, id }) => {
+    const known = discoverableTables.find((name) => name === table)
+    return known === undefined ? [] : changeOf(view, known, id)
+  })
+  const managers = view.nodes.unsorted().flatMap((node) => {
+    const status = node.role === 'manager' ? manager.managerStatus(node) : undefined
+    if (status === undefined) return []
+    return { nodeId: node.id, leader: status.leader, reachability: status.reachability, addr: status.addr }
+  })
+  return { version: feed.version, ...(changes && { changes }), managers }
+}
+
+/** Also checks the desired state, because a hostile node would never report that its task has ended. */
+function mayDiscover({ serviceAnnotations, desiredState, status: { state } }: Task): boolean {
+  const isLive = state >= TaskState.Assigned && state <= TaskState.Running
+  return usesDiscovery(serviceAnnotations.labels) && isLive && desiredState < TaskState.Shutdown
+}
+
+function page(view: View, { table, afterId }: Extract<DiscoveryRequest, { table: string }>) {
+  const all = view[table].list()
+  const start = all.findLastIndex(({ id }) => id <= afterId) + 1
+  return all.slice(start, start + pageLength).map(({ id }) => ({ table, id }))
+}
+
+function changeOf<K extends keyof Discoverable>(
+  view: { readonly [T in keyof Discoverable]: { get(id: string): Discoverable[T] | undefined } },
+  table: K,
+  id: string,
+): DiscoveredChange<K> {
+  const stored = view[table].get(id)
+  const object = stored && redact[table](stored)
+  return { table, id, ...(object && { object }) }
+}

@@ -1,0 +1,121 @@
+import type { Endpoint, Meta, Network, Node, Service, Task } from '../../model/objects.js'
+import type { EndpointSpec, PortConfig, ServiceSpec, TaskSpec } from '../../model/spec/index.js'
+
+/**
+ * The allow list of the discovery socket: every field that leaves a manager for it is named in this file. Never spread
+ * a stored object here, so that a new field stays hidden until someone adds it.
+ */
+
+/** The tables that the discovery socket shows. */
+export interface Discoverable {
+  readonly nodes: Node
+  readonly networks: Network
+  readonly services: Service
+  readonly tasks: Task
+}
+
+/** For each table, returns the visible part of an object, or undefined if the whole object is hidden. */
+export const redact: {
+  readonly [K in keyof Discoverable]: (object: Discoverable[K]) => Discoverable[K] | undefined
+} = {
+  nodes: ({ description = {}, ...node }) => ({
+    ...meta(node),
+    role: node.role,
+    spec: pick(node.spec, 'Labels', 'Role', 'Availability'),
+    description: {
+      ...pick(description, 'Hostname'),
+      Platform: pick(description.Platform ?? {}, 'Architecture', 'OS'),
+      Engine: pick(description.Engine ?? {}, 'EngineVersion', 'Labels'),
+    },
+    status: { ...pick(node.status, 'state', 'addr'), message: '' },
+  }),
+
+  networks: (network) => ({
+    ...meta(network),
+    spec: pick(
+      network.spec,
+      'Name',
+      'Labels',
+      'Driver',
+      'Internal',
+      'Attachable',
+      'Ingress',
+      'EnableIPv4',
+      'EnableIPv6',
+    ),
+    ...(network.driverState && { driverState: { name: network.driverState.name, options: {} } }),
+  }),
+
+  services: ({ spec, ...service }) => ({
+    ...meta(service),
+    specVersion: service.specVersion,
+    spec: {
+      ...pick(spec, 'Name', 'Labels'),
+      TaskTemplate: taskSpec(spec.TaskTemplate ?? {}),
+      Mode: mode(spec.Mode),
+      ...(spec.EndpointSpec && { EndpointSpec: endpointSpec(spec.EndpointSpec) }),
+    },
+    ...(service.endpoint && { endpoint: endpoint(service.endpoint) }),
+    ...(service.updateStatus && { updateStatus: { state: service.updateStatus.state, message: '' } }),
+  }),
+
+  tasks: ({ status, ...task }) =>
+    // A task without a service stands for a standalone container.
+    task.serviceId === undefined
+      ? undefined
+      : {
+          ...meta(task),
+          ...pick(task, 'serviceId', 'slot', 'nodeId', 'desiredState'),
+          spec: taskSpec(task.spec),
+          // These labels are those of an earlier spec, and may hold a password hash that was replaced since.
+          serviceAnnotations: { name: task.serviceAnnotations.name, labels: {} },
+          networks: task.networks.map((network) => ({
+            ...pick(network, 'networkId', 'addresses'),
+            aliases: [],
+          })),
+          status: {
+            ...pick(status, 'state', 'timestampMs'),
+            message: '',
+            ...(status.ports && { ports: status.ports.map(port) }),
+            ...(status.container && {
+              container: { ...pick(status.container, 'containerId', 'exitCode'), pid: 0 },
+            }),
+          },
+        },
+}
+
+function pick<T extends object, K extends keyof T>(object: T, ...names: readonly K[]): Pick<T, K> {
+  const picked: Partial<Pick<T, K>> = {}
+  for (const name of names) if (object[name] !== undefined) picked[name] = object[name]
+  return picked as Pick<T, K>
+}
+
+const meta = (object: Meta): Meta => pick(object, 'id', 'version', 'createdAtMs', 'updatedAtMs')
+
+const port = (config: PortConfig): PortConfig =>
+  pick(config, 'Name', 'Protocol', 'TargetPort', 'PublishedPort', 'PublishMode')
+
+function taskSpec({ ContainerSpec = {} }: TaskSpec): TaskSpec {
+  return { ContainerSpec: pick(ContainerSpec, 'Image', 'Labels', 'Hostname') }
+}
+
+function mode({ Replicated, Global, ReplicatedJob, GlobalJob }: ServiceSpec['Mode'] = {}) {
+  return {
+    ...(Replicated && { Replicated: pick(Replicated, 'Replicas') }),
+    ...(Global && { Global: {} }),
+    ...(ReplicatedJob && { ReplicatedJob: pick(ReplicatedJob, 'MaxConcurrent', 'TotalCompletions') }),
+    ...(GlobalJob && { GlobalJob: {} }),
+  }
+}
+
+function endpointSpec(spec: EndpointSpec): EndpointSpec {
+  return { ...pick(spec, 'Mode'), ...(spec.Ports && { Ports: spec.Ports.map(port) }) }
+}
+
+function endpoint({ spec, ports, virtualIPs }: Endpoint): Endpoint {
+  return {
+    spec: endpointSpec(spec),
+    ports: ports.map(port),
+    virtualIPs: virtualIPs.map((address) => pick(address, 'networkId', 'addr')),
+  }
+}

@@ -1,0 +1,175 @@
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
+import { Readable } from 'node:stream'
+import { Budget } from '../env/budget.js'
+import { sleep, type Env } from '../env/env.js'
+import { limitRequests } from '../env/http-limits.js'
+import { SerialQueue } from '../env/serial-queue.js'
+import { ownTurn } from '../env/turns.js'
+import { findNode } from '../manager/control/lookup.js'
+import { apiLabel } from '../model/discovery.js'
+import { errorText, SwarmError } from '../model/errors.js'
+import type { Node } from '../model/objects.js'
+import type { Discovered } from '../node/discovery/copy.js'
+import { toNetworkInspect, toSummary } from './convert/network.js'
+import { encodeNode } from './convert/node.js'
+import { encodeService } from './convert/service.js'
+import { encodeTask } from './convert/task.js'
+import { visibleNetworks } from './find-network.js'
+import { httpStatus } from './http/errors.js'
+import { Filters } from './http/filters.js'
+import { parseQuery } from './http/query.js'
+import { listSlices } from './http/response.js'
+import { checkVersionRange, maxApiVersion, minApiVersion } from './http/versions.js'
+import { selectNetworks } from './networks/match.js'
+import { selectNodes } from './nodes.js'
+import { selectServices } from './services/list.js'
+import { selectTasks } from './tasks.js'
+
+/** The only URLs of the discovery socket. They must match as sent: nothing is decoded or normalised. */
+const allowedUrl =
+  /^(?:\/v(?<version>\d+\.\d+))?\/(?<name>_ping|version|services|tasks|networks|nodes)(?:(?<=nodes)\/(?<id>\w[\w.-]*))?(?:\?(?<query>.*))?$/
+
+/** Tasks get a tenth of this process's time, in ms. The event loop may also run a manager. */
+const timeShare = { perSecond: 100, burst: 1000 }
+/** Estimates of the work that is not measured, in ms: HTTP, and sending one object of a list. */
+const costs = { request: 0.2, object: 0.005 }
+/** Each value of a filter is compared with each object. */
+const maxFilterValues = 16
+/** Docker's clients send one request at a time, but the next one can arrive before a response has closed. */
+const maxPipelined = 2
+/** Limits the requests that wait, including those whose clients have gone. */
+const maxWaiting = 128
+
+/** Computes a response, and sends it. @returns the number of objects in it. */
+type Responder = (response: ServerResponse) => number
+
+/**
+ * Creates the server behind the sockets of tasks with `skep.api=discover`. It shares no routes with the API, and has no
+ * access to the engine or to writes, so a new route of the API is closed here. The caller passes it connections.
+ * @param read returns the redacted objects. Filters see only these, so they cannot reveal a hidden field.
+ */
+export function discoveryApi(env: Env, skepVersion: string, read: () => Promise<Discovered>): Server {
+  const budget = new Budget(env, timeShare)
+  const queue = new SerialQueue()
+  let waiting = 0
+
+  async function serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const respond = await route(request, skepVersion, read).catch(failure)
+    await queue.run(async () => {
+      if (request.socket.destroyed) return
+      await (budget.waitMs > 0 ? sleep(env, budget.waitMs) : ownTurn(env))
+      const startMs = env.monotonicMs()
+      let objects = 0
+      try {
+        objects = respond(response)
+      } catch (error) {
+        failure(error)(response)
+      }
+      budget.spend(env.monotonicMs() - startMs + costs.request + objects * costs.object)
+    })
+  }
+
+  // Without an `upgrade` listener, Node.js never hands the connection over.
+  const server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
+    if (waiting >= maxWaiting) {
+      request.socket.destroy()
+      return
+    }
+    waiting++
+    response.setHeader('Api-Version', maxApiVersion).setHeader('Ostype', 'linux')
+    response.setHeader('Content-Type', 'application/json')
+    if (!isPlain(request)) response.setHeader('Connection', 'close')
+    void serve(request, response).finally(() => waiting--)
+  })
+  // A client that half-closes the connection after its request still gets the response.
+  Object.assign(server, { httpAllowHalfOpen: true })
+  limitRequests(server, maxPipelined)
+  return server
+}
+
+/** False if the request has a body, or asks for another protocol. */
+function isPlain({ headers }: IncomingMessage): boolean {
+  const { upgrade, 'transfer-encoding': encoding, 'content-length': length = '0' } = headers
+  return upgrade === undefined && encoding === undefined && length === '0'
+}
+
+/** @throws {SwarmError} PermissionDenied for all but the allowed requests; the errors of `read`. */
+async function route(
+  request: IncomingMessage,
+  skepVersion: string,
+  read: () => Promise<Discovered>,
+): Promise<Responder> {
+  const { version = maxApiVersion, name, id, query = '' } = allowedUrl.exec(request.url ?? '')?.groups ?? {}
+  const isRead = request.method === 'GET' || (request.method === 'HEAD' && name === '_ping')
+  if (name === undefined || !isRead || !isPlain(request)) {
+    const text = `this task has the label ${apiLabel}=discover, so its socket only lists services, tasks, networks and nodes`
+    throw new SwarmError('PermissionDenied', text)
+  }
+  checkVersionRange(version)
+  if (name === '_ping') return (response) => one(response.setHeader('Content-Type', 'text/plain'), 'OK')
+  if (name === 'version') {
+    const versions = { Version: skepVersion, ApiVersion: maxApiVersion, MinAPIVersion: minApiVersion }
+    return (response) =>
+      one(response, JSON.stringify({ Platform: { Name: `Skep ${skepVersion}` }, ...versions, Os: 'linux' }))
+  }
+  const discovered = await read()
+  if (id !== undefined)
+    return (response) => one(response, nodeEncoder(discovered)(findNode(discovered.view, id)))
+  return (response) => sendSelected(response, discovered, name, query)
+}
+
+/** @throws {SwarmError} for a bad filter. */
+function sendSelected(response: ServerResponse, discovered: Discovered, name: string, query: string): number {
+  const { view } = discovered
+  if (name === 'nodes') {
+    const filters = parseFilters(query, ['id', 'name', 'role', 'membership', 'label', 'node.label'])
+    return list(response, selectNodes(view.nodes.list(), filters), nodeEncoder(discovered))
+  }
+  if (name === 'services') {
+    const filters = parseFilters(query, ['id', 'name', 'mode', 'label'])
+    return list(response, selectServices(view.services.list(), filters), encodeService)
+  }
+  if (name === 'networks') {
+    // `id` and `name` are missing, because they are regular expressions, which can run for long.
+    const filters = parseFilters(query, ['driver', 'scope', 'label'])
+    const networks = selectNetworks(visibleNetworks(view).map(toNetworkInspect), filters)
+    return list(response, networks, (network) => Buffer.from(JSON.stringify(toSummary(network))))
+  }
+  const filters = parseFilters(query, ['id', 'name', 'service', 'node', 'desired-state', 'label'])
+  const tasks = selectTasks(view, filters, ({ serviceId = '' }) => view.services.get(serviceId)?.spec.Labels)
+  return list(response, tasks, (task) => encodeTask(task, (id) => view.networks.get(id)))
+}
+
+function nodeEncoder({ managers }: Discovered): (node: Node) => Buffer {
+  const statusOf = ({ id }: Node) => managers.find(({ nodeId }) => nodeId === id)
+  return (node) => encodeNode(node, statusOf(node))
+}
+
+/** @throws {SwarmError} InvalidArgument. */
+function parseFilters(query: string, accepted: readonly string[]): Filters {
+  const filters = Filters.parse(parseQuery(query), accepted)
+  if (Object.values(filters.all).flat().length <= maxFilterValues) return filters
+  throw new SwarmError(
+    'InvalidArgument',
+    `invalid filter: this socket accepts at most ${maxFilterValues} values`,
+  )
+}
+
+function one(response: ServerResponse, body: string | Buffer): number {
+  response.end(body)
+  return 1
+}
+
+function list<T>(response: ServerResponse, objects: readonly T[], encode: (object: T) => Buffer): number {
+  Readable.from(listSlices(objects, encode), { objectMode: false })
+    .on('error', (error) => response.destroy(error))
+    .pipe(response)
+  return objects.length
+}
+
+function failure(error: unknown): Responder {
+  return (response) => {
+    response.statusCode = httpStatus(error)
+    return one(response, `${JSON.stringify({ message: errorText(error) })}\n`)
+  }
+}

@@ -1,0 +1,40 @@
+import { realpath, stat } from 'node:fs/promises'
+import { basename, dirname, join } from 'node:path'
+import { controlFolders, hasDotDot } from '../../../model/discovery.js'
+
+/** Like `realpath`, but the last parts of the path need not exist. */
+export function resolveLinks(path: string): Promise<string> {
+  return realpath(path).catch(async () => join(await resolveLinks(dirname(path)), basename(path)))
+}
+
+/**
+ * Finds a host path through which a container could reach a full API: a path that contains or lies within a guarded
+ * one, or any socket, because nothing tells what listens there.
+ * @param guarded this node's API sockets and data root. The usual folders of engines are always guarded.
+ */
+export async function findBypass(
+  paths: readonly string[],
+  guarded: readonly string[],
+): Promise<string | undefined> {
+  const lineages = await Promise.all([...guarded, ...controlFolders].map(lineageOf))
+  for (const path of paths) {
+    const own = await lineageOf(path)
+    const overlaps = lineages.some((other) => other.includes(own[0]) || own.includes(other[0]))
+    const isSocket = (await stat(path).catch(() => undefined))?.isSocket() === true
+    if (overlaps || isSocket || hasDotDot(path)) return path
+  }
+  return undefined
+}
+
+/**
+ * Identifies the file at `path`, and then each folder above it. Uses inodes where they exist, because a bind mount
+ * gives a folder a second path.
+ */
+async function lineageOf(path: string): Promise<readonly [string, ...string[]]> {
+  const real = await resolveLinks(path)
+  const identity = await stat(real, { bigint: true }).then(
+    ({ dev, ino }) => `${dev}:${ino}`,
+    () => real,
+  )
+  return real === '/' ? [identity] : [identity, ...(await lineageOf(dirname(real)))]
+}
