@@ -6,6 +6,7 @@ import type { Skepd } from '../lib/skepd.js'
 import type { Probe } from './probe.js'
 import { becomes } from './scene.js'
 import { compose } from './scenes/compose.js'
+import { discovery } from './scenes/discovery.js'
 import { etcd } from './scenes/etcd.js'
 import { haproxy } from './scenes/haproxy.js'
 import { nginx } from './scenes/nginx.js'
@@ -16,9 +17,7 @@ import { traefik } from './scenes/traefik.js'
 import { AppSwarm, type AppSwarmOptions } from './swarm.js'
 
 const chosen = process.env['SKEP_TEST_SCENES']?.split(',')
-const scenes = [resolvers, traefik, nginx, compose, postgres, redis, etcd, haproxy].filter(
-  ({ name }) => chosen?.includes(name) ?? true,
-)
+const everywhere = [resolvers, traefik, nginx, compose, postgres, redis, etcd, haproxy]
 
 const faults = {
   'a restart': (skepd) => skepd.restart('SIGTERM'),
@@ -35,6 +34,8 @@ const faults = {
  * @param form `long`: each fault also hits each daemon alone, and the scenes' `changes` follow.
  */
 export function describeApps(title: string, form: 'short' | 'long', options: AppSwarmOptions): void {
+  const ofSkep = form === 'long' && options.orchestrator === 'skep' ? [discovery] : []
+  const scenes = [...everywhere, ...ofSkep].filter(({ name }) => chosen?.includes(name) ?? true)
   const skip =
     needs('cli', 'current-docker', 'nftables', 'apt', 'conda', 'dnsmasq', 'musl', 'go') ||
     (options.engines.includes('podman') && needs('podman'))
@@ -44,7 +45,11 @@ export function describeApps(title: string, form: 'short' | 'long', options: App
 
     before(async () => {
       swarm = await AppSwarm.create(options)
-      for (const image of new Set(scenes.flatMap(({ images }) => images))) await swarm.importImage(image)
+      for (const image of new Set(scenes.flatMap(({ images }) => images))) {
+        // Traefik is larger than all other images together, and only one scene runs it on a worker.
+        const count = image === 'traefik' && !scenes.includes(discovery) ? options.managers : undefined
+        await swarm.importImage(image, count)
+      }
       for (const { name } of scenes) await swarm.deploy(name)
     })
     after(() => swarm.stop())

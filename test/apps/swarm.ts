@@ -73,10 +73,9 @@ export class AppSwarm {
     return this.#cluster?.node(host.number).skepd.host ?? `unix://${host.socketPath}`
   }
 
-  async importImage(image: AppImage): Promise<void> {
-    // Traefik is larger than all other images together, and runs only on managers.
-    const hosts = image === 'traefik' ? this.hosts.all.slice(0, this.#options.managers) : this.hosts.all
-    await Promise.all(hosts.map((host) => importAppImage(host.socketPath, image)))
+  /** Imports an image on the first `count` hosts, or on all. */
+  async importImage(image: AppImage, count?: number): Promise<void> {
+    await Promise.all(this.hosts.all.slice(0, count).map((host) => importAppImage(host.socketPath, image)))
   }
 
   async deploy(stack: string): Promise<void> {

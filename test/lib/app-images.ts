@@ -33,6 +33,16 @@ const recipes = {
       root.add('/lib64/ld-linux-x86-64.so.2')
     },
   },
+  prometheus: {
+    instructions: [
+      'USER nobody',
+      'CMD ["prometheus", "--config.file=/etc/prometheus/prometheus.yml", "--storage.tsdb.path=/dev/shm/data"]',
+    ],
+    fill(root, scratch) {
+      addPrograms(root, unpackDebs(['prometheus'], scratch), ['/usr/bin/prometheus'])
+      addUser(root, 'nobody')
+    },
+  },
   nginx: {
     instructions: ['CMD ["nginx", "-g", "daemon off;"]'],
     fill(root, scratch) {

@@ -29,6 +29,7 @@ test(`${seeds} seeds break no invariant, and every swarm converges`, async (t) =
   const expected = [
     'acknowledged writes',
     'starts of the database',
+    'discoveries',
     ...(isSoak ? [...Object.keys(faults), ...rare] : []),
   ]
   assert.deepEqual(
@@ -57,7 +58,7 @@ const pastFaults: Readonly<Record<string, { patch: Patch; until: RegExp; from: n
       "if (isForeignRoot(error) && certificateIdentity(this.#keys.certificate).role !== 'witness')",
     ],
     until: /does not converge: host\d is down/,
-    from: 53,
+    from: 54,
   },
   'the leader writes a table that an older manager does not know': {
     patch: [
@@ -66,7 +67,7 @@ const pastFaults: Readonly<Record<string, { patch: Patch; until: RegExp; from: n
       'return latestClusterVersion >= features[feature].since',
     ],
     until: /the swarm uses the table/,
-    from: 7,
+    from: 19,
   },
   'join returns before the manager has its vote': {
     patch: ['node/node.js', '.replica.hasVote === false', '.replica.hasVote === null'],

@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict'
 import type { Manager } from '../../../src/manager/manager.js'
+import { features } from '../../../src/model/cluster-version.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import type { RaftStatus } from '../../../src/raft/index.js'
 import type { View } from '../../../src/store/schema.js'
 import { stateHash } from '../../../src/store/state-hash.js'
 import type { Cluster } from './cluster.js'
+import { proxyName } from './discovery.js'
 import type { Machine } from './machine.js'
 
 export const databaseName = 'db_main'
@@ -49,6 +51,10 @@ export class Invariants {
 
   watchEngine(machine: Machine): void {
     machine.engine.onStart(({ spec }) => {
+      if (spec.name.startsWith(proxyName) && machine.build.clusterVersion < features.discovery.since)
+        this.#cluster.world.fail(
+          new Error(`the proxy starts on ${machine.name}, which is too old to limit its socket`),
+        )
       if (!spec.name.startsWith(databaseName)) return
       this.#cluster.observe()
       this.#cluster.world.count('starts of the database')

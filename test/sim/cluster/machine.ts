@@ -21,6 +21,7 @@ interface Process {
   readonly life: Life & { isAlive: boolean }
   /** Undefined on a witness. */
   readonly node?: Node
+  readonly env: Env
   membership(): Pick<Membership, 'identity' | 'keys'> | undefined
   stop(): Promise<void>
 }
@@ -65,6 +66,10 @@ export class Machine {
   get hasFailedToJoin(): boolean {
     const hasCertificate = this.disk.has(`${dataRoot}/swarm/node-state.json`)
     return this.node?.status().state === 'error' && !hasCertificate
+  }
+
+  get process(): Pick<Process, 'node' | 'env'> | undefined {
+    return this.#process
   }
 
   get node(): Node | undefined {
@@ -134,12 +139,12 @@ export class Machine {
         examine: () => Promise.resolve([]),
       },
     })
-    this.#process = { life, node, membership: () => node.membership, stop: () => node.stop('daemon') }
+    this.#process = { life, env, node, membership: () => node.membership, stop: () => node.stop('daemon') }
     return node.start()
   }
 
   async #startWitness(env: IoEnv, life: Process['life']): Promise<void> {
-    const process: Process = { life, membership: () => undefined, stop: () => Promise.resolve() }
+    const process: Process = { life, env, membership: () => undefined, stop: () => Promise.resolve() }
     this.#process = process
     const directory = new this.build.WitnessDirectory(env.files, dataRoot)
     const flags = {

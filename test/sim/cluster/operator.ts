@@ -7,6 +7,7 @@ import type { NodeSpec, ServiceSpec, SwarmSpec } from '../../../src/model/spec/i
 import { stackLabel } from '../../../src/model/stack.js'
 import type { Build } from './builds.js'
 import type { Cluster } from './cluster.js'
+import { proxyName } from './discovery.js'
 import { databaseName, volumeName, type Invariants } from './invariants.js'
 import type { Machine } from './machine.js'
 
@@ -84,6 +85,11 @@ export class Operator {
     return this.#deploy('db', {
       services: [{ ...service, UpdateConfig: { ...service.UpdateConfig, Order: 'stop-first' } }],
     })
+  }
+
+  deployProxy(): Promise<unknown> {
+    const Labels = { [stackLabel]: 'proxy', 'skep.api': 'discover' }
+    return this.#deploy('proxy', { services: [this.#service(proxyName, Labels, 2)] })
   }
 
   moveVolume({ name: to }: Machine): Promise<unknown> {

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import type { Build } from './builds.js'
 import type { Cluster } from './cluster.js'
 import { unfinishedWork } from './convergence.js'
+import { DiscoverySockets } from './discovery.js'
 import { faults } from './faults.js'
 import { Invariants } from './invariants.js'
 import type { Machine } from './machine.js'
@@ -35,12 +36,14 @@ export class Scenario {
   readonly #builds: Builds
   readonly #invariants: Invariants
   readonly #operator: Operator
+  readonly #discovery: DiscoverySockets
 
   constructor(cluster: Cluster, builds: Builds) {
     this.#cluster = cluster
     this.#builds = builds
     this.#invariants = new Invariants(cluster)
     this.#operator = new Operator(cluster, this.#invariants)
+    this.#discovery = new DiscoverySockets(cluster)
   }
 
   async play(): Promise<void> {
@@ -58,6 +61,7 @@ export class Scenario {
     await this.#converge()
     const checkRead = this.#invariants.beginRead()
     for (const { view } of this.#cluster.managers) checkRead(view)
+    await this.#discovery.checkAtRest()
   }
 
   /** A user changes something while clients write, and up to two faults begin at about the same time. */
@@ -78,6 +82,7 @@ export class Scenario {
       await repair()
     })
     const changed = pause(world, offsetMs()).then(chance.pick(this.#changes()))
+    void changed.then(() => this.#discovery.read())
     const over = new AbortController()
     void this.#runClient(over.signal)
     await Promise.all([...injected, changed])
@@ -101,6 +106,7 @@ export class Scenario {
       () => operator.deployDatabase(),
       () => operator.moveVolume(anyMachine()),
       () => operator.moveVolume(anyMachine()),
+      () => operator.deployProxy(),
       () => operator.rotateRoot(),
       () => operator.changeAutolock(),
       join('manager'),

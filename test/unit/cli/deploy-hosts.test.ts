@@ -22,6 +22,8 @@ test('a service that reads the socket shares a node with the services that it di
   const others = ['labels: [traefik.enable=true]', 'environment: [VIRTUAL_HOST=a]', '']
   assert.deepEqual(nodesOf(specsOf(socket, ...others)), [here, here, here, ''])
   assert.deepEqual(nodesOf(specsOf(`${socket}, deploy: { mode: global }`, ...others)), ['', '', '', ''])
+  const limited = `${socket}, deploy: { labels: [skep.api=discover] }`
+  assert.deepEqual(nodesOf(specsOf(limited, ...others)), ['', '', '', ''])
 })
 
 test("services in the host's network share a node, unless the file places them", () => {

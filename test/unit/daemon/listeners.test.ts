@@ -23,8 +23,7 @@ async function listen(t: TestContext, http: Server, tls?: TlsFiles): Promise<{ p
   })
   const listeners = new Listeners(http, guard, tls)
   t.after(() => {
-    listeners.stopAccepting()
-    listeners.destroyConnections()
+    listeners.close()
     http.close()
   })
   const address = await listeners.listen({ kind: 'tcp', host: '127.0.0.1', port: 0 })

@@ -47,6 +47,7 @@ async function called(peer: ClusterPeer, name: string): Promise<string> {
     await peer.call(name, { csrPem: createCsr(generateKey(env)) })
   } catch (error) {
     if (!(error instanceof SwarmError)) throw error
+    if (/has no task with/.test(error.message)) return 'with a task'
     if (error.code === 'PermissionDenied') return 'no'
     if (/valid join token/.test(error.message)) return 'with a token'
     // An allowed call may fail because of its dummy arguments, but not because of the caller's role.

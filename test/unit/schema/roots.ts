@@ -8,6 +8,7 @@ import type { TunnelRequest } from '../../../src/manager/manager.js'
 import type { LogRequest } from '../../../src/model/logs.js'
 import type { Tables } from '../../../src/model/objects.js'
 import type { AttachmentClient } from '../../../src/node/attachments/calls.js'
+import type { DiscoveryRequest, DiscoveryResponse } from '../../../src/node/discovery/calls.js'
 import type { MemberContext } from '../../../src/raft/index.js'
 import type { Frame } from '../../../src/raft/transport/frames.js'
 import type { Action } from '../../../src/store/action.js'
@@ -42,6 +43,7 @@ export interface Roots {
     certificate: { request: CertificateRequest; response: IssuedCertificate }
     joinRaft: Static<typeof JoinRaftSchema>
     tunnel: TunnelRequest
+    discovery: { request: DiscoveryRequest; response: DiscoveryResponse }
     attachments: Calls<AttachmentClient>
     volumes: { calls: NodeCalls<typeof volumeCalls>; archive: ArchiveRecord }
     images: NodeCalls<typeof imageCalls>

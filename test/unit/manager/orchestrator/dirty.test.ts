@@ -78,6 +78,7 @@ test('6.3 changed labels replace a task only if they set options of its containe
   const devices = { 'skep.devices': '/dev/fuse' }
   assert.equal(isDirty({}, devices), true)
   assert.equal(isDirty(devices, {}), true)
+  assert.equal(isDirty({}, { 'skep.api': 'discover' }), true)
   assert.equal(isDirty(devices, { 'skep.devices': '/dev/null' }), true)
   assert.equal(
     isDirty(devices, { ...devices, a: 'b', 'skep.affinity': 'db', 'skep.rebalance': 'auto' }),

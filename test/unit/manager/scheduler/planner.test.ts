@@ -199,6 +199,14 @@ test('a task with shipped files gets no node that would mount their archive', ()
   assert.deepEqual(tasksPerNode(decideAll(planner(nodes, tasks))), { n00001: 2 })
 })
 
+test('a task with skep.api gets no node that would give it the full socket, not even as a global task', () => {
+  const nodes = manyNodes(2, (at) => ({ build: { release: '', clusterVersion: 3 + at } }))
+  const serviceAnnotations = { name: 's', labels: { 'skep.api': 'discover' } }
+  const global = aTask({ id: 'global', serviceId: 'g', slot: 0, nodeId: 'n00000', serviceAnnotations })
+  const tasks = [...manyTasks(2, { serviceAnnotations }), global]
+  assert.deepEqual(tasksPerNode(decideAll(planner(nodes, tasks))), { n00001: 2 })
+})
+
 const joining = (networkId: string) => ({ networks: [{ networkId, addresses: [], aliases: [] }] })
 
 test('overlay tasks run only on nodes with a data path, once any node has one', () => {

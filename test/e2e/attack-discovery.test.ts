@@ -1,0 +1,74 @@
+import assert from 'node:assert/strict'
+import { readdirSync, readFileSync } from 'node:fs'
+import { connect } from 'node:net'
+import { test } from 'node:test'
+import { SimulatedEngine, SimWorld } from '../../src/worker/engine/index.js'
+import { maxDiscoveryClients } from '../../src/worker/executor/socket-mounts/index.js'
+import { discoveryFolder, relaySource } from '../../src/worker/executor/socket-mounts/sources.js'
+import { EngineServer } from '../lib/engine-server.js'
+import { eventually } from '../lib/eventually.js'
+import { fuzz } from '../lib/fuzz/fuzz.js'
+import { installGauges } from '../lib/fuzz/gauge.js'
+import { httpProtocol } from '../lib/fuzz/http.js'
+import { streamAttacks } from '../lib/fuzz/stream-attacks.js'
+import { request } from '../lib/http-client.js'
+import { needs } from '../lib/needs.js'
+import { enterOwnNetwork } from '../lib/own-network.js'
+import { realEnv } from '../lib/real-env.js'
+import { Skepd } from '../lib/skepd.js'
+
+const skip = needs('schedstat', 'netns')
+if (skip === false) enterOwnNetwork(import.meta.url)
+
+test('the socket of a task with skep.api=discover withstands any input', { skip }, async (t) => {
+  const { gaugeOf } = await installGauges(t)
+  // Behind a socket, skepd takes the simulated engine for a real one, and starts relays for its tasks.
+  const world = new SimWorld(realEnv, { hostname: 'host1', cpus: 2, memoryBytes: 1e9 })
+  const engine = await EngineServer.start(new SimulatedEngine(realEnv, world))
+  const skepd = await Skepd.start({ engine: `unix://${engine.socketPath}` })
+  t.after(() => skepd.stop().then(() => engine.stop()))
+  await skepd.request('POST', '/swarm/init', {
+    body: { ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1' },
+  })
+  const Source = '/run/docker.sock'
+  const ContainerSpec = { Image: 'traefik', Mounts: [{ Type: 'bind', Source, Target: Source }] }
+  const body = { Name: 'proxy', Labels: { 'skep.api': 'discover' }, TaskTemplate: { ContainerSpec } }
+  await skepd.request('POST', '/services/create', { body })
+  const socketPath = relaySource(skepd.dataRoot, Source, discoveryFolder)
+  await eventually('a container that mounts the relay', async () => {
+    const { text } = await request({ socketPath: engine.socketPath }, 'GET', '/containers/json')
+    return text.includes(socketPath)
+  })
+
+  const relayPid = await eventually('the relay', () =>
+    readdirSync('/proc').find(
+      (pid) => /^\d+$/.test(pid) && readFileSync(`/proc/${pid}/cmdline`, 'utf8').includes('relay-main'),
+    ),
+  )
+
+  const samples = [
+    ...[
+      '/tasks',
+      '/_ping',
+      '/v1.44/services',
+      '/nodes/host1',
+      '/secrets',
+      '/networks?filters={"scope":["swarm"]}',
+    ].map((path) => ({ line: `GET ${path}` })),
+    { line: 'POST /services/create', body },
+    { line: 'GET /skep/v1/watch', messages: [{}] },
+  ]
+  await fuzz(t, 'discovery socket', {
+    gauges: [await gaugeOf(skepd.pid), await gaugeOf(Number(relayPid))],
+    log: () => skepd.log(),
+    attacks: streamAttacks(
+      () => ({ socket: connect(socketPath) }),
+      httpProtocol(samples),
+      maxDiscoveryClients,
+    ),
+    async serves() {
+      assert.match((await request({ socketPath }, 'GET', '/services')).text, /"Name":"proxy"/)
+      assert.equal((await request({ socketPath }, 'GET', '/swarm')).status, 403)
+    },
+  })
+})
