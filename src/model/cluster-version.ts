@@ -25,6 +25,7 @@ export const features = {
   portAddresses: { since: 3, title: 'publishing single ports at an address' },
   shippedFiles: { since: 3, title: 'shipping the files of a project' },
   discovery: { since: 4, title: 'a socket for discovery' },
+  updateDeadline: { since: 4, title: 'a deadline for updates' },
 } as const satisfies Readonly<Record<string, { since: number; title: string }>>
 
 export type Feature = keyof typeof features
@@ -43,6 +44,7 @@ export const labelFeatures: ReadonlyMap<string, Feature> = new Map([
   ['skep.sticky', 'localData'],
   ['skep.volume-copies', 'localData'],
   ['skep.image', 'localImages'],
+  ['skep.update.deadline', 'updateDeadline'],
 ])
 
 /** The part of a store's view that feature checks need. */

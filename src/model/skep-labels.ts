@@ -9,6 +9,7 @@ import { parsePlacementLabels, placementLabelNames, swarmLabelNames } from './pl
 import { checkRemoteAccessLabel, remoteAccessLabel } from './remote-access.js'
 import { shippedFilesLabel, shippedTargets } from './shipped-files.js'
 import { parseSimLabels, simLabelNames } from './sim-labels.js'
+import { updateDeadlineLabel, updateDeadlineMs } from './update-deadline.js'
 
 /** `skep.*` labels set options that Swarm's spec lacks. We reject unknown ones, so that typos are noticed. */
 const prefix = 'skep.'
@@ -21,6 +22,7 @@ export const serviceLabelNames: readonly string[] = [
   apiLabel,
   ...networkLabelNames,
   imageSourceLabel,
+  updateDeadlineLabel,
 ]
 
 /** Labels of containers that Skep understands. */
@@ -40,6 +42,7 @@ export function checkSkepLabels(
   parseContainerOptions(serviceLabels)
   parseNetworkLabels(serviceLabels)
   checkImageSourceLabel(serviceLabels)
+  updateDeadlineMs(serviceLabels)
   shippedTargets(containerLabels)
   parseSimLabels(
     Object.fromEntries(Object.entries(containerLabels).filter(([name]) => name.startsWith(simPrefix))),

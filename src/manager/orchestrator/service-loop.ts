@@ -21,6 +21,7 @@ import { isDead, isJob, isLive, isRollingBack, isUpdating, modeOf } from './spec
 import { costPerTransaction, writeSteps, type OwnedStep, type PlanStep } from './steps.js'
 import type { Place } from './task.js'
 import { KeyedTimers } from './timers.js'
+import { enforceDeadline } from './update/deadline.js'
 import { afterUpdateFailure, isUpdateFailure } from './update/failure.js'
 import { hasDoneItsWork } from './update/one-shot.js'
 import { Rollout, type RolloutView } from './update/rollout.js'
@@ -342,8 +343,9 @@ class ServiceLoop implements Loop {
     if (step.updateStatus !== undefined) tx.update('services', id, { updateStatus: step.updateStatus })
     if (step.done) this.#rollouts.delete(id)
     if (step.more) this.#marks.rollouts.add(id)
-    if (step.recheckAtMs !== undefined) {
-      this.#timers.set(id, step.recheckAtMs, () => {
+    const recheckAtMs = Math.min(step.recheckAtMs ?? Infinity, enforceDeadline(tx, id, rollout))
+    if (recheckAtMs !== Infinity) {
+      this.#timers.set(id, recheckAtMs, () => {
         this.#marks.rollouts.add(id)
         this.#wake()
       })

@@ -49,3 +49,13 @@ test('14.3 placement labels: syntax and swarm defaults', () => {
       /^unknown label skep\.affinity; known labels of the swarm: skep\.allow, skep\.brake\.delay, skep\.remote-access, skep\.placement\.strategy, skep\.rebalance, skep\.sticky$/,
   })
 })
+
+test('the deadline of an update is a duration', () => {
+  checkSkepLabels({ 'skep.update.deadline': '1h30m' }, {})
+  for (const value of ['', '10', '0s', '-5m', 'soon']) {
+    assert.throws(() => checkSkepLabels({ 'skep.update.deadline': value }, {}), {
+      code: 'InvalidArgument',
+      message: `invalid label skep.update.deadline=${value}: want a duration of at least 1s, such as 10m or 2h`,
+    })
+  }
+})

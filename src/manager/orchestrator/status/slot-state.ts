@@ -73,13 +73,15 @@ export function hasPlacementError({ status }: Task): boolean {
   return status.state < TaskState.Assigned && (status.err ?? '') !== ''
 }
 
-function waitingReason(task: Task, { nodeOf }: SlotFacts): string {
+/** Describes what a task that does not serve yet is waiting for, such as `web.1: no suitable node (…)`. */
+export function waitingReason(task: Task, { nodeOf }: Pick<SlotFacts, 'nodeOf'>): string {
   const { state, err = '' } = task.status
   if (err !== '') return `${nameOf(task)}: ${err}`
   const node = nodeOf(task.nodeId ?? '')
   if (node?.status.state === 'down' || node?.status.state === 'disconnected')
     return `${nameOf(task)}: node ${hostnameOf(node)} is ${node.status.state}`
   const place = node === undefined ? '' : ` on ${hostnameOf(node)}`
+  if (task.status.serving === false) return `${nameOf(task)} accepts no connections${place}`
   return `${nameOf(task)} is ${taskStateName(state)}${place}`
 }
 

@@ -29,15 +29,23 @@ export function afterUpdateFailure(service: Service, task: Task): Patch<Service>
   const failures = (status.rollout?.failures ?? 0) + 1
   const counted: UpdateStatus = { ...status, rollout: { ...status.rollout, slots, failures } }
   if (failureAction === 'continue' || failures / slots <= maxFailureRatio) return { updateStatus: counted }
-  const reason = `due to failure or early termination of task ${task.id}`
+  return stopUpdate(service, counted, `due to failure or early termination of task ${task.id}`)
+}
+
+/**
+ * Applies the failure action `pause` or `rollback`. A rollback that fails is always paused.
+ * @param reason ends the status message, such as `due to failure of task x`.
+ */
+export function stopUpdate(service: Service, status: UpdateStatus, reason: string): Patch<Service> {
+  const { failureAction } = updateRules(service)
   if (isRollingBack(service)) {
     const message = `${failureAction === 'rollback' ? 'rollback' : 'update'} paused ${reason}`
-    return { updateStatus: { ...counted, state: 'rollback_paused', message } }
+    return { updateStatus: { ...status, state: 'rollback_paused', message } }
   }
   if (failureAction === 'rollback' && service.previousSpec !== undefined) {
     return rollback(service, `update rolled back ${reason}`)
   }
-  return { updateStatus: { ...counted, state: 'paused', message: `update paused ${reason}` } }
+  return { updateStatus: { ...status, state: 'paused', message: `update paused ${reason}` } }
 }
 
 /** Restores the previous spec and clears `previousSpec`, so that an automatic rollback cannot itself be rolled back. */

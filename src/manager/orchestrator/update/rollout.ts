@@ -1,4 +1,4 @@
-import type { Service, Task, UpdateStatus } from '../../../model/objects.js'
+import { madeAtMs, type Service, type Task, type UpdateStatus } from '../../../model/objects.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { isReconnecting, placeKey } from '../slot.js'
 import { isLive, isPaused, isRollingBack, isUpdating, statusTimeMs, updateRules } from '../spec.js'
@@ -87,7 +87,8 @@ export class Rollout {
   #queue: RolloutSlot[] = []
   /** Keys of queued slots in which nothing ran when they were queued. */
   #idleInQueue = new Set<string>()
-  readonly #active = new Map<string, Place>()
+  /** The slots in progress, in the order in which they began. */
+  readonly #active = new Map<string, { readonly place: Place; readonly begunAtMs: number }>()
   /** Keys of active slots that may have made progress. */
   readonly #touched = new Set<string>()
   /** For each active slot that is waiting out the update delay, the time when it is done. */
@@ -100,7 +101,8 @@ export class Rollout {
   readonly #notified = new Set<string>()
   /** When the drain last made progress. `drainTimeoutMs` counts from here. */
   #progressAtMs = 0
-  #stableAtMs = 0
+  /** When the latest new task began to serve. */
+  #lastStartMs = -Infinity
 
   /** True until the first scan, which finds the slots that a previous leader started. */
   #isNew = true
@@ -141,8 +143,8 @@ export class Rollout {
     for (const slot of slots) {
       const key = placeKey(view.service.id, slot.place)
       if (this.#isNew) {
-        this.#noteStability(slot.tasks, view)
-        if (wasBegun(slot, view)) this.#activate(key, slot.place)
+        this.#noteStarts(slot.tasks, view)
+        if (wasBegun(slot, view)) this.#activate(key, slot.place, Math.max(...slot.tasks.map(madeAtMs)))
       }
       this.#found.slots++
       const need = needOf(slot, view)
@@ -186,12 +188,23 @@ export class Rollout {
   }
 
   /**
+   * The first slot whose new task does not serve yet. Undefined if the rollout only waits for a delay or an image.
+   * `sinceMs` is when that slot began or another new task last started, whichever is later.
+   */
+  get stalledSlot(): { readonly key: string; readonly sinceMs: number } | undefined {
+    for (const [key, { begunAtMs }] of this.#active) {
+      if (!this.#doneAtMs.has(key)) return { key, sinceMs: Math.max(begunAtMs, this.#lastStartMs) }
+    }
+    return undefined
+  }
+
+  /**
    * Starts as many slot updates as the update settings currently allow.
    * @param room number of new tasks that fit in the transaction.
    */
   advance(view: RolloutView, room: number): RolloutStep {
     const { service, nowMs } = view
-    const { parallelism } = updateRules(service)
+    const { parallelism, monitorMs } = updateRules(service)
     const dueMs = this.#settle(view)
     const limit = Math.min(parallelism === 0 ? Infinity : parallelism, this.#mostActive)
     const most = Math.min(room, maxUpdates)
@@ -208,7 +221,7 @@ export class Rollout {
       const now = { place: slot.place, tasks: view.tasksOf(key) }
       if (needOf(now, view) === undefined || isPausedNode(slot.place, view)) continue
       updates.push(planSlotUpdate(now, view, false))
-      this.#activate(key, slot.place)
+      this.#activate(key, slot.place, nowMs)
     }
     // A slot that only needed old tasks stopped may already be finished, so the rollout must advance again.
     const tidied = updates.some(({ create }) => create === undefined)
@@ -232,7 +245,9 @@ export class Rollout {
     const leaving = overdueAtMs === Infinity ? { done: true } : { done: false, recheckAtMs: overdueAtMs }
     const nothing = { updates, waitingTaskIds, more: false }
     if (!isUpdating(service)) return { ...nothing, ...leaving }
-    if (nowMs < this.#stableAtMs) return { ...nothing, done: false, recheckAtMs: this.#stableAtMs }
+    // The update lasts until each new task has run for the monitor period.
+    const stableAtMs = this.#lastStartMs + monitorMs
+    if (nowMs < stableAtMs) return { ...nothing, done: false, recheckAtMs: stableAtMs }
     this.#total = 0
     return { ...nothing, ...leaving, updateStatus: completed(service, view.wallMs) }
   }
@@ -259,8 +274,8 @@ export class Rollout {
     return at < 0 ? undefined : this.#queue.splice(at, 1)[0]
   }
 
-  #activate(key: string, place: Place): void {
-    this.#active.set(key, place)
+  #activate(key: string, place: Place, begunAtMs: number): void {
+    if (!this.#active.has(key)) this.#active.set(key, { place, begunAtMs })
     this.#touched.add(key)
   }
 
@@ -282,7 +297,7 @@ export class Rollout {
       if (leavingTasks(slot, view).length === 0) this.#leaving.delete(key)
       else if (isOver && overdue.length < most) {
         overdue.push(slot)
-        this.#activate(key, place)
+        this.#activate(key, place, view.nowMs)
       }
     }
     return overdue
@@ -309,7 +324,7 @@ export class Rollout {
   #settle(view: RolloutView): number {
     for (const [key, doneAtMs] of this.#doneAtMs) if (doneAtMs <= view.nowMs) this.#touched.add(key)
     for (const key of this.#touched) {
-      const place = this.#active.get(key)
+      const place = this.#active.get(key)?.place
       if (place !== undefined) this.#settleSlot(key, place, view)
     }
     this.#touched.clear()
@@ -322,7 +337,7 @@ export class Rollout {
     this.#doneAtMs.delete(key)
     if (progress.kind === 'busy') return
     if (progress.kind === 'settling') {
-      this.#noteStability(slot.tasks, view)
+      this.#noteStarts(slot.tasks, view)
       if (progress.untilMs > view.nowMs) {
         this.#doneAtMs.set(key, progress.untilMs)
         return
@@ -333,12 +348,10 @@ export class Rollout {
     else this.#progressAtMs = view.nowMs
   }
 
-  /** Extends the rollout until each new task has run for the monitor period. */
-  #noteStability(tasks: readonly Task[], { service }: Pick<RolloutView, 'service'>): void {
-    const { monitorMs } = updateRules(service)
+  #noteStarts(tasks: readonly Task[], { service }: Pick<RolloutView, 'service'>): void {
     for (const task of tasks) {
       if (task.specVersion !== service.specVersion || !isRunning(task)) continue
-      this.#stableAtMs = Math.max(this.#stableAtMs, statusTimeMs(task) + monitorMs)
+      this.#lastStartMs = Math.max(this.#lastStartMs, statusTimeMs(task))
     }
   }
 
