@@ -18,6 +18,7 @@ const loaders = new Map<string, () => Promise<CommandUnknownOpts>>([
   ['rebalance', async () => (await import('./rebalance/command.js')).rebalanceCommand],
   ['recover', async () => (await import('./recovery/recover.js')).recoverCommand],
   ['restore', async () => (await import('./recovery/restore.js')).restoreCommand],
+  ['run', async () => (await import('./run/command.js')).runCommand],
   ['sim', async () => (await import('./sim/command.js')).simCommand],
   ['socket', async () => (await import('./socket/command.js')).socketCommand],
   ['status', async () => (await import('./status/command.js')).statusCommand],

@@ -9,6 +9,7 @@ const names: Readonly<Record<keyof Control, true | Feature>> = {
   createService: true,
   updateService: true,
   rollbackService: true,
+  runJob: 'cron',
   removeService: true,
   requestRebalance: true,
   updateNode: true,

@@ -26,6 +26,7 @@ export const features = {
   shippedFiles: { since: 3, title: 'shipping the files of a project' },
   discovery: { since: 4, title: 'a socket for discovery' },
   updateDeadline: { since: 4, title: 'a deadline for updates' },
+  cron: { since: 4, title: 'running a job on a schedule' },
 } as const satisfies Readonly<Record<string, { since: number; title: string }>>
 
 export type Feature = keyof typeof features
@@ -45,6 +46,7 @@ export const labelFeatures: ReadonlyMap<string, Feature> = new Map([
   ['skep.volume-copies', 'localData'],
   ['skep.image', 'localImages'],
   ['skep.update.deadline', 'updateDeadline'],
+  ['skep.cron', 'cron'],
 ])
 
 /** The part of a store's view that feature checks need. */

@@ -15,6 +15,7 @@ import type {
   TaskSpec,
   Topology,
 } from './spec/index.js'
+import type { CronStatus } from './cron.js'
 import type { DataPathDescription } from './data-path.js'
 import type { Dependency } from './dependencies.js'
 import type { TaskState } from './task-state.js'
@@ -50,6 +51,8 @@ export interface Service extends Meta {
   readonly endpoint?: Endpoint
   readonly updateStatus?: UpdateStatus
   readonly jobStatus?: JobStatus
+  /** Set for a job with the label `skep.cron`. Not in Docker's API. */
+  readonly cron?: CronStatus
   /** The `X-Registry-Auth` header that nodes use to pull the image. Not in the API. */
   readonly registryAuth?: string
   readonly previousRegistryAuth?: string

@@ -2,6 +2,7 @@ import { allowLabel, checkAllowLabel } from './allow.js'
 import { brakeDelayLabel, checkBrakeLabel } from './brake.js'
 import { containerOptionLabels, parseContainerOptions } from './container-options.js'
 import { apiLabel } from './discovery.js'
+import { cronLabelNames } from './cron.js'
 import { SwarmError } from './errors.js'
 import { checkImageSourceLabel, imageSourceLabel } from './local-images.js'
 import { networkLabelNames, parseNetworkLabels } from './network-labels.js'
@@ -23,6 +24,7 @@ export const serviceLabelNames: readonly string[] = [
   ...networkLabelNames,
   imageSourceLabel,
   updateDeadlineLabel,
+  ...cronLabelNames,
 ]
 
 /** Labels of containers that Skep understands. */

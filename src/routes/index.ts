@@ -22,6 +22,7 @@ import { placementRoutes } from './placement.js'
 import { pruneRoutes } from './prune.js'
 import { recoveryRoutes } from './recovery.js'
 import { configRoutes, secretRoutes } from './secrets.js'
+import { runRoute } from './services/cron.js'
 import { historyRoutes } from './services/history.js'
 import { serviceRoutes } from './services/index.js'
 import { stackRoutes } from './stacks.js'
@@ -86,6 +87,7 @@ export function dockerRoutes(app: FastifyInstance, context: RouteContext): void 
   nodeRoutes(app, context)
   serviceRoutes(app, context)
   historyRoutes(app, context)
+  runRoute(app, context)
   taskRoutes(app, context)
   secretRoutes(app, context)
   configRoutes(app, context)

@@ -20,10 +20,11 @@ import { sendJson } from './http/response.js'
 import { countManagers, type ManagerCount } from './manager-count.js'
 import { mixedVersionsText, nodeVersions } from './node-versions.js'
 import { statusOperations as operations } from './schema/status.js'
+import { cronStateOf } from './services/cron.js'
 import { revisionEntries } from './services/revision-entries.js'
 
 /** The route behind `skep status`: reports whether the swarm is healthy. Works on any manager, even without a leader. */
-export function statusRoute(app: FastifyInstance, { backend: { swarm } }: RouteContext): void {
+export function statusRoute(app: FastifyInstance, { backend: { swarm }, env }: RouteContext): void {
   app.get<Plain>('/skep/v1/status', { schema: operations.status }, async ({ query }, reply) => {
     const { manager, hasLeader } = await lastKnown(swarm)
     const { view, clock } = manager
@@ -35,7 +36,8 @@ export function statusRoute(app: FastifyInstance, { backend: { swarm } }: RouteC
         const state = serviceState(view, service, nowMs)
         // Compute stability only for a named service or stack. It is not cached, so it is too slow for a whole swarm.
         const stability = name !== '' && { stability: stabilityOf(view, service, state, nowMs) }
-        return { ...describe(view, service, state), ...stability }
+        const cron = cronStateOf(service, env.nowMs())
+        return { ...describe(view, service, state), ...stability, ...(cron && { cron }) }
       })
       .sort(worstFirst)
     const managers = countManagers(manager)

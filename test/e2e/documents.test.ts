@@ -48,6 +48,7 @@ configs:
 const before: Readonly<Record<string, string>> = {
   'docs/cli.md': 'docker swarm init',
   'docs/containers.md': 'docker swarm init',
+  'docs/cron.md': 'docker swarm init',
   'docs/deploy.md': `docker swarm init
     echo '${shopFile}' >compose.yaml
     skep deploy -c compose.yaml shop

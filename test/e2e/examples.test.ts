@@ -37,7 +37,7 @@ const session = words(`
   VolumeCreate VolumeList VolumeInspect VolumeUpdate VolumeDelete
   NetworkDelete NetworkPrune SecretDelete ConfigDelete StackPlan StackDeploy StackHistory SwarmBackup SwarmRecover
   SwarmJoin NodeVolumeList VolumeMoveCreate VolumeMoveInspect VolumeMoveCancel NodeVolumeForget
-  PathCompare NodeDelete SwarmLeave SwarmRestore SwarmUnlock
+  ServiceRun PathCompare NodeDelete SwarmLeave SwarmRestore SwarmUnlock
 `)
 
 /** The operations that need a real engine, in the order in which they run. */
@@ -162,6 +162,10 @@ test('the examples of the API work when they are pasted into a shell in their or
       )
       await one.docker.ok('node update --availability active node-2')
     },
+    ServiceRun: () =>
+      one.docker.ok(
+        'service create --no-resolve-image --name backup --mode replicated-job -l skep.cron=@yearly busybox',
+      ),
     NodeVolumeForget: () => one.docker.ok('node update --availability drain node-1'),
     NodeDelete: async () => {
       await two.skepd.request('POST', '/swarm/leave')

@@ -65,7 +65,7 @@ const recipes = {
     fill(root, scratch) {
       const tree = unpackDebs(['postgresql-15', 'postgresql-client-15'], scratch)
       const home = '/usr/lib/postgresql/15'
-      const programs = ['postgres', 'initdb', 'psql', 'pg_isready', 'pg_basebackup']
+      const programs = ['postgres', 'initdb', 'psql', 'pg_isready', 'pg_basebackup', 'pg_dump']
       addPrograms(
         root,
         tree,

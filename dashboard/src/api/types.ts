@@ -100,7 +100,15 @@ export interface SpecChange {
 }
 
 export type StateName =
-  'converged' | 'complete' | 'stopped' | 'updating' | 'pending' | 'rolled-back' | 'paused' | 'failing'
+  | 'converged'
+  | 'complete'
+  | 'scheduled'
+  | 'stopped'
+  | 'updating'
+  | 'pending'
+  | 'rolled-back'
+  | 'paused'
+  | 'failing'
 
 export interface ServiceState {
   readonly serviceId: string
@@ -110,6 +118,13 @@ export interface ServiceState {
   readonly reason: string
   readonly running: number
   readonly desired: number
+  readonly cron?: {
+    readonly schedule: string
+    readonly timezone: string
+    readonly nextRunAt: string
+    readonly run?: { readonly startedAt: string }
+    readonly lastRun?: { readonly endedAt: string; readonly result: string }
+  }
   readonly dataLeftBehind?: readonly {
     readonly source: string
     readonly hostname: string

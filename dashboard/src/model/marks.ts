@@ -7,6 +7,7 @@ export type Mark = 'ok' | 'done' | 'busy' | 'wait' | 'fail' | 'pause' | 'back' |
 export const markOfState: Readonly<Record<StateName, Mark>> = {
   converged: 'ok',
   complete: 'done',
+  scheduled: 'done',
   stopped: 'off',
   updating: 'busy',
   pending: 'wait',
@@ -36,5 +37,5 @@ export function markOfSlot(slot: Slot): Mark {
 }
 
 export function isSettled(state: StateName): boolean {
-  return state === 'converged' || state === 'complete' || state === 'stopped'
+  return state === 'converged' || state === 'complete' || state === 'scheduled' || state === 'stopped'
 }

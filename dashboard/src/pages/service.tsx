@@ -1,12 +1,13 @@
 import type { ComponentChildren } from 'preact'
 import { changeImage, removeService, replicasOf, restart, rollBack, scale } from '../actions/services.js'
-import { serviceName, stateOf, tasksByService } from '../api/derived.js'
+import { now, serviceName, stateOf, tasksByService } from '../api/derived.js'
 import { eventsSince } from '../api/events.js'
 import { get } from '../api/http.js'
 import { tables } from '../api/live.js'
 import type { Port, Revision, Service } from '../api/types.js'
 import { useLoaded } from '../api/use.js'
-import { bytes, count, cpus, shortImage } from '../model/format.js'
+import { lastRunText, nextRunText } from '../model/cron.js'
+import { ago, bytes, count, cpus, shortImage } from '../model/format.js'
 import { isSettled, markOfState } from '../model/marks.js'
 import { hasFailed, isActive, slotsOf } from '../model/slots.js'
 import { momentOf, momentOfRevision, timeline } from '../model/timeline.js'
@@ -57,9 +58,11 @@ function Details({ service }: { readonly service: Service }) {
               <button type="button" onClick={() => ask(changeImage(service))}>
                 Change image
               </button>
-              <button type="button" onClick={() => ask(restart(service, active))}>
-                Restart
-              </button>
+              {state?.cron === undefined && (
+                <button type="button" onClick={() => ask(restart(service, active))}>
+                  Restart
+                </button>
+              )}
               <button
                 type="button"
                 class="danger"
@@ -104,6 +107,7 @@ function Facts({ service }: { readonly service: Service }) {
       <Fact name="Stack">{stackOf(service)}</Fact>
       <Fact name="Image">{shortImage(container.Image ?? '')}</Fact>
       <Fact name="Runs">{modeText(service)}</Fact>
+      <CronFacts service={service} />
       <Fact name="Command">{[...(container.Command ?? []), ...(container.Args ?? [])].join(' ')}</Fact>
       <Fact name="Ports">{(Endpoint.Ports ?? []).map(portText).join(', ')}</Fact>
       <Fact name="Networks">
@@ -118,6 +122,19 @@ function Facts({ service }: { readonly service: Service }) {
       <Fact name="Limits">{amounts(Limits)}</Fact>
       <Fact name="Constraints">{(template.Placement?.Constraints ?? []).join(' and ')}</Fact>
     </dl>
+  )
+}
+
+function CronFacts({ service }: { readonly service: Service }) {
+  const cron = stateOf.value.get(service.ID)?.cron
+  if (cron === undefined) return null
+  return (
+    <>
+      <Fact name="Schedule">{`${cron.schedule} (${cron.timezone})`}</Fact>
+      <Fact name="Current run">{cron.run && `started ${ago(cron.run.startedAt, now.value)}`}</Fact>
+      <Fact name="Last run">{lastRunText(cron, now.value)}</Fact>
+      <Fact name="Next run">{nextRunText(cron)}</Fact>
+    </>
   )
 }
 

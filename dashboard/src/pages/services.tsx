@@ -1,5 +1,6 @@
-import { serviceName, services, stateOf, tasksByService } from '../api/derived.js'
+import { now, serviceName, services, stateOf, tasksByService } from '../api/derived.js'
 import type { Service } from '../api/types.js'
+import { cronSummary } from '../model/cron.js'
 import { shortImage } from '../model/format.js'
 import { markOfState } from '../model/marks.js'
 import { slotsOf } from '../model/slots.js'
@@ -30,7 +31,8 @@ const columns: readonly Column<Service>[] = [
     kind: 'wide',
     cell: ({ ID }) => {
       const state = stateOf.value.get(ID)
-      const reason = state?.reason || (state?.dataLeftBehind?.[0]?.text ?? '')
+      const cron = state?.cron && cronSummary(state.cron, now.value)
+      const reason = state?.reason || cron || (state?.dataLeftBehind?.[0]?.text ?? '')
       return <span title={reason}>{reason}</span>
     },
   },

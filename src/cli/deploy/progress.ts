@@ -1,3 +1,4 @@
+import { timeText } from '../change-text.js'
 import type { SwarmState } from '../status/text.js'
 
 export type Outcome = 'converged' | 'failed'
@@ -70,6 +71,8 @@ export class DeployProgress {
       if (current > revision + 1 || lastChange?.cause !== 'failure') return 'replaced'
       return state === 'updating' ? 'open' : 'failed'
     }
+    // A deployment starts no run of a cron job, so the results of its runs do not count.
+    if (service.cron !== undefined) return 'good'
     if (undone.includes(state) || stability === 'given-up') return 'failed'
     if (stability === 'stable') {
       this.#failingSince.delete(name)
@@ -93,7 +96,8 @@ function describe(service: ServiceState | undefined, verdict: Verdict): string {
   if (service === undefined) return 'was removed during this deployment'
   if (verdict === 'replaced')
     return `was changed again during this deployment, to revision ${service.revision}`
-  const { state, stability, running, desired, reason } = service
+  const { state, stability, running, desired, reason, cron } = service
+  if (cron !== undefined) return `${'scheduled'.padEnd(longestState)}   next run ${timeText(cron.nextRunAt)}`
   const row = (word: string, count: number, text = '') =>
     [word.padEnd(longestState), `${count} of ${desired}`, text].join('   ').trimEnd()
   if (verdict === 'good') return row(state === 'failing' ? 'converged' : state, desired)

@@ -1,6 +1,8 @@
+import type { CronState } from '../../routes/schema/cron.js'
 import type { LeftData } from '../../store/stickiness.js'
 import { changeText, timeText, type FieldChange } from '../change-text.js'
 import { table } from '../table.js'
+import { cronLines } from './cron.js'
 
 /** The response of `/skep/v1/status`. */
 export interface SwarmState {
@@ -16,6 +18,7 @@ export interface SwarmState {
     readonly revision?: number
     readonly stability?: string
     readonly dataLeftBehind?: readonly LeftData[]
+    readonly cron?: CronState
     readonly lastChange?: {
       readonly revision: number
       readonly setAt: string
@@ -26,13 +29,15 @@ export interface SwarmState {
 }
 
 /**
- * Formats the status as one sentence, followed by a row for each service that has not converged.
+ * Formats the status as one sentence, followed by a row for each service that has not converged, and the cron jobs.
  * @param all also lists the services that have converged.
  */
 export function statusText({ summary, services }: SwarmState, all: boolean): string {
-  const shown = services.filter(({ lastChange }) => all || lastChange !== undefined)
+  const shown = services.filter(
+    ({ lastChange, cron }) => (all && cron === undefined) || lastChange !== undefined,
+  )
   const leftData = services.flatMap(({ dataLeftBehind = [] }) => dataLeftBehind.flatMap(leftDataLines))
-  if (shown.length === 0) return [summary, ...leftData].join('\n')
+  if (shown.length === 0) return [summary, ...cronLines(services), ...leftData].join('\n')
   const rows = shown.flatMap(({ serviceName, state, reason, running, desired, lastChange }) => {
     const first = [serviceName, state, `${running} of ${desired}`, reason]
     return lastChange === undefined ? [first] : [first, ['', '', '', lastChangeText(lastChange)]]
@@ -41,6 +46,7 @@ export function statusText({ summary, services }: SwarmState, all: boolean): str
     summary,
     '',
     ...table([['SERVICE', 'STATE', 'RUNNING', 'REASON, AND THE LAST CHANGE'], ...rows]),
+    ...cronLines(services),
     ...leftData,
   ].join('\n')
 }

@@ -4,6 +4,7 @@ import type { Measure } from '../../env/measure.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import type { Backend } from '../../routes/backend.js'
 import { gaugesOf } from './collector.js'
+import { cronMetrics } from './cron.js'
 import { durationHistograms } from './durations.js'
 import { engineMetrics } from './engine.js'
 import { mergePages } from './merge.js'
@@ -24,7 +25,7 @@ export class Metrics {
     this.contentType = this.#registry.contentType
     this.measure = durationHistograms(this.#registry)
     const newGauge = gaugesOf(this.#registry)
-    const collectors = [swarmMetrics, engineMetrics, skepMetrics, nodeMetrics, subnetMetrics]
+    const collectors = [swarmMetrics, engineMetrics, skepMetrics, nodeMetrics, subnetMetrics, cronMetrics]
     this.#collects = collectors.map((collector) => collector(newGauge))
   }
 

@@ -13,6 +13,7 @@ import {
   updateSecret,
 } from './secrets.js'
 import { createService } from './services/create.js'
+import { runJob } from './services/cron.js'
 import { removeService } from './services/remove.js'
 import { rollbackService, updateService } from './services/update.js'
 import { requestRebalance } from './rebalance.js'
@@ -42,6 +43,7 @@ export function createControl(
     createService: (args) => createService(context, args),
     updateService: (args) => updateService(context, args),
     rollbackService: (args) => rollbackService(context, args),
+    runJob: (args) => runJob(context, args),
     removeService: (args) => removeService(context, args),
     requestRebalance: (args) => requestRebalance(context, args),
     updateNode: (args) => updateNode(context, args),

@@ -72,7 +72,7 @@ export interface Control {
     readonly images?: readonly FoundImage[]
   }): Promise<{ readonly id: string }>
   /**
-   * Replaces the spec of a service, or rolls back to the previous spec. A job runs again in both cases.
+   * Replaces the spec of a service, or rolls back to the previous spec. A job without a schedule runs again.
    * @throws {SwarmError} like `createService`, except AlreadyExists. Also Unimplemented for a change of the name, the
    *   mode or the deprecated `Networks` field. Without a previous spec: FailedPrecondition for a rollback, and
    *   Unknown if the credentials must come from that spec.
@@ -96,6 +96,13 @@ export interface Control {
    *   PermissionDenied for a container option that the swarm forbids.
    */
   rollbackService(args: { readonly id: string; readonly revision: number }): Promise<void>
+  /**
+   * Starts a run of a cron job, outside of its schedule. Docker has no such call.
+   * @returns the `JobIteration` of the run's tasks.
+   * @throws {SwarmError} FailedPrecondition if the service is not a cron job; AlreadyExists during another run, unless
+   *   the job replaces overlapping runs.
+   */
+  runJob(args: { readonly id: string }): Promise<{ readonly iteration: number }>
   /**
    * Removes a service and its revisions. The orchestrator stops its tasks afterwards.
    * Behaviour: moby/swarmkit manager/controlapi/service.go, RemoveService.

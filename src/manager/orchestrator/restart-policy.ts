@@ -1,3 +1,4 @@
+import { cronLabel } from '../../model/cron.js'
 import { madeAtMs, type Service, type Task, type TaskRestart } from '../../model/objects.js'
 import { TaskState } from '../../model/task-state.js'
 import { isDead, restartRules, statusTimeMs } from './spec.js'
@@ -13,6 +14,8 @@ export function shouldRestart(task: Task): boolean {
   if (rules.condition === 'none') return false
   const succeeded = task.status.state === TaskState.Complete
   if (succeeded && (rules.condition === 'on-failure' || task.jobIteration !== undefined)) return false
+  // Endless restarts would block all later runs of a cron job, so it gets only the attempts that its policy names.
+  if (cronLabel in task.serviceAnnotations.labels) return (task.restart?.attempts ?? 0) < rules.maxAttempts
   if (rules.maxAttempts === 0 || task.restart === undefined) return true
   if (rules.windowMs === 0) return task.restart.attempts < rules.maxAttempts
   const endMs = statusTimeMs(task)

@@ -3,6 +3,7 @@ import { flag, int64, list, text } from '../../model/spec/schema.js'
 import { serviceStateNames } from '../../manager/orchestrator/status/service-state.js'
 import { stabilityNames } from '../../manager/orchestrator/status/stability.js'
 import { responseStruct, nullable, oneOf, optional, time } from './response.js'
+import { CronStateSchema } from './cron.js'
 import { SpecChangeSchema } from './history.js'
 import { operation } from './operation.js'
 
@@ -46,9 +47,12 @@ const ServiceStateSchema = responseStruct(
       '`converged`: every replica runs with the current spec. `complete`: all tasks of a job are done. `stopped`: the service ' +
         'wants no tasks. `updating`: an update, a rollback or a job is under way. `pending`: tasks are missing, and ' +
         'none of them has failed. `failing`: tasks end soon after their start. `paused`: an update failed and waits ' +
-        'for you. `rolled-back`: the last update failed, and the service has its former spec again.',
+        'for you. `rolled-back`: the last update failed, and the service has its former spec again. ' +
+        '`scheduled`: a cron job runs or waits for its time. It is `failing` if its last run did not succeed.',
     ),
-    reason: text('Why the service is in this state. Empty for `converged`, `complete` and `stopped`.'),
+    reason: text(
+      'Why the service is in this state. Empty for `converged`, `complete`, `scheduled` and `stopped`.',
+    ),
     running: int64('Number of running replicas. For a job, number of completed tasks.'),
     desired: int64('Number of replicas that should run. For a job, number of tasks to complete.'),
     stability: optional(
@@ -64,6 +68,7 @@ const ServiceStateSchema = responseStruct(
       list(LeftDataSchema, 'Data that replicas left on other nodes. Absent if there is none.'),
     ),
     lastChange: optional(LastChangeSchema),
+    cron: optional(CronStateSchema),
   },
   'State of a service.',
 )
@@ -115,7 +120,9 @@ const DownNodeSchema = responseStruct(
 export const SwarmStateSchema = responseStruct(
   'SwarmState',
   {
-    converged: flag('Every service is `converged`, `complete` or `stopped`, and the swarm has a leader.'),
+    converged: flag(
+      'Every service is `converged`, `complete`, `scheduled` or `stopped`, and the swarm has a leader.',
+    ),
     summary: text('The state of the swarm in one sentence.'),
     hasLeader: flag(
       'The swarm has a leader. Without one, the other members show the last state that this manager knows.',

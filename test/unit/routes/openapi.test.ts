@@ -129,6 +129,7 @@ describe('the OpenAPI document', async () => {
       'POST /skep/v1/recover',
       'POST /skep/v1/restore',
       'POST /skep/v1/services/{id}/rollback',
+      'POST /skep/v1/services/{id}/run',
       'POST /skep/v1/stacks/{id}',
       'POST /skep/v1/stacks/{id}/plan',
       'POST /skep/v1/volume-moves',

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { groupBy } from '../../../env/group-by.js'
+import { scheduleJob } from '../../../manager/control/services/cron.js'
 import { normaliseServiceSpec } from '../../../manager/control/services/normalise.js'
 import { joinedNetworks } from '../../../model/joined-networks.js'
 import type { Revision, Service, Task, TaskStatus, UpdateState } from '../../../model/objects.js'
@@ -51,6 +52,7 @@ export function importService(service: ApiService, { logins }: HiddenData): NewO
         lastExecutionMs: parseTime(JobStatus.LastExecution ?? '') ?? 0,
       },
     }),
+    ...scheduleJob(spec, metaOf(service).updatedAtMs),
   }
 }
 

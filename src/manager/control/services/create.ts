@@ -8,6 +8,7 @@ import { recordImages } from '../../../store/local-images.js'
 import type { Tx } from '../../../store/store.js'
 import type { ControlContext } from '../context.js'
 import type { Control } from '../interface.js'
+import { scheduleJob } from './cron.js'
 import { normaliseServiceSpec } from './normalise.js'
 import { resolveNetworks } from './resolve-networks.js'
 import { checkIngressPresent, checkNoIngressAttachment, checkPortConflicts } from './validate-cluster.js'
@@ -61,6 +62,7 @@ export function addService(
     spec,
     specVersion: 0,
     ...(isJob(spec) && { jobStatus: { iteration: 0, lastExecutionMs: tx.nowMs } }),
+    ...scheduleJob(spec, tx.nowMs),
     ...(registryAuth !== '' && { registryAuth }),
   })
 }

@@ -11,6 +11,7 @@ import type { Tx } from '../../../store/store.js'
 import { checkVersion, type ControlContext } from '../context.js'
 import type { Control } from '../interface.js'
 import { findService } from '../lookup.js'
+import { scheduleJob } from './cron.js'
 import { normaliseServiceSpec } from './normalise.js'
 import { resolveNetworks } from './resolve-networks.js'
 import { checkIngressPresent, checkNoIngressAttachment, checkPortConflicts } from './validate-cluster.js'
@@ -95,7 +96,8 @@ export async function rollbackService({ store }: ControlContext, args: RollbackA
 /** Applies a new spec to a service, and saves the old spec as a revision. */
 function replace(tx: Tx, service: Service, patch: Patch<Service>, cause: RevisionCause): void {
   if (!isDeepStrictEqual(patch.spec, service.spec)) keepRevision(tx, service, cause)
-  tx.update('services', service.id, { ...patch, ...nextIteration(tx, service) })
+  const job = scheduleJob(patch.spec ?? service.spec, tx.nowMs, service) ?? nextIteration(tx, service)
+  tx.update('services', service.id, { ...patch, ...job })
 }
 
 /**
@@ -170,10 +172,11 @@ function rolledBack(tx: Tx, service: Service, message: string): Patch<Service> {
   }
 }
 
-/** Each update makes a job run again. */
-function nextIteration(tx: Tx, { spec, jobStatus }: Service): Patch<Service> {
+/** Each update makes a job without a schedule run again. */
+function nextIteration(tx: Tx, { spec, jobStatus, cron }: Service): Patch<Service> {
   if (!isJob(spec)) return {}
-  return { jobStatus: { iteration: (jobStatus?.iteration ?? 0) + 1, lastExecutionMs: tx.nowMs } }
+  const next = { iteration: (jobStatus?.iteration ?? 0) + 1, lastExecutionMs: tx.nowMs }
+  return { jobStatus: next, ...(cron !== undefined && { cron: undefined }) }
 }
 
 /** Refuses a change to the deprecated `Networks` field, unless the task template's networks change too. */

@@ -1,8 +1,11 @@
 import { checkDiscovery } from '../../../model/discovery.js'
 import { clusterError, type SwarmError } from '../../../model/errors.js'
+import { cronLabel, cronRulesOf } from '../../../model/cron.js'
+import { clusterError, SwarmError } from '../../../model/errors.js'
 import { checkServiceOrNetworkName } from '../../../model/names.js'
 import { checkSkepLabels } from '../../../model/skep-labels.js'
 import type { ServiceSpec, UpdateConfig } from '../../../model/spec/index.js'
+import { checkTimetable } from '../../../model/timetable.js'
 import { validateTaskSpec } from './validate-task.js'
 
 const lastPort = 65535
@@ -26,6 +29,18 @@ export function validateServiceSpec(spec: ServiceSpec): void {
   validateEndpointSpec(spec)
   checkSkepLabels(spec.Labels ?? {}, task.ContainerSpec?.Labels ?? {})
   checkDiscovery(spec)
+  validateCron(spec)
+}
+
+function validateCron(spec: ServiceSpec): void {
+  const rules = cronRulesOf(spec.Labels)
+  if (rules === undefined) return
+  checkTimetable(rules)
+  if (!isJob(spec))
+    throw new SwarmError(
+      'InvalidArgument',
+      `label ${cronLabel} needs a job: set the mode replicated-job or global-job`,
+    )
 }
 
 export function isJob({ Mode: mode }: ServiceSpec): boolean {

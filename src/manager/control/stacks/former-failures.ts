@@ -6,6 +6,7 @@ import type { Tx } from '../../../store/store.js'
 
 /** Whether a deployment gives the service new tasks although its spec is the same. */
 export function mustRunAgain(tx: Tx, service: Service): boolean {
+  if (service.cron !== undefined) return false
   const { state, rollout: { slots = 1, idle = 0 } = {} } = service.updateStatus ?? {}
   // No task was serving when this update began, so a retry cannot stop a working task.
   const isPausedOneShot = state === 'paused' && idle >= slots && !isFailureOver(tx, service)

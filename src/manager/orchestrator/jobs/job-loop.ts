@@ -11,6 +11,7 @@ import { isDead, isJob, modeOf } from '../spec.js'
 import { KeyedTimers } from '../timers.js'
 import { Work } from '../../../store/work.js'
 import { TaskWriter } from '../write.js'
+import { finishRun, followSchedule } from './cron.js'
 import { planJob } from './plan.js'
 
 /** Runs jobs to completion. Each tick reconciles the jobs that commits have affected. */
@@ -23,6 +24,8 @@ class JobLoop implements Loop {
   readonly #jobs = new Set<string>()
   readonly #globalJobs = new Set<string>()
   readonly #dirty = new Set<string>()
+  /** In cluster time. */
+  #leadsSinceMs = 0
 
   constructor(env: Env, store: Store, wake: () => void) {
     this.#env = env
@@ -32,6 +35,7 @@ class JobLoop implements Loop {
   }
 
   start(view: View): void {
+    this.#leadsSinceMs = this.#store.clock.nowMs()
     for (const service of view.services.list()) this.#noteService(undefined, service)
   }
 
@@ -71,7 +75,8 @@ class JobLoop implements Loop {
     if (!isJob(after.spec)) return
     this.#jobs.add(after.id)
     if (modeOf(after.spec) === 'global-job') this.#globalJobs.add(after.id)
-    if (before?.spec !== after.spec || before.jobStatus !== after.jobStatus) this.#dirty.add(after.id)
+    if (before?.spec !== after.spec || before.jobStatus !== after.jobStatus || before.cron !== after.cron)
+      this.#dirty.add(after.id)
   }
 
   #noteTask(before: Task | undefined, after: Task | undefined): void {
@@ -109,14 +114,8 @@ class JobLoop implements Loop {
     const tasks = tx.tasks.by('service', id)
     const nodeOf = (nodeId: string) => tx.nodes.get(nodeId)
     const nodes = this.#globalJobs.has(id) ? tx.nodes.list() : []
-    const plan = planJob({
-      service,
-      tasks,
-      nodes,
-      nodeOf,
-      nowMs: tx.clusterMs,
-      historyLimit: historyLimit(tx),
-    })
+    const view = { service, tasks, nodes, nodeOf, nowMs: tx.clusterMs, historyLimit: historyLimit(tx) }
+    const plan = planJob(view)
     const write = new TaskWriter(this.#env, tx)
     const raise = (ids: readonly string[], state: TaskState) =>
       ids.map((id) => () => write.raise([id], state))
@@ -142,8 +141,11 @@ class JobLoop implements Loop {
       }
       step()
     }
-    if (plan.recheckAtMs !== undefined) {
-      this.#timers.set(id, plan.recheckAtMs, () => {
+    if (plan.isFinished) finishRun(tx, view)
+    const scheduleAtMs = followSchedule(tx, tx.services.get(id) ?? service, this.#leadsSinceMs, this.#env.log)
+    const recheckAtMs = Math.min(plan.recheckAtMs ?? Infinity, scheduleAtMs)
+    if (recheckAtMs !== Infinity) {
+      this.#timers.set(id, recheckAtMs, () => {
         this.#dirty.add(id)
         this.#wake()
       })

@@ -4,7 +4,7 @@ import { TaskState } from '../../../model/task-state.js'
 import { isInvalidNode } from '../node.js'
 import { isDue, promotionDelayMs } from '../restart/plan-slot.js'
 import { movedRestart, nextRestart, shouldRestart } from '../restart-policy.js'
-import { endedByItself, groupByNode, groupBySlot, newestTask } from '../slot.js'
+import { endedByItself, groupByNode, groupBySlot, isStopping, newestTask } from '../slot.js'
 import { isDead, modeOf, statusTimeMs } from '../spec.js'
 import type { NewTaskOptions, Place } from '../task.js'
 
@@ -30,6 +30,8 @@ export interface JobPlan {
   readonly promoteTaskIds: readonly string[]
   /** Ended tasks to delete because they exceed the history limit. */
   readonly forgetTaskIds: readonly string[]
+  /** True if no task of this iteration runs or is still to come. */
+  readonly isFinished: boolean
   readonly recheckAtMs?: number
 }
 
@@ -58,17 +60,21 @@ export function planJob(view: JobView): JobPlan {
   const iteration = view.service.jobStatus?.iteration ?? 0
   const current = view.tasks.filter((task) => task.jobIteration === iteration)
   const old = view.tasks.filter((task) => task.jobIteration !== iteration)
-  const plan = modeOf(view.service.spec) === 'global-job' ? planGlobalJob : planReplicatedJob
-  const { outcomes, replacements, create } = plan(view, current, iteration)
+  const { outcomes, replacements, create } = plannerOf(view.service)(view, current, iteration)
   const replaced = new Set(replacements.flatMap(({ taskIds }) => taskIds))
   const shutdown = outcomes.flatMap((outcome) => outcome.shutdown.map(({ id }) => id))
   const due = outcomes.flatMap(({ recheckAtMs }) => recheckAtMs ?? [])
   // A replicated job keeps the finished tasks of earlier iterations, so that users can still see them.
   const keeps = modeOf(view.service.spec) === 'replicated-job'
   const stale = old.filter((task) => task.desiredState < TaskState.Remove && !(keeps && isDead(task)))
+  // The runs of a cron job never overlap, so a run waits until the tasks of the previous one have stopped.
+  const waits =
+    view.service.cron !== undefined &&
+    old.some((task) => isStopping({ ...task, desiredState: TaskState.Remove }, view.nodeOf))
   return {
     replacements,
-    create,
+    create: waits ? [] : create,
+    isFinished: create.length === 0 && outcomes.every(({ state }) => state !== 'running'),
     shutdownTaskIds: shutdown.filter((id) => !replaced.has(id)),
     removeTaskIds: stale.map(({ id }) => id),
     promoteTaskIds: outcomes.flatMap(({ promote }) => promote?.id ?? []),
@@ -81,6 +87,17 @@ interface ModePlan {
   readonly outcomes: readonly SlotOutcome[]
   readonly replacements: readonly JobReplacement[]
   readonly create: JobPlan['create']
+}
+
+function plannerOf({ spec, cron }: Service): typeof planReplicatedJob {
+  if (cron !== undefined && cron.run === undefined) return planIdleJob
+  return modeOf(spec) === 'global-job' ? planGlobalJob : planReplicatedJob
+}
+
+/** Between its runs, a cron job gets no tasks, and stops those that a timeout has left. */
+function planIdleJob(_view: JobView, tasks: readonly Task[]): ModePlan {
+  const shutdown = tasks.filter((task) => task.desiredState <= TaskState.Complete && !isDead(task))
+  return { outcomes: [{ state: 'given up', shutdown }], replacements: [], create: [] }
 }
 
 function planReplicatedJob(view: JobView, tasks: readonly Task[], jobIteration: number): ModePlan {

@@ -1,15 +1,17 @@
+import type { CronStatus } from '../../../model/cron.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
 import { imageWaitText } from '../../../store/local-images.js'
 import { revisionsOf } from '../../../store/revisions.js'
 import type { View } from '../../../store/store.js'
 import { groupByNode, groupBySlot } from '../slot.js'
 import { isJob, isPaused, isRollingBack, isUpdating, modeOf, replicasOf } from '../spec.js'
-import { slotState, type SlotState } from './slot-state.js'
+import { hasPlacementError, isDesired, slotState, waitingReason, type SlotState } from './slot-state.js'
 
 /** Service states, ordered from best to worst. */
 export const serviceStateNames = [
   'converged',
   'complete',
+  'scheduled',
   'stopped',
   'updating',
   'pending',
@@ -25,6 +27,7 @@ export interface ServiceState {
   /**
    * - `converged`: every replica runs with the current spec.
    * - `complete`: a job, or a service that is not restarted, has done all its work.
+   * - `scheduled`: a cron job runs or waits for its time, and its last run did not fail.
    * - `stopped`: the service is scaled to zero.
    * - `updating`: an update, a rollback or a job is in progress.
    * - `pending`: tasks are missing, but none has failed.
@@ -42,7 +45,7 @@ export interface ServiceState {
 
 /** Whether the service has reached its desired state and needs no attention. */
 export function isSettled({ state }: Pick<ServiceState, 'state'>): boolean {
-  return state === 'converged' || state === 'complete' || state === 'stopped'
+  return state === 'converged' || state === 'complete' || state === 'scheduled' || state === 'stopped'
 }
 
 interface Known {
@@ -119,6 +122,7 @@ function judge(
   slots: readonly SlotState[],
   { running, desired }: Pick<ServiceState, 'running' | 'desired'>,
 ): Judgement {
+  if (service.cron !== undefined) return judgeCron(view, service, service.cron)
   const failing = slots.find(({ state }) => state === 'failing')
   if (isPaused(service)) {
     return { state: 'paused', reason: withTrouble(service.updateStatus?.message ?? '', failing?.reason) }
@@ -139,6 +143,16 @@ function judge(
   if (failing !== undefined) return { state: 'failing', reason: failing.reason }
   if (isJob(service.spec)) return underWay(`${running} of ${desired} tasks are complete`, trouble)
   return { state: 'pending', reason: trouble ?? 'tasks are about to be created' }
+}
+
+function judgeCron(view: View, service: Service, { lastRun }: CronStatus): Judgement {
+  const waiting = view.tasks
+    .by('service', service.id)
+    .find((task) => isDesired(task) && hasPlacementError(task))
+  if (waiting !== undefined)
+    return { state: 'pending', reason: waitingReason(waiting, { nodeOf: (id) => view.nodes.get(id) }) }
+  if (lastRun?.error === undefined) return { state: 'scheduled', reason: '' }
+  return { state: 'failing', reason: `run ${lastRun.iteration} did not succeed: ${lastRun.error}` }
 }
 
 function underWay(progress: string, trouble: string | undefined): Judgement {

@@ -85,18 +85,23 @@ export function waitingReason(task: Task, { nodeOf }: Pick<SlotFacts, 'nodeOf'>)
   return `${nameOf(task)} is ${taskStateName(state)}${place}`
 }
 
-function failureReason(failed: Task, current: Task, { nodeOf }: SlotFacts): string {
+/** Describes how a task ended, such as `web.1 failed on node-2: task: non-zero exit (1)`. */
+export function endText(failed: Task, { nodeOf }: Pick<SlotFacts, 'nodeOf'>): string {
   const node = nodeOf(failed.nodeId ?? '')
   const place = node === undefined ? '' : ` on ${hostnameOf(node)}`
   const { state, err = '', message } = failed.status
-  const text = `${nameOf(failed)} ${taskStateName(state)}${place}: ${err === '' ? message : err}`
+  return `${nameOf(failed)} ${taskStateName(state)}${place}: ${err === '' ? message : err}`
+}
+
+function failureReason(failed: Task, current: Task, facts: SlotFacts): string {
+  const text = endText(failed, facts)
   if (!isDesired(current)) return `${text}; its restart policy does not start it again`
   const { quickFailures = 0 } = current.restart ?? {}
   return quickFailures > 1 ? `${text} (${quickFailures} failures in a row)` : text
 }
 
-function nameOf({ serviceAnnotations, slot, nodeId = '' }: Task): string {
-  return slot === 0 ? `${serviceAnnotations.name}.${nodeId}` : `${serviceAnnotations.name}.${slot}`
+function nameOf({ serviceAnnotations, slot, nodeId }: Task): string {
+  return `${serviceAnnotations.name}.${slot === 0 ? (nodeId ?? slot) : slot}`
 }
 
 function hostnameOf({ id, description }: Node): string {

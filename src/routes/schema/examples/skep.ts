@@ -155,6 +155,7 @@ export const skepExamples: Examples = {
     },
   },
   ServiceRollback: { id: 'web', query: { revision: 1 }, response: { serviceId: ids.service, revision: 1 } },
+  ServiceRun: { id: 'backup', response: { serviceId: ids.service, iteration: 1 } },
   TaskExplain: {
     ...aTask,
     response: {

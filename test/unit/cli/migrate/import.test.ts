@@ -38,6 +38,15 @@ describe("the import of Docker's objects", () => {
     )
   })
 
+  it('schedules a job that already has the label skep.cron', () => {
+    const swarm = new RecordedSwarm()
+    const service = swarm.service('paused')
+    const Spec = { ...service.Spec, Mode: { GlobalJob: {} }, Labels: { 'skep.cron': '@daily' } }
+    Object.assign(service, { Spec, UpdatedAt: '2026-01-01T12:00:00Z' })
+    const { cron } = byId(importObjects(swarm, 0).services, service.ID)
+    assert.deepEqual(cron, { handled: [{ fromMs: 0, untilMs: Date.UTC(2026, 0, 2) }] })
+  })
+
   it('keeps the values of secrets and configs, logins, and previous specs', () => {
     const swarm = new RecordedSwarm()
     const { ID } = swarm.service('paused')

@@ -117,6 +117,18 @@ test("the metrics count the objects in the managers' store", async () => {
   }
 })
 
+test('a cron job shows its next run, its last result and its last success', async () => {
+  const lastRun = { iteration: 2, startedAtMs: 4000, endedAtMs: 5000, result: 'failed' } as const
+  const cron = { handled: [{ fromMs: 0, untilMs: 4e12 }], lastRun, lastSuccessMs: 3000 }
+  const job = aService({ id: 'backup', spec: { Name: 'backup' }, cron })
+  const text = await page(({ store }) => store.restore(2, [{ table: 'services', object: job }]))
+  assert.deepEqual(text.match(/^skep_cron.*/gm), [
+    'skep_cron_next_run_timestamp_seconds{service="backup",stack=""} 4000000000',
+    'skep_cron_last_run_timestamp_seconds{service="backup",stack="",result="failed"} 5',
+    'skep_cron_last_success_timestamp_seconds{service="backup",stack=""} 3',
+  ])
+})
+
 test('user-supplied label values are escaped', async () => {
   const env = new SimulatedEnv()
   const store = instantStore(env)

@@ -1,0 +1,94 @@
+import { Command } from 'commander'
+import { sleep } from '../../env/env.js'
+import { silentLog } from '../../env/log.js'
+import { systemEnv } from '../../env/system.js'
+import type { CronState } from '../../routes/schema/cron.js'
+import { DaemonClient } from '../daemon-client.js'
+import { DeployTimeout } from '../deploy/timeout.js'
+import { formatOption, hostOption } from '../flags.js'
+import type { SwarmState } from '../status/text.js'
+import { LogPrinter } from './log-printer.js'
+
+type EndedRun = NonNullable<CronState['lastRun']>
+
+interface StartedRun {
+  readonly serviceId: string
+  readonly iteration: number
+}
+
+interface JobTask {
+  readonly ID: string
+  readonly JobIteration?: { readonly Index?: number }
+  readonly Status: { readonly ContainerStatus?: { readonly ContainerID: string } }
+}
+
+/** The codes for runs without an exit code of their own, as in `timeout` and `docker run`. */
+const exitCodes = { timedOut: 124, failed: 125 } as const
+/** How long to keep retrying an unreachable manager. This covers an election or a restart of the daemon. */
+const reconnectTimeoutMs = 60_000
+const env = systemEnv(silentLog)
+const clock = { nowMs: () => env.monotonicMs(), sleep: (ms: number) => sleep(env, ms) }
+
+export const runCommand = new Command('run')
+  .summary('Run a cron job now, and print its logs')
+  .description(
+    `Starts a run of a job that has the label skep.cron, prints its logs, and exits with the exit code of its container.
+Exits with 124 after the job's timeout, and with 125 if the run failed without an exit code or was replaced. Ctrl+C
+does not stop the run.`,
+  )
+  .argument('<SERVICE>')
+  .option('-d, --detach', 'Do not wait for the run', false)
+  .addOption(hostOption())
+  .addOption(formatOption('The logs as they are, or the result as JSON with all logs on stderr'))
+  .action(async (name, { detach, host, format }) => {
+    const api = new DaemonClient(host)
+    const started = (await api.json(
+      'POST',
+      `/skep/v1/services/${encodeURIComponent(name)}/run`,
+    )) as StartedRun
+    const title = `run ${started.iteration} of ${name}`
+    if (detach) {
+      console.log(format === 'json' ? JSON.stringify(started, undefined, 2) : `${title} has started`)
+      return
+    }
+    const logs = new Map<string, LogPrinter>()
+    const stdout = format === 'json' ? process.stderr : process.stdout
+    let ended: EndedRun
+    try {
+      ended = await watch(api, started, (id) => {
+        if (!logs.has(id)) logs.set(id, new LogPrinter(api, id, stdout, process.stderr))
+      })
+    } finally {
+      await Promise.all([...logs.values()].map((log) => log.finish()))
+    }
+    if (format === 'json') console.log(JSON.stringify(ended, undefined, 2))
+    else if (ended.error !== undefined) console.error(`${title} did not succeed: ${ended.error}`)
+    process.exitCode =
+      ended.exitCode ?? (ended.result === 'timed-out' ? exitCodes.timedOut : exitCodes.failed)
+  })
+
+/**
+ * Polls until the run has ended, and prints why it waits.
+ * @param onContainer called repeatedly with the ID of each task of the run that has a container.
+ */
+async function watch(
+  api: DaemonClient,
+  { serviceId, iteration }: StartedRun,
+  onContainer: (taskId: string) => void,
+): Promise<EndedRun> {
+  const filters = encodeURIComponent(JSON.stringify({ service: [serviceId] }))
+  for (let shown = ''; ;) {
+    const retries = new DeployTimeout(clock, reconnectTimeoutMs)
+    const get = (path: string) => retries.ask(() => api.json('GET', path))
+    const [service] = ((await get(`/skep/v1/status?name=${serviceId}`)) as SwarmState).services
+    for (const { ID, JobIteration, Status } of (await get(`/tasks?filters=${filters}`)) as readonly JobTask[])
+      if (JobIteration?.Index === iteration && Status.ContainerStatus?.ContainerID) onContainer(ID)
+    const lastRun = service?.cron?.lastRun
+    if (lastRun?.iteration === iteration) return lastRun
+    if (service?.cron === undefined || (lastRun?.iteration ?? 0) > iteration)
+      throw new Error(`the result of run ${iteration} is unknown, because the job has changed or run again`)
+    if (service.state === 'pending' && service.reason !== shown)
+      console.error(`! ${(shown = service.reason)}`)
+    await retries.pause()
+  }
+}

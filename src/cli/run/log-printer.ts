@@ -1,0 +1,57 @@
+import { once } from 'node:events'
+import type { Writable } from 'node:stream'
+import { errorText } from '../../model/errors.js'
+import { readFrames } from '../../worker/engine/docker/multiplexed.js'
+import type { DaemonClient } from '../daemon-client.js'
+
+/** Prints the log of one task as it grows, and each byte only once. */
+export class LogPrinter {
+  readonly #api: Pick<DaemonClient, 'open'>
+  readonly #taskId: string
+  readonly #stdout: Writable
+  readonly #stderr: Writable
+  /** The number of bytes printed, by stream number. */
+  readonly #printed = new Map<number, number>()
+  readonly #stop = new AbortController()
+  readonly #following: Promise<void>
+
+  constructor(api: Pick<DaemonClient, 'open'>, taskId: string, stdout: Writable, stderr: Writable) {
+    this.#api = api
+    this.#taskId = taskId
+    this.#stdout = stdout
+    this.#stderr = stderr
+    // If this stream breaks, `finish` prints the rest or reports the error.
+    this.#following = this.#print(this.#stop.signal).catch(() => undefined)
+  }
+
+  /** Prints the rest of the log. A followed stream never ends, so only a second request shows that nothing is missing. */
+  async finish(): Promise<void> {
+    this.#stop.abort()
+    await this.#following
+    await this.#print().catch((error: unknown) => {
+      this.#stderr.write(`! the log of task ${this.#taskId} may be incomplete: ${errorText(error)}\n`)
+    })
+  }
+
+  async #print(followUntil?: AbortSignal): Promise<void> {
+    const path = `/tasks/${this.#taskId}/logs?stdout=1&stderr=1&follow=${followUntil !== undefined}`
+    const response = await this.#api.open('GET', path, undefined, {}, followUntil)
+    const isTerminal = response.headers['content-type'] === 'application/vnd.docker.raw-stream'
+    const received = new Map<number, number>()
+    for await (const frames of isTerminal ? asFrames(response) : readFrames(response)) {
+      for (const { stream, data } of frames) {
+        if (stream === 3) throw new Error(data.toString().trim())
+        const [before, printed] = [received.get(stream) ?? 0, this.#printed.get(stream) ?? 0]
+        received.set(stream, before + data.length)
+        if (before + data.length <= printed) continue
+        this.#printed.set(stream, before + data.length)
+        const out = stream === 2 ? this.#stderr : this.#stdout
+        if (!out.write(data.subarray(printed - before))) await once(out, 'drain')
+      }
+    }
+  }
+}
+
+async function* asFrames(raw: AsyncIterable<Buffer>) {
+  for await (const data of raw) yield [{ stream: 1, data }]
+}

@@ -1,0 +1,60 @@
+import { cronLabel, cronRulesOf } from '../../../model/cron.js'
+import { clusterError } from '../../../model/errors.js'
+import type { Service } from '../../../model/objects.js'
+import type { ServiceSpec } from '../../../model/spec/index.js'
+import { timetableOf } from '../../../model/timetable.js'
+import { startRun } from '../../../store/cron-runs.js'
+import type { ControlContext } from '../context.js'
+import type { Control } from '../interface.js'
+import { findService } from '../lookup.js'
+
+/**
+ * Returns the fields that a cron job gets with a new spec, or undefined if the spec has no schedule. A run in progress
+ * continues, and no new one starts.
+ * @param nowMs the Unix time from which a new schedule counts.
+ * @param before the service before an update.
+ */
+export function scheduleJob(
+  spec: ServiceSpec,
+  nowMs: number,
+  before?: Service,
+): Required<Pick<Service, 'cron' | 'updateStatus'>> | undefined {
+  const [rules, former] = [cronRulesOf(spec.Labels), cronRulesOf(before?.spec.Labels)]
+  if (rules === undefined) return undefined
+  const isSame = rules.schedule === former?.schedule && rules.timezone === former.timezone
+  const kept = isSame ? before?.cron?.handled : undefined
+  return {
+    cron: { ...before?.cron, handled: kept ?? [{ fromMs: 0, untilMs: timetableOf(rules).after(nowMs) }] },
+    // The Docker CLI waits for a job's tasks unless it sees a completed update.
+    updateStatus: {
+      state: 'completed',
+      startedAtMs: nowMs,
+      completedAtMs: nowMs,
+      message: 'job is scheduled',
+    },
+  }
+}
+
+/** Implements `Control.runJob`. */
+export function runJob(
+  { store }: ControlContext,
+  { id }: Parameters<Control['runJob']>[0],
+): ReturnType<Control['runJob']> {
+  return store.update((tx) => {
+    const service = findService(tx, id)
+    const { cron, spec } = service
+    if (cron === undefined) {
+      throw clusterError(
+        'FailedPrecondition',
+        `service ${spec.Name} has no label ${cronLabel}; to run another job again, use 'docker service update --force'`,
+      )
+    }
+    if (cron.run !== undefined && cronRulesOf(spec.Labels)?.overlap === 'skip') {
+      throw clusterError(
+        'AlreadyExists',
+        `run ${cron.run.iteration} of ${spec.Name} is still in progress; wait for it, or set the label ${cronLabel}.overlap=replace`,
+      )
+    }
+    return { iteration: startRun(tx, service, cron) }
+  })
+}

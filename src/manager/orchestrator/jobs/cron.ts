@@ -1,0 +1,85 @@
+import type { Logger } from '../../../env/log.js'
+import { cronRulesOf, nextRunMs, type RunOutcome } from '../../../model/cron.js'
+import { formatDuration, nanosPerMs } from '../../../model/duration.js'
+import type { Node, Service, Task } from '../../../model/objects.js'
+import { TaskState } from '../../../model/task-state.js'
+import { formatTime } from '../../../model/time.js'
+import { timetableOf } from '../../../model/timetable.js'
+import { startRun, withEndedRun } from '../../../store/cron-runs.js'
+import type { Tx } from '../../../store/transaction.js'
+import { endedByItself, groupByNode, groupBySlot, newestTask } from '../slot.js'
+import { modeOf } from '../spec.js'
+import { endText } from '../status/slot-state.js'
+import type { JobView } from './plan.js'
+import { dueRun } from './schedule.js'
+
+/** Timers do not notice a step of the wall clock, so a cron job is checked at least this often. */
+const maxSleepMs = 60_000
+/** A new leader waits this long before it times out, skips or replaces an earlier run, which may have ended already. */
+const reportWaitMs = 30_000
+
+/**
+ * Ends the run of a cron job at its timeout, and starts the next one when it is due.
+ * @param leadsSinceMs when this manager became the leader, in cluster time.
+ * @returns when to call this again, in cluster time; Infinity for another service.
+ */
+export function followSchedule(tx: Tx, service: Service, leadsSinceMs: number, log: Logger): number {
+  const { id, cron, spec } = service
+  const rules = cronRulesOf(spec.Labels)
+  if (cron === undefined || rules === undefined) return Infinity
+  const { nowMs, clusterMs } = tx
+  const startedAtMs = cron.run?.startedAtClusterMs ?? Infinity
+  if (startedAtMs < leadsSinceMs && clusterMs < leadsSinceMs + reportWaitMs)
+    return leadsSinceMs + reportWaitMs
+
+  const timeoutAtMs = startedAtMs + rules.timeoutMs
+  if (clusterMs >= timeoutAtMs) {
+    const error = `it did not finish within ${formatDuration(rules.timeoutMs * nanosPerMs)}`
+    tx.update('services', id, { cron: withEndedRun(cron, { result: 'timed-out', error }, nowMs) })
+    return clusterMs
+  }
+
+  const due = dueRun(timetableOf(rules), cron.handled, nowMs, rules.catchUpMs)
+  if (due === undefined)
+    return Math.min(timeoutAtMs, clusterMs + Math.min(nextRunMs(cron.handled, nowMs) - nowMs, maxSleepMs))
+
+  const next = { ...cron, handled: due.handled }
+  if (due.isMissed || (cron.run !== undefined && rules.overlap === 'skip')) {
+    const reason = due.isMissed ? 'its catch-up window has passed' : 'the previous run is still in progress'
+    log.warn({ service: spec.Name, scheduled: formatTime(due.scheduledMs) }, `skipping a cron run: ${reason}`)
+    tx.update('services', id, { cron: next })
+  } else startRun(tx, service, next)
+  return clusterMs
+}
+
+/** Records the result of the run in progress. Call this when the job has no more tasks to run. */
+export function finishRun(tx: Tx, view: JobView): void {
+  const { id, cron } = view.service
+  // After an outage, a global job must not end before all nodes had the chance to return.
+  if (cron?.run === undefined || view.nodes.some(mayReturn)) return
+  tx.update('services', id, { cron: withEndedRun(cron, outcomeOf(view, cron.run.iteration), tx.nowMs) })
+}
+
+function mayReturn({ status: { state }, description }: Node): boolean {
+  return (state === 'unknown' || state === 'disconnected') && description !== undefined
+}
+
+function outcomeOf(view: JobView, iteration: number): RunOutcome {
+  const tasks = view.tasks.filter((task) => task.jobIteration === iteration)
+  const isGlobal = modeOf(view.service.spec) === 'global-job'
+  if (tasks.length === 0)
+    return {
+      result: 'failed',
+      error: isGlobal ? 'no active node meets its constraints' : 'the job has 0 replicas',
+    }
+  const slots = [...(isGlobal ? groupByNode(tasks) : groupBySlot(tasks)).values()]
+  const isComplete = (task: Task) => task.status.state === TaskState.Complete
+  const failed = newestTask(slots.filter((slot) => !slot.some(isComplete)).flat())
+  if (failed === undefined) return { result: 'succeeded', exitCode: 0 }
+  const exitCode = failed.status.container?.exitCode ?? 0
+  return {
+    result: 'failed',
+    error: endedByItself(failed) ? endText(failed, view) : `task ${failed.id} was stopped, or lost its node`,
+    ...(exitCode > 0 && { exitCode }),
+  }
+}

@@ -1,0 +1,106 @@
+import { durationLabelMs } from './duration-label.js'
+import { SwarmError } from './errors.js'
+
+/** The service label that makes a job run on a schedule, such as `0 3 * * *`. */
+export const cronLabel = 'skep.cron'
+export const timezoneLabel = 'skep.cron.timezone'
+const overlapLabel = 'skep.cron.overlap'
+const catchUpLabel = 'skep.cron.catch-up'
+const timeoutLabel = 'skep.cron.timeout'
+
+export const cronLabelNames: readonly string[] = [
+  cronLabel,
+  timezoneLabel,
+  overlapLabel,
+  catchUpLabel,
+  timeoutLabel,
+]
+
+const defaultCatchUpMs = 3600_000
+
+/** The settings of a cron job, from its labels. */
+export interface CronRules {
+  readonly schedule: string
+  /** An IANA name, such as `Europe/Berlin`. */
+  readonly timezone: string
+  /** What happens to a new run while the previous one is in progress. */
+  readonly overlap: 'skip' | 'replace'
+  /** How long after its scheduled time a run may still start. */
+  readonly catchUpMs: number
+  /** Infinity without a timeout. */
+  readonly timeoutMs: number
+}
+
+/** The Unix times from `fromMs` up to, but not including, `untilMs`. */
+export interface TimeSpan {
+  readonly fromMs: number
+  readonly untilMs: number
+}
+
+/** What the managers remember about a cron job. */
+export interface CronStatus {
+  /** The scheduled times within these spans need no further run. Sorted; each span ends at a scheduled time. */
+  readonly handled: readonly TimeSpan[]
+  /** The run in progress. Without one, the job gets no tasks. */
+  readonly run?: CronRun
+  readonly lastRun?: EndedRun
+  /** When the last successful run ended. */
+  readonly lastSuccessMs?: number
+}
+
+export interface CronRun {
+  /** The `jobIteration` of the run's tasks. */
+  readonly iteration: number
+  readonly startedAtMs: number
+  /** The same moment in cluster time, for the timeout. */
+  readonly startedAtClusterMs: number
+}
+
+export const runResults = ['succeeded', 'failed', 'timed-out', 'replaced'] as const
+
+export interface RunOutcome {
+  readonly result: (typeof runResults)[number]
+  /** Absent unless a container's exit decided the result. */
+  readonly exitCode?: number
+  /** Why the run did not succeed. */
+  readonly error?: string
+}
+
+export interface EndedRun extends RunOutcome, Pick<CronRun, 'iteration' | 'startedAtMs'> {
+  readonly endedAtMs: number
+}
+
+/**
+ * Parses the cron labels of a service. `checkTimetable` checks the schedule and the time zone.
+ * @returns undefined if the service has no schedule.
+ * @throws {SwarmError} InvalidArgument for a malformed label, or a setting without a schedule.
+ */
+export function cronRulesOf(labels: Readonly<Record<string, string>> = {}): CronRules | undefined {
+  const {
+    [cronLabel]: schedule,
+    [timezoneLabel]: timezone = 'UTC',
+    [overlapLabel]: overlap = 'skip',
+  } = labels
+  if (schedule === undefined) {
+    const stray = cronLabelNames.find((name) => name in labels)
+    if (stray === undefined) return undefined
+    throw new SwarmError(
+      'InvalidArgument',
+      `label ${stray} needs a schedule, such as ${cronLabel}="0 3 * * *"`,
+    )
+  }
+  if (overlap !== 'skip' && overlap !== 'replace')
+    throw new SwarmError('InvalidArgument', `invalid label ${overlapLabel}=${overlap}: want skip or replace`)
+  return {
+    schedule,
+    timezone,
+    overlap,
+    catchUpMs: durationLabelMs(labels, catchUpLabel, '1m') ?? defaultCatchUpMs,
+    timeoutMs: durationLabelMs(labels, timeoutLabel, '1s') ?? Infinity,
+  }
+}
+
+/** Returns the time of the next scheduled run. That is `nowMs` if the leader has yet to handle the present time. */
+export function nextRunMs(handled: readonly TimeSpan[], nowMs: number): number {
+  return handled.find(({ fromMs, untilMs }) => fromMs <= nowMs && nowMs < untilMs)?.untilMs ?? nowMs
+}

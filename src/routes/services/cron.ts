@@ -1,0 +1,35 @@
+import type { FastifyInstance } from 'fastify'
+import { findService } from '../../manager/control/lookup.js'
+import { cronRulesOf, nextRunMs, type EndedRun } from '../../model/cron.js'
+import type { Service } from '../../model/objects.js'
+import { formatTime } from '../../model/time.js'
+import type { RouteContext, WithId } from '../context.js'
+import { sendJson } from '../http/response.js'
+import { cronOperations as operations, type CronState } from '../schema/cron.js'
+
+/** The route behind `skep run`. */
+export function runRoute(app: FastifyInstance, { backend: { swarm } }: RouteContext): void {
+  app.post<WithId>('/skep/v1/services/:id/run', { schema: operations.run }, async ({ params }, reply) => {
+    const { view, control } = await swarm.manager()
+    const { id } = findService(view, params.id)
+    return sendJson(reply, { serviceId: id, ...(await control.runJob({ id })) })
+  })
+}
+
+/** Describes a cron job for `/skep/v1/status`. Undefined for other services. @param nowMs Unix time. */
+export function cronStateOf({ spec, cron }: Service, nowMs: number): CronState | undefined {
+  const rules = cron && cronRulesOf(spec.Labels)
+  if (cron === undefined || rules === undefined) return undefined
+  const { handled, run, lastRun } = cron
+  return {
+    schedule: rules.schedule,
+    timezone: rules.timezone,
+    nextRunAt: formatTime(nextRunMs(handled, nowMs)),
+    ...(run && { run: { iteration: run.iteration, startedAt: formatTime(run.startedAtMs) } }),
+    ...(lastRun && { lastRun: toEndedRun(lastRun) }),
+  }
+}
+
+function toEndedRun({ startedAtMs, endedAtMs, ...rest }: EndedRun) {
+  return { ...rest, startedAt: formatTime(startedAtMs), endedAt: formatTime(endedAtMs) }
+}

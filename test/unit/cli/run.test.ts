@@ -1,0 +1,37 @@
+import assert from 'node:assert/strict'
+import type { IncomingMessage } from 'node:http'
+import { PassThrough, Readable } from 'node:stream'
+import { test } from 'node:test'
+import { LogPrinter } from '../../../src/cli/run/log-printer.js'
+
+function frame(stream: number, text: string): Buffer {
+  return Buffer.concat([Buffer.from([stream, 0, 0, 0, 0, 0, 0, text.length]), Buffer.from(text)])
+}
+
+/** Returns stdout and stderr after a log was followed and then read as a whole. */
+async function printed(type: string, followed: readonly Buffer[], whole: readonly Buffer[]) {
+  const headers = { 'content-type': `application/vnd.docker.${type}-stream` }
+  const open = (_method: string, path: string) =>
+    Promise.resolve(
+      Object.assign(Readable.from(path.endsWith('true') ? followed : whole), { headers }) as IncomingMessage,
+    )
+  const [stdout, stderr] = [new PassThrough(), new PassThrough()]
+  await new LogPrinter({ open }, 't1', stdout, stderr).finish()
+  return [stdout, stderr].map((stream) => String(stream.read() ?? ''))
+}
+
+test('the end of a log is printed, and nothing twice', async () => {
+  const whole = [frame(2, 'x'), frame(1, 'a'), frame(1, 'b'), frame(2, 'y')]
+  assert.deepEqual(await printed('multiplexed', [frame(1, 'a'), frame(2, 'x')], whole), ['ab', 'xy'])
+  assert.deepEqual(await printed('raw', [Buffer.from('ab')], [Buffer.from('a'), Buffer.from('bc')]), [
+    'abc',
+    '',
+  ])
+})
+
+test('an incomplete log is reported', async () => {
+  assert.deepEqual(await printed('multiplexed', [], [frame(1, 'a'), frame(3, 'node is down\n')]), [
+    'a',
+    '! the log of task t1 may be incomplete: node is down\n',
+  ])
+})
