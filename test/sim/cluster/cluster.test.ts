@@ -31,6 +31,7 @@ test(`${seeds} seeds break no invariant, and every swarm converges`, async (t) =
     'starts of the database',
     'discoveries',
     ...(isSoak ? [...Object.keys(faults), ...rare] : []),
+    ...(isSoak ? [...Object.keys(faults), ...rare, 'cron runs', 'missed deadlines'] : []),
   ]
   assert.deepEqual(
     expected.filter((name) => totals[name] === undefined),

@@ -66,7 +66,9 @@ function* ofSwarm(
 
 function* ofServices({ machines }: Cluster, view: View): Generator<string> {
   const running = view.tasks.list().filter(({ status }) => status.state === TaskState.Running)
-  for (const { id, spec, updateStatus } of view.services.list()) {
+  for (const { id, spec, updateStatus, cron } of view.services.list()) {
+    if (cron?.run !== undefined) yield `${spec.Name} has not finished its run`
+    if (cron !== undefined) continue
     const env = (template: typeof spec.TaskTemplate) => template?.ContainerSpec?.Env?.join()
     const own = running.filter((task) => task.serviceId === id)
     const waiting = view.tasks

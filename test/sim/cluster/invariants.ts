@@ -10,6 +10,7 @@ import { proxyName } from './discovery.js'
 import type { Machine } from './machine.js'
 
 export const databaseName = 'db_main'
+export const backupName = 'backup_dump'
 export const volumeName = 'db_data'
 
 export const appliedIndexOf = ({ diagnosis }: Manager): number =>
@@ -23,6 +24,8 @@ export class Invariants {
   readonly #hashes = new Map<number, string>()
   readonly #checkedIndexes = new WeakMap<Manager, number>()
   readonly #finishedMoves = new Set<string>()
+  /** The iteration of the backup job, by the minute in which it started. */
+  readonly #cronRuns = new Map<number, number>()
   #dataHost: string | undefined
 
   constructor(cluster: Cluster) {
@@ -56,12 +59,14 @@ export class Invariants {
           new Error(`the proxy starts on ${machine.name}, which is too old to limit its socket`),
         )
       if (!spec.name.startsWith(databaseName)) return
+      const [service] = spec.name.split('.')
+      if (service !== databaseName && service !== backupName) return
       this.#cluster.observe()
-      this.#cluster.world.count('starts of the database')
+      this.#cluster.world.count(service === backupName ? 'cron runs' : 'starts of the database')
       this.#dataHost ??= machine.name
       if (this.#dataHost !== machine.name)
         this.#cluster.world.fail(
-          new Error(`the database starts on ${machine.name}, but its data is on ${this.#dataHost}`),
+          new Error(`${service} starts on ${machine.name}, but its data is on ${this.#dataHost}`),
         )
     })
   }
@@ -81,7 +86,17 @@ export class Invariants {
       this.#hashes.set(index, hash)
       checkAllocations(manager.view)
       this.#followMoves(manager.view)
+      this.#checkCronRuns(manager.view)
     }
+  }
+
+  #checkCronRuns(view: View): void {
+    const jobStatus = view.services.by('name', backupName)[0]?.jobStatus
+    if (jobStatus === undefined) return
+    const { iteration, lastExecutionMs } = jobStatus
+    const minute = Math.floor(lastExecutionMs / 60_000)
+    assert.equal(this.#cronRuns.get(minute) ?? iteration, iteration, 'a cron job has run twice in one minute')
+    this.#cronRuns.set(minute, iteration)
   }
 
   #followMoves(view: View): void {

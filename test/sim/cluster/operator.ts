@@ -9,12 +9,14 @@ import type { Build } from './builds.js'
 import type { Cluster } from './cluster.js'
 import { proxyName } from './discovery.js'
 import { databaseName, volumeName, type Invariants } from './invariants.js'
+import { backupName, databaseName, volumeName, type Invariants } from './invariants.js'
 import type { Machine } from './machine.js'
 
 type Role = 'manager' | 'worker'
 
 const ListenAddr = '0.0.0.0:2377'
 const second = 1e9
+const impossible = 'node.hostname==nowhere'
 
 /** The things that users do with a swarm. Each may be refused, or may get no response. */
 export class Operator {
@@ -90,6 +92,34 @@ export class Operator {
   deployProxy(): Promise<unknown> {
     const Labels = { [stackLabel]: 'proxy', 'skep.api': 'discover' }
     return this.#deploy('proxy', { services: [this.#service(proxyName, Labels, 2)] })
+  /** Deploys a job that reads the database's volume every minute. */
+  deployBackup(): Promise<unknown> {
+    const Labels = { [stackLabel]: 'backup', 'skep.cron': '* * * * *', 'skep.sticky': 'require' }
+    const Mounts = [{ Type: 'volume', Source: volumeName, Target: '/data' }]
+    const ContainerSpec = {
+      Image: 'app:1',
+      Command: ['sleep', '3'],
+      Env: [`REVISION=${++this.#serial}`],
+      Mounts,
+    }
+    const job = { Name: backupName, Labels, Mode: { ReplicatedJob: {} }, TaskTemplate: { ContainerSpec } }
+    return this.#deploy('backup', { services: [job] })
+  }
+
+  /** Starts an update whose tasks fit on no node. Only its deadline ends it. */
+  stallUpdate(): Promise<unknown> {
+    return this.#cluster.call('stall an update', async ({ view, control }) => {
+      const service = view.services.list().find(({ spec }) => spec.Labels?.[stackLabel] === 'web')
+      if (service === undefined) return
+      const { id, version, spec: before } = service
+      const spec = {
+        ...before,
+        Labels: { ...before.Labels, 'skep.update.deadline': '5s' },
+        UpdateConfig: { ...before.UpdateConfig, FailureAction: 'pause' },
+        TaskTemplate: { ...before.TaskTemplate, Placement: { Constraints: [impossible] } },
+      }
+      await control.updateService({ id, version, spec, registryAuthFrom: 'spec', rollback: 'none' })
+    })
   }
 
   moveVolume({ name: to }: Machine): Promise<unknown> {
@@ -122,11 +152,16 @@ export class Operator {
     )
   }
 
-  /** Removes the nodes that have left, or whose join has failed, and ends all drains. */
+  /** Removes the nodes that have left, or whose join has failed, ends all drains, and repairs stalled updates. */
   async tidy(): Promise<void> {
     const cluster = this.#cluster
     for (const { name, node, hasFailedToJoin } of cluster.machines)
       if (hasFailedToJoin && node) await cluster.attempt(`${name} leaves`, () => node.leave(false))
+    const stalled = cluster.leader?.manager?.view.services
+      .list()
+      .find(({ spec }) => spec.TaskTemplate?.Placement?.Constraints?.includes(impossible))
+    if (stalled?.updateStatus?.state === 'paused') cluster.world.count('missed deadlines')
+    if (stalled !== undefined && stalled.updateStatus?.state !== 'updating') await this.deployWeb()
     const present = new Set(cluster.machines.map(({ membership }) => membership?.identity.nodeId))
     const isKnown = cluster.machines.every(
       ({ node, membership }) => membership ?? node?.status().state === 'inactive',

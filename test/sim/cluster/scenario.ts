@@ -37,8 +37,11 @@ export class Scenario {
   readonly #invariants: Invariants
   readonly #operator: Operator
   readonly #discovery: DiscoverySockets
+  readonly #usesTimers: boolean
 
-  constructor(cluster: Cluster, builds: Builds) {
+  /** @param usesTimers adds a cron job, and updates that miss their deadline. */
+  constructor(cluster: Cluster, builds: Builds, usesTimers: boolean) {
+    this.#usesTimers = usesTimers
     this.#cluster = cluster
     this.#builds = builds
     this.#invariants = new Invariants(cluster)
@@ -54,6 +57,7 @@ export class Scenario {
     for (const role of chance.pick(layouts))
       assert.ok(await operator.join(build, role), `a ${role} cannot join`)
     await Promise.all([operator.deployWeb(), operator.deployDatabase()])
+    if (this.#usesTimers) await operator.deployBackup()
     for (let round = 0; round < rounds; round++) {
       const kind = chance.below(20)
       await (kind === 0 ? this.#leave() : kind === 1 ? this.#missRotation() : this.#changeUnderFaults())
@@ -114,6 +118,7 @@ export class Scenario {
       updateNode({ Role: 'manager' }),
       updateNode({ Role: 'worker' }),
       updateNode({ Availability: 'drain' }),
+      ...(this.#usesTimers ? [() => operator.deployBackup(), () => operator.stallUpdate()] : []),
       ...[...upgrades, anyMachine()].map((machine) => () => this.#upgrade(machine)),
     ]
   }

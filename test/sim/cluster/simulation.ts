@@ -25,7 +25,7 @@ const maxEventsAtOnce = 100_000
  * @param print gets each line of the trace.
  */
 export function simulate(seed: number, builds: Builds, print?: (line: string) => void): Promise<Outcome> {
-  return simulateHistory(seed, (cluster) => new Scenario(cluster, builds).play(), print)
+  return simulateHistory(seed, (cluster) => new Scenario(cluster, builds, seed % 2 === 0).play(), print)
 }
 
 /** As `simulate`, but `play` decides what happens to the cluster. */
