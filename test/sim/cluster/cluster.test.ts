@@ -30,7 +30,6 @@ test(`${seeds} seeds break no invariant, and every swarm converges`, async (t) =
     'acknowledged writes',
     'starts of the database',
     'discoveries',
-    ...(isSoak ? [...Object.keys(faults), ...rare] : []),
     ...(isSoak ? [...Object.keys(faults), ...rare, 'cron runs', 'missed deadlines'] : []),
   ]
   assert.deepEqual(

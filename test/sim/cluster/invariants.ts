@@ -58,7 +58,6 @@ export class Invariants {
         this.#cluster.world.fail(
           new Error(`the proxy starts on ${machine.name}, which is too old to limit its socket`),
         )
-      if (!spec.name.startsWith(databaseName)) return
       const [service] = spec.name.split('.')
       if (service !== databaseName && service !== backupName) return
       this.#cluster.observe()

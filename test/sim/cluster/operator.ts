@@ -8,7 +8,6 @@ import { stackLabel } from '../../../src/model/stack.js'
 import type { Build } from './builds.js'
 import type { Cluster } from './cluster.js'
 import { proxyName } from './discovery.js'
-import { databaseName, volumeName, type Invariants } from './invariants.js'
 import { backupName, databaseName, volumeName, type Invariants } from './invariants.js'
 import type { Machine } from './machine.js'
 
@@ -92,6 +91,8 @@ export class Operator {
   deployProxy(): Promise<unknown> {
     const Labels = { [stackLabel]: 'proxy', 'skep.api': 'discover' }
     return this.#deploy('proxy', { services: [this.#service(proxyName, Labels, 2)] })
+  }
+
   /** Deploys a job that reads the database's volume every minute. */
   deployBackup(): Promise<unknown> {
     const Labels = { [stackLabel]: 'backup', 'skep.cron': '* * * * *', 'skep.sticky': 'require' }

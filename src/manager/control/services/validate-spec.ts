@@ -1,5 +1,4 @@
 import { checkDiscovery } from '../../../model/discovery.js'
-import { clusterError, type SwarmError } from '../../../model/errors.js'
 import { cronLabel, cronRulesOf } from '../../../model/cron.js'
 import { clusterError, SwarmError } from '../../../model/errors.js'
 import { checkServiceOrNetworkName } from '../../../model/names.js'
