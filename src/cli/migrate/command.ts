@@ -3,7 +3,7 @@ import { sleep } from '../../env/env.js'
 import { silentLog } from '../../env/log.js'
 import { systemEnv } from '../../env/system.js'
 import { DaemonClient, DaemonError } from '../daemon-client.js'
-import { formatOption } from '../flags.js'
+import { formatOption, repeated } from '../flags.js'
 import { readKeyFile } from '../recovery/backup.js'
 import { ask } from './prompt.js'
 import {
@@ -32,7 +32,12 @@ terminal, the same command shows the progress again.`,
   .option('--check', 'Only show what would happen. Exit with 1 if there are obstacles', false)
   .addOption(new Option('--undo', "Return to Docker's swarm mode").default(false).conflicts('finish'))
   .option('--finish', "Delete Docker's saved swarm, and with it the way back", false)
-  .option('--skip <HOST...>', 'Continue without hosts that will never start again', [])
+  .option(
+    '--skip <HOST>',
+    'Continue without a host that will never start again. Can be repeated',
+    repeated,
+    [],
+  )
   .option('--key-file <FILE>', "File with the swarm's unlock key, if this manager is locked")
   .option('-y, --yes', 'Do not ask', false)
   .addOption(formatOption('What to print'))
@@ -60,6 +65,10 @@ terminal, the same command shows the progress again.`,
         return conclude(second, format)
       }
     }
+    process.once('SIGINT', () => {
+      console.error('\nskep migrate: the hosts continue. Run the same command to see their progress')
+      process.kill(process.pid, 'SIGINT')
+    })
     const outcome = await watch(format === 'text' ? linesDisplay(process.stdout) : () => undefined)
     if (format === 'json') console.log(JSON.stringify({ ...report, ...outcome }, undefined, 2))
     if (outcome.goal !== goal)

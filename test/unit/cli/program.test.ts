@@ -60,6 +60,12 @@ test('skep volume accepts its common flags before and after the subcommand', asy
   assert.deepEqual(await parse('volume forget --node n data -H tcp://a --format=json'), expected)
 })
 
+test('skep migrate collects the hosts to skip', async () => {
+  const skipped = async (flags: string) => (await parse(`migrate ${flags}`)).options?.['skip']
+  assert.deepEqual(await skipped('--skip a'), ['a'])
+  assert.deepEqual(await skipped('--skip a --undo --skip b'), ['a', 'b'])
+})
+
 test('a usage error names the command and the mistake, and exits with 1', async () => {
   const cases: readonly (readonly [line: string, text: RegExp])[] = [
     ['stauts', /^skep: unknown command 'stauts'\n\(Did you mean status\?\)\n$/],
