@@ -27,7 +27,10 @@ const ContainerSchema = Type.Object({
 type ListedContainer = Static<typeof ContainerSchema>
 
 const containersShape = new Shape(Type.Array(ContainerSchema))
-const inspectShape = new Shape(Type.Object({ HostConfig: Type.Object({ AutoRemove: Type.Boolean() }) }))
+const HostConfigSchema = Type.Partial(
+  Type.Object({ AutoRemove: Type.Boolean(), NetworkMode: text, PidMode: text, IpcMode: text }),
+)
+const inspectShape = new Shape(Type.Object({ HostConfig: HostConfigSchema }))
 const networksShape = new Shape(
   Type.Array(Type.Object({ Id: text, Name: text, Scope: text, Driver: text, Labels: labels })),
 )
@@ -43,6 +46,12 @@ const list = (engine: DockerApi, filters: Parameters<typeof filtersQuery>[0]) =>
   engine.get(`/containers/json?all=1&${filtersQuery(filters)}`, containersShape)
 
 const taskContainers = (engine: DockerApi) => list(engine, { label: [taskIdLabel] })
+
+/** The containers that are no tasks and have not stopped, oldest first. One that crashes is mostly `restarting`. */
+const liveStandalone = async (engine: DockerApi) =>
+  (await list(engine, { status: ['running', 'restarting', 'paused'] }))
+    .filter(({ Labels }) => Labels?.[taskIdLabel] === undefined)
+    .reverse()
 
 /** The engine names anonymous volumes with 64 hexadecimal digits. */
 const anonymousVolumesOf = ({ Mounts = [] }: ListedContainer) =>
@@ -63,7 +72,7 @@ export async function taskData(engine: DockerApi): Promise<Pick<Inventory, 'task
   }
 }
 
-/** Sorts the running containers that are no tasks by whether they can start again in the other swarm. */
+/** Sorts the live containers that are no tasks by whether they can start again in the other swarm. */
 export async function standaloneContainers(
   engine: DockerApi,
 ): Promise<{ readonly returning: readonly string[]; readonly lost: Inventory['lostContainers'] }> {
@@ -73,13 +82,23 @@ export async function standaloneContainers(
     for (const member of await list(engine, { network: [Id] }))
       reasons.set(member.Id, `it is in the swarm's network ${Name}. Create it again afterwards`)
   }
-  const running = await list(engine, { status: ['running'] })
   const returning: string[] = []
   const lost: Inventory['lostContainers'][number][] = []
-  for (const { Id, Names, Labels, Mounts = [] } of running.toReversed()) {
-    if (Labels?.[taskIdLabel] !== undefined) continue
+  for (const { Id, Names, State, Mounts = [] } of await liveStandalone(engine)) {
     const inspected = await tolerating([404], engine.get(`/containers/${Id}/json`, inspectShape))
-    if (inspected?.HostConfig.AutoRemove === true) reasons.set(Id, 'it was started with --rm')
+    const { AutoRemove, NetworkMode, PidMode, IpcMode } = inspected?.HostConfig ?? {}
+    // The engine saves the other container's ID, and that container is always the older one.
+    const ownerIds = [NetworkMode, PidMode, IpcMode].flatMap(
+      (mode = '') => /^container:(.+)/.exec(mode)?.[1] ?? [],
+    )
+    if (State === 'paused') reasons.set(Id, 'it is paused. Start it afterwards')
+    if (ownerIds.some((id) => !returning.includes(id)))
+      reasons.set(
+        Id,
+        'it shares a namespace with a container that does not return. Create it again afterwards',
+      )
+    if (AutoRemove === true)
+      reasons.set(Id, 'it was started with --rm, so Docker deletes it and its anonymous volumes')
     if (Mounts.some(({ Source = '' }) => userSource(Source) !== Source))
       reasons.set(Id, "it mounts Skep's socket. Create it again afterwards")
     const reason = reasons.get(Id)
@@ -142,10 +161,9 @@ export async function removeTasks(
 
 /** Stops the containers that are no tasks, each with its own timeout. */
 export async function stopStandalone(engine: DockerApi): Promise<void> {
-  const running = await list(engine, { status: ['running', 'restarting'] })
   const stop = ({ Id }: ListedContainer) =>
     tolerating([304, 404], engine.send('POST', `/containers/${Id}/stop`))
-  await Promise.all(running.filter(({ Labels }) => Labels?.[taskIdLabel] === undefined).map(stop))
+  await Promise.all((await liveStandalone(engine)).map(stop))
 }
 
 /** Removes the networks that need skepd. Docker's swarm mode starts no task while Skep's `docker_gwbridge` exists. */
