@@ -186,7 +186,9 @@ rm password`)
 
   async #formSwarm(): Promise<void> {
     const { managers, autolock = false } = this.options
-    await this.run(`docker swarm init --advertise-addr eth0 --autolock=${autolock}`)
+    await this.run(`docker network create --subnet 172.29.0.0/24 --gateway 172.29.0.1 \\
+  --opt com.docker.network.bridge.name=docker_gwbridge docker_gwbridge
+docker swarm init --advertise-addr eth0 --autolock=${autolock}`)
     for (const [index, host] of this.hosts.entries()) {
       if (index === 0) continue
       const token = await this.run(`docker swarm join-token -q ${index < managers ? 'manager' : 'worker'}`)

@@ -16,6 +16,9 @@ export function roundTrip(options: MigrationLabOptions): void {
     let lab: MigrationLab
     let token = ''
     let key = ''
+    let bridges: readonly string[] = []
+    const gatewayBridges = () =>
+      lab.onAll("docker network inspect docker_gwbridge --format '{{.IPAM.Config}} {{.Options}}'")
     const objects = () => apiFields(lab.host(1), options.docker === '20.10' ? '1.41' : '1.51')
     const containers = () => lab.onAll("docker ps --format '{{.ID}} {{.Names}}' | sort")
     const worker = () => lab.host(lab.hosts.length)
@@ -24,6 +27,7 @@ export function roundTrip(options: MigrationLabOptions): void {
 
     before(async () => {
       lab = await MigrationLab.create(options)
+      bridges = await gatewayBridges()
       token = (await lab.run('docker swarm join-token -q worker')).trim()
       if (options.autolock === true) key = (await lab.run('docker swarm unlock-key -q')).trim()
       await lab.run(`docker service create --quiet --name slow --no-resolve-image --stop-grace-period ${graceSeconds}s \\
@@ -105,6 +109,7 @@ export function roundTrip(options: MigrationLabOptions): void {
       const report = await lab.migrate('--undo --check')
       assert.match(report, /Will be lost:\n {2}- secret added was added\n {2}- service slow was removed\n/)
       assert.match(await lab.migrate('--undo --yes'), /Docker runs the swarm/)
+      assert.deepEqual(await gatewayBridges(), bridges)
       await lab.assertIntact('Docker')
       await lab.run('docker service rm slow')
       assert.match(await lab.run('docker ps'), / plain\n/)

@@ -5,6 +5,7 @@ import { Shape } from '../../../model/shape.js'
 import type { Spec } from '../../../model/spec/index.js'
 import { readJsonFile, writeJsonFile } from '../json-file.js'
 import { PlanSchema } from '../protocol.js'
+import { GatewayBridgeSchema } from './gateway-bridge.js'
 
 const text = Type.String()
 
@@ -14,6 +15,8 @@ const JournalSchema = Type.Object({
   dockerRoot: text,
   /** Who could use Docker's socket before the switch. */
   socketAccess: Type.Object({ user: text, group: text, mode: text }),
+  /** Docker's `docker_gwbridge` before the switch. */
+  gatewayBridge: Type.Optional(GatewayBridgeSchema),
   /** The IDs of the standalone containers to start again. */
   containers: Type.Array(text),
   hasStoppedTasks: Type.Boolean(),

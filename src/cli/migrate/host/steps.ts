@@ -29,6 +29,7 @@ import {
   stopStandalone,
 } from './containers.js'
 import type { HostContext } from './context.js'
+import { readGatewayBridge, restoreGatewayBridge } from './gateway-bridge.js'
 import { journalPath, readJournal, writeJournal, type HostJournal } from './journal.js'
 import { removeLeftovers } from './leftovers.js'
 import { stageNode, type DockerNode } from './stage.js'
@@ -107,7 +108,8 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
     }
   },
 
-  async 'leave-skep'({ env, folders, dockerd, skepd }, plan) {
+  async 'leave-skep'(host, plan) {
+    const { env, folders, dockerd, skepd } = host
     if (!folders.isSaved) return
     await removeTasks(dockerd, plan.graceSeconds)
     if (await isActive('skepd.service')) await tolerating([503], skepd.send('POST', '/swarm/leave?force=1'))
@@ -117,6 +119,12 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
       await tryEach(() => execute('nft', ['delete', 'table', 'inet', 'skep']))
     }
     await removeSkepNetworks(dockerd)
+    const { gatewayBridge } = journalOf(host)
+    if (gatewayBridge === undefined) return
+    await restoreGatewayBridge(dockerd, gatewayBridge).catch((error: unknown) => {
+      if (!(error instanceof DaemonError)) throw error
+      env.log.error({ err: error.message }, 'could not restore docker_gwbridge; Docker creates a default one')
+    })
   },
 
   async 'start-docker'(host) {
@@ -182,10 +190,12 @@ async function begin(
 ): Promise<void> {
   const before = readJournal(env.files, settings.folder)
   const { returning } = await standaloneContainers(dockerd)
+  const gatewayBridge = before?.gatewayBridge ?? (await readGatewayBridge(dockerd))
   await writeJournal(env.files, settings.folder, {
     plan,
     dockerRoot,
     socketAccess: before?.socketAccess ?? (await socketAccess()),
+    ...(gatewayBridge !== undefined && { gatewayBridge }),
     containers: [...new Set([...(before?.containers ?? []), ...returning])],
     hasStoppedTasks: before?.hasStoppedTasks ?? false,
   })

@@ -1,0 +1,40 @@
+// Docker's `docker_gwbridge`, which skepd replaces. Users choose its subnet or MTU if the defaults break their network.
+import Type from 'typebox'
+import { Shape } from '../../../model/shape.js'
+import type { Spec } from '../../../model/spec/index.js'
+import { stringMap } from '../../../model/spec/schema.js'
+import { gatewayNetworkName } from '../../../worker/executor/data-path-driver.js'
+import { tolerating, type DockerApi } from '../docker-api.js'
+
+const text = Type.String()
+const RangeSchema = Type.Partial(
+  Type.Object({ Subnet: text, IPRange: text, Gateway: text, AuxiliaryAddresses: stringMap() }),
+)
+
+export const GatewayBridgeSchema = Type.Partial(
+  Type.Object({
+    Driver: text,
+    EnableIPv6: Type.Boolean(),
+    Internal: Type.Boolean(),
+    IPAM: Type.Partial(Type.Object({ Driver: text, Config: Type.Array(RangeSchema) })),
+    Options: stringMap(),
+    Labels: stringMap(),
+  }),
+)
+type GatewayBridge = Spec<typeof GatewayBridgeSchema>
+const shape = new Shape(GatewayBridgeSchema)
+
+/** @returns undefined if the engine has no such network, or has Skep's. */
+export async function readGatewayBridge(engine: DockerApi): Promise<GatewayBridge | undefined> {
+  const network = await tolerating([404], engine.get(`/networks/${gatewayNetworkName}`, shape))
+  return network?.Driver === 'bridge' ? network : undefined
+}
+
+/**
+ * Creates the bridge again, unless it exists.
+ * @throws {DaemonError} if the engine refuses it, such as when another network has taken its subnet.
+ */
+export async function restoreGatewayBridge(engine: DockerApi, bridge: GatewayBridge): Promise<void> {
+  const body = { ...bridge, Name: gatewayNetworkName, CheckDuplicate: true }
+  await tolerating([409], engine.send('POST', '/networks/create', body))
+}
