@@ -101,10 +101,13 @@ export function specAtHome(
   }
 }
 
-/** Forces an update if the restart policy may not replace a task that the migration stopped. */
+const defaultRestartDelayNs = 5e9
+
+/** Forces an update if the restart policy may not replace a task that the migration stopped, or may do so late. */
 export function specForRestart(spec: ServiceSpec): ServiceSpec {
   const { RestartPolicy: policy, ForceUpdate = 0 } = spec.TaskTemplate ?? {}
-  if ((policy?.Condition ?? 'any') === 'any' && (policy?.MaxAttempts ?? 0) === 0) return spec
+  const { Condition = 'any', MaxAttempts = 0, Delay = 0 } = policy ?? {}
+  if (Condition === 'any' && MaxAttempts === 0 && Delay <= defaultRestartDelayNs) return spec
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: ForceUpdate + 1 } }
 }
 

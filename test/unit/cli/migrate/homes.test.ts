@@ -74,7 +74,7 @@ test('a service on several nodes may use one more node with each replica', () =>
   assert.deepEqual(steps, ['0 node.id!=a node.id!=b node.id!=c', '1 node.id!=a node.id!=b', '2 node.id!=b'])
 })
 
-test('an update is forced only if the restart policy may not replace a stopped task', () => {
+test('an update is forced only if the restart policy may not replace a stopped task soon', () => {
   const forced = (RestartPolicy: NonNullable<TaskSpec['RestartPolicy']>) =>
     specForRestart({ TaskTemplate: { RestartPolicy, ForceUpdate: 1 } }).TaskTemplate?.ForceUpdate
   assert.deepEqual(
@@ -83,7 +83,9 @@ test('an update is forced only if the restart policy may not replace a stopped t
       forced({ Condition: 'any' }),
       forced({ Condition: 'on-failure' }),
       forced({ MaxAttempts: 3 }),
+      forced({ Delay: 5e9 }),
+      forced({ Delay: 3600e9 }),
     ],
-    [1, 1, 2, 2],
+    [1, 1, 2, 2, 1, 2],
   )
 })
