@@ -71,7 +71,7 @@ export function checkDockerd(args: readonly string[], listen: string): readonly 
   const bindsItself = others.some((host) => isDockerSocket(host.replace('unix://', '') || dockerSocket))
   if (others.length === hosts.length || bindsItself)
     throw new Error(
-      `dockerd opens ${dockerSocket} itself: let docker.service start it with "-H fd://" instead`,
+      `dockerd opens ${dockerSocket} itself: let docker.service start it with "-H fd://" instead, and remove any "hosts" from daemon.json`,
     )
   if (!isDockerSocket(listen.replace(/ \(Stream\)$/, '')))
     throw new Error(`docker.socket must listen only on ${dockerSocket}: see "systemctl cat docker.socket"`)

@@ -51,7 +51,10 @@ export function reportSwitch(swarm: DockerSwarm, responses: HostResponses, nowMs
   const stacks = new Set(services.flatMap(({ Spec }) => Spec.Labels?.['com.docker.stack.namespace'] ?? []))
   const logins = services.filter(({ ID }) => hidden.logins.get(ID)?.current)
   const managers = nodes.filter(({ ManagerStatus }) => ManagerStatus !== undefined)
-  const ofHosts = reportHosts('switch', responses)
+  // A node that is down has its own obstacle, and a better cure.
+  const isReady = ({ nodeId }: PlannedHost) =>
+    nodes.some(({ ID, Status }) => ID === nodeId && Status.State === 'ready')
+  const ofHosts = reportHosts('switch', { ...responses, hosts: responses.hosts.filter(isReady) })
   return {
     ...ofHosts,
     summary: [
@@ -91,17 +94,20 @@ export function reportUndo(
     summary: [
       `${count(responses.hosts.length, 'node')}, with the services and settings from before the switch`,
     ],
-    differences: homes
-      .filter(({ nodeIds }) => nodeIds.length > 0)
-      .map((home) => {
-        const { name, nodeIds, slots, volumes } = home
-        const mounts = volumes.length > 0 ? ', and mounts its anonymous volumes by name' : ''
-        const isRenumbered = isSpread(home) && slots.some((slot, at) => slot !== at + 1)
-        const numbers = isRenumbered
-          ? `. Its slots (${slots.join(', ')}) start at 1 again, and so mount other volumes`
-          : ''
-        return `${name} gets a constraint for ${[...new Set(nodeIds)].map(nameOf).join(', ')}${mounts}${numbers}`
-      }),
+    differences: [
+      ...homes
+        .filter(({ nodeIds }) => nodeIds.length > 0)
+        .map((home) => {
+          const { name, nodeIds, slots, volumes } = home
+          const mounts = volumes.length > 0 ? ', and mounts its anonymous volumes by name' : ''
+          const isRenumbered = isSpread(home) && slots.some((slot, at) => slot !== at + 1)
+          const numbers = isRenumbered
+            ? `. Its slots (${slots.join(', ')}) start at 1 again, and so mount other volumes`
+            : ''
+          return `${name} gets a constraint for ${[...new Set(nodeIds)].map(nameOf).join(', ')}${mounts}${numbers}`
+        }),
+      ...inactiveHosts(responses.hosts, now),
+    ],
     lostChanges:
       now === undefined
         ? ["All changes in Skep's swarm. It does not respond, so they cannot be listed"].filter(() => hasSkep)
@@ -176,6 +182,17 @@ function reportHosts(goal: Goal, { hosts, inventories, failures }: HostResponses
       ),
     ],
   }
+}
+
+/** Docker starts no task on a paused or drained node, not even one that ran there before. */
+function inactiveHosts(hosts: readonly PlannedHost[], now: SwarmObjects | undefined): readonly string[] {
+  const busyIds = new Set(now?.tasks.filter(isRunning).map(({ NodeID }) => NodeID))
+  return hosts
+    .filter(({ nodeId, wasActive }) => !wasActive && busyIds.has(nodeId))
+    .map(
+      ({ hostname, nodeId }) =>
+        `${hostname} was paused or drained, so Docker starts no task there until you run "docker node update --availability active ${nodeId}"`,
+    )
 }
 
 /** Docker can mount an anonymous volume again only by name, which all replicas would share. */

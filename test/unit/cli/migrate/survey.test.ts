@@ -189,6 +189,24 @@ Obstacles:
     assert.deepEqual(report.obstacles, [])
   })
 
+  it('of a switch does not ask to install Skep on a node that is down', () => {
+    const swarm = changed((one) => one.addNode('w1'))
+    swarm.node('w1').Status.State = 'down'
+    swarm.inventories.delete('w1')
+    const report = reportSwitch(swarm, responsesOf(swarm, new Map([['w1', 'refused']])), timeOf(swarm))
+    assert.deepEqual(problemsOf(report), ['Node host-w1 is down'])
+  })
+
+  it('of an undo names a paused node that runs tasks', () => {
+    const swarm = changed((one) => one.addNode('w1'))
+    for (const { Spec } of swarm.objects.nodes) Spec.Availability = 'pause'
+    const { differences } = reportUndo(aPlan(planSwitch(swarm)), swarm.objects, responsesOf(swarm))
+    assert.deepEqual(
+      differences.flatMap((text) => /^(\S+) was paused/.exec(text)?.[1] ?? []),
+      ['host-m1'],
+    )
+  })
+
   it("of an undo warns if Skep's swarm exists but does not respond", () => {
     const swarm = new RecordedSwarm()
     const lost = () => reportUndo(aPlan(planSwitch(swarm)), undefined, responsesOf(swarm)).lostChanges
