@@ -38,7 +38,7 @@ export interface EngineState {
   /** The engine's address, such as `unix:///var/run/docker.sock`. Empty if the engine is simulated. */
   readonly url: string
   /** The engine's response to `GET /info`, or the reason why it did not respond. */
-  readonly response: { readonly problem: string } | EngineInfo
+  readonly response: { readonly problem: string; readonly isInSwarmMode?: boolean } | EngineInfo
 }
 
 export interface NetworkState {

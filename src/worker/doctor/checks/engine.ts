@@ -11,26 +11,22 @@ const ofInfo =
 
 export const engineChecks = [
   check('engine', 'engine', ({ description, response }) =>
-    'problem' in response
+    'problem' in response && response.isInSwarmMode !== true
       ? fail(
           `${description} does not answer: ${response.problem}`,
           `Start it: \`systemctl start ${description.startsWith('Podman') ? 'podman.socket' : 'docker'}\``,
         )
       : ok(description),
   ),
-  check(
-    'engine swarm mode',
-    'engine',
-    ofInfo(({ Swarm }, { url }) => {
-      const state = Swarm?.LocalNodeState || 'inactive'
-      return state === 'inactive'
-        ? ok('off')
-        : fail(
-            `the engine itself is in a swarm (${state}), whose networks and ports conflict with those of Skep`,
-            `Make the engine leave that swarm: \`docker --host ${url} swarm leave --force\``,
-          )
-    }),
-  ),
+  check('engine swarm mode', 'engine', ({ url, response }) => {
+    if ('problem' in response && response.isInSwarmMode !== true) return []
+    return !('problem' in response) && (response.Swarm?.LocalNodeState || 'inactive') === 'inactive'
+      ? ok('off')
+      : fail(
+          'the engine itself is in a swarm, whose networks and ports conflict with those of Skep',
+          `To take that swarm over, run \`skep migrate --check\` on its manager. To give it up: \`docker --host ${url} swarm leave --force\``,
+        )
+  }),
   check(
     'cgroups',
     'engine',

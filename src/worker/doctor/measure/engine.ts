@@ -1,3 +1,4 @@
+import { isSwarmModeError } from '../../engine/docker/facts.js'
 import { containersShape, infoShape, readResponse } from '../../engine/responses.js'
 import type { HostEngine } from '../../engine/interface.js'
 import { errorText } from '../../../model/errors.js'
@@ -14,7 +15,7 @@ async function infoOf(engine: HostEngine): Promise<EngineState['response']> {
     if (status !== 200) return { problem: `status ${status} for GET /info` }
     return isOld ? { problem: 'it is too slow' } : readResponse(infoShape, 'GET /info', body)
   } catch (error) {
-    return { problem: errorText(error) }
+    return { problem: errorText(error), isInSwarmMode: isSwarmModeError(error) }
   }
 }
 

@@ -12,6 +12,7 @@ import {
   askVersions,
   containerRootOf,
   refuseSwarm,
+  isSwarmModeError,
   SwarmModeError,
   unknownEngine,
   type EngineFacts,
@@ -104,8 +105,7 @@ export class DockerEngine implements HostEngine {
       refuseSwarm(readResponse(infoShape, 'GET /info', body), this.description)
       return false
     } catch (error) {
-      if (error instanceof SwarmModeError) return true
-      if (error instanceof SwarmError && error.cause instanceof SwarmModeError) return true
+      if (isSwarmModeError(error)) return true
       throw error
     }
   }

@@ -119,6 +119,10 @@ const textOf = (header: string | string[] | undefined): string | undefined =>
 /** The engine is in Docker's own swarm mode, which Skep replaces. */
 export class SwarmModeError extends SwarmError {}
 
+/** Whether a call to the engine has failed because of a `SwarmModeError`. */
+export const isSwarmModeError = (error: unknown): boolean =>
+  error instanceof SwarmModeError || (error instanceof SwarmError && error.cause instanceof SwarmModeError)
+
 /** @throws {SwarmModeError} FailedPrecondition. */
 export function refuseSwarm(info: EngineInfo, description: string): void {
   const state = info.Swarm?.LocalNodeState ?? ''

@@ -120,9 +120,11 @@ const faults: Readonly<
   'an engine in swarm mode': [
     [
       { engine: { ...engine, response: { Swarm: { LocalNodeState: 'active' } } } },
-      [
-        /^fail engine swarm mode: .*\(active\).*`docker --host unix:\/\/\/run\/docker.sock swarm leave --force`/,
-      ],
+      [/^fail engine swarm mode: .*`docker --host unix:\/\/\/run\/docker.sock swarm leave --force`/],
+    ],
+    [
+      { engine: { ...engine, response: { problem: 'is itself in swarm mode', isInSwarmMode: true } } },
+      [/^fail engine swarm mode: .*`skep migrate --check`/],
     ],
   ],
   'an engine that cannot limit containers': [
