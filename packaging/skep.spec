@@ -56,6 +56,9 @@ fi
 
 %preun
 if [ $1 -eq 0 ]; then
+  if [ -e /var/lib/skep/migration/journal.json ]; then
+    echo 'Removing Skep does not bring back the Docker swarm. For that, install Skep again and run: skep migrate --undo'
+  fi
   # Otherwise nothing would serve /var/run/docker.sock.
   skep socket off >/dev/null || :
   systemctl --no-reload disable --now skepd.service >/dev/null 2>&1 || :
