@@ -21,6 +21,6 @@ await serveControlSocket(join(folder, 'migration.sock'), {
 })
 const server = migrationServer(realEnv, { ...texts, key: parsePrivateKey(texts.key) }, () => ({
   inventory: refuse,
-  step: () => Promise.resolve(true),
+  step: () => Promise.resolve([]),
 }))
 console.log(String((await server.listen({ host: '127.0.0.1', port: 0 })).port))

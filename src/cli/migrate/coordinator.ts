@@ -55,7 +55,7 @@ interface Survey {
 const orderShape = new Shape(OrderSchema)
 /** Long enough for an election. */
 const skepTimeoutMs = 20_000
-const emptyOrder = { done: [], skipped: [], taskIds: [], isEarly: false }
+const emptyOrder = { done: [], skipped: [], taskIds: [], warnings: [], isEarly: false }
 
 /** Plans the orders that a user gives on this manager, and drives them to their end, also after a restart. */
 export class Coordinator {

@@ -7,6 +7,7 @@ import { isManager } from './plan/survey.js'
 import type { HostCalls } from './port.js'
 import {
   PlanSchema,
+  type Goal,
   type HostStep,
   type MigrationPlan,
   type MigrationProgress,
@@ -23,6 +24,8 @@ export const OrderSchema = Type.Object({
   skipped: texts,
   /** The tasks that ran when a switch was planned. */
   taskIds: texts,
+  /** The warnings of the hosts' steps. */
+  warnings: texts,
   /** True for an undo if no host has stopped a task. */
   isEarly: Type.Boolean(),
   /** Why a switch was given up, and is being undone. */
@@ -54,6 +57,13 @@ const stepTexts: Readonly<Record<HostStep, string>> = {
   'leave-skep': "leaving Skep's swarm",
   'start-docker': 'starting Docker',
   clean: 'cleaning up',
+}
+
+const skipWarnings: Readonly<Record<Goal, (host: PlannedHost) => string>> = {
+  switch: ({ hostname, nodeId }) =>
+    `The tasks of ${hostname} wait until you run "docker node rm --force ${nodeId}"`,
+  undo: ({ hostname }) => `If ${hostname} returns, it still runs Skep's tasks: see docs/troubleshooting.md`,
+  finish: ({ hostname }) => `The disk of ${hostname} still has Docker's saved swarm, with its keys`,
 }
 
 /** An order in progress. It retries each action until it succeeds, and never repeats one that it has saved as done. */
@@ -94,7 +104,8 @@ export class Order {
         ? { state: 'skipped' }
         : (this.#lines.get(host.nodeId) ?? { state: 'waiting' })),
     }))
-    const warnings = this.#warnings
+    const ofSkipped = plan.hosts.filter((host) => this.#isSkipped(host)).map(skipWarnings[plan.goal])
+    const warnings = [...this.#saved.warnings, ...this.#warnings, ...ofSkipped]
     return {
       goal: plan.goal,
       isDone: this.#isDone,
@@ -147,7 +158,11 @@ export class Order {
     const plan = isManager(host) ? this.plan : { ...this.plan, digests: [], homes: [] }
     return async (show) => {
       if (this.#lines.get(host.nodeId)?.state !== stepTexts[step]) show(stepTexts[step])
-      return (await this.#host.callsOf(host)).step({ step, plan })
+      const result = await (await this.#host.callsOf(host)).step({ step, plan })
+      if (result === null) return false
+      const added = result.map((text) => `On ${host.hostname}, ${text}`)
+      if (added.length > 0) await this.#amend(({ warnings }) => ({ warnings: [...warnings, ...added] }))
+      return true
     }
   }
 

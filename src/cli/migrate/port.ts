@@ -1,5 +1,5 @@
 // The port on which the hosts of a migration talk, with the certificates of their nodes.
-import Type, { type TSchema } from 'typebox'
+import type { TSchema } from 'typebox'
 import {
   certificateIdentity,
   nodeTlsOptions,
@@ -13,20 +13,26 @@ import type { Spec } from '../../model/spec/index.js'
 import type { HostPort } from '../../node/addresses.js'
 import { callNode } from '../../node/cluster-port/cluster-calls.js'
 import { ClusterServer, type CallHandler } from '../../node/cluster-port/cluster-server.js'
-import { InventoryCallSchema, InventorySchema, StepCallSchema, type Inventory } from './protocol.js'
+import {
+  InventoryCallSchema,
+  InventorySchema,
+  StepCallSchema,
+  StepResultSchema,
+  type Inventory,
+  type StepResult,
+} from './protocol.js'
 
 /** What a host does for one coordinator. */
 export interface HostCalls {
   inventory(args: Spec<typeof InventoryCallSchema>): Promise<Inventory>
-  /** @returns whether the step has ended. */
-  step(args: Spec<typeof StepCallSchema>): Promise<boolean>
+  step(args: Spec<typeof StepCallSchema>): Promise<StepResult>
 }
 
 const shapes = {
   inventoryCall: new Shape(InventoryCallSchema),
   inventory: new Shape(InventorySchema),
   stepCall: new Shape(StepCallSchema),
-  hasEnded: new Shape(Type.Boolean()),
+  stepResult: new Shape(StepResultSchema),
 }
 /** An inventory waits for dockerd, which is slow while its swarm has no leader. */
 const timeoutsMs = { inventory: 45_000, step: 30_000 }
@@ -94,7 +100,7 @@ export function remoteHost(
   }
   return {
     inventory: async (args) => checked(shapes.inventory, await call('inventory', args)),
-    step: async (args) => checked(shapes.hasEnded, await call('step', args)),
+    step: async (args) => checked(shapes.stepResult, await call('step', args)),
   }
 }
 

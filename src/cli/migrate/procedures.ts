@@ -56,14 +56,6 @@ export async function runSwitch(order: Order, { dockerd, skepd }: OwnDaemons): P
     order.show(order.hasDone('await-tasks', host) ? 'done' : "joining Skep's swarm", [host])
     await order.once('await-tasks', (show) => hasArrived(order, host, skepd, show), host)
   })
-  order.warn(
-    plan.hosts
-      .filter((host) => !order.hosts.includes(host))
-      .map(
-        ({ hostname, nodeId }) =>
-          `The tasks of ${hostname} wait until you run "docker node rm --force ${nodeId}"`,
-      ),
-  )
   return []
 }
 

@@ -79,6 +79,9 @@ export const PlanSchema = Type.Object({
 export type MigrationPlan = Spec<typeof PlanSchema>
 
 export const StepCallSchema = Type.Object({ step: StepSchema, plan: PlanSchema })
+/** The warnings of a step that has ended, or null while it goes on. */
+export const StepResultSchema = Type.Union([texts, Type.Null()])
+export type StepResult = readonly string[] | null
 export const InventoryCallSchema = Type.Object({ goal: GoalSchema, unlockKeys: texts })
 
 const ObstacleSchema = Type.Object({ problem: text, cure: text })

@@ -34,7 +34,7 @@ export class MigrationService {
       managerIds: () => this.#managerIds(),
       perform: async (step, plan) => {
         if (plan.coordinatorId !== (await this.#ownNodeId())) await this.coordinator.resign()
-        await hostSteps[step](host, plan)
+        return hostSteps[step](host, plan)
       },
     })
     this.coordinator = new Coordinator(host, {

@@ -2,7 +2,7 @@ import { inTime } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import { errorText, SwarmError } from '../../../model/errors.js'
-import type { HostStep, MigrationPlan } from '../protocol.js'
+import type { HostStep, MigrationPlan, StepResult } from '../protocol.js'
 
 /** A call returns after this time even if its step goes on, so that a coordinator soon notices a dead host. */
 export const stepCallMs = 2000
@@ -12,7 +12,8 @@ export interface StepRunnerHost {
   currentPlan(): MigrationPlan | undefined
   /** The IDs of the nodes that are managers now. A certificate does not show a demotion or removal. */
   managerIds(): Promise<readonly string[]>
-  perform(step: HostStep, plan: MigrationPlan): Promise<void>
+  /** @returns the step's warnings for the user, if it has any. */
+  perform(step: HostStep, plan: MigrationPlan): Promise<readonly string[] | void>
 }
 
 /** Decides who may give this host an order, and runs the steps one at a time. */
@@ -20,7 +21,7 @@ export class StepRunner {
   readonly #env: Env
   readonly #host: StepRunnerHost
   readonly #queue = new SerialQueue()
-  #running: { readonly key: string; readonly ended: Promise<true> } | undefined
+  #running: { readonly key: string; readonly ended: Promise<readonly string[]> } | undefined
 
   constructor(env: Env, host: StepRunnerHost) {
     this.#env = env
@@ -35,10 +36,9 @@ export class StepRunner {
 
   /**
    * Begins a step, or continues to wait for it.
-   * @returns whether the step has ended.
    * @throws {SwarmError} PermissionDenied; Aborted if another order has this host; Unknown if the step fails.
    */
-  async run(callerId: string, step: HostStep, plan: MigrationPlan): Promise<boolean> {
+  async run(callerId: string, step: HostStep, plan: MigrationPlan): Promise<StepResult> {
     if (callerId !== plan.coordinatorId)
       throw new SwarmError('PermissionDenied', 'only the coordinator of an order may send its steps')
     const key = `${callerId} ${plan.id} ${step}`
@@ -50,12 +50,12 @@ export class StepRunner {
     const forget = () => {
       if (this.#running === running) this.#running = undefined
     }
-    const hasEnded = await inTime(this.#env, stepCallMs, running.ended).catch((error: unknown) => {
+    const warnings = await inTime(this.#env, stepCallMs, running.ended).catch((error: unknown) => {
       forget()
       throw error
     })
-    if (hasEnded === true) forget()
-    return hasEnded === true
+    if (warnings !== undefined) forget()
+    return warnings ?? null
   }
 
   async #admit(step: HostStep, plan: MigrationPlan): Promise<void> {
@@ -69,13 +69,12 @@ export class StepRunner {
     await this.requireManager(plan.coordinatorId)
   }
 
-  async #perform(step: HostStep, plan: MigrationPlan): Promise<true> {
+  async #perform(step: HostStep, plan: MigrationPlan): Promise<readonly string[]> {
     try {
       // Another order may have come while this step waited in the queue.
       await this.#admit(step, plan)
       this.#env.log.info({ step }, 'beginning a step of the migration')
-      await this.#host.perform(step, plan)
-      return true
+      return (await this.#host.perform(step, plan)) ?? []
     } catch (cause) {
       this.#env.log.warn({ step, err: errorText(cause) }, 'a step of the migration failed')
       throw cause instanceof SwarmError ? cause : new SwarmError('Unknown', errorText(cause), { cause })

@@ -34,7 +34,8 @@ import { journalPath, readJournal, writeJournal, type HostJournal } from './jour
 import { removeLeftovers } from './leftovers.js'
 import { stageNode, type DockerNode } from './stage.js'
 
-type Step = (host: HostContext, plan: MigrationPlan) => Promise<void>
+/** @returns warnings for the user, if there are any. */
+type Step = (host: HostContext, plan: MigrationPlan) => Promise<readonly string[] | void>
 
 /** How long a manager tries to reach Skep's leader. Without a leader, no task can move anyway. */
 const pauseTimeoutMs = 15_000
@@ -78,17 +79,14 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
   },
 
   async 'start-containers'(host) {
-    const { env, dockerd } = host
+    const { dockerd } = host
     await dockerd.send('GET', '/version')
-    for (const id of journalOf(host).containers) {
-      await tolerating([304, 404], dockerd.send('POST', `/containers/${id}/start`)).catch(
-        (error: unknown) => {
-          if (!(error instanceof DaemonError)) throw error
-          env.log.error({ container: id, err: error.message }, 'could not start a container again')
-        },
-      )
-    }
+    const start = (id: string) => tolerating([304, 404], dockerd.send('POST', `/containers/${id}/start`))
+    const warnings: string[] = []
+    for (const id of journalOf(host).containers)
+      warnings.push(...(await warningOf(`container ${id.slice(0, 12)} did not start again`, start(id))))
     await amend(host, { containers: [] })
+    return warnings
   },
 
   async recall(host, plan) {
@@ -110,7 +108,7 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
 
   async 'leave-skep'(host, plan) {
     const { env, folders, dockerd, skepd } = host
-    if (!folders.isSaved) return
+    if (!folders.isSaved) return []
     await removeTasks(dockerd, plan.graceSeconds)
     if (await isActive('skepd.service')) await tolerating([503], skepd.send('POST', '/swarm/leave?force=1'))
     else {
@@ -120,11 +118,8 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
     }
     await removeSkepNetworks(dockerd)
     const { gatewayBridge } = journalOf(host)
-    if (gatewayBridge === undefined) return
-    await restoreGatewayBridge(dockerd, gatewayBridge).catch((error: unknown) => {
-      if (!(error instanceof DaemonError)) throw error
-      env.log.error({ err: error.message }, 'could not restore docker_gwbridge; Docker creates a default one')
-    })
+    if (gatewayBridge === undefined) return []
+    return warningOf('docker_gwbridge has lost its settings', restoreGatewayBridge(dockerd, gatewayBridge))
   },
 
   async 'start-docker'(host) {
@@ -181,6 +176,17 @@ function canCreateSwarmNetworks(dockerd: DockerApi): Promise<boolean> {
       () => true,
       (error: unknown) => !errorText(error).includes('when swarm is not active'),
     )
+}
+
+/** Turns the engine's refusal of a request into a warning, because a retry would not help. */
+async function warningOf(what: string, request: Promise<unknown>): Promise<readonly string[]> {
+  try {
+    await request
+    return []
+  } catch (error) {
+    if (!(error instanceof DaemonError)) throw error
+    return [`${what}: ${error.message}`]
+  }
 }
 
 /** Accepts an order, and secures the anonymous volumes before anything stops. */

@@ -34,6 +34,8 @@ export class FakeHosts {
   readonly hosts: readonly FakeHost[]
   /** The steps that have ended, as `STEP NODE`. */
   readonly steps: string[] = []
+  /** The warnings that steps will return, by `STEP NODE`. */
+  readonly warnings = new Map<string, readonly string[]>()
   /** Runs before and after each step of a host, and after each change of the coordinator's journal. */
   onMoment: (name: string, host?: FakeHost) => void = () => undefined
   order: Order | undefined
@@ -76,7 +78,7 @@ export class FakeHosts {
   give(goal: Goal, skipped: readonly string[] = []): void {
     const plan = { ...this.#plan, goal, id: goal }
     const taskIds = this.#exported.tasks.map(({ ID }) => ID)
-    this.#saved = { plan, done: [], skipped, taskIds, isEarly: !this.#hasStopped }
+    this.#saved = { plan, done: [], skipped, taskIds, warnings: [], isEarly: !this.#hasStopped }
     this.restartCoordinator()
   }
 
@@ -141,6 +143,7 @@ export class FakeHosts {
         await sleep(this.env, host.stepMs).then(alive)
         this.#apply(host, step, plan)
         this.onMoment(`after ${step} ${host.id}`, host)
+        return this.warnings.get(`${step} ${host.id}`)
         alive()
       },
     })

@@ -187,7 +187,7 @@ describe("the migration's port", () => {
     const forger = callsAs(newNode(env, root, { nodeId: 'demoted' }))
     await assert.rejects(forger.step(cleanBy('m1')), /only the coordinator of an order/)
     assert.equal(folders.isSaved, true)
-    assert.equal(await callsAs(manager).step(cleanBy('m1')), true)
+    assert.deepEqual(await callsAs(manager).step(cleanBy('m1')), [])
     assert.equal(folders.isSaved, false)
   })
 
@@ -200,6 +200,6 @@ describe("the migration's port", () => {
     const { callsAs, responses } = await serve(t)
     responses.dockerd.set('/info', infoOf('inactive'))
     responses.skepd.set('/info', infoOf('active', 'm1'))
-    assert.equal(await callsAs(manager).step(cleanBy('m1')), true)
+    assert.deepEqual(await callsAs(manager).step(cleanBy('m1')), [])
   })
 })

@@ -132,6 +132,15 @@ test('an undo names a service that does not run, and a replica that is not with 
   ])
 })
 
+test("the result has a host's warnings, also after a restart of the coordinator", async () => {
+  const lab = new FakeHosts()
+  lab.warnings.set('start-containers w1', ['container c did not start again'])
+  await complete(lab, 'switch')
+  lab.restartCoordinator()
+  assert.ok(await lab.run())
+  assert.deepEqual(lab.order?.progress.warnings, ['On host-w1, container c did not start again'])
+})
+
 test('an undo ignores a service that was removed after the hosts began to stop', async () => {
   const lab = new FakeHosts()
   lab.onMoment = (name) => name === 'after stop-tasks m1' && lab.docker.objects.services.shift()

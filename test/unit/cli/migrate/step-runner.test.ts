@@ -33,7 +33,7 @@ test('a host without a journal accepts only the first step of an order, or its l
   const { host, run } = hostWith()
   for (const step of ['stop-tasks', 'stop-docker', 'start-skep', 'recall', 'leave-skep'] as const)
     await assert.rejects(run(step, first), { code: 'Aborted' })
-  for (const step of ['clean', 'prepare', 'stop-tasks'] as const) assert.equal(await run(step, first), true)
+  for (const step of ['clean', 'prepare', 'stop-tasks'] as const) assert.deepEqual(await run(step, first), [])
   assert.deepEqual(host.begun, ['clean', 'prepare', 'stop-tasks'])
 })
 
@@ -57,7 +57,7 @@ test('a demoted manager can open no order', async () => {
 test('an undo replaces a switch, even a step of it that already waits', async () => {
   const { host, run } = hostWith(first)
   host.stepMs = 2.5 * stepCallMs
-  assert.deepEqual([await run('recall', undo), await run('stop-docker', first)], [false, false])
+  assert.deepEqual([await run('recall', undo), await run('stop-docker', first)], [null, null])
   await assert.rejects(run('stop-docker', first), { code: 'Aborted' })
   await assert.rejects(run('start-skep', first), { code: 'Aborted' })
   assert.deepEqual(host.begun, ['recall'])
@@ -66,8 +66,8 @@ test('an undo replaces a switch, even a step of it that already waits', async ()
 test('a long step runs once for many calls, and again after a failure', async () => {
   const { host, run } = hostWith(first)
   Object.assign(host, { stepMs: 1.5 * stepCallMs, failures: 1 })
-  assert.equal(await run('stop-tasks', first), false)
+  assert.equal(await run('stop-tasks', first), null)
   await assert.rejects(run('stop-tasks', first), { code: 'Unknown', message: 'the disk is full' })
-  assert.deepEqual([await run('stop-tasks', first), await run('stop-tasks', first)], [false, true])
+  assert.deepEqual([await run('stop-tasks', first), await run('stop-tasks', first)], [null, []])
   assert.deepEqual(host.begun, ['stop-tasks', 'stop-tasks'])
 })
