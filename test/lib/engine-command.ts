@@ -35,7 +35,20 @@ export function engineCommand(kind: EngineKind, dir: string, args: readonly stri
     for (const folder of ['root', 'networks', 'volumes']) mkdirSync(join(dir, folder), { recursive: true })
     const program = findProgram('podman') ?? 'podman'
     return {
-      line: [program, ...asArgs(flags), ...args, 'system', 'service', '--time', '0', socket],
+      // After a kill for memory, conmon creates the file `oom` in its working directory.
+      line: [
+        'env',
+        '-C',
+        dir,
+        program,
+        ...asArgs(flags),
+        ...args,
+        'system',
+        'service',
+        '--time',
+        '0',
+        socket,
+      ],
       env: { CONTAINERS_CONF: configuration },
     }
   }

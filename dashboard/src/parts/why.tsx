@@ -188,7 +188,7 @@ function Death({ service, task }: { readonly service: Service; readonly task: Ta
       <p>
         The last attempt ran on <a href={`/ui/nodes/${task.NodeID ?? ''}`}>{nodeName(task.NodeID)}</a>
         {hadContainer && ` and ended with exit code ${ContainerStatus.ExitCode}`}.
-        {ContainerStatus?.ExitCode === 137 && ' Code 137 often means that it ran out of memory.'}
+        {Err.includes('out of memory') && ' The kernel killed it, because it ran out of memory.'}
       </p>
       {isImage && mayAct && (
         <button type="button" onClick={() => ask(changeImage(service))}>

@@ -119,6 +119,8 @@ export const containerShape = new Shape(
       Pid: Type.Number(),
       ExitCode: Type.Number(),
       Error: Type.String(),
+      /** The kernel has killed one of the container's processes for lack of memory. */
+      OOMKilled: flag,
       StartedAt: Type.String(),
       /** `Log` has the latest runs of the check, oldest first. */
       Health: orNull(

@@ -1,4 +1,5 @@
 import { errorText } from '../../model/errors.js'
+import { byteText } from '../../model/units.js'
 import { TaskError } from './interface.js'
 
 /**
@@ -8,6 +9,11 @@ import { TaskError } from './interface.js'
 export const unhealthyText = 'dockerexec: unhealthy container'
 export const destroyedText = 'dockerexec: container destroyed'
 export const imageRequiredText = 'dockerexec: image required'
+
+/** Docker reports only the exit code. @param limitBytes 0 means no limit. */
+export function outOfMemoryText(limitBytes = 0): string {
+  return `out of memory (${limitBytes > 0 ? `limit ${byteText(limitBytes)}` : 'no limit: the node ran out'})`
+}
 
 export const interruptedText = 'the container stopped while its engine or its host restarted'
 

@@ -24,6 +24,7 @@ import {
   exitError,
   interruptedText,
   noSuchImage,
+  outOfMemoryText,
   startError,
   unhealthyText,
 } from '../task-errors.js'
@@ -42,6 +43,7 @@ import { findLocalMounts } from './local-mounts.js'
 import { logQuery, readLog } from './log-reader.js'
 import { fileBindTargets } from './mount-points.js'
 import { checkMountOptions, withCreatedSources } from './old-engines.js'
+import { wasOomKilled } from './oom-kills.js'
 
 /** The services that all controllers of one executor share. */
 export interface ControllerHost {
@@ -246,7 +248,9 @@ export class DockerController implements Controller {
     }
     this.#outcome = ended
     const { ExitCode, Error: text } = ended.State
-    const error = exitError(ExitCode, unhealthy ? unhealthyText : text)
+    const isOutOfMemory = await wasOomKilled(this.#host.env, ended)
+    const cause = isOutOfMemory ? outOfMemoryText(this.#task.spec.Resources?.Limits?.MemoryBytes) : text
+    const error = exitError(ExitCode, unhealthy ? unhealthyText : cause)
     if (error !== undefined) throw error
     if (await this.#wasInterrupted(ended, signal)) throw new TaskError(interruptedText, { exitCode: 0 })
   }
