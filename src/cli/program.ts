@@ -22,6 +22,7 @@ const loaders = new Map<string, () => Promise<CommandUnknownOpts>>([
   ['sim', async () => (await import('./sim/command.js')).simCommand],
   ['socket', async () => (await import('./socket/command.js')).socketCommand],
   ['status', async () => (await import('./status/command.js')).statusCommand],
+  ['top', async () => (await import('./top/command.js')).topCommand],
   ['ui', async () => (await import('./ui/command.js')).uiCommand],
   ['volume', async () => (await import('./volume/command.js')).volumeCommand],
   ['witness', async () => (await import('./witness/command.js')).witnessCommand],

@@ -19,6 +19,7 @@ const firstClusterVersion = 1
 export const features = {
   socketMounts: { since: 2, title: 'mounting the Docker socket' },
   localData: { since: 2, title: 'keeping tasks with their volumes' },
+  usage: { since: 4, title: 'reporting the use of CPU and memory' },
   volumeMoves: { since: 2, title: 'managing the volumes of other nodes' },
   intermediateRoot: { since: 3, title: 'an intermediate CA as the root' },
   localImages: { since: 3, title: 'running an image without a registry' },

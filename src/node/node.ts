@@ -89,6 +89,10 @@ export class Node {
     return this.#roles?.attachments
   }
 
+  get usage(): Roles['worker']['agent']['usage'] | undefined {
+    return this.#roles?.worker.agent.usage
+  }
+
   /** The internal state of the node, its agent and its manager, for the state dump in the log. */
   get diagnosis(): Readonly<Record<string, object>> {
     const node = { ...this.status(), role: this.membership?.identity.role ?? '' }

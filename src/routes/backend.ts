@@ -1,5 +1,6 @@
 import type { Duplex } from 'node:stream'
 import type { Control } from '../manager/control/interface.js'
+import type { UsageSampler } from '../worker/agent/index.js'
 import type { PortMapping } from '../worker/dataplane/local-endpoint.js'
 import type { Finding } from '../worker/doctor/index.js'
 import type { HostEngine } from '../worker/engine/interface.js'
@@ -95,6 +96,8 @@ export interface SwarmBackend {
    * @throws {SwarmError} Unavailable if the node is unreachable, or this node is not a manager.
    */
   connectToEngine(nodeId: string, purpose: string): Promise<Duplex>
+  /** Measures this node and its tasks. Undefined outside a cluster. */
+  readonly usage?: Pick<UsageSampler, 'sample' | 'diskSpace'> | undefined
   /** Attaches this node's standalone containers to cluster networks. Undefined outside a cluster. */
   readonly attachments:
     | Pick<

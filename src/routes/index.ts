@@ -30,6 +30,7 @@ import { statusRoute } from './status.js'
 import { swarmRoutes } from './swarm.js'
 import { systemRoutes } from './system.js'
 import { taskRoutes } from './tasks.js'
+import { usageRoute } from './usage/index.js'
 import { volumeRoutes } from './volumes.js'
 import { watchRoute } from './watch/index.js'
 
@@ -100,6 +101,7 @@ export function dockerRoutes(app: FastifyInstance, context: RouteContext): void 
   statusRoute(app, context)
   watchRoute(app, context)
   doctorRoute(app, context)
+  usageRoute(app, context)
   pathRoute(app, context)
   eventRoutes(app, context)
   containerRoutes(app, context)

@@ -72,7 +72,7 @@ async function lastKnown(swarm: SwarmBackend): Promise<{ manager: ManagerBackend
 }
 
 /** @throws {SwarmError} NotFound when neither a service nor a stack has that name. */
-function selectServices(view: View, name: string): readonly Service[] {
+export function selectServices(view: View, name: string): readonly Service[] {
   const all = view.services.list()
   if (name === '') return all
   const stack = all.filter((service) => stackOf(service) === name)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { chmodSync, mkdirSync, mkdtempSync, readlinkSync, rmSync, writeFileSync } from 'node:fs'
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, readlinkSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
@@ -10,6 +10,7 @@ import { systemEnv } from '../../src/env/system.js'
 import { DockerExecutor, TaskError, type AssignedTask } from '../../src/worker/executor/index.js'
 import { predefinedNetworkLabel } from '../../src/model/objects.js'
 import type { ContainerSpec } from '../../src/model/spec/index.js'
+import { eventually } from '../lib/eventually.js'
 import { openReadyEngine } from '../lib/open-engine.js'
 import { image } from './engine-bed.js'
 import { aTask, dependencies } from './executor-suite.js'
@@ -87,6 +88,33 @@ export function containerSuite(
         Config: Record<string, unknown>
       }
     }
+
+    const startLimited = async (script: string) => {
+      const own = aTask({ Image: image, Command: ['sh', '-c', script], StopSignal: 'SIGKILL' })
+      const task = { ...own, spec: { ...own.spec, Resources: { Limits: { MemoryBytes: 32 * 2 ** 20 } } } }
+      const controller = executor.controller(task, dependencies())
+      await controller.prepare(never)
+      await controller.start(never)
+      return { task, controller, containerId: (await controller.containerStatus())?.containerId ?? '' }
+    }
+
+    it('have their CPU time and memory measured', async () => {
+      const started = await startLimited('dd if=/dev/zero bs=16M | sleep 1000')
+      await eventually('16 MiB to be in use', async () => {
+        const counters = (await executor.meter.measure([started])).tasks.get(started.task.id)
+        return counters !== undefined && counters.memoryBytes > 16 * 2 ** 20 && counters.cpuSeconds > 0
+      })
+      await started.controller.remove(never)
+    })
+
+    const skipKill = !existsSync('/dev/kmsg') && "needs the kernel's log"
+    it('say when the kernel has killed them for memory', { skip: skipKill }, async () => {
+      const { controller } = await startLimited('exec dd if=/dev/zero of=/dev/null bs=1G')
+      await assert.rejects(controller.wait(never), {
+        message: 'task: non-zero exit (137): out of memory (limit 32 MiB)',
+      })
+      await controller.remove(never)
+    })
 
     it('see secrets and configs as read-only files with owner and mode', async () => {
       const { text, task, controller } = await output(

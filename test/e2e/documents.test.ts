@@ -72,6 +72,8 @@ const before: Readonly<Record<string, string>> = {
     docker service create -d --name big --reserve-memory 100g busybox`,
   'docs/updates.md': `docker swarm init && docker service create -d --name web busybox
     docker service update -d --env-add COLOR=blue web`,
+  'docs/usage.md': `docker swarm init
+    docker service create -d --name web --replicas 2 --reserve-cpu 0.5 --reserve-memory 256m --limit-memory 512m busybox`,
   // The witness gets its own network, because it listens on the same port as the manager.
   'docs/witness.md': `docker swarm init --advertise-addr 10.201.0.1
     ip netns add witness
@@ -138,7 +140,7 @@ const notRun: Readonly<Record<string, readonly string[]>> = {
 }
 
 /** Commands that are retried, because the swarm may need a moment to reach the state that they expect. */
-const isQuery = /^(curl|docker (service|node|stack|--context)|skep (status|explain|history))\b/
+const isQuery = /^(curl|docker (service|node|stack|--context)|skep (status|explain|history|top))\b/
 
 /** Commands that run until Ctrl-C. Their page shows the line that they print when they are ready. */
 const isForeground = /\bskep (sim|witness) /

@@ -7,6 +7,7 @@ import {
   type Executor,
   type NetworkPlan,
 } from '../../src/worker/executor/interface.js'
+import { SimMeter } from '../../src/worker/executor/sim/meter.js'
 import type { LogMessage, LogOptions } from '../../src/model/logs.js'
 import type { ContainerStatus } from '../../src/model/objects.js'
 import type { NodeDescription } from '../../src/model/spec/index.js'
@@ -57,11 +58,13 @@ export class FakeExecutor implements Executor {
     Resources: { NanoCPUs: 2e9, MemoryBytes: 1e9 },
   }
   readonly env: Env
+  readonly meter: SimMeter
   readonly #onRunning = new Set<(taskId: string) => void>()
 
   /** @param engine an earlier executor whose containers this one takes over, as after a daemon restart. */
   constructor(env: Env, engine?: FakeExecutor) {
     this.env = env
+    this.meter = new SimMeter(env)
     if (engine === undefined) return
     this.containers = engine.containers
     this.behaviours = engine.behaviours

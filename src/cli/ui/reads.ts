@@ -5,7 +5,7 @@
 const shownPaths = [
   /^\/(nodes|services|tasks|secrets|configs|networks|volumes|events)$/,
   /^\/(services|tasks)\/\w[\w-]*\/logs$/,
-  /^\/skep\/v1\/(watch|status|doctor)$/,
+  /^\/skep\/v1\/(watch|status|doctor|usage)$/,
   /^\/skep\/v1\/services\/\w[\w-]*\/history$/,
   /^\/skep\/v1\/tasks\/\w[\w-]*\/explain$/,
 ]

@@ -3,7 +3,7 @@ import type { Env } from '../../env/env.js'
 import type { Measure } from '../../env/measure.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import type { Backend } from '../../routes/backend.js'
-import { gaugesOf } from './collector.js'
+import { countersOf, gaugesOf } from './collector.js'
 import { cronMetrics } from './cron.js'
 import { durationHistograms } from './durations.js'
 import { engineMetrics } from './engine.js'
@@ -11,6 +11,7 @@ import { mergePages } from './merge.js'
 import { serviceSeries } from './service-series.js'
 import { nodeMetrics, skepMetrics, subnetMetrics } from './skep.js'
 import { swarmMetrics } from './swarm.js'
+import { usageMetrics } from './usage.js'
 
 /** All Prometheus metrics of the daemon: those of dockerd in swarm mode, under the same names, and Skep's own. */
 export class Metrics {
@@ -25,8 +26,16 @@ export class Metrics {
     this.contentType = this.#registry.contentType
     this.measure = durationHistograms(this.#registry)
     const newGauge = gaugesOf(this.#registry)
-    const collectors = [swarmMetrics, engineMetrics, skepMetrics, nodeMetrics, subnetMetrics, cronMetrics]
-    this.#collects = collectors.map((collector) => collector(newGauge))
+    const collectors = [
+      swarmMetrics,
+      engineMetrics,
+      skepMetrics,
+      nodeMetrics,
+      subnetMetrics,
+      cronMetrics,
+      usageMetrics,
+    ]
+    this.#collects = collectors.map((collector) => collector(newGauge, countersOf(this.#registry)))
   }
 
   /** Returns all metrics in the Prometheus text format, merged with the engine's own (`enginePage`). */

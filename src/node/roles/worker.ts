@@ -55,11 +55,10 @@ export class WorkerRole {
       const socket = await this.#membership.managers.open(address, tunnelPath, tunnelTimeoutMs)
       const { engine, examine } = this.#options
       const taskOf = (containerId: string) => this.agent.taskOfContainer(containerId)
-      serveTunnel(
-        socket,
-        tunnelId,
-        (this.#proxy ??= new EngineProxy(this.#env, engine, taskOf, examine, this.images)),
-      )
+      this.#proxy ??= new EngineProxy(this.#env, engine, taskOf, examine, {
+        handlers: [...this.images.handlers, this.agent.usage.handler],
+      })
+      serveTunnel(socket, tunnelId, this.#proxy)
     } catch (error) {
       this.#env.log.warn({ manager: addr, err: errorText(error) }, 'could not open the tunnel to the manager')
     }

@@ -24,6 +24,7 @@ import { Reporter } from './reporter.js'
 import { SessionClient } from './session-client.js'
 import { StopNotice } from './stop-notice.js'
 import type { TaskStorage } from './task-database.js'
+import { UsageSampler } from './usage/sampler.js'
 import { Worker } from './worker.js'
 
 export interface AgentOptions {
@@ -81,6 +82,7 @@ const leaveRemoveMs = 5000
  * Behaviour: moby/swarmkit agent/agent.go. DESIGN.md lists the differences.
  */
 export class Agent {
+  readonly usage: UsageSampler
   readonly #env: Env
   readonly #options: AgentOptions
   readonly #reporter: Reporter
@@ -108,6 +110,11 @@ export class Agent {
     this.#env = env
     this.#options = options
     this.#reporter = new Reporter(env)
+    this.usage = new UsageSampler(
+      env,
+      options.executor.meter,
+      () => this.#parts?.worker.managers.values() ?? [],
+    )
   }
 
   /**
@@ -278,6 +285,7 @@ export class Agent {
     session.start()
     this.#describeLater(session)
     this.#watchEngine(session)
+    this.usage.start()
   }
 
   /** Reports the node as down while its engine is down, so that its tasks move elsewhere and it gets no new ones. */
@@ -340,6 +348,7 @@ export class Agent {
     const { session, tables, db } = this.#parts
     this.#cancelDescribe()
     this.#engineWatch?.stop()
+    this.usage.stop()
     await before(this.#parts)
     if (session.isOpen) await withDeadline(this.#env, lastReportMs, (signal) => this.#reporter.idle(signal))
     await session.stop()

@@ -5,8 +5,8 @@ import type { Finding } from '../doctor/index.js'
 import type { HostEngine } from '../engine/interface.js'
 import type { Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
-import { serveCall, transferPrefix } from '../../wire/transfer/calls.js'
-import { NodeVolumes, type NodeImages } from '../transfer/index.js'
+import { serveCall, transferPrefix, type Handler } from '../../wire/transfer/calls.js'
+import { NodeVolumes } from '../transfer/index.js'
 
 /** The container requests that managers may send, including those that hijack the connection. */
 const containerCalls: readonly (readonly [method: string, verb: RegExp])[] = [
@@ -32,8 +32,8 @@ export const doctorPath = '/skep/v1/doctor'
 /**
  * Gives managers restricted access to this node's engine, one request per stream. Managers may only inspect the
  * containers of this node's tasks and interact with their processes, so a compromised manager gains nothing beyond what
- * assigning tasks already allows. They may also read the doctor's findings, list and move volumes, and copy images that
- * have Skep's tag.
+ * assigning tasks already allows. They may also read the doctor's findings and the node's usage, list and move volumes,
+ * and copy images that have Skep's tag.
  */
 export class EngineProxy {
   readonly #env: Env
@@ -44,13 +44,14 @@ export class EngineProxy {
   /**
    * @param taskOf returns the ID of the local task that owns the container with this full ID.
    * @param examine handles `GET /skep/v1/doctor`.
+   * @param calls handles the calls that are not about volumes.
    */
   constructor(
     env: Env,
     engine: HostEngine,
     taskOf: (containerId: string) => string | undefined,
     examine: () => Promise<readonly Finding[]>,
-    images: Pick<NodeImages, 'handlers'>,
+    calls: { readonly handlers: readonly Handler[] },
   ) {
     this.#env = env
     this.#engine = engine
@@ -65,7 +66,7 @@ export class EngineProxy {
         (error: unknown) => refuse(response, errorText(error)),
       )
     })
-    const handlers = [...new NodeVolumes(env, engine).handlers, ...images.handlers]
+    const handlers = [...new NodeVolumes(env, engine).handlers, ...calls.handlers]
     this.#server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
       const onError = (error: unknown) => env.log.debug({ err: errorText(error) }, 'a tunnel was interrupted')
       socket.on('error', onError)

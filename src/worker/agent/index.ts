@@ -1,4 +1,5 @@
 export { Agent, type AgentOptions } from './agent.js'
 export { simulatedNetwork, type NetworkConsumer } from './network-tables.js'
 export type { StoredTask, TaskStorage } from './task-database.js'
+export type { UsageSampler } from './usage/sampler.js'
 export { doctorPath, EngineProxy } from './engine-proxy.js'

@@ -3,12 +3,14 @@ import type { LogMessage, LogOptions } from '../../model/logs.js'
 import type { ContainerStatus, Service } from '../../model/objects.js'
 import type { NodeDescription, PortConfig } from '../../model/spec/index.js'
 import type { ContainerCreateBody, HostConfig } from '../engine/types.js'
+import type { Meter } from './meter.js'
 
 /** A container that does not listen within this time gets connections anyway. */
 export const listenTimeoutMs = 10_000
 
 /** The container engine, as the agent uses it. `dockerd/` and `sim/` both pass the same contract tests. */
 export interface Executor {
+  readonly meter: Meter
   /** The node's platform, resources, engine version and plugins. The agent adds `TLSInfo`. */
   describe(): Promise<NodeDescription>
   /**

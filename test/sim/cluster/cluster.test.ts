@@ -30,6 +30,7 @@ test(`${seeds} seeds break no invariant, and every swarm converges`, async (t) =
     'acknowledged writes',
     'starts of the database',
     'discoveries',
+    'measured tasks',
     ...(isSoak ? [...Object.keys(faults), ...rare, 'cron runs', 'missed deadlines'] : []),
   ]
   assert.deepEqual(

@@ -76,6 +76,10 @@ export class Machine {
     return this.#process?.node
   }
 
+  get env(): Env | undefined {
+    return this.#process?.env
+  }
+
   get manager(): Manager | undefined {
     return this.node?.localManager()
   }

@@ -7,6 +7,7 @@ import { faults } from './faults.js'
 import { Invariants } from './invariants.js'
 import type { Machine } from './machine.js'
 import { Operator } from './operator.js'
+import { checkUsage, readUsage } from './usage.js'
 import { pause } from './world.js'
 
 /** Two releases. A swarm may start on the old one, and upgrade its machines one by one. */
@@ -66,6 +67,7 @@ export class Scenario {
     const checkRead = this.#invariants.beginRead()
     for (const { view } of this.#cluster.managers) checkRead(view)
     await this.#discovery.checkAtRest()
+    await checkUsage(this.#cluster)
   }
 
   /** A user changes something while clients write, and up to two faults begin at about the same time. */
@@ -113,6 +115,7 @@ export class Scenario {
       () => operator.deployProxy(),
       () => operator.rotateRoot(),
       () => operator.changeAutolock(),
+      () => readUsage(cluster, anyMachine()),
       join('manager'),
       join('worker'),
       updateNode({ Role: 'manager' }),

@@ -101,6 +101,7 @@ describe('the OpenAPI document', async () => {
       'GET /skep/v1/stacks/{id}/history',
       'GET /skep/v1/status',
       'GET /skep/v1/tasks/{id}/explain',
+      'GET /skep/v1/usage',
       'GET /skep/v1/volume-moves/{id}',
       'GET /skep/v1/volumes',
       'GET /skep/v1/watch',

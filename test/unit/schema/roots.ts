@@ -14,6 +14,7 @@ import type { Frame } from '../../../src/raft/transport/frames.js'
 import type { Action } from '../../../src/store/action.js'
 import type { ArchiveRecord } from '../../../src/worker/transfer/archive/format.js'
 import type { imageCalls } from '../../../src/wire/transfer/image-calls.js'
+import type { usageCall } from '../../../src/wire/transfer/usage-call.js'
 import type { volumeCalls } from '../../../src/wire/transfer/volume-calls.js'
 import type { AgentMessage, LogFrame, ManagerMessage, RelayFrame } from '../../../src/wire/index.js'
 
@@ -47,6 +48,7 @@ export interface Roots {
     attachments: Calls<AttachmentClient>
     volumes: { calls: NodeCalls<typeof volumeCalls>; archive: ArchiveRecord }
     images: NodeCalls<typeof imageCalls>
+    usage: NodeCalls<{ read: typeof usageCall }>
     forwarded: ForwardedWrite
     writes: Calls<Control>
   }

@@ -24,6 +24,10 @@ const shopChanges = [
 ]
 
 const node1 = { nodeId: ids.node, hostname: 'node-1' }
+const webUsage = {
+  nanoCpus: { used: 120_000_000, reserved: 0 },
+  memoryBytes: { used: 54_525_952, reserved: 0 },
+}
 const aMove = {
   id: 'k3v9q1xw7m2c5t8h0b4n6r1yd',
   volumes: ['db_data'],
@@ -105,6 +109,27 @@ export const skepExamples: Examples = {
   PathCompare: {
     query: { path: '/srv/shop/data', identity: '5f0c3f4e-8a52-4f0b-9d57-0c1d2b7a6e41:2049:131075' },
     response: { nodeId: ids.node, hostname: 'node-1', same: false },
+  },
+  Usage: {
+    query: { name: 'web' },
+    response: {
+      nodes: [
+        {
+          ...node1,
+          nanoCpus: { used: 410_000_000, reserved: 0, limit: 4_000_000_000 },
+          memoryBytes: { used: 1_288_490_188, reserved: 0, limit: 8_589_934_592 },
+          disk: { freeBytes: 85_899_345_920, totalBytes: 107_374_182_400 },
+        },
+      ],
+      services: [{ ...ofService, tasks: 1, ...webUsage }],
+      tasks: [{ taskId: ids.task, taskName: 'web.1', serviceId: ids.service, ...node1, ...webUsage }],
+      history: {
+        stepSeconds: 15,
+        nanoCpus: [90_000_000, 120_000_000],
+        memoryBytes: [52_428_800, 54_525_952],
+      },
+      warnings: [],
+    },
   },
   Doctor: {
     response: {

@@ -15,6 +15,7 @@ import { DockerController, type ControllerHost } from './controller.js'
 import { FileStore } from './file-store.js'
 import { HealthRunner } from './health-runner.js'
 import { Images, type ImagesOptions } from './images.js'
+import { KernelMeter } from './kernel-meter.js'
 import { EngineNetworks } from './networks.js'
 import { TaskNamespaces } from './task-namespaces.js'
 
@@ -32,6 +33,7 @@ export interface DockerExecutorOptions extends ImagesOptions {
 
 /** Runs tasks as containers of a Docker engine, or of Podman's Docker-compatible service. */
 export class DockerExecutor implements Executor {
+  readonly meter: KernelMeter
   readonly #options: DockerExecutorOptions
   readonly #host: ControllerHost
   #swept = false
@@ -39,6 +41,7 @@ export class DockerExecutor implements Executor {
   constructor(env: Env, engine: DockerEngine, options: DockerExecutorOptions) {
     this.#options = options
     const api = new EngineApi(engine)
+    this.meter = new KernelMeter(env, api)
     const attachers = new Map<DockerEngine['kind'], Attacher>()
     this.#host = {
       env,

@@ -4,6 +4,7 @@ import { nodeIdLabel, taskIdLabel } from '../container-config.js'
 import { parseLabels } from '../generic-resources.js'
 import type { AssignedTask, Controller, Dependencies, Executor, NetworkPlan } from '../interface.js'
 import { SimController } from './controller.js'
+import { SimMeter } from './meter.js'
 import { joinNetworks, leaveNetworks } from './networks.js'
 
 const plugins = [
@@ -16,10 +17,12 @@ const plugins = [
 
 /** Runs tasks on a simulated engine. Closing the executor leaves the containers running. */
 export class SimExecutor implements Executor {
+  readonly meter: SimMeter
   readonly #world: SimWorld
   readonly #genericResources: readonly GenericResource[]
 
   constructor(world: SimWorld, options: { readonly genericResources?: readonly GenericResource[] } = {}) {
+    this.meter = new SimMeter(world.env)
     this.#world = world
     this.#genericResources = options.genericResources ?? []
   }

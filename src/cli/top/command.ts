@@ -1,0 +1,32 @@
+import { setTimeout as wait } from 'node:timers/promises'
+import { Command } from 'commander'
+import type { Usage } from '../../routes/schema/usage.js'
+import { DaemonClient } from '../daemon-client.js'
+import { formatOption, hostOption, nonEmpty } from '../flags.js'
+import { usageText } from './text.js'
+
+const watchIntervalMs = 3000
+const clearScreen = '\u001b[H\u001b[J'
+
+export const topCommand = new Command('top')
+  .summary('Show the CPUs, memory and disk that nodes, services and tasks use')
+  .description(
+    `Shows what each node and service uses, beside its reservations and limits, and a chart of the last hour. With a
+service, a stack or --node, it shows their tasks. Run it on a manager.`,
+  )
+  .argument('[SERVICE|STACK]')
+  .option('--node <NODE>', 'Show only this node and its tasks', nonEmpty)
+  .option('-w, --watch', 'Stay, and show new values every few seconds')
+  .addOption(hostOption())
+  .addOption(formatOption('Text for people, or what /skep/v1/usage answers'))
+  .action(async (name = '', { node = '', watch, host, format }) => {
+    const api = new DaemonClient(host)
+    const path = `/skep/v1/usage?${new URLSearchParams({ name, node }).toString()}`
+    for (; ; await wait(watchIntervalMs)) {
+      const usage = (await api.json('GET', path)) as Usage
+      if (watch && process.stdout.isTTY) process.stdout.write(clearScreen)
+      console.log(format === 'json' ? JSON.stringify(usage, undefined, 2) : usageText(usage, { name, node }))
+      for (const warning of usage.warnings) console.error(`WARNING: values are missing: ${warning}`)
+      if (!watch) return
+    }
+  })

@@ -1,0 +1,84 @@
+import { inTime } from '../../env/deadline.js'
+import type { Env } from '../../env/env.js'
+import { groupBy } from '../../env/group-by.js'
+import { nodeHasFeature } from '../../model/cluster-version.js'
+import { errorText } from '../../model/errors.js'
+import type { Node } from '../../model/objects.js'
+import type { View } from '../../store/schema.js'
+import { invoke } from '../../wire/transfer/calls.js'
+import { sumOfSeries, usageCall, usageStepMs, type UsageReport } from '../../wire/transfer/usage-call.js'
+import type { SwarmBackend } from '../backend.js'
+import { inTurns } from '../in-turns.js'
+import type { Usage } from '../schema/usage.js'
+import { hostnameOf, nodeRow, serviceRow, taskRows } from './rows.js'
+
+const nodeTimeoutMs = 5000
+/** More TLS handshakes at once would only delay each other until they time out. */
+const nodesAtOnce = 32
+
+type NodeAccess = Pick<SwarmBackend, 'connectToEngine'>
+
+export interface UsageSelection {
+  /** Default: all services. */
+  readonly serviceIds?: string[]
+  /** Default: all nodes. */
+  readonly node?: Node
+}
+
+/** Asks the nodes what they use, and adds reservations and limits. A node without a report causes a warning. */
+export async function collectUsage(
+  env: Env,
+  swarm: NodeAccess,
+  view: View,
+  { serviceIds, node: only }: UsageSelection,
+): Promise<Usage> {
+  const nodes = (only === undefined ? view.nodes.list() : [only]).filter(({ witness }) => witness !== true)
+  const selected = serviceIds && new Set(serviceIds)
+  const parts = await Promise.all(
+    inTurns(nodes, nodesAtOnce, async (node) => {
+      const { report, warning } = await ask(env, swarm, node, serviceIds)
+      const all = taskRows(view, node, report)
+      const tasks = all.filter(({ serviceId }) => selected?.has(serviceId) ?? true)
+      return { row: nodeRow(view, node, report), tasks, history: report?.history, warning }
+    }),
+  )
+  const collator = new Intl.Collator('en', { numeric: true })
+  const tasks = parts.flatMap((part) => part.tasks)
+  const services = Array.from(
+    groupBy(tasks, ({ serviceId }) => serviceId),
+    ([id, own]) => serviceRow(view, id, own),
+  )
+  return {
+    nodes: parts.map(({ row }) => row).sort((a, b) => collator.compare(a.hostname, b.hostname)),
+    services: services.sort((a, b) => collator.compare(a.serviceName, b.serviceName)),
+    tasks: (serviceIds ?? only) ? tasks.sort((a, b) => collator.compare(a.taskName, b.taskName)) : [],
+    history: {
+      stepSeconds: usageStepMs / 1000,
+      ...sumOfSeries(parts.flatMap(({ history }) => history ?? [])),
+    },
+    warnings: parts.flatMap(({ warning }) => warning ?? []).sort(),
+  }
+}
+
+async function ask(
+  env: Env,
+  swarm: NodeAccess,
+  node: Node,
+  serviceIds: string[] | undefined,
+): Promise<{ readonly report?: UsageReport; readonly warning?: string }> {
+  const name = hostnameOf(node)
+  if (node.status.state !== 'ready') return { warning: `${name} is ${node.status.state}` }
+  if (!nodeHasFeature(node, 'usage')) return { warning: `${name} needs a newer skepd` }
+  // The empty purpose keeps an open dashboard from filling the node's log.
+  const peer = { name, openTunnel: () => swarm.connectToEngine(node.id, '') }
+  const invocation = { peer, call: usageCall, args: serviceIds === undefined ? {} : { serviceIds } }
+  const ended = new AbortController()
+  try {
+    const report = await inTime(env, nodeTimeoutMs, invoke(invocation, ended.signal))
+    return report === undefined ? { warning: `${name} does not answer` } : { report }
+  } catch (error) {
+    return { warning: errorText(error) }
+  } finally {
+    ended.abort()
+  }
+}

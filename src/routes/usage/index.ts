@@ -1,0 +1,20 @@
+import type { FastifyInstance } from 'fastify'
+import { findNode } from '../../manager/control/lookup.js'
+import type { Plain, RouteContext } from '../context.js'
+import { sendJson } from '../http/response.js'
+import { usageOperation } from '../schema/usage.js'
+import { selectServices } from '../status.js'
+import { collectUsage } from './collect.js'
+
+/** The route behind `skep top` and the dashboard's charts. */
+export function usageRoute(app: FastifyInstance, { env, backend: { swarm } }: RouteContext): void {
+  app.get<Plain>('/skep/v1/usage', { schema: usageOperation }, async ({ query }, reply) => {
+    const { view } = await swarm.manager()
+    const { name = '', node = '' } = query
+    const selection = {
+      ...(name !== '' && { serviceIds: selectServices(view, name).map(({ id }) => id) }),
+      ...(node !== '' && { node: findNode(view, node) }),
+    }
+    return sendJson(reply, await collectUsage(env, swarm, view, selection))
+  })
+}

@@ -1,0 +1,74 @@
+import { reservedOn } from '../../manager/scheduler/index.js'
+import type { Node } from '../../model/objects.js'
+import { TaskState } from '../../model/task-state.js'
+import type { View } from '../../store/schema.js'
+import type { UsageReport } from '../../wire/transfer/usage-call.js'
+import type { ResourceUsage, Usage } from '../schema/usage.js'
+
+type TaskRow = Usage['tasks'][number]
+
+export const hostnameOf = ({ id, description }: Node): string => description?.Hostname || id
+
+export function nodeRow(view: View, node: Node, report: UsageReport | undefined): Usage['nodes'][number] {
+  const { NanoCPUs, MemoryBytes } = node.description?.Resources ?? {}
+  const reserved = reservedOn(view, node.id)
+  return {
+    nodeId: node.id,
+    hostname: hostnameOf(node),
+    nanoCpus: resource(report?.node.nanoCpus, reserved.nanoCpus, NanoCPUs),
+    memoryBytes: resource(report?.node.memoryBytes, reserved.memoryBytes, MemoryBytes),
+    ...(report?.disk !== undefined && { disk: report.disk }),
+  }
+}
+
+/** Lists the tasks that the store has on the node, so a node cannot report on the tasks of others. */
+export function taskRows(view: View, node: Node, report: UsageReport | undefined): readonly TaskRow[] {
+  const uses = new Map(report?.tasks.map((use) => [use.id, use]))
+  return view.tasks.by('node', node.id).flatMap(({ id, serviceId, slot, spec, status, desiredState }) => {
+    const service = view.services.get(serviceId ?? '')
+    const use = uses.get(id)
+    // A task on a lost node stays RUNNING, but is no longer wanted.
+    const shouldRun = status.state === TaskState.Running && desiredState < TaskState.Shutdown
+    if (service === undefined || status.state > TaskState.Running || (use === undefined && !shouldRun))
+      return []
+    const { Reservations, Limits } = spec.Resources ?? {}
+    return {
+      taskId: id,
+      taskName: `${service.spec.Name}${slot === 0 ? '' : `.${slot}`}`,
+      serviceId: service.id,
+      nodeId: node.id,
+      hostname: hostnameOf(node),
+      nanoCpus: resource(use?.nanoCpus, Reservations?.NanoCPUs, Limits?.NanoCPUs),
+      memoryBytes: resource(use?.memoryBytes, Reservations?.MemoryBytes, Limits?.MemoryBytes),
+    }
+  })
+}
+
+export function serviceRow(
+  view: View,
+  serviceId: string,
+  tasks: readonly TaskRow[],
+): Usage['services'][number] {
+  return {
+    serviceId,
+    serviceName: view.services.get(serviceId)?.spec.Name ?? serviceId,
+    tasks: tasks.length,
+    nanoCpus: totalOf(tasks.map(({ nanoCpus }) => nanoCpus)),
+    memoryBytes: totalOf(tasks.map(({ memoryBytes }) => memoryBytes)),
+  }
+}
+
+/** The sum has a limit only if every part has one. */
+function totalOf(parts: readonly ResourceUsage[]): ResourceUsage {
+  const sum = (key: keyof ResourceUsage) => parts.reduce((total, part) => total + (part[key] ?? 0), 0)
+  return resource(
+    parts.some(({ used }) => used !== undefined) ? sum('used') : undefined,
+    sum('reserved'),
+    parts.every(({ limit }) => limit !== undefined) ? sum('limit') : 0,
+  )
+}
+
+/** @param limit 0 means no limit, as in a spec. */
+function resource(used: number | undefined, reserved = 0, limit = 0): ResourceUsage {
+  return { ...(used !== undefined && { used }), reserved, ...(limit > 0 && { limit }) }
+}

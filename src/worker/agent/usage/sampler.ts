@@ -1,0 +1,128 @@
+import type { Env } from '../../../env/env.js'
+import { groupBy } from '../../../env/group-by.js'
+import { SerialQueue } from '../../../env/serial-queue.js'
+import { errorText } from '../../../model/errors.js'
+import { TaskState } from '../../../model/task-state.js'
+import { handle, type Handler } from '../../../wire/transfer/calls.js'
+import { usageCall, usageStepMs, type UsageReport } from '../../../wire/transfer/usage-call.js'
+import type { AssignedTask } from '../../executor/interface.js'
+import type { Counters, DiskSpace, Meter, Reading } from '../../executor/meter.js'
+import type { TaskManager } from '../task-manager.js'
+import { UsageHistory, type Use } from './history.js'
+
+/** A younger reading is used again. This limits the cost of many requests, and keeps rates from being noise. */
+export const minReadingGapMs = 2000
+
+type LocalTasks = () => Iterable<Pick<TaskManager, 'task' | 'status'>>
+
+export interface Sample {
+  readonly reading: Reading
+  readonly tasks: readonly AssignedTask[]
+}
+
+/** Measures what this node and its tasks use, and keeps the last hour in memory. See "Usage" in ../DESIGN.md. */
+export class UsageSampler {
+  readonly #env: Env
+  readonly #meter: Meter
+  readonly #tasks: LocalTasks
+  readonly #history = new UsageHistory()
+  readonly #samples = new SerialQueue()
+  #latest: Sample | undefined
+  #beforeLatest: Reading | undefined
+  /** The reading at the end of the history's last step. */
+  #recorded: Reading | undefined
+  #cancelStep: () => void = () => undefined
+
+  constructor(env: Env, meter: Meter, tasks: LocalTasks) {
+    this.#env = env
+    this.#meter = meter
+    this.#tasks = tasks
+  }
+
+  /** Serves the managers' call. */
+  get handler(): Handler {
+    return handle(usageCall, async ({ serviceIds }) => ({ result: await this.report(serviceIds) }))
+  }
+
+  /** Starts to record the history. */
+  start(): void {
+    this.#cancelStep = this.#env.after(usageStepMs, () => this.start())
+    this.#record().catch((error: unknown) => {
+      // Users see this error when they ask for a report.
+      this.#env.log.debug({ err: errorText(error) }, 'cannot measure the use of CPU and memory')
+    })
+  }
+
+  stop(): void {
+    this.#cancelStep()
+  }
+
+  /** Returns the current counters. @throws as `Meter.measure`. */
+  sample(): Promise<Sample> {
+    return this.#samples.run(async () => {
+      const latest = this.#latest
+      if (latest !== undefined && this.#env.monotonicMs() - latest.reading.atMs < minReadingGapMs)
+        return latest
+      const running = [...this.#tasks()].flatMap(({ task, status: { state, container } }) =>
+        container === undefined || state > TaskState.Running
+          ? []
+          : { task, containerId: container.containerId },
+      )
+      const reading = await this.#meter.measure(running)
+      this.#beforeLatest = latest?.reading
+      this.#latest = { reading, tasks: running.map(({ task }) => task) }
+      return this.#latest
+    })
+  }
+
+  /** @returns undefined if the engine's disk cannot be measured. */
+  diskSpace(): Promise<DiskSpace | undefined> {
+    return this.#meter.diskSpace().catch((error: unknown) => {
+      this.#env.log.debug({ err: errorText(error) }, "cannot measure the engine's disk")
+      return undefined
+    })
+  }
+
+  /** Returns the result of `usageCall`. @throws as `Meter.measure`. */
+  async report(serviceIds?: readonly string[]): Promise<UsageReport> {
+    const disk = await this.diskSpace()
+    const { reading } = await this.sample()
+    const { node, tasks } = useBetween(this.#beforeLatest, reading)
+    return {
+      node,
+      tasks: Array.from(tasks, ([id, use]) => ({ id, ...use })),
+      ...(disk !== undefined && { disk }),
+      history: this.#history.read(serviceIds),
+    }
+  }
+
+  async #record(): Promise<void> {
+    const { reading, tasks } = await this.sample()
+    const before = this.#recorded
+    this.#recorded = reading
+    if (before === undefined) return
+    const uses = useBetween(before, reading)
+    const services = Array.from(
+      groupBy(tasks, ({ serviceId = '' }) => serviceId),
+      ([serviceId, own]) => [serviceId, own.flatMap(({ id }) => uses.tasks.get(id) ?? [])] as const,
+    )
+    this.#history.add(uses.node, new Map(services))
+  }
+}
+
+/** Returns the average use of CPUs between two readings, and the memory at the second one. */
+function useBetween(
+  before: Reading | undefined,
+  now: Reading,
+): { node: Use; tasks: ReadonlyMap<string, Use> } {
+  const seconds = (now.atMs - (before?.atMs ?? 0)) / 1000
+  const useOf = (first: Counters | undefined, { cpuSeconds, memoryBytes }: Counters): Use => {
+    // A counter starts again if someone restarts the container.
+    if (first === undefined || cpuSeconds < first.cpuSeconds || seconds <= 0) return { memoryBytes }
+    return { nanoCpus: Math.round(((cpuSeconds - first.cpuSeconds) / seconds) * 1e9), memoryBytes }
+  }
+  return {
+    node: useOf(before?.node, now.node),
+    tasks: new Map(Array.from(now.tasks, ([id, counters]) => [id, useOf(before?.tasks.get(id), counters)])),
+  }
+}

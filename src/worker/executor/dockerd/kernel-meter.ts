@@ -1,0 +1,135 @@
+import { existsSync, readFileSync } from 'node:fs'
+import { readdir, statfs } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import type { Env } from '../../../env/env.js'
+import { inSlices } from '../../../env/turns.js'
+import type { Counters, DiskSpace, MeasuredTask, Meter, Reading } from '../meter.js'
+import type { EngineApi } from './api.js'
+
+/** The unit of `/proc/stat`. */
+const ticksPerSecond = 100
+/** The name of a container's cgroup, under Docker and Podman, with the drivers `cgroupfs` and `systemd`. */
+const containerCgroup = /^(?:docker-|libpod-)?([0-9a-f]{64})(?:\.scope)?$/
+
+/** A number in a file: the one after `key` at the start of a line, or else the first one. */
+type Field = readonly [file: string, key?: string]
+
+interface Layout {
+  readonly cpuTree: string
+  readonly cpu: Field
+  readonly cpuUnitsPerSecond: number
+  readonly memoryTree: string
+  readonly memory: Field
+  /** The part of `memory` that `docker stats` does not count. Behaviour: docker/cli, calculateMemUsageUnixNoCache. */
+  readonly cache: Field
+}
+
+const cgroupV1: Layout = {
+  cpuTree: 'cpuacct',
+  cpu: ['cpuacct.usage'],
+  cpuUnitsPerSecond: 1e9,
+  memoryTree: 'memory',
+  memory: ['memory.usage_in_bytes'],
+  cache: ['memory.stat', 'total_inactive_file'],
+}
+
+const cgroupV2: Layout = {
+  cpuTree: '',
+  cpu: ['cpu.stat', 'usage_usec'],
+  cpuUnitsPerSecond: 1e6,
+  memoryTree: '',
+  memory: ['memory.current'],
+  cache: ['memory.stat', 'inactive_file'],
+}
+
+/**
+ * Reads the counters of the host and of its containers from the kernel's files, which is far cheaper than the engine's
+ * `stats` call. It finds cgroups by name and not through `/proc/PID`, because the engine's PIDs may be others than ours.
+ */
+export class KernelMeter implements Meter {
+  readonly #env: Env
+  readonly #api: Pick<EngineApi, 'info'>
+  readonly #root: string
+  /** The folders of all containers' cgroups at the last search, by tree and container ID. */
+  readonly #folders = new Map<string, ReadonlyMap<string, string>>()
+  #engineFolder: string | undefined
+
+  /** @param root the folder that contains `proc` and `sys`. */
+  constructor(env: Env, api: Pick<EngineApi, 'info'>, root = '/') {
+    this.#env = env
+    this.#api = api
+    this.#root = root
+  }
+
+  async measure(tasks: readonly MeasuredTask[]): Promise<Reading> {
+    const cgroups = join(this.#root, 'sys/fs/cgroup')
+    const layout = existsSync(join(cgroups, 'cgroup.controllers')) ? cgroupV2 : cgroupV1
+    const cpuFolders = await this.#find(join(cgroups, layout.cpuTree), tasks)
+    const memoryFolders = await this.#find(join(cgroups, layout.memoryTree), tasks)
+    const reading = { atMs: this.#env.monotonicMs(), node: this.#node(), tasks: new Map<string, Counters>() }
+    await inSlices(this.#env, tasks, ({ task, containerId }) => {
+      const memoryFolder = memoryFolders.get(containerId)
+      const cpuSeconds = read(cpuFolders.get(containerId), layout.cpu) / layout.cpuUnitsPerSecond
+      const memoryBytes = Math.max(0, read(memoryFolder, layout.memory) - read(memoryFolder, layout.cache))
+      if (!Number.isNaN(cpuSeconds + memoryBytes)) reading.tasks.set(task.id, { cpuSeconds, memoryBytes })
+    })
+    return reading
+  }
+
+  async diskSpace(): Promise<DiskSpace> {
+    this.#engineFolder ??= (await this.#api.info()).DockerRootDir
+    const { bavail, blocks, bsize } = await statfs(this.#engineFolder ?? '')
+    return { freeBytes: bavail * bsize, totalBytes: blocks * bsize }
+  }
+
+  /** Searches a tree only if a container is new, and first beside the known ones. */
+  async #find(tree: string, tasks: readonly MeasuredTask[]): Promise<ReadonlyMap<string, string>> {
+    const known = this.#folders.get(tree) ?? new Map<string, string>()
+    const isComplete = (folders: typeof known) => tasks.every(({ containerId }) => folders.has(containerId))
+    if (isComplete(known)) return known
+    const found = new Map<string, string>()
+    for (const folder of new Set([...Array.from(known.values(), (path) => dirname(path)), tree])) {
+      if (!isComplete(found)) await search(folder, found)
+    }
+    this.#folders.set(tree, found)
+    return found
+  }
+
+  #node(): Counters {
+    const proc = join(this.#root, 'proc')
+    const [, ...ticks] = readFileSync(join(proc, 'stat'), 'utf8').split(/\s+/, 8)
+    const [user = 0, nice = 0, system = 0, _idle, _iowait, irq = 0, softirq = 0] = ticks.map(Number)
+    const meminfo = readFileSync(join(proc, 'meminfo'), 'utf8')
+    return {
+      cpuSeconds: (user + nice + system + irq + softirq) / ticksPerSecond,
+      memoryBytes: (numberIn(meminfo, 'MemTotal:') - numberIn(meminfo, 'MemAvailable:')) * 1024,
+    }
+  }
+}
+
+/** Adds the containers' cgroups below `folder` to `found`. Skips the insides of containers, which they control. */
+async function search(folder: string, found: Map<string, string>): Promise<void> {
+  // A cgroup can disappear during the search, or be closed to a skepd without root.
+  const entries = await readdir(folder, { withFileTypes: true }).catch(() => [])
+  for (const { name } of entries.filter((entry) => entry.isDirectory())) {
+    const id = containerCgroup.exec(name)?.[1]
+    if (id === undefined) await search(join(folder, name), found)
+    else found.set(id, join(folder, name))
+  }
+}
+
+/** @returns NaN if the cgroup does not exist, or lacks the controller. */
+function read(folder: string | undefined, [file, key]: Field): number {
+  if (folder === undefined) return NaN
+  try {
+    return numberIn(readFileSync(`${folder}/${file}`, 'utf8'), key)
+  } catch (error) {
+    // The kernel returns ENODEV if it removes the cgroup after the file was opened.
+    if (['ENOENT', 'ENODEV'].includes((error as NodeJS.ErrnoException).code ?? '')) return NaN
+    throw error
+  }
+}
+
+function numberIn(text: string, key = ''): number {
+  return Number(new RegExp(`^${key} *(\\d+)`, 'm').exec(text)?.[1])
+}

@@ -1,0 +1,40 @@
+import type { AssignedTask } from '../../model/assigned-task.js'
+
+/** Measures the resources that a node and its tasks use. */
+export interface Meter {
+  /**
+   * Reads the counters of the node and of these tasks. Leaves out a task whose container it cannot find.
+   * @throws {Error} if this host has no counters.
+   */
+  measure(tasks: readonly MeasuredTask[]): Promise<Reading>
+  /**
+   * Measures the file system that holds the engine's images and volumes.
+   * @throws {Error} if the engine is down, or its folder is not on this host.
+   */
+  diskSpace(): Promise<DiskSpace>
+}
+
+export interface MeasuredTask {
+  readonly task: Pick<AssignedTask, 'id' | 'spec'>
+  readonly containerId: string
+}
+
+export interface Reading {
+  /** The time on `Env.monotonicMs`. */
+  readonly atMs: number
+  /** The whole host, including the processes that belong to no task. */
+  readonly node: Counters
+  readonly tasks: ReadonlyMap<string, Counters>
+}
+
+export interface Counters {
+  /** CPU time so far. */
+  readonly cpuSeconds: number
+  /** Memory in use, without the file cache that the kernel can easily drop. */
+  readonly memoryBytes: number
+}
+
+export interface DiskSpace {
+  readonly freeBytes: number
+  readonly totalBytes: number
+}
