@@ -90,7 +90,7 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
       ['/services', 'converged'],
       [`/services/${search}`, 'What each node says'],
       ['/nodes', 'sim-3'],
-      [`/nodes/${node}`, 'Memory reserved'],
+      [`/nodes/${node}`, '80 GiB free'],
       ['/changes', 'created'],
       ['/networks', 'ingress'],
       ['/objects', 'Secrets'],
@@ -114,6 +114,13 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
     await page.getByRole('button', { name: /^Reserve only / }).click()
     await page.getByRole('button', { name: 'Update', exact: true }).click()
     await stateIs('converged')
+  })
+
+  await t.test('the pages show what services and nodes use', async () => {
+    await open(`/services/${web}`, 'peak 32 MiB')
+    await page.getByRole('row', { name: /web\.2.* 16 MiB/ }).waitFor()
+    await open('/services', '32 MiB')
+    await open('/nodes', 'of 8 GiB')
   })
 
   await t.test('a failed update is undone', async () => {

@@ -2,9 +2,11 @@ import { removeNode, setAvailability, setLabel, setRole } from '../actions/nodes
 import { hostname, nodeAddress, tasksByNode } from '../api/derived.js'
 import { tables } from '../api/live.js'
 import type { Node, Task } from '../api/types.js'
+import { usageOfNode, usageOfTask, useUsage } from '../api/usage.js'
 import { isActive, slotName } from '../model/slots.js'
+import { Charts } from '../parts/charts.js'
 import { ask, mayAct, type Action } from '../parts/dialog.js'
-import { CpuBar, MemoryBar } from '../parts/node-bars.js'
+import { DiskMeter, usageColumns } from '../parts/meter.js'
 import { TaskButtons, TaskState } from '../parts/slots.js'
 import { Table, type Column } from '../parts/table.js'
 import { navigate } from '../router.js'
@@ -16,11 +18,13 @@ const nameOf = (task: Task) =>
 
 const columns: readonly Column<Task>[] = [
   { title: 'Task', cell: (task) => <a href={`/ui/services/${task.ServiceID ?? ''}`}>{nameOf(task)}</a> },
-  { title: 'State', kind: 'wide', cell: (task) => <TaskState task={task} /> },
+  { title: 'State', cell: (task) => <TaskState task={task} /> },
+  ...usageColumns(({ ID }: Task) => usageOfTask.value.get(ID)),
   { title: 'Look inside', cell: (task) => <TaskButtons task={task} /> },
 ]
 
 export function NodePage({ id }: { readonly id: string }) {
+  useUsage(`node=${id}`)
   const node = tables.node.value.get(id)
   if (node === undefined) return <p>This node does not exist. It may have been removed.</p>
   const tasks = (tasksByNode.value.get(id) ?? []).toSorted(
@@ -29,6 +33,7 @@ export function NodePage({ id }: { readonly id: string }) {
       nameOf(a).localeCompare(nameOf(b), 'en', { numeric: true }),
   )
   const { Description, Spec, Status } = node
+  const used = usageOfNode.value.get(id)
   const labels = Object.entries(Spec.Labels ?? {})
   return (
     <>
@@ -46,13 +51,9 @@ export function NodePage({ id }: { readonly id: string }) {
           {[Description.Platform.OS, Description.Platform.Architecture].filter(Boolean).join('/')}
         </Fact>
         <Fact name="Labels">{labels.map(([name, value]) => `${name}=${value}`).join(', ')}</Fact>
-        <Fact name="CPUs reserved">
-          <CpuBar node={node} />
-        </Fact>
-        <Fact name="Memory reserved">
-          <MemoryBar node={node} />
-        </Fact>
+        <Fact name="Disk">{used?.disk && <DiskMeter disk={used.disk} />}</Fact>
       </dl>
+      <Charts of={used} limitName="total" />
       <section aria-labelledby="tasks">
         <h2 id="tasks">Tasks</h2>
         <Table label="Tasks" columns={columns} rows={tasks} keyOf={({ ID }) => ID} empty="It has no tasks." />

@@ -1,9 +1,11 @@
 import { hostname, nodeAddress, nodes, reservedOn } from '../api/derived.js'
 import type { Node } from '../api/types.js'
+import { usageOfNode, useUsage } from '../api/usage.js'
 import type { Mark } from '../model/marks.js'
+import { UsageWarnings } from '../parts/charts.js'
 import { Filter, matchesFilter } from '../parts/filter.js'
-import { CpuBar, MemoryBar } from '../parts/node-bars.js'
 import { State } from '../parts/mark.js'
+import { DiskMeter, usageColumns } from '../parts/meter.js'
 import { Table, type Column } from '../parts/table.js'
 
 /** Returns the icon and text that show whether a node accepts tasks, and if not, why. */
@@ -30,12 +32,13 @@ const columns: readonly Column<Node>[] = [
   { title: 'State', cell: (node) => <NodeState node={node} /> },
   { title: 'Role', cell: roleText },
   { title: 'Tasks', kind: 'number', cell: ({ ID }) => reservedOn(ID).tasks },
-  { title: 'CPUs reserved', cell: (node) => <CpuBar node={node} /> },
-  { title: 'Memory reserved', cell: (node) => <MemoryBar node={node} /> },
+  ...usageColumns(({ ID }: Node) => usageOfNode.value.get(ID)),
+  { title: 'Disk', kind: 'usage', cell: ({ ID }) => <DiskMeter disk={usageOfNode.value.get(ID)?.disk} /> },
   { title: 'Address', cell: nodeAddress },
 ]
 
 export function NodesPage() {
+  useUsage()
   const found = nodes.value.filter((node) =>
     matchesFilter(
       hostname(node),
@@ -51,6 +54,7 @@ export function NodesPage() {
         <Filter label="Filter by name, state, role or label" />
       </header>
       <Table label="Nodes" columns={columns} rows={found} keyOf={({ ID }) => ID} empty="No node matches." />
+      <UsageWarnings />
     </>
   )
 }

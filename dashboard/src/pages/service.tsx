@@ -5,12 +5,14 @@ import { eventsSince } from '../api/events.js'
 import { get } from '../api/http.js'
 import { tables } from '../api/live.js'
 import type { Port, Revision, Service } from '../api/types.js'
+import { usageOfService, useUsage } from '../api/usage.js'
 import { useLoaded } from '../api/use.js'
 import { lastRunText, nextRunText } from '../model/cron.js'
 import { ago, bytes, count, cpus, shortImage } from '../model/format.js'
 import { isSettled, markOfState } from '../model/marks.js'
 import { hasFailed, isActive, slotsOf } from '../model/slots.js'
 import { momentOf, momentOfRevision, timeline } from '../model/timeline.js'
+import { Charts } from '../parts/charts.js'
 import { ask, mayAct } from '../parts/dialog.js'
 import { showLogs } from '../parts/drawer.js'
 import { State } from '../parts/mark.js'
@@ -35,6 +37,7 @@ function Details({ service }: { readonly service: Service }) {
   const history = useLoaded(`${id} ${Version.Index ?? 0}`, () =>
     get<{ readonly revisions: readonly Revision[] }>(`/skep/v1/services/${id}/history`),
   )
+  useUsage(`name=${id}`)
   const revisions = history.data?.revisions ?? []
   const slots = slotsOf(tasks)
   const active = tasks.filter(isActive).length
@@ -79,6 +82,7 @@ function Details({ service }: { readonly service: Service }) {
         <Why service={service} revisions={revisions} state={state} slots={slots} />
       )}
       {state?.dataLeftBehind !== undefined && <DataLeftBehind data={state.dataLeftBehind} />}
+      <Charts of={usageOfService.value.get(id)} limitName="limit" />
       <section aria-labelledby="tasks">
         <h2 id="tasks">Tasks</h2>
         <Slots name={serviceName(service)} slots={slots} />

@@ -1,12 +1,15 @@
 import { now, serviceName, services, stateOf, tasksByService } from '../api/derived.js'
 import type { Service } from '../api/types.js'
+import { usageOfService, useUsage } from '../api/usage.js'
 import { cronSummary } from '../model/cron.js'
 import { shortImage } from '../model/format.js'
 import { markOfState } from '../model/marks.js'
 import { slotsOf } from '../model/slots.js'
+import { UsageWarnings } from '../parts/charts.js'
 import { Dots } from '../parts/dots.js'
 import { Filter, matchesFilter } from '../parts/filter.js'
 import { State } from '../parts/mark.js'
+import { usageColumns } from '../parts/meter.js'
 import { Table, type Column } from '../parts/table.js'
 
 const stackLabel = 'com.docker.stack.namespace'
@@ -25,6 +28,7 @@ const columns: readonly Column<Service>[] = [
     },
   },
   { title: 'Tasks', cell: ({ ID }) => <Dots slots={slotsOf(tasksByService.value.get(ID) ?? [])} /> },
+  ...usageColumns(({ ID }: Service) => usageOfService.value.get(ID), { isBrief: true }),
   { title: 'Image', cell: ({ Spec }) => shortImage(Spec.TaskTemplate?.ContainerSpec?.Image ?? '') },
   {
     title: 'Reason',
@@ -46,6 +50,7 @@ function nameInStack(service: Service): string {
 }
 
 export function ServicesPage() {
+  useUsage()
   const found = services.value.filter((service) =>
     matchesFilter(
       serviceName(service),
@@ -69,6 +74,7 @@ export function ServicesPage() {
         headingOf={(service) => stackOf(service) || 'Without a stack'}
         empty={services.value.length === 0 ? 'There are no services.' : 'No service matches.'}
       />
+      <UsageWarnings />
     </>
   )
 }

@@ -1,11 +1,13 @@
 import { nodeName, now } from '../api/derived.js'
 import type { Task } from '../api/types.js'
+import { usageOfTask } from '../api/usage.js'
 import { ago, errorOf } from '../model/format.js'
 import { markOfTask } from '../model/marks.js'
 import { isActive, lastFailureOf, slotName, type Slot } from '../model/slots.js'
 import { mayAct } from './dialog.js'
 import { showLogs, showTerminal } from './drawer.js'
 import { State } from './mark.js'
+import { usageColumns } from './meter.js'
 import { Table, type Column } from './table.js'
 
 /** Shows the replicas of a service, each with its earlier tasks. */
@@ -22,9 +24,9 @@ export function Slots({ name, slots }: { readonly name: string; readonly slots: 
       ),
     },
     { title: 'Node', cell: ({ current }) => <NodeLink id={current.NodeID} /> },
+    ...usageColumns(({ current }: Slot) => usageOfTask.value.get(current.ID)),
     {
       title: 'Before',
-      kind: 'wide',
       cell: ({ earlier }) =>
         earlier.length > 0 && (
           <details>
