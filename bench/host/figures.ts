@@ -31,6 +31,7 @@ const definitions = {
   managerAnonymous: { name: '  without the pages of programs', unit: 'MB', isSkepOnly: true },
   workerMemory: { name: "Skep's memory on a worker", unit: 'MB', goal: () => 80 },
   workerAnonymous: { name: '  without the pages of programs', unit: 'MB' },
+  samplingCpu: { name: 'sampling 100 containers: CPU', unit: '%', goal: () => 0.5, isSkepOnly: true },
   dnsLatency: { name: 'DNS, a service: latency', unit: 'µs', goal: (swarm) => swarm },
   dnsRate: { name: 'DNS, a service: queries', unit: '/s', moreIsBetter: true, goal: (swarm) => swarm },
   forwardedLatency: { name: 'DNS, other names: latency', unit: 'µs', goal: (swarm) => swarm },

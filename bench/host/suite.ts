@@ -4,10 +4,11 @@ import { findProgram, needs } from '../../test/lib/needs.js'
 import { formatHostRow, hostHeader, rowsOf, type Figures } from './figures.js'
 import { contenders, Lab, type Contender } from './lab.js'
 import { measureSteps, median, stepNames } from './steps.js'
+import { measureSampling } from './usage.js'
 import { measureEngineGrowth, measureWorkerGrowth, measureWorkerMemory } from './worker.js'
 
 const engines: Readonly<Record<string, EngineKind>> = { '20.10': 'docker', '28.5': 'docker-current' }
-const allSteps = [...stepNames, 'worker', 'growth']
+const allSteps = [...stepNames, 'worker', 'growth', 'usage']
 
 /** The flags of the suite `host`, in the format of `parseArgs`. */
 export const hostFlags = {
@@ -49,6 +50,8 @@ export async function measureHost(flags: HostFlags): Promise<readonly Row[]> {
       runs.skep.push(await Lab.use(engine, 'skep-worker', (lab) => measureWorkerGrowth(lab, idleMs)))
     if (steps.has('growth') && chosenContenders.includes('run'))
       runs.run.push(await Lab.use(engine, 'run', (lab) => measureEngineGrowth(lab, idleMs)))
+    if (steps.has('usage'))
+      runs.skep.push(await Lab.use(engine, 'run', (lab) => measureSampling(lab, idleMs)))
     const measured = rowsOf(version, {
       skep: medians(runs.skep),
       swarm: medians(runs.swarm),
