@@ -59,7 +59,7 @@ const pastFaults: Readonly<Record<string, { patch: Patch; until: RegExp; from: n
       "if (isForeignRoot(error) && certificateIdentity(this.#keys.certificate).role !== 'witness')",
     ],
     until: /does not converge: host\d is down/,
-    from: 54,
+    from: 61,
   },
   'the leader writes a table that an older manager does not know': {
     patch: [
@@ -68,7 +68,7 @@ const pastFaults: Readonly<Record<string, { patch: Patch; until: RegExp; from: n
       'return latestClusterVersion >= features[feature].since',
     ],
     until: /the swarm uses the table/,
-    from: 19,
+    from: 35,
   },
   'join returns before the manager has its vote': {
     patch: ['node/node.js', '.replica.hasVote === false', '.replica.hasVote === null'],
