@@ -14,6 +14,8 @@ const changedFields: Readonly<Record<string, readonly RegExp[]>> = {
   '/configs': [],
 }
 const changedEverywhere = [/(^|\.)(Version|UpdatedAt)$/, /\.vxlanid_list$/]
+/** Fields that Docker 20.10 does not have, with the values that mean the same as their absence. */
+const newerDefaults = /(^EnableIPv4 = true|\.NoNewPrivileges = false)$/
 
 /** Reads all objects of the swarm as lines of `LIST ID FIELD = VALUE`, without the fields that a migration changes. */
 export async function apiFields(host: Debian, apiVersion: string): Promise<readonly string[]> {
@@ -22,9 +24,9 @@ export async function apiFields(host: Debian, apiVersion: string): Promise<reado
     const reply = await request({ socketPath }, 'GET', encodeURI(`/v${apiVersion}${path}`))
     const objects = [reply.json()].flat() as { readonly ID?: string; readonly Id?: string }[]
     return objects.flatMap((object) =>
-      linesOf(object, [...fields, ...changedEverywhere]).map(
-        (line) => `${path.replace(/\?.*/, '')} ${object.ID ?? object.Id} ${line}`,
-      ),
+      linesOf(object, [...fields, ...changedEverywhere])
+        .filter((line) => !newerDefaults.test(line))
+        .map((line) => `${path.replace(/\?.*/, '')} ${object.ID ?? object.Id} ${line}`),
     )
   }
   return (await Promise.all(Object.entries(changedFields).map(read))).flat()
