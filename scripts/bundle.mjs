@@ -13,9 +13,14 @@ const nativePackages = ['better-sqlite3', 'koffi']
 export const separatePackages = [...nativePackages, '@fastify/swagger-ui']
 /**
  * Fastify loads these only for apps without their own compilers, and for tests. Parsing them took a tenth of the
- * startup time.
+ * startup time. gRPC loads `@grpc/proto-loader` only for features that Skep does not use.
  */
-const unusedPackages = ['@fastify/ajv-compiler', '@fastify/fast-json-stringify-compiler', 'light-my-request']
+const unusedPackages = [
+  '@fastify/ajv-compiler',
+  '@fastify/fast-json-stringify-compiler',
+  'light-my-request',
+  '@grpc/proto-loader',
+]
 
 /**
  * Loads unbundled modules with `require`. An `import` reads every export, which defeats the lazy loading of Node.js:
