@@ -4,6 +4,7 @@ import { createApp } from '../routes/app.js'
 import type { NodeNetwork } from '../worker/dataplane/node-network.js'
 import { dockerSocket } from '../model/docker-socket.js'
 import { DockerEngine, openEngine, openSpawnedEngine, type SpawnedEngine } from '../worker/engine/index.js'
+import { listManagedPlugins } from '../worker/csi/managed-plugins.js'
 import { findLocalNetwork } from '../worker/engine/local-networks.js'
 import type { Env } from '../env/env.js'
 import { systemEnv } from '../env/system.js'
@@ -210,6 +211,7 @@ async function createNode(
       executor,
       engine,
       isEngineQueued: async () => isSystemService() && (await startingEngine()) !== undefined,
+      csiPlugins: () => listManagedPlugins(engine),
       findLocalNetwork: (nameOrId) => findLocalNetwork(engine, nameOrId),
       network: hostNetwork(env, network),
       examine: () => doctor.examine(),

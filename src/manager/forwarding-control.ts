@@ -22,7 +22,7 @@ const names: Readonly<Record<keyof Control, true | Feature>> = {
   createConfig: true,
   updateConfig: true,
   removeConfig: true,
-  createVolume: true,
+  createVolume: 'clusterVolumes',
   updateVolume: true,
   removeVolume: true,
   moveVolume: 'volumeMoves',

@@ -7,6 +7,7 @@ import type { ControlContext } from './control/context.js'
 import type { Control } from './control/interface.js'
 import { pinningControl } from './control/services/pin-images.js'
 import { localNetworksIn } from './control/services/resolve-networks.js'
+import { csiLoop } from './csi/csi-loop.js'
 import { Dispatcher, type HostProbe } from './dispatcher/index.js'
 import type { Env } from '../env/env.js'
 import { SerialQueue } from '../env/serial-queue.js'
@@ -137,6 +138,7 @@ export class Manager {
     this.#transferLoops = [
       volumeMoverLoop(obstaclesOn, options.openTunnel),
       imageLoop(options.openTunnel, own),
+      csiLoop({ ownNodeId: own.nodeId, openTunnel: options.openTunnel }),
     ]
     this.events = options.events
     this.changes = new ChangeFeed(store)

@@ -1,3 +1,4 @@
+import type { AttachedVolume } from './cluster-volumes.js'
 import type { Network, Task } from './objects.js'
 
 /** A task as its node sees it: with copies of the networks it is attached to. */
@@ -18,7 +19,10 @@ export interface AssignedTask extends Pick<
   | 'registryAuth'
   | 'jobIteration'
   | 'migrated'
+  | 'volumes'
 > {
+  /** The task's `volumes` once all of them are attached to its node, or why one cannot be. Never stored on the node. */
+  readonly clusterVolumes?: { readonly attached: readonly AttachedVolume[] } | { readonly error: string }
   readonly networks: readonly {
     readonly network: Pick<Network, 'id' | 'spec' | 'driverState' | 'ipam'>
     readonly addresses: readonly string[]

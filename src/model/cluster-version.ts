@@ -28,6 +28,7 @@ export const features = {
   discovery: { since: 4, title: 'a socket for discovery' },
   updateDeadline: { since: 4, title: 'a deadline for updates' },
   cron: { since: 4, title: 'running a job on a schedule' },
+  clusterVolumes: { since: 4, title: 'a cluster volume' },
 } as const satisfies Readonly<Record<string, { since: number; title: string }>>
 
 export type Feature = keyof typeof features

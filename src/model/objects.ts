@@ -282,6 +282,8 @@ export interface Volume extends Meta {
   /** The nodes that need the volume, and the publish state on each. */
   readonly publishStatus?: readonly VolumePublishStatus[]
   readonly pendingDelete?: boolean
+  /** Why the last attempt to create or delete the volume failed. */
+  readonly error?: string
 }
 
 export interface VolumeInfo {
@@ -297,6 +299,10 @@ export interface VolumePublishStatus {
   readonly nodeId: string
   readonly state: 'pending-publish' | 'published' | 'pending-node-unpublish' | 'pending-controller-unpublish'
   readonly publishContext: Readonly<Record<string, string>>
+  /** The plugin's ID for the node. Kept so that the volume can be detached after the node's removal. Not in the API. */
+  readonly pluginNodeId?: string
+  /** Why the last attempt to leave this state failed. */
+  readonly error?: string
 }
 
 /** A cluster volume that is assigned to a task. */

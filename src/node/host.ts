@@ -2,6 +2,7 @@ import { inTime } from '../env/deadline.js'
 import type { Env } from '../env/env.js'
 import { errorText } from '../model/errors.js'
 import type { NetworkConsumer } from '../worker/agent/index.js'
+import type { ListCsiPlugins } from '../worker/csi/plugin.js'
 import type { Finding } from '../worker/doctor/index.js'
 import type { HostEngine } from '../worker/engine/interface.js'
 import type { Executor } from '../worker/executor/interface.js'
@@ -13,6 +14,7 @@ export interface Host {
   readonly engine: HostEngine
   /** Whether the service manager will start the engine once skepd is ready, as it does at boot. */
   readonly isEngineQueued?: () => Promise<boolean>
+  readonly csiPlugins?: ListCsiPlugins
   /** Checks this host for faults, when a manager asks. */
   readonly examine: () => Promise<readonly Finding[]>
   /** Returns the name of the engine's own network with this name or ID, if there is one. */

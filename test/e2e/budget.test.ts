@@ -31,13 +31,13 @@ const budgets = {
   start: { programs: 5, engineCalls: 10 },
   stop: { programs: 5, engineCalls: 6 },
   // An idle node runs programs only if the data plane's full comparison falls within the minute.
-  idleMinute: { programs: 20, engineCalls: 25 },
+  idleMinute: { programs: 20, engineCalls: 28 },
 } satisfies Record<string, Budget>
 
 /** Periodic work adds to some rounds, so the test uses the cheapest round. */
 const rounds = 3
 /** Periodic engine calls. They are not counted, because on a slow machine they occur in every round. */
-const periodicCall = /^GET \/(_ping|info|version)$/
+const periodicCall = /^GET \/(_ping|info|version|plugins)$/
 
 suite('the work of a node', { skip: needs('cli', 'engine', 'nftables', 'accounting') }, () => {
   let hosts: Hosts

@@ -123,7 +123,7 @@ test('reasons, strategies and rebalancing on three nodes', { skip: needs('cli') 
     await docker.ok('volume create --driver csi --type mount --scope multi --sharing all --group g shared')
     assert.match(await docker.ok('volume ls --cluster'), /shared +g +csi +active +pending creation/)
     await service('user', '--mount type=cluster,source=shared,target=/data')
-    const why = 'cluster volume shared is not created yet: there is no CSI plugin csi'
+    const why = 'there is no CSI plugin csi; install and enable it on every manager'
     await eventually('the reason', async () => (await skep(first, 'explain', 'user')).includes(why))
     await docker.ok('volume update --availability drain shared')
     const drained = 'cluster volume shared has availability drain'

@@ -13,10 +13,10 @@ const layers: readonly (readonly string[])[] = [
   ['model'],
   ['wire', 'raft', 'store', 'ca', 'worker/engine', 'worker/dataplane', 'cli/compose'],
   [
-    ...['control', 'events', 'orchestrator', 'allocator', 'scheduler', 'dispatcher', 'transfer'].map(
+    ...['control', 'events', 'orchestrator', 'allocator', 'scheduler', 'dispatcher', 'transfer', 'csi'].map(
       (name) => `manager/${name}`,
     ),
-    ...['executor', 'doctor', 'transfer'].map((name) => `worker/${name}`),
+    ...['executor', 'doctor', 'transfer', 'csi'].map((name) => `worker/${name}`),
   ],
   ['worker/agent', 'manager'],
   ['node'],

@@ -68,7 +68,9 @@ function references(service: ServiceModel): readonly (readonly [kind: Kind, key:
   return [
     ...Object.keys(networks).map((key) => ['networks', key] as const),
     ...volumes.flatMap(({ type, source }) =>
-      (type === 'volume' || type === 'cluster') && source !== undefined ? [['volumes', source] as const] : [],
+      source !== undefined && (type === 'volume' || (type === 'cluster' && !source.startsWith('group:')))
+        ? [['volumes', source] as const]
+        : [],
     ),
     ...configs.map(({ source }) => ['configs', source] as const),
     ...[...secrets, ...(service.build?.secrets ?? [])].map(({ source }) => ['secrets', source] as const),

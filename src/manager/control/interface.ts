@@ -192,7 +192,7 @@ export interface Control {
    */
   removeConfig(args: { readonly id: string }): Promise<void>
   /**
-   * Creates the record of a cluster volume. The storage itself would come from a CSI plugin.
+   * Creates the record of a cluster volume. The leader then asks its CSI plugin for the storage.
    * @throws {SwarmError} InvalidArgument without a name, an access mode or an access type; NotFound for a missing
    *   secret; AlreadyExists if the name is taken.
    * Behaviour: moby/swarmkit manager/controlapi/volume.go, CreateVolume.

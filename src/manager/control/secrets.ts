@@ -105,6 +105,13 @@ export async function removeSecret(
   await store.update((tx) => {
     const { id, spec } = findSecret(tx, ref)
     checkUnused('secret', spec.Name ?? '', tx.services.by('secret', id))
+    // Without its secrets, a plugin could neither detach nor delete the volume.
+    const volume = tx.volumes.list().find((one) => one.spec.Secrets?.some(({ Secret }) => Secret === id))
+    if (volume !== undefined)
+      throw clusterError(
+        'InvalidArgument',
+        `secret '${spec.Name}' is in use by the cluster volume ${volume.spec.Name}`,
+      )
     tx.remove('secrets', id)
   })
 }

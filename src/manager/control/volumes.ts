@@ -28,6 +28,7 @@ export async function createVolume(
     Labels: { ...Labels },
     Driver: { Name: Driver, Options: { ...DriverOpts } },
   }
+  checkValues(spec)
   const id = newId(env)
   await store.update((tx) => {
     checkSecretsExist(tx, spec)
@@ -53,6 +54,31 @@ function withDefaults(sent: ClusterVolumeSpec): ClusterVolumeSpec {
   }
 }
 
+const availabilities = ['active', 'pause', 'drain']
+
+/** Refuses a volume that no plugin could create. Only the availability can be changed later. */
+function checkValues({ Driver, AccessMode: mode = {}, Availability, CapacityRange }: Volume['spec']): void {
+  checkWord('scope', mode.Scope, ['single', 'multi'])
+  checkWord('sharing', mode.Sharing, ['none', 'readonly', 'onewriter', 'all'])
+  checkWord('availability', Availability, availabilities)
+  if (Driver.Name === '' || Driver.Name === 'local')
+    throw invalid('a cluster volume needs a CSI plugin as its driver, such as --driver ceph')
+  const { RequiredBytes: least = 0, LimitBytes: most = 0 } = CapacityRange ?? {}
+  if (least < 0 || most < 0 || (most > 0 && most < least))
+    throw invalid(
+      `invalid capacity of ${least} to ${most} bytes: use a range such as --required-bytes 1G --limit-bytes 2G`,
+    )
+}
+
+function checkWord(name: string, value: string | undefined, words: readonly string[]): void {
+  if (words.includes(value ?? '')) return
+  throw invalid(`invalid ${name} "${value}": must be ${words.slice(0, -1).join(', ')} or ${words.at(-1)}`)
+}
+
+function invalid(text: string): SwarmError {
+  return new SwarmError('InvalidArgument', text)
+}
+
 function checkSecretsExist(tx: Tx, { Secrets }: ClusterVolumeSpec): void {
   const missing = (Secrets ?? [])
     .map(({ Secret = '' }) => Secret)
@@ -70,12 +96,7 @@ export async function updateVolume(
     const volume = findVolume(tx, ref)
     checkVersion(volume, version)
     if (availability === undefined || availability === volume.spec.Availability) return
-    if (!['active', 'pause', 'drain'].includes(availability)) {
-      throw new SwarmError(
-        'InvalidArgument',
-        `invalid availability "${availability}": must be active, pause or drain`,
-      )
-    }
+    checkWord('availability', availability, availabilities)
     tx.update('volumes', volume.id, {
       spec: { ...volume.spec, Availability: availability },
     })

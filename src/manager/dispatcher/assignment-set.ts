@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import { nodeHasFeature } from '../../model/cluster-version.js'
 import { usesDiscovery } from '../../model/discovery.js'
 import type { Config, Secret, Task } from '../../model/objects.js'
@@ -5,6 +6,7 @@ import { TaskState } from '../../model/task-state.js'
 import type { View } from '../../store/store.js'
 import type { AssignedTask } from '../../model/assigned-task.js'
 import type { AssignmentChange, FileAssignment } from '../../wire/index.js'
+import { volumeAssignment } from './volume-assignment.js'
 
 type FileKind = 'secret' | 'config'
 
@@ -26,6 +28,8 @@ export class AssignmentSet {
   readonly #tasks = new Map<string, Task>()
   /** For each secret or config sent to the agent, the tasks that use it. Keys are `kind/id`. */
   readonly #users = new Map<string, { readonly ref: FileRef; readonly taskIds: Set<string> }>()
+  /** The `clusterVolumes` already sent to the agent, by task ID. */
+  readonly #volumes = new Map<string, AssignedTask['clusterVolumes']>()
   readonly #touched = new Set<string>()
   readonly #isHeld: (task: Task) => boolean
 
@@ -45,6 +49,7 @@ export class AssignmentSet {
   complete(): AssignmentChange[] {
     this.#tasks.clear()
     this.#users.clear()
+    this.#volumes.clear()
     this.#touched.clear()
     for (const { id } of this.#view.tasks.by('node', this.#nodeId)) this.#touched.add(id)
     return this.takeChanges()
@@ -61,6 +66,7 @@ export class AssignmentSet {
       if (task === undefined) {
         if (sent === undefined) continue
         this.#tasks.delete(id)
+        this.#volumes.delete(id)
         tasks.push({ op: 'remove', kind: 'task', id })
         maybeUnused.push(...fileRefs(sent))
         continue
@@ -68,7 +74,7 @@ export class AssignmentSet {
       this.#tasks.set(id, task)
       if (needsFiles(task)) files.push(...this.#use(task))
       else if (sent !== undefined && needsFiles(sent)) maybeUnused.push(...fileRefs(sent))
-      if (sent === undefined || !isAlreadySent(sent, task)) {
+      if (this.#noteVolumes(task) || sent === undefined || !isAlreadySent(sent, task)) {
         tasks.push({ op: 'update', kind: 'task', task: taskAssignment(this.#view, task) })
       }
     }
@@ -83,6 +89,14 @@ export class AssignmentSet {
     // The agent does not manage the standalone container behind an attachment task.
     if (task.spec.NetworkAttachmentSpec !== undefined) return undefined
     return this.#isHeld(task) ? { ...task, desiredState: TaskState.Running } : task
+  }
+
+  /** @returns whether the task's cluster volumes have changed since they were sent. */
+  #noteVolumes(task: Task): boolean {
+    if (task.volumes === undefined) return false
+    const [sent, current] = [this.#volumes.get(task.id), volumeAssignment(this.#view, task)]
+    this.#volumes.set(task.id, current)
+    return !isDeepStrictEqual(sent, current)
   }
 
   #use(task: Task): AssignmentChange[] {
@@ -187,9 +201,11 @@ export function taskAssignment(view: View, task: Task): AssignedTask {
     specVersion: _specVersion,
     ...rest
   } = task
+  const clusterVolumes = volumeAssignment(view, task)
   return {
     ...rest,
     spec: safeSpec(view, task),
+    ...(clusterVolumes !== undefined && { clusterVolumes }),
     networks: task.networks.flatMap(({ networkId, addresses, aliases }) => {
       const network = view.networks.get(networkId)
       if (network === undefined) return []

@@ -430,6 +430,9 @@ class Term implements SessionHost {
         this.#measureStart(change)
         if (concernsNode(change.before, change.after))
           this.#pushTask(change.id, change.after?.nodeId ?? change.before?.nodeId)
+      } else if (change.table === 'volumes') {
+        for (const { id, nodeId } of this.#store.view.tasks.by('volume', change.id))
+          this.#pushTask(id, nodeId)
       } else if (change.table === 'nodes') {
         if (change.after === undefined) this.#removeNode(change.id)
         else if (affectsSession(change.before, change.after))

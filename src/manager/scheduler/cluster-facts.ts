@@ -33,7 +33,7 @@ export class ClusterFacts {
 
   constructor(view: View) {
     this.view = view
-    this.volumes = new VolumeSet(view.volumes)
+    this.volumes = new VolumeSet(view)
   }
 
   /** Returns a network's driver and options, or undefined if the network is not allocated yet. */

@@ -1,6 +1,10 @@
 import { failingFilter, filters, type Filter } from './filters/index.js'
+import { volumes } from './filters/volumes.js'
 import type { NodeInfo } from './node-info.js'
 import type { Requirements } from './requirements.js'
+
+/** A group may have hundreds of volumes. `skep explain` lists all reasons. */
+const maxVolumeReasons = 3
 
 /** The number of nodes that each filter rejects. */
 export type FilterCounts = ReadonlyMap<Filter, number>
@@ -27,6 +31,19 @@ export function explain(counts: FilterCounts): string {
     .sort((a, b) => b.count - a.count)
     .map(({ filter, count }) => filter.summary(count === 1 ? '1 node' : `${count} nodes`))
     .join('; ')
+}
+
+/**
+ * Returns what cluster volumes add to `Status.Err`, such as the error of their plugin. Each distinct reason appears
+ * once, after a colon.
+ */
+export function volumeReasons(nodes: Iterable<NodeInfo>, requirements: Requirements): string {
+  if (!volumes.concerns(requirements)) return ''
+  const reasons = [...nodes]
+    .filter((state) => failingFilter(state, requirements) === volumes)
+    .flatMap(({ node }) => requirements.volumes.explain(requirements.mounts, node))
+  const distinct = [...new Set(reasons)].sort().slice(0, maxVolumeReasons)
+  return distinct.length === 0 ? '' : `: ${distinct.join('; ')}`
 }
 
 /** `Status.Err` of a task that fits on no node. */

@@ -4,7 +4,7 @@ import type { GenericResource } from '../../model/spec/index.js'
 import { TaskState } from '../../model/task-state.js'
 import type { Change } from '../../store/apply.js'
 import type { ClusterFacts } from './cluster-facts.js'
-import { countFilters, explain, noSuitableNode } from './explanation.js'
+import { countFilters, explain, noSuitableNode, volumeReasons } from './explanation.js'
 import { Failures } from './failures.js'
 import { failingFilter, filterKey } from './filters/index.js'
 import { claimGenerics } from './generic-resources.js'
@@ -263,7 +263,10 @@ export class Planner {
     const filter = state === undefined ? undefined : failingFilter(state, requirements)
     if (state === undefined || filter !== undefined) {
       const counts = new Map(filter === undefined ? [] : [[filter, 1] as const])
-      const reason = state === undefined ? `node ${nodeId} not found` : explain(counts)
+      const reason =
+        state === undefined
+          ? `node ${nodeId} not found`
+          : explain(counts) + volumeReasons([state], requirements)
       entry.reason = reason
       return task.status.err === reason ? undefined : { kind: 'explain', taskId: task.id, reason }
     }
@@ -372,7 +375,9 @@ export class Planner {
 
   #findReason(requirements: Requirements): string {
     for (const { services } of requirements.affinity) this.nodes.watchServices(services)
-    const reason = noSuitableNode(countFilters(this.nodes.nodes(), requirements))
+    const reason =
+      noSuitableNode(countFilters(this.nodes.nodes(), requirements)) +
+      volumeReasons(this.nodes.nodes(), requirements)
     if (this.#infeasibleAt !== this.nodes.improvements) this.#infeasible.clear()
     this.#infeasibleAt = this.nodes.improvements
     this.#infeasible.set(filterKey(requirements), reason)

@@ -103,6 +103,7 @@ function featuresOf({ spec, serviceAnnotations }: Task): readonly Feature[] {
   if (usesDiscovery(serviceAnnotations.labels)) needed.push('discovery')
   if (usesLocalImage(serviceAnnotations.labels)) needed.push('localImages')
   if (spec.ContainerSpec?.Labels?.[shippedFilesLabel] !== undefined) needed.push('shippedFiles')
+  if (mounts.some(({ Type }) => Type === 'cluster')) needed.push('clusterVolumes')
   return needed
 }
 

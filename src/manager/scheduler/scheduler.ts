@@ -1,9 +1,11 @@
 import type { Env } from '../../env/env.js'
 import { inSlices } from '../../env/turns.js'
-import type { Node, Task } from '../../model/objects.js'
+import { isExclusive, pluginOn, reclaimed } from '../../model/cluster-volumes.js'
+import type { Node, Task, Volume } from '../../model/objects.js'
 import { TaskState } from '../../model/task-state.js'
 import type { NewObject } from '../../store/action.js'
 import type { Change } from '../../store/apply.js'
+import { publishStatusOn, setPublishStatus } from '../../store/cluster-volumes.js'
 import { holdOn } from '../../store/local-volumes.js'
 import type { Loop, LoopFactory } from '../../store/loop.js'
 import type { Commit, Store, Tx, View } from '../../store/store.js'
@@ -222,9 +224,9 @@ function assign(tx: Tx, task: Task, decision: Assignment): void {
   const isStillFree = task.nodeId === (preassigned ? nodeId : undefined)
   if (!isStillFree || task.desiredState > TaskState.Complete || node === undefined || !isReady(node)) return
   if (holdOn(tx, task, nodeId) !== undefined) return
-  if (!volumes.every(({ id }) => tx.volumes.get(id)?.spec.Availability === 'active')) return
+  if (!volumes.every(({ id }) => canPublish(tx.volumes.get(id), nodeId))) return
   tx.update('tasks', task.id, { nodeId, ...assignment(tx, decision) })
-  for (const { id } of volumes) publish(tx, id, nodeId)
+  for (const { id } of volumes) publish(tx, id, node)
 }
 
 /** Returns the fields other than `nodeId` that an assignment sets on a task. */
@@ -239,10 +241,20 @@ function assignment({ nowMs }: Tx, { generics, volumes, preassigned }: Assignmen
   }
 }
 
-/** Marks a cluster volume as pending publication on a node. */
-function publish(tx: Tx, volumeId: string, nodeId: string): void {
+/** Repeats the planner's checks inside the transaction, so that no outdated plan can give a volume to two nodes. */
+function canPublish(volume: Volume | undefined, nodeId: string): boolean {
+  if (volume?.spec.Availability !== 'active' || volume.pendingDelete === true) return false
+  return !isExclusive(volume) || (volume.publishStatus ?? []).every((status) => status.nodeId === nodeId)
+}
+
+/** Records that a node needs a cluster volume. */
+function publish(tx: Tx, volumeId: string, node: Node): void {
   const volume = tx.volumes.get(volumeId)
-  if (volume === undefined || volume.publishStatus?.some((status) => status.nodeId === nodeId)) return
-  const status = { nodeId, state: 'pending-publish', publishContext: {} } as const
-  tx.update('volumes', volumeId, { publishStatus: [...(volume.publishStatus ?? []), status] })
+  if (volume === undefined) return
+  const known = publishStatusOn(volume, node.id)
+  const pluginNodeId = pluginOn(node, volume)?.NodeID ?? ''
+  const status = known
+    ? reclaimed(known)
+    : ({ nodeId: node.id, pluginNodeId, state: 'pending-publish', publishContext: {} } as const)
+  if (status !== known) setPublishStatus(tx, volume, node.id, status)
 }

@@ -1,6 +1,9 @@
-import type { Node, Task, TaskVolume, Volume } from '../../model/objects.js'
+import { isExclusive, isReleasing, pluginOn } from '../../model/cluster-volumes.js'
+import type { Node, Task, TaskVolume, Volume, VolumePublishStatus } from '../../model/objects.js'
 import type { Topology } from '../../model/spec/index.js'
 import { TaskState } from '../../model/task-state.js'
+import { hostnameOf } from '../../store/local-images.js'
+import type { View } from '../../store/schema.js'
 
 /** A mount of a cluster volume. */
 export interface ClusterMount {
@@ -13,13 +16,6 @@ export interface ClusterMount {
 interface Use {
   readonly nodeId: string
   readonly readOnly: boolean
-}
-
-/** The part of the store that the set reads. */
-export interface VolumeView {
-  get(id: string): Volume | undefined
-  list(): readonly Volume[]
-  by(index: 'name', key: string): readonly Volume[]
 }
 
 const nobody: ReadonlyMap<string, Use> = new Map()
@@ -41,13 +37,13 @@ export function clusterMountsOf({ spec }: Pick<Task, 'spec'>): readonly ClusterM
  * not just one.
  */
 export class VolumeSet {
-  readonly #volumes: VolumeView
+  readonly #view: Pick<View, 'volumes' | 'nodes'>
   /** Uses of volumes, by volume ID and then task ID. */
   readonly #uses = new Map<string, Map<string, Use>>()
   readonly #volumesOfTask = new Map<string, readonly string[]>()
 
-  constructor(volumes: VolumeView) {
-    this.#volumes = volumes
+  constructor(view: Pick<View, 'volumes' | 'nodes'>) {
+    this.#view = view
   }
 
   /** Records the volumes that a task currently uses. */
@@ -121,10 +117,10 @@ export class VolumeSet {
 
   #candidates(source: string): readonly Volume[] {
     if (!source.startsWith(groupPrefix)) {
-      return this.#volumes.by('name', source.toLowerCase()).filter(({ spec }) => spec.Name === source)
+      return this.#view.volumes.by('name', source.toLowerCase()).filter(({ spec }) => spec.Name === source)
     }
     const group = source.slice(groupPrefix.length)
-    return this.#volumes.list().filter(({ spec }) => spec.Group === group)
+    return this.#view.volumes.list().filter(({ spec }) => spec.Group === group)
   }
 
   /**
@@ -136,9 +132,14 @@ export class VolumeSet {
     if (volume.pendingDelete === true) return 'is being removed'
     if (spec.Availability !== undefined && spec.Availability !== 'active')
       return `has availability ${spec.Availability}`
-    // Skep does not support CSI plugins, so nothing will ever create this volume.
-    if (info === undefined) return `is not created yet: there is no CSI plugin ${spec.Driver.Name || '""'}`
+    if (info === undefined) return withError('is not created yet', volume.error)
+    const own = pluginOn(node, volume)
+    if (own === undefined) return `needs the CSI plugin ${spec.Driver.Name} on the node`
+    if (!isReachable(own.AccessibleTopology, info.accessibleTopology))
+      return 'cannot be reached from the node'
     const uses = [...(this.#uses.get(volume.id) ?? nobody).values()]
+    const holder = holderOf(volume, uses, mount, node.id)
+    if (holder !== undefined) return this.#holderText(holder)
     const { Scope, Sharing } = spec.AccessMode ?? {}
     if (Scope !== 'multi' && uses.some(({ nodeId }) => nodeId !== node.id)) return 'is in use on another node'
     if (Sharing === undefined || Sharing === 'none') {
@@ -148,11 +149,32 @@ export class VolumeSet {
     if (Sharing === 'onewriter' && !mount.readOnly && uses.some(({ readOnly }) => !readOnly)) {
       return 'has its one writer already'
     }
-    const own = node.description?.CSIInfo?.find(({ PluginName }) => PluginName === spec.Driver.Name)
-    return isReachable(own?.AccessibleTopology, info.accessibleTopology)
-      ? undefined
-      : 'cannot be reached from the node'
+    return undefined
   }
+
+  #holderText(status: VolumePublishStatus): string {
+    const node = this.#view.nodes.get(status.nodeId)
+    const name = node === undefined ? status.nodeId : hostnameOf(node)
+    return withError(`is ${isReleasing(status) ? 'being released from' : 'in use on'} ${name}`, status.error)
+  }
+}
+
+/** Finds another node that must release the volume before this one gets it. Its tasks may still write there. */
+function holderOf(
+  volume: Volume,
+  uses: readonly Use[],
+  mount: ClusterMount,
+  nodeId: string,
+): VolumePublishStatus | undefined {
+  const others = (volume.publishStatus ?? []).filter((status) => status.nodeId !== nodeId)
+  if (isExclusive(volume)) return others[0]
+  if (volume.spec.AccessMode?.Sharing !== 'onewriter' || mount.readOnly) return undefined
+  // If all tasks of a node have ended, any of them may have been the writer.
+  return others.find((status) => !uses.some((use) => use.nodeId === status.nodeId))
+}
+
+function withError(text: string, error: string | undefined): string {
+  return error === undefined ? text : `${text}: ${error}`
 }
 
 const groupPrefix = 'group:'

@@ -8,7 +8,7 @@ import type { Host } from '../host.js'
 import type { Membership } from '../membership.js'
 import { serveTunnel, tunnelPath, tunnelTimeoutMs } from '../tunnels.js'
 
-type WorkerRoleOptions = Pick<Host, 'hostname' | 'executor' | 'engine' | 'examine'> &
+type WorkerRoleOptions = Pick<Host, 'hostname' | 'executor' | 'engine' | 'examine' | 'csiPlugins'> &
   Pick<AgentOptions, 'network' | 'openStorage' | 'onRemoved'> &
   Partial<Pick<AgentOptions, 'dial'>>
 
@@ -56,7 +56,7 @@ export class WorkerRole {
       const { engine, examine } = this.#options
       const taskOf = (containerId: string) => this.agent.taskOfContainer(containerId)
       this.#proxy ??= new EngineProxy(this.#env, engine, taskOf, examine, {
-        handlers: [...this.images.handlers, this.agent.usage.handler],
+        handlers: [...this.images.handlers, this.agent.usage.handler, ...this.agent.csiHandlers],
       })
       serveTunnel(socket, tunnelId, this.#proxy)
     } catch (error) {

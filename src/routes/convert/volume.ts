@@ -4,12 +4,13 @@ import { formatTime } from '../../model/time.js'
 import { head, unlessEmpty } from './meta.js'
 
 /**
- * Converts a cluster volume to Docker's JSON: an ordinary volume with an extra `ClusterVolume` field. As in dockerd, it
- * has no `Status`. Shape: moby api/types/volume.
+ * Converts a cluster volume to Docker's JSON: an ordinary volume with an extra `ClusterVolume` field. `Status` has the
+ * plugin's errors, which dockerd only logs. Shape: moby api/types/volume.
  */
 export function toVolume(volume: Volume): object {
   const { spec, info, publishStatus } = volume
   const { Name, Labels, Driver, ...clusterSpec } = spec
+  const errors = [volume, ...(publishStatus ?? [])].flatMap(({ error }) => error ?? [])
   return {
     ClusterVolume: {
       ...head(volume),
@@ -38,5 +39,6 @@ export function toVolume(volume: Volume): object {
     Name,
     Options: Driver.Options,
     Scope: 'global',
+    ...(errors.length > 0 && { Status: { Errors: errors } }),
   }
 }

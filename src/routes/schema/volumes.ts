@@ -71,7 +71,8 @@ export const VolumeSchema = responseStruct(
     Scope: oneOf(['local', 'global'], 'Whether the volume belongs to this host or to the swarm.'),
     Status: optional(
       Type.Record(Type.String(), Type.Unknown(), {
-        description: 'What the volume driver reports. Only for volumes of this host.',
+        description:
+          'What the volume driver reports. A volume of the swarm has `Errors` while calls of its CSI plugin fail.',
       }),
     ),
     UsageData: optional(nullable(VolumeUsageDataSchema)),
@@ -115,7 +116,7 @@ export const volumeOperations = {
     id: 'VolumeCreate',
     summary: 'Create a volume',
     description:
-      'Creates a volume of this host or, with `ClusterVolumeSpec`, of the swarm. Skep does not support CSI plugins yet, so tasks cannot use volumes of the swarm.',
+      'Creates a volume of this host or, with `ClusterVolumeSpec`, of the swarm. A CSI plugin creates the storage of such a volume afterwards.',
     body: VolumeCreateOptionsSchema,
     responses: { 201: { description: 'The volume has been created.', schema: VolumeSchema } },
     errors: [400, 404, 409, 500, 503],

@@ -3,6 +3,8 @@ import { countsOf } from '../../env/counts.js'
 import { inTime, withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
 import { SerialQueue } from '../../env/serial-queue.js'
+import { NodeCsi } from '../csi/node-csi.js'
+import type { ListCsiPlugins } from '../csi/plugin.js'
 import type { Executor } from '../executor/interface.js'
 import type { DataPathDescription } from '../../model/data-path.js'
 import { errorText, isTransient, SwarmError } from '../../model/errors.js'
@@ -17,6 +19,7 @@ import type {
   SessionMessage,
   TunnelMessage,
 } from '../../wire/index.js'
+import type { Handler } from '../../wire/transfer/calls.js'
 import { EngineWatch } from './engine-watch.js'
 import { LogPublisher } from './log-publisher.js'
 import { boundedDescription, NetworkTablesKeeper, type NetworkConsumer } from './network-tables.js'
@@ -31,6 +34,8 @@ export interface AgentOptions {
   readonly nodeId: string
   readonly hostname: string
   readonly executor: Executor
+  /** Absent if the host cannot have CSI plugins. */
+  readonly csiPlugins?: ListCsiPlugins
   /** Opens the storage in which the agent persists its tasks. */
   readonly openStorage: () => Promise<TaskStorage>
   /** Applies the network tables on this node. Absent if the node has no data path. */
@@ -86,6 +91,7 @@ export class Agent {
   readonly #env: Env
   readonly #options: AgentOptions
   readonly #reporter: Reporter
+  readonly #csi: NodeCsi
   #parts: Parts | undefined
   #logs: LogPublisher | undefined
   #engineWatch: EngineWatch | undefined
@@ -115,6 +121,7 @@ export class Agent {
       options.executor.meter,
       () => this.#parts?.worker.managers.values() ?? [],
     )
+    this.#csi = new NodeCsi(env, options.csiPlugins)
   }
 
   /**
@@ -236,6 +243,7 @@ export class Agent {
       node: { id: nodeId, hostname, platform: { Architecture, OS } },
       executor,
       db,
+      csi: this.#csi,
       listener: {
         onStatus: (taskId, status, isTransient) => this.#reporter.update(taskId, status, isTransient),
         onTaskStarted: (manager) => this.#logs?.taskStarted(manager),
@@ -283,6 +291,7 @@ export class Agent {
     }
     if (this.#isAbandoned) return
     session.start()
+    void this.#findPlugins()
     this.#describeLater(session)
     this.#watchEngine(session)
     this.usage.start()
@@ -323,6 +332,11 @@ export class Agent {
   /** This node's data path description, as last reported to the managers. */
   get dataPath(): DataPathDescription | undefined {
     return this.#facts.dataPath
+  }
+
+  /** Handles the leader's calls about cluster volumes. They arrive through a session, so the worker has started. */
+  get csiHandlers(): readonly Handler[] {
+    return this.#csi.handlers(async (volumeId, signal) => this.#parts?.worker.requireUnused(volumeId, signal))
   }
 
   /** Returns the ID of the local task that owns the container, if any. */
@@ -397,7 +411,7 @@ export class Agent {
 
   async #describe(): Promise<NodeFacts> {
     const { executor, hostname, describe, network } = this.#options
-    const own = { ...(await executor.describe()), Hostname: hostname }
+    const own = { ...(await executor.describe()), ...this.#csi.description, Hostname: hostname }
     const description = describe?.(own) ?? own
     if (network === undefined) return { description }
     this.#driverProblem = await withDeadline(this.#env, engineTimeoutMs, async (signal) => {
@@ -415,8 +429,14 @@ export class Agent {
     return { description, dataPath: boundedDescription(dataPath) }
   }
 
+  /** Runs beside the description, so that a slow plugin delays neither the agent's start nor other changes. */
+  async #findPlugins(): Promise<void> {
+    if (await this.#csi.refresh()) this.redescribe()
+  }
+
   #describeLater(session: SessionClient): void {
     this.#cancelDescribe = this.#env.after(describeEveryMs, () => {
+      void this.#findPlugins()
       void this.#describeTo(session).finally(() => {
         if (this.#stopped === undefined) this.#describeLater(session)
       })

@@ -33,7 +33,7 @@ export const doctorPath = '/skep/v1/doctor'
  * Gives managers restricted access to this node's engine, one request per stream. Managers may only inspect the
  * containers of this node's tasks and interact with their processes, so a compromised manager gains nothing beyond what
  * assigning tasks already allows. They may also read the doctor's findings and the node's usage, list and move volumes,
- * and copy images that have Skep's tag.
+ * copy images that have Skep's tag, and call CSI plugins.
  */
 export class EngineProxy {
   readonly #env: Env

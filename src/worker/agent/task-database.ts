@@ -16,7 +16,7 @@ export interface StoredTask {
 }
 
 interface Row {
-  readonly task: Omit<AssignedTask, 'status' | 'registryAuth'>
+  readonly task: Omit<AssignedTask, 'status' | 'registryAuth' | 'clusterVolumes'>
   readonly lacksRegistryAuth: boolean
 }
 
@@ -72,7 +72,7 @@ export class TaskDatabase implements TaskStorage {
   }
 
   putTasks(tasks: readonly AssignedTask[]): Promise<void> {
-    const ops = tasks.map(({ status, registryAuth, ...task }): SqlOp => {
+    const ops = tasks.map(({ status, registryAuth, clusterVolumes: _volumes, ...task }): SqlOp => {
       const row: Row = { task, lacksRegistryAuth: registryAuth !== undefined }
       return {
         sql: `INSERT INTO tasks (id, data, status, assigned) VALUES (?, ?, ?, 1)

@@ -22,7 +22,10 @@ export interface TaskManagerHost {
   controller(task: AssignedTask): Controller
   /** Stores and reports the status. A transient one is normally replaced by the next one soon. */
   onStatus(taskId: string, status: TaskStatus, isTransient: boolean): void
-  /** Resolves when the task's dependencies are available to `prepare` and `start`. Rejects if the signal aborts. */
+  /**
+   * Resolves when the task's dependencies are available to `prepare` and `start`. Rejects if the signal aborts.
+   * @throws {TaskError} a temporary one if a cluster volume cannot be mounted.
+   */
   whenReady(task: AssignedTask, signal: AbortSignal): Promise<void>
 }
 
@@ -101,7 +104,9 @@ export class TaskManager {
     this.#isUpdated = true
     // Always aborts a `wait` step, which can safely restart. Other steps continue if they are still the next step.
     const isWaiting = this.#step.kind === 'act' && this.#step.action === 'wait'
-    if (isWaiting || !isSameStep(this.#step, this.#nextStep()))
+    const waitedForVolumes =
+      this.#status.state < TaskState.Running && !isDeepStrictEqual(known.clusterVolumes, task.clusterVolumes)
+    if (isWaiting || waitedForVolumes || !isSameStep(this.#step, this.#nextStep()))
       this.#abort.abort(new Error('the task is to do something else'))
     this.#wake()
   }

@@ -4,14 +4,16 @@ import { backoffMs } from '../../env/backoff.js'
 import { sleep, type Env } from '../../env/env.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { abortable } from '../../env/abortable.js'
+import type { NodeCsi } from '../csi/node-csi.js'
 import type { AssignedTask, Controller, Dependencies, Executor } from '../executor/interface.js'
-import { errorText } from '../../model/errors.js'
+import { errorText, SwarmError } from '../../model/errors.js'
 import { hasDataMounts, userOf } from '../../model/local-volumes.js'
 import type { TaskStatus } from '../../model/objects.js'
 import { TaskState } from '../../model/task-state.js'
 import type { AssignmentsMessage } from '../../wire/index.js'
 import { DependencyStore } from './dependency-store.js'
 import type { TaskStorage } from './task-database.js'
+import { attachedVolumesOf, mountVolumes, usesVolume } from './task-volumes.js'
 import { TaskManager, type TaskManagerHost } from './task-manager.js'
 
 /** Delay before a failed container removal is retried. It doubles each time, up to the limit. */
@@ -35,10 +37,11 @@ export class Worker implements TaskManagerHost {
   readonly #nodeId: string
   readonly #executor: Executor
   readonly #db: TaskStorage
+  readonly #csi: NodeCsi
   readonly #listener: WorkerListener
   readonly #dependencies: DependencyStore
   readonly #managers = new Map<string, TaskManager>()
-  readonly #removals = new Map<string, { readonly user: string; readonly done: Promise<void> }>()
+  readonly #removals = new Map<string, { readonly task: AssignedTask; readonly done: Promise<void> }>()
   readonly #closing = new AbortController()
   /** IDs of tasks restored from disk that must wait until the managers resend their registry credentials. */
   readonly #lackRegistryAuth = new Set<string>()
@@ -55,6 +58,7 @@ export class Worker implements TaskManagerHost {
       readonly node: Dependencies['node']
       readonly executor: Executor
       readonly db: TaskStorage
+      readonly csi: NodeCsi
       readonly listener: WorkerListener
     },
   ) {
@@ -64,6 +68,7 @@ export class Worker implements TaskManagerHost {
     this.#nodeId = parts.node.id
     this.#executor = parts.executor
     this.#db = parts.db
+    this.#csi = parts.csi
     this.#listener = parts.listener
     this.#dependencies = new DependencyStore(parts.node)
     this.#synced = new Promise((resolve) => (this.#onSynced = resolve))
@@ -128,6 +133,7 @@ export class Worker implements TaskManagerHost {
     this.#closing.abort(new Error('the node leaves'))
     await Promise.allSettled(Array.from(this.#removals.values(), ({ done }) => done))
     await abortable(signal, this.#removeLeftovers()).catch(() => undefined)
+    await this.#csi.unmountAll(signal)
     // A node must be able to leave even if its disk is full. Leaving deletes the whole database.
     await this.#db.clear().catch((error: unknown) => {
       this.#env.log.warn({ err: errorText(error) }, 'could not delete the task records')
@@ -135,7 +141,25 @@ export class Worker implements TaskManagerHost {
   }
 
   controller(task: AssignedTask): Controller {
-    return this.#executor.controller(task, this.#dependencies.of(task))
+    const volumePath = (volumeId: string) => this.#csi.hostPath(volumeId)
+    return this.#executor.controller(task, { ...this.#dependencies.of(task), volumePath })
+  }
+
+  /**
+   * Makes sure that no container of this node uses a cluster volume. The managers cannot know that, because they also
+   * end tasks without the node, for example after a long partition.
+   * @throws {SwarmError} Unavailable while a task may still use the volume.
+   */
+  async requireUnused(volumeId: string, signal: AbortSignal): Promise<void> {
+    await this.#sets.idle()
+    const users = [...this.#managers.values()].filter(({ task }) => usesVolume(task, volumeId))
+    const active =
+      users.find(({ status }) => status.state <= TaskState.Running) ??
+      [...this.#removals.values()].find(({ task }) => usesVolume(task, volumeId))
+    if (active !== undefined)
+      throw new SwarmError('Unavailable', `task ${active.task.id} has not stopped yet`)
+    // A task can fail while its container runs.
+    for (const user of users) await user.resolve()?.shutdown(signal)
   }
 
   onStatus(taskId: string, status: TaskStatus, isTransient: boolean): void {
@@ -155,10 +179,11 @@ export class Worker implements TaskManagerHost {
   async whenReady(task: AssignedTask, signal: AbortSignal): Promise<void> {
     if (this.#lackRegistryAuth.has(task.id) || !this.#dependencies.has(task))
       await abortable(signal, this.#synced)
+    if (task.volumes !== undefined) await mountVolumes(this.#csi, task, signal)
     // Waits until the task's predecessors are removed: after a long partition, one may still write to the same volume.
     if (!hasDataMounts(task)) return
     await this.#sets.idle()
-    const predecessors = [...this.#removals.values()].filter(({ user }) => user === userOf(task))
+    const predecessors = [...this.#removals.values()].filter((other) => userOf(other.task) === userOf(task))
     await abortable(signal, Promise.all(predecessors.map(({ done }) => done)))
   }
 
@@ -196,6 +221,7 @@ export class Worker implements TaskManagerHost {
   /** Stores tasks before starting them, because after a restart the agent removes containers of unknown tasks. */
   async #assign(tasks: readonly AssignedTask[]): Promise<void> {
     await this.#db.putTasks(tasks)
+    this.#csi.note(tasks.flatMap(attachedVolumesOf))
     for (const task of tasks) {
       const manager = this.#managers.get(task.id)
       if (manager === undefined) {
@@ -227,7 +253,7 @@ export class Worker implements TaskManagerHost {
 
   #remove(taskId: string, manager: TaskManager): void {
     const done = this.#removeUntilDone(taskId, manager).finally(() => this.#removals.delete(taskId))
-    this.#removals.set(taskId, { user: userOf(manager.task), done })
+    this.#removals.set(taskId, { task: manager.task, done })
   }
 
   async #removeUntilDone(taskId: string, manager: TaskManager): Promise<void> {

@@ -44,7 +44,8 @@ export function containerConfig(
   network: NetworkPlan = {},
 ): ContainerCreateBody {
   const written = containerSpecOf(task)
-  const spec = asTaskError(() => expandContainerSpec(written, templateContext(task, dependencies)))
+  const expanded = asTaskError(() => expandContainerSpec(written, templateContext(task, dependencies)))
+  const spec = withClusterVolumes(expanded, task, dependencies)
   const ports = hostPorts(task)
   const hasCommand = (spec.Command ?? []).length > 0
   const host = hostConfig(task, spec, ports, files)
@@ -72,6 +73,23 @@ export function containerConfig(
     },
     ...(NetworkingConfig !== undefined && { NetworkingConfig }),
   }
+}
+
+/** Turns mounts of cluster volumes into bind mounts. The task's `volumes` are in the order of these mounts. */
+function withClusterVolumes(
+  spec: ContainerSpec,
+  { volumes }: AssignedTask,
+  dependencies: Dependencies,
+): ContainerSpec {
+  if (volumes === undefined) return spec
+  const ids = volumes.map(({ id }) => id)
+  const Mounts = (spec.Mounts ?? []).map((mount) => {
+    if (mount.Type !== 'cluster') return mount
+    const Source = dependencies.volumePath?.(ids.shift() ?? '')
+    if (Source === undefined) throw new TaskError(`cluster volume ${mount.Source} is not mounted`)
+    return { Type: 'bind', Source, Target: mount.Target ?? '', ReadOnly: mount.ReadOnly ?? false }
+  })
+  return { ...spec, Mounts }
 }
 
 /** `['']` clears the entrypoint, but also the image's command. `[]` clears only the entrypoint. */

@@ -63,6 +63,8 @@ export interface Dependencies {
   config(
     id: string,
   ): { readonly name: string; readonly data: Buffer; readonly templating?: string } | undefined
+  /** Returns where a cluster volume of the task is mounted on the host. */
+  volumePath?(volumeId: string): string | undefined
   readonly node: {
     readonly id: string
     readonly hostname: string

@@ -75,7 +75,7 @@ test('cluster volumes are listed beside those of the engine', async (t) => {
 
 test('an update must name the version that it is based on', async (t) => {
   const { call, store } = setUp(t)
-  await call('POST', '/volumes/create', { Name: 'shared', ClusterVolumeSpec: spec })
+  await call('POST', '/volumes/create', { Name: 'shared', Driver: 'csi', ClusterVolumeSpec: spec })
   const [volume] = store.view.volumes.list()
   const drain = { Spec: { Availability: 'drain' } }
   const bad = await call('PUT', '/volumes/shared?version=x', drain)
@@ -92,7 +92,7 @@ test('an update must name the version that it is based on', async (t) => {
 
 test('force removes a cluster volume, although the engine has no volume of that name', async (t) => {
   const { call, store } = setUp(t)
-  await call('POST', '/volumes/create', { Name: 'shared', ClusterVolumeSpec: spec })
+  await call('POST', '/volumes/create', { Name: 'shared', Driver: 'csi', ClusterVolumeSpec: spec })
   assert.equal((await call('DELETE', '/volumes/shared?force=1')).status, 204)
   assert.equal(store.view.volumes.size, 0)
 })

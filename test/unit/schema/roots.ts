@@ -13,6 +13,7 @@ import type { MemberContext } from '../../../src/raft/index.js'
 import type { Frame } from '../../../src/raft/transport/frames.js'
 import type { Action } from '../../../src/store/action.js'
 import type { ArchiveRecord } from '../../../src/worker/transfer/archive/format.js'
+import type { csiCalls } from '../../../src/wire/transfer/csi-calls.js'
 import type { imageCalls } from '../../../src/wire/transfer/image-calls.js'
 import type { usageCall } from '../../../src/wire/transfer/usage-call.js'
 import type { volumeCalls } from '../../../src/wire/transfer/volume-calls.js'
@@ -49,6 +50,7 @@ export interface Roots {
     volumes: { calls: NodeCalls<typeof volumeCalls>; archive: ArchiveRecord }
     images: NodeCalls<typeof imageCalls>
     usage: NodeCalls<{ read: typeof usageCall }>
+    csi: NodeCalls<typeof csiCalls>
     forwarded: ForwardedWrite
     writes: Calls<Control>
   }

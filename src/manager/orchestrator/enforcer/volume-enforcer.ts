@@ -1,3 +1,4 @@
+import { released } from '../../../model/cluster-volumes.js'
 import type { Task, Volume, VolumePublishStatus } from '../../../model/objects.js'
 import { TaskState } from '../../../model/task-state.js'
 import type { Loop, LoopFactory } from '../../../store/loop.js'
@@ -9,8 +10,8 @@ import { Work } from '../../../store/work.js'
 import { stopTask } from './stop.js'
 
 /**
- * Stops tasks that use a draining cluster volume, and unpublishes volumes from nodes that no longer use them. A
- * published volume waits for its CSI plugin to unpublish it; a pending publication is simply dropped.
+ * Stops tasks that use a draining cluster volume, and marks volumes for release from nodes that no longer use
+ * them. `manager/csi` then calls the plugin.
  * Behaviour: moby/swarmkit manager/orchestrator/volumeenforcer, manager/scheduler/scheduler.go.
  */
 class VolumeEnforcer implements Loop {
@@ -80,14 +81,8 @@ export function stillDesired(
   tasks: readonly Task[],
 ): readonly VolumePublishStatus[] | undefined {
   const users = new Set(tasks.filter((task) => !isDead(task)).map(({ nodeId }) => nodeId))
-  const desired = publishStatus.flatMap((status): readonly VolumePublishStatus[] => {
-    if (users.has(status.nodeId)) return [status]
-    if (status.state === 'pending-publish') return []
-    return [status.state === 'published' ? { ...status, state: 'pending-node-unpublish' } : status]
-  })
-  const isSame =
-    desired.length === publishStatus.length && desired.every((one, at) => one === publishStatus[at])
-  return isSame ? undefined : desired
+  const desired = publishStatus.map((status) => (users.has(status.nodeId) ? status : released(status)))
+  return desired.every((one, at) => one === publishStatus[at]) ? undefined : desired
 }
 
 export const volumeEnforcer: LoopFactory = (_env, store) => new VolumeEnforcer(store)

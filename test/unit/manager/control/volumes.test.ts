@@ -8,7 +8,7 @@ test('13.10 an invalid volume is refused', async () => {
   const f = new Fixture()
   const refused = (ClusterVolumeSpec: object, description: string, Name = 'v') =>
     assertRpcFails(
-      f.control.createVolume({ options: { Name, ClusterVolumeSpec } }),
+      f.control.createVolume({ options: { Name, Driver: 'csi', ClusterVolumeSpec } }),
       'InvalidArgument',
       description,
     )
@@ -22,15 +22,15 @@ test('13.10 an invalid volume is refused', async () => {
     { Key: 'k', Secret: 'a' },
     { Key: 'l', Secret: 'b' },
   ]
-  const withSecrets = { Name: 'v', ClusterVolumeSpec: { ...block, Secrets } }
+  const withSecrets = { Name: 'v', Driver: 'csi', ClusterVolumeSpec: { ...block, Secrets } }
   await assertRpcFails(
     f.control.createVolume({ options: withSecrets }),
     'NotFound',
     'secrets not found: [a b]',
   )
-  await f.control.createVolume({ options: { Name: 'Data', ClusterVolumeSpec: block } })
+  await f.control.createVolume({ options: { Name: 'Data', Driver: 'csi', ClusterVolumeSpec: block } })
   await assertRpcFails(
-    f.control.createVolume({ options: { Name: 'data', ClusterVolumeSpec: block } }),
+    f.control.createVolume({ options: { Name: 'data', Driver: 'csi', ClusterVolumeSpec: block } }),
     'AlreadyExists',
     'name conflicts with an existing object: volume data already exists',
   )
@@ -58,7 +58,9 @@ test('13.10 missing fields get defaults', async () => {
 
 test('13.11 only the availability can change, and only from the current version', async () => {
   const f = new Fixture()
-  const { id } = await f.control.createVolume({ options: { Name: 'v', ClusterVolumeSpec: block } })
+  const { id } = await f.control.createVolume({
+    options: { Name: 'v', Driver: 'csi', ClusterVolumeSpec: block },
+  })
   const { version } = f.get('volumes', id)
   const update = (availability?: string, from = version) =>
     f.control.updateVolume({ id: 'v', version: from, ...(availability !== undefined && { availability }) })
@@ -77,7 +79,7 @@ test('13.11 only the availability can change, and only from the current version'
 test('13.11 a volume is removed when no node uses it; a created one waits for its plugin', async () => {
   const f = new Fixture()
   const make = async (Name: string) =>
-    (await f.control.createVolume({ options: { Name, ClusterVolumeSpec: block } })).id
+    (await f.control.createVolume({ options: { Name, Driver: 'csi', ClusterVolumeSpec: block } })).id
   const [fresh, made, used] = [await make('fresh'), await make('made'), await make('used')]
   const info = { capacityBytes: 0, volumeContext: {}, volumeId: 'x', accessibleTopology: [] }
   const publishStatus = [{ nodeId: 'n', state: 'published', publishContext: {} }] as const
@@ -95,4 +97,38 @@ test('13.11 a volume is removed when no node uses it; a created one waits for it
   assert.equal(f.store.view.volumes.get(used), undefined)
   await assertFails(f.control.removeVolume({ id: 'gone', force: false }), 'NotFound', 'volume gone not found')
   await f.control.removeVolume({ id: 'gone', force: true })
+})
+
+test('a bad value is refused with an example, and changes nothing', async () => {
+  const f = new Fixture()
+  const refused = (change: object, text: string, Driver = 'csi') =>
+    assertFails(
+      f.control.createVolume({ options: { Name: 'v', Driver, ClusterVolumeSpec: { ...block, ...change } } }),
+      'InvalidArgument',
+      text,
+    )
+  const mode = (fields: object) => ({ AccessMode: { ...block.AccessMode, ...fields } })
+  await refused(mode({ Scope: 'all' }), 'invalid scope "all": must be single or multi')
+  await refused(mode({ Sharing: 'one' }), 'invalid sharing "one": must be none, readonly, onewriter or all')
+  await refused({ Availability: 'off' }, 'invalid availability "off": must be active, pause or drain')
+  await refused(
+    { CapacityRange: { RequiredBytes: 2, LimitBytes: 1 } },
+    'invalid capacity of 2 to 1 bytes: use a range such as --required-bytes 1G --limit-bytes 2G',
+  )
+  await refused({}, 'a cluster volume needs a CSI plugin as its driver, such as --driver ceph', 'local')
+  assert.equal(f.store.view.volumes.size, 0)
+})
+
+test('a secret cannot be removed while a cluster volume needs it', async () => {
+  const f = new Fixture()
+  const { id } = await f.control.createSecret({ spec: { Name: 's', Data: 'YQ==' } })
+  const ClusterVolumeSpec = { ...block, Secrets: [{ Key: 'k', Secret: id }] }
+  await f.control.createVolume({ options: { Name: 'v', Driver: 'csi', ClusterVolumeSpec } })
+  await assertRpcFails(
+    f.control.removeSecret({ id }),
+    'InvalidArgument',
+    "secret 's' is in use by the cluster volume v",
+  )
+  await f.control.removeVolume({ id: 'v', force: false })
+  await f.control.removeSecret({ id })
 })

@@ -52,6 +52,7 @@ test('9.17 a volume is unpublished from a node when no task uses it there', () =
   assert.deepEqual(stillDesired(volume, tasks), [
     status('n1', 'published'),
     { ...status('n2', 'published'), state: 'pending-node-unpublish' },
+    { ...status('n3', 'pending-publish'), state: 'pending-controller-unpublish' },
   ])
   const settled = { ...volume, publishStatus: stillDesired(volume, tasks) ?? [] }
   assert.equal(stillDesired(settled, tasks), undefined)
@@ -87,7 +88,7 @@ test('8.10, 9.17 the loop stops the tasks with a lasting reason, and frees the v
     (tx) => void tx.update('tasks', 'a', { status: { ...running, state: TaskState.Shutdown } }),
   )
   await run()
-  assert.deepEqual(store.view.volumes.get('v')?.publishStatus, [])
+  assert.deepEqual(store.view.volumes.get('v')?.publishStatus?.[0]?.state, 'pending-controller-unpublish')
   await runner.stop()
 })
 

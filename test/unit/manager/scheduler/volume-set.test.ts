@@ -6,10 +6,13 @@ import { ClusterFacts } from '../../../../src/manager/scheduler/cluster-facts.js
 import { Planner } from '../../../../src/manager/scheduler/planner.js'
 import { VolumeSet } from '../../../../src/manager/scheduler/volume-set.js'
 import { emptyTables } from '../../../../src/store/schema.js'
-import { aNode, aTask } from '../../../lib/builders.js'
+import { aNode as aPlainNode, aTask } from '../../../lib/builders.js'
 
 const running = { state: TaskState.Running, timestampMs: 0, message: 'started' }
 const made = { capacityBytes: 0, volumeContext: {}, volumeId: 'x', accessibleTopology: [] }
+
+const aNode = (fields: Parameters<typeof aPlainNode>[0]) =>
+  aPlainNode({ description: { CSIInfo: [{ PluginName: 'csi:latest' }] }, ...fields })
 
 function aVolume(id: string, spec: Partial<Volume['spec']> = {}, fields: Partial<Volume> = {}): Volume {
   return {
@@ -26,7 +29,7 @@ function aVolume(id: string, spec: Partial<Volume['spec']> = {}, fields: Partial
 function setOf(...volumes: Volume[]) {
   const tables = emptyTables()
   for (const volume of volumes) tables.volumes.set(volume.id, volume)
-  return { tables, set: new VolumeSet(tables.volumes) }
+  return { tables, set: new VolumeSet(tables) }
 }
 
 const mount = (source: string, readOnly = false) => ({ source, target: `/${source}`, readOnly })
@@ -43,7 +46,7 @@ test('9.16 a volume must be created, active and not marked for removal', () => {
   const { info: _info, ...unmade } = aVolume('unmade')
   const { set } = setOf(
     aVolume('ok'),
-    unmade,
+    { ...unmade, error: 'there is no CSI plugin csi' },
     aVolume('paused', { Availability: 'pause' }),
     aVolume('going', {}, { pendingDelete: true }),
   )
@@ -73,6 +76,34 @@ test('9.16 scope and sharing decide who may use a volume beside others', () => {
   assert.deepEqual(fitsBeside(shared('multi', 'onewriter'), false, false), [false, false])
   assert.deepEqual(fitsBeside(shared('multi', 'onewriter'), false, true), [true, true])
   assert.deepEqual(fitsBeside(shared('multi', 'onewriter'), true, false), [true, true])
+})
+
+test('9.16 a node needs the plugin of the volume', () => {
+  const { set } = setOf(aVolume('v'))
+  assert.deepEqual(set.explain([mount('v')], aPlainNode({ id: 'n' })), [
+    'cluster volume v needs the CSI plugin csi on the node',
+  ])
+})
+
+test('9.16 a second writer waits until the other node has released the volume, even if its tasks have ended', () => {
+  const why = (spec: Partial<Volume['spec']>, nodeId: string, readOnly = false) => {
+    const status = {
+      nodeId: 'a',
+      state: 'pending-node-unpublish',
+      publishContext: {},
+      error: 'busy',
+    } as const
+    return setOf(aVolume('v', spec, { publishStatus: [status] })).set.explain(
+      [mount('v', readOnly)],
+      aNode({ id: nodeId }),
+    )
+  }
+  for (const spec of [shared('single', 'all'), shared('multi', 'none'), shared('multi', 'onewriter')]) {
+    assert.deepEqual(why(spec, 'b'), ['cluster volume v is being released from a: busy'])
+    assert.deepEqual(why(spec, 'a'), [])
+  }
+  assert.deepEqual(why(shared('multi', 'onewriter'), 'b', true), [])
+  assert.deepEqual(why(shared('multi', 'all'), 'b'), [])
 })
 
 test('9.16 ended tasks use no volume', () => {
@@ -129,7 +160,7 @@ test('9.16 tasks get volumes with their node, and wait with a reason until one i
   const [why] = planner.step(0)
   assert.equal(
     why?.kind === 'explain' && why.reason,
-    'no suitable node (cannot fulfill requested CSI volume mounts on 2 nodes)',
+    'no suitable node (cannot fulfill requested CSI volume mounts on 2 nodes): there is no cluster volume v',
   )
   tables.volumes.set('v', volume)
   planner.noteChange({ table: 'volumes', id: 'v', before: undefined, after: volume })

@@ -7,9 +7,11 @@ import { TaskDatabase } from '../../../../src/worker/agent/task-database.js'
 import type { AssignedTask } from '../../../../src/worker/executor/interface.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { aTask } from '../../../lib/builders.js'
+import { csiVolume } from '../../../lib/fake-csi-plugin.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
 
 const status = { state: TaskState.Assigned, timestampMs: 1, message: 'assigned' }
+const clusterVolumes = { attached: [{ ...csiVolume, secrets: { token: 'hush-hush' }, publishContext: {} }] }
 const task = (id: string, fields: Partial<AssignedTask> = {}): AssignedTask => ({
   ...aTask({ id, nodeId: 'n1', status }),
   networks: [],
@@ -27,7 +29,12 @@ test('tasks, statuses and pending removals survive a restart; credentials do not
     state: TaskState.Running,
     container: { containerId: 'c', pid: 1, exitCode: 0 },
   }
-  await db.putTasks([task('b', { registryAuth: 'hush-hush' }), task('a'), task('c'), task('d')])
+  await db.putTasks([
+    task('b', { registryAuth: 'hush-hush', clusterVolumes }),
+    task('a'),
+    task('c'),
+    task('d'),
+  ])
   await db.putStatus('a', running)
   await db.putStatus('nobody', running)
   await db.putTasks([task('a', { desiredState: TaskState.Shutdown })])

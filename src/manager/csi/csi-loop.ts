@@ -1,0 +1,142 @@
+import { withAnySignal } from '../../env/any-signal.js'
+import { backoffMs } from '../../env/backoff.js'
+import { withDeadline } from '../../env/deadline.js'
+import type { Env } from '../../env/env.js'
+import { hasFeature } from '../../model/cluster-version.js'
+import { errorText, SwarmError } from '../../model/errors.js'
+import type { Volume } from '../../model/objects.js'
+import { publishStatusOn } from '../../store/cluster-volumes.js'
+import type { Loop, LoopFactory } from '../../store/loop.js'
+import type { Commit, Store, View } from '../../store/store.js'
+import { recordFailure, runStep, type CsiAccess, type RecordOutcome } from './run-step.js'
+import { stepKey, stepsOf, type CsiStep } from './steps.js'
+
+/** Source: moby/swarmkit manager/csi/manager.go. */
+const callTimeoutMs = 15_000
+/** A former leader may still have a call in flight. A new one waits until that call has ended, plus a margin. */
+const takeOverMs = callTimeoutMs + 5000
+const retryBackoff = { firstMs: 1000, maxMs: 30_000 }
+
+/** The state of a volume that has steps to do. Times are monotonic. */
+interface Progress {
+  isRunning: boolean
+  readonly notBeforeMs: number
+  /** The steps that have failed, by `stepKey`. Each has its own backoff, so that one node cannot block the others. */
+  readonly retries: Map<string, { readonly failures: number; readonly atMs: number }>
+}
+
+/** Creates, attaches, releases and deletes cluster volumes, with one call at a time for each volume. See DESIGN.md. */
+class CsiLoop implements Loop {
+  readonly name = 'cluster volumes'
+  hasWork = false
+  readonly #env: Env
+  readonly #store: Store
+  readonly #wake: () => void
+  readonly #access: CsiAccess
+  /** By volume ID. */
+  readonly #pending = new Map<string, Progress>()
+  #cancelTimer: () => void = () => undefined
+
+  constructor(env: Env, store: Store, wake: () => void, access: CsiAccess) {
+    this.#env = env
+    this.#store = store
+    this.#wake = wake
+    this.#access = access
+  }
+
+  start(view: View): void {
+    for (const volume of view.volumes.list())
+      if (stepsOf(volume).length > 0) this.#note(volume.id, this.#env.monotonicMs() + takeOverMs)
+  }
+
+  onCommit({ changes }: Commit): void {
+    for (const { table, id } of changes) {
+      if (table === 'volumes') this.#note(id, 0)
+      // The cluster version may have risen.
+      if (table === 'clusters') this.hasWork ||= this.#pending.size > 0
+    }
+  }
+
+  tick(signal: AbortSignal): Promise<void> {
+    this.hasWork = false
+    this.#cancelTimer()
+    if (!hasFeature(this.#store.view, 'clusterVolumes')) return Promise.resolve()
+    let nextMs = Infinity
+    for (const [id, progress] of this.#pending)
+      if (!progress.isRunning) nextMs = Math.min(nextMs, this.#startDue(id, progress, signal))
+    if (nextMs < Infinity) this.#cancelTimer = this.#env.after(nextMs - this.#env.monotonicMs(), this.#wake)
+    return Promise.resolve()
+  }
+
+  stop(): void {
+    this.#cancelTimer()
+  }
+
+  #note(id: string, notBeforeMs: number): void {
+    this.hasWork = true
+    if (!this.#pending.has(id)) this.#pending.set(id, { isRunning: false, notBeforeMs, retries: new Map() })
+  }
+
+  /** Starts the volume's next step if it is due. @returns when to try again, or Infinity if no timer is needed. */
+  #startDue(id: string, progress: Progress, signal: AbortSignal): number {
+    const volume = this.#store.view.volumes.get(id)
+    const dueMs = (step: CsiStep) => progress.retries.get(stepKey(step))?.atMs ?? progress.notBeforeMs
+    const [step] = volume === undefined ? [] : stepsOf(volume).toSorted((a, b) => dueMs(a) - dueMs(b))
+    if (volume === undefined || step === undefined) this.#pending.delete(id)
+    else if (dueMs(step) > this.#env.monotonicMs()) return dueMs(step)
+    else void this.#run(volume, step, progress, signal)
+    return Infinity
+  }
+
+  async #run(volume: Volume, step: CsiStep, progress: Progress, signal: AbortSignal): Promise<void> {
+    const [env, key] = [this.#env, stepKey(step)]
+    const fields = { volume: volume.spec.Name, step: step.call, node: step.status?.nodeId }
+    progress.isRunning = true
+    try {
+      await this.#record(volume, step, await this.#call(volume, step, signal), signal)
+      progress.retries.delete(key)
+      env.log.info(fields, 'cluster volume: step is done')
+    } catch (error) {
+      if (signal.aborted) return
+      const failures = (progress.retries.get(key)?.failures ?? 0) + 1
+      progress.retries.set(key, { failures, atMs: env.monotonicMs() + backoffMs(retryBackoff, failures) })
+      env.log.warn({ ...fields, err: errorText(error) }, 'cluster volume: step failed; retrying later')
+      // A failed write is ignored, because it means lost leadership and the next leader repeats the step.
+      await Promise.allSettled([this.#record(volume, step, recordFailure(step, errorText(error)), signal)])
+    } finally {
+      progress.isRunning = false
+      this.#wake()
+    }
+  }
+
+  #call(volume: Volume, step: CsiStep, signal: AbortSignal): Promise<RecordOutcome> {
+    const run = (until: AbortSignal) => runStep(this.#access, this.#store.view, volume, step, until)
+    return withDeadline(this.#env, callTimeoutMs, (deadline) =>
+      withAnySignal([signal, deadline], run).catch((error: unknown) => {
+        const late = `plugin ${volume.spec.Driver.Name} did not ${step.call} it in ${callTimeoutMs / 1000} s`
+        throw deadline.aborted ? new SwarmError('DeadlineExceeded', late) : error
+      }),
+    )
+  }
+
+  /**
+   * Writes an outcome, unless the node's status has been replaced meanwhile. An equal status is not enough: a task may
+   * have mounted the volume again and ended since the call.
+   */
+  async #record(
+    volume: Volume,
+    { status }: CsiStep,
+    write: RecordOutcome,
+    signal: AbortSignal,
+  ): Promise<void> {
+    signal.throwIfAborted()
+    await this.#store.update((tx) => {
+      const current = tx.volumes.get(volume.id)
+      if (current !== undefined && publishStatusOn(current, status?.nodeId) === status) write(tx, current)
+    })
+  }
+}
+
+export function csiLoop(access: CsiAccess): LoopFactory {
+  return (env, store, wake) => new CsiLoop(env, store, wake, access)
+}

@@ -1,0 +1,76 @@
+import type { Duplex } from 'node:stream'
+import type { Volume, VolumePublishStatus } from '../../model/objects.js'
+import { csiVolumeOf, setPublishStatus } from '../../store/cluster-volumes.js'
+import { hostnameOf } from '../../store/local-images.js'
+import type { Tx, View } from '../../store/store.js'
+import { invoke, type Callee } from '../../wire/transfer/calls.js'
+import { csiCalls } from '../../wire/transfer/csi-calls.js'
+import type { CsiStep } from './steps.js'
+
+export interface CsiAccess {
+  /** The leader's own node. As in Docker, its plugin is the controller. */
+  readonly ownNodeId: string
+  readonly openTunnel: (nodeId: string, purpose: string) => Promise<Duplex>
+}
+
+/** Writes the outcome of a step. @param current the volume as it is in `tx`. */
+export type RecordOutcome = (tx: Tx, current: Volume) => void
+
+/**
+ * Makes the call of a step.
+ * @throws {SwarmError} with the node's name and the plugin's error, or if the node cannot be reached.
+ */
+export async function runStep(
+  { ownNodeId, openTunnel }: CsiAccess,
+  view: View,
+  stored: Volume,
+  { call, status }: CsiStep,
+  signal: AbortSignal,
+): Promise<RecordOutcome> {
+  const calleeOf = (nodeId: string): Callee => {
+    const node = view.nodes.get(nodeId)
+    return { name: node === undefined ? nodeId : hostnameOf(node), openTunnel: () => openTunnel(nodeId, '') }
+  }
+  const peer = calleeOf(ownNodeId)
+  const volume = csiVolumeOf(view, stored)
+  const onNode = { volume, pluginNodeId: status?.pluginNodeId ?? '' }
+  switch (call) {
+    case 'create': {
+      const info = await invoke({ peer, call: csiCalls.create, args: volume }, signal)
+      return (tx, { id }) => tx.update('volumes', id, { info, error: undefined })
+    }
+    case 'delete':
+      await invoke({ peer, call: csiCalls.delete, args: volume }, signal)
+      return (tx, { id }) => tx.remove('volumes', id)
+    case 'attach': {
+      const publishContext = await invoke({ peer, call: csiCalls.attach, args: onNode }, signal)
+      return advance(status, { state: 'published', publishContext })
+    }
+    case 'unmount':
+      // A silent node keeps the volume, because it may still write. Only a user can end that, by removing the node.
+      if (view.nodes.get(status.nodeId) !== undefined)
+        await invoke({ peer: calleeOf(status.nodeId), call: csiCalls.unmount, args: volume }, signal)
+      return advance(status, { state: 'pending-controller-unpublish' })
+    case 'detach':
+      await invoke({ peer, call: csiCalls.detach, args: onNode }, signal)
+      return (tx, current) => setPublishStatus(tx, current, status.nodeId)
+    default:
+      return call satisfies never
+  }
+}
+
+function advance(
+  { error: _error, ...status }: VolumePublishStatus,
+  change: Partial<VolumePublishStatus>,
+): RecordOutcome {
+  return (tx, current) => setPublishStatus(tx, current, status.nodeId, { ...status, ...change })
+}
+
+/** Keeps the error of a step where tasks and `docker volume inspect` show it. Writes nothing if it is already there. */
+export function recordFailure({ status }: CsiStep, error: string): RecordOutcome {
+  return (tx, current) => {
+    if ((status ?? current).error === error) return
+    if (status === undefined) tx.update('volumes', current.id, { error })
+    else setPublishStatus(tx, current, status.nodeId, { ...status, error })
+  }
+}

@@ -1,0 +1,28 @@
+import type { Volume, VolumePublishStatus } from '../../model/objects.js'
+
+/** One call of the leader that brings a cluster volume closer to its desired state. */
+export type CsiStep =
+  | { readonly call: 'create' | 'delete'; readonly status?: undefined }
+  | { readonly call: 'attach' | 'unmount' | 'detach'; readonly status: VolumePublishStatus }
+
+const callByState = {
+  'pending-publish': 'attach',
+  published: undefined,
+  'pending-node-unpublish': 'unmount',
+  'pending-controller-unpublish': 'detach',
+} as const
+
+/** Returns the steps that a volume needs now, at most one for each node. They can run in any order. */
+export function stepsOf({ info, publishStatus = [], pendingDelete }: Volume): readonly CsiStep[] {
+  if (info === undefined) return [{ call: 'create' }]
+  if (pendingDelete === true && publishStatus.length === 0) return [{ call: 'delete' }]
+  return publishStatus.flatMap((status) => {
+    const call = callByState[status.state]
+    return call === undefined ? [] : { call, status }
+  })
+}
+
+/** Identifies a step among those of its volume. */
+export function stepKey({ call, status }: CsiStep): string {
+  return `${call} ${status?.nodeId ?? ''}`
+}

@@ -1,0 +1,20 @@
+import type { AssignedTask } from '../../model/assigned-task.js'
+import type { AttachedVolume } from '../../model/cluster-volumes.js'
+import type { Task } from '../../model/objects.js'
+import { TaskState } from '../../model/task-state.js'
+import { csiVolumeOf, publishStatusOn } from '../../store/cluster-volumes.js'
+import type { View } from '../../store/store.js'
+
+/** Returns `AssignedTask.clusterVolumes`. A task that has ended gets none, because they contain secrets. */
+export function volumeAssignment(view: View, task: Task): AssignedTask['clusterVolumes'] {
+  if (task.volumes === undefined || task.status.state > TaskState.Running) return undefined
+  const attached: AttachedVolume[] = []
+  for (const { id, source } of task.volumes) {
+    const volume = view.volumes.get(id)
+    if (volume === undefined) return { error: `cluster volume ${source} was removed by force` }
+    const { state, publishContext = {}, error } = publishStatusOn(volume, task.nodeId) ?? {}
+    if (error !== undefined) return { error: `cannot attach cluster volume ${volume.spec.Name}: ${error}` }
+    if (state === 'published') attached.push({ ...csiVolumeOf(view, volume), publishContext })
+  }
+  return attached.length === task.volumes.length ? { attached } : undefined
+}

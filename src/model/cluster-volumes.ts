@@ -1,0 +1,47 @@
+import type { Node, Volume, VolumePublishStatus } from './objects.js'
+
+/** A cluster volume, with everything that a node needs to call its CSI plugin. */
+export interface CsiVolume extends Pick<Volume, 'id' | 'spec' | 'info'> {
+  /** The contents of the volume's secrets, by the key that the plugin expects. Never store or log them. */
+  readonly secrets: Readonly<Record<string, string>>
+}
+
+/** A cluster volume that the plugin's controller has attached to a node, so that the node can mount it. */
+export interface AttachedVolume extends CsiVolume {
+  readonly publishContext: Readonly<Record<string, string>>
+}
+
+/** Whether the volume must never be attached to two nodes. */
+export function isExclusive({ spec }: Volume): boolean {
+  const { Scope, Sharing = 'none' } = spec.AccessMode ?? {}
+  return Scope !== 'multi' || Sharing === 'none'
+}
+
+/** Whether no task on the node needs the volume now, but the node may still have it. */
+export function isReleasing({ state }: VolumePublishStatus): boolean {
+  return state === 'pending-node-unpublish' || state === 'pending-controller-unpublish'
+}
+
+/** Returns the status after the node's last user has ended. A pending attach may have worked, so it is undone too. */
+export function released(status: VolumePublishStatus): VolumePublishStatus {
+  if (isReleasing(status)) return status
+  const { error: _, state, ...rest } = status
+  return { ...rest, state: state === 'published' ? 'pending-node-unpublish' : 'pending-controller-unpublish' }
+}
+
+/** Returns the status after a new task has been placed on the node. The volume is attached until a detach begins. */
+export function reclaimed(status: VolumePublishStatus): VolumePublishStatus {
+  if (!isReleasing(status)) return status
+  const { error: _, state, ...rest } = status
+  return { ...rest, state: state === 'pending-node-unpublish' ? 'published' : 'pending-publish' }
+}
+
+/** Whether a plugin's name, such as `ceph:latest`, is the volume's driver. Users may leave out `:latest`. */
+export function isPluginOf({ spec }: Pick<Volume, 'spec'>, name: string | undefined): boolean {
+  return name === spec.Driver.Name || name === `${spec.Driver.Name}:latest`
+}
+
+/** Returns what the volume's plugin reports about a node, or undefined if the node lacks the plugin. */
+export function pluginOn({ description }: Node, volume: Volume) {
+  return description?.CSIInfo?.find(({ PluginName }) => isPluginOf(volume, PluginName))
+}

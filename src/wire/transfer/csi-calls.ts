@@ -1,0 +1,40 @@
+import { Type } from 'typebox'
+import type { CsiVolume } from '../../model/cluster-volumes.js'
+import type { VolumeInfo } from '../../model/objects.js'
+import { Lines, WholeNumber } from '../bounds.js'
+import { defineCall } from './calls.js'
+
+/** Not validated, because the managers already have. */
+const volume = Type.Unsafe<CsiVolume>({ type: 'object' })
+const onNode = Type.Object({ volume, pluginNodeId: Type.String() })
+const Nothing = Type.Null()
+
+/** These values go into the Raft log, so they have limits. */
+const Text = Lines(16 * 1024)
+const Texts = Type.Unsafe<Record<string, string>>({
+  type: 'object',
+  additionalProperties: Text,
+  maxProperties: 256,
+})
+const VolumeInfoSchema = Type.Unsafe<VolumeInfo>(
+  Type.Object({
+    capacityBytes: WholeNumber,
+    volumeContext: Texts,
+    volumeId: Text,
+    accessibleTopology: Type.Array(Type.Object({ Segments: Texts })),
+  }),
+)
+
+/**
+ * Calls from the leader to a node's CSI plugin. Any of them can be repeated. `unmount` goes to the node that has the
+ * volume, and all others to the leader's own node.
+ */
+export const csiCalls = {
+  create: defineCall('create-cluster-volume', volume, VolumeInfoSchema),
+  delete: defineCall('delete-cluster-volume', volume, Nothing),
+  /** Returns the publish context. */
+  attach: defineCall('attach-cluster-volume', onNode, Texts),
+  detach: defineCall('detach-cluster-volume', onNode, Nothing),
+  /** Fails while a task of the node may still use the volume. */
+  unmount: defineCall('unmount-cluster-volume', volume, Nothing),
+}

@@ -1,0 +1,30 @@
+import { abortable } from '../../env/abortable.js'
+import type { AttachedVolume } from '../../model/cluster-volumes.js'
+import { errorText } from '../../model/errors.js'
+import type { NodeCsi } from '../csi/node-csi.js'
+import { TaskError, type AssignedTask } from '../executor/interface.js'
+
+export function usesVolume({ volumes = [] }: AssignedTask, volumeId: string): boolean {
+  return volumes.some(({ id }) => id === volumeId)
+}
+
+export function attachedVolumesOf({ clusterVolumes }: AssignedTask): readonly AttachedVolume[] {
+  return clusterVolumes !== undefined && 'attached' in clusterVolumes ? clusterVolumes.attached : []
+}
+
+/**
+ * Mounts a task's cluster volumes. If they are not attached yet, it waits until `signal` aborts: the task's manager
+ * starts the step again when they change.
+ * @throws {TaskError} a temporary one, with the plugin's error.
+ */
+export async function mountVolumes(csi: NodeCsi, task: AssignedTask, signal: AbortSignal): Promise<void> {
+  const { clusterVolumes } = task
+  if (clusterVolumes === undefined) return abortable(signal, new Promise(() => undefined))
+  if ('error' in clusterVolumes) throw new TaskError(clusterVolumes.error, { temporary: true })
+  for (const volume of clusterVolumes.attached) {
+    await csi.mount(volume, signal).catch((error: unknown) => {
+      const text = `cannot mount cluster volume ${volume.spec.Name}: ${errorText(error)}`
+      throw new TaskError(text, { temporary: true, cause: error })
+    })
+  }
+}

@@ -1,0 +1,182 @@
+import { isDeepStrictEqual } from 'node:util'
+import { abortable } from '../../env/abortable.js'
+import { withDeadline } from '../../env/deadline.js'
+import type { Env } from '../../env/env.js'
+import { SerialQueue } from '../../env/serial-queue.js'
+import { isPluginOf, type AttachedVolume, type CsiVolume } from '../../model/cluster-volumes.js'
+import { errorText, SwarmError } from '../../model/errors.js'
+import type { NodeDescription } from '../../model/spec/index.js'
+import { handle, type Handler } from '../../wire/transfer/calls.js'
+import { csiCalls } from '../../wire/transfer/csi-calls.js'
+import type { CsiPlugin, ListCsiPlugins } from './plugin.js'
+import { VolumeCalls } from './volume-calls.js'
+
+/** A first mount may format a large disk. */
+const mountTimeoutMs = 120_000
+const infoTimeoutMs = 10_000
+
+type PluginInfo = NonNullable<NodeDescription['CSIInfo']>[number]
+
+/** Resolves if no task of this node uses the volume, and rejects with the reason otherwise. */
+type RequireUnused = (volumeId: string, signal: AbortSignal) => Promise<void>
+
+/** This node's CSI plugins, and the cluster volumes that they mount. */
+export class NodeCsi {
+  readonly #env: Env
+  readonly #listPlugins: ListCsiPlugins
+  /** The volumes that may be mounted, by ID. */
+  readonly #volumes = new Map<string, CsiVolume>()
+  readonly #hostPaths = new Map<string, string>()
+  /** Keeps the mounts and unmounts of each volume in order. */
+  readonly #queues = new Map<string, SerialQueue>()
+  #infos: readonly PluginInfo[] = []
+
+  constructor(env: Env, listPlugins: ListCsiPlugins = () => Promise.resolve([])) {
+    this.#env = env
+    this.#listPlugins = listPlugins
+  }
+
+  /** The plugins that the last `refresh` found. */
+  get description(): Pick<NodeDescription, 'CSIInfo'> {
+    return this.#infos.length === 0 ? {} : { CSIInfo: this.#infos }
+  }
+
+  /** Looks for plugins. Never rejects. @returns whether `description` has changed. */
+  async refresh(): Promise<boolean> {
+    try {
+      const plugins = (await this.#listPlugins()).filter(({ roles }) => roles.includes('node'))
+      const infos = (await Promise.all(plugins.map((plugin) => this.#infoOf(plugin)))).flat()
+      const before = this.#infos
+      this.#infos = infos.toSorted((a, b) => (a.PluginName ?? '').localeCompare(b.PluginName ?? ''))
+      return !isDeepStrictEqual(before, this.#infos)
+    } catch (error) {
+      // The agent reports an engine that is down.
+      this.#env.log.debug({ err: errorText(error) }, 'cannot list the CSI plugins')
+      return false
+    }
+  }
+
+  /** Handles the calls of the leader. */
+  handlers(requireUnused: RequireUnused): readonly Handler[] {
+    const controller = (volume: CsiVolume, signal: AbortSignal) => this.#calls(volume, 'controller', signal)
+    const done = { result: null }
+    return [
+      handle(csiCalls.create, async (volume, { signal }) => ({
+        result: await (await controller(volume, signal)).create(),
+      })),
+      handle(csiCalls.delete, async (volume, { signal }) => {
+        await (await controller(volume, signal)).delete()
+        return done
+      }),
+      handle(csiCalls.attach, async ({ volume, pluginNodeId }, { signal }) => ({
+        result: await (await controller(volume, signal)).attach(pluginNodeId),
+      })),
+      handle(csiCalls.detach, async ({ volume, pluginNodeId }, { signal }) => {
+        await (await controller(volume, signal)).detach(pluginNodeId)
+        return done
+      }),
+      handle(csiCalls.unmount, async (volume, { signal }) => {
+        await this.#unmount(volume, requireUnused, signal)
+        return done
+      }),
+    ]
+  }
+
+  /** Mounts a volume on the host, unless it is mounted. @throws {SwarmError} with the plugin's error. */
+  mount(volume: AttachedVolume, signal: AbortSignal): Promise<void> {
+    return this.#inTurn(volume, signal, async (calls) => {
+      this.note([volume])
+      this.#hostPaths.set(volume.id, await calls.mount(volume.publishContext))
+    })
+  }
+
+  /** Returns where `mount` has put the volume. */
+  hostPath(volumeId: string): string | undefined {
+    return this.#hostPaths.get(volumeId)
+  }
+
+  /** Remembers volumes for `unmountAll`. An earlier process may have mounted them. */
+  note(volumes: readonly CsiVolume[]): void {
+    for (const volume of volumes) this.#volumes.set(volume.id, volume)
+  }
+
+  /** Unmounts all volumes when the node leaves, after its containers are gone. Only logs failures. */
+  async unmountAll(signal: AbortSignal): Promise<void> {
+    await Promise.all(
+      [...this.#volumes.values()].map((volume) =>
+        this.#unmount(volume, () => Promise.resolve(), signal).catch((error: unknown) => {
+          const fields = { volume: volume.spec.Name, err: errorText(error) }
+          this.#env.log.warn(fields, 'could not unmount a cluster volume')
+        }),
+      ),
+    )
+  }
+
+  #unmount(volume: CsiVolume, requireUnused: RequireUnused, signal: AbortSignal): Promise<void> {
+    return this.#inTurn(volume, signal, async (calls) => {
+      await requireUnused(volume.id, signal)
+      await calls.unmount()
+      this.#volumes.delete(volume.id)
+      this.#hostPaths.delete(volume.id)
+    })
+  }
+
+  /**
+   * Runs `work` after the volume's earlier work. Once it has begun, `signal` only ends the wait: a plugin may finish a
+   * cancelled mount after the unmount that follows it.
+   */
+  #inTurn(
+    volume: CsiVolume,
+    signal: AbortSignal,
+    work: (calls: VolumeCalls) => Promise<void>,
+  ): Promise<void> {
+    const queue = this.#queues.get(volume.id) ?? new SerialQueue()
+    this.#queues.set(volume.id, queue)
+    const done = queue.run(() =>
+      withDeadline(this.#env, mountTimeoutMs, async (deadline) => {
+        const calls = await this.#calls(volume, 'node', deadline)
+        signal.throwIfAborted()
+        await work(calls)
+      }),
+    )
+    return abortable(
+      signal,
+      done.finally(() => queue.isEmpty && this.#queues.delete(volume.id)),
+    )
+  }
+
+  async #calls(
+    volume: CsiVolume,
+    role: CsiPlugin['roles'][number],
+    signal: AbortSignal,
+  ): Promise<VolumeCalls> {
+    const plugins = await this.#listPlugins()
+    const plugin = plugins.find(({ name, roles }) => isPluginOf(volume, name) && roles.includes(role))
+    if (plugin !== undefined) return new VolumeCalls(plugin, volume, signal)
+    const where = role === 'node' ? 'this node' : 'every manager'
+    throw new SwarmError(
+      'FailedPrecondition',
+      `there is no CSI plugin ${volume.spec.Driver.Name}; install and enable it on ${where}`,
+    )
+  }
+
+  /** Returns nothing for a plugin that fails, so that the node gets no new tasks that need it. */
+  async #infoOf(plugin: CsiPlugin): Promise<readonly PluginInfo[]> {
+    try {
+      const { nodeId, maxVolumesPerNode, topology } = await withDeadline(this.#env, infoTimeoutMs, (signal) =>
+        plugin.call('Node/NodeGetInfo', {}, signal),
+      )
+      return [
+        {
+          PluginName: plugin.name,
+          NodeID: nodeId,
+          ...(maxVolumesPerNode > 0 && { MaxVolumesPerNode: maxVolumesPerNode }),
+          ...(topology !== null && { AccessibleTopology: topology }),
+        },
+      ]
+    } catch (error) {
+      this.#env.log.warn({ err: errorText(error) }, 'a CSI plugin does not work; retrying later')
+      return []
+    }
+  }
+}

@@ -1,0 +1,85 @@
+import assert from 'node:assert/strict'
+import { Readable } from 'node:stream'
+import { test } from 'node:test'
+import type { AssignedTask } from '../../../../src/model/assigned-task.js'
+import { TaskState } from '../../../../src/model/task-state.js'
+import { csiCalls } from '../../../../src/wire/transfer/csi-calls.js'
+import { csiVolume, FakeCsiPlugin } from '../../../lib/fake-csi-plugin.js'
+import { assignment, Fixture } from './fixture.js'
+
+const attached = { clusterVolumes: { attached: [{ ...csiVolume, publishContext: {} }] } }
+const mountCalls = ['NodeStageVolume', 'NodePublishVolume']
+const unmountCalls = ['NodeUnpublishVolume', 'NodeUnstageVolume']
+
+async function setUp() {
+  const plugin = new FakeCsiPlugin()
+  const f = new Fixture({ csiPlugins: () => Promise.resolve([plugin]) })
+  const manager = await f.open()
+  let set = 1
+  const assign = (fields: Partial<Omit<AssignedTask, 'networks'>>) => {
+    const change = assignment('t', { volumes: [{ id: 'v', source: 'data', target: '/data' }], ...fields })
+    manager.assign('incremental', set, ++set, [change])
+    return f.run(200)
+  }
+  const status = () => manager.of('status').at(-1)?.updates.at(-1)?.status
+  const unmount = async () => {
+    const handler = f.agent.csiHandlers.find(({ name }) => name === csiCalls.unmount.name)
+    await handler?.run(csiVolume, { input: Readable.from([]), signal: new AbortController().signal })
+  }
+  return { plugin, f, manager, assign, status, unmount }
+}
+
+test('a node reports its CSI plugins', async () => {
+  const { manager } = await setUp()
+  const { description } = manager.of('description').at(-1) ?? manager.of('hello')[0] ?? {}
+  assert.deepEqual(description?.CSIInfo, [{ PluginName: 'csi:latest', NodeID: 'machine-1' }])
+})
+
+test('a task waits for its volume, shows the errors of the plugin, and starts once it is mounted', async () => {
+  const { plugin, f, assign, status } = await setUp()
+  await assign({})
+  await assign({ clusterVolumes: { error: 'no free slot' } })
+  assert.equal(status()?.err, 'no free slot')
+  assert.deepEqual(plugin.calls, [])
+  plugin.faults.set('NodeStageVolume', 'bad superblock')
+  await assign(attached)
+  assert.equal(status()?.err, 'cannot mount cluster volume data: bad superblock')
+  assert.equal(f.engine.containers.size, 0)
+  plugin.faults.clear()
+  await f.run(10_000)
+  assert.equal(status()?.state, TaskState.Running)
+  assert.equal(status()?.err, undefined)
+})
+
+test('a node refuses to unmount a volume until its task has stopped', async () => {
+  const { plugin, assign, unmount } = await setUp()
+  await assign(attached)
+  await assert.rejects(unmount(), /task t has not stopped yet/)
+  await assign({ desiredState: TaskState.Shutdown })
+  plugin.calls.length = 0
+  await unmount()
+  assert.deepEqual(plugin.calls, unmountCalls)
+})
+
+test('an unmount waits for the mount of a task that was stopped meanwhile', async () => {
+  const { plugin, f, assign, status, unmount } = await setUp()
+  let finishMount = (): void => undefined
+  plugin.faults.set('NodeStageVolume', new Promise((resolve) => (finishMount = resolve)))
+  await assign(attached)
+  await assign({ ...attached, desiredState: TaskState.Shutdown })
+  assert.equal(status()?.state, TaskState.Shutdown)
+  const unmounted = unmount()
+  await f.run(1000)
+  finishMount()
+  await unmounted
+  assert.deepEqual(plugin.calls, [...mountCalls, ...unmountCalls])
+})
+
+test('a node that leaves unmounts its volumes, even if an earlier process has mounted them', async () => {
+  const { plugin, f, assign } = await setUp()
+  await assign({ ...attached, status: { state: TaskState.Complete, timestampMs: 0, message: '' } })
+  const left = f.agent.leave()
+  await f.run(20_000)
+  await left
+  assert.deepEqual(plugin.calls, unmountCalls)
+})
