@@ -3,6 +3,7 @@ import type { Manager } from '../../../src/manager/manager.js'
 import { clusterOf } from '../../../src/model/cluster-of.js'
 import { errorText, SwarmError } from '../../../src/model/errors.js'
 import type { Build } from './builds.js'
+import type { SimulatedStorage } from './csi-storage.js'
 import { Machine } from './machine.js'
 import { SimulatedNetwork } from './network.js'
 import { pause, type World } from './world.js'
@@ -18,6 +19,8 @@ export class Cluster {
   readonly machines: Machine[] = []
   /** Run regularly, and before a process ends. */
   readonly observers: (() => void)[] = []
+  /** If set, each new machine gets its CSI plugin. */
+  storage: SimulatedStorage | undefined
   /** The operator keeps every unlock key, as Docker's documentation advises. */
   readonly #unlockKeys = new Set<string>()
   #skippedMs = 0
@@ -60,6 +63,7 @@ export class Cluster {
     const machine = new Machine(this.world, this.network, this.machines.length + 1, build)
     machine.clockErrorMs = this.#skippedMs
     machine.onEnding = () => this.observe()
+    machine.csiPlugin = this.storage?.install(machine)
     this.machines.push(machine)
     return machine
   }

@@ -1,3 +1,4 @@
+import { stepsOf } from '../../../src/manager/csi/steps.js'
 import type { Manager } from '../../../src/manager/manager.js'
 import { clusterOf } from '../../../src/model/cluster-of.js'
 import { clusterVersion } from '../../../src/model/cluster-version.js'
@@ -19,6 +20,7 @@ export function unfinishedWork(cluster: Cluster): readonly string[] {
     ),
     ...ofSwarm(cluster, leader),
     ...ofServices(cluster, leader.view),
+    ...ofClusterVolumes(cluster, leader.view),
   ]
 }
 
@@ -62,6 +64,16 @@ function* ofSwarm(
     yield `the cluster version is ${clusterVersion(view)}, not ${supported}`
   for (const move of view.volumeMoves.list())
     if (!hasEnded(move)) yield `a volume move is ${move.state}: ${move.error ?? ''}`
+}
+
+function* ofClusterVolumes({ storage }: Cluster, view: View): Generator<string> {
+  for (const volume of view.volumes.list()) {
+    const { spec, publishStatus = [] } = volume
+    for (const { call, status } of stepsOf(volume))
+      yield `the leader must ${call} ${spec.Name}: ${(status ?? volume).error ?? ''}`
+    const attachedTo = storage?.disks.get(spec.Name)?.attachedTo
+    if (attachedTo !== publishStatus[0]?.pluginNodeId) yield `${spec.Name} is attached to ${attachedTo}`
+  }
 }
 
 function* ofServices({ machines }: Cluster, view: View): Generator<string> {

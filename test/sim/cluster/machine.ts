@@ -5,6 +5,7 @@ import type { Manager } from '../../../src/manager/manager.js'
 import type { Node } from '../../../src/node/node.js'
 import type { Membership } from '../../../src/node/membership.js'
 import { simulatedNetwork } from '../../../src/worker/agent/index.js'
+import type { CsiPlugin } from '../../../src/worker/csi/plugin.js'
 import { SimulatedEngine } from '../../../src/worker/engine/sim/engine.js'
 import { SimWorld } from '../../../src/worker/engine/sim/world.js'
 import { SimExecutor } from '../../../src/worker/executor/sim/executor.js'
@@ -37,6 +38,7 @@ export class Machine {
   clockErrorMs = 0
   /** Makes this machine a witness. */
   witness: { readonly joinToken: string; readonly manager: string } | undefined
+  csiPlugin: CsiPlugin | undefined
   /** Called just before the process ends. */
   onEnding: () => void = () => undefined
   readonly #world: World
@@ -138,6 +140,7 @@ export class Machine {
         hostname: this.name,
         executor: whileAlive(life, new SimExecutor(this.engine)),
         engine: whileAlive(life, new SimulatedEngine(env, this.engine)),
+        csiPlugins: () => Promise.resolve(this.csiPlugin ? [whileAlive(life, this.csiPlugin)] : []),
         findLocalNetwork: () => Promise.resolve(undefined),
         network: { ...simulatedNetwork, remove: () => Promise.resolve() },
         examine: () => Promise.resolve([]),

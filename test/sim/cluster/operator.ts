@@ -7,6 +7,7 @@ import type { NodeSpec, ServiceSpec, SwarmSpec } from '../../../src/model/spec/i
 import { stackLabel } from '../../../src/model/stack.js'
 import type { Build } from './builds.js'
 import type { Cluster } from './cluster.js'
+import { pluginName, writerName } from './csi-storage.js'
 import { proxyName } from './discovery.js'
 import { backupName, databaseName, volumeName, type Invariants } from './invariants.js'
 import type { Machine } from './machine.js'
@@ -123,6 +124,31 @@ export class Operator {
     })
   }
 
+  /** Deploys a new revision of the service with a cluster volume. The first call also creates the volume. */
+  async deployWriter(): Promise<void> {
+    if ((await this.#createClusterVolume(writerName)) === undefined) return
+    const Mounts = [{ Type: 'cluster', Source: writerName, Target: '/data' }]
+    const service = this.#service(writerName, { [stackLabel]: 'csi' }, 1, { ContainerSpec: { Mounts } })
+    await this.#deploy('csi', { services: [service] })
+  }
+
+  /** Ends the drains of other nodes, and drains the node that has the writer's volume. */
+  async moveWriter(): Promise<void> {
+    const [volume] = this.#cluster.leader?.manager?.view.volumes.by('name', writerName) ?? []
+    const [status] = volume?.publishStatus ?? []
+    await this.tidy()
+    if (status !== undefined) await this.updateNode(status.nodeId, { Availability: 'drain' })
+  }
+
+  /** Creates a cluster volume that no service uses, or removes it if it exists. */
+  toggleSpareVolume(): Promise<unknown> {
+    const isThere = this.#cluster.leader?.manager?.view.volumes.countBy('name', 'spare') === 1
+    if (!isThere) return this.#createClusterVolume('spare')
+    return this.#cluster.call('remove spare', ({ control }) =>
+      control.removeVolume({ id: 'spare', force: false }),
+    )
+  }
+
   moveVolume({ name: to }: Machine): Promise<unknown> {
     return this.#cluster.call(`move to ${to}`, ({ control }) =>
       control.moveVolume({ name: volumeName, to, replace: true }),
@@ -184,6 +210,13 @@ export class Operator {
     this.#invariants.watchEngine(machine)
     await this.#cluster.start(machine)
     return machine
+  }
+
+  #createClusterVolume(Name: string): Promise<unknown> {
+    const options = { Name, Driver: pluginName, ClusterVolumeSpec: { AccessMode: { MountVolume: {} } } }
+    return this.#cluster.call(`create ${Name}`, async ({ view, control }) => {
+      if (view.volumes.countBy('name', Name) === 0) await control.createVolume({ options })
+    })
   }
 
   #service(

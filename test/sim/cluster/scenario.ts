@@ -3,6 +3,7 @@ import type { Build } from './builds.js'
 import type { Cluster } from './cluster.js'
 import { unfinishedWork } from './convergence.js'
 import { DiscoverySockets } from './discovery.js'
+import { SimulatedStorage } from './csi-storage.js'
 import { faults } from './faults.js'
 import { Invariants } from './invariants.js'
 import type { Machine } from './machine.js'
@@ -41,8 +42,9 @@ export class Scenario {
   readonly #usesTimers: boolean
 
   /** @param usesTimers adds a cron job, and updates that miss their deadline. */
-  constructor(cluster: Cluster, builds: Builds, usesTimers: boolean) {
+  constructor(cluster: Cluster, builds: Builds, usesTimers: boolean, hasCsi = false) {
     this.#usesTimers = usesTimers
+    if (hasCsi) cluster.storage = new SimulatedStorage(cluster.world)
     this.#cluster = cluster
     this.#builds = builds
     this.#invariants = new Invariants(cluster)
@@ -59,6 +61,7 @@ export class Scenario {
       assert.ok(await operator.join(build, role), `a ${role} cannot join`)
     await Promise.all([operator.deployWeb(), operator.deployDatabase()])
     if (this.#usesTimers) await operator.deployBackup()
+    if (this.#cluster.storage) await operator.deployWriter()
     for (let round = 0; round < rounds; round++) {
       const kind = chance.below(20)
       await (kind === 0 ? this.#leave() : kind === 1 ? this.#missRotation() : this.#changeUnderFaults())
@@ -107,7 +110,10 @@ export class Scenario {
     const upgrades = cluster.machines
       .filter(({ build }) => build === this.#builds.old)
       .flatMap((machine) => [machine, machine])
+    const [deploy, move] = [() => operator.deployWriter(), () => operator.moveWriter()]
+    const withCsi = [deploy, move, move, () => operator.toggleSpareVolume()]
     return [
+      ...(cluster.storage ? [withCsi, withCsi, withCsi, withCsi, withCsi].flat() : []),
       () => operator.deployWeb(),
       () => operator.deployDatabase(),
       () => operator.moveVolume(anyMachine()),

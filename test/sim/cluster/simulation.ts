@@ -17,6 +17,9 @@ export interface Outcome {
 }
 
 const observeEveryMs = 250
+/** From this seed on, the machines have a CSI plugin, and the user works mostly with cluster volumes. */
+export const firstCsiSeed = 1_000_000
+
 /** More events at one instant mean that a loop never waits. */
 const maxEventsAtOnce = 100_000
 
@@ -25,7 +28,9 @@ const maxEventsAtOnce = 100_000
  * @param print gets each line of the trace.
  */
 export function simulate(seed: number, builds: Builds, print?: (line: string) => void): Promise<Outcome> {
-  return simulateHistory(seed, (cluster) => new Scenario(cluster, builds, seed % 2 === 0).play(), print)
+  const play = (cluster: Cluster) =>
+    new Scenario(cluster, builds, seed % 2 === 0, seed >= firstCsiSeed).play()
+  return simulateHistory(seed, play, print)
 }
 
 /** As `simulate`, but `play` decides what happens to the cluster. */
