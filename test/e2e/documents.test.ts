@@ -47,6 +47,7 @@ configs:
 /** Script that prepares a page. Every page begins without a swarm. */
 const before: Readonly<Record<string, string>> = {
   'docs/cli.md': 'docker swarm init',
+  'docs/cluster-volumes.md': 'docker swarm init',
   'docs/containers.md': 'docker swarm init',
   'docs/cron.md': 'docker swarm init',
   'docs/deploy.md': `docker swarm init
