@@ -17,14 +17,21 @@ const changedEverywhere = [/(^|\.)(Version|UpdatedAt)$/, /\.vxlanid_list$/]
 /** Fields that Docker 20.10 does not have, with the values that mean the same as their absence. */
 const newerDefaults = /(^EnableIPv4 = true|\.NoNewPrivileges = false)$/
 
+interface ApiObject {
+  readonly ID?: string
+  readonly Id?: string
+  readonly Status?: { readonly Addr?: string }
+  readonly ManagerStatus?: { readonly Addr: string }
+}
+
 /** Reads all objects of the swarm as lines of `LIST ID FIELD = VALUE`, without the fields that a migration changes. */
 export async function apiFields(host: Debian, apiVersion: string): Promise<readonly string[]> {
   const read = async ([path, fields]: [string, readonly RegExp[]]) => {
     const socketPath = host.path('run/docker.sock')
     const reply = await request({ socketPath }, 'GET', encodeURI(`/v${apiVersion}${path}`))
-    const objects = [reply.json()].flat() as { readonly ID?: string; readonly Id?: string }[]
+    const objects = [reply.json()].flat() as ApiObject[]
     return objects.flatMap((object) =>
-      linesOf(object, [...fields, ...changedEverywhere])
+      linesOf(withRealAddress(object), [...fields, ...changedEverywhere])
         .filter((line) => !newerDefaults.test(line))
         .map((line) => `${path.replace(/\?.*/, '')} ${object.ID ?? object.Id} ${line}`),
     )
@@ -37,6 +44,14 @@ export function assertSameFields(actual: readonly string[], expected: readonly s
     these.filter((line) => !others.includes(line)).map((line) => `${line} (${sign})`)
   const differences = [...only(expected, actual, 'before'), ...only(actual, expected, 'after')].sort()
   assert.ok(differences.length === 0, differences.join('\n'))
+}
+
+/** After a restart, Docker can show 0.0.0.0 as the address of its leader. Skep shows the real one. */
+function withRealAddress(object: ApiObject): object {
+  const { Status, ManagerStatus } = object
+  return Status?.Addr === '0.0.0.0'
+    ? { ...object, Status: { ...Status, Addr: ManagerStatus?.Addr.split(':')[0] } }
+    : object
 }
 
 /** Times have milliseconds. An empty list or object counts as absent, as it does for a client in Go. */
