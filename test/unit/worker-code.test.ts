@@ -11,11 +11,11 @@ const managerCode =
 const shared = [
   /^src\/manager\/allocator\/address-use\./,
   /^src\/manager\/control\/(lookup|volume-moves|stack-history)\./,
-  /^src\/manager\/dispatcher\/(assignment-set|networks\/rows)\./,
+  /^src\/manager\/dispatcher\/(assignment-set|volume-assignment|networks\/rows)\./,
   /^src\/manager\/events\/(event|event-log)\./,
   /^src\/manager\/orchestrator\/(status\/|(equal|node|slot|spec|restart-policy|dirty)\.)/,
   /^src\/raft\/transport\/connection\./,
-  /^src\/store\/(local-images|local-volumes|revisions|stickiness|volume-moves)\./,
+  /^src\/store\/(cluster-volumes|local-images|local-volumes|revisions|stickiness|volume-moves)\./,
 ]
 
 /** Returns the source files of a bundle and of its static imports. */

@@ -4,7 +4,6 @@ import type { Plain, RouteContext } from '../context.js'
 import { sendJson } from '../http/response.js'
 import { usageOperation } from '../schema/usage.js'
 import { selectServices } from '../status.js'
-import { collectUsage } from './collect.js'
 
 /** The route behind `skep top` and the dashboard's charts. */
 export function usageRoute(app: FastifyInstance, { env, backend: { swarm } }: RouteContext): void {
@@ -15,6 +14,8 @@ export function usageRoute(app: FastifyInstance, { env, backend: { swarm } }: Ro
       ...(name !== '' && { serviceIds: selectServices(view, name).map(({ id }) => id) }),
       ...(node !== '' && { node: findNode(view, node) }),
     }
+    // This loads the scheduler's code, which workers never need.
+    const { collectUsage } = await import('./collect.js')
     return sendJson(reply, await collectUsage(env, swarm, view, selection))
   })
 }
