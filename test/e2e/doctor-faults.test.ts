@@ -172,7 +172,7 @@ suite('`skep doctor` on hosts with faults', { skip: needs('cli', 'engine', 'nfta
   test('the engine itself is in swarm mode', async () => {
     const host = hosts.host(2)
     await host.docker.ok('swarm init --advertise-addr 127.0.0.1 --listen-addr 127.0.0.1:2399')
-    await fix(await finds(host, 'engine swarm mode', /^the engine itself is in a swarm \(active\)/), host)
+    await fix(await finds(host, 'engine swarm mode', /^the engine itself is in a swarm, /), host)
     await isHealthy(host)
   })
 
