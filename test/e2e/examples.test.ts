@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { promisify } from 'node:util'
+import type { Usage } from '../../src/routes/schema/usage.js'
 import { TestCluster } from '../lib/cluster.js'
 import { Dockerd } from '../lib/dockerd.js'
 import { DocumentedProxy } from '../lib/documented-proxy.js'
@@ -141,6 +142,12 @@ test('the examples of the API work when they are pasted into a shell in their or
       eventually('two running tasks', async () => {
         const running = (await tasks()).filter(({ Status }) => Status.State === 'running')
         return running.length === 2
+      }),
+    // The use of CPUs needs two samples.
+    Usage: () =>
+      eventually('the use of both tasks', async () => {
+        const { tasks } = (await get('/skep/v1/usage?name=web')) as Usage
+        return tasks.filter(({ nanoCpus }) => nanoCpus.used !== undefined).length === 2
       }),
     NetworkDelete: () => eventually('the tasks to be gone', async () => (await tasks()).length === 0),
     VolumeUpdate: async () => {
