@@ -11,7 +11,7 @@ import { readDockerAddresses, readDockerKeys } from '../../src/cli/migrate/docke
 import { readHiddenData } from '../../src/cli/migrate/docker-state/raft-data.js'
 import { taskData } from '../../src/cli/migrate/host/containers.js'
 import { obstaclesOf } from '../../src/cli/migrate/plan/obstacles.js'
-import { hostnameOf, readUnlockKey } from '../../src/cli/migrate/swarm-objects.js'
+import { hostnameOf, readUnlockKey, readSwarmObjects } from '../../src/cli/migrate/swarm-objects.js'
 import { systemFiles } from '../../src/env/system-files.js'
 import { DockerCli } from '../lib/docker-cli.js'
 import { dockerVersions, needOf, type DockerVersion } from '../lib/docker-versions.js'
@@ -20,8 +20,10 @@ import { eventually } from '../lib/eventually.js'
 import { anInventory, assertKeepsTasks, takeOver } from '../lib/imported-swarm.js'
 import { needs } from '../lib/needs.js'
 import { createOddSwarm } from '../lib/odd-swarm.js'
+import { isSoak } from '../sim/seeds.js'
 
 const address = '10.200.0.2'
+const longForm = { skip: !isSoak && 'only in the long form' }
 
 describe("Docker's swarm", { concurrency: true }, () => {
   for (const version of dockerVersions)
@@ -53,7 +55,7 @@ async function check(t: TestContext, version: DockerVersion): Promise<void> {
   assert.equal(readDockerKeys(systemFiles, folder, undefined), undefined)
   assert.equal(readDockerAddresses(systemFiles, folder), undefined)
   await docker.ok(`swarm init --advertise-addr ${address}`)
-  const objects = await createOddSwarm(dockerd, docker, version)
+  const objects = isSoak ? await createOddSwarm(dockerd, docker, version) : await readSwarmObjects(api)
   const [node = assert.fail()] = objects.nodes
 
   await t.test("the node's identity and addresses", () => {
@@ -62,18 +64,22 @@ async function check(t: TestContext, version: DockerVersion): Promise<void> {
     assert.equal(readDockerAddresses(systemFiles, folder)?.AdvertiseAddr, `${address}:2377`)
   })
 
-  await t.test('unusual objects are no obstacle, and Skep replaces none of their tasks', async () => {
-    const data = await taskData(api)
-    if (version === '28.5' && process.env['SKEP_TEST_RECORD'] === '1')
-      writeFileSync(
-        new URL('../odd-swarm.json', import.meta.url),
-        `${JSON.stringify({ objects, ...data })}\n`,
-      )
-    const inventories = new Map([[node.ID, anInventory({ hostname: hostnameOf(node), ...data })]])
-    const swarm = { objects, hidden: await hiddenIn(folder), inventories }
-    assert.deepEqual(obstaclesOf(swarm, Date.now()), [])
-    assertKeepsTasks(swarm, await takeOver(swarm))
-  })
+  await t.test(
+    'unusual objects are no obstacle, and Skep replaces none of their tasks',
+    longForm,
+    async () => {
+      const data = await taskData(api)
+      if (version === '28.5' && process.env['SKEP_TEST_RECORD'] === '1')
+        writeFileSync(
+          new URL('../odd-swarm.json', import.meta.url),
+          `${JSON.stringify({ objects, ...data })}\n`,
+        )
+      const inventories = new Map([[node.ID, anInventory({ hostname: hostnameOf(node), ...data })]])
+      const swarm = { objects, hidden: await hiddenIn(folder), inventories }
+      assert.deepEqual(obstaclesOf(swarm, Date.now()), [])
+      assertKeepsTasks(swarm, await takeOver(swarm))
+    },
+  )
 
   const post = async (path: string, body: object, login = '') => {
     const reply = await dockerd.request('POST', path, { body, headers: { 'X-Registry-Auth': login } })

@@ -71,9 +71,9 @@ function untilAtRest(dockerd: Dockerd, expected: Readonly<Record<string, string>
   return eventually('the tasks to come to rest', async () => {
     const objects = await readSwarmObjects(apiAt(() => dockerd.socketPath))
     for (const { ID, Spec, UpdateStatus } of objects.services) {
-      // Docker 20.10 sometimes gives a task an IPv6 address instead, rejects the task, and tries again.
+      // Docker 20.10 sometimes gives a task of `dual` a wrong address, ends the task, and tries again.
       const tasks = objects.tasks.filter(
-        ({ ServiceID, Status }) => ServiceID === ID && Status.State !== 'rejected',
+        ({ ServiceID, Status }) => ServiceID === ID && (Spec.Name !== 'dual' || Status.State === 'running'),
       )
       const states = tasks.map(({ DesiredState, Status }) => `${DesiredState}/${Status.State}`).sort()
       if (states.join(' ') !== (expected[Spec.Name ?? ''] ?? '') || UpdateStatus?.State === 'updating')

@@ -143,8 +143,8 @@ export class FakeHosts {
         await sleep(this.env, host.stepMs).then(alive)
         this.#apply(host, step, plan)
         this.onMoment(`after ${step} ${host.id}`, host)
-        return this.warnings.get(`${step} ${host.id}`)
         alive()
+        return this.warnings.get(`${step} ${host.id}`)
       },
     })
     host.runner = runner
