@@ -25,15 +25,15 @@ function asMapping(value: Value): Mapping {
   return isMapping(value) ? value : {}
 }
 
-function completeService(service: Mapping): Mapping {
+function completeService({ network_mode: mode = '', ...others }: Mapping): Mapping {
+  // Files write `network_mode: ${MODE:-}`, which means no mode if the variable is not set.
+  const service: Mapping = mode === '' ? others : { ...others, network_mode: mode }
   const networks = mappingAt(service, 'networks')
   const dependencies = { ...impliedDependencies(service), ...mappingAt(service, 'depends_on') }
   const { build } = service
   return {
     ...service,
-    ...(service['network_mode'] === undefined && Object.keys(networks).length === 0
-      ? { networks: { default: null } }
-      : {}),
+    ...(mode === '' && Object.keys(networks).length === 0 ? { networks: { default: null } } : {}),
     ...(Object.keys(dependencies).length === 0 ? {} : { depends_on: dependencies }),
     ...(isMapping(build) ? { build: completeBuild(build) } : {}),
   }

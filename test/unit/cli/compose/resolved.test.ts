@@ -144,3 +144,8 @@ secrets: { key: { driver: vault, driver_opts: { version: 2 } } }`,
   assert.deepEqual(model.services['web']?.volumes?.[0]?.bind, { create_host_path: true })
   assert.deepEqual(model.secrets['key']?.driver_opts, { version: '2' })
 })
+
+test('a service with an empty network_mode joins the default network', () => {
+  const { network_mode: mode, networks } = webWith('network_mode: "${MODE:-}"')
+  assert.deepEqual([mode, networks], [undefined, { default: null }])
+})
