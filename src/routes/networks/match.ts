@@ -71,14 +71,22 @@ function pattern(source: string): (text: string) => boolean {
   return (text) => matchesWithin(source, text)
 }
 
-/** Matches a client's pattern with a timeout, because a JavaScript regex can take exponential time. */
+/**
+ * Matches a client's pattern with a timeout, because a JavaScript regex can take exponential time.
+ * @throws {SwarmError} InvalidArgument after the timeout.
+ */
 function matchesWithin(source: string, text: string): boolean {
   try {
     return (
       runInNewContext('new RegExp(source).test(text)', { source, text }, { timeout: patternTimeoutMs }) ===
       true
     )
-  } catch {
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ERR_SCRIPT_EXECUTION_TIMEOUT')
+      throw new SwarmError(
+        'InvalidArgument',
+        `invalid filter '${source}': it takes too long to match; use a simpler expression`,
+      )
     // As in Docker, an invalid pattern matches nothing.
     return false
   }

@@ -103,11 +103,14 @@ describe('networks of the cluster and of the host', () => {
     assert.equal((await app.app.inject('/networks/')).body, (await app.app.inject('/networks')).body)
   })
 
-  test('a slow regular expression cannot block the daemon', async (t) => {
+  test('a slow regular expression is refused, and cannot block the daemon', async (t) => {
     const app = await networkApp(t)
     await app.control.createNetwork({ spec: { Name: 'a'.repeat(60), Driver: 'overlay' } })
     const start = performance.now()
-    assert.deepEqual(await names(app, { name: ['^(a+)+$x'] }), [])
+    const { statusCode, body } = await app.app.inject(
+      `/networks?filters=${encodeURIComponent('{"name":["^(a+)+$x"]}')}`,
+    )
+    assert.match(`${statusCode} ${body}`, /^400 .*invalid filter '.*': it takes too long to match/)
     assert.ok(performance.now() - start < 5000)
   })
 
