@@ -72,7 +72,8 @@ function compileAddon(node, folder) {
   })
   execFileSync('npm', ['run', 'install'], {
     cwd: part,
-    stdio: 'inherit',
+    // Standard output lists only the packages.
+    stdio: ['ignore', process.stderr, process.stderr],
     env: { ...env, PATH: `${node}/bin:${env.PATH ?? ''}`, npm_config_nodedir: node },
   })
   renameSync(part, folder)
