@@ -104,6 +104,12 @@ export function roundTrip(options: MigrationLabOptions): void {
       assert.deepEqual(others(await containers()), others(before))
     })
 
+    test('--undo follows a volume that has moved, also if its service does not run', async () => {
+      await lab.run('skep volume move slow host-1')
+      assert.match(await lab.migrate('--undo --check'), /slow gets a constraint for host-1\n/)
+      await lab.run(`skep volume move --replace --from host-1 slow host-${lab.hosts.length}`)
+    })
+
     test('--undo lists the lost changes, and returns to Docker with all data', async () => {
       await lab.run('echo new | docker secret create added -')
       const report = await lab.migrate('--undo --check')

@@ -11,6 +11,7 @@ import { stageNode } from './host/stage.js'
 import { dockerNodeOf } from './host/steps.js'
 import { readJsonFile, writeJsonFile } from './json-file.js'
 import { Order, OrderSchema, type SavedOrder } from './order.js'
+import { lacksReplicas } from './plan/homes.js'
 import { importObjects } from './plan/objects.js'
 import {
   hostsOf,
@@ -32,7 +33,13 @@ import type {
   MigrationReport,
   PlannedHost,
 } from './protocol.js'
-import { isRunning, readServices, readSwarmObjects } from './swarm-objects.js'
+import {
+  isRunning,
+  readReplicaData,
+  readServices,
+  readSwarmObjects,
+  type SkepSwarm,
+} from './swarm-objects.js'
 
 export interface OrderRequest {
   readonly goal: Goal
@@ -186,17 +193,17 @@ export class Coordinator {
       const order = { ...emptyOrder, plan: { ...plan, ...head }, skipped }
       return { report: reportFinish(responses), prepare: () => Promise.resolve(order) }
     }
-    const now = await this.#readSkep()
+    const skep = await this.#readSkep(plan)
     const isEarly = [...responses.inventories.values()].every(({ phase }) =>
       ['docker', 'prepared'].includes(phase),
     )
     const order = {
       ...emptyOrder,
-      plan: { ...planUndo(plan, now, responses.inventories), ...head },
+      plan: { ...planUndo(plan, skep, responses.inventories), ...head },
       skipped,
       isEarly,
     }
-    return { report: reportUndo(plan, now, responses), prepare: () => Promise.resolve(order) }
+    return { report: reportUndo(plan, skep, responses), prepare: () => Promise.resolve(order) }
   }
 
   async #surveySwitch(
@@ -234,13 +241,16 @@ export class Coordinator {
   }
 
   /** @returns undefined if this host is not in Skep's swarm, or if that swarm has no leader. */
-  async #readSkep() {
+  async #readSkep({ homes }: MigrationPlan): Promise<SkepSwarm | undefined> {
     const { env, folders, skepd } = this.#host
     if (!folders.skep.holdsCertificate) return undefined
-    return inTime(env, skepTimeoutMs, readSwarmObjects(skepd)).catch((error: unknown) => {
+    const objects = await inTime(env, skepTimeoutMs, readSwarmObjects(skepd)).catch((error: unknown) => {
       env.log.warn({ err: errorText(error) }, "could not read Skep's swarm")
       return undefined
     })
+    return (
+      objects && { objects, replicaData: lacksReplicas(homes, objects) ? await readReplicaData(skepd) : [] }
+    )
   }
 
   async #ask(hosts: readonly PlannedHost[], goal: Goal): Promise<HostResponses> {

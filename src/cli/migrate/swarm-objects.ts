@@ -1,6 +1,7 @@
 // The objects of a swarm as the API shows them. Docker and Skep use the same shapes.
 import Type, { type Static, type TProperties, type TSchema } from 'typebox'
 import { joinedNetworks } from '../../model/joined-networks.js'
+import { serviceOfUser, slotOfUser } from '../../model/local-volumes.js'
 import { Shape } from '../../model/shape.js'
 import {
   ConfigSpecSchema,
@@ -17,6 +18,7 @@ import {
   type Spec,
 } from '../../model/spec/index.js'
 import { stringMap } from '../../model/spec/schema.js'
+import { parseTime } from '../../model/time.js'
 import { filtersQuery, tolerating, type DockerApi } from './docker-api.js'
 
 const text = Type.String()
@@ -115,6 +117,19 @@ export interface SwarmObjects {
   readonly configs: readonly Spec<typeof ConfigSchema>[]
 }
 
+/** The node that has the volumes of a replica. */
+export interface ReplicaData {
+  readonly service: string
+  readonly slot: number
+  readonly nodeId: string
+}
+
+export interface SkepSwarm {
+  readonly objects: SwarmObjects
+  /** Lowest slot first. */
+  readonly replicaData: readonly ReplicaData[]
+}
+
 const listOf = <S extends TSchema>(schema: S) => new Shape(Type.Array(schema))
 const shapes = {
   swarm: new Shape(SwarmSchema),
@@ -127,6 +142,9 @@ const shapes = {
   networks: listOf(NetworkSchema),
   secrets: listOf(SecretSchema),
   configs: listOf(ConfigSchema),
+  nodeVolumes: new Shape(
+    partial({ volumes: Type.Array(Type.Object({ nodeId: text, users: Type.Array(text) })) }),
+  ),
 }
 
 type Filters = Parameters<typeof filtersQuery>[0]
@@ -168,10 +186,26 @@ export async function readSwarmObjects(api: DockerApi): Promise<SwarmObjects> {
   return { swarm, unlockKey, nodes, services, tasks, networks, predefinedNetworks, secrets, configs }
 }
 
+/** Reads Skep's records of local data. This can take many seconds, because the nodes measure their volumes. */
+export async function readReplicaData(skepd: DockerApi): Promise<readonly ReplicaData[]> {
+  const { volumes = [] } = await skepd.get('/skep/v1/volumes', shapes.nodeVolumes)
+  const nodeIds = new Map(volumes.flatMap(({ nodeId, users }) => users.map((user) => [user, nodeId])))
+  return [...nodeIds]
+    .flatMap(([user, nodeId]) => {
+      const slot = slotOfUser(user)
+      return slot === undefined ? [] : { service: serviceOfUser(user), slot, nodeId }
+    })
+    .sort((a, b) => a.slot - b.slot)
+}
+
 export const hostnameOf = ({ ID, Description }: ApiNode): string => Description.Hostname ?? ID
 
 export const isRunning = ({ Status, DesiredState }: ApiTask): boolean =>
   Status.State === 'running' && ['running', 'complete'].includes(DesiredState)
+
+/** Sorts tasks, oldest first. */
+export const byAge = (tasks: readonly ApiTask[]): readonly ApiTask[] =>
+  tasks.toSorted((a, b) => (parseTime(a.CreatedAt) ?? 0) - (parseTime(b.CreatedAt) ?? 0))
 
 /** Changes the availability of those of these nodes that are `from`. */
 export async function setAvailability(

@@ -3,7 +3,19 @@ import { declaredDataMounts, withNamedVolumes } from '../../../model/local-volum
 import type { FormerContainer } from '../../../model/objects.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import type { Inventories, MigrationPlan, ServiceHome } from '../protocol.js'
-import { isRunning, type ApiService, type ApiTask, type SwarmObjects } from '../swarm-objects.js'
+import {
+  byAge,
+  isRunning,
+  type ApiService,
+  type ApiTask,
+  type SkepSwarm,
+  type SwarmObjects,
+} from '../swarm-objects.js'
+
+const bySlot = (a: ApiTask, b: ApiTask) => (a.Slot ?? 0) - (b.Slot ?? 0)
+const isWanted = ({ DesiredState }: ApiTask) => ['ready', 'running'].includes(DesiredState)
+/** A task that only waits for its start has a container too, but no data yet. */
+const hadContainer = (task: ApiTask) => !isWanted(task) && Boolean(task.Status.ContainerStatus?.ContainerID)
 
 /**
  * Returns a function that finds a task's container. Only the task's own host counts, or a worker could choose the image
@@ -29,19 +41,41 @@ export function anonymousVolumesIn(inventories: Inventories): (task: ApiTask) =>
 
 /** Returns the running tasks of each service, lowest slot first. */
 export function runningTasksIn({ tasks }: SwarmObjects): (service: ApiService) => readonly ApiTask[] {
-  const running = tasks.filter(isRunning).sort((a, b) => (a.Slot ?? 0) - (b.Slot ?? 0))
-  const byService = groupBy(running, ({ ServiceID }) => ServiceID)
+  const byService = groupBy(tasks.filter(isRunning).sort(bySlot), ({ ServiceID }) => ServiceID)
   return ({ ID }) => byService.get(ID) ?? []
 }
 
-/** Finds the home of each service that has running tasks. */
-export function findHomes(objects: SwarmObjects, inventories: Inventories): readonly ServiceHome[] {
-  const [tasksOf, volumesOf] = [runningTasksIn(objects), anonymousVolumesIn(inventories)]
+/**
+ * Returns the tasks that mark where each service runs, lowest slot first. For a slot with data that waits for a restart,
+ * that is the last task that had a container.
+ */
+export function placedTasksIn(objects: SwarmObjects): (service: ApiService) => readonly ApiTask[] {
+  const runningOf = runningTasksIn(objects)
+  const byService = groupBy(byAge(objects.tasks), ({ ServiceID }) => ServiceID)
+  return (service) => {
+    const { Mode, TaskTemplate } = service.Spec
+    if (Mode?.Replicated === undefined || declaredDataMounts(TaskTemplate).length === 0)
+      return runningOf(service)
+    return [...groupBy(byService.get(service.ID) ?? [], ({ Slot }) => Slot).values()]
+      .filter((slot) => slot.some(isWanted))
+      .flatMap((slot) => slot.find(isRunning) ?? slot.findLast(hadContainer) ?? [])
+      .sort(bySlot)
+  }
+}
+
+/** Finds the home of each service for which `tasksOf` returns tasks. */
+export function findHomes(
+  objects: SwarmObjects,
+  inventories: Inventories,
+  tasksOf: (service: ApiService) => readonly ApiTask[],
+): readonly ServiceHome[] {
+  const volumesOf = anonymousVolumesIn(inventories)
   return objects.services.flatMap((service) => {
     const { Name: name = '', Mode, TaskTemplate } = service.Spec
     const tasks = tasksOf(service)
     if (tasks.length === 0 || service.JobStatus !== undefined) return []
-    const volumes = tasks.length === 1 && Mode?.Replicated !== undefined ? tasks.flatMap(volumesOf) : []
+    const volumes =
+      tasks.length === 1 && Mode?.Replicated !== undefined ? tasks.filter(isRunning).flatMap(volumesOf) : []
     const hasData =
       Mode?.Replicated !== undefined && declaredDataMounts(TaskTemplate).length + volumes.length > 0
     const nodeIds = hasData ? tasks.map(({ NodeID = '' }) => NodeID) : []
@@ -53,17 +87,38 @@ export function findHomes(objects: SwarmObjects, inventories: Inventories): read
   })
 }
 
-/** Updates the homes of the switch with those in Skep's swarm. The number of replicas stays Docker's. */
+/**
+ * Updates the homes of the switch with those in Skep's swarm. Replicas that do not run there follow Skep's records,
+ * because their volumes may have moved. The number of replicas stays Docker's.
+ */
 export function moveHomes(
   atSwitch: readonly ServiceHome[],
-  now: readonly ServiceHome[],
+  { objects, replicaData }: SkepSwarm,
+  inventories: Inventories,
 ): readonly ServiceHome[] {
-  return atSwitch.map((home) => {
-    const current = now.find(({ serviceId }) => serviceId === home.serviceId)
-    if (current === undefined || current.nodeIds.length === 0) return home
-    const { nodeIds, slots, volumes } = current
-    return { ...home, nodeIds, slots, volumes: home.replicas === 1 ? volumes : [] }
+  const running = findHomes(objects, inventories, runningTasksIn(objects))
+  return atSwitch.map((former) => {
+    const current = running.find(
+      ({ serviceId, nodeIds }) => serviceId === former.serviceId && nodeIds.length > 0,
+    )
+    const { nodeIds, slots, volumes } = current ?? former
+    const home = { ...former, nodeIds, slots, volumes: former.replicas === 1 ? volumes : [] }
+    const recorded = replicaData.filter(({ service }) => service === home.name).slice(0, home.replicas)
+    if (recorded.length <= (current?.nodeIds.length ?? 0)) return home
+    return {
+      ...home,
+      nodeIds: recorded.map(({ nodeId }) => nodeId),
+      slots: slots.length > 0 ? recorded.map(({ slot }) => slot) : [],
+      // Anonymous volumes do not move.
+      volumes: recorded[0]?.nodeId === nodeIds[0] ? home.volumes : [],
+    }
   })
+}
+
+/** Whether fewer replicas of a service with data run now than at the switch. Then `moveHomes` needs Skep's records. */
+export function lacksReplicas(atSwitch: readonly ServiceHome[], { tasks }: SwarmObjects): boolean {
+  const running = groupBy(tasks.filter(isRunning), ({ ServiceID }) => ServiceID)
+  return atSwitch.some(({ serviceId, nodeIds }) => nodeIds.length > (running.get(serviceId)?.length ?? 0))
 }
 
 /** Whether the replicas are on several nodes. They must then start one by one, so that each slot gets its own node. */
@@ -117,7 +172,7 @@ export function unconverged(
   services: readonly ApiService[],
   tasks: readonly ApiTask[],
 ): readonly string[] {
-  const live = tasks.filter(({ DesiredState }) => ['ready', 'running'].includes(DesiredState))
+  const live = tasks.filter(isWanted)
   return homes.flatMap(({ serviceId, name }) => {
     const service = services.find(({ ID }) => ID === serviceId)
     const own = live.filter(({ ServiceID }) => ServiceID === serviceId)

@@ -9,7 +9,7 @@ import { parseTime } from '../../../model/time.js'
 import type { NewObject } from '../../../store/action.js'
 import type { HiddenData } from '../docker-state/raft-data.js'
 import type { Inventories } from '../protocol.js'
-import type { ApiService, ApiTask, SwarmObjects } from '../swarm-objects.js'
+import { byAge, type ApiService, type ApiTask, type SwarmObjects } from '../swarm-objects.js'
 import { containersIn } from './homes.js'
 import { hasIpv6 } from './networks.js'
 
@@ -78,10 +78,6 @@ export function revisionsFrom(service: NewObject<Service>): readonly NewObject<R
 /** Identifies the slot of a task, or its node if the service is global. */
 const slotOf = ({ ServiceID, Slot = 0, NodeID, JobIteration }: ApiTask): string =>
   `${ServiceID}.${Slot === 0 && JobIteration === undefined ? NodeID : Slot}`
-
-/** Sorts tasks, oldest first. */
-const byAge = (tasks: readonly ApiTask[]): readonly ApiTask[] =>
-  tasks.toSorted((a, b) => metaOf(a).createdAtMs - metaOf(b).createdAtMs)
 
 /**
  * Converts Docker's tasks. One that runs keeps its ID, node and addresses, and starts again there. Those that have ended

@@ -9,10 +9,10 @@ import {
   type MigrationReport,
   type PlannedHost,
 } from '../protocol.js'
-import { hostnameOf, isRunning, type SwarmObjects } from '../swarm-objects.js'
+import { hostnameOf, isRunning, type SkepSwarm, type SwarmObjects } from '../swarm-objects.js'
 import { changesSince, digestsOf } from './changes.js'
 import { differencesOf } from './differences.js'
-import { anonymousVolumesIn, findHomes, isSpread, moveHomes, runningTasksIn } from './homes.js'
+import { anonymousVolumesIn, findHomes, isSpread, moveHomes, placedTasksIn, runningTasksIn } from './homes.js'
 import { addressOf, type DockerSwarm } from './objects.js'
 import { obstacleIf, obstaclesOf } from './obstacles.js'
 
@@ -74,17 +74,18 @@ export function planSwitch({ objects, inventories }: DockerSwarm): PlanContent {
     hosts: hostsOf(objects),
     graceSeconds: graceOf(objects),
     digests: digestsOf(objects),
-    homes: findHomes(objects, inventories),
+    homes: findHomes(objects, inventories, placedTasksIn(objects)),
   }
 }
 
-/** @param now Skep's swarm. Undefined if it does not respond, or has not been founded. */
+/** @param skep undefined if Skep's swarm does not respond, or has not been founded. */
 export function reportUndo(
   plan: MigrationPlan,
-  now: SwarmObjects | undefined,
+  skep: SkepSwarm | undefined,
   responses: HostResponses,
 ): MigrationReport {
-  const { homes } = planUndo(plan, now, responses.inventories)
+  const now = skep?.objects
+  const { homes } = planUndo(plan, skep, responses.inventories)
   const nameOf = (id: string) => plan.hosts.find(({ nodeId }) => nodeId === id)?.hostname ?? id
   const added = (now?.nodes ?? []).filter(({ ID }) => !plan.hosts.some(({ nodeId }) => nodeId === ID))
   const hasSkep = [...responses.inventories.values()].some(({ phase }) => phase === 'skep')
@@ -129,11 +130,11 @@ export function reportUndo(
 
 export function planUndo(
   plan: MigrationPlan,
-  now: SwarmObjects | undefined,
+  skep: SkepSwarm | undefined,
   inventories: Inventories,
 ): PlanContent {
-  if (now === undefined) return plan
-  return { ...plan, graceSeconds: graceOf(now), homes: moveHomes(plan.homes, findHomes(now, inventories)) }
+  if (skep === undefined) return plan
+  return { ...plan, graceSeconds: graceOf(skep.objects), homes: moveHomes(plan.homes, skep, inventories) }
 }
 
 export function reportFinish(responses: HostResponses): MigrationReport {

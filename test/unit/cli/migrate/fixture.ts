@@ -3,7 +3,14 @@ import { readFileSync } from 'node:fs'
 import type { DockerApi } from '../../../../src/cli/migrate/docker-api.js'
 import type { DockerSwarm } from '../../../../src/cli/migrate/plan/objects.js'
 import type { Inventory, MigrationPlan } from '../../../../src/cli/migrate/protocol.js'
-import { isRunning, type ApiNode, type SwarmObjects } from '../../../../src/cli/migrate/swarm-objects.js'
+import {
+  isRunning,
+  type ApiNode,
+  type ApiTask,
+  type ReplicaData,
+  type SkepSwarm,
+  type SwarmObjects,
+} from '../../../../src/cli/migrate/swarm-objects.js'
 import { anInventory } from '../../../lib/imported-swarm.js'
 
 type Writable<T> = { -readonly [K in keyof T]: Writable<T[K]> }
@@ -13,9 +20,10 @@ const original = readFileSync('test/unit/cli/migrate/recordings/odd-swarm.json',
 const recording = original.replaceAll(/(?<="NodeID":")\w+/.exec(original)?.[0] ?? assert.fail(), 'm1')
 
 /** A copy of the recorded swarm, which a test may change. Its only node is the manager `m1`. */
-export class RecordedSwarm implements DockerSwarm {
+export class RecordedSwarm implements DockerSwarm, SkepSwarm {
   readonly objects: Writable<SwarmObjects>
   readonly inventories = new Map<string, Writable<Inventory>>()
+  readonly replicaData: ReplicaData[] = []
   readonly hidden = {
     secrets: new Map<string, string>(),
     logins: new Map<string, { current: string; previous: string }>(),
@@ -86,6 +94,15 @@ export class RecordedSwarm implements DockerSwarm {
       const { NetworksAttachments: _addresses, ...task } = structuredClone(this.task(name))
       this.objects.tasks.push({ ...task, ID: `${name}-${Slot}`, Slot, NodeID })
     }
+  }
+
+  /** Lets a task fail, and adds the task that waits on another node to replace it. */
+  crash(task: Writable<ApiTask>, NodeID: string): void {
+    const CreatedAt = new Date(Date.parse(task.CreatedAt) + 1000).toISOString()
+    const Status = { ...task.Status, State: 'ready' }
+    this.objects.tasks.push({ ...task, ID: `${task.ID}+`, CreatedAt, NodeID, DesiredState: 'ready', Status })
+    task.DesiredState = 'shutdown'
+    task.Status.State = 'failed'
   }
 
   #addInventory(nodeId: string, fields: Partial<Inventory> = {}): void {

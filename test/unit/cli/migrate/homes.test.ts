@@ -1,15 +1,33 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { findHomes, moveHomes, specAtHome, specForRestart } from '../../../../src/cli/migrate/plan/homes.js'
+import {
+  lacksReplicas,
+  moveHomes,
+  specAtHome,
+  specForRestart,
+} from '../../../../src/cli/migrate/plan/homes.js'
 import { planSwitch } from '../../../../src/cli/migrate/plan/survey.js'
 import type { ServiceHome } from '../../../../src/cli/migrate/protocol.js'
+import { readReplicaData } from '../../../../src/cli/migrate/swarm-objects.js'
 import type { TaskSpec } from '../../../../src/model/spec/index.js'
-import { RecordedSwarm } from './fixture.js'
+import { fakeApi, RecordedSwarm } from './fixture.js'
 
-const homesOf = ({ objects, inventories }: RecordedSwarm) =>
-  findHomes(objects, inventories)
+const describe = (homes: readonly ServiceHome[]) =>
+  homes
     .map(({ name, nodeIds, volumes }) => [name, ...nodeIds, ...volumes.map(({ target }) => target)].join(' '))
     .sort()
+const homesOf = (swarm: RecordedSwarm) => describe(planSwitch(swarm).homes)
+
+/** Returns the home of `db` after a switch, a change in Skep's swarm, and an undo. */
+function homeAfter(swarm: RecordedSwarm, change: () => void) {
+  const { homes } = planSwitch(swarm)
+  change()
+  const own = homes.filter(({ name }) => name === 'db')
+  return {
+    home: describe(moveHomes(own, swarm, swarm.inventories)).join(),
+    needsRecords: lacksReplicas(homes, swarm.objects),
+  }
+}
 
 const aHome = (nodeIds: readonly string[], fields: Partial<ServiceHome> = {}): ServiceHome => ({
   serviceId: 's',
@@ -46,12 +64,76 @@ test('the plan has the grace period of each service', () => {
   )
 })
 
-test("a home follows the data in Skep's swarm, but keeps Docker's number of replicas", () => {
-  const before = [aHome(['a'])]
-  assert.deepEqual(moveHomes(before, []), before)
-  assert.deepEqual(moveHomes(before, [aHome(['b'], { volumes })]), [aHome(['b'], { volumes })])
-  assert.deepEqual(moveHomes([aHome(['a', 'b'])], [aHome(['c'], { volumes })]), [
-    aHome(['c'], { replicas: 2 }),
+test('a replica that waits for its restart has its home where it ran last', () => {
+  const swarm = new RecordedSwarm()
+  swarm.addReplicas('db', 'w1')
+  swarm.crash(swarm.task('db'), 'w2')
+  assert.ok(homesOf(swarm).includes('db m1 w1'))
+  swarm.crash(swarm.task('db'), 'w2')
+  assert.ok(homesOf(swarm).includes('db m1 w1'))
+})
+
+test('a service that has ended gets no home, because a new constraint would run it again', () => {
+  const swarm = new RecordedSwarm()
+  swarm.crash(swarm.task('db'), 'w2')
+  swarm.objects.tasks.pop()
+  assert.ok(!homesOf(swarm).some((home) => home.startsWith('db')))
+})
+
+test("a home follows the running task in Skep's swarm, and loses the anonymous volumes that stay behind", () => {
+  const swarm = new RecordedSwarm()
+  assert.deepEqual(
+    homeAfter(swarm, () => undefined),
+    { home: 'db m1 /cache', needsRecords: false },
+  )
+  assert.deepEqual(
+    homeAfter(swarm, () => (swarm.task('db').NodeID = 'w1')),
+    { home: 'db w1', needsRecords: false },
+  )
+})
+
+test("a home keeps Docker's number of replicas", () => {
+  const swarm = new RecordedSwarm()
+  const { homes } = planSwitch(swarm)
+  swarm.addReplicas('db', 'w1')
+  const home = moveHomes(homes, swarm, swarm.inventories).find(({ name }) => name === 'db')
+  assert.deepEqual([home?.replicas, home?.nodeIds], [1, ['m1', 'w1']])
+})
+
+for (const [nodeId, home] of [
+  ['m1', 'db m1 /cache'],
+  ['w1', 'db w1'],
+] as const) {
+  test(`a replica that does not run in Skep's swarm follows its data on ${nodeId}`, () => {
+    const swarm = new RecordedSwarm()
+    swarm.replicaData.push({ service: 'other', slot: 1, nodeId: 'w2' }, { service: 'db', slot: 1, nodeId })
+    assert.deepEqual(
+      homeAfter(swarm, () => swarm.crash(swarm.task('db'), nodeId)),
+      { home, needsRecords: true },
+    )
+  })
+}
+
+test('a replica that does not run keeps its place among those that do', () => {
+  const swarm = new RecordedSwarm()
+  swarm.addReplicas('db', 'w1')
+  for (const [at, nodeId] of ['w2', 'w1', 'w3'].entries())
+    swarm.replicaData.push({ service: 'db', slot: at + 1, nodeId })
+  assert.equal(homeAfter(swarm, () => swarm.crash(swarm.task('db'), 'w2')).home, 'db w2 w1')
+})
+
+test("Skep's records give one node for each replica, and none for a job", async () => {
+  const skepd = fakeApi(() => ({
+    volumes: [
+      { nodeId: 'w1', users: ['db.10', 'backup'] },
+      { nodeId: 'w1', users: ['db.10'] },
+      { nodeId: 'm1', users: [] },
+      { nodeId: 'w2', users: ['db.2'] },
+    ],
+  }))
+  assert.deepEqual(await readReplicaData(skepd), [
+    { service: 'db', slot: 2, nodeId: 'w2' },
+    { service: 'db', slot: 10, nodeId: 'w1' },
   ])
 })
 

@@ -178,7 +178,7 @@ Obstacles:
     swarm.container('dual').Env = ['A=1']
     const local = swarm.inventory('m1').taskContainers.find(({ taskId }) => taskId === swarm.task('agent').ID)
     local?.volumes.push({ name: 'anonymous', target: '/data' })
-    const report = reportUndo(plan, swarm.objects, responsesOf(swarm))
+    const report = reportUndo(plan, swarm, responsesOf(swarm))
     assert.deepEqual(report.differences, [
       'db gets a constraint for host-w1, and mounts its anonymous volumes by name',
     ])
@@ -200,7 +200,7 @@ Obstacles:
   it('of an undo names a paused node that runs tasks', () => {
     const swarm = changed((one) => one.addNode('w1'))
     for (const { Spec } of swarm.objects.nodes) Spec.Availability = 'pause'
-    const { differences } = reportUndo(aPlan(planSwitch(swarm)), swarm.objects, responsesOf(swarm))
+    const { differences } = reportUndo(aPlan(planSwitch(swarm)), swarm, responsesOf(swarm))
     assert.deepEqual(
       differences.flatMap((text) => /^(\S+) was paused/.exec(text)?.[1] ?? []),
       ['host-m1'],
@@ -220,7 +220,7 @@ Obstacles:
     const plan = aPlan(planSwitch(swarm))
     swarm.addNode('w1')
     const responses = { ...responsesOf(swarm), hosts: plan.hosts.slice(0, 1) }
-    assert.deepEqual(problemsOf(reportUndo(plan, swarm.objects, responses)), [
+    assert.deepEqual(problemsOf(reportUndo(plan, swarm, responses)), [
       'Node host-w1 joined after the switch, so Docker does not know it',
       "Docker's swarm needs most of its managers",
     ])
