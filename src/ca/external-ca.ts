@@ -78,7 +78,7 @@ export class ExternalCa {
       certificate_request: createRootCsr(certificate, key),
       subject: { CN: certificate.subject.commonName ?? '', names: [namesOf(certificate.subject)] },
       profile: crossSignProfile,
-      // CFSSL ignores all extensions in a request except the names, so we pass this one separately.
+      // CFSSL ignores all extensions in a signing request except the names, so pass BasicConstraints separately.
       extensions: [
         {
           id: extensionOids.basicConstraints,

@@ -28,7 +28,10 @@ export type LoadOutcome =
   | { readonly state: 'wrongKey' }
   | { readonly state: 'loaded'; readonly keys: KeyReadWriter }
 
-/** The result of `setUnlockKey`. `locked` means that the data key was on disk unencrypted before, so rotate it. */
+/**
+ * The result of `setUnlockKey`. `locked` means that the key file was unencrypted until now, so the caller must rotate
+ * the data key.
+ */
 export type UnlockKeyChange = 'unchanged' | 'changed' | 'locked'
 
 const dataKeyBytes = 32
@@ -189,8 +192,8 @@ export class KeyReadWriter {
   }
 
   /**
-   * Calls `listener` when the unencrypted key file becomes locked. Anyone who read the file before still knows its
-   * keys.
+   * Calls `listener` when the key file changes from unencrypted to encrypted. Its keys should then be replaced, because
+   * someone may have read them before.
    * @returns a function that removes the listener.
    */
   onLocked(listener: () => void): () => void {
@@ -242,7 +245,7 @@ export class KeyReadWriter {
   /** Deletes the data keys and unlocks the key file. Call it after a demoted node has deleted its Raft data. */
   dropDataKeys(): Promise<void> {
     return this.#writes.run(async () => {
-      // Without its version, the same unlock key can lock the file again after a promotion.
+      // Reset `kekVersion`, so that the same unlock key can lock the file again if this node is promoted later.
       await this.#writeKey({ key: this.#file.key, kekVersion: 0, dataKeyNeedsRotation: false }, undefined)
     })
   }

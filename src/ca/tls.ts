@@ -123,7 +123,10 @@ function shownLeaf(socket: TLSSocket): Certificate | undefined {
   return leaf
 }
 
-/** Returns the peer's chain, leaf first. If Node.js knows the root, it appends it, with itself as the issuer. */
+/**
+ * Returns the peer's certificate chain, leaf first. Node.js appends the root if it knows it, and lists that root as its
+ * own issuer, so the loop stops at the first repeat.
+ */
 function shownCertificates(socket: TLSSocket): readonly Certificate[] {
   const found: Certificate[] = []
   let shown: Partial<DetailedPeerCertificate> | undefined = socket.getPeerCertificate(true)

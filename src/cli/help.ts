@@ -1,6 +1,6 @@
 import type { Argument, CommandUnknownOpts, HelpConfiguration, Option } from 'commander'
 
-/** Makes commander's help look like that of Docker's CLI. Completion and the man page use these terms, too. */
+/** Formats commander's help like that of Docker's CLI. Shell completion and the man page use the same formatting. */
 export const helpStyle: HelpConfiguration = {
   helpWidth: 120,
   showGlobalOptions: true,

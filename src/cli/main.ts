@@ -14,7 +14,7 @@ async function main(line: readonly string[]): Promise<void> {
   if (name === '__complete') {
     const { printCompletion } = await import('./completion/complete.js')
     await printCompletion(program, rest)
-    // A request to a slow daemon may still be open, and the shell waits for this process.
+    // Exits at once, because an open request to a slow daemon would keep the process alive and block the shell.
     process.exit(0)
   }
   try {

@@ -28,7 +28,7 @@ const loaders = new Map<string, () => Promise<CommandUnknownOpts>>([
   ['witness', async () => (await import('./witness/command.js')).witnessCommand],
 ])
 
-/** Turns `help volume move` into `volume move --help`. Commander's own command ignores unknown and nested names. */
+/** Turns `help volume move` into `volume move --help`, because commander's `help` ignores unknown and nested names. */
 export function expandHelp(args: readonly string[]): readonly string[] {
   const [first, name, ...rest] = args
   if (first !== 'help' || name === undefined || name === 'help') return args
@@ -37,9 +37,9 @@ export function expandHelp(args: readonly string[]): readonly string[] {
 
 /**
  * Builds the `skep` command. After a usage error, `--help` or `--version`, parsing throws a `CommanderError` with the
- * exit code. A subcommand that ends with another code than 0 sets `process.exitCode`.
- * @param name the first word of the command line. If it names a subcommand, only that one is loaded, which is faster
- * and keeps a witness small.
+ * exit code. A subcommand reports a non-zero exit code by setting `process.exitCode`.
+ * @param name the first word of the command line. If it names a subcommand, only that one is loaded, which starts
+ * faster and saves memory in the long-running `skep witness`.
  */
 export async function loadProgram(name = ''): Promise<CommandUnknownOpts> {
   const program = new Command('skep')

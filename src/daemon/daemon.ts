@@ -273,7 +273,8 @@ async function start(
   }
   if (prepared.socketMounts !== undefined) {
     await listeners.listen({ kind: 'unix', path: prepared.socketMounts.upstreamPath })
-    // Most nodes never need this socket, so they do not load its code. Relays wait until it is open.
+    // Load the discovery API only when a task mounts its socket, because most nodes never need it. Connections from
+    // tasks wait until it is listening.
     void prepared.socketMounts
       .discoveryUpstreamPath()
       .then(async (path) => {

@@ -24,11 +24,12 @@ export async function claimDataFormat(dataRoot: string, version: string): Promis
   if (found?.format === dataFormat) return
   const problem = found && formatProblem(found.format)
   if (problem !== undefined) {
-    // Name the release only if it differs from ours: all builds between two releases share one version number.
+    // Name the release that wrote the data only if it differs from ours. Development builds can share a version number
+    // and still differ in data format.
     const release = (found?.release ?? version) === version ? '' : ` (${found?.release})`
     throw new OptionError(`cannot use the data in ${dataRoot}: ${problem}${release}`)
   }
-  // Builds with data format 2 print `since` in their error: "install skepd SINCE or newer".
+  // `since` is for an older skepd (data format 2), which prints it in its error: "install skepd SINCE or newer".
   const mark = { format: dataFormat, since: `with data format ${dataFormat}`, release: version }
   await replaceFile(systemFiles, path, `${JSON.stringify(mark)}\n`, 0o600)
 }
@@ -38,7 +39,7 @@ function parseMark(path: string, text: string) {
     const mark: unknown = JSON.parse(text)
     if (Value.Check(FormatSchema, mark)) return mark
   } catch {
-    // Invalid JSON causes the error below.
+    // Ignore the parse error: the code below reports the file as damaged.
   }
   throw new OptionError(
     `${path} is damaged: delete it if the skepd that ran here last was not newer than this one`,

@@ -7,9 +7,9 @@ import type { ManagerClient } from '../node/manager-client.js'
 import type { Node } from '../node/node.js'
 import { discoveryApi } from '../routes/discovery.js'
 
-/** Creates the server for this node's tasks with `skep.api=discover`. */
+/** Creates the read-only API server for this node's tasks that have the label `skep.api=discover`. */
 export function discoveryServer(env: Env, node: Node, version: string): Server {
-  // Each membership has its own copy, so that a node that joins another swarm never shows the former one.
+  // Keep one cache per swarm membership, so that a node that joins another swarm never serves the old one's data.
   const copyOf = cached((managers: ManagerClient) => new DiscoveryCopy(env, managers))
   return discoveryApi(env, version, () => {
     const managers = node.membership?.managers

@@ -66,7 +66,7 @@ export async function trackEngineOfTasks(
 }
 
 export interface EngineChoice {
-  /** Uses the syntax of the `--engine` flag. */
+  /** The engine to open, in the syntax of the `--engine` flag. */
   readonly engine: string
   readonly known?: KnownEngine
 }

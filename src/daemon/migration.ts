@@ -19,7 +19,7 @@ interface DaemonParts {
 /**
  * Starts the service behind `skep migrate` if the engine is in Docker's swarm mode, or if a migration is not finished.
  * On other hosts, skepd never loads that code.
- * @returns a function that ends the wait for the engine.
+ * @returns a function that stops waiting for the engine to come up.
  */
 export function offerMigration(
   env: Env,
@@ -33,7 +33,7 @@ export function offerMigration(
   async function isNeeded(): Promise<boolean> {
     if (existsSync(folder)) return true
     while (node.status().state === 'inactive') {
-      // At boot, the engine starts after skepd.
+      // Retry until the engine responds, because at boot it starts after skepd.
       const isInSwarmMode = await engine.isInSwarmMode().catch(() => undefined)
       if (isInSwarmMode === true)
         env.log.info({}, `the engine is in Docker's swarm mode; waiting for "skep migrate"`)

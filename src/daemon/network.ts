@@ -51,7 +51,10 @@ export function networkBackend(network: NodeNetwork | undefined): NetworkBackend
   }
 }
 
-/** Maps every address of a container to its published host ports, which belong to its gateway endpoint. */
+/**
+ * Maps every address of a container to its published host ports. Only the container's `docker_gwbridge` endpoint lists
+ * these ports, so the other endpoints are matched by sandbox.
+ */
 function hostPortsIn(endpoints: readonly LocalEndpoint[]): ReturnType<NetworkBackend['hostPorts']> {
   const published = endpoints.filter(({ hostPorts = [] }) => hostPorts.length > 0)
   return new Map(

@@ -12,7 +12,7 @@ export interface Machine {
   readonly environment: Readonly<Record<string, string | undefined>>
 }
 
-/** @param path the program's path from `argv`. Symbolic links must not be resolved, because the link's name counts. */
+/** Picks the program by the file name in `argv`. Do not resolve symlinks in `path`: the link's own name decides. */
 export function programOf(path: string | undefined): Program {
   return basename(path ?? '') === 'dockerd' ? 'dockerd' : 'skepd'
 }

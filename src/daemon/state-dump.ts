@@ -3,7 +3,7 @@ import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { countsOf } from '../env/counts.js'
 import type { Env } from '../env/env.js'
 
-/** How long a dump measures the event loop's delay. */
+/** How long to measure the event loop's delay before logging the state dump. */
 const watchMs = 1000
 const bytesPerMb = 2 ** 20
 
@@ -20,7 +20,7 @@ export class StateDump {
     process.on('SIGUSR1', () => this.#dump())
   }
 
-  /** @param parts returns short facts to log, one line per part. They must contain no secrets. */
+  /** Sets what the dump contains. `parts` returns a few facts per component, one log line each, and never secrets. */
   of(parts: () => Readonly<Record<string, object>>): void {
     this.#parts = parts
   }

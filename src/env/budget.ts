@@ -29,7 +29,7 @@ export class Budget {
     this.#spent = this.#refill() + cost
   }
 
-  /** Refills the bucket for the elapsed time. Returns the amount that is still missing. */
+  /** Refills the bucket for the elapsed time. Returns how many tokens it still lacks to be full. */
   #refill(): number {
     const nowMs = this.#env.monotonicMs()
     this.#spent = Math.max(0, this.#spent - (nowMs - this.#sinceMs) * this.#perMs)

@@ -1,7 +1,7 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 
-/** Well below the memory growth that makes V8 start a full garbage collection. */
+/** Bytes to stream between minor garbage collections. Well below the growth that makes V8 start a full collection. */
 const collectEveryBytes = 2 * 1024 * 1024
 
 let uncollectedBytes = 0

@@ -40,7 +40,7 @@ export async function startDetached(env: Env, program: DetachedProgram): Promise
   child.unref()
 }
 
-/** Whether systemd runs this process as root. */
+/** Whether this process is a systemd service that runs as root. */
 export const isSystemService = (): boolean =>
   process.ppid === 1 && process.getuid?.() === 0 && existsSync('/run/systemd/system')
 

@@ -24,7 +24,8 @@ export function limitRequests(server: Server, maxPipelined = defaultMaxPipelined
     pending.set(socket, responses.add(response))
     response.once('close', () => {
       responses.delete(response)
-      // After a response without a `Connection` header, Node.js forgets that the client has closed its side.
+      // Close the connection if the client has half-closed it. Node.js fails to do so after a response without a
+      // `Connection` header.
       if (responses.size === 0 && socket.readableEnded) socket.end()
     })
     if (request.headers['transfer-encoding'] !== undefined) limitTinyChunks(request, response)
@@ -49,7 +50,7 @@ export function limitRequests(server: Server, maxPipelined = defaultMaxPipelined
   if (server.listenerCount('upgrade') === 0) return
   const upgrade = takeListeners(server, 'upgrade')
   server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
-    // Node.js has removed its own handlers. `off` prevents duplicates if one connection upgrades many times.
+    // Node.js removes its socket listeners on an upgrade, so add ours. `off` avoids duplicates on repeated upgrades.
     socket.off('error', ignoreError).on('error', ignoreError)
     socket.off('finish', skipUnread).on('finish', skipUnread)
     const last = [...(pending.get(socket) ?? [])].at(-1)
@@ -57,7 +58,8 @@ export function limitRequests(server: Server, maxPipelined = defaultMaxPipelined
       upgrade(request, socket, head)
       return
     }
-    // An earlier response still owns the connection. Until it ends, nothing notices that the client has gone.
+    // Delay the upgrade until the earlier response on this connection has ended. Limit the wait, because a client's
+    // disconnect goes unnoticed in the meantime.
     const timer = setTimeout(() => socket.destroy(), maxUpgradeDelayMs).unref()
     last.once('close', () => {
       clearTimeout(timer)
@@ -94,7 +96,7 @@ function limitTinyChunks(request: IncomingMessage, response: ServerResponse): vo
     socket.destroy()
     return false
   }
-  // Node.js would discard an unread body without calling `push`, bypassing the limit.
+  // Drain an unread body here. Node.js would discard it without calling `push`, bypassing the limit on tiny chunks.
   response.prependListener('finish', () => {
     if (request.readableFlowing === null) request.resume().read()
   })

@@ -6,14 +6,14 @@ import type { ConnectionOptions, Server as TlsServer } from 'node:tls'
 import type { Database } from './db/sql.js'
 import type { Env } from './env.js'
 
-/** An `Env` with the I/O of a node. `withSystemIo` is the real one; the cluster simulation brings its own. */
+/** An `Env` plus a node's network and disk access. `withSystemIo` builds the real one; the simulation has its own. */
 export interface IoEnv extends Env {
   readonly network: TlsNetwork
   readonly files: Files
   /**
-   * Opens a SQLite file, or creates it with mode 0600 in a folder that exists.
-   * @param schema statements that run at every open, so each must be repeatable.
-   * @throws {DatabaseError} if the file cannot be opened or is no database, or if the schema fails.
+   * Opens a SQLite file, or creates it with mode 0600. Its folder must exist.
+   * @param schema statements that run at every open, so they must be idempotent.
+   * @throws {DatabaseError} if the file cannot be opened or is not a database, or if the schema fails.
    */
   openDatabase(path: string, schema: readonly string[]): Promise<Database>
   /** Ends the process. Call it when continuing could damage data. */
@@ -40,7 +40,7 @@ export interface NetworkInterface {
   readonly isDevice: boolean
 }
 
-/** A file system. A new, renamed or removed name survives a power loss only after `syncFolder`. */
+/** A file system. Creating, renaming or removing a file survives a power loss only after `syncFolder`. */
 export interface Files {
   /** The text of a small file, or undefined if it does not exist. */
   read(path: string): string | undefined
@@ -59,7 +59,9 @@ export interface Files {
   syncFolder(path: string): Promise<void>
 }
 
-/** Replaces a file atomically. A crash leaves the old content or the new one, and the new one once this resolves. */
+/**
+ * Replaces a file atomically: a crash leaves either the old or the new content. Resolves once the new one is durable.
+ */
 export async function replaceFile(files: Files, path: string, content: string, mode: number): Promise<void> {
   const temporary = join(dirname(path), `.${basename(path)}.new`)
   await files.write(temporary, content, mode)

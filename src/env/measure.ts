@@ -1,6 +1,6 @@
 /**
- * A manager's measurements of itself, for its metrics. `scheduling`: time from the creation of a task until it ran.
- * `transaction`: time until a write was committed and applied here.
+ * The durations that a manager records for its metrics. `scheduling`: from the creation of a task until it runs.
+ * `transaction`: until a write is committed and applied on this manager.
  */
 export type Duration = 'scheduling' | 'transaction'
 

@@ -2,7 +2,7 @@ import type * as Crypto from 'node:crypto'
 
 let loaded: typeof Crypto | undefined
 
-/** Loads the module on first use. It takes 1 MB, and most helper processes and threads need no randomness. */
+/** Loads `node:crypto` on first use. It takes 1 MB, and most helper processes and threads need no randomness. */
 const crypto = () => (loaded ??= process.getBuiltinModule('node:crypto'))
 
 /** Returns a random integer from 0 to `bound - 1`. */

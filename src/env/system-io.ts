@@ -8,7 +8,7 @@ import type { Env } from './env.js'
 import type { IoEnv, TlsNetwork } from './io.js'
 import { systemFiles } from './system-files.js'
 
-/** Other nodes do not reach this one through the bridges and veth pairs of container engines. */
+/** Matches the bridges and veth pairs of container engines. Other nodes cannot reach this node through them. */
 const engineInterface = /^(docker|br-|veth|podman|cni|sk)/
 
 export const systemNetwork: TlsNetwork = {
@@ -26,7 +26,7 @@ export const systemNetwork: TlsNetwork = {
   lookUp: async (name) => (await lookup(name)).address,
 }
 
-/** Adds this machine's network and disk to an `Env` that is a plain object. */
+/** Adds this machine's network and disk access to `env`, which must be a plain object because it is shallow-copied. */
 export function withSystemIo(env: Env): IoEnv {
   return {
     ...env,

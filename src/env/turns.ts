@@ -2,7 +2,7 @@ import type { Env } from './env.js'
 
 type Turns = Pick<Env, 'defer'>
 
-/** The waiting callers of each event loop. A simulation has one loop for each node. */
+/** The callers of `ownTurn` that are waiting, per event loop. A simulated cluster has one loop for each node. */
 const queues = new WeakMap<Env['defer'], (() => void)[]>()
 
 /**

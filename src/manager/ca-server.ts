@@ -229,7 +229,7 @@ function requesterIn(
   return { id: newNodeId, role, isWitness, isNew: true }
 }
 
-/** Allows only one witness, because two could outvote the managers that hold the data. */
+/** Allows only one witness (a Raft voter without cluster state), because two could outvote the real managers. */
 function checkWitness(view: Pick<View, 'nodes'>, role: Role): void {
   if (role !== 'manager') {
     throw clusterError('InvalidArgument', 'a witness joins with the token of a manager, not of a worker')

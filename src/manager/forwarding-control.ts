@@ -4,7 +4,10 @@ import { publishAddrLabel } from '../model/network-labels.js'
 import { clusterError } from '../model/errors.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 
-/** The `Control` methods that a follower can forward to the leader. Newer methods name the feature that they require. */
+/**
+ * The `Control` methods that a follower can forward to the leader. Each maps to the cluster feature that it requires,
+ * or to `true` if it requires none.
+ */
 const names: Readonly<Record<keyof Control, true | Feature>> = {
   createService: true,
   updateService: true,
@@ -63,7 +66,7 @@ export function gatedControl(control: Control, check: (feature: Feature) => void
   })
 }
 
-/** The features that a write uses, by itself or through the labels in its specs. */
+/** Returns the version-gated features that a write needs, because of its method or the labels in its specs. */
 export function featuresOfWrite(name: keyof Control, args: unknown): readonly Feature[] {
   const own = names[name]
   const specs = labelledSpecsIn(name, args)

@@ -192,7 +192,7 @@ export class Manager {
 
   /** The role in which a node may act now: see `presentRole`. */
   roleOf(identity: NodeIdentity, certificate?: Certificate): NodeRole | undefined {
-    // The leader's store is up to date, so only a follower trusts a newer certificate.
+    // A follower's store may lag, so it trusts a certificate that is newer than its own record. The leader never lags.
     const mayBeNewer = certificate !== undefined && !this.isLeading
     return presentRole(
       this.view,
@@ -322,7 +322,7 @@ export class Manager {
     if (!leads) {
       this.#store.leadershipLost()
       const leaderNodeId = this.#leaderNodeId()
-      // Raft reports this manager as the leader before it is ready to lead, and it must not count as the former leader.
+      // Raft can name this manager as the leader while `leads` is still false. Do not record it as the former leader.
       if (leaderNodeId !== this.#node.id) this.#formerLeaderId = leaderNodeId ?? this.#formerLeaderId
       this.dispatcher.leaderChanged()
     }
@@ -336,7 +336,7 @@ export class Manager {
     await this.dispatcher.close()
   }
 
-  /** Refuses a write on behalf of a leader that is too old to know the feature. A newer leader checks it by itself. */
+  /** Refuses a write if the leader's skepd is too old to know the feature, and so cannot refuse the write itself. */
   #requireOfLeader(feature: Feature): void {
     const leader = this.view.nodes.get(this.#leaderNodeId() ?? '')
     if (leader !== undefined && !hasFeature(this.view, feature)) requireNodeFeature(leader, feature)

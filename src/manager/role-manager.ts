@@ -125,7 +125,7 @@ export class RoleManager {
   }
 }
 
-/** Whether a change affects a node's role. `onJoined` reports new managers later, when they join Raft. */
+/** Whether a change affects a node's role. Ignores newly created managers, which `onJoined` reports later. */
 function concernsRoles(change: Change): boolean {
   if (change.table !== 'nodes') return false
   const { before, after } = change

@@ -96,8 +96,8 @@ export class RootRotator {
     const underWay = there.filter(({ certificate }) => certificate?.status === 'rotate').length
     const idle = there.filter(({ id, certificate }) => {
       const askedAtMs = this.#askedAtMs.get(id)
-      // Outside a rotation, a different issuer is left over from a cancelled rotation. The node is asked only once,
-      // because an external CA that signs with an intermediate never matches.
+      // Outside a rotation, a wrong issuer is left over from a cancelled one. The node is then asked to renew only
+      // once, because the issuer never matches if an external CA signs with an intermediate certificate.
       const isDue = askedAtMs === undefined || (isRotating && nowMs - askedAtMs >= askAgainMs)
       return certificate?.status !== 'rotate' && isDue
     })

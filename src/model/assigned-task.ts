@@ -21,7 +21,10 @@ export interface AssignedTask extends Pick<
   | 'migrated'
   | 'volumes'
 > {
-  /** The task's `volumes` once all of them are attached to its node, or why one cannot be. Never stored on the node. */
+  /**
+   * The task's cluster volumes once all are attached to its node, or the error if one cannot be attached. The node
+   * never writes this field to disk.
+   */
   readonly clusterVolumes?: { readonly attached: readonly AttachedVolume[] } | { readonly error: string }
   readonly networks: readonly {
     readonly network: Pick<Network, 'id' | 'spec' | 'driverState' | 'ipam'>

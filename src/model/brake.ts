@@ -40,7 +40,8 @@ function readDelayMs(labels: Readonly<Record<string, string>>): number | undefin
 
 /** Returns the time (Unix ms) until which the tasks of a down node are not rescheduled. Undefined if they may move. */
 export function heldUntil({ status, updatedAtMs }: Node): number | undefined {
-  // Both status times are cluster time. `updatedAtMs` is when the node went down, as nothing changed it later.
+  // Convert from cluster time (both status fields) to Unix time. `updatedAtMs` is the Unix time that corresponds to
+  // `sinceMs`, because the node object has not changed since the node went down.
   const { sinceMs = updatedAtMs, tasksHeldUntilMs } = status
   return tasksHeldUntilMs === undefined ? undefined : updatedAtMs + tasksHeldUntilMs - sinceMs
 }

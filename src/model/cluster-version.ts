@@ -15,7 +15,7 @@ export const latestClusterVersion: number = 4
 /** The version assumed for nodes, swarms and requests that do not state one. */
 const firstClusterVersion = 1
 
-/** The features added after cluster version 1. `title` starts the error "… needs cluster version 2". */
+/** The features added after cluster version 1. `title` names the feature in the error "… needs cluster version 2". */
 export const features = {
   socketMounts: { since: 2, title: 'mounting the Docker socket' },
   localData: { since: 2, title: 'keeping tasks with their volumes' },
@@ -75,7 +75,7 @@ export function nodeHasFeature(node: Pick<Node, 'build'>, feature: Feature): boo
   return nodeVersion(node) >= features[feature].since
 }
 
-/** Whether the node applies the log, or soon will. A witness only votes, so its version does not matter. */
+/** Whether the node applies the Raft log, or soon will. A witness only votes, so its version does not matter. */
 export function appliesLog({ role, spec, witness }: Node): boolean {
   return (role === 'manager' || spec.Role === 'manager') && witness !== true
 }

@@ -17,19 +17,25 @@ export function isExclusive({ spec }: Volume): boolean {
   return Scope !== 'multi' || Sharing === 'none'
 }
 
-/** Whether no task on the node needs the volume now, but the node may still have it. */
+/** Whether the volume is being released from a node: no task there needs it, but it may still be attached. */
 export function isReleasing({ state }: VolumePublishStatus): boolean {
   return state === 'pending-node-unpublish' || state === 'pending-controller-unpublish'
 }
 
-/** Returns the status after the node's last user has ended. A pending attach may have worked, so it is undone too. */
+/**
+ * Returns a volume's publish status after the last task that uses it on the node has ended. A pending attach is also
+ * undone, because it may already have succeeded.
+ */
 export function released(status: VolumePublishStatus): VolumePublishStatus {
   if (isReleasing(status)) return status
   const { error: _, state, ...rest } = status
   return { ...rest, state: state === 'published' ? 'pending-node-unpublish' : 'pending-controller-unpublish' }
 }
 
-/** Returns the status after a new task has been placed on the node. The volume is attached until a detach begins. */
+/**
+ * Returns a volume's publish status when a new task needs it on a node that is releasing it. The volume must be
+ * attached again only if the detach may have begun.
+ */
 export function reclaimed(status: VolumePublishStatus): VolumePublishStatus {
   if (!isReleasing(status)) return status
   const { error: _, state, ...rest } = status

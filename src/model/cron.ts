@@ -27,7 +27,7 @@ export interface CronRules {
   readonly overlap: 'skip' | 'replace'
   /** How long after its scheduled time a run may still start. */
   readonly catchUpMs: number
-  /** Infinity without a timeout. */
+  /** The time limit for one run. `Infinity` if the job has no timeout. */
   readonly timeoutMs: number
 }
 
@@ -39,9 +39,9 @@ export interface TimeSpan {
 
 /** What the managers remember about a cron job. */
 export interface CronStatus {
-  /** The scheduled times within these spans need no further run. Sorted; each span ends at a scheduled time. */
+  /** The periods whose scheduled runs need not be started again. Sorted; each period ends at a scheduled time. */
   readonly handled: readonly TimeSpan[]
-  /** The run in progress. Without one, the job gets no tasks. */
+  /** The run in progress. Tasks are created for the job only while this is set. */
   readonly run?: CronRun
   readonly lastRun?: EndedRun
   /** When the last successful run ended. */
@@ -52,7 +52,7 @@ export interface CronRun {
   /** The `jobIteration` of the run's tasks. */
   readonly iteration: number
   readonly startedAtMs: number
-  /** The same moment in cluster time, for the timeout. */
+  /** The start time in cluster time (see `ClusterClock`), from which the run's timeout is measured. */
   readonly startedAtClusterMs: number
 }
 
@@ -60,7 +60,7 @@ export const runResults = ['succeeded', 'failed', 'timed-out', 'replaced'] as co
 
 export interface RunOutcome {
   readonly result: (typeof runResults)[number]
-  /** Absent unless a container's exit decided the result. */
+  /** The exit code of the container that decided the run's result, if one did. */
   readonly exitCode?: number
   /** Why the run did not succeed. */
   readonly error?: string
@@ -100,7 +100,7 @@ export function cronRulesOf(labels: Readonly<Record<string, string>> = {}): Cron
   }
 }
 
-/** Returns the time of the next scheduled run. That is `nowMs` if the leader has yet to handle the present time. */
+/** Returns the time of the next scheduled run, or `nowMs` if the leader has not evaluated the schedule up to now. */
 export function nextRunMs(handled: readonly TimeSpan[], nowMs: number): number {
   return handled.find(({ fromMs, untilMs }) => fromMs <= nowMs && nowMs < untilMs)?.untilMs ?? nowMs
 }

@@ -2,7 +2,7 @@ import { latestClusterVersion } from './cluster-version.js'
 
 /**
  * The format version of the files in a data root or a backup. It rises with the cluster version, so that a node cannot
- * downgrade to a build that supports less than the node has reported.
+ * be downgraded to a skepd that supports a lower cluster version than the node has already reported.
  */
 export const dataFormat = latestClusterVersion + 1
 

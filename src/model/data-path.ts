@@ -12,13 +12,14 @@ export interface DataPathDescription {
   /** The address to which other nodes send VXLAN packets. If empty, they use the address that managers see. */
   readonly addr: string
   /**
-   * The host's other source addresses, IPv4 and IPv6. A node that receives a connection to a published port must
-   * recognize clients that are nodes. Otherwise a container on the client's node would reply to it directly.
+   * The host's other source addresses, IPv4 and IPv6. A node that receives a connection to a published port uses them
+   * to detect that the client is another node. Otherwise a container on that other node would reply to the client
+   * directly, bypassing the node that received the connection.
    */
   readonly otherAddrs?: readonly string[]
   /** Why the node cannot carry overlay networks. Absent if it can. */
   readonly problem?: string
-  /** The WireGuard keys of the node's two tunnel devices, in base64. Absent if it cannot carry encrypted networks. */
+  /** The public keys of the node's two WireGuard devices, in base64. Absent if it cannot carry encrypted networks. */
   readonly publicKeys?: readonly string[]
   /** Set if the node's containers are simulated. Real nodes send them no traffic. */
   readonly simulated?: true
@@ -65,9 +66,11 @@ export interface DataPathEndpoint {
   readonly addresses: readonly string[]
   /** Names that resolve to this container alone: its name, short ID, hostname and own aliases. */
   readonly names: readonly string[]
-  /** Whether the container accepts new connections. While starting, unhealthy or draining, it only keeps its routes. */
+  /** Whether the container gets new connections. If it is starting, unhealthy or draining, it only stays routable. */
   readonly serving: boolean
-  /** Set only before the container serves. `started` means that it runs and is healthy, but does not listen yet. */
+  /**
+   * Set only until the container is `serving`. `started` means that it is running and healthy, but not listening yet.
+   */
   readonly phase?: 'starting' | 'started'
 }
 

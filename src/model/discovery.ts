@@ -3,28 +3,31 @@ import { SwarmError } from './errors.js'
 import { isWithin } from './local-volumes.js'
 import type { Mount, ServiceSpec } from './spec/index.js'
 
-/** The service label that limits a mounted Docker socket to the reads of proxies and monitors. See docs/discovery.md. */
+/**
+ * The service label that restricts a mounted Docker socket to the read-only requests that reverse proxies and
+ * monitoring tools need. See docs/discovery.md.
+ */
 export const apiLabel = 'skep.api'
 
 type Labels = Readonly<Record<string, string>> | undefined
 
-/** Any value counts, so that a value of a newer release never gives a task the full API. */
+/** True for any value of `skep.api`, so that a value from a newer release never gives a task the full API. */
 export const usesDiscovery = (serviceLabels: Labels): boolean => serviceLabels?.[apiLabel] !== undefined
 
-/** The usual folders through which a container controls its host's engine or skepd. */
+/** Well-known host directories that, if mounted, let a container control the engine or skepd. */
 export const controlFolders: readonly string[] = [
   '/proc',
   '/var/lib/skep',
   ...['containerd', 'docker', 'podman'].flatMap((name) => [`/run/${name}`, `/var/run/${name}`]),
 ]
 
-/** Explains why a task with the label must not have `what`. */
+/** The error message for a setting (`what`) that would let a task with `skep.api=discover` reach the full API. */
 export const bypassText = (what: string): string =>
   `${what} would let the task bypass ${apiLabel}=discover: remove it, and reach the API only through a mount of ${dockerSocket}`
 
 /**
- * Checks the label's value, and refuses a spec whose tasks could reach the full API anyway. The node checks again,
- * because only it knows its paths, links and volumes.
+ * Validates the `skep.api` label, and rejects a spec whose tasks could reach the full API despite it. The node checks
+ * again, because only the node knows its own paths, symlinks and volumes.
  * @throws {SwarmError} InvalidArgument.
  */
 export function checkDiscovery({ Labels: labels = {}, TaskTemplate: task }: ServiceSpec): void {
@@ -33,7 +36,7 @@ export function checkDiscovery({ Labels: labels = {}, TaskTemplate: task }: Serv
   if (value !== 'discover')
     throw new SwarmError('InvalidArgument', `invalid label ${apiLabel}=${value}: want ${apiLabel}=discover`)
   const mounts = task?.ContainerSpec?.Mounts ?? []
-  // The task could replace a path below a writable mount with a link, which its successor would follow.
+  // A task could replace a path below a writable mount with a symlink, which the next task's mount would follow.
   const writable = mounts.filter(({ ReadOnly }) => ReadOnly !== true).flatMap(hostPathOf)
   const [bypass] = [
     ...['skep.privileged=true', 'skep.pid=host']
@@ -49,12 +52,15 @@ export function checkDiscovery({ Labels: labels = {}, TaskTemplate: task }: Serv
   if (bypass !== undefined) throw new SwarmError('InvalidArgument', bypassText(bypass))
 }
 
-/** Engines disagree on whether `..` goes up before or after a link is followed. */
+/** Whether a path contains `..`. That is unsafe, because engines disagree on whether to resolve symlinks first. */
 export const hasDotDot = (path: string): boolean => path.split('/').includes('..')
 
 const overlaps = (a: string, b: string) => isWithin(a, b) || isWithin(b, a)
 
-/** The host path that a volume of the driver `local` mounts, if any. Engines run in `/`, so it may be relative. */
+/**
+ * Returns the host path in the `device` option of a `local` volume, if any. A relative path is resolved against `/`,
+ * which is the engine's working directory.
+ */
 export function devicePathOf(options: Labels | null): readonly string[] {
   const device = options?.['device'] ?? ''
   return device === '' ? [] : [device.startsWith('/') ? device : `/${device}`]

@@ -4,7 +4,7 @@ export const dockerSocket = '/var/run/docker.sock'
 /** Where dockerd listens after `skep socket on`. */
 export const movedDockerSocket = '/run/skep-engine.sock'
 
-/** After `skep socket on`, systemd passes `dockerSocket` to skepd under this name. */
+/** The file descriptor name under which systemd passes Docker's socket to skepd after `skep socket on`. */
 export const dockerSocketFdName = 'docker.sock'
 
 /** Accepts both spellings of the path, because `/var/run` is a link to `/run`. */

@@ -8,7 +8,7 @@ export const imageSourceLabel = 'skep.image'
 /** An image label that `skep deploy` sets to `true` on the images it builds. Skep may remove such images. */
 export const builtImageLabel = 'skep.built'
 
-/** The registry in the names that Skep gives to images. No DNS server resolves `.invalid`. */
+/** The placeholder registry in the image tags that Skep creates. No DNS server resolves `.invalid`. */
 export const ownRegistry = 'skep.invalid'
 
 /** An image that a manager has found on its own engine. */
@@ -49,7 +49,7 @@ function pinnedDigest(labels: Labels, task: TaskSpec | undefined): string | unde
  * Returns the tag of a local image, which is the same on all nodes. Containers use it, because image IDs differ between
  * engines.
  * @param role `image`: the tag on every node that has the image. `copy`: Skep copied the image to this node. `unused`:
- * a user's image that has lost all its other tags.
+ * keeps the engine from deleting a user's image that has no other tag left.
  */
 export function localImageTag(digest: string, role: 'image' | 'copy' | 'unused' = 'image'): string {
   return `${ownRegistry}/${role}:${digest.replace('sha256:', '')}`

@@ -65,7 +65,10 @@ export function declaredDataMounts(spec: TaskSpec | undefined): readonly DataMou
   })
 }
 
-/** Mounts volumes that were anonymous by their names. The other mounts keep their indexes. */
+/**
+ * Adds named mounts for the anonymous volumes of a container migrated from Docker, so that the new container keeps
+ * their data. Existing mounts keep their positions in the list.
+ */
 export function withNamedVolumes(
   mounts: readonly Mount[],
   volumes: FormerContainer['volumes'],
@@ -138,7 +141,7 @@ export function dataMountsOf(task: Task): readonly DataMount[] {
       .map((mount, at) => ({ ...mount, source: Mounts?.[at]?.Source ?? '' }))
       .filter(({ source }) => source !== '' && !source.includes(anyTaskId))
   } catch (error) {
-    // An invalid template has no mounts. The node rejects the task later, and reports the error.
+    // Ignore the mounts if a template is invalid. The node rejects the task later, and reports the error.
     if (error instanceof TemplateError) return none
     throw error
   }

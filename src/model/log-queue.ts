@@ -32,8 +32,8 @@ export class LogQueue<T extends Timed> {
 }
 
 /**
- * Finds the queue with the oldest message. It can be read up to `untilNs` (undefined: to its end) before another queue
- * has an older one. This merges many logs without comparing all queues for each message.
+ * Finds the queue with the oldest message. The caller can read that queue up to `untilNs` (undefined: to its end) and
+ * still keep time order. This merges many logs without comparing all queues for each message.
  * @returns undefined if all queues are empty.
  */
 export function oldestOf<Q extends { readonly queue: LogQueue<Timed> }>(

@@ -71,7 +71,7 @@ export type LogStart = LogPosition | { readonly tail: number }
 /** The start of each log, by task ID. Logs without an entry start at `LogOptions.sinceMs`. */
 export type LogStarts = ReadonlyMap<string, LogStart>
 
-/** A request for logs, to another manager or to this one. */
+/** A request for task logs, which this manager or another one serves. */
 export interface LogRequest {
   readonly selector: LogSelector
   readonly options: Omit<LogOptions, 'tail'>

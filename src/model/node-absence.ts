@@ -13,8 +13,8 @@ export function isOutOfService(node: Node | undefined): boolean {
 }
 
 /**
- * Whether the task waits for its host to switch from Docker. Its node is then never marked as down, because the task
- * would start elsewhere without its data, while its old container may still run.
+ * Whether the task is waiting for its host to be migrated from Docker's swarm mode. Its node is then never marked as
+ * down, because the task would start elsewhere without its data, while its old container may still run.
  */
 export function awaitsMigration({ migrated, status, desiredState }: Task): boolean {
   return migrated !== undefined && status.state < TaskState.Running && desiredState <= TaskState.Complete

@@ -115,7 +115,10 @@ export interface Task extends Meta {
   readonly jobIteration?: number
   /** Set if the task replaces one that ended. Not in the API. */
   readonly restart?: TaskRestart
-  /** Set if the task replaces a `portless` one, so an update does not wait for it to listen. Not in the API. */
+  /**
+   * Set if the task replaces one that never listened on a port, so an update does not wait for this one to listen. Not
+   * in the API.
+   */
   readonly replacesPortless?: true
   /** The creation time in cluster time (see `ClusterClock`). Absent for standalone containers. Not in the API. */
   readonly madeAtMs?: number
@@ -134,15 +137,15 @@ export interface Task extends Meta {
   readonly stopReason?: string
   /** Set once the task's local data is recorded in `localVolumes`, so that this happens only once. Not in the API. */
   readonly volumesRecorded?: true
-  /** Set if the task had a node in Docker's swarm when `skep migrate` took that over. Not in the API. */
+  /** Set if the task was imported by `skep migrate` and already had a node in Docker's swarm. Not in the API. */
   readonly migrated?: FormerContainer
 }
 
-/** What a task keeps of the container that it had in Docker's swarm. */
+/** The details of a task's old container in Docker's swarm that its new container inherits after `skep migrate`. */
 export interface FormerContainer {
-  /** The container's image, if the name in the spec means another image by now. */
+  /** The old container's image ID. Set only if the image name in the spec now refers to a different image. */
   readonly imageId?: string
-  /** The container's anonymous volumes, and their paths in it. */
+  /** The old container's anonymous volumes, with their mount paths. */
   readonly volumes: readonly { readonly name: string; readonly target: string }[]
 }
 
@@ -172,7 +175,10 @@ export interface TaskStatus {
   readonly portless?: true
   /** The indexes of the `Mounts` that keep data on the node's disks. Set from STARTING on. Not in the API. */
   readonly localMounts?: readonly number[]
-  /** Set if the container started before its node had a data path, so it reaches no other node. Not in the API. */
+  /**
+   * Set if the container started before overlay networking worked on its node, so it cannot reach other nodes. Not in
+   * the API.
+   */
   readonly isolated?: true
   /** When (in cluster time) and by which manager this status was recorded. */
   readonly appliedAtMs?: number
@@ -226,11 +232,14 @@ export interface Node extends Meta {
   readonly witness?: true
   /** The build that the node reported in its last session. Absent for builds of cluster version 1. */
   readonly build?: Build
-  /** The node's own description of its data path. Not in the API. */
+  /** The node's own report of its overlay networking. Not in the API. */
   readonly dataPath?: DataPathDescription
-  /** For each data path address or key that the node claims: the log index of its first claim. Not in the API. */
+  /**
+   * The Raft index at which the node first reported each of its overlay addresses and keys. If two nodes report the
+   * same one, this serves as a tie-breaker. Not in the API.
+   */
   readonly claimedSince?: Readonly<Record<string, number>>
-  /** The node's number on the data path, assigned by the allocator (see `DataPathNode`). Not in the API. */
+  /** The node's unique number in overlay networking, assigned by the allocator (see `DataPathNode`). Not in the API. */
   readonly index?: number
 }
 
@@ -301,7 +310,7 @@ export interface VolumePublishStatus {
   readonly publishContext: Readonly<Record<string, string>>
   /** The plugin's ID for the node. Kept so that the volume can be detached after the node's removal. Not in the API. */
   readonly pluginNodeId?: string
-  /** Why the last attempt to leave this state failed. */
+  /** Why the last attempt to publish or unpublish the volume on this node failed. */
   readonly error?: string
 }
 
@@ -328,7 +337,7 @@ export interface LocalVolume extends Meta {
   readonly users: readonly string[]
   /** The slots that used this copy, but then started on another node without its data. */
   readonly leftBy: readonly string[]
-  /** While this is set, tasks that use the copy stop, and their replacements wait with this text as the reason. */
+  /** While set, tasks that use this copy of the volume are stopped. Their replacements wait, and show this reason. */
   readonly hold?: string
 }
 
@@ -342,7 +351,7 @@ export interface VolumeMove extends Meta {
   readonly state: MoveState
   readonly totalBytes: number
   readonly copiedBytes: number
-  /** Why the move failed, or why its step is being retried. */
+  /** Why the move failed, or why its current step is being retried. */
   readonly error?: string
   /** The IDs of the `localVolumes` records that exist only to block tasks (through `hold`) during this move. */
   readonly placeholders: readonly string[]

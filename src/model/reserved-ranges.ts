@@ -19,5 +19,5 @@ export function reservedSubnetIn(subnet: IpSubnet): IpSubnet | undefined {
  * can share a network segment with it.
  */
 export const firstVxlanId = 2 ** 23
-/** The 16 VXLAN IDs above this one are reserved for the mesh between the nodes. */
+/** The highest VXLAN ID that a network may use. The 16 above it are reserved for Skep's own traffic between nodes. */
 export const lastVxlanId = 2 ** 24 - 1 - 16

@@ -7,8 +7,8 @@ import { isWithin } from './local-volumes.js'
 import { Shape } from './shape.js'
 
 /**
- * Project files reach the nodes as an archive in a secret. This container label lists the targets of such secrets, as a
- * JSON array. The node unpacks each archive, and mounts the result read-only at its target.
+ * `skep deploy` ships a Compose project's files to the nodes as archives in secrets. This container label lists the
+ * targets of those secrets, as a JSON array. The node unpacks each archive, and mounts it read-only at its target.
  */
 export const shippedFilesLabel = 'skep.files'
 
@@ -17,7 +17,7 @@ export const shippingLimits = { bytes: 8 * 1024 * 1024, entries: 2000 } as const
 
 const Id = Type.Integer({ minimum: 0, maximum: 2 ** 32 - 2 })
 const HeaderSchema = Type.Object({
-  /** `.` for the root, which comes first. Other paths start with `./`, and come after their folder. */
+  /** The path in the archive: `.` for the root, which is the first entry, or else `./…`. Parents precede children. */
   path: Type.String(),
   kind: Type.Union([Type.Literal('file'), Type.Literal('folder'), Type.Literal('link')]),
   mode: Type.Integer({ minimum: 0, maximum: 0o777 }),
@@ -111,7 +111,8 @@ export function withMountPoints(
       const path = `./${names.slice(0, depth).join('/')}`
       if (all.get(posix.dirname(path))?.kind !== 'folder') continue
       const kind = depth === names.length && files.includes(point) ? 'file' : 'folder'
-      // `skep deploy` cannot know that a path on the node is a file, so it added an empty folder for it.
+      // `skep deploy` cannot know that a mount source on the node is a file, so it may have shipped an empty folder as
+      // the mount point. Replace that folder with a file.
       const isGuess =
         kind === 'file' &&
         all.get(path)?.kind === 'folder' &&

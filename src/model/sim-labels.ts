@@ -1,7 +1,9 @@
 import { SwarmError } from './errors.js'
 import { parseDurationMs } from './duration.js'
 
-/** How a simulated container behaves. All times count from the step's (or the container's) start. */
+/**
+ * How a simulated container behaves. Times are relative to the start of the pull, start or stop, or of the container.
+ */
 export interface SimBehaviour {
   readonly pull: { readonly delayMs: number } | 'fail'
   readonly start: { readonly delayMs: number } | 'fail'

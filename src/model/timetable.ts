@@ -6,13 +6,16 @@ import { lastTimeMs } from './time.js'
 
 /** The times of a cron schedule, in Unix ms. */
 export interface Timetable {
-  /** The first time after `ms`. */
+  /** Returns the first scheduled time after `ms`. */
   after(ms: number): number
-  /** The latest time at or before `ms`. */
+  /** Returns the latest scheduled time at or before `ms`. */
   latest(ms: number): number
 }
 
-/** With `no-wildcard`, `30 2,14 * * *` runs once at 02:30 even if that hour is missing or doubled, as in Vixie cron. */
+/**
+ * With `no-wildcard`, `30 2,14 * * *` runs once for 02:30 even if a daylight saving change skips or repeats that hour,
+ * as in Vixie cron.
+ */
 const options = { mode: '5-part', fixedTimeRule: 'no-wildcard' } as const
 
 // oxlint-disable-next-line no-restricted-globals -- converts a given time, reads no clock
@@ -37,7 +40,7 @@ export function timetableOf({ schedule, timezone }: Pick<CronRules, 'schedule' |
 /** @throws {SwarmError} InvalidArgument for an unknown time zone, or a schedule that is malformed or never due. */
 export function checkTimetable({ schedule, timezone }: Pick<CronRules, 'schedule' | 'timezone'>): void {
   const invalid = (text: string) => new SwarmError('InvalidArgument', `invalid label ${text}`)
-  // croner takes an empty zone for the host's own, and a text with a colon for a single date.
+  // Reject two inputs that croner accepts: an empty time zone (the host's own), and a schedule with a colon (a date).
   if (timezone === '' || !Cron.validate('@daily', { timezone }).valid)
     throw invalid(`${timezoneLabel}=${timezone}: want an IANA time zone, such as Europe/Berlin`)
   if (schedule.includes(':') || !Cron.validate(schedule, options).valid)

@@ -23,7 +23,7 @@ const dataPathHint =
 export interface ResolvedAddresses {
   readonly listen: HostPort
   readonly advertise: HostPort
-  /** The user's `--data-path-addr`, unresolved because an interface can change its address. See `dataPathAddress`. */
+  /** The user's `--data-path-addr`, kept as given, because an interface's address can change. See `dataPathAddress`. */
   readonly dataPath: string
   /** This node's address on one of its own interfaces, for `/info`. */
   readonly local: string
@@ -104,8 +104,8 @@ function resolveAdvertise(
 
 /**
  * Returns the address to which other nodes send container traffic.
- * @param text an address or an interface name. If it is empty, so is the result: nodes then use the address that
- * managers see.
+ * @param text an address or an interface name. If it is empty, the result is empty too, and other nodes use the address
+ * from which this node connects to the managers.
  * @throws {SwarmError} InvalidArgument with Docker's text, also if the interface currently has no address.
  */
 export function dataPathAddress(text: string, interfaces: readonly NetworkInterface[]): string {

@@ -68,7 +68,8 @@ export async function joinCluster(
   const { address, token, availability, witness, state } = target
   const rootPem = target.rootPem ?? (await fetchRoot(env, target, signal))
   const key = generateKey(env)
-  // Report a busy port instead of failing: a worker needs none, and only managers know the token's role.
+  // Send a listen error to the manager instead of failing here. Only a manager knows which role the token grants, and a
+  // worker does not need the port.
   const cannotListen = state && (await whyNotListen(env, state.listenAddr))
   const request = {
     csrPem: createCsr(key),

@@ -2,7 +2,9 @@ import { DatabaseError } from '../env/db/index.js'
 import { asError } from '../env/as-error.js'
 import { SwarmError, errorText } from '../model/errors.js'
 
-/** Our statements are fixed, so SQLITE_ERROR means a damaged header or schema. */
+/**
+ * SQLite error codes that mean corruption. Our SQL never varies, so even SQLITE_ERROR means a damaged header or schema.
+ */
 const damageCodes = ['SQLITE_CORRUPT', 'SQLITE_NOTADB', 'SQLITE_IOERR_SHORT_READ', 'SQLITE_ERROR']
 
 const joinAgain =
@@ -26,7 +28,7 @@ export function databaseFailure(path: string, error: unknown): Error {
   return new SwarmError('Internal', text, { cause: error })
 }
 
-/** The error for a damaged database of a node's tasks. Passes on all other errors. */
+/** Returns the error to report if the worker's task database is damaged. Returns any other error unchanged. */
 export function taskDatabaseFailure(path: string, error: unknown): unknown {
   if (!(error instanceof DatabaseError && isDamage(error))) return error
   const text = `${path} is damaged: ${error.message}. Remove it: the managers know which tasks this node has`

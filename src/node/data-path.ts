@@ -5,8 +5,8 @@ import { SwarmError } from '../model/errors.js'
 import { dataPathAddress } from './addresses.js'
 
 /**
- * Adds the user's `--data-path-addr` to the data path's description. An interface name is resolved each time the node
- * describes itself, because its address may change. While the interface has no address, the last known one is used.
+ * Wraps the overlay data path, so that the description sent to managers includes the `--data-path-addr`. An interface
+ * name is resolved each time, because its address may change. While it has no address, the last known one is used.
  * @param desired an IP address, an interface name, or empty.
  */
 export function addressedDataPath(
@@ -20,7 +20,8 @@ export function addressedDataPath(
       const { warnings = [], ...description } = dataPath.description
       const problems: string[] = []
       try {
-        // Lists interfaces only if needed: this runs after every table change, and each container adds an interface.
+        // List interfaces only if needed: this runs after every network table update, and each container adds an
+        // interface.
         addr = dataPathAddress(desired, desired === '' || isIP(desired) !== 0 ? [] : interfaces())
       } catch (error) {
         if (!(error instanceof SwarmError)) throw error

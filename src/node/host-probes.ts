@@ -3,7 +3,10 @@ import { dataPathAddress, type HostProbe } from '../manager/dispatcher/index.js'
 import { isOnDataPath } from '../model/data-path.js'
 import type { View } from '../store/store.js'
 
-/** Returns a probe for a node's host. Undefined without a real data path, whose kernel rules respond to it. */
+/**
+ * Returns a function that checks whether a node's host is still up. Returns undefined if the node has no real overlay
+ * data path, because the probe relies on the data path's kernel rules to respond.
+ */
 export function hostProbeOf(view: View, nodeId: string): HostProbe | undefined {
   const node = view.nodes.get(nodeId)
   if (node === undefined || !isOnDataPath(node) || node.dataPath?.simulated === true) return undefined

@@ -12,7 +12,7 @@ export interface Host {
   readonly hostname: string
   readonly executor: Executor
   readonly engine: HostEngine
-  /** Whether the service manager will start the engine once skepd is ready, as it does at boot. */
+  /** Whether the init system will start the container engine only after skepd is ready, as systemd does at boot. */
   readonly isEngineQueued?: () => Promise<boolean>
   readonly csiPlugins?: ListCsiPlugins
   /** Checks this host for faults, when a manager asks. */

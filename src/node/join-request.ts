@@ -13,7 +13,7 @@ import type { JoinTarget } from './certificates.js'
 import type { SavedNodeState } from './state-file.js'
 
 export interface JoinPlan extends JoinTarget {
-  /** If they could not be detected, `localAddr` is empty and the host of `advertiseAddr` is 0.0.0.0. */
+  /** The node's addresses. If detection failed, `localAddr` is empty and the host of `advertiseAddr` is 0.0.0.0. */
   readonly state: SavedNodeState
 }
 
@@ -53,7 +53,7 @@ function remoteAddress(text: string): HostPort {
   return parsed
 }
 
-/** Resolves the node's addresses. If the advertise address is unknown, managers use the source address. */
+/** Resolves the node's addresses. If no advertise address is found, managers use the connection's source address. */
 function joinState(
   request: SwarmJoinRequest,
   listenAddr: string,

@@ -21,7 +21,7 @@ export const relayPath = '/relay'
 const forwardTimeoutMs = 20_000
 /** Shorter than the leader's keep-alive timeout, so that this side closes idle connections first. */
 const idleTimeoutMs = 15_000
-/** Kept within an election timeout, after which another manager may be the leader. */
+/** At most an election timeout, because after that time another manager may be the leader. */
 const relayHandshakeTimeoutMs = 2000
 
 /** A follower's calls to the leader, over connections that stay open. */
@@ -58,7 +58,7 @@ export class LeaderCalls implements LeaderRelay {
       })
       return result
     } catch (error) {
-      // The leader knows of a demotion before the demoted manager does.
+      // The leader may refuse this node as a non-manager before this node has learned of its own demotion.
       const isDemoted = origin === undefined && errorText(error).includes(managersOnlyText)
       throw isDemoted
         ? new SwarmError('Unavailable', noManagerText('active', 'worker'), { cause: error })

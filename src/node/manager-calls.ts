@@ -76,7 +76,7 @@ export function managerCalls(env: IoEnv, options: ManagerCallOptions): ReadonlyM
     ),
     onLeader(discoverCall, async (args, caller, manager) => {
       const { nodeId } = memberOf(caller)
-      // A leader that was replaced must not serve a node whose task has ended since.
+      // Confirm leadership first. A deposed leader's stale store could grant access for a task that has since ended.
       await repeatable(() => manager.readBarrier())
       return discover(manager, nodeId, args)
     }),

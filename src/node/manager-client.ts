@@ -34,7 +34,9 @@ export class ManagerClient {
   readonly #nodeId: string
   readonly #onForeignRoot: (rootPem: string) => void
 
-  /** @param onForeignRoot gets the unverified root of a manager whose certificate this node cannot verify. */
+  /**
+   * @param onForeignRoot called with a manager's root CA (not yet verified) if that manager's certificate is untrusted.
+   */
   constructor(
     env: IoEnv,
     keys: KeyReadWriter,
@@ -95,7 +97,7 @@ export class ManagerClient {
     try {
       const socket = await this.open(address, sessionPath, timeoutMs)
       this.remotes.succeeded(addr)
-      // Prefers another manager for the next session, whatever ends this one.
+      // Mark this manager as failed however the session ends, so that the next session prefers another manager.
       socket.once('close', () => this.remotes.failed(addr))
       return webSocketConnection(socket)
     } catch (error) {
@@ -112,13 +114,15 @@ export class ManagerClient {
     return openSocket(this.#env, this.#reachable(address), path, { tls, timeoutMs })
   }
 
-  /** A manager asks itself first, because it knows the leader and runs as long as this node does. */
+  /** Picks a manager. A manager node prefers itself, because it knows the leader and is up whenever this node is. */
   #pick(): HostPort | undefined {
     const { own, remotes } = this
     return own === undefined ? remotes.pick(this.#nodeId) : remotes.pickOwnFirst(own.address, this.#nodeId)
   }
 
-  /** Replaces this node's own advertised address, which it may be unable to reach, with its local one. */
+  /**
+   * Maps this node's own advertised address to its local address, because the node may be unable to reach the former.
+   */
   #reachable(address: HostPort): HostPort {
     const { own } = this
     return formatHostPort(address) === own?.advertiseAddr() ? own.address : address

@@ -59,7 +59,10 @@ export async function openManagerDatabase(
   }
 }
 
-/** SQLite would overwrite a file of at most one byte with a new database, and delete its write-ahead log. */
+/**
+ * Rejects a missing or empty file. SQLite would replace a file of at most one byte with a new database, and delete its
+ * write-ahead log.
+ */
 function checkSize({ files }: IoEnv, path: string): void {
   const size = files.size(path)
   if (size === undefined) throw missingFile(path)
@@ -68,7 +71,7 @@ function checkSize({ files }: IoEnv, path: string): void {
 
 /**
  * Checks SQLite's own structures. A damaged index or free list lets all reads succeed, and corrupts later writes.
- * @returns whether the database has manifests. The header and the schema must agree on that.
+ * @returns whether the database has the `manifests` table. The file header and the schema must agree on that.
  */
 async function checkStructure(db: Database): Promise<boolean> {
   const [check = {}] = await db.read('PRAGMA integrity_check(1)')
@@ -76,7 +79,7 @@ async function checkStructure(db: Database): Promise<boolean> {
   if (result !== 'ok') throw new Error(result.split('\n').at(-1))
 
   const tables = await db.read("SELECT name, sql FROM sqlite_schema WHERE type = 'table'")
-  // Detect data format 1 by its table, because a manually copied swarm folder lacks the format marker.
+  // Detect data format 1 by a table that only it has, because a manually copied swarm folder lacks the format marker.
   if (tables.some(({ name }) => name === 'stored_objects')) {
     throw new SwarmError('FailedPrecondition', `cannot use ${db.path}: ${formatProblem(1)}`)
   }

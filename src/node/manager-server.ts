@@ -114,7 +114,7 @@ export class ManagerServer {
     }
   }
 
-  /** Whether this manager is the leader and has taken up the leader's work. */
+  /** Whether this manager is the leader and has started all of the leader's components. */
   get leads(): boolean {
     return this.manager.isLeading
   }
@@ -125,7 +125,7 @@ export class ManagerServer {
     return this.manager.members.list().some((member) => member.id === id && member.addr === addr)
   }
 
-  /** Asks the leader which managers it can reach. Calls it directly, because other managers may be down. */
+  /** Asks the leader which managers it can reach. Does not go through another manager, which may be down. */
   async learnReachabilities(): Promise<void> {
     this.manager.members.learnReachabilities(await this.#leader.call(reachabilityCall, {}))
   }

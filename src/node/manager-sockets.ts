@@ -14,9 +14,12 @@ import type { Replica } from './replica.js'
 import { tunnelPath, type Tunnels } from './tunnels.js'
 
 const startingText = 'this manager is starting'
-/** How long a log request counts as active. While logs flow, the manager requests more many times per second. */
+/**
+ * How long a node may send logs at a higher rate limit after the manager last asked for them. While logs are streaming,
+ * the manager asks many times per second.
+ */
 const wantsLogsMs = 5000
-/** Limits unsent data to a witness, because one that never reads its replies would exhaust memory. */
+/** Limits the data queued for a witness, because a witness that never reads from its socket would exhaust memory. */
 const maxUnreadBytes = 64 * 1024
 
 /** Undefined until the manager has started. */

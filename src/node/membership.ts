@@ -85,7 +85,9 @@ export class Membership<State extends Pick<SavedNodeState, 'managers'> = SavedNo
     this.#listeners.push(listener)
   }
 
-  /** Ends renewals, and waits for pending writes. Nothing is written afterwards, but `managers` can still be called. */
+  /**
+   * Stops certificate renewal and waits for pending disk writes. Nothing is written later, but `managers` stays usable.
+   */
   async stop(): Promise<void> {
     this.#stopping.abort(new Error('this node stops'))
     await this.renewer.stop()
@@ -93,13 +95,13 @@ export class Membership<State extends Pick<SavedNodeState, 'managers'> = SavedNo
     await this.#writes.idle()
   }
 
-  /** Changes the state at once. Resolves when the change is on disk. */
+  /** Updates the node's saved state in memory immediately. Resolves when the change is on disk. */
   save(state: State): Promise<void> {
     this.#state = state
     return this.#write(() => this.#writeState(state))
   }
 
-  /** Adds the trusted root and the certificate's issuer, from which the leader sees how far a root rotation is. */
+  /** Adds the trusted root CA and the certificate's issuer, which the leader uses to track a root CA rotation. */
   describe(description: NodeDescription): NodeDescription {
     const { certificatePem, rootPem } = this.keys.credentials
     return { ...description, TLSInfo: tlsInfo(rootPem, issuerOf(certificatePem, rootPem)) }

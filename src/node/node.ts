@@ -93,7 +93,7 @@ export class Node {
     return this.#roles?.worker.agent.usage
   }
 
-  /** The internal state of the node, its agent and its manager, for the state dump in the log. */
+  /** The internal state of the node, its agent and its manager, for the diagnostic dump that the daemon logs. */
   get diagnosis(): Readonly<Record<string, object>> {
     const node = { ...this.status(), role: this.membership?.identity.role ?? '' }
     const agent = this.#roles?.worker.agent.diagnosis
@@ -195,7 +195,7 @@ export class Node {
     return this.#changes.run(async () => {
       const [state, roles] = [this.#state, this.#roles]
       if (state === 'inactive') throw new SwarmError('Unavailable', 'This node is not part of a swarm')
-      // A manager with damaged files may still be repaired.
+      // Also require `force` for a manager that failed to start, because its database may still be repairable.
       const hasDatabase =
         roles === undefined && this.#env.files.size(this.#directory.managerDatabase) !== undefined
       if (!force && (state === 'locked' || roles?.membership.identity.role === 'manager' || hasDatabase)) {
@@ -206,7 +206,10 @@ export class Node {
     })
   }
 
-  /** Resolves when this node is active, or after a timeout, because most managers may still be locked. */
+  /**
+   * Unlocks an autolocked manager. Waits only a limited time for it to become active, because the other managers may
+   * still be locked.
+   */
   async unlock(key: string): Promise<void> {
     await this.#changes.run(async () => {
       if (this.#state !== 'locked') {
@@ -222,7 +225,7 @@ export class Node {
         })
       })
     })
-    // Outside of the queue, so that the node can stop or leave meanwhile.
+    // Wait outside the `#changes` queue, so that the node can still stop or leave meanwhile.
     await this.#awaitSession()
   }
 
@@ -258,8 +261,8 @@ export class Node {
   }
 
   /**
-   * Unpacks a backup. Once it is unlocked, this node is the only manager of its swarm.
-   * @throws {SwarmError} InvalidArgument if the backup is damaged, or this machine lacks its addresses.
+   * Restores a backup. Once the restored node is unlocked, it is the only manager of its swarm.
+   * @throws {SwarmError} InvalidArgument if the backup is damaged, or this machine lacks the addresses saved in it.
    */
   async restore(archive: AsyncIterable<Uint8Array>, request: RestoreRequest): Promise<BackupManifest> {
     const manifest = await this.#changes.run(async () => {
@@ -287,7 +290,10 @@ export class Node {
     return manifest
   }
 
-  /** @throws {SwarmError} Unauthenticated for a wrong key; Internal for damaged files; as `startRoles`. */
+  /**
+   * Starts the node from its saved state.
+   * @throws {SwarmError} Unauthenticated for a wrong key; Internal for damaged files; the errors of `startRoles`.
+   */
   async #resume(unlockKey?: Buffer): Promise<void> {
     const directory = this.#directory
     if (directory.isIncomplete) {
@@ -320,7 +326,7 @@ export class Node {
     void roles.membership.registered.then(() => this.#activate(roles))
   }
 
-  /** Creates a swarm completely, or not at all. */
+  /** Creates a new swarm with this node as its first manager. On failure, deletes everything that it has written. */
   async #bootstrap(plan: InitPlan, addresses: NodeAddresses): Promise<Roles> {
     const { bootstrapCluster } = await import('./manager-code.js')
     await this.#directory.begin()
@@ -339,7 +345,7 @@ export class Node {
       await this.#directory.wipe()
       throw error
     }
-    // Serve requests only now. Until here, a crash discards the swarm with all that was written to it.
+    // Start serving requests only now, because an earlier crash would discard the swarm, including any client writes.
     this.#roles = roles
     this.#enter('active')
     await this.#awaitSession()
@@ -378,7 +384,7 @@ export class Node {
     this.#roles = roles
     await abortable(signal, roles.membership.registered)
     await abortable(signal, Promise.resolve(this.localManager()?.ready()))
-    // Users stop another manager as soon as the join returns, so this one must have its vote.
+    // Wait until this manager is a Raft voter, because users may stop another manager as soon as the join returns.
     while (roles.manager.server?.replica.hasVote === false) await sleep(this.#env, pollMs, signal)
     this.#activate(roles)
   }
@@ -430,7 +436,10 @@ export class Node {
       this.#env.log.warn({}, 'this node has no session with a manager yet')
   }
 
-  /** Handles removal from the swarm: enters `error`, and deletes the containers, whose tasks have moved. */
+  /**
+   * Handles this node's removal from the swarm: enters the `error` state, and deletes the containers of its tasks,
+   * which have been rescheduled.
+   */
   #onRemoved(reason: string): void {
     const roles = this.#roles
     if (roles === undefined || this.#state === 'error') return
@@ -440,7 +449,7 @@ export class Node {
     )
   }
 
-  /** Stops the manager if the swarm needs a newer build. Tasks keep running, and `docker info` shows why. */
+  /** Stops the manager if the swarm's data needs a newer skepd. Tasks keep running, and `docker info` shows why. */
   #onUnsupported(error: Error): void {
     if (this.#error !== error.message) this.#fail(error)
     this.#changeLater('could not stop the manager', undefined, async () => this.#roles?.manager.stop())
@@ -491,7 +500,7 @@ export class Node {
     return nodeAddresses(this.#env, requested, this.#options.defaultAdvertiseAddr)
   }
 
-  /** The keys of this node's manager, even if it could not start. */
+  /** Returns this manager node's keys. Loads them from disk if the node could not start. */
   async #managerKeys(): Promise<KeyReadWriter> {
     const { membership } = this
     if (membership === undefined && !this.#directory.holdsCertificate) throw this.#noManager()

@@ -31,7 +31,7 @@ export function dialMember(env: IoEnv, keys: KeyReadWriter): Dial {
         if (identity?.nodeId === context.nodeId && identity.role !== 'worker') return
         throw new SwarmError('Unauthenticated', `another node answers at ${context.addr}`)
       },
-      // The peer may be a witness, and only needs to acknowledge pings and snapshots, so limit it strictly.
+      // Use strict limits: the peer may be a witness, and on this connection it only acknowledges pings and snapshots.
       limits: { ...limitedSocketOptions, maxPayload: maxWitnessFrameBytes, allowSynchronousEvents: false },
     })
     refusePings(socket)

@@ -41,7 +41,7 @@ export type RestoreRequest = Pick<RecoverRequest, 'listenAddr' | 'advertiseAddr'
 export interface Recovered {
   readonly nodeId: string
   readonly advertiseAddr: string
-  /** Names of the other managers before the recovery. They are workers until they join again. */
+  /** The nodes that were the other managers before the recovery. They are workers until they join again. */
   readonly formerManagers: readonly { readonly nodeId: string; readonly hostname: string }[]
   readonly nodes: number
   readonly services: number

@@ -61,8 +61,8 @@ export class Remotes {
   }
 
   /**
-   * Picks a manager for a node that is itself a manager. Prefers its own, unless that has failed more recently than the
-   * alternative.
+   * Picks a manager for a node that is itself a manager. Prefers the local manager, unless it has failed more recently
+   * than the remote one that was picked.
    * @param own the address at which the node reaches its own manager.
    */
   pickOwnFirst(own: HostPort, nodeId: string): HostPort {

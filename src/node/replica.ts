@@ -32,7 +32,7 @@ export interface ReplicaOptions {
   readonly isBootstrapping: boolean
   /** Called, possibly more than once, when another member reports that this one was removed from Raft. */
   readonly onRemoved: () => void
-  /** Called, possibly more than once, when the swarm needs a newer build. No further entries are applied. */
+  /** Called, possibly more than once, when the swarm needs a newer skepd. No further entries are applied. */
   readonly onUnsupported: (error: Error) => void
 }
 

@@ -44,7 +44,7 @@ export function statusOf(state: LocalNodeState, error: string, roles: Roles | un
   }
 }
 
-/** A manager's advertised address, or else the address that the node found by itself. */
+/** Returns a manager's advertised address. For other nodes, or if there is none, returns the detected local address. */
 function nodeAddr({ state, identity }: Membership): string {
   const advertised = parseHostPort(state.advertiseAddr, defaultClusterPort)?.host ?? ''
   return identity.role === 'manager' && advertised !== '' && advertised !== '0.0.0.0'

@@ -15,7 +15,7 @@ export class PendingChanges {
     return new Promise((resolve, reject) => this.#changes.push({ index, term, resolve, reject }))
   }
 
-  /** Settles the change at the index of the applied `entry`. Rejects it if another leader's entry replaced it. */
+  /** Resolves the pending change at the index of `entry`, or rejects it if another leader's entry has replaced it. */
   onApplied(entry: Entry): void {
     const change = this.#changes.find(({ index }) => index === entry.index)
     if (change === undefined) return

@@ -30,7 +30,7 @@ import { bestSuccessor, statusOf } from './status.js'
 /** A leader without other members ticks this many times more slowly, because it needs no heartbeats or elections. */
 const restingTicks = 50
 
-/** The limit for the random first ID of read requests. It is low enough that the IDs never exceed 53 bits. */
+/** Upper bound for the randomly chosen first read request ID. It leaves room to count up without exceeding 53 bits. */
 const maxFirstContext = 2 ** 47
 
 /** The minimum number of entries that makes a compaction worth a disk write. */
@@ -308,7 +308,8 @@ export class RaftDriver {
   #scheduleTick(): void {
     this.#isResting = this.#isSoleLeader()
     this.#cancelTick = this.#env.after(this.#tickMs * (this.#isResting ? restingTicks : 1), () => {
-      // A late timer counts as only one tick, because we have not yet read the messages that arrived meanwhile.
+      // A late timer counts as one tick. Catching up could cause a false timeout while messages are still waiting
+      // unread.
       this.#scheduleTick()
       this.#guard(() => this.#core.tick())
       this.#reads.onTick(this.#core)
@@ -534,5 +535,5 @@ export class RaftDriver {
   }
 }
 
-/** The empty content of a snapshot for a witness, which needs only the position in the message. */
+/** The content of a snapshot for a witness is empty, because a witness needs only the snapshot's log position. */
 async function* nothing(): AsyncGenerator<Uint8Array> {}

@@ -41,7 +41,7 @@ export class Saves {
     )
   }
 
-  /** Adds a `ready` that the caller has already written, as well as all earlier ones. */
+  /** Records a `Ready` as complete. The caller must already have written it, and all earlier ones, to disk. */
   addDone(ready: Ready): void {
     this.#saves.push({ ready, saved: true })
   }

@@ -23,7 +23,7 @@ export interface Backend {
   readonly swarm: SwarmBackend
   readonly engine: HostEngine
   readonly network: NetworkBackend
-  /** Undefined with the simulated engine. */
+  /** Redirects containers' mounts of the Docker socket to Skep's API. Undefined with the simulated engine. */
   readonly socketMounts?: SocketMounts | undefined
   readonly daemon: DaemonFacts
   /** Runs the `skep doctor` checks on this node. Never rejects. */
@@ -96,7 +96,7 @@ export interface SwarmBackend {
    * @throws {SwarmError} Unavailable if the node is unreachable, or this node is not a manager.
    */
   connectToEngine(nodeId: string, purpose: string): Promise<Duplex>
-  /** Measures this node and its tasks. Undefined outside a cluster. */
+  /** Measures the resource usage of this node and its tasks. Undefined outside a cluster. */
   readonly usage?: Pick<UsageSampler, 'sample' | 'diskSpace'> | undefined
   /** Attaches this node's standalone containers to cluster networks. Undefined outside a cluster. */
   readonly attachments:

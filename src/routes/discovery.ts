@@ -25,27 +25,27 @@ import { selectNodes } from './nodes.js'
 import { selectServices } from './services/list.js'
 import { selectTasks } from './tasks.js'
 
-/** The only URLs of the discovery socket. They must match as sent: nothing is decoded or normalised. */
+/** The only URLs that the discovery socket serves. The raw URL must match: nothing is decoded or normalised. */
 const allowedUrl =
   /^(?:\/v(?<version>\d+\.\d+))?\/(?<name>_ping|version|services|tasks|networks|nodes)(?:(?<=nodes)\/(?<id>\w[\w.-]*))?(?:\?(?<query>.*))?$/
 
-/** Tasks get a tenth of this process's time, in ms. The event loop may also run a manager. */
+/** Limits discovery requests to a tenth of the event loop's time (in ms), because it may also run a manager. */
 const timeShare = { perSecond: 100, burst: 1000 }
-/** Estimates of the work that is not measured, in ms: HTTP, and sending one object of a list. */
+/** Estimated costs, in ms, of work that we cannot time: HTTP handling per request, and sending each listed object. */
 const costs = { request: 0.2, object: 0.005 }
-/** Each value of a filter is compared with each object. */
+/** Limits the filter values per request, because each value is compared with every object. */
 const maxFilterValues = 16
 /** Docker's clients send one request at a time, but the next one can arrive before a response has closed. */
 const maxPipelined = 2
-/** Limits the requests that wait, including those whose clients have gone. */
+/** The maximum number of queued requests, including those whose clients have disconnected. */
 const maxWaiting = 128
 
 /** Computes a response, and sends it. @returns the number of objects in it. */
 type Responder = (response: ServerResponse) => number
 
 /**
- * Creates the server behind the sockets of tasks with `skep.api=discover`. It shares no routes with the API, and has no
- * access to the engine or to writes, so a new route of the API is closed here. The caller passes it connections.
+ * Creates the read-only API server for tasks with `skep.api=discover`. It cannot reach the engine and shares no routes
+ * with the full API, so a route added there is never exposed here. The caller passes connections to the server.
  * @param read returns the redacted objects. Filters see only these, so they cannot reveal a hidden field.
  */
 export function discoveryApi(env: Env, skepVersion: string, read: () => Promise<Discovered>): Server {
@@ -69,7 +69,7 @@ export function discoveryApi(env: Env, skepVersion: string, read: () => Promise<
     })
   }
 
-  // Without an `upgrade` listener, Node.js never hands the connection over.
+  // This server has no `upgrade` listener, so clients can never hijack a connection.
   const server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
     if (waiting >= maxWaiting) {
       request.socket.destroy()
@@ -87,13 +87,13 @@ export function discoveryApi(env: Env, skepVersion: string, read: () => Promise<
   return server
 }
 
-/** False if the request has a body, or asks for another protocol. */
+/** False if the request has a body or an `Upgrade` header. */
 function isPlain({ headers }: IncomingMessage): boolean {
   const { upgrade, 'transfer-encoding': encoding, 'content-length': length = '0' } = headers
   return upgrade === undefined && encoding === undefined && length === '0'
 }
 
-/** @throws {SwarmError} PermissionDenied for all but the allowed requests; the errors of `read`. */
+/** Picks the responder. @throws {SwarmError} PermissionDenied for a request that is not allowed; errors of `read`. */
 async function route(
   request: IncomingMessage,
   skepVersion: string,
@@ -118,7 +118,7 @@ async function route(
   return (response) => sendSelected(response, discovered, name, query)
 }
 
-/** @throws {SwarmError} for a bad filter. */
+/** Sends the objects of type `name` that match the query's filters. @throws {SwarmError} for an invalid filter. */
 function sendSelected(response: ServerResponse, discovered: Discovered, name: string, query: string): number {
   const { view } = discovered
   if (name === 'nodes') {
@@ -130,7 +130,7 @@ function sendSelected(response: ServerResponse, discovered: Discovered, name: st
     return list(response, selectServices(view.services.list(), filters), encodeService)
   }
   if (name === 'networks') {
-    // `id` and `name` are missing, because they are regular expressions, which can run for long.
+    // The `id` and `name` filters are not accepted, because they are regular expressions, which can be very slow.
     const filters = parseFilters(query, ['driver', 'scope', 'label'])
     const networks = selectNetworks(visibleNetworks(view).map(toNetworkInspect), filters)
     return list(response, networks, (network) => Buffer.from(JSON.stringify(toSummary(network))))
@@ -145,7 +145,7 @@ function nodeEncoder({ managers }: Discovered): (node: Node) => Buffer {
   return (node) => encodeNode(node, statusOf(node))
 }
 
-/** @throws {SwarmError} InvalidArgument. */
+/** Parses the `filters` parameter. @throws {SwarmError} InvalidArgument if it is invalid or has too many values. */
 function parseFilters(query: string, accepted: readonly string[]): Filters {
   const filters = Filters.parse(parseQuery(query), accepted)
   if (Object.values(filters.all).flat().length <= maxFilterValues) return filters

@@ -22,7 +22,7 @@ interface ExaminedNode {
   readonly findings: readonly Finding[]
 }
 
-/** Must be longer than a node takes to run all its checks. */
+/** How long to wait for another node's results. Must be longer than a node takes to run all its checks. */
 const nodeTimeoutMs = 15_000
 /** Maximum number of nodes to query concurrently. */
 const nodesAtOnce = 100

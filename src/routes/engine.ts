@@ -96,8 +96,8 @@ export function acceptUpgrades(
 ): void {
   const onError = (error: Error) => env.log.debug({ err: errorText(error) }, 'a connection was interrupted')
   server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
-    // Without an error listener, an early disconnect would crash the process. Remove it first, because one connection
-    // can request many upgrades.
+    // Without an error listener, an early disconnect would crash the process. `off` avoids adding the listener twice,
+    // because one connection can request many upgrades.
     socket.off('error', onError).on('error', onError)
     try {
       guard?.check(request, true)
@@ -127,7 +127,7 @@ function isAcceptable(check: () => void): boolean {
     check()
     return true
   } catch {
-    // The ordinary route repeats the check and responds with the error.
+    // The request is then served without an upgrade. Its route repeats the check and responds with the error.
     return false
   }
 }

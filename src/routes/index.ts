@@ -34,7 +34,7 @@ import { usageRoute } from './usage/index.js'
 import { volumeRoutes } from './volumes.js'
 import { watchRoute } from './watch/index.js'
 
-/** A body of this size takes milliseconds to decode. */
+/** From this size on, a request body takes milliseconds to decode, so the request yields before its handler runs. */
 const longBodyBytes = 64 * 1024
 
 /**

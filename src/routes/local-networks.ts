@@ -38,7 +38,7 @@ export async function localNetwork(
   return response && asCurrent(contentOf(response) as NetworkInspect)
 }
 
-/** The engine drivers that implement overlay networks. A node without a data path falls back to a bridge. */
+/** The engine drivers that implement overlay networks. A node that cannot run overlays falls back to a bridge. */
 const overlayCarriers = new Set([driverName, 'bridge'])
 
 /** Presents an engine network that implements a cluster network with that cluster network's ID, name and settings. */

@@ -28,7 +28,7 @@ const maxNamedNodes = 3
 
 /** Describes mixed versions for the summary of `skep status`. Empty if all nodes run the same skepd. */
 export function mixedVersionsText({ clusterVersion, builds }: Versions): readonly string[] {
-  // A leader at cluster version 1 records no builds, not even this manager's.
+  // A leader at cluster version 1 does not record which skepd each node runs, so all releases are unknown.
   if (builds.length === 1 && builds[0]?.release === undefined)
     return [`mixed versions: the leader supports only cluster version ${clusterVersion}`]
   if (builds.length <= 1) return []

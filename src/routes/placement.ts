@@ -37,7 +37,7 @@ export function placementRoutes(app: FastifyInstance, context: RouteContext): vo
     const { previewRebalance } = await import('../manager/scheduler/index.js')
     const preview = await previewRebalance(env, view, services, closing)
     if (!isDryRun) {
-      // If the request names one service, also accept it when a temporary obstacle blocks its moves.
+      // If the user named one service, request its rebalance even if its tasks are temporarily unable to move.
       const soon = ref === '' ? [] : preview.obstacles.filter(({ passes }) => passes)
       const ids = new Set([...preview.moves, ...soon].map(({ serviceId }) => serviceId))
       if (ids.size > 0) await control.requestRebalance({ ids: [...ids] })
@@ -47,8 +47,8 @@ export function placementRoutes(app: FastifyInstance, context: RouteContext): vo
 }
 
 /**
- * Gives a running task its service's current placement. The task keeps running after a placement change, but the new
- * placement decides where it could move.
+ * Returns a copy of a running task with its service's current `Placement`. A placement change does not restart the
+ * task, but the new placement decides where it could move.
  */
 function withCurrentPlacement(view: View, task: Task): Task {
   const template = view.services.get(task.serviceId ?? '')?.spec.TaskTemplate

@@ -178,7 +178,7 @@ function described({ kind, name, action, before, after, revision, note }: StackC
   }
 }
 
-/** New and changed services that no node can run now, with each node's reasons. */
+/** Returns the new and changed services that no node can run right now, with the reasons for each node. */
 async function findUnplaced(env: Env, view: View, changes: readonly StackChange[], closing: AbortSignal) {
   const { explainTask } = await import('../manager/scheduler/index.js')
   const unplaced = []
@@ -194,7 +194,10 @@ async function findUnplaced(env: Env, view: View, changes: readonly StackChange[
   return unplaced
 }
 
-/** Builds a hypothetical task with the new spec. It replaces a running task, whose reservations count as free. */
+/**
+ * Builds a hypothetical task with the new spec, to test where it fits. If the service has a running task, the result
+ * takes its place, so that task's reservations count as free.
+ */
 function nextTask(
   view: View,
   name: string,

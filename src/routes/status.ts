@@ -34,7 +34,7 @@ export function statusRoute(app: FastifyInstance, { backend: { swarm }, env }: R
     const states = selectServices(view, name)
       .map((service) => {
         const state = serviceState(view, service, nowMs)
-        // Compute stability only for a named service or stack. It is not cached, so it is too slow for a whole swarm.
+        // Compute stability only if the request names a service or stack: it is too slow for a whole swarm.
         const stability = name !== '' && { stability: stabilityOf(view, service, state, nowMs) }
         const cron = cronStateOf(service, env.nowMs())
         return { ...describe(view, service, state), ...stability, ...(cron && { cron }) }

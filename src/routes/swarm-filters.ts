@@ -36,8 +36,8 @@ export async function containerQuery(env: Env, engine: HostEngine, url: string):
   const desired = isTask === undefined ? all : isTask ? { ...others, label } : others
   parameters.set('filters', JSON.stringify(desired))
   if (isTask !== false) return { path: `${pathname}?${parameters.toString()}` }
-  // Engines cannot filter by a missing label, so we filter here. We also apply `limit`, or tasks would count towards
-  // it.
+  // Engines cannot filter by a missing label, so we remove the task containers here. We also apply `limit` here,
+  // because the engine would count task containers towards it.
   const limit = Number(parameters.get('limit') ?? 0)
   if (limit > 0) parameters.set('all', '1')
   parameters.delete('limit')

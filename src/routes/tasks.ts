@@ -48,7 +48,7 @@ function encoder(view: View): (task: Task) => Buffer {
   return (task) => encodeTask(task, findNetwork)
 }
 
-/** @param labelsOf returns the labels that the filter `label` sees. */
+/** Returns the tasks that match the filters. @param labelsOf returns the labels to match `label` filters against. */
 export function selectTasks(
   view: View,
   filters: Filters,
@@ -74,7 +74,7 @@ export function selectTasks(
   return filters.has('name') ? selected.sort(byName) : selected
 }
 
-/** Narrows the tasks by index. Prefers the service index, because a service usually has fewer tasks than a node. */
+/** Looks up tasks by service or node. Prefers the service index, as a service usually has fewer tasks than a node. */
 function candidates(view: View, serviceIds: readonly string[], nodeIds: readonly string[]): readonly Task[] {
   if (serviceIds.length > 0) {
     const tasks = union(serviceIds.map((id) => view.tasks.by('service', id)))

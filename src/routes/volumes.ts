@@ -67,7 +67,8 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
     { schema: operations.remove, onRequest: unless(isShared) },
     async ({ url, query, params }, reply) => {
       const force = lenientBoolean(query, 'force')
-      // Inspect the volume first: DELETE has no timeout, and with `force` it succeeds even for unknown volumes.
+      // Check with GET whether the engine has this volume. DELETE is unsuitable for that: it has no timeout, and with
+      // `force` it succeeds even for unknown volumes.
       const [path = ''] = url.split('?')
       const { status } = await engine.ask(path)
       if (status !== 404) return relay(reply, await engine.call({ method: 'DELETE', path: url }))

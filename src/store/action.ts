@@ -20,7 +20,7 @@ export type TableAction<K extends TableName> =
     }
   | { readonly op: 'remove'; readonly table: K; readonly id: string }
 
-/** Creates a task without logging its spec. It shares the spec that its service has at this point in the log. */
+/** Creates a task without writing its spec to the Raft log. The task uses its service's spec as of this log entry. */
 export interface CreateSharingTask {
   readonly op: 'create-sharing'
   readonly table: 'tasks'
@@ -34,7 +34,7 @@ export interface CreateSharingRevision {
   readonly object: Omit<NewObject<Revision>, 'spec'>
 }
 
-/** An object before the log has given it a version. */
+/** An object that has no version yet, because the version is the index of the log entry that creates it. */
 export type NewObject<T> = Omit<T, 'version' | 'sameSpecVersions'>
 
 /** The fields that the store sets automatically. */
@@ -56,7 +56,7 @@ export function encodeActions(actions: readonly Action[]): Uint8Array {
 
 /**
  * Decodes the output of `encodeActions`. It trusts the input, which is authenticated on disk and on the wire.
- * @throws {UnsupportedStateError} if this build does not understand all actions.
+ * @throws {UnsupportedStateError} if this skepd does not understand all actions.
  */
 export function decodeActions(data: Uint8Array): readonly Action[] {
   if (data.length === 0) return []

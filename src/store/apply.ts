@@ -3,7 +3,10 @@ import type { Meta, Revision, TableName, Tables, Task } from '../model/objects.j
 import type { Action } from './action.js'
 import type { TableSet } from './schema.js'
 
-/** The tables that both users and managers write. Their objects track `sameSpecVersions`. */
+/**
+ * Tables whose objects both users and managers update. They track `sameSpecVersions`, so that a manager's own write
+ * does not make a user's update fail as stale.
+ */
 const specIsVersioned: ReadonlySet<TableName> = new Set<TableName>(['clusters', 'nodes', 'services'])
 const keptVersions = 16
 
@@ -18,13 +21,13 @@ export interface TableChange<K extends TableName> {
 }
 
 /**
- * Computes the change that an action makes, without writing it. The leader's draft and the committed log both use this
- * pure function, so every member gets the same objects.
+ * Computes the change that an action makes, without writing it. This pure function runs both in the leader's
+ * transaction and when the committed entry is applied, so every member gets the same objects.
  * @throws {SwarmError} AlreadyExists or NotFound.
  */
 export function evaluate(tables: TableSet, index: number, action: Action): Change {
   switch (action.op) {
-    // New fields come before the spread, because V8 needs a microsecond for each field that follows one.
+    // Extra fields go before the object spread, because V8 takes about a microsecond for each field after a spread.
     case 'create':
       return created(tables, action.table, { version: index, ...action.object })
     case 'create-sharing': {
@@ -75,7 +78,10 @@ export function singular(table: TableName): string {
   return table.slice(0, -1)
 }
 
-/** Adds the object's version to its history, unless the same entry created it: no client saw that version. */
+/**
+ * Appends the object's current version to its `sameSpecVersions`. Skips a version that was written by the same log
+ * entry, because no client can have seen it.
+ */
 function sameSpecVersions({ version, sameSpecVersions: earlier = [] }: Meta, index: number) {
   return version === index ? earlier : [...earlier, version].slice(-keptVersions)
 }

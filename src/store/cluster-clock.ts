@@ -22,7 +22,7 @@ export class ClusterClock {
     return Math.floor(this.#env.monotonicMs() + this.#aheadMs)
   }
 
-  /** Advances the clock to the timestamps in an object that another member, or an earlier run of this one, wrote. */
+  /** Advances the clock to the timestamps in an object written by another member, or by this one before a restart. */
   learn(table: TableName, object: Tables[TableName] | undefined): void {
     const atMs = object === undefined ? -Infinity : latestTime(table, object)
     if (object === undefined || atMs <= (this.#learned === undefined ? -Infinity : this.nowMs())) return
@@ -31,8 +31,9 @@ export class ClusterClock {
   }
 
   /**
-   * Call this when this member is the first leader since its start. The whole cluster may have been down, and only the
-   * wall clock knows for how long. So we trust it this once, but never move backwards.
+   * Adds the time for which the whole cluster may have been down. Call it when this member becomes leader without
+   * having seen another leader since it started. Only the wall clock can measure that gap, so it is trusted this once,
+   * but cluster time never moves backwards.
    */
   resume(): void {
     if (this.#learned === undefined) return

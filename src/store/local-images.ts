@@ -25,7 +25,7 @@ export function setHolder(tx: Tx, digest: string, nodeId: string, holds: boolean
   tx.update('localImages', digest, { holders: holds ? [...others, nodeId] : others, failures })
 }
 
-/** Whether the leader can call the node about images now. */
+/** Whether the node is ready and supports the leader's calls for distributing local images. */
 export function acceptsImageCalls(node: Node): boolean {
   return node.status.state === 'ready' && storesImages(node)
 }

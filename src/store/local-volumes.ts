@@ -41,7 +41,7 @@ export function holdOn(view: Pick<View, 'localVolumes'>, task: Task, nodeId: str
   return dataMountsOf(task).flatMap((mount) => copyOn(view, mount, nodeId)?.hold ?? [])[0]
 }
 
-/** Whether the task is assigned to a node that has not yet reported its end. */
+/** Whether the task may be running: it is assigned to a node, and that node has not reported that it has ended. */
 export function mayRun({ status }: Task): boolean {
   return status.state >= TaskState.Assigned && status.state <= TaskState.Running
 }

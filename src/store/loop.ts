@@ -5,8 +5,8 @@ import type { Commit, Store, View } from './store.js'
 import type { Completer } from './transaction.js'
 
 /**
- * A control loop on the leader: it watches the store, decides, and writes back to it. Loops do not know each other. A
- * loop may also fill in new objects as a `Completer`; completers run in the order of the loops.
+ * A control loop on the leader: it watches the store, decides, and writes back to it. Loops are independent of each
+ * other. A loop may also fill in fields of new objects (see `Completer`); these hooks run in the order of the loops.
  */
 export interface Loop extends Completer {
   /** The name in log messages, such as `replicated orchestrator`. */
@@ -108,8 +108,8 @@ class LoopRun {
   }
 
   /**
-   * Schedules a tick, which all commits of one event loop turn share. A pending timer is kept: if each commit reset it,
-   * it would never fire under load, and it may be the backoff after a failure.
+   * Schedules one tick for all commits of this event loop turn. A pending timer is never reset, because under load it
+   * would then never fire, and because it may be the backoff after a failed tick.
    */
   #wake(delayMs = 0): void {
     this.#desired = true

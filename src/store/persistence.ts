@@ -21,7 +21,7 @@ import type { Commit, Store } from './store.js'
 
 /** Delays the flush, so that short-lived states are never written. Until then, the Raft log holds the changes. */
 const flushDelayMs = 5000
-/** This many outdated entries are always tolerated on disk, so that a small store is not rewritten all the time. */
+/** This many outdated object versions may always stay on disk, so that a small store is not constantly rewritten. */
 const toleratedEntries = 1000
 /** How many objects of an incoming snapshot are written at a time. */
 const snapshotChunk = 500
@@ -64,7 +64,9 @@ export class ObjectPersistence {
   /** IDs of the objects that have changed since the last flush. */
   #dirty = new Map<TableName, Set<string>>()
   #cancelTimer: (() => void) | undefined
-  /** A lock that resolves when no one writes segments. A flush holds it, and so does a staged snapshot. */
+  /**
+   * A lock for writing segments to disk. It is held during a flush, and while a received snapshot awaits installation.
+   */
   #busy: Promise<void> = Promise.resolve()
   #discardStaged: (() => void) | undefined
   #state: SegmentState | undefined
@@ -226,7 +228,7 @@ export class ObjectPersistence {
     if (isComplete) await this.#deleteOutdated()
   }
 
-  /** Whether the outdated entries on disk outnumber the live objects, so that a full rewrite is worthwhile. */
+  /** Whether outdated object versions on disk outnumber the live objects, so that a full rewrite is worthwhile. */
   #isMostlyOutdated({ entries }: SegmentState): boolean {
     const present = tableNames.reduce((sum, table) => sum + this.#store.view[table].size, 0)
     return entries > 2 * present + toleratedEntries
@@ -290,7 +292,7 @@ export class ObjectPersistence {
     await this.#deleteOutdated()
   }
 
-  /** Runs the statements in short transactions. Returns those of the last one, for the caller to commit. */
+  /** Writes the statements in small batches. Returns the last, partial batch unwritten, for the caller to commit. */
   async #writeAllButLast(ops: Iterable<SqlOp>): Promise<readonly SqlOp[]> {
     const some: SqlOp[] = []
     for (const op of ops) {

@@ -38,7 +38,7 @@ const indexes = {
   clusters: { name: byName<Cluster>() },
   nodes: {
     name: indexBy(({ description }: Node) => description?.Hostname, lowerCase),
-    /** Indexed by the signing request of the node's certificate. */
+    /** Indexed by the node's certificate signing request. */
     csr: indexBy(({ certificate }: Node) => certificate?.csrPem, itself),
   },
   networks: { name: byName<Network>() },
@@ -52,7 +52,7 @@ const indexes = {
       ({ users }: LocalVolume) => users,
       (users) => users,
     ),
-    /** Indexed by the name of each service whose task moved away from this data. */
+    /** Indexed by the name of each service that left this copy behind when one of its tasks moved to another node. */
     leftBy: indexBy(
       ({ leftBy }: LocalVolume) => leftBy,
       (users) => users.map(serviceOfUser),

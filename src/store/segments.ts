@@ -41,7 +41,7 @@ export interface SegmentState {
   readonly flush: number
   /** The number of objects in the valid segments, including outdated and deleted ones. */
   readonly entries: number
-  /** A hash chain over the text of the valid segments. Only the manifest stores it. */
+  /** A hash chain over the valid segments. It is stored only in the encrypted `Manifest`, not in `segment_state`. */
   readonly digest: string
 }
 
@@ -69,7 +69,7 @@ export interface StoredState {
   /** The log index that the objects reflect. Later entries must be applied again. */
   readonly appliedIndex: number
   readonly objects: readonly StoredObject[]
-  /** A summary of the loaded data. It equals the stored manifest unless the database is corrupt. */
+  /** A summary of the data that was loaded. If it differs from the summary stored on disk, the database is corrupt. */
   readonly manifest: Manifest
 }
 
@@ -195,7 +195,7 @@ export async function loadObjects(db: ObjectDatabase, sealer: Sealer): Promise<S
     digest = extendDigest(digest, text)
     if (table === 'tasks')
       for (const task of objects as readonly LoadedTask[]) task.spec = specs[Number(task.spec)]
-    // Keep unknown tables from a newer build, so that the caller can reject them.
+    // Keep unknown tables from a newer skepd, so that the caller can reject them.
     const found = tables.get(table) ?? new Map<string, AnyObject>()
     tables.set(table, found)
     for (const object of objects) found.set(object.id, object)

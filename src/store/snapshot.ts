@@ -15,7 +15,7 @@ type Line =
   | { readonly format: string }
   | { readonly spec: TaskSpec }
   | { readonly table: StoredObject['table']; readonly object: Meta }
-  /** A task whose `spec` is the number of a spec line, counted from 0. */
+  /** A task whose `spec` is an index into the snapshot's `{ spec }` lines, starting at 0. */
   | { readonly task: Omit<Task, 'spec'> & { readonly spec: number } }
   | { readonly end: number }
 
@@ -71,7 +71,7 @@ async function* pieces(env: Env, all: Iterable<Line>): AsyncGenerator<Uint8Array
 
 /**
  * Yields the objects of a snapshot as they arrive. The chunks may be split anywhere.
- * @throws {UnsupportedStateError} if the snapshot needs a newer build.
+ * @throws {UnsupportedStateError} if the snapshot needs a newer skepd.
  * @throws {Error} if it is incomplete.
  */
 export async function* decodeSnapshot(content: AsyncIterable<Uint8Array>): AsyncGenerator<StoredObject> {

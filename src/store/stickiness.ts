@@ -14,7 +14,9 @@ import { TaskState } from '../model/task-state.js'
 import { mayRun } from './local-volumes.js'
 import type { View } from './schema.js'
 
-/** Returns how strictly a task is tied to its data's node, from the current labels of its service and the swarm. */
+/**
+ * Returns how strictly a task is tied to the node that holds its data, based on the service's and the swarm's labels.
+ */
 export function stickinessOf(view: View, task: Task): Stickiness {
   const spec = view.services.get(task.serviceId ?? '')?.spec
   const job = spec?.Mode?.ReplicatedJob
@@ -24,12 +26,15 @@ export function stickinessOf(view: View, task: Task): Stickiness {
     spec === undefined ? task.serviceAnnotations.labels : spec.Labels,
   )
   const stickiness = sticky ?? placementOf(clusterOf(view)?.spec.Labels).sticky ?? 'prefer'
-  // A parallel job has no lasting slots, and should use all nodes, as in Docker.
+  // By default, a parallel job is not tied to its data: its slots are short-lived, and it should use all nodes.
   const spreads = (job?.MaxConcurrent ?? 1) > 1 && stickiness === 'prefer' && volumeCopies !== 'one'
   return spreads ? 'off' : stickiness
 }
 
-/** Whether the node has reported the task's start. Also checks the state, because version 1 nodes report no mounts. */
+/**
+ * Whether the node has reported that the task started. Nodes on cluster version 1 do not report `localMounts`, so this
+ * also checks the task state.
+ */
 export function hasStarted({ status: { state, localMounts } }: Task): boolean {
   return localMounts !== undefined || state === TaskState.Running || state === TaskState.Complete
 }
@@ -41,7 +46,10 @@ export function isUnrecorded(view: View, task: Task): boolean {
   )
 }
 
-/** The data mounts that the task's node found to be sockets, in memory, or on a network file system. */
+/**
+ * Returns the task's mounts that hold no local data, as reported by its node: sockets, in-memory or network file
+ * systems.
+ */
 export function nonLocalMounts(task: Task): readonly DataMount[] {
   const { localMounts } = task.status
   return localMounts === undefined
@@ -49,7 +57,10 @@ export function nonLocalMounts(task: Task): readonly DataMount[] {
     : dataMountsOf(task).filter(({ index }) => !localMounts.includes(index))
 }
 
-/** Whether a node has reported that the volume is not local, and none has a local copy. @param key see `volumeKey`. */
+/**
+ * Whether a node has reported that the volume is not on a local disk, and no node has a local copy of it.
+ * @param key see `volumeKey`.
+ */
 export function isNonLocal(view: View, key: string): boolean {
   if (view.localVolumes.countBy('volume', key) > 0) return false
   return view.tasks
@@ -57,14 +68,15 @@ export function isNonLocal(view: View, key: string): boolean {
     .some((task) => nonLocalMounts(task).some((mount) => volumeKey(mount) === key))
 }
 
-/** The copy of a volume that a slot uses. @param user see `userOf`. */
+/** Returns the copy of a volume that a replica uses. @param user the replica's name, such as `db.1`. */
 export function copyUsedBy(view: View, user: string, key: string): LocalVolume | undefined {
   return view.localVolumes.by('user', user).find((copy) => volumeKey(copy) === key)
 }
 
 /**
- * Whether `task`, a first replica without data, inherits the data of `user`, a slot that its service no longer has.
- * Docker and cluster version 1 may keep any slot when they scale down, but a new deployment starts at slot 1.
+ * Whether `task`, a slot 1 replica without data, takes over the data of `user` (such as `db.3`), a replica that was
+ * scaled away. Docker and cluster version 1 may keep any slot when they scale down, but a redeployed service starts at
+ * slot 1.
  */
 export function inheritsData(view: View, task: Task, user: string): boolean {
   if (task.slot !== 1 || serviceOfUser(user) !== task.serviceAnnotations.name) return false
@@ -85,7 +97,7 @@ export function hostnameOfCopy(view: View, { nodeId, hostname }: LocalVolume): s
   return view.nodes.get(nodeId)?.description?.Hostname || hostname
 }
 
-/** Data that stayed on a node when its slot started on another one. */
+/** Data that was left on a node when its replica was started on another node. */
 export interface LeftData extends Pick<LocalVolume, 'type' | 'source' | 'nodeId' | 'hostname'> {
   /** The service and slot, such as `db.1`. */
   readonly replica: string

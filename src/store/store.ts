@@ -20,7 +20,7 @@ export type CommitListener = (commit: Commit) => void
 type NotPromise<T> = T extends PromiseLike<unknown> ? never : T
 
 interface Pending {
-  /** On the monotonic clock. */
+  /** When the entry was proposed, on the monotonic clock. */
   readonly proposedAtMs: number
   readonly index: number
   readonly data: Uint8Array
@@ -156,7 +156,9 @@ export class Store {
     return () => this.#listeners.delete(listener)
   }
 
-  /** Registers a completer, which runs after those added earlier. Returns a function that removes it. */
+  /**
+   * Registers a hook that fills in new objects. Hooks run in registration order. Returns a function that removes it.
+   */
   addCompleter(completer: Completer): () => void {
     this.#completers.add(completer)
     return () => this.#completers.delete(completer)

@@ -130,7 +130,10 @@ class IndexBucket<T> {
     return this.#many?.size ?? this.#few.length
   }
 
-  /** Returns the same array until an object changes, so callers can cache by identity. Not so for a single object. */
+  /**
+   * Returns the same array until an object changes, so callers can cache by identity. A list of fewer than two objects
+   * is always a new array.
+   */
   list(): readonly T[] {
     const rows = this.#many?.list() ?? this.#few
     if (rows.length < 2) return rows.map(({ object }) => object)

@@ -43,7 +43,7 @@ export interface Completer {
   discarded?(id: string): void
 }
 
-/** The placeholder version of a draft's objects, until the log assigns an index. */
+/** The placeholder version of objects in an open transaction, until the Raft log assigns an index to it. */
 const unnumbered = -1
 
 /** A running transaction. It writes directly into the head tables, and can undo all its writes. */
@@ -116,7 +116,9 @@ export class Draft implements Tx {
     this.#write(table, { op: 'remove', table, id })
   }
 
-  /** Sets the version of the draft's objects once the log has accepted it. No other code has seen them yet. */
+  /**
+   * Sets the version of the written objects to the log index. Mutating them is safe: no other code has seen them yet.
+   */
   commitAs(index: number): void {
     for (const { after } of this.changes) {
       if (after?.version === unnumbered) (after as { version: number }).version = index
@@ -174,7 +176,10 @@ export class Draft implements Tx {
     }
   }
 
-  /** A task that shares its service's spec object needs no copy of it in the log. */
+  /**
+   * Returns a create action without the spec if the new task or revision shares its service's spec. This keeps the log
+   * entry small.
+   */
   #sharing(table: TableName, object: object): Action | undefined {
     if (table === 'revisions') {
       const { spec, ...rest } = object as NewObject<Revision>

@@ -3,7 +3,7 @@ import { SwarmError } from '../model/errors.js'
 import { tableNames } from '../model/objects.js'
 
 /**
- * The log, a snapshot or the database holds something that only a newer build understands. Skipping it would make the
+ * The log, a snapshot or the database holds something that only a newer skepd understands. Skipping it would make the
  * managers diverge, so the store rejects it before it changes anything.
  */
 export class UnsupportedStateError extends SwarmError {
@@ -19,8 +19,8 @@ export class UnsupportedStateError extends SwarmError {
 const knownTables: ReadonlySet<string> = new Set(tableNames)
 
 /**
- * Rejects an unknown table or a newer cluster version. Unknown fields need no check, because the cluster version rises
- * before any of them matters.
+ * Rejects an unknown table or a newer cluster version. Unknown fields need no check, because the cluster version is
+ * always raised before a new field takes effect.
  * @param fields the fields of an object in `table`, or of an update to one.
  * @throws {UnsupportedStateError}
  */

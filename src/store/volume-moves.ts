@@ -5,7 +5,7 @@ import { copyOn, ensureCopy } from './local-volumes.js'
 import type { View } from './schema.js'
 import type { Tx } from './transaction.js'
 
-/** The steps of a move that change the records of local volumes. */
+/** Updates the `localVolumes` records at each step of moving volumes from one node to another. */
 
 export const namedVolume = (source: string): VolumeName => ({ type: 'volume', source })
 
@@ -13,7 +13,9 @@ export function activeMoveOf(view: View, name: string): VolumeMove | undefined {
   return view.volumeMoves.list().find((move) => !hasEnded(move) && move.volumes.includes(name))
 }
 
-/** Stops the tasks that use the volumes on either node, and makes their replacements wait. */
+/**
+ * Puts the volumes on hold on the source and target nodes, which stops their tasks and makes replacement tasks wait.
+ */
 export function holdVolumes(tx: Tx, { id, volumes, from, to }: VolumeMove): void {
   const placeholders: string[] = []
   for (const name of volumes) {
@@ -27,7 +29,9 @@ export function holdVolumes(tx: Tx, { id, volumes, from, to }: VolumeMove): void
   tx.update('volumeMoves', id, { state: 'stopping', placeholders, error: undefined })
 }
 
-/** Transfers the slots that use the source volumes to the target node, and lets their tasks start. */
+/**
+ * Completes a move: assigns the replicas that use the volumes to the target node's copies, and lets their tasks start.
+ */
 export function completeMove(
   tx: Tx,
   { id, volumes, from, to }: VolumeMove,
@@ -44,7 +48,9 @@ export function completeMove(
   tx.update('volumeMoves', id, { state: 'done', backups, error: undefined })
 }
 
-/** Ends a move, and lets the tasks start on their old node. It counts as failed with `error`, or else as cancelled. */
+/**
+ * Aborts a move, and lets the tasks start on their old node. Marks it as failed if `error` is set, else as cancelled.
+ */
 export function abandonMove(
   tx: Tx,
   { id, volumes, from, to, placeholders }: VolumeMove,
@@ -54,7 +60,7 @@ export function abandonMove(
     for (const { nodeId } of [from, to]) {
       const copy = copyOn(tx, volume, nodeId)
       if (copy?.hold === undefined) continue
-      // Delete a placeholder record, because it would attract tasks to a node without the data.
+      // Delete a record that was created only for this move, because it would attract tasks to a node without the data.
       if (placeholders.includes(copy.id) && copy.users.length === 0) tx.remove('localVolumes', copy.id)
       else tx.update('localVolumes', copy.id, { hold: undefined })
     }

@@ -7,7 +7,10 @@ import type { Tx } from './transaction.js'
 const costPerTurn = 100
 /** With this many transactions in flight, a loop waits for the oldest one. */
 const maxInFlight = 64
-/** If a commit takes longer, the managers are busy. More transactions would only delay the writes of clients. */
+/**
+ * A loop pauses while one of its commits has been pending for longer than this. The managers are then busy, and more
+ * transactions would only delay client writes.
+ */
 const maxCommitLagMs = 5
 
 /**

@@ -8,12 +8,15 @@ import { lastTimeMs } from '../model/time.js'
 
 /** The maximum size of a message from a node. */
 export const maxAgentMessageBytes = 2 * 1024 * 1024
-/** The maximum size of a node's description message. A relaying manager keeps that message for the next leader. */
+/**
+ * The maximum size of a node's description message. A follower that relays the session keeps this message in memory, to
+ * resend it to the next leader.
+ */
 export const maxDescriptionBytes = 256 * 1024
 
 /** The maximum size of a log message. dockerd splits lines at 16 KB, but other engines may not. */
 export const maxLogMessageBytes = 1024 * 1024
-/** The maximum size of a message from a manager. A `ws` client closes the connection at 100 MiB. */
+/** The maximum size of a message from a manager. It stays below 100 MiB, at which a `ws` client disconnects. */
 export const maxManagerMessageBytes = 96 * 1024 * 1024
 
 const maxTextLength = 64 * 1024

@@ -18,7 +18,9 @@ export function encodeMessage(message: AgentMessage | ManagerMessage): string {
   return JSON.stringify({ type, ...rest })
 }
 
-/** Whether an encoded manager message lets a node send log data. The type comes first, so relays need no parsing. */
+/**
+ * Whether an encoded manager message asks a node for log data. `type` is the first field, so no JSON parsing is needed.
+ */
 export function asksForLogs(data: string | Uint8Array): boolean {
   return typeof data === 'string' && /^\{"type":"log-(subscribe|credit)"/.test(data.slice(0, 32))
 }

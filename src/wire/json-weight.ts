@@ -2,9 +2,9 @@ import { SwarmError } from '../model/errors.js'
 
 /** Estimates the cost ("weight") of parsing a JSON text, which depends more on its structure than on its length. */
 
-/** Valid messages from nodes are nested fewer than ten levels deep. */
+/** The limit for JSON nesting. Valid messages from nodes are fewer than ten levels deep. */
 const maxDepth = 32
-/** Fits the heaviest valid messages: a status with the most ports weighs 82,000, and the longest report 88,000. */
+/** The limit for `jsonWeight`. A valid task status with the most ports weighs 82,000, and the longest report 88,000. */
 export const maxJsonWeight = 100_000
 /** A new field name weighs more than a value, because V8 builds a hidden class for each new sequence of names. */
 const nameWeight = 8
@@ -80,7 +80,7 @@ interface Names {
   last?: Names
 }
 
-/** Covers the unprintable characters that JSON allows without an escape. `plain` removes each one separately. */
+/** Matches unprintable characters that JSON allows unescaped. They add weight, because `plain` must strip each one. */
 const mayBeUnprintable = (code: number) =>
   (code >= 0x7f && code <= 0x9f) || (code >= 0x2028 && code <= 0x2069)
 

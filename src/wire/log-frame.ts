@@ -12,7 +12,7 @@ import { checkJsonWeight } from './json-weight.js'
  * 3. the data of all messages, concatenated.
  */
 export interface LogFrame extends LogBatch {
-  /** Empty between managers, where each connection has only one reader. */
+  /** Identifies the log subscription. Empty between managers, where each connection carries only one log stream. */
   readonly subscriptionId: string
 }
 
@@ -81,7 +81,9 @@ export function encodeLogFrame({ subscriptionId, messages, positions, absent }: 
   return Buffer.concat([length, head, records, ...messages.map(({ data }) => data)])
 }
 
-/** The limit for messages in an agent's frame. A correct agent sends a frame as soon as it has 512. */
+/**
+ * The maximum number of log messages in one frame from an agent. A well-behaved agent sends a frame once it has 512.
+ */
 const maxAgentMessages = 4096
 
 /** Returns the JSON header of a log frame, or as much of it as a truncated frame contains. */

@@ -96,7 +96,10 @@ export type AssignmentChange = Static<typeof AssignmentChangeSchema>
 
 const AssignmentsSchema = Type.Object({
   type: Type.Literal('assignments'),
-  /** `complete` replaces all of the node's assignments. `incremental` applies only on top of the set `appliesTo`. */
+  /**
+   * `complete` replaces all of the node's assignments. `incremental` holds only the changes since the assignment set
+   * that `appliesTo` identifies.
+   */
   kind: Type.Union([Type.Literal('complete'), Type.Literal('incremental')]),
   appliesTo: Type.Integer(),
   resultsIn: Type.Integer(),

@@ -9,7 +9,7 @@ import type {
 import { PortConfigSchema } from '../model/spec/index.js'
 import { Lines, WholeNumber } from './bounds.js'
 
-/** The messages in which managers and agents exchange the types of `model/data-path.ts`. */
+/** The messages in which managers and agents exchange overlay network state. `model/data-path.ts` defines the types. */
 
 /** Gives `schema` the static type that the model has for it. */
 const typed = <T>(schema: TSchema) => Type.Unsafe<T>(schema)

@@ -45,9 +45,9 @@ export function tunnelStream(socket: WebSocket): Duplex {
 }
 
 /**
- * Returns the raw connection under a `tunnelStream`, to use instead of that stream. Bulk data needs about a third less
- * CPU without WebSocket frames. Both ends must switch while no data is in flight to them. Afterwards, a broken
- * connection can look like the end of the data.
+ * Returns the raw socket under a `tunnelStream`, to use in place of that stream. Without WebSocket framing, bulk data
+ * needs about a third less CPU. Each end must switch while no data is in flight to it. Afterwards, a broken connection
+ * can look like a normal end of stream.
  */
 export function withoutFrames(tunnel: Duplex): Duplex {
   // `ws` has no public way to give up its connection. It keeps handling `error` and `close`, and can still terminate it.

@@ -59,7 +59,10 @@ export function loadProject(source: ProjectSource): Project {
   return { model: withoutUnused(model), directory, positions, environment, warnings: [...warnings], inactive }
 }
 
-/** Returns the last top-level `name`. It is read first, because other values can use it as a variable. */
+/**
+ * Returns the project `name` from the last file that sets it. It is read first, because other values can interpolate
+ * it.
+ */
 function writtenName({ files, readFile }: ProjectSource, environment: Environment): string | undefined {
   const { tree, positions } =
     files

@@ -76,7 +76,7 @@ export async function applyStack(
     if (outcome === 'converged' && options.prune) await removeLeftNetworks(api, changes)
     return exitCodes[outcome]
   } catch (error) {
-    // A thrown error leads to exit code 1, which promises that nothing has changed.
+    // Rethrows only if nothing was stored, because a thrown error gives exit code 1, which means "nothing has changed".
     if (changes === undefined && !(error instanceof OutOfTime)) throw error
     const stored = changes === undefined ? 'may have been stored' : 'was stored'
     console.error(`stack ${name} ${stored}, but its state is unknown: ${errorText(error)}`)
@@ -98,7 +98,7 @@ export function expectedServices(
   }))
 }
 
-/** Removes the pruned networks that had to stay until the update had replaced the tasks that used them. */
+/** Removes the networks that `--prune` could not remove earlier, because the old tasks were still using them. */
 async function removeLeftNetworks(api: DaemonClient, changes: DeployPlan['changes']): Promise<void> {
   for (const { kind, name, action } of changes) {
     if (kind !== 'network' || action !== 'leave') continue
@@ -109,7 +109,7 @@ async function removeLeftNetworks(api: DaemonClient, changes: DeployPlan['change
   }
 }
 
-/** Containers of CI systems often run as a user that has no name. */
+/** Returns the current user's name, with a fallback, because CI containers often run as a UID that has no name. */
 function userName(): string {
   try {
     return userInfo().username

@@ -22,14 +22,14 @@ export class Builder {
       ...environment,
       // Use the default builder, because another one would keep the image in its own cache.
       BUILDX_BUILDER: undefined,
-      // An attestation contains the time, so each build would get another digest.
+      // Disables attestations, because they contain a timestamp and so would give every build a different digest.
       BUILDX_NO_DEFAULT_ATTESTATIONS: '1',
     }
   }
 
   /**
-   * Pulls the images that `pull_policy` allows to pull, and returns the builds that are still needed.
-   * @param running the images that deployed services run without a registry.
+   * Pulls images instead of building them where `pull_policy` allows it, and returns the builds that are still needed.
+   * @param running the images of deployed services that came from the manager's engine instead of a registry.
    */
   async withoutPulled(
     builds: readonly ImageBuild[],

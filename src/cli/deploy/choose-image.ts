@@ -52,7 +52,8 @@ export function chooseImage(
   const former = deployed !== undefined && isSameTag(imageOf(deployed), tag) ? deployed : undefined
   const wasLocal = usesLocalImage(former?.Labels)
   const isOwn = local !== undefined && !wasPulled(tag, local)
-  // An unreachable registry or an expired login must not restart tasks.
+  // An image that was deployed with a registry digest is not swapped for a local one, because an unreachable registry
+  // or an expired login must not restart tasks.
   const hasNoRegistry = registry.isRefusal && !imageOf(former).includes('@')
   if (wasLocal ? local !== undefined : isOwn && (former === undefined || hasNoRegistry)) {
     const warning = `${spec.Name} uses ${tag} from the manager's engine: ${registry.failure}`
@@ -77,7 +78,8 @@ function asDeployed(spec: ServiceSpec, deployed: ServiceSpec | undefined, cause:
 }
 
 /**
- * Nodes report 32-bit ARM under several other names, such as `armv7l`, so `arm` matches every node.
+ * Converts a registry's platform to a placement platform. It omits the architecture `arm`, because nodes report 32-bit
+ * ARM under other names, such as `armv7l`.
  * Behaviour: moby client/service_create.go.
  */
 function toPlatform({ architecture, os }: RegistryPlatform): Platform {

@@ -9,14 +9,14 @@ export interface StackCalls {
 }
 
 /**
- * How often to try to apply a plan. If a server error repeats this often while other requests succeed, it counts as a
- * refusal.
+ * Maximum number of attempts to apply a plan. If all fail with a server error while other requests succeed, the error
+ * is treated as permanent.
  */
 const attempts = 3
 
 /**
- * Applies a plan. If the response is lost, a new plan shows whether the swarm has stored the stack.
- * @returns the changes, or undefined if the stack is neither unchanged nor as planned.
+ * Applies a plan. If the response is lost, it requests a new plan to find out whether the swarm has stored the stack.
+ * @returns the changes, or undefined if the stack now matches neither its previous state nor the plan.
  * @throws {OutOfTime} if the outcome is still unknown at the timeout. After any other error, nothing has changed.
  */
 export async function commit(

@@ -72,8 +72,8 @@ function fixHint(name: string): string {
 }
 
 /**
- * How an existing volume compares with the Compose file: it conflicts, the named settings may differ, or it is the
- * same.
+ * How an existing volume compares with the Compose file. The values other than `conflict` and `same` name the settings
+ * that may differ.
  */
 type Verdict = 'conflict' | 'driver and driver_opts' | 'labels' | 'same'
 
@@ -117,7 +117,7 @@ function declarationsOf(services: readonly ServiceSpec[], name: string): readonl
 async function findCopies(api: Pick<DaemonClient, 'json'>, managerId: string) {
   const { volumes, warnings: unasked } = (await api.json('GET', '/skep/v1/volumes')) as NodeVolumeList
   const { Volumes } = (await api.json('GET', '/volumes').catch((error: unknown) => {
-    // A manager can deploy while its own engine is down.
+    // Ignores the error, because deploying must work even while the manager's own engine is down.
     if (error instanceof DaemonError) return {}
     throw error
   })) as { readonly Volumes?: readonly EngineVolume[] | null }
@@ -125,7 +125,7 @@ async function findCopies(api: Pick<DaemonClient, 'json'>, managerId: string) {
     .filter(({ status }) => !/missing|node removed/.test(status))
     .map(({ name, hostname, nodeId, driver, sizeBytes }) => {
       const own = nodeId === managerId ? Volumes?.find(({ Name }) => Name === name) : undefined
-      // A volume with a size is a plain folder, because nodes measure no other volumes.
+      // Nodes measure only plain local volumes, so a volume that has a size must be an ordinary folder.
       const copy: VolumeCopy =
         own === undefined
           ? { driver, isPlain: sizeBytes !== undefined }

@@ -29,7 +29,7 @@ export async function readImageVolumes(
     return { paths: Object.keys((await images.find(name))?.Config?.Volumes ?? {}) }
   }
   const names = [...new Set(services.filter(keepsVolumes).map(referenceOf))]
-  // A manager can deploy while its own engine is down.
+  // Errors are not fatal, because deploying must work even while the manager's own engine is down.
   const tryRead = (name: string) => read(name).catch((error: unknown) => ({ failure: errorText(error) }))
   return new Map(await Promise.all(names.map(async (name) => [name, await tryRead(name)] as const)))
 }
@@ -51,7 +51,7 @@ export async function keepVolumes(
   const kept = withKeptVolumes(spec, 'paths' in found ? found.paths : keptBefore)
   const targets = keptTargets(kept)
   if (before !== undefined && keptBefore.length === 0 && targets.length > 0 && (await isUnchanged(name))) {
-    // Adding volumes now would replace the tasks and delete their current data.
+    // Leaves the spec unchanged, because naming its anonymous volumes now would replace the tasks and lose their data.
     const note = `${name}: its next update loses the data in ${targets.join(', ')}. Copy it to a named volume first`
     return { spec, notes: [note] }
   }
@@ -68,8 +68,8 @@ export async function keepVolumes(
 }
 
 /**
- * Returns the name by which the engine knows the image. A local image loses its digest, because that is the digest of
- * its config, which engines and registries cannot look up.
+ * Returns the name by which the engine knows the image. For an image without a registry, it strips the digest: that is
+ * the digest of the image's config, which engines and registries cannot look up.
  */
 function referenceOf(spec: ServiceSpec): string {
   return usesLocalImage(spec.Labels) ? imageOf(spec).replace(/@.*/, '') : imageOf(spec)

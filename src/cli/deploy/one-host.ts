@@ -8,9 +8,9 @@ import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stack.js'
 
 /**
- * Pins services to one node if they rely on Compose's single host. That applies to services that use the host's
- * network, share a tmpfs volume, or read the engine's socket, and to services that a socket reader discovers by their
- * labels. A placement in the file takes precedence, and so does data on another node.
+ * Pins services to one node if they assume that everything runs on one host, as in Compose. These are services that use
+ * the host network, share a tmpfs volume or mount the Docker socket, and those that a proxy such as Traefik discovers
+ * through that socket. Services with their own constraints, or with data on another node, are not pinned.
  * @param deployed the stack's current services. If they are already pinned, they keep their node.
  * @param nodeId the manager that receives the deployment.
  * @returns the specs, and a note about each affected service.
@@ -98,7 +98,7 @@ function hasDataIn(
 }
 
 function readsSocket({ Labels, TaskTemplate: task }: ServiceSpec): boolean {
-  // The socket for discovery shows the same on every node.
+  // A service that uses Skep's discovery API instead of the real socket sees the same data on every node.
   if (usesDiscovery(Labels)) return false
   return task?.ContainerSpec?.Mounts?.some(({ Source = '' }) => isDockerSocket(Source)) === true
 }

@@ -95,8 +95,8 @@ export async function withPreparedStack<T>(
     keepsTags = !options.plan
     return result
   } finally {
-    // Untag builds that were not deployed, so that nodes remove them. Nodes treat a tagged build as an image of the
-    // user.
+    // Untags images that were built but not deployed, so that they get garbage-collected. Nodes assume that a tagged
+    // image belongs to the user.
     if (!keepsTags) await builder.restoreTags()
   }
 }
@@ -129,7 +129,7 @@ function withImageLabel(spec: ServiceSpec, local: readonly string[]): ServiceSpe
 
 function keepsTasks({ changes }: DeployPlan, service: string): boolean {
   const own = changes.filter(({ kind, name }) => kind === 'service' && name === service)
-  // A change of the placement or its platforms keeps the tasks whose nodes still fit.
+  // Placement and platform changes do not count, because they leave tasks running on nodes that still qualify.
   return own
     .flatMap((change) => change.changes)
     .every(({ path }) => !/^TaskTemplate\.(?!Placement$|Placement\.Platforms)/.test(path))

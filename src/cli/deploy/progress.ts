@@ -71,7 +71,7 @@ export class DeployProgress {
       if (current > revision + 1 || lastChange?.cause !== 'failure') return 'replaced'
       return state === 'updating' ? 'open' : 'failed'
     }
-    // A deployment starts no run of a cron job, so the results of its runs do not count.
+    // Deploying a cron job does not run it, so the results of its runs do not affect the deployment's outcome.
     if (service.cron !== undefined) return 'good'
     if (undone.includes(state) || stability === 'given-up') return 'failed'
     if (stability === 'stable') {
@@ -102,7 +102,7 @@ function describe(service: ServiceState | undefined, verdict: Verdict): string {
     [word.padEnd(longestState), `${count} of ${desired}`, text].join('   ').trimEnd()
   if (verdict === 'good') return row(state === 'failing' ? 'converged' : state, desired)
   if (state === 'converged') return row(stability === 'monitoring' ? 'monitoring' : 'running', running)
-  // All replicas run again, but the swarm's count leaves out those that failed recently.
+  // Shows the desired count: all replicas are running again, but `running` omits those that failed recently.
   if (state === 'failing' && (stability === 'monitoring' || stability === 'stable'))
     return row(stability === 'monitoring' ? 'monitoring' : 'running', desired, `restarted after ${reason}`)
   return row(state, running, reason)

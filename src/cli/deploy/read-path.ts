@@ -43,8 +43,8 @@ function readEntries(root: string, rootStats: Stats): PathContent {
 }
 
 /**
- * Returns the mode and owner to ship. The real owner is kept only if other users lack a needed permission. Otherwise a
- * deployment by another colleague would update the service.
+ * Returns the mode and owner that a shipped file gets. The owner is root, so that a deployment by a different user does
+ * not update the service. The real owner is kept only if other users lack a needed permission.
  * @param needed the permission bits that other users need to use the file.
  */
 function accessOf({ mode, uid, gid }: Stats, needed: number): Pick<ShippedEntry, 'mode' | 'uid' | 'gid'> {

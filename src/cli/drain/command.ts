@@ -23,7 +23,7 @@ interface Forecast {
   readonly reason: string
 }
 
-/** This command exists because Docker's node update cannot return warnings. */
+/** `skep drain` exists because `docker node update --availability drain` cannot return warnings. */
 export const drainCommand = new Command('drain')
   .summary('Drain a node, and name the tasks that will wait')
   .description(

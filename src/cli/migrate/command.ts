@@ -17,7 +17,7 @@ import { goalTexts, linesDisplay, progressLines, reportText } from './text.js'
 
 const env = systemEnv(silentLog)
 const pollMs = 200
-/** Covers a restart of the service, or its start after a boot. */
+/** How long to retry connecting to the migration service, which may be restarting, or still starting after a boot. */
 const reconnectTimeoutMs = 10_000
 
 export const migrateCommand = new Command('migrate')
@@ -47,7 +47,7 @@ terminal, the same command shows the progress again.`,
     const request = { goal, skip }
     const print = (text: string) => format === 'text' && console.log(text)
     const { progress } = await unlocked(keyFile)
-    // A switch stays the current order after its end, so that the command can confirm it.
+    // A completed migration to Skep is not started again: running the command again just shows its result.
     const continues = progress?.goal === goal && (goal === 'switch' || !progress.isDone)
     let report: MigrationReport | undefined
     if (!continues || (check && goal !== 'switch')) {
@@ -77,7 +77,7 @@ terminal, the same command shows the progress again.`,
     if (outcome.warnings.length > 0) process.exitCode = 2
   })
 
-/** Ends a run that has changed nothing. */
+/** Prints the result and sets the exit code when the command stops after its checks, without changing anything. */
 function conclude(report: MigrationReport, format: string): void {
   const hasObstacles = report.obstacles.length > 0
   if (format === 'json') console.log(JSON.stringify(report, undefined, 2))
@@ -85,7 +85,7 @@ function conclude(report: MigrationReport, format: string): void {
   process.exitCode = hasObstacles ? 1 : 0
 }
 
-/** Gives the service the unlock key if it needs one, or if the user names one. */
+/** Sends the unlock key to the migration service if this manager is locked, or if the user passed `--key-file`. */
 async function unlocked(keyFile: string | undefined): Promise<MigrationStatus> {
   const status = (await call('/status')) as MigrationStatus
   if (keyFile === undefined && !status.isLocked) return status

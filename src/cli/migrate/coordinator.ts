@@ -43,28 +43,31 @@ import {
 
 export interface OrderRequest {
   readonly goal: Goal
-  /** Names of hosts that are gone for good. */
+  /** Names or node IDs of hosts to skip, because they are permanently gone. */
   readonly skip: readonly string[]
 }
 
-/** The other hosts, as this one reaches them. */
+/** Gives the coordinator its own node ID, and a client for each host in the migration. */
 export interface OtherHosts {
   ownNodeId(): Promise<string>
   callsOf(host: PlannedHost): Promise<HostCalls>
 }
 
-/** A report, and the function that prepares its order. */
+/** The result of the pre-flight checks: a report for the user, and a function that prepares the operation. */
 interface Survey {
   readonly report: MigrationReport
   readonly prepare: () => Promise<SavedOrder>
 }
 
 const orderShape = new Shape(OrderSchema)
-/** Long enough for an election. */
+/** Timeout for reading the swarm's objects from skepd. Long enough for a leader election. */
 const skepTimeoutMs = 20_000
 const emptyOrder = { done: [], skipped: [], taskIds: [], warnings: [], isEarly: false }
 
-/** Plans the orders that a user gives on this manager, and drives them to their end, also after a restart. */
+/**
+ * Plans the migration operations (switch to Skep, undo or finish) that a user starts on this manager, and runs them to
+ * completion. It resumes them after a restart.
+ */
 export class Coordinator {
   readonly #host: HostContext
   readonly #peers: OtherHosts
@@ -82,19 +85,25 @@ export class Coordinator {
     return this.#current?.order.progress
   }
 
-  /** Continues the order on disk. @returns whether there is one. */
+  /** Resumes the migration operation that is saved on disk. @returns false if there is none. */
   resume(): boolean {
     const saved = readJsonFile(this.#host.env.files, this.#path, orderShape)
     if (saved !== undefined) this.#run(saved)
     return saved !== undefined
   }
 
-  /** Changes nothing. @throws {SwarmError} FailedPrecondition if this host cannot give the order. */
+  /**
+   * Runs the pre-flight checks, without changing anything.
+   * @throws {SwarmError} FailedPrecondition if the operation cannot be started from this host.
+   */
   async check(request: OrderRequest): Promise<MigrationReport> {
     return (await this.#survey(request)).report
   }
 
-  /** Begins an order, unless the report has obstacles. If it is in progress already, only skips hosts. */
+  /**
+   * Starts a migration operation, unless the pre-flight checks find obstacles. If the same operation is already
+   * running, this only adds `request.skip` to its skipped hosts.
+   */
   start(request: OrderRequest): Promise<MigrationReport | undefined> {
     return this.#changes.run(async () => {
       const order = this.#current?.order
@@ -108,7 +117,7 @@ export class Coordinator {
     })
   }
 
-  /** Gives up this host's order, because another manager has taken over. */
+  /** Abandons the operation that this host coordinates, because another manager has taken over as coordinator. */
   async resign(): Promise<void> {
     await this.#stop()
     await this.#host.env.files.remove(this.#path)
@@ -221,7 +230,7 @@ export class Coordinator {
       readServices(dockerd, { runtime: ['plugin'] }),
     ])
     const { inventories } = responses
-    // Lists omit the services of plugins. With them, the report shows that Skep refuses them.
+    // Docker's default service list omits plugin services. Add them, so that the report can flag them as unsupported.
     const swarm = {
       objects: { ...objects, services: [...objects.services, ...plugins] },
       hidden,
@@ -240,7 +249,7 @@ export class Coordinator {
     }
   }
 
-  /** @returns undefined if this host is not in Skep's swarm, or if that swarm has no leader. */
+  /** Reads Skep's swarm. Returns undefined if this host is not in that swarm, or the swarm has no leader. */
   async #readSkep({ homes }: MigrationPlan): Promise<SkepSwarm | undefined> {
     const { env, folders, skepd } = this.#host
     if (!folders.skep.holdsCertificate) return undefined
@@ -257,7 +266,8 @@ export class Coordinator {
     const inventories = new Map<string, Inventory>()
     const failures = new Map<string, string>()
     const ask = async (host: PlannedHost) => {
-      // After a rotation and a reboot, the other managers no longer have the key of Docker's saved swarm.
+      // An undo needs the unlock key of Docker's saved swarm. Send the known keys along, because other managers no
+      // longer have that key if it was rotated and they have rebooted since.
       const unlockKeys = isManager(host) && goal === 'undo' ? this.#host.keys.unlockKeys : []
       try {
         inventories.set(host.nodeId, await (await this.#peers.callsOf(host)).inventory({ goal, unlockKeys }))

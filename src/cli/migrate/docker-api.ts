@@ -7,8 +7,8 @@ import { DaemonClient, DaemonError, readAll } from '../daemon-client.js'
 /** A daemon with Docker's API: dockerd or skepd. Both methods throw a `DaemonError` for a status other than 2xx. */
 export interface DockerApi {
   /**
-   * Decodes the response as Go would: it drops unknown fields and nulls.
-   * @throws {SwarmError} FailedPrecondition if the result does not have this shape.
+   * Sends a GET request, and decodes the response as Go would, dropping unknown fields and nulls.
+   * @throws {SwarmError} FailedPrecondition if the result does not match `shape`.
    */
   get<S extends TSchema>(path: string, shape: Shape<S>): Promise<Static<S>>
   /** Resolves with the response's JSON, unchecked. */

@@ -6,11 +6,11 @@ import type { MigrationSettings } from './protocol.js'
 const unit = 'skep-migrate.service'
 const program = fileURLToPath(new URL('./migration-main.js', import.meta.url))
 
-/** Runs the migration service in a unit of its own, because it must stop and start skepd. */
+/** Starts the migration service in its own systemd unit, because that service must stop and start skepd. */
 export async function launchMigrationService(settings: MigrationSettings): Promise<void> {
   if (await isActive(unit)) {
     if (existsSync(settings.folder)) return
-    // The service is idle, and skepd may have new settings or a new release.
+    // No migration is in progress, so restart the service to pick up any new skepd settings or version.
     await systemctl(`stop ${unit}`)
   }
   const properties = ['Restart=on-failure', 'RestartSec=1', 'StartLimitIntervalSec=0']
@@ -22,7 +22,7 @@ export async function launchMigrationService(settings: MigrationSettings): Promi
     ...properties.map((property) => `--property=${property}`),
     process.execPath,
     program,
-    // systemd would expand `$` and `%` in JSON.
+    // The settings are base64-encoded, because systemd would expand `$` and `%` in plain JSON.
     Buffer.from(JSON.stringify(settings)).toString('base64url'),
   ])
 }

@@ -11,7 +11,7 @@ import { migrationSocket, type MigrationSettings } from './protocol.js'
 import { MigrationService } from './service.js'
 
 const refreshMs = 5000
-/** After its last step, the service stays for this long, so that a coordinator can learn that the step has ended. */
+/** The service keeps running this long after its last step, so that the coordinator can still fetch the result. */
 const lingerMs = 60_000
 
 // Without a handler, SIGUSR1 makes Node.js open its debugger on a port that every local user can reach.

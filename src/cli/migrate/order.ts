@@ -18,21 +18,21 @@ const texts = Type.Array(Type.String())
 
 export const OrderSchema = Type.Object({
   plan: PlanSchema,
-  /** The names of the actions that have ended. Those of a host end with its node ID. */
+  /** The names of the completed actions. The name of a per-host action ends with the host's node ID. */
   done: texts,
-  /** The node IDs of hosts that the user has given up. */
+  /** The node IDs of the hosts that the user has excluded with `--skip`. */
   skipped: texts,
-  /** The tasks that ran when a switch was planned. */
+  /** The IDs of the tasks that were running when the migration to Skep was planned. */
   taskIds: texts,
   /** The warnings of the hosts' steps. */
   warnings: texts,
-  /** True for an undo if no host has stopped a task. */
+  /** True if this is an undo that began before any host had stopped its tasks. */
   isEarly: Type.Boolean(),
-  /** Why a switch was given up, and is being undone. */
+  /** If the coordinator aborted the migration to Skep and is undoing it, the reason why. */
   failure: Type.Optional(Type.String()),
 })
 
-/** The coordinator's journal. */
+/** The plan and progress of a migration operation, as the coordinator saves them on disk. */
 export type SavedOrder = Spec<typeof OrderSchema>
 
 export interface OrderHost {
@@ -40,7 +40,7 @@ export interface OrderHost {
   callsOf(host: PlannedHost): Promise<HostCalls>
 }
 
-/** Resolves with true when it has ended, or with false to be called again. */
+/** One attempt at an action. Resolves with true if the action is complete, or false if it must be called again. */
 type Action = (show: (state: string) => void) => Promise<boolean>
 
 const pollMs = 200
@@ -66,7 +66,10 @@ const skipWarnings: Readonly<Record<Goal, (host: PlannedHost) => string>> = {
   finish: ({ hostname }) => `The disk of ${hostname} still has Docker's saved swarm, with its keys`,
 }
 
-/** An order in progress. It retries each action until it succeeds, and never repeats one that it has saved as done. */
+/**
+ * A running migration operation (switch to Skep, undo or finish). It retries each action until it succeeds, and never
+ * repeats an action that it has saved as done.
+ */
 export class Order {
   readonly #env: Env
   readonly #host: OrderHost
@@ -91,7 +94,7 @@ export class Order {
     return this.#saved.plan
   }
 
-  /** The hosts that take part. */
+  /** The hosts in the plan, except those that the user has skipped. */
   get hosts(): readonly PlannedHost[] {
     return this.plan.hosts.filter((host) => !this.#isSkipped(host))
   }
@@ -115,7 +118,7 @@ export class Order {
     }
   }
 
-  /** Shows a state for these hosts. */
+  /** Sets the status text that the progress display shows for these hosts. */
   show(state: string, hosts = this.hosts): void {
     for (const { nodeId } of hosts) this.#lines.set(nodeId, { state })
   }
@@ -128,7 +131,7 @@ export class Order {
     this.#isDone = true
   }
 
-  /** Makes all actions reject. Their current attempts still end first. */
+  /** Aborts the operation. Each running action rejects once its current attempt has finished. */
   stop(): void {
     this.#stopping.abort(new Error('another order has replaced this one'))
   }
@@ -147,14 +150,14 @@ export class Order {
       if (result.status === 'rejected') throw result.reason
   }
 
-  /** Lets a host run steps, one after the other. */
+  /** Runs migration steps on a host, one after the other. */
   async steps(host: PlannedHost, ...steps: readonly HostStep[]): Promise<void> {
     for (const step of steps) await this.once(step, this.stepAction(host, step), host)
     this.show('waiting for the other hosts', [host])
   }
 
   stepAction(host: PlannedHost, step: HostStep): Action {
-    // A digest could reveal a weak password in a spec, so workers get none.
+    // Workers get no spec digests, because a digest would let them brute-force a weak password in a spec.
     const plan = isManager(host) ? this.plan : { ...this.plan, digests: [], homes: [] }
     return async (show) => {
       if (this.#lines.get(host.nodeId)?.state !== stepTexts[step]) show(stepTexts[step])
@@ -166,7 +169,10 @@ export class Order {
     }
   }
 
-  /** Runs an action to its end, unless the journal has it. @param host is absent for an action on the whole swarm. */
+  /**
+   * Runs an action to completion, unless it is already saved as done.
+   * @param host omitted for an action on the whole swarm.
+   */
   async once(name: string, action: Action, host?: PlannedHost): Promise<void> {
     if (this.hasDone(name, host)) return
     await this.until(action, host)
@@ -176,7 +182,7 @@ export class Order {
     }, host)
   }
 
-  /** Repeats an action until it has ended, or its host is skipped. */
+  /** Retries an action until it completes, or until the user skips its host. */
   async until(action: Action, host?: PlannedHost): Promise<void> {
     const { signal } = this.#stopping
     const shown = () => (host === undefined ? this.hosts : [host])

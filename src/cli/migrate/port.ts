@@ -1,4 +1,4 @@
-// The port on which the hosts of a migration talk, with the certificates of their nodes.
+// The server and client through which hosts talk during a migration. They authenticate with their node certificates.
 import type { TSchema } from 'typebox'
 import {
   certificateIdentity,
@@ -22,7 +22,7 @@ import {
   type StepResult,
 } from './protocol.js'
 
-/** What a host does for one coordinator. */
+/** The requests that a migration's coordinator can send to a host. */
 export interface HostCalls {
   inventory(args: Spec<typeof InventoryCallSchema>): Promise<Inventory>
   step(args: Spec<typeof StepCallSchema>): Promise<StepResult>
@@ -34,14 +34,16 @@ const shapes = {
   stepCall: new Shape(StepCallSchema),
   stepResult: new Shape(StepResultSchema),
 }
-/** An inventory waits for dockerd, which is slow while its swarm has no leader. */
+/**
+ * Request timeouts. `inventory` needs longer, because it queries dockerd, which is slow while its swarm has no leader.
+ */
 const timeoutsMs = { inventory: 45_000, step: 30_000 }
-/** A worker is trusted less than a manager, so its response has a limit. */
+/** Limits the size of responses, because they may come from workers, which are less trusted than managers. */
 const maxResponseBytes = 16 * 1024 * 1024
 
 /**
- * Creates the port's server. It refuses clients without a manager's certificate of this swarm.
- * @param callsOf gets the caller's node ID, and must check that the node is still a manager.
+ * Creates the server for the migration port. It refuses clients that lack a manager certificate of this swarm.
+ * @param callsOf receives the caller's node ID, and must check that the node is still a manager.
  */
 export function migrationServer(
   env: IoEnv,
@@ -57,7 +59,7 @@ export function migrationServer(
       if (sender?.role !== 'manager')
         throw new SwarmError('PermissionDenied', 'only a manager of this swarm can order a migration')
       return call(callsOf(sender.nodeId), checked(shape, args)).catch((cause: unknown) => {
-        // The server would hide the text of other errors, but the user needs it.
+        // Wraps other errors in a `SwarmError`, because the server would hide their message, which the user needs.
         throw cause instanceof SwarmError ? cause : new SwarmError('Unknown', errorText(cause), { cause })
       })
     }
@@ -72,7 +74,7 @@ export function migrationServer(
   })
 }
 
-/** Returns the calls of another host, which must prove that it is the node `nodeId`. */
+/** Returns a client for another host, whose certificate must identify it as node `nodeId`. */
 export function remoteHost(
   env: IoEnv,
   credentials: NodeCredentials,
@@ -104,7 +106,7 @@ export function remoteHost(
   }
 }
 
-/** @throws {SwarmError} InvalidArgument. */
+/** Validates a message against `shape`. @throws {SwarmError} InvalidArgument if it does not match. */
 export function checked<S extends TSchema>(shape: Shape<S>, value: unknown): Spec<S> {
   if (shape.validate(value)) return value as Spec<S>
   throw new SwarmError('InvalidArgument', `a message has an unknown format${shape.errors(value)}`)

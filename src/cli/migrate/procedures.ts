@@ -1,4 +1,4 @@
-// The three orders, as sequences of actions. See DESIGN.md for the reasons of their order.
+// The three migration operations (switch, undo and finish) as sequences of actions. DESIGN.md explains each sequence.
 import type { Env } from '../../env/env.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { DockerApi } from './docker-api.js'
@@ -24,11 +24,15 @@ export interface OwnDaemons {
   readonly skepd: DockerApi
 }
 
-/** Limits the waits for Docker's tasks, because a task may have a reason of its own not to run. */
+/** Timeouts for Docker to place and to run tasks after an undo, because a task may be stuck for an unrelated reason. */
 const placeTimeoutMs = 30_000
 const runTimeoutMs = 120_000
 
-/** @returns the changes that users made while the switch was prepared. If there are any, nothing has stopped. */
+/**
+ * Migrates all hosts from Docker's swarm mode to Skep.
+ * @returns the changes that were made to the swarm since the migration was planned. If there are any, it has aborted
+ * before stopping any task.
+ */
 export async function runSwitch(order: Order, { dockerd, skepd }: OwnDaemons): Promise<readonly string[]> {
   const { plan } = order
   await order.once('pause', async (show) => {
@@ -95,7 +99,7 @@ export async function runUndo(order: Order, { env, dockerd }: OwnDaemons): Promi
   const haveConverged = async () => {
     const [services, tasks] = await Promise.all([readServices(dockerd), readTasks(dockerd)])
     const waiting = unconverged(order.plan.homes, services, tasks)
-    // If no host has stopped its tasks, Docker has chosen their nodes as it always does.
+    // If no host had stopped its tasks, the migration did not affect their placement, so skip the placement warnings.
     order.warn([...waiting, ...(order.saved.isEarly ? [] : misplaced(order.plan, tasks))])
     return waiting.length === 0
   }
@@ -103,7 +107,9 @@ export async function runUndo(order: Order, { env, dockerd }: OwnDaemons): Promi
   await runClean(order)
 }
 
-/** Cleans the coordinator's host last, because that deletes the order. */
+/**
+ * Removes the migration's state from all hosts. The coordinator's host is last, because it holds the saved progress.
+ */
 export async function runClean(order: Order): Promise<void> {
   const isOwn = ({ nodeId }: PlannedHost) => nodeId === order.plan.coordinatorId
   await order.onEachHost(
@@ -117,13 +123,16 @@ export async function runClean(order: Order): Promise<void> {
   order.show('done')
 }
 
-/** Names the decision to scale a spread service to zero. The undo scales only these services up again. */
+/**
+ * The name under which an undo records that it has scaled a multi-node service to zero. It later scales only these
+ * services up again.
+ */
 const emptyingOf = ({ serviceId }: ServiceHome) => `empty ${serviceId}`
 
 const activeIds = ({ plan }: Order) =>
   plan.hosts.filter(({ wasActive }) => wasActive).map(({ nodeId }) => nodeId)
 
-/** Lets a condition count as met once it has been false for `timeoutMs`. */
+/** Wraps a polled condition so that it also returns true once it has been false for `timeoutMs`. */
 function limited(env: Env, timeoutMs: number, condition: () => Promise<boolean>): () => Promise<boolean> {
   let untilMs: number | undefined
   return async () => (await condition()) || env.monotonicMs() > (untilMs ??= env.monotonicMs() + timeoutMs)
@@ -133,7 +142,8 @@ async function changesDuring({ plan, saved }: Order, dockerd: DockerApi): Promis
   const objects = await readSwarmObjects(dockerd)
   const known = new Set(saved.taskIds)
   const newcomers = objects.tasks.filter((task) => isRunning(task) && !known.has(task.ID))
-  // A new task of another service does no harm: Skep starts the one that it has replaced.
+  // Finds services with local data whose tasks have been replaced since the planning. New tasks of other services are
+  // harmless, because Skep just starts the tasks that they replaced.
   const moved = plan.homes.filter(
     ({ serviceId, nodeIds, volumes }) =>
       nodeIds.length > 0 &&
@@ -150,7 +160,7 @@ async function changesDuring({ plan, saved }: Order, dockerd: DockerApi): Promis
 
 /** Whether a host is a full member of Skep's swarm, and has started the tasks that it had. */
 async function hasArrived(order: Order, host: PlannedHost, skepd: DockerApi, show: (state: string) => void) {
-  // Until the founder has started, its skepd has nothing to tell.
+  // The coordinator's skepd cannot be queried until its `start-skep` step has bootstrapped the swarm.
   if (
     !order.plan.hosts.some(
       (one) => one.nodeId === order.plan.coordinatorId && order.hasDone('start-skep', one),
@@ -175,7 +185,7 @@ async function hasArrived(order: Order, host: PlannedHost, skepd: DockerApi, sho
   return isDone
 }
 
-/** Brings the services of Docker's swarm back to their data. */
+/** During an undo, constrains Docker's services so that their tasks start on the nodes that have their data. */
 class DockerServices {
   readonly #dockerd: DockerApi
   readonly #order: Order
@@ -185,14 +195,17 @@ class DockerServices {
     this.#order = order
   }
 
-  /** Constrains the services while all nodes are paused. Spread ones get no replicas yet. */
+  /**
+   * Adds the placement constraints while all nodes are paused. Services with data on several nodes are scaled to zero.
+   */
   async pin(): Promise<true> {
     const [services, waiting] = await Promise.all([readServices(this.#dockerd), this.#waitingTasks()])
     for (const home of this.#order.plan.homes) {
       // A user may have removed the service since the switch was planned.
       const service = services.find(({ ID }) => ID === home.serviceId)
       if (service === undefined) continue
-      // If no host has stopped its tasks, only a crash can have ended one. New replicas wait too, but have no data.
+      // If no host has stopped its tasks, only services with a crashed task need constraints. A pending task means a
+      // crash, unless the service was scaled up: new replicas are pending too, but have no data.
       const hasCrashed =
         waiting.some(({ ServiceID }) => ServiceID === home.serviceId) &&
         (service.Spec.Mode?.Replicated?.Replicas ?? 0) <= home.replicas
@@ -203,7 +216,9 @@ class DockerServices {
     return true
   }
 
-  /** Whether Docker has replaced the pending tasks that it made before the constraints. */
+  /**
+   * Whether all pending tasks have their service's current constraints, meaning that Docker has replaced older ones.
+   */
   async arePinned(): Promise<boolean> {
     const [services, waiting] = await Promise.all([readServices(this.#dockerd), this.#waitingTasks()])
     return waiting.every(({ ServiceID, Spec }) => {
@@ -229,7 +244,7 @@ class DockerServices {
     return tasks.filter(({ NodeID }) => NodeID === undefined)
   }
 
-  /** Sends the spec back as Docker gave it, because a newer Docker may have fields that Skep does not know. */
+  /** Updates a service. It edits Docker's raw spec, because a newer Docker may have fields that Skep does not know. */
   async #update(
     home: ServiceHome,
     replicas: number,

@@ -2,7 +2,7 @@
 import Type, { type TProperties } from 'typebox'
 import { GenericResourceSchema, type Spec } from '../../model/spec/index.js'
 
-/** The TCP port on which each host takes orders, because dockerd holds the cluster port. */
+/** The TCP port of each host's migration service. It cannot use the cluster port, which dockerd is listening on. */
 export const migrationPort = 2378
 /** The socket through which `skep migrate` reaches this host's migration service. */
 export const migrationSocket = '/run/skep-migrate.sock'
@@ -14,7 +14,7 @@ const listOf = <P extends TProperties>(fields: P) => Type.Array(Type.Object(fiel
 export const GoalSchema = Type.Enum(['switch', 'undo', 'finish'])
 export type Goal = Spec<typeof GoalSchema>
 
-/** See "Steps" in DESIGN.md. */
+/** The steps that a host can run during a migration. See "Steps" in DESIGN.md. */
 const StepSchema = Type.Enum([
   'prepare',
   'stop-tasks',
@@ -29,7 +29,7 @@ const StepSchema = Type.Enum([
 ])
 export type HostStep = Spec<typeof StepSchema>
 
-/** A node of Docker's swarm, as it was before the switch. */
+/** A node of Docker's swarm, as it was before the migration. */
 const HostSchema = Type.Object({
   nodeId: text,
   hostname: text,
@@ -44,7 +44,7 @@ export type PlannedHost = Spec<typeof HostSchema>
 
 const anonymousVolumes = listOf({ name: text, target: text })
 
-/** Where a service's tasks and their data are. Docker needs this on the way back, because it ignores volumes. */
+/** The location of a service's tasks and data. An undo needs it, because Docker's scheduler ignores local volumes. */
 const HomeSchema = Type.Object({
   serviceId: text,
   name: text,
@@ -52,34 +52,34 @@ const HomeSchema = Type.Object({
   replicas: Type.Integer(),
   /** The node of each slot, lowest slot first. Empty unless the service is replicated and has local data. */
   nodeIds: texts,
-  /** The numbers of these slots. Empty unless the name of a volume or a path contains the slot. */
+  /** The slot number for each entry of `nodeIds`. Empty unless a mount's source contains `.Task.Slot`. */
   slots: Type.Array(Type.Integer()),
-  /** The anonymous volumes of a service with one task. */
+  /** The service's anonymous volumes. Empty unless it has exactly one task. */
   volumes: anonymousVolumes,
 })
 export type ServiceHome = Spec<typeof HomeSchema>
 
-/** Identifies an object's spec at the time of the switch, without containing it. */
+/** A hash of an object's spec at the time of the migration, which is used to detect later changes. */
 const DigestSchema = Type.Object({ id: text, title: text, digest: text })
 export type ObjectDigest = Spec<typeof DigestSchema>
 
 export const PlanSchema = Type.Object({
-  /** Each order has a new ID. A host refuses the steps of an order that another one has replaced. */
+  /** Unique to each operation (switch, undo or finish), so that a host can refuse the steps of a superseded one. */
   id: text,
   goal: GoalSchema,
-  /** The manager that drives this order. For a switch, it also founds Skep's swarm. */
+  /** The manager that coordinates the operation. In a migration to Skep, it also bootstraps Skep's swarm. */
   coordinatorId: text,
   hosts: Type.Array(HostSchema),
   /** The stop grace period of each service, by ID. */
   graceSeconds: Type.Record(text, Type.Integer()),
-  /** Only managers get these two. */
+  /** `digests` and `homes` are sent only to managers. Workers get empty lists. */
   digests: Type.Array(DigestSchema),
   homes: Type.Array(HomeSchema),
 })
 export type MigrationPlan = Spec<typeof PlanSchema>
 
 export const StepCallSchema = Type.Object({ step: StepSchema, plan: PlanSchema })
-/** The warnings of a step that has ended, or null while it goes on. */
+/** The warnings of a completed step, or null if the step is still running. */
 export const StepResultSchema = Type.Union([texts, Type.Null()])
 export type StepResult = readonly string[] | null
 export const InventoryCallSchema = Type.Object({ goal: GoalSchema, unlockKeys: texts })
@@ -92,20 +92,21 @@ export const InventorySchema = Type.Object({
   release: text,
   clusterVersion: Type.Integer(),
   certificatePem: text,
-  /** skepd's own settings, which replace dockerd's. */
+  /** `hostname` and `genericResources` are skepd's settings, which replace dockerd's after the migration. */
   hostname: text,
   genericResources: Type.Array(GenericResourceSchema),
   hasWireGuard: Type.Boolean(),
   /**
-   * - `docker`: the host has no journal.
-   * - `prepared`: it has one, but has stopped nothing.
-   * - `switching`: it has stopped its tasks, and Skep does not run them yet or any more.
+   * How far this host has migrated.
+   * - `docker`: it has not started, and has no migration journal.
+   * - `prepared`: it has a journal, but has stopped nothing.
+   * - `switching`: it has stopped its tasks, and is between Docker's swarm and Skep's, in either direction.
    * - `skep`: it is in Skep's swarm, or has left it since.
    */
   phase: Type.Enum(['docker', 'prepared', 'switching', 'skep']),
   obstacles: Type.Array(ObstacleSchema),
   warnings: texts,
-  /** `imageId` is set if the image's name now means another image. */
+  /** The containers of this host's tasks. `imageId` is set if the image's name now points to a different image. */
   taskContainers: listOf({ taskId: text, imageId: Type.Optional(text), volumes: anonymousVolumes }),
   /** The names of the volumes with the driver `local`. */
   volumes: texts,
@@ -117,7 +118,7 @@ export type Inventory = Spec<typeof InventorySchema>
 /** The inventories of the hosts that responded, by node ID. */
 export type Inventories = ReadonlyMap<string, Inventory>
 
-/** What `skep migrate` shows before it asks. Each list has one sentence for each item. */
+/** The report that `skep migrate` shows before it asks for confirmation. Each list item is one sentence. */
 export interface MigrationReport {
   readonly goal: Goal
   readonly summary: readonly string[]
@@ -130,18 +131,18 @@ export interface MigrationReport {
 export interface MigrationProgress {
   readonly goal: Goal
   readonly isDone: boolean
-  /** Why the coordinator gave up a switch, and undoes it. */
+  /** If the coordinator aborted the migration to Skep and is undoing it, the reason why. */
   readonly failure?: string
-  /** What the user must look at afterwards, such as a task that is not with its data. */
+  /** Problems for the user to check afterwards, such as a task that runs on a different node from its data. */
   readonly warnings: readonly string[]
-  /** `problem` is the error of the last attempt. The coordinator retries. */
+  /** The state of each host. `problem` is the error of its last attempt, which the coordinator keeps retrying. */
   readonly hosts: readonly { readonly hostname: string; readonly state: string; readonly problem?: string }[]
 }
 
 export interface MigrationStatus {
   /** True if this manager needs the unlock key. */
   readonly isLocked: boolean
-  /** The order that this host coordinates, or has coordinated last. */
+  /** The progress of the current or most recent migration operation that this host has coordinated. */
   readonly progress?: MigrationProgress
 }
 

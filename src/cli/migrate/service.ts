@@ -15,10 +15,13 @@ import { isManager } from './plan/survey.js'
 import { migrationServer, remoteHost, type HostCalls } from './port.js'
 import { migrationPort, type MigrationStatus, type PlannedHost } from './protocol.js'
 
-/** Limits the wait for skepd's list of managers, which the journal's list can replace. */
+/** Timeout for asking skepd who the managers are. After it, the list in the migration journal is used instead. */
 const infoTimeoutMs = 5000
 
-/** One host's part of a migration. It takes orders on the migration's port, and coordinates those of its own user. */
+/**
+ * The migration service on one host. It runs the steps that a coordinator requests over the migration port, and acts as
+ * the coordinator if the user runs `skep migrate` on this host.
+ */
 export class MigrationService {
   readonly coordinator: Coordinator
   readonly #host: HostContext
@@ -43,7 +46,9 @@ export class MigrationService {
     })
   }
 
-  /** Continues the order on disk. Without one, deletes what an interrupted attempt has staged. */
+  /**
+   * Resumes the operation that is saved on disk. If no migration has begun, deletes any files left by an aborted start.
+   */
   async start(): Promise<void> {
     const { env, settings } = this.#host
     if (!this.coordinator.resume() && this.#journal === undefined) await env.files.remove(settings.folder)
@@ -69,18 +74,20 @@ export class MigrationService {
     const { env, keys, folders, dockerd, skepd } = this.#host
     await keys.unlock(key)
     await this.refresh()
-    // The daemon responds only when its swarm has a leader, which may need the other hosts first.
+    // Not awaited, because the daemon responds only once its swarm has a leader, which may depend on other hosts.
     unlock(this.#host, folders.isSaved ? skepd : dockerd).catch((error: unknown) =>
       env.log.warn({ err: errorText(error) }, 'could not unlock the daemon'),
     )
   }
 
-  /** Reads the node's certificate again, because the daemons renew it. Opens the port once there is one. */
+  /**
+   * Reloads the node's certificate, because the daemons renew it. Starts listening as soon as there is a certificate.
+   */
   refresh(): Promise<void> {
     return this.#refreshes.run(async () => {
       const before = this.#credentials
       const credentials = await this.#host.keys.credentials()
-      // A host that has just left the migration keeps its credentials, to tell the coordinator so.
+      // Keeps the old credentials if they are gone from disk, so that the host can still report its last step's result.
       this.#credentials = typeof credentials !== 'object' && typeof before === 'object' ? before : credentials
       if (typeof credentials !== 'object') return
       if (this.#server === undefined) await this.#listen(credentials)
@@ -122,20 +129,21 @@ export class MigrationService {
     })
   }
 
-  /** Asks the daemon that runs this host's swarm. In the middle of a migration, only the journal knows the managers. */
+  /** Returns the managers' IDs from the daemon that runs this host's swarm, or mid-migration from the journal. */
   async #managerIds(): Promise<readonly string[]> {
     const { env, dockerd, skepd } = this.#host
     const journal = this.#journal
     const ownId = await this.#ownNodeId()
     const ofDocker = journal === undefined ? await readInfo(dockerd) : undefined
-    // After `--finish`, a host has no journal and runs Skep, but a coordinator may repeat its last step.
+    // Falls back to skepd. After `--finish`, a host has no journal and runs Skep, but a coordinator may still repeat
+    // its last step.
     const info =
       ofDocker !== undefined && ofDocker.Swarm.LocalNodeState !== 'inactive'
         ? ofDocker
         : await inTime(env, infoTimeoutMs, readInfo(skepd)).catch(() => undefined)
     const live = (info?.Swarm.RemoteManagers ?? []).map(({ NodeID }) => NodeID)
     const planned = (journal?.plan.hosts ?? []).filter(isManager).map(({ nodeId }) => nodeId)
-    // Root on this host needs no permission from others.
+    // Always includes this node, because root on this host needs no authorization from the swarm.
     return [ownId, ...(live.length > 0 ? live : planned)]
   }
 

@@ -111,7 +111,7 @@ export interface SwarmObjects {
   readonly services: readonly ApiService[]
   readonly tasks: readonly ApiTask[]
   readonly networks: readonly ApiNetwork[]
-  /** The swarm's counterparts of `host` and `bridge`, if a spec names them. Lists omit them. */
+  /** The swarm-scoped `host` and `bridge` networks, if a service uses them. Docker's network list omits them. */
   readonly predefinedNetworks: readonly ApiNetwork[]
   readonly secrets: readonly Spec<typeof SecretSchema>[]
   readonly configs: readonly Spec<typeof ConfigSchema>[]
@@ -179,7 +179,7 @@ export async function readSwarmObjects(api: DockerApi): Promise<SwarmObjects> {
   const unlisted = new Set(specs.flatMap(joinedNetworks).flatMap(({ Target }) => Target ?? []))
   for (const { Id } of networks) unlisted.delete(Id)
   const found: (Static<typeof NetworkSchema> | undefined)[] = await Promise.all(
-    // A previous spec may name a network that was removed.
+    // Tolerates 404, because a service's previous spec may refer to a network that has been removed.
     [...unlisted].map((id) => tolerating([404], api.get(`/networks/${id}?scope=swarm`, shapes.network))),
   )
   const predefinedNetworks = found.filter((network) => network !== undefined)
@@ -207,7 +207,7 @@ export const isRunning = ({ Status, DesiredState }: ApiTask): boolean =>
 export const byAge = (tasks: readonly ApiTask[]): readonly ApiTask[] =>
   tasks.toSorted((a, b) => (parseTime(a.CreatedAt) ?? 0) - (parseTime(b.CreatedAt) ?? 0))
 
-/** Changes the availability of those of these nodes that are `from`. */
+/** Sets the availability of the given nodes to `to`. Skips nodes whose current availability is not `from`. */
 export async function setAvailability(
   api: DockerApi,
   nodeIds: readonly string[] | 'all',

@@ -22,7 +22,7 @@ interface JobTask {
   readonly Status: { readonly ContainerStatus?: { readonly ContainerID: string } }
 }
 
-/** The codes for runs without an exit code of their own, as in `timeout` and `docker run`. */
+/** Exit codes for a run whose container returned none. They match those of `timeout` and `docker run`. */
 const exitCodes = { timedOut: 124, failed: 125 } as const
 /** How long to keep retrying an unreachable manager. This covers an election or a restart of the daemon. */
 const reconnectTimeoutMs = 60_000

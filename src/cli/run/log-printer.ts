@@ -24,7 +24,10 @@ export class LogPrinter {
     this.#following = this.#print(this.#stop.signal).catch(() => undefined)
   }
 
-  /** Prints the rest of the log. A followed stream never ends, so only a second request shows that nothing is missing. */
+  /**
+   * Stops following, and prints the rest of the log with a second request. A followed stream never ends, so it cannot
+   * tell whether all output has arrived.
+   */
   async finish(): Promise<void> {
     this.#stop.abort()
     await this.#following

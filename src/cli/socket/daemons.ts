@@ -35,8 +35,8 @@ export async function checkHost(): Promise<readonly string[]> {
 }
 
 /**
- * Lets skepd validate its settings as if it already had the socket. If it failed to start after the switch, every
- * client would hang.
+ * Runs `skepd --validate` as if systemd had passed it Docker's socket. If skepd failed to start after taking over the
+ * socket, every Docker client would hang.
  */
 async function checkSkepd(): Promise<void> {
   const args = await commandLineOf('skepd.service')
@@ -46,7 +46,7 @@ async function checkSkepd(): Promise<void> {
   await execute('sh', ['-c', script, 'sh', ...args])
 }
 
-/** Reads who may use Docker's socket. Call it while the socket is off. */
+/** Reads the owner, group and mode of Docker's socket. Call it before skepd takes the socket over. */
 export async function socketAccess(): Promise<SocketAccess> {
   const ofSocket = (name: string) => propertyOf('docker.socket', name)
   return {
@@ -56,10 +56,10 @@ export async function socketAccess(): Promise<SocketAccess> {
   }
 }
 
-/** Stops the socket too, because it would start dockerd again. */
+/** Stops dockerd, and also `docker.socket`, because socket activation would start dockerd again. */
 export const stopDockerd = (): Promise<string> => systemctl('stop docker.socket docker.service')
 
-/** dockerd stops first, because it needs skepd's network plugin to stop containers. */
+/** Stops both daemons. dockerd stops first, because it needs skepd's network plugin to stop containers. */
 export async function stopDaemons(): Promise<void> {
   await stopDockerd()
   await systemctl('stop skepd.service')

@@ -5,7 +5,9 @@ import {
   movedDockerSocket,
 } from '../../model/docker-socket.js'
 
-/** The socket counts as on while this file exists. So it is written first and deleted last. */
+/**
+ * This drop-in's existence means that skepd has taken over Docker's socket, so it is written first and deleted last.
+ */
 export const dockerDropIn = '/etc/systemd/system/docker.socket.d/skep.conf'
 export const socketUnit = '/etc/systemd/system/skepd.socket'
 export const serviceDropIn = '/etc/systemd/system/skepd.service.d/socket.conf'

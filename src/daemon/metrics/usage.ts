@@ -6,7 +6,7 @@ const nanosPerCpu = 1e9
 const ofNode = ['node_id', 'hostname'] as const
 const ofTask = [...ofNode, 'service', 'stack', 'slot', 'task_id'] as const
 
-/** What this node and its tasks use. Each node reports only itself, so a scrape causes no calls to other nodes. */
+/** Resource usage of this node and its tasks. Each node reports only its own, so a scrape calls no other nodes. */
 export const usageMetrics: Collector = (gauge, counter) => {
   const node = {
     cpu: counter('skep_node_cpu_seconds_total', 'CPU time that all processes of this node have used', ofNode),

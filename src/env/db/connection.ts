@@ -6,10 +6,10 @@ import type { SqlOp, SqlRow, SqlValue } from './sql.js'
 
 /** The limit of the prepared statement cache. Only a safety bound: the program has far fewer statements. */
 const preparedStatements = 500
-/** How often to wait 1 ms for another checkpoint. If the disk takes longer, the write-ahead log keeps growing. */
+/** The maximum number of 1 ms waits for another connection's checkpoint. After that, the write-ahead log just grows. */
 const maxCheckpointWaits = 5000
 
-/** A small page cache, because rows are mostly read only at startup. The default of better-sqlite3 wastes 16 MB. */
+/** Keep the page cache small, because most rows are read only once, at startup. The default would waste 16 MB. */
 const cacheKiB = 1024
 
 /** How long to wait for a lock held by the checkpoint connection or by a tool such as `sqlite3`. */
@@ -22,7 +22,7 @@ const busyTimeoutMs = 5000
 export class DatabaseConnection {
   readonly #db: Database.Database
   readonly #statements = new Map<string, Database.Statement>()
-  /** The first failure of each write chain that has failed, by chain name. */
+  /** The first error of each failed chain, by name. A chain is a series of writes that all fail once one has failed. */
   readonly #broken = new Map<string, SqlFailure>()
 
   /** Opens or creates `path` (mode 0600) and runs `schema`, whose statements must be idempotent. */
@@ -31,7 +31,7 @@ export class DatabaseConnection {
     this.#db = new Database(path, { timeout: busyTimeoutMs })
     try {
       this.#db.pragma('journal_mode = WAL')
-      // A vote or an entry that was acknowledged must survive power loss; NORMAL does not promise that.
+      // An acknowledged Raft vote or log entry must survive a power loss, which NORMAL mode does not guarantee.
       this.#db.pragma('synchronous = FULL')
       this.#db.pragma('wal_autocheckpoint = 0')
       this.#db.pragma(`cache_size = -${cacheKiB}`)

@@ -8,7 +8,7 @@ export interface EncodedGroup {
   readonly statements: readonly string[]
   /** Number of operations of each write, in order. */
   readonly writes: readonly number[]
-  /** The chain of each write, or undefined. */
+  /** The chain name of each write (see `Write.chain`), or undefined if it has none. */
   readonly chains: readonly (string | undefined)[]
   /** Per operation: index into `statements`, then the number of parameters. */
   readonly ops: readonly number[]
@@ -43,7 +43,7 @@ export type DatabaseReply =
 /** Statements that are stored atomically. */
 export interface Write {
   readonly ops: readonly SqlOp[]
-  /** Once a write of a chain has failed, later ones of the same chain fail too. */
+  /** Names a series of dependent writes. Once one of them has failed, all later writes with this name fail too. */
   readonly chain: string | undefined
 }
 

@@ -127,7 +127,7 @@ function main(): void {
     }
     pagesSinceReset = 0
     try {
-      // If the checkpoint thread is starved of CPU, we must wait for it.
+      // The checkpoint is overdue. If the checkpoint thread is still busy (starved of CPU, for example), wait for it.
       if (checkpointer.busy) connection.finishCheckpoint()
       else connection.checkpoint()
     } catch (error) {

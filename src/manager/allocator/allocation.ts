@@ -17,7 +17,7 @@ import { AllocationError, isNodeLocal, NetworkSpaces, type NetworkPatch } from '
 import { NumberSpace } from './number-space.js'
 import { isIngress, PortSpace } from './port-space.js'
 
-/** The data path has 16 bits for a node index in its packet marks and conntrack zones. */
+/** Node indexes must fit in the 16 bits that the overlay data path reserves in packet marks and conntrack zones. */
 const lastNodeIndex = 65535
 
 interface Held {
@@ -78,7 +78,7 @@ export class Allocation {
   }
 
   restoreTask({ id, status, networks, migrated }: Task): void {
-    // A task in state NEW may list requested addresses, but holds none yet, unless it has them from Docker.
+    // A NEW task may list requested addresses but holds none yet, unless it was migrated from Docker.
     if ((status.state === TaskState.New && migrated === undefined) || status.state > TaskState.Running) return
     const held = networks.flatMap(({ networkId, addresses }) =>
       addresses.map((address) => ({ networkId, address })),
@@ -141,7 +141,7 @@ export class Allocation {
    * @throws {AllocationError} without allocating anything.
    */
   allocateTask(view: View, task: NewObject<Task>, service: Service | undefined): readonly TaskNetwork[] {
-    // It takes its addresses from Docker again below.
+    // A task migrated from Docker already holds its addresses. Frees them so they can be reserved again below.
     if (task.migrated !== undefined) this.freeTask(task.id)
     const taken: Held[] = []
     try {
@@ -160,7 +160,7 @@ export class Allocation {
   }
 
   /**
-   * Allocates the node's index on the data path. A node that has an index keeps it.
+   * Allocates the number that identifies the node on the overlay data path. A node that has an index keeps it.
    * @throws {AllocationError} if no index is free.
    */
   allocateNode(nodeId: string): number {
@@ -216,7 +216,7 @@ export class Allocation {
     this.#virtualIps.set(serviceId, virtualIps)
   }
 
-  /** Frees the VIPs of a failed allocation. It triggers no retries, because nothing can have waited for them. */
+  /** Frees the VIPs of a failed allocation. Unlike `#free`, it triggers no retries, as nothing was waiting for them. */
   #giveBack(virtualIps: readonly VirtualIP[]): void {
     for (const { networkId, addr } of virtualIps) this.#networks.freeAddress(networkId, addr)
   }

@@ -17,7 +17,10 @@ import { WaitingList } from './waiting-list.js'
 const chunkSize = 200
 /** Maximum number of published ports per transaction. Each port adds about 160 bytes per task to the log entry. */
 const portsPerChunk = 4000
-/** Number of waiting objects to retry per freed address. It exceeds 1 because some may lack other addresses too. */
+/**
+ * How many waiting tasks or services to retry for each freed address. More than one, because some of them may still
+ * lack an address in another network.
+ */
 const retriesPerAddress = 20
 
 interface Unread {
@@ -53,7 +56,7 @@ export class Allocator implements Loop {
     tasks: new WaitingList(),
     nodes: new WaitingList(),
   }
-  /** Objects that existed at the start and have not been restored yet. */
+  /** Objects that were in the store when the loop started, and whose allocations are not loaded into memory yet. */
   #unread: Unread | undefined
   /** True after a failed write, when the in-memory allocation may differ from the store. */
   #mustRestart = false
@@ -115,7 +118,7 @@ export class Allocator implements Loop {
 
   async tick(signal: AbortSignal): Promise<void> {
     if (this.#mustRestart) {
-      // Waits for all earlier writes, because they hold addresses that the view does not show yet.
+      // An empty write waits for all earlier writes to commit. Otherwise the rebuild would miss the addresses in them.
       await this.#store.update(() => undefined)
       this.start(this.#store.view)
       this.#mustRestart = false
@@ -349,7 +352,10 @@ export class Allocator implements Loop {
     }
   }
 
-  /** Frees a waiting service's old ports if other services request them. Otherwise, a port swap would deadlock. */
+  /**
+   * Frees the old ports of a service whose allocation failed, if other services request them. Otherwise, two services
+   * that swap ports would deadlock.
+   */
   #freeFormerPorts(tx: Tx, service: Service | undefined): void {
     if (service?.endpoint === undefined) return
     const { id, endpoint } = service
@@ -407,7 +413,9 @@ export class Allocator implements Loop {
     }
   }
 
-  /** Whether a new object can be allocated at creation, before the next tick. It must not overtake waiting objects. */
+  /**
+   * Whether a new service or task can be allocated as it is created. Not while others wait, because they come first.
+   */
   #canAllocate(kind: 'services' | 'tasks'): boolean {
     return !this.#mustRestart && this.#unread === undefined && this.#waiting[kind].size === 0
   }
@@ -461,7 +469,7 @@ function portsOf({ services, tasks }: View, id: string): number {
 
 /** The container of a network attachment already exists, so its task skips the scheduler and the agent. */
 function nextStatus({ spec, migrated }: NewObject<Task>) {
-  // Docker has placed it. The scheduler would refuse a node that is paused.
+  // A task migrated from Docker already has a node. It skips the scheduler, which would reject a paused node.
   if (migrated !== undefined) return { state: TaskState.Assigned, message: 'moves from Docker to Skep' }
   return spec.NetworkAttachmentSpec === undefined
     ? { state: TaskState.Pending, message: 'pending task scheduling' }

@@ -26,7 +26,7 @@ export interface RaftMembers {
 /**
  * Refuses an update that is based on an outdated spec. Call it last, as Docker does. Unlike Docker, it accepts an older
  * version if the spec has not changed since then.
- * @throws {SwarmError} Unknown, which clients see as HTTP 500. They match on the text.
+ * @throws {SwarmError} Unknown, which clients see as HTTP 500. Clients match on the error text.
  */
 export function checkVersion(object: Meta, version: number): void {
   const isSameSpec = object.version === version || object.sameSpecVersions?.includes(version) === true

@@ -21,7 +21,7 @@ export interface StackSpec {
 }
 
 export interface StackPlan {
-  /** SHA-256 (hex) of the changes and of the service specs that they replace. */
+  /** A fingerprint of the plan: the SHA-256 (hex) of its changes and of the service specs that they replace. */
   readonly basis: string
   readonly changes: readonly StackChange[]
 }
@@ -68,7 +68,7 @@ export interface Control {
     readonly spec: ServiceSpec
     /** The `X-Registry-Auth` header, which nodes use to pull the image. */
     readonly registryAuth?: string
-    /** Local images that the spec uses. `pinningControl` sets this here, in `updateService` and in `deployStack`. */
+    /** Local images that the spec uses. Filled in by `pinningControl`, as for `updateService` and `deployStack`. */
     readonly images?: readonly FoundImage[]
   }): Promise<{ readonly id: string }>
   /**
@@ -239,7 +239,7 @@ export interface Control {
     readonly dryRun: boolean
     /** The `basis` of an earlier plan. The call fails if the plan has changed since then. */
     readonly basis?: string
-    /** Volumes that exist on a node although the swarm has no record of them. Their services start there. */
+    /** Volumes found on a node that the swarm has no record of. Services that mount them start on that node. */
     readonly foundVolumes?: readonly { readonly name: string; readonly nodeId: string }[]
   }): Promise<StackPlan>
   /**

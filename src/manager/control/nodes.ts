@@ -40,7 +40,7 @@ export async function removeNode(
     const node = findNode(tx, ref)
     const { id } = node
     if (node.witness === true) {
-      // A witness cannot be demoted first, so removing its node also removes it from Raft.
+      // A witness cannot be demoted first. Removing its node also removes it from Raft, so check the quorum here.
       if (members.has(id) && !members.canRemove(id)) throw removalRefused()
     } else if (members.has(id)) {
       throw clusterError(

@@ -105,7 +105,7 @@ export async function removeSecret(
   await store.update((tx) => {
     const { id, spec } = findSecret(tx, ref)
     checkUnused('secret', spec.Name ?? '', tx.services.by('secret', id))
-    // Without its secrets, a plugin could neither detach nor delete the volume.
+    // Refuses to remove a secret of a cluster volume, because the CSI plugin needs it to detach and delete the volume.
     const volume = tx.volumes.list().find((one) => one.spec.Secrets?.some(({ Secret }) => Secret === id))
     if (volume !== undefined)
       throw clusterError(

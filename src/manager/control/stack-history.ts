@@ -19,7 +19,7 @@ export type StackState = Omit<Deployment, 'id' | 'version' | 'createdAtMs' | 'up
 
 /**
  * Returns the deployments of a stack, oldest first. If its services changed after the last deployment, the current
- * state comes last, with the number that the next deployment will record it under.
+ * state is appended, under the number that it will have once it is saved to the history.
  */
 export function stackHistory(view: View, stack: string): readonly StackState[] {
   const kept = deploymentsOf(view, stack)

@@ -25,7 +25,8 @@ type Args = Parameters<Control['updateSwarm']>[0]
 export async function updateSwarm(context: ControlContext, args: Args): Promise<void> {
   const spec = normaliseSwarmSpec(args.spec)
   validateSwarmSpec(spec)
-  // The next root may need an external CA, so it is computed outside the transaction, and again after a conflict.
+  // Computing the new root CA may call an external CA, so it happens outside the transaction. The loop repeats if the
+  // stored root CA has changed meanwhile.
   for (let isDone = false; !isDone;) {
     const { rootCa: before } = existingCluster(context.store.view)
     const rootCa = await nextRootCa(context, before, args.spec.CAConfig ?? {})

@@ -110,7 +110,7 @@ export function forgetVolume(
       const task = tasksUsing(tx, copy, copy.nodeId).find(
         ({ desiredState }) => desiredState < TaskState.Shutdown,
       )
-      // A bind path can be forgotten while in use, because that is how users report that they have copied it.
+      // Only named volumes are refused while in use. Users forget a bind path to signal that they copied it by hand.
       if (task !== undefined && copy.type === 'volume' && keepsTasks(tx, copy)) {
         throw refusal(
           `volume ${name} is in use by ${task.serviceAnnotations.name} on ${copy.hostname}: stop the service first, or name another copy with --node`,
@@ -127,7 +127,7 @@ function copiesToForget(view: View, copies: readonly LocalVolume[], node: string
     const unavailable = copies.filter((copy) => !takesTasks(view, copy))
     return unavailable.length > 0 ? unavailable : copies
   }
-  // Searches the records first, because only they still have the hostname of a removed node.
+  // Searches the volume records before the node list, because only the records keep the hostname of a removed node.
   const named = copies.filter(({ nodeId, hostname }) => node === nodeId || node === hostname)
   if (named.length > 1) {
     const ids = named.map(({ nodeId }) => nodeId).join(', ')
@@ -141,7 +141,7 @@ function takesTasks(view: View, { nodeId }: LocalVolume): boolean {
   return node?.status.state === 'ready' && isActive(node)
 }
 
-/** Whether the copy's node keeps its running tasks. Also true if the node is paused or its daemon is restarting. */
+/** Whether tasks keep running on the node that holds this volume copy: it is not removed, down or drained. */
 function keepsTasks(view: View, { nodeId }: LocalVolume): boolean {
   const node = view.nodes.get(nodeId)
   return node !== undefined && node.status.state !== 'down' && node.spec.Availability !== 'drain'
@@ -193,7 +193,7 @@ function checkNodes(source: Node, target: Node): void {
   throw refusal(`node ${name} takes no tasks: run \`docker node update --availability active ${name}\` first`)
 }
 
-/** Returns the volume and all that share a replica with it, transitively, because a task needs them on one node. */
+/** Returns the volume and all volumes that must move with it, because a replica needs all its volumes on one node. */
 function withCompanions(view: View, name: string, source: Node): readonly string[] {
   const names = new Set([name])
   for (const known of names) {
@@ -242,7 +242,7 @@ function mustNotMergeReplicas(view: View, name: string, source: Node, target: No
   )
 }
 
-/** Refuses a move if a service would not follow the volume, because it could then keep using the old copy. */
+/** Refuses a move if a service's tasks would not move with the volume, because they could keep using the old copy. */
 function checkUsers(view: View, name: string, source: Node, target: Node): void {
   const volume = namedVolume(name)
   const running = tasksUsing(view, volume, source.id).map(({ serviceAnnotations }) => serviceAnnotations.name)

@@ -13,11 +13,11 @@ import { stepKey, stepsOf, type CsiStep } from './steps.js'
 
 /** Source: moby/swarmkit manager/csi/manager.go. */
 const callTimeoutMs = 15_000
-/** A former leader may still have a call in flight. A new one waits until that call has ended, plus a margin. */
+/** How long a new leader waits before it resumes work on a volume: the old leader may have a CSI call in flight. */
 const takeOverMs = callTimeoutMs + 5000
 const retryBackoff = { firstMs: 1000, maxMs: 30_000 }
 
-/** The state of a volume that has steps to do. Times are monotonic. */
+/** The state of a volume that still needs CSI calls. Times are monotonic. */
 interface Progress {
   isRunning: boolean
   readonly notBeforeMs: number
@@ -33,7 +33,7 @@ class CsiLoop implements Loop {
   readonly #store: Store
   readonly #wake: () => void
   readonly #access: CsiAccess
-  /** By volume ID. */
+  /** The volumes that may need CSI calls, by volume ID. */
   readonly #pending = new Map<string, Progress>()
   #cancelTimer: () => void = () => undefined
 
@@ -52,7 +52,7 @@ class CsiLoop implements Loop {
   onCommit({ changes }: Commit): void {
     for (const { table, id } of changes) {
       if (table === 'volumes') this.#note(id, 0)
-      // The cluster version may have risen.
+      // Pending volumes wait until the cluster version supports cluster volumes, so recheck when it may have changed.
       if (table === 'clusters') this.hasWork ||= this.#pending.size > 0
     }
   }
@@ -120,8 +120,8 @@ class CsiLoop implements Loop {
   }
 
   /**
-   * Writes an outcome, unless the node's status has been replaced meanwhile. An equal status is not enough: a task may
-   * have mounted the volume again and ended since the call.
+   * Writes the outcome of a CSI call, unless the volume's publish status for that node was replaced meanwhile. Compares
+   * by identity, not by value, because a task may have mounted the volume again and ended since the call.
    */
   async #record(
     volume: Volume,

@@ -8,7 +8,7 @@ import { csiCalls } from '../../wire/transfer/csi-calls.js'
 import type { CsiStep } from './steps.js'
 
 export interface CsiAccess {
-  /** The leader's own node. As in Docker, its plugin is the controller. */
+  /** The ID of the leader's node. As in Docker, the CSI plugin on that node acts as the controller. */
   readonly ownNodeId: string
   readonly openTunnel: (nodeId: string, purpose: string) => Promise<Duplex>
 }
@@ -17,7 +17,7 @@ export interface CsiAccess {
 export type RecordOutcome = (tx: Tx, current: Volume) => void
 
 /**
- * Makes the call of a step.
+ * Makes the CSI plugin call for one step, and returns a function that writes the outcome to the store.
  * @throws {SwarmError} with the node's name and the plugin's error, or if the node cannot be reached.
  */
 export async function runStep(
@@ -47,7 +47,7 @@ export async function runStep(
       return advance(status, { state: 'published', publishContext })
     }
     case 'unmount':
-      // A silent node keeps the volume, because it may still write. Only a user can end that, by removing the node.
+      // An unreachable node may still write to the volume, so the unmount is skipped only once a user removes the node.
       if (view.nodes.get(status.nodeId) !== undefined)
         await invoke({ peer: calleeOf(status.nodeId), call: csiCalls.unmount, args: volume }, signal)
       return advance(status, { state: 'pending-controller-unpublish' })
@@ -66,7 +66,7 @@ function advance(
   return (tx, current) => setPublishStatus(tx, current, status.nodeId, { ...status, ...change })
 }
 
-/** Keeps the error of a step where tasks and `docker volume inspect` show it. Writes nothing if it is already there. */
+/** Stores a failed step's error, unless it is unchanged, so that tasks and `docker volume inspect` can show it. */
 export function recordFailure({ status }: CsiStep, error: string): RecordOutcome {
   return (tx, current) => {
     if ((status ?? current).error === error) return

@@ -1,6 +1,6 @@
 import type { Volume, VolumePublishStatus } from '../../model/objects.js'
 
-/** One call of the leader that brings a cluster volume closer to its desired state. */
+/** One CSI plugin call that the leader makes to bring a cluster volume closer to its desired state. */
 export type CsiStep =
   | { readonly call: 'create' | 'delete'; readonly status?: undefined }
   | { readonly call: 'attach' | 'unmount' | 'detach'; readonly status: VolumePublishStatus }

@@ -18,7 +18,7 @@ export interface AbsenceFacts {
   readonly graceMs: number
   /** How long the node was already disconnected under earlier leaders. */
   readonly elapsedMs?: number
-  /** Delay before the node is probed or reported, because it is probably just switching to another manager. */
+  /** Delay before the node is probed or marked as disconnected, as it is probably just switching to another manager. */
   readonly quietMs?: number
 }
 
@@ -26,7 +26,7 @@ export interface AbsenceHost {
   readonly probe: HostProbe | undefined
   /** How long a successful probe extends the deadline. */
   readonly timeoutMs: number
-  /** Called when the node counts as disconnected, and again when the evidence changes. */
+  /** Called when the node is considered disconnected, and again when its host first responds to a probe. */
   onDisconnected(evidence: Evidence | undefined): void
   onExpired(): void
 }
@@ -36,7 +36,10 @@ export class Absence {
   readonly cause: AbsenceFacts['cause']
   readonly #env: Env
   readonly #host: AbsenceHost
-  /** Bounds of the deadline, in monotonic time. Evidence about the node moves the deadline between them. */
+  /**
+   * The earliest and latest monotonic time at which the node is marked as down. Signs that its containers still run
+   * push the deadline towards the latest.
+   */
   readonly #earliestMs: number
   readonly #latestMs: number
   #evidence: Evidence | undefined
@@ -52,7 +55,8 @@ export class Absence {
     this.#evidence = evidence
     this.#earliestMs = env.monotonicMs() + graceMs
     this.#latestMs = env.monotonicMs() + restartGraceMs - elapsedMs
-    // A firewall may block probes, so the daemon's stop notice is trusted until the host responds to one.
+    // If skepd announced its own stop, the node gets the longest grace period, because a firewall may block probes.
+    // Once the host responds to a probe, only probes extend the deadline.
     this.#expireAt(evidence === 'daemon-stopped' ? this.#latestMs : this.#earliestMs)
     if (quietMs === 0) this.#begin()
     else this.#cancelProbe = env.after(quietMs, () => this.#begin())

@@ -183,8 +183,9 @@ function fileAssignment(view: View, { kind, id }: FileRef): FileAssignment | und
 }
 
 /**
- * Returns a spec that the node must reject if it would give a task with `skep.api` the full socket. The scheduler
- * avoids such nodes, but a node can return from an older backup after it got the task.
+ * Returns the spec to send to the node. A skepd too old for `skep.api` would give the task the unrestricted socket, so
+ * it gets an invalid spec that it must reject. The scheduler avoids such nodes, but a node can be restored from an
+ * older backup after the task was assigned.
  */
 function safeSpec(view: View, { spec, serviceAnnotations, nodeId = '' }: Task): Task['spec'] {
   if (!usesDiscovery(serviceAnnotations.labels) || nodeHasFeature(view.nodes.get(nodeId) ?? {}, 'discovery'))

@@ -2,12 +2,12 @@ import type { Env } from '../../env/env.js'
 import { brakeDelayMs } from '../../model/brake.js'
 import type { Store } from '../../store/store.js'
 
-/** The brake needs at least this many lost nodes, however small the cluster is. */
+/** Rescheduling is delayed only if at least this many nodes are lost at once, however small the cluster is. */
 const leastNodes = 3
 
 /**
- * Delays rescheduling when many nodes vanish at once. The cause is then probably a switch, a power line or the managers
- * themselves, and moving all those tasks would do more harm than waiting.
+ * Delays rescheduling when many nodes vanish at once. The cause is then probably a network switch, a power outage or
+ * the managers themselves, and moving all those tasks would do more harm than waiting.
  */
 export class Brake {
   readonly #env: Env

@@ -3,14 +3,16 @@ import { CloseCode } from '../../wire/index.js'
 import type { Session } from './session.js'
 
 const checkEveryMs = 1000
-/** Each check redirects one in this many eligible sessions, which spreads the cost of reconnecting. */
+/**
+ * Each periodic check redirects only one in this many eligible sessions, so that agents do not all reconnect at once.
+ */
 const redirectOneIn = 10
 /** Minimum interval between redirects of one node, which may reconnect to the leader by chance. */
 const redirectAgainMs = 10_000
 
 /**
- * Redirects the leader's direct sessions to managers that can relay them. If the leader dies, no surviving manager sees
- * its direct sessions break, so the next leader must wait longer for those nodes.
+ * Redirects agents that are connected directly to the leader to followers, which relay their sessions. If a node dies
+ * together with the leader, only a relay can notice that and tell the next leader, so that its tasks move sooner.
  */
 export class DirectSessions {
   readonly #env: Env

@@ -182,7 +182,7 @@ class Term implements SessionHost {
   readonly #sessions = new Map<string, Session>()
   readonly #queue: PushQueue
 
-  /** @param lost nodes whose connections broke before this manager led. */
+  /** @param lost nodes whose connections broke before this manager became the leader. */
   constructor(env: Env, store: Store, options: DispatcherOptions, lost: readonly LostNode[]) {
     this.#env = env
     this.#store = store
@@ -339,7 +339,7 @@ class Term implements SessionHost {
     } else if (!this.#rateLimit.take(nodeId)) {
       session.close(CloseCode.RateLimit, `node ${nodeId} exceeded rate limit count of registrations`)
     } else {
-      // Records the build first, so that the scheduler never sees the node ready with an outdated build.
+      // Stores the node's skepd version first, so that the scheduler never sees the node as ready with a stale version.
       this.#logged(session, 'build', this.#noteBuild(nodeId, hello))
       this.#logged(session, 'registration', this.#register(session, hello))
     }
@@ -377,7 +377,10 @@ class Term implements SessionHost {
     return { ...facts, dataPath }
   }
 
-  /** Responds after the commit, so that the next leader knows of the stop. The node may be this leader itself. */
+  /**
+   * Handles a node's notice that it is stopping. Acknowledges only after the commit, so that the next leader knows too:
+   * the stopping node may be this leader itself.
+   */
   async #takeStop(session: Session, scope: StopScope): Promise<void> {
     this.#liveness.stopping(session.nodeId, scope)
     await this.#writer.committed()

@@ -21,7 +21,10 @@ const reconnectMs = 3000
 const relayGoneGraceMs = 12_000
 /** Heartbeats that a silent node may miss. Behaviour: moby/swarmkit manager/dispatcher/dispatcher.go. */
 const missedHeartbeats = 3
-/** A node that is silent for this many heartbeat periods is a suspect. It exceeds 1 because periods have 10% jitter. */
+/**
+ * After this many silent heartbeat periods, a node is counted as possibly lost when detecting a mass outage. The value
+ * exceeds 1 because periods have 10% jitter.
+ */
 const missedBeats = 1.3
 /** Number of heartbeat periods that a new leader gives nodes to reconnect. */
 const unknownGracePeriods = 4
@@ -164,7 +167,8 @@ export class NodeLiveness {
     const node = this.#view.nodes.get(nodeId)
     const lost = { cause: 'lost', graceMs: this.#timeoutMs } as const
     if (closeCode === CloseCode.GoingAway) {
-      // Agents of cluster version 1 close the session instead of sending `stopping`. A witness has no tasks to keep.
+      // An older skepd (cluster version 1) signals its stop by closing the session instead of sending `stopping`. A
+      // witness is marked as down at once, because it has no tasks to keep.
       if (node?.witness === true) this.left(nodeId, 'the witness has stopped')
       else this.stopping(nodeId, 'daemon')
     } else if (closeCode === CloseCode.Broken) {
@@ -172,7 +176,7 @@ export class NodeLiveness {
     } else if (closeCode !== CloseCode.RelayGone) {
       this.#awaitReturn(nodeId, { ...lost, quietMs: Math.min(reconnectMs, lost.graceMs / 2) })
     } else if (node?.managerAddr !== undefined && node.witness !== true) {
-      // A manager relays its own session, so losing that relay means that this node itself is gone.
+      // A manager relays its own agent's session, so if that relay is gone, the node itself is gone.
       this.#awaitReturn(nodeId, lost)
     } else {
       const graceMs = Math.max(relayGoneGraceMs, lost.graceMs)
@@ -223,7 +227,8 @@ export class NodeLiveness {
   #patchOf(node: Node, { description, dataPath }: NodeFacts) {
     const addr = dataPathAddress({ ...node, ...(dataPath !== undefined && { dataPath }) })
     const claims = dataPath === undefined || addr === undefined ? [] : claimsOf({ ...dataPath, addr })
-    // Records the log index at which each claim first appeared, so that a node that copies a claim ranks second.
+    // Records the log index at which the node first claimed each address or key. In a conflict, this favours the node
+    // that claimed it first.
     const since = claims.map(
       (claim) => [claim, node.claimedSince?.[claim] ?? this.#store.appliedIndex] as const,
     )
@@ -267,7 +272,7 @@ export class NodeLiveness {
     this.#absences.set(nodeId, absence)
   }
 
-  /** Marks a node as down after its timeout. If many nodes vanished together, the brake keeps its tasks in place. */
+  /** Marks a node as down after its timeout. If many nodes vanished together, `Brake` delays rescheduling its tasks. */
   #vanished(nodeId: string, cause: Absence['cause'], evidence?: Evidence): void {
     if (this.#host.isAlive(nodeId) || this.#view.tasks.by('node', nodeId).some(awaitsMigration)) {
       this.#awaitReturn(nodeId, { cause, graceMs: reconnectMs })
@@ -284,8 +289,9 @@ export class NodeLiveness {
   }
 
   /**
-   * Returns the nodes that may have vanished for the same reason: those that miss a heartbeat, or are disconnected with
-   * the same evidence. Nodes that a new leader has not seen yet count only for each other.
+   * Returns the other nodes that may be part of the same outage: those with an overdue heartbeat, and those without a
+   * session that have the same `evidence`. Nodes that have not yet connected to this leader are included only if the
+   * vanished node had not connected either.
    */
   #suspects(cause: Absence['cause'], evidence: Evidence | undefined): readonly string[] {
     const nowMs = this.#env.monotonicMs()
@@ -298,7 +304,7 @@ export class NodeLiveness {
     return [...waiting, ...silent].map(([nodeId]) => nodeId)
   }
 
-  /** Releases the brake, so that the tasks of nodes that are still down can move. */
+  /** Ends the rescheduling delay after a mass outage, so that the tasks of nodes that are still down can move. */
   #release(): void {
     for (const { id, status } of this.#view.nodes.list()) {
       if (status.tasksHeldUntilMs === undefined) continue

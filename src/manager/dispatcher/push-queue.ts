@@ -12,8 +12,9 @@ export interface PushSource {
 }
 
 /**
- * Pause after a round of messages, per message sent. While thousands of tasks start, each commit assigns one task to
- * many nodes, and batching them is much cheaper for both sides. Docker waits 100 ms before each message.
+ * After each round of messages, the queue pauses this long per message sent. While thousands of tasks start, the pause
+ * batches several assignments into one message per node, which is much cheaper for both sides. Docker waits 100 ms
+ * before each message.
  */
 const restMsPerMessage = 1
 const maxRestMs = 100

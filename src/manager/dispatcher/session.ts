@@ -159,7 +159,7 @@ export class Session {
     this.send({ type: 'assignments', kind, appliesTo, resultsIn: this.#position, changes })
   }
 
-  /** A slow worker gets one fresh set later, instead of a growing queue of changes now. */
+  /** Waits for a slow worker's send buffer to drain. The worker then gets its full state instead of a backlog. */
   #awaitDrain(): void {
     this.#cancelSlow = this.#env.after(slowPollMs, () => {
       this.#cancelSlow = undefined

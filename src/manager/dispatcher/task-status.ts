@@ -32,7 +32,8 @@ export function reportedStatus(
   }
   const { appliedAtMs, appliedBy, ...known } = task.status
   if (state === known.state && isDeepStrictEqual(known, status)) return undefined
-  // Keeps `appliedAtMs` when a running container starts serving, because updates and restarts measure from its start.
+  // Keeps `appliedAtMs` when a running container starts accepting connections, because update and restart timing treat
+  // it as the container's start time.
   const isSameRun = state === known.state && timestampMs === known.timestampMs
   if (isSameRun && appliedAtMs !== undefined)
     return { appliedAtMs, appliedBy: appliedBy ?? applied.by, ...status }

@@ -168,7 +168,7 @@ function nodeChanges(before: Node | undefined, after: Node | undefined): Attribu
   }
 }
 
-/** Returns event attributes if the brake starts or stops holding the tasks of a node that vanished with many others. */
+/** Returns event attributes when the delay in rescheduling a node's tasks after a mass outage begins or ends. */
 function brakeChanges(before: Node, after: Node): Attributes {
   if (after.status.tasksHeldUntilMs === before.status.tasksHeldUntilMs) return {}
   const untilMs = heldUntil(after)

@@ -88,7 +88,7 @@ export class DirtySet {
     const specChanged = before?.spec !== after.spec || before.specVersion !== after.specVersion
     const begun = isUpdating(after) && this.#underWay.get(id)?.matches(after) !== true
     const cleared = after.updateStatus === undefined && before?.updateStatus !== undefined
-    // A pause needs a new plan, because drains and moves continue while an update is paused.
+    // Pausing an update replans the service, because node drains and task moves must continue during the pause.
     const paused = isPaused(after) && before !== undefined && !isPaused(before)
     const unblocked = before?.waitsFor !== undefined && after.waitsFor === undefined
     if (specChanged || begun || cleared || paused || unblocked) this.services.add(id)
@@ -108,7 +108,8 @@ export class DirtySet {
       }
       if (this.#concernsSlot(before, after, serviceId)) this.#markSlotOf(after)
       if (after.status.isolated !== before.status.isolated) this.services.add(serviceId)
-      // A move counts against the service's update parallelism. A cancelled move affects only the slot.
+      // A new move replans the whole service, because it counts against the update parallelism. A cancelled move
+      // affects only its slot.
       if (before.moveTo !== after.moveTo) {
         if (after.moveTo === undefined) this.#markSlotOf(after)
         else this.services.add(serviceId)
@@ -145,7 +146,7 @@ export class DirtySet {
     if (becameInvalid || isLostNode(after) !== isLostNode(before) || drains !== isDraining(before)) {
       for (const task of this.#view.tasks.by('node', id)) {
         if (isLive(task) || !isDead(task)) this.#markSlotOf(task)
-        // A drain needs a service plan, because moving the slot counts against the update parallelism.
+        // Draining a node replans the whole service, because moving its tasks counts against the update parallelism.
         if (drains && isLive(task) && task.serviceId !== undefined) this.services.add(task.serviceId)
       }
     }

@@ -22,13 +22,14 @@ type DirtyService = Pick<Service, 'spec' | 'specVersion' | 'registryAuth'>
 /**
  * Whether a task must be replaced to match its service's spec. `node` is the task's node, or undefined if it has none.
  *
- * Unlike Docker, this detects an endpoint change that comes with a placement change that the task's node satisfies.
+ * Docker misses an endpoint change if the same update changes the placement and the node still qualifies.
+ * This function detects it.
  * Behaviour: moby/swarmkit manager/orchestrator/task.go.
  */
 export function isTaskDirty(service: DirtyService, task: DirtyTask, node: Node | undefined): boolean {
   if (task.specVersion === service.specVersion) return false
   if (task.endpoint !== undefined && !sameEndpoint(service.spec.EndpointSpec, task.endpoint.spec)) return true
-  // Only the labels that change the container make a task outdated.
+  // Of the service's labels, only those that affect the container require a new task.
   if (usesDiscovery(service.spec.Labels) !== usesDiscovery(task.serviceAnnotations.labels)) return true
   if (!sameContainerOptions(service.spec.Labels, task.serviceAnnotations.labels)) return true
   const desired: TaskSpec = service.spec.TaskTemplate ?? {}

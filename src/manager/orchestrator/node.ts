@@ -8,8 +8,8 @@ export function isInvalidNode(node: Node | undefined): boolean {
 }
 
 /**
- * Whether the node is removed or down, so it cannot report that its tasks have stopped. A node that vanished with many
- * others counts only after the brake is released.
+ * Whether the node is removed or down, so it cannot report that its tasks have stopped. After a mass outage, a down
+ * node is not considered lost until the rescheduling delay (`Brake`) ends.
  */
 export function isLostNode(node: Node | undefined): boolean {
   if (node === undefined) return true
@@ -21,7 +21,7 @@ export function isDraining(node: Node | undefined): boolean {
   return node?.spec.Availability === 'drain' && node.status.state !== 'down'
 }
 
-/** Whether the node is on the data path and accepts new tasks. */
+/** Whether the node can carry overlay traffic and accepts new tasks. */
 export function canConnect(node: Node | undefined): boolean {
   return node !== undefined && isOnDataPath(node) && (node.spec.Availability ?? 'active') === 'active'
 }

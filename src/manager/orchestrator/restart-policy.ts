@@ -14,7 +14,7 @@ export function shouldRestart(task: Task): boolean {
   if (rules.condition === 'none') return false
   const succeeded = task.status.state === TaskState.Complete
   if (succeeded && (rules.condition === 'on-failure' || task.jobIteration !== undefined)) return false
-  // Endless restarts would block all later runs of a cron job, so it gets only the attempts that its policy names.
+  // A cron task restarts only up to an explicit `MaxAttempts`, because endless restarts would block all later runs.
   if (cronLabel in task.serviceAnnotations.labels) return (task.restart?.attempts ?? 0) < rules.maxAttempts
   if (rules.maxAttempts === 0 || task.restart === undefined) return true
   if (rules.windowMs === 0) return task.restart.attempts < rules.maxAttempts
@@ -28,7 +28,9 @@ function withinWindow(timesMs: readonly number[], endMs: number, windowMs: numbe
 
 /** A task counts as stable after running this long, or for its restart delay if that is longer. */
 export const stableMs = 60_000
-/** The restart backoff limit is low, so that a program that waits for its database starts soon after it. */
+/**
+ * Upper limit of the restart backoff. It is low, so that an app that crashes until its database is up recovers soon.
+ */
 const maxBackOffMs = 20_000
 /** The backoff limit is higher for rejected tasks, which usually lack their image. Registries rate-limit pulls. */
 const maxRejectedBackOffMs = 300_000
@@ -75,7 +77,7 @@ export function nextRestart(
       attempts: (before?.attempts ?? 0) + 1,
       quickFailures,
       ...(counted ? { timesMs } : {}),
-      // The failure of an update must not hide a failure of its rollback.
+      // The flag is dropped when the spec changes, so that a slot that failed the update can also fail the rollback.
       ...(sameSpec && (failedUpdate || before?.failedUpdate === true) ? { failedUpdate: true } : {}),
     },
   }

@@ -112,7 +112,7 @@ class ServiceLoop implements Loop {
     return tasksPerSlice
   }
 
-  /** Small services share a transaction. A large one takes several. */
+  /** Reconciles all dirty services. Small services share a transaction, and a large one takes several. */
   async #reconcileServices(work: Work): Promise<void> {
     const steps = this.#stepsOf([...this.#marks.services].sort())
     await writeSteps(this.#env, work, steps, (serviceId) => this.#marks.services.add(serviceId))

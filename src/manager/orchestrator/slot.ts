@@ -73,8 +73,8 @@ export function isStopping(task: Task, nodeOf: (id: string) => Node | undefined)
 }
 
 /**
- * True for a running task that must move, or restart on its node. It keeps running until its slot is moved. A task that
- * does not serve yet has no reason to stay.
+ * Whether a serving task must move to another node, or restart in place. It keeps running until the rollout reaches
+ * its slot. False for a task that is not serving yet, because nothing is lost by stopping it.
  */
 export function isLeaving(task: Task, nodeOf: (id: string) => Node | undefined): boolean {
   const isMoving = task.moveTo !== undefined && isServing(task)

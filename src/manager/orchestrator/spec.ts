@@ -91,7 +91,9 @@ export function isDead(task: Pick<Task, 'status'>): boolean {
   return task.status.state > TaskState.Running
 }
 
-/** Whether the task runs and accepts connections. Running is enough if its predecessor accepted none either. */
+/**
+ * Whether the task runs and accepts connections. If it replaces one that never listened on a port, running is enough.
+ */
 export function isServing({ status, replacesPortless }: Pick<Task, 'status' | 'replacesPortless'>): boolean {
   return status.state === TaskState.Running && (status.serving !== false || replacesPortless === true)
 }

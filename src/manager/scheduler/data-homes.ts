@@ -42,7 +42,7 @@ export function homesOf(view: View, task: Task): readonly Home[] {
     const shared = (shares ? copiesOf(view, mount) : []).filter(
       (copy) => copy !== own && isCurrent(copy) && (hasOneCopy || suitsSpreadTask(view, copy, task)),
     )
-    // A job prefers the copy that services use. Otherwise, a backup job could read a stale or empty copy.
+    // A job prefers the volume copy that service replicas use. Otherwise, a backup job could read a stale or empty one.
     const followsServices = own === undefined || (task.jobIteration !== undefined && !hasReplicas(own))
     if (followsServices && shared.some(hasReplicas))
       return { key, own: undefined, shares, shared: shared.filter(hasReplicas) }
@@ -54,7 +54,10 @@ function hasReplicas({ users }: LocalVolume): boolean {
   return users.some((user) => slotOfUser(user) !== undefined)
 }
 
-/** Finds the slot's record of a parent or child folder of a bind mount, because `/srv/db/16` holds data of `/srv/db`. */
+/**
+ * Finds the slot's record of a parent or child directory of a bind mount. If the mount changes from `/srv/db` to
+ * `/srv/db/16`, the data is still on the same node.
+ */
 function formerPathOf(view: View, task: Task, mount: DataMount): LocalVolume | undefined {
   if (mount.type !== 'bind' || isNonLocal(view, volumeKey(mount))) return undefined
   return view.localVolumes
@@ -115,15 +118,16 @@ function wantsOneCopy(labels: Service['spec']['Labels']): boolean {
 }
 
 /**
- * Whether the task follows other services' copies of a volume by default. Replicas with the same volume name spread, as
- * in Docker, so only the first follows. Bind mounts never do, because unrelated services often mount the same path.
+ * Whether the task is placed, by default, where other services already have this volume. Replicas that mount the same
+ * volume name spread as in Docker, so this applies only to the first. It never applies to bind mounts, because
+ * unrelated services often mount the same path.
  */
 function sharesByDefault(task: Task, { type, source, index }: DataMount): boolean {
   const isNamedAfterSlot = task.spec.ContainerSpec?.Mounts?.[index]?.Source !== source
   return type === 'volume' && (task.slot === 1 || task.jobIteration !== undefined || isNamedAfterSlot)
 }
 
-/** Whether the task can share a copy. False if a sibling replica uses it, or constraints exclude its node. */
+/** Whether the task can share this volume copy. False if a sibling replica uses it, or constraints exclude its node. */
 function suitsSpreadTask(view: View, copy: LocalVolume, task: Task): boolean {
   const node = view.nodes.get(copy.nodeId)
   const constraints = tryParseConstraints(task.spec.Placement?.Constraints) ?? []

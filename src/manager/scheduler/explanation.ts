@@ -3,7 +3,9 @@ import { volumes } from './filters/volumes.js'
 import type { NodeInfo } from './node-info.js'
 import type { Requirements } from './requirements.js'
 
-/** A group may have hundreds of volumes. `skep explain` lists all reasons. */
+/**
+ * Limits the reasons in a task's error, because a volume group may have hundreds of volumes. `skep explain` lists all.
+ */
 const maxVolumeReasons = 3
 
 /** The number of nodes that each filter rejects. */
@@ -34,8 +36,8 @@ export function explain(counts: FilterCounts): string {
 }
 
 /**
- * Returns what cluster volumes add to `Status.Err`, such as the error of their plugin. Each distinct reason appears
- * once, after a colon.
+ * Returns the suffix for `Status.Err` that explains why cluster volumes are unavailable, such as a plugin error. It
+ * starts with a colon and lists distinct reasons.
  */
 export function volumeReasons(nodes: Iterable<NodeInfo>, requirements: Requirements): string {
   if (!volumes.concerns(requirements)) return ''

@@ -14,7 +14,7 @@ import { requirementsOf } from './requirements.js'
 export function fitsInsteadOf(view: View, task: Task, old: Task): boolean {
   const { nodeId = '' } = old
   if (!hasDataMounts(task)) return fitsWithout(view, task, nodeId, [old])
-  // A task with local data may instead wait for its data or for another task. Stopping `old` would not help.
+  // A task with local data may be waiting for its data or for another task to stop. Stopping `old` would not help then.
   const stopping = stoppingOn(view, nodeId)
   if (belongsElsewhere(view, task, nodeId) || fitsWithout(view, task, nodeId, stopping)) return false
   return fitsWithout(view, task, nodeId, [old, ...stopping])

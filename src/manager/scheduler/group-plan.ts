@@ -97,7 +97,7 @@ export class GroupPlan {
 
 const noVolumes: readonly TaskVolume[] = []
 
-/** Returns a function that groups nodes by leaf on its first call, and caches the result. */
+/** Returns a function that lazily groups nodes by `Leaf` (equal values of the spread labels), and caches the result. */
 function byLeaf(nodeClass: NodeClass, states: () => readonly NodeInfo[]) {
   let sorted: Map<Leaf, NodeInfo[]> | undefined
   return (): ReadonlyMap<Leaf, readonly NodeInfo[]> => {

@@ -8,7 +8,10 @@ import { spreadValue } from '../../model/placement.js'
 /** Number of buckets for a node's reserved share. Finer differences do not affect the ranking. */
 const shareSteps = 1000
 
-/** The nodes of a class that share the same values of the spread labels, bucketed by task count or reserved share. */
+/**
+ * The nodes of a `NodeClass` that have the same values for all spread labels: one leaf of the spread tree. They are
+ * bucketed by task count or by the fraction of resources reserved.
+ */
 export class Leaf {
   readonly path: readonly string[]
   /** Nodes indexed by their number of active tasks, or by thousandths of resources reserved. The array is sparse. */

@@ -101,7 +101,10 @@ export class NodeSet implements Neighbours {
     this.#setLoad(taskId, undefined)
   }
 
-  /** Counts the nodes on the data path. The first and the last one change the network filter for all nodes. */
+  /**
+   * Counts the nodes that can carry overlay networks. When the count reaches or leaves zero, the network filter's
+   * result can change for every node.
+   */
   #countDataPath(before: Node | undefined, after: Node | undefined): void {
     const wasInUse = this.isDataPathInUse
     if (before !== undefined && isOnDataPath(before)) this.#onDataPath--

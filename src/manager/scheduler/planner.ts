@@ -35,7 +35,7 @@ export type Decision =
 /** A task whose node is already chosen, and that waits for the scheduler to confirm that it fits. */
 interface Preassigned {
   readonly task: Task
-  /** `NodeSet.improvements` at the last failed attempt. Undefined if an attempt is due. */
+  /** The value of the `NodeSet.improvements` counter at the last failed attempt. Undefined if an attempt is due. */
   triedAt: number | undefined
   reason: string | undefined
 }
@@ -65,7 +65,7 @@ export class Planner {
   /** Caches why no node fits, by `filterKey`. Valid until `nodes.improvements` changes. */
   readonly #infeasible = new Map<string, string>()
   #infeasibleAt = 0
-  /** The value of `NodeSet.improvements` when all waiting groups had last been tried. */
+  /** The value of the `NodeSet.improvements` counter when all waiting groups were last tried. */
   #triedAllAt: number | undefined
   #turn: { readonly group: Group; readonly plan: GroupPlan; left: number } | undefined
   /** Caches the latest plan, because the new tasks of a service are created one after another. */
@@ -149,7 +149,7 @@ export class Planner {
    */
   decideAtOnce(task: Task, nowMs: number): Decision | undefined {
     if (this.#queue.hasLike(task) || clusterMountsOf(task).length > 0 || hasDataMounts(task)) return undefined
-    // A task that must return to its data has priority for resources that have just become free.
+    // Waiting tasks that are tied to a node by their local data get the first chance at newly freed resources.
     if (this.#dataTasks.hasDue(this.nodes.improvements) && takesRoom(task)) return undefined
     if (task.nodeId !== undefined) return this.#confirm({ task, triedAt: undefined, reason: undefined })
     return this.#placeOne(task, nowMs)
@@ -188,7 +188,9 @@ export class Planner {
     return dueMs
   }
 
-  /** Queues a preassigned task. If its error lacks the last reason because that write was lost, it is tried again. */
+  /**
+   * Queues a task whose node is already chosen. Retries it if its status lacks the last error, as after a lost write.
+   */
   #setPreassigned(task: Task): void {
     const { triedAt, reason } = this.#preassigned.get(task.id) ?? {}
     const isReported = reason !== undefined && task.status.err === reason
@@ -300,7 +302,7 @@ export class Planner {
     }
     this.#turn = undefined
     const { improvements } = this.nodes
-    // A group that found no node can only succeed after a node has improved.
+    // Groups that found no node are retried only after a change that may let them fit, such as freed resources.
     const candidates = this.#triedAllAt === improvements ? this.#queue.awake() : this.#queue.groups()
     for (const candidate of candidates) {
       if (candidate.triedAt !== improvements) return candidate
@@ -345,7 +347,7 @@ export class Planner {
     return plan
   }
 
-  /** Parks a group that fits on no node until the nodes improve, and queues the reason for its tasks. */
+  /** Parks a task group that fits on no node until that may have changed, and queues the error for its tasks. */
   #giveUp(group: Group, reason: string, nowMs: number): void {
     group.triedAt = this.nodes.improvements
     group.reason = reason
@@ -384,7 +386,7 @@ export class Planner {
     return reason
   }
 
-  /** Returns the cached reason why these requirements fit on no node. Later placements cannot have made them fit. */
+  /** Returns the cached reason why these requirements fit on no node, unless a later change may have made them fit. */
   #knownReason(requirements: Requirements): string | undefined {
     return this.#infeasibleAt === this.nodes.improvements
       ? this.#infeasible.get(filterKey(requirements))

@@ -11,7 +11,7 @@ export interface RankingView {
   readonly seed: string
 }
 
-/** Returns the nodes of a leaf one at a time, best first. */
+/** Returns the candidate nodes in one leaf of the spread tree, one at a time, best first. */
 export interface Ranking {
   /** Returns the best node with room for one more task. Call `used` for it before calling `next` again. */
   next(): NodeInfo | undefined

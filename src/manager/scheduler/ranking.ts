@@ -7,7 +7,10 @@ import { RandomRanking } from './random-ranking.js'
 import type { RankingView, Ranking } from './ranking-interface.js'
 import { ordersByShare, type Requirements } from './requirements.js'
 
-/** Ranks a leaf's nodes by the service's strategy. `others` returns those with failures or a task of the service. */
+/**
+ * Ranks the nodes in one leaf of the spread tree by the service's strategy. `others` returns the nodes that have many
+ * recent failures or already run a task of the service.
+ */
 export function rankingOf(leaf: Leaf, view: RankingView, others: () => readonly NodeInfo[]): Ranking {
   const { strategy } = view.requirements
   if (hasPreferences(view.requirements)) {

@@ -4,7 +4,9 @@ import type { Task } from '../../model/objects.js'
 export interface Group {
   readonly key: string
   readonly tasks: Map<string, Task>
-  /** `NodeSet.improvements` when the group last found no node. Undefined if an attempt is due. */
+  /**
+   * The value of the `NodeSet.improvements` counter when the group last found no node. Undefined if an attempt is due.
+   */
   triedAt: number | undefined
   /** The error that users see on the group's unplaced tasks. */
   reason: string
@@ -34,7 +36,7 @@ export class TaskQueue {
     return this.#groups.has(groupKey(task))
   }
 
-  /** Returns the awake groups in the order in which they were woken. Some may have no work left; see `rest`. */
+  /** Returns the groups flagged for a placement attempt or an error update, oldest first. Some may need neither now. */
   awake(): Iterable<Group> {
     return this.#awake
   }
@@ -49,8 +51,8 @@ export class TaskQueue {
   }
 
   /**
-   * Adds or updates a task. A new task triggers a placement attempt for its group. If a task lacks the group's reason
-   * because a write was lost, the reason is written again.
+   * Adds or updates a task. A new task triggers a placement attempt for its group. If the task's status lacks the
+   * group's error because a write was lost, the error is written again.
    */
   set(task: Task): void {
     const key = groupKey(task)

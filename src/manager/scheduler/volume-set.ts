@@ -169,7 +169,7 @@ function holderOf(
   const others = (volume.publishStatus ?? []).filter((status) => status.nodeId !== nodeId)
   if (isExclusive(volume)) return others[0]
   if (volume.spec.AccessMode?.Sharing !== 'onewriter' || mount.readOnly) return undefined
-  // If all tasks of a node have ended, any of them may have been the writer.
+  // A node whose tasks have all ended but that still holds the volume blocks it: any of them may have been the writer.
   return others.find((status) => !uses.some((use) => use.nodeId === status.nodeId))
 }
 

@@ -5,12 +5,13 @@ import type { AssignedTask } from '../../model/assigned-task.js'
 import { dataPathNetwork } from '../../model/data-path-network.js'
 import { overlayNetworks } from '../../worker/executor/task-networks.js'
 
-/** Label that marks a network as created for one image build. Its value is the owner of the build's attachment. */
+/** Marks an engine network that was created for one image build. The value is the build's name, `skep-build-ID`. */
 export const buildLabel = 'skep.build'
 
 /**
- * Returns the engine network for the containers of one build. The engine creates these containers without Skep, so the
- * network's options pass their addresses to the driver. They run one at a time, and share the attachment's addresses.
+ * Returns the request that creates a temporary engine network for one image build. The engine creates build containers
+ * itself, so their addresses can reach the network driver only through the network's options. These containers run one
+ * at a time, so they all use the addresses that `attachment` reserves.
  * @returns undefined unless the attachment is in an overlay network. In other networks, the engine assigns addresses.
  */
 export function buildNetwork(owner: string, attachment: AssignedTask): NetworkCreateBody | undefined {

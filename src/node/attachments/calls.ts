@@ -17,7 +17,7 @@ const attachmentsCall = 'network-attachments'
 /** The length is limited because every manager stores these names. */
 const Name = Type.String({ maxLength: 255 })
 const Names = Type.Array(Name, { maxItems: 256 })
-/** Older nodes send `containerId` and `names` only in a second call. */
+/** Nodes with an older skepd omit `containerId` and `names` here, and send them later with `nameAttachmentCall`. */
 const AttachSchema = Type.Object({
   containerId: Type.Optional(Name),
   network: Name,
@@ -38,7 +38,10 @@ export interface AttachmentClient {
   list(containerId?: string): Promise<readonly AssignedTask[]>
 }
 
-/** Also works with an older leader, which lacks `findCall`, and reads `containerId` only in `nameAttachmentCall`. */
+/**
+ * Creates the client. It also works with a leader that runs an older skepd, which does not implement `findCall` and
+ * accepts `containerId` only in `nameAttachmentCall`.
+ */
 export function attachmentClient(call: (name: string, args: unknown) => Promise<unknown>): AttachmentClient {
   const client: AttachmentClient = {
     async find(network) {

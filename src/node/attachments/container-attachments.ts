@@ -23,12 +23,15 @@ import { podmanBody, type PreparedNetwork } from './podman.js'
 import { cannotConnect, Reconciler, type ReconcilerHost } from './reconciler.js'
 import { chosenSettings, localEndpoint } from './requests.js'
 
-/** Interval between sweeps, which find attachments that managers deleted while this node was down. */
+/** Interval between full reconciliations ("sweeps"), which detect attachments that the managers have deleted. */
 const sweepMs = 60_000
 const retryMs = 2000
 /** How long a stopped container keeps its networks on this node, in case the engine is restarting it. */
 const lingerMs = 5000
-/** How long a request waits for managers to free addresses. Users must be able to stop containers without managers. */
+/**
+ * How long an API request waits for the managers to free addresses. The wait is limited, because users must be able to
+ * stop containers while the managers are down.
+ */
 const settleMs = 5000
 /** Placeholder owner for the attachments of a container that Podman has not created yet. */
 const noContainer = ''
@@ -54,9 +57,9 @@ export class ContainerAttachments {
   readonly #engine: EngineClient
   readonly #host: ReconcilerHost
   readonly #stopping = new AbortController()
-  /** Containers that hold a network or have work queued, by ID. */
+  /** The containers that keep a swarm network set up on this node, or have queued work, by container ID. */
   readonly #entries = new Map<string, Entry>()
-  /** Owner names of the running image builds. Each build owns an attachment under a name that no container has. */
+  /** The names of the running image builds. A build's attachment has this name in place of a container ID. */
   readonly #builds = new Set<string>()
   #cancelSweep: () => void = () => undefined
   #watching: Promise<void> | undefined
@@ -73,7 +76,8 @@ export class ContainerAttachments {
   }
 
   /**
-   * Creates a container that stores its requested swarm networks. It gets no address until it starts.
+   * Creates a container, and saves in its configuration which swarm networks it requested. The container gets its
+   * addresses only when it starts.
    * @returns undefined, without calling `create`, if the body names no swarm network.
    * @throws {SwarmError} Unavailable without managers; on Podman, the errors of `start` and `podmanBody`.
    */
@@ -93,7 +97,8 @@ export class ContainerAttachments {
         return create(podmanBody(body, endpoints, prepared))
       })
     } finally {
-      // Starting the container creates a namespace with the same name, so release this one first.
+      // Release the temporary networks and namespace, because starting the container creates a namespace of the same
+      // name.
       await this.#reconcile(noContainer, 'release')
     }
   }
@@ -139,7 +144,7 @@ export class ContainerAttachments {
           await reconciler.prepareStart()
         })
       } catch (error) {
-        // After a failed start, `docker run --rm` waits for the removal.
+        // Remove the container, because after a failed start `docker run --rm` waits until it is removed.
         if (container.HostConfig?.AutoRemove === true && !container.State.Running)
           await this.#engine.remove(container.Id)
         throw error
@@ -189,7 +194,10 @@ export class ContainerAttachments {
     return result
   }
 
-  /** Releases what stopped containers hold, without waiting for engine events. Returns how many there were. */
+  /**
+   * Releases the addresses and networks of stopped containers now, without waiting for engine events. Returns the
+   * number of stopped containers.
+   */
   async releaseStopped(exceptId?: string): Promise<number> {
     const ids = [...this.#entries.keys()].filter((id) => id !== exceptId)
     if (ids.length === 0) return 0
@@ -205,7 +213,10 @@ export class ContainerAttachments {
     return stopped.length
   }
 
-  /** Reconciles all containers with the managers' attachments. Repeats periodically once there is one. Never rejects. */
+  /**
+   * Reconciles all standalone containers with their attachments on the managers. Once this node has had such a
+   * container, the sweep repeats periodically. Never rejects.
+   */
   async sweep(): Promise<void> {
     try {
       const attached = (await this.#host.managers.list()).map(ownerOf)
@@ -233,7 +244,9 @@ export class ContainerAttachments {
     for (const { cancelTimer } of this.#entries.values()) cancelTimer?.()
   }
 
-  /** Stops, and frees all addresses if a manager responds. Otherwise, `docker node rm` frees them. */
+  /**
+   * Stops reconciling, and asks the managers to free all addresses. If that fails, `docker node rm` frees them later.
+   */
   async leave(): Promise<void> {
     this.stop()
     if (this.#entries.size === 0) return
@@ -291,7 +304,7 @@ export class ContainerAttachments {
     await inTime(this.#env, settleMs, Promise.all(ids.map((id) => this.#reconcile(id, 'release'))))
   }
 
-  /** Never rejects: a sweep retries after a failure. */
+  /** Reconciles one container. Never rejects: after a failure, it schedules a sweep of all containers as the retry. */
   async #reconcile(id: string, stopped: 'keep' | 'release'): Promise<void> {
     if (this.#builds.has(id)) return
     try {
@@ -327,7 +340,9 @@ export class ContainerAttachments {
     }
   }
 
-  /** Follows the engine's events, from the first standalone container until the node stops. */
+  /**
+   * Reconciles containers on engine events. Starts with the first standalone container, and runs until the node stops.
+   */
   async #watch(): Promise<void> {
     const { signal } = this.#host
     while (!signal.aborted) {

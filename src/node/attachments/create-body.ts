@@ -40,8 +40,8 @@ export function splitEndpoints(
 }
 
 /**
- * Returns the create request for Docker, which accepts networks that do not exist yet. It refers to swarm networks by
- * name, because they will have other IDs in the engine when the container starts.
+ * Returns the container create request for Docker, which accepts networks that do not exist yet. The request refers to
+ * swarm networks by name, because the engine assigns its own IDs to them when the container starts.
  */
 export function dockerBody(body: CreateBody, { requests, others }: SplitEndpoints): CreateBody {
   const main = requests.find(({ mode }) => mode !== undefined)

@@ -15,7 +15,7 @@ import { taskIdLabel } from '../../worker/executor/container-config.js'
 import { refusal } from '../../worker/executor/dockerd/api.js'
 import { hasCode, SwarmError } from '../../model/errors.js'
 
-/** Podman's filters call the end of a container `died`, and its removal `remove`. */
+/** The engine events to watch. Podman's filters use `died` and `remove` where Docker's use `die` and `destroy`. */
 const eventFilters = {
   type: ['container', 'network'],
   event: ['start', 'die', 'died', 'destroy', 'remove', 'rename', 'disconnect'],

@@ -20,18 +20,24 @@ const builtInModes = /^(|default|bridge|host|none|private|pasta|slirp4netns|.*:.
 
 /** A swarm network that a container is configured to join. */
 export interface NetworkMembership extends Omit<EndpointRequest, 'networkId'> {
-  /** Absent until managers have confirmed the network. */
+  /** Absent until a manager has confirmed that this is a swarm network. */
   readonly networkId?: string
-  /** The container's endpoint in the engine. Absent if it has none yet, or starts in a prepared namespace. */
+  /**
+   * The container's endpoint in the engine. Absent if it has none yet, or if it runs in a network namespace that Skep
+   * sets up for it (Podman).
+   */
   readonly endpoint?: { readonly name: string; readonly addresses: readonly string[] }
 }
 
-/** Returns the swarm's name for a network, `ref` if the engine does not know it, or undefined for an engine network. */
+/**
+ * Resolves a network name or ID to the name of a swarm network. Returns `ref` unchanged if the engine does not know it,
+ * and undefined if it is one of the engine's own networks.
+ */
 export function swarmNetworkOf(ref: string, networks: readonly NetworkSummary[]): string | undefined {
   if (builtInModes.test(ref)) return undefined
   const found =
     networks.find(({ Name }) => Name === ref) ??
-    // A short name such as `db` can also be the start of an ID.
+    // Match only long ID prefixes, because a short name such as `db` could also be the start of an ID.
     networks.find(({ Id }) => ref.length >= shortIdLength && Id.startsWith(ref))
   return found === undefined ? ref : found.Labels?.[swarmNetworkNameLabel]
 }
@@ -49,8 +55,8 @@ export function mayBeMember(
 }
 
 /**
- * Returns the stored network request if the container starts in a prepared namespace. Also checks the network mode,
- * because the label alone may be inherited from a committed image.
+ * Returns the user's network settings from the container's label, if the container runs in a network namespace that
+ * Skep sets up (Podman). Also checks the network mode, because the label may be inherited from a committed image.
  */
 export function namespaceRequestOf({ Config, HostConfig }: ContainerInspect): ContainerRequest | undefined {
   const request = containerRequestOf(Config.Labels)

@@ -7,7 +7,7 @@ import { requestLabel, type ContainerRequest } from './requests.js'
 
 // Podman has no network plugins, so its containers start in a namespace that Skep has already connected to the network.
 
-/** A swarm network that is set up on this node while Podman creates a container. */
+/** A swarm network that has been set up on this node for one container, with the addresses reserved for it. */
 export interface PreparedNetwork {
   readonly attachment: AssignedTask
   readonly plan: NetworkPlan
@@ -46,7 +46,10 @@ export function podmanBody(
   }
 }
 
-/** The task from which the executor builds the container's namespace. The namespace has the same name at each start. */
+/**
+ * Returns the task from which the executor builds the container's network namespace. Its ID is fixed, so that the
+ * namespace has the same name at each start.
+ */
 export function namespaceTask(
   attachment: AssignedTask,
   { namespaceId, host }: ContainerRequest,

@@ -26,7 +26,10 @@ export interface ReconcilerHost {
   readonly signal: AbortSignal
 }
 
-/** Makes the managers' attachments and this node's networks match one container. Calls must not overlap. */
+/**
+ * Keeps one container's address reservations (attachments) on the managers, and its networks on this node, in sync with
+ * the container's state. Calls must not overlap.
+ */
 export class Reconciler {
   readonly #host: ReconcilerHost
   readonly #containerId: string
@@ -54,7 +57,8 @@ export class Reconciler {
     const desired = isActive ? membershipsOf(container, await engine.networks()) : []
     const attachments = await managers.list(this.#containerId)
     const kept = desired.map((membership) => attachments.find((task) => covers(task, membership)))
-    // Containers of older releases store no request. On Podman, their namespace is named after their attachment.
+    // Keep the attachment of a Podman container from an older skepd. Such a container has no saved network settings,
+    // but its network namespace is named after the attachment.
     const isInUse = ({ id }: AssignedTask) =>
       isActive && container.HostConfig?.NetworkMode?.endsWith(id) === true
     for (const task of attachments) if (!kept.includes(task) && !isInUse(task)) await managers.detach(task.id)
@@ -64,7 +68,7 @@ export class Reconciler {
       const names = dnsNames(container, membership)
       const attachment = kept[index] ?? (await this.#reclaim(membership, names))
       if (attachment === undefined) return this.#restart(membership)
-      // Only the first DNS name can change, through `docker rename`.
+      // Compare only the first DNS name (the container's name), because only that can change, through `docker rename`.
       if (attachment.networks[0]?.aliases[0] !== names[0])
         await managers.rename(attachment.id, container.Id, names)
       if (!this.#held.has(membership.network)) await this.#hold(attachment, container)
@@ -80,7 +84,8 @@ export class Reconciler {
     await this.reconcile('release')
     for (const membership of membershipsOf(container, await engine.networks())) {
       const isFound = await this.join(container, membership)
-      // If managers have not confirmed the network, its name may just be an ID prefix of an engine network.
+      // A missing network is an error only if it is known to be a swarm network. Otherwise, its name may just be an ID
+      // prefix of one of the engine's own networks.
       const isConfirmed = membership.networkId !== undefined || membership.endpoint === undefined
       if (!isFound && isConfirmed) throw new SwarmError('NotFound', `network ${membership.network} not found`)
     }
@@ -89,7 +94,7 @@ export class Reconciler {
   /**
    * Gets addresses from the managers, and gives the container an endpoint with them.
    * @returns false if the swarm has no such network.
-   * @throws {SwarmError} Unknown if managers or executor refuse; the engine's error if it does.
+   * @throws {SwarmError} Unknown if the managers or the executor refuse. Errors of the engine are passed on.
    */
   async join(container: ContainerInspect, membership: NetworkMembership): Promise<boolean> {
     const { engine } = this.#host
@@ -164,7 +169,10 @@ export class Reconciler {
     return ['', current?.Id].includes(endpoint?.NetworkID ?? '')
   }
 
-  /** Reserves the old addresses of a container that the engine restarted. Undefined if taken or unknown. */
+  /**
+   * Reserves the previous addresses of a container that the engine has restarted by itself. Returns undefined if they
+   * are taken or unknown.
+   */
   async #reclaim(
     { network, endpoint }: NetworkMembership,
     names: string[],

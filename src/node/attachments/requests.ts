@@ -58,9 +58,9 @@ export function chosenOptions({ DriverOpts }: EndpointSettings): Readonly<Record
 }
 
 /**
- * The endpoint for the engine: the user's settings with the managers' addresses.
- * @param planned from the executor. It has no `Aliases` where the managers' tables hold them, because the engine's DNS
- *   would resolve an alias only to the containers of this node.
+ * Returns the endpoint settings to send to the engine: the user's settings plus the addresses from the managers.
+ * @param planned the executor's settings. They omit `Aliases` if the swarm's DNS serves the aliases, because the
+ * engine's DNS would resolve an alias only to the containers on this node.
  */
 export function engineEndpoint(request: EndpointRequest, planned: EndpointSettings = {}): EndpointSettings {
   const { settings } = request

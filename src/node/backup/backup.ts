@@ -117,7 +117,10 @@ function certificateFiles(
   ]
 }
 
-/** Encrypts a plaintext key file with `key`, as version 0 so that any unlock key of the cluster supersedes it. */
+/**
+ * Encrypts a plaintext key file with `key`. Resets `kekVersion`, so that any unlock key of the cluster can replace
+ * `key` after a restore.
+ */
 function relocked(keyText: string, key: Buffer | undefined): string {
   const file = parseKeyFile(keyText, undefined)
   if ('locked' in file || key === undefined) {

@@ -105,7 +105,8 @@ export function callNode(
     let localAddress = ''
     request.on('socket', (socket) => {
       localAddress = socket.localAddress ?? ''
-      // A reused connection has no handshake, so the listener below would never fire and would leak the body.
+      // A reused connection has no TLS handshake. The listener below would never fire, and would keep the request body
+      // in memory.
       if (request.reusedSocket) return
       socket.once('secureConnect', () => {
         localAddress = socket.localAddress ?? ''

@@ -72,24 +72,24 @@ interface OpenSocket {
   readonly certificate: Certificate
 }
 
-/** Longest request from a client without a certificate. A certificate request has 500 bytes. */
+/** Body size limit for clients without a certificate. A certificate signing request is about 500 bytes. */
 const maxAnonymousBodyBytes = 16 * 1024
 const maxNodeBodyBytes = 256 * 1024
 /** Large, because managers forward the write requests of API clients. */
 const maxManagerBodyBytes = 8 * 1024 * 1024
-/** Limits the JSON complexity of calls from non-managers. The largest call has a container's 256 names. */
+/** Limits the JSON complexity of calls from non-managers. The largest valid call lists 256 DNS names of a container. */
 const maxBodyWeight = 1024
 /** A call is refused if its node's rate limit would delay it longer than this. Callers time out after 5 seconds. */
 const maxCallWaitMs = 4000
 const requestTimeoutMs = 30_000
-/** Timeout for the TLS handshake, and again for the headers. Agents wait this long for a busy manager. */
+/** Timeout for the TLS handshake, and separately for the HTTP headers. Agents wait equally long for a busy manager. */
 const waitTimeoutMs = 20_000
 const timeoutCheckMs = 5000
 /** Delay before a demoted manager's connections are closed, because it learns of its demotion through them. */
 const demotedGraceMs = 5000
 /** Time that a rejected node gets to read the reason before its connection is cut. */
 const closeGraceMs = 1000
-/** Managers keep connections to the leader for further calls, and close idle ones themselves. */
+/** Idle timeout of HTTP connections. Followers reuse their connections to the leader, and close idle ones sooner. */
 const keepAliveTimeoutMs = 60_000
 
 /**
@@ -230,7 +230,7 @@ export class ClusterServer {
       const certificate = this.#certificate(socket, true)
       return certificate && this.#withCurrentRole(certificateIdentity(certificate), certificate)
     } catch {
-      // The path decides whether, and how, the client learns that its certificate is invalid.
+      // Treat the client as anonymous. The route that it requests decides whether to report the invalid certificate.
       return undefined
     }
   }
@@ -260,7 +260,8 @@ export class ClusterServer {
       socket,
       head,
       (webSocket) => {
-        // A route that rejects the node adds no error listener, so a malformed frame would crash the process.
+        // Without an error listener, a malformed frame would crash the process. A route that rejects the node adds
+        // none.
         webSocket.on('error', (error) => this.#env.log.debug({ err: error.message }, 'a WebSocket failed'))
         if (share !== undefined) refusePings(webSocket)
         this.#opened.set(webSocket, { route, certificate })
@@ -270,7 +271,10 @@ export class ClusterServer {
     )
   }
 
-  /** Returns a node's rate limit. Managers have none, and anonymous clients are slowed by TLS handshakes. */
+  /**
+   * Returns a node's rate limiter. Managers are not limited, nor are anonymous clients, which need a new TLS handshake
+   * for each call.
+   */
   #shareOf(node: NodeIdentity | undefined, purpose: string): FairShare | undefined {
     return node === undefined || node.role === 'manager' ? undefined : this.#shares.of(node.nodeId, purpose)
   }
@@ -310,7 +314,8 @@ export class ClusterServer {
       this.#env.log.debug({ err: error.message }, 'a call from another node was interrupted'),
     )
     const { socket } = request
-    // Refuse pipelined calls and chunked bodies. Real nodes send neither, and one read could hold thousands.
+    // Refuse pipelined requests and chunked bodies. Real nodes send neither, and an attacker could pack thousands of
+    // requests or chunks into one socket read.
     if (this.#busy.has(socket) || request.headers['transfer-encoding'] !== undefined) {
       socket.destroy()
       return
@@ -353,7 +358,7 @@ export class ClusterServer {
     return body
   }
 
-  /** Waits until the node's rate limit allows a call. @throws {SwarmError} Unavailable if that is too long. */
+  /** Waits until the node's rate limit allows a call. @throws {SwarmError} Unavailable if the wait is too long. */
   async #awaitShare(share: FairShare, bytes: number): Promise<void> {
     const { waitMs } = share
     if (waitMs > maxCallWaitMs) {
@@ -373,7 +378,7 @@ export class ClusterServer {
     const header = request.headers[originHeader]
     if (typeof header !== 'string') return { identity: sender, sender, remoteAddress, isForwarded: false }
     const origin = decodeOrigin(header)
-    // A demoted manager may still forward its own call, which is how it requests its next certificate.
+    // A demoted manager may still forward calls on its own behalf, because it requests its worker certificate that way.
     const isOwn = sender !== undefined && origin.identity?.nodeId === sender.nodeId
     if (sender?.role !== 'manager' && !isOwn) {
       const wasManager = certificate !== undefined && certificateIdentity(certificate).role === 'manager'

@@ -26,7 +26,9 @@ export function connectionLimits(files: Files): ConnectionLimits {
   }
 }
 
-/** Limits the connections of unknown clients on a port that has few clients, such as that of the metrics. */
+/**
+ * Returns a counter with a lower limit for unauthenticated connections, for low-traffic ports such as the metrics port.
+ */
 export function anonymousCounter(files: Files): ConnectionCounter {
   const limits = connectionLimits(files)
   return new ConnectionCounter({
@@ -35,7 +37,7 @@ export function anonymousCounter(files: Files): ConnectionCounter {
   })
 }
 
-/** Returns the file descriptor limit, which Node.js has raised to the hard limit. Defaults to that of macOS. */
+/** Returns the open file limit, which Node.js raises to the hard limit. Without /proc, assumes the limit of macOS. */
 function openFilesLimit(files: Files): number {
   const limits = files.read('/proc/self/limits') ?? 'Max open files 10240'
   return Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? Number.MAX_SAFE_INTEGER)

@@ -1,8 +1,8 @@
 import { jsonWeight, logFrameHeader, maxJsonWeight } from '../../wire/index.js'
 
 /**
- * Estimates how many milliseconds of the leader's time a node's message costs. The costs are not measured, because
- * followers relay most of the work, and because a busy manager would then throttle well-behaved nodes.
+ * Estimates how many milliseconds of the leader's time a node's message costs, for rate limiting. Measuring would not
+ * work: a follower only relays most messages, and a busy manager would throttle well-behaved nodes.
  */
 
 const megabyte = 1024 * 1024
@@ -19,13 +19,13 @@ export const bytesCost = (bytes: number): number => bytes * perByte
 
 const weightCost = (text: string) => Math.min(jsonWeight(text), maxJsonWeight) * perJsonWeight
 
-/** Matches acknowledgements of network tables. They cost little, because a node must acknowledge every change. */
+/** Matches a node's acknowledgement of a network table update. It is charged less, because every update needs one. */
 const networkAck = /^\{"type":"network-ack","revision":\d{1,16}\}$/
 const perNetworkAck = 0.04
 const perLogFrame = 0.02
-/** Divides the cost of log data, which the manager only relays. */
+/** Log data is charged this many times less than other data, because the manager only relays it. */
 const logDiscount = 100
-/** Header cost of a log frame with lines from 400 tasks. Any cost above this is not discounted. */
+/** The cost of the header of a log frame with lines from 400 tasks. `logDiscount` applies only up to this cost. */
 const usualHeaderCost = 10
 
 /**
@@ -47,5 +47,7 @@ export function sessionCost(data: Buffer, isBinary: boolean, wantsLogs: boolean)
 /** Size limit for a Raft frame from a witness, which only sends replies of a few bytes each. */
 export const maxWitnessFrameBytes = 16 * 1024
 
-/** Cost of a witness's Raft frame. It allows thousands per second, because a witness replies to every write. */
+/**
+ * The cost of a Raft frame from a witness. It is low, because a witness may acknowledge thousands of writes per second.
+ */
 export const witnessCost = (data: Buffer): number => 0.01 + data.length * 0.0005

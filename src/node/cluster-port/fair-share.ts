@@ -32,7 +32,7 @@ export class FairShare extends Budget {
     return this.#sockets.size === 0 && this.isFull
   }
 
-  /** Charges each message of the socket to this share. Pauses all of the share's sockets while it is over budget. */
+  /** Charges each message on `socket` to the node's budget. Pauses all sockets of this budget while it is exceeded. */
   limit(socket: WebSocket, costOf: MessageCost): void {
     this.#sockets.add(socket)
     socket.once('close', () => {

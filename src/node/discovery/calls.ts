@@ -8,12 +8,14 @@ import { TaskState } from '../../model/task-state.js'
 import type { View } from '../../store/store.js'
 import { redact, type Discoverable } from './redact.js'
 
-/** Asks the leader for the objects that the discovery socket shows. */
+/**
+ * Asks the leader for the objects shown on the discovery socket, a restricted Docker API for proxies such as Traefik.
+ */
 export const discoverCall = 'discover'
 
 export const discoverableTables = ['nodes', 'networks', 'services', 'tasks'] as const
 
-/** The most objects in one response, so that it takes the leader only milliseconds. */
+/** The maximum number of objects in one response, so that building it takes the leader only milliseconds. */
 export const pageLength = 500
 
 const RequestSchema = Type.Union([
@@ -35,9 +37,9 @@ export interface DiscoveredChange<K extends keyof Discoverable = keyof Discovera
 export interface DiscoveryResponse {
   /** The version of the store. */
   readonly version: number
-  /** Absent if the changes `since` that version are unknown or too many. The node must then list the tables. */
+  /** Absent if the requested changes are no longer known, or exceed one page. The node must then list all tables. */
   readonly changes?: readonly DiscoveredChange[]
-  /** The managers' states, which change without a new version. */
+  /** The status of each manager. It is sent in every response, because it can change while `version` stays the same. */
   readonly managers: readonly {
     readonly nodeId: string
     readonly leader: boolean
@@ -48,7 +50,7 @@ export interface DiscoveryResponse {
 
 /**
  * Responds to a node's `discoverCall`.
- * @throws {SwarmError} PermissionDenied unless the node has a task with the label; InvalidArgument.
+ * @throws {SwarmError} PermissionDenied unless the node has a task labelled `skep.api=discover`; InvalidArgument.
  */
 export function discover(
   manager: Pick<Manager, 'view' | 'changes' | 'managerStatus'>,
@@ -73,7 +75,10 @@ export function discover(
   return { version: feed.version, ...(changes && { changes }), managers }
 }
 
-/** Also checks the desired state, because a hostile node would never report that its task has ended. */
+/**
+ * Whether a live task grants its node access to discovery. Also checks the desired state, because a malicious node
+ * would never report that the task has ended.
+ */
 function mayDiscover({ serviceAnnotations, desiredState, status: { state } }: Task): boolean {
   const isLive = state >= TaskState.Assigned && state <= TaskState.Running
   return usesDiscovery(serviceAnnotations.labels) && isLive && desiredState < TaskState.Shutdown

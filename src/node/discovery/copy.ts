@@ -17,15 +17,15 @@ export interface Discovered extends Pick<DiscoveryResponse, 'managers'> {
   readonly view: View
 }
 
-/** The pause between two refreshes. However many requests a task sends, managers get no more calls. */
+/** The minimum interval between refreshes, so that a task cannot flood the managers by sending many requests. */
 const freshMs = 1000
-/** After this part of a refresh, reads get the old copy. */
+/** How long a read waits for a refresh before it returns the previous copy. */
 const patienceMs = 1000
-/** How long a read waits for the first copy. It allows for a restart of all managers. */
+/** How long a read waits while there is no copy yet. It is long enough for all managers to restart. */
 const firstCopyMs = 20_000
 const pollMs = 100
 
-/** A node's copy of the redacted objects. Only reads refresh it. */
+/** A node's cache of the redacted objects that the discovery socket serves. It is refreshed only when it is read. */
 export class DiscoveryCopy {
   readonly #env: Env
   readonly #managers: { call(name: string, args: unknown): Promise<unknown> }
@@ -43,9 +43,10 @@ export class DiscoveryCopy {
   }
 
   /**
-   * Returns the objects. If managers fail or refuse, returns the last ones, because Traefik drops the routes of each
-   * service whose tasks it cannot list.
-   * @throws {SwarmError} only without an earlier copy: PermissionDenied if this node has no such task; Unavailable.
+   * Returns the cached objects, after a refresh if one is due. If the refresh fails, returns stale objects instead of
+   * an error, because Traefik drops the routes of each service whose tasks it cannot list.
+   * @throws {SwarmError} only if nothing is cached yet: PermissionDenied if this node has no task labelled
+   * `skep.api=discover`; Unavailable.
    */
   async read(): Promise<Discovered> {
     const env = this.#env
@@ -67,7 +68,7 @@ export class DiscoveryCopy {
     this.#dueMs = Infinity
     try {
       const { version, changes, managers } = await this.#call({ since: this.#version })
-      // Pages can be newer than `version`. The next refresh then repeats their changes, which does no harm.
+      // A full listing can include changes after `version`. The next refresh applies them again, which is harmless.
       const view = changes === undefined || this.#copy === undefined ? await this.#list() : this.#copy.view
       for (const change of changes ?? []) apply(view, change)
       this.#copy = { view, managers }
@@ -80,7 +81,7 @@ export class DiscoveryCopy {
           'could not refresh the discovery socket; it keeps its last data',
         )
       this.#failure = error
-      // The managers may return from a backup, and then use the same versions for other changes.
+      // List everything next time: the managers may be restored from a backup, and then reuse version numbers.
       this.#version = -1
     }
     this.#dueMs = this.#env.monotonicMs() + freshMs

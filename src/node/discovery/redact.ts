@@ -60,14 +60,15 @@ export const redact: {
   }),
 
   tasks: ({ status, ...task }) =>
-    // A task without a service stands for a standalone container.
+    // Hide tasks without a service: they are the network attachments of standalone containers.
     task.serviceId === undefined
       ? undefined
       : {
           ...meta(task),
           ...pick(task, 'serviceId', 'slot', 'nodeId', 'desiredState'),
           spec: taskSpec(task.spec),
-          // These labels are those of an earlier spec, and may hold a password hash that was replaced since.
+          // Hide the task's copy of the service labels: it may be outdated, and hold a password hash that was since
+          // replaced.
           serviceAnnotations: { name: task.serviceAnnotations.name, labels: {} },
           networks: task.networks.map((network) => ({
             ...pick(network, 'networkId', 'addresses'),

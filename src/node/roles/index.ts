@@ -70,7 +70,7 @@ export async function startRoles(
   await membership.save(state)
   try {
     await manager.start(bootstrap)
-    // Only a new swarm requires the engine to be up. Otherwise, the manager starts without waiting for it.
+    // Only creating a swarm fails if the container engine is down. Otherwise, the agent waits for it in the background.
     await worker.agent.startInTime(bootstrap !== undefined, await host.isEngineQueued?.())
   } catch (error) {
     await membership.stop()

@@ -22,9 +22,11 @@ export interface ManagerRoleOptions extends Pick<
 
 /** Behaviour: moby/swarmkit node/node.go, and moby daemon/cluster/noderunner.go. */
 export const restartBackoff = { firstMs: 200, maxMs: 30_000 }
-/** Time to read an existing log, which may show that this manager is a member already. */
+/**
+ * Delay before asking to join Raft. It lets an existing log load, which may show that this manager is a member already.
+ */
 const logReadMs = 300
-/** A follower asks the leader at most this often which managers it can reach. */
+/** The minimum interval at which a follower asks the leader which managers are reachable. */
 const reachabilityAgeMs = 1000
 const reachabilityTimeoutMs = 1000
 
@@ -36,9 +38,9 @@ export class ManagerRole {
   readonly #changes = new SerialQueue()
   #server: ManagerServer | undefined
   #joining: Promise<void> | undefined
-  /** True after this node's member was removed from Raft. */
+  /** True after this manager was removed from the Raft cluster. */
   #isEvicted = false
-  /** True while the managers say that this node is a worker, whatever its certificate says. */
+  /** True while the managers report this node's role as worker, even if its certificate is still a manager's. */
   #isDemoted = false
   #reachabilityAtMs = -Infinity
 
@@ -76,7 +78,7 @@ export class ManagerRole {
     else await this.#becomeWorker()
   }
 
-  /** Stops the manager. The worker continues with the other managers. */
+  /** Stops the manager. The node keeps running tasks, and connects to another manager. */
   stop(): Promise<void> {
     return this.#changes.run(() => this.#stopServer())
   }
@@ -97,7 +99,7 @@ export class ManagerRole {
     }
   }
 
-  /** Asks the leader which managers it can reach. Gives up soon, because reads wait for this. */
+  /** Asks the leader which managers it can reach. The timeout is short, because API reads wait for the result. */
   async refreshReachability(): Promise<void> {
     const server = this.#server
     const nowMs = this.#env.monotonicMs()
@@ -125,7 +127,7 @@ export class ManagerRole {
     await this.#keepStarting()
   }
 
-  /** Deletes the swarm's data and its keys, if this node has any. */
+  /** Deletes the Raft data and the data keys that are left over from this node's time as a manager, if any. */
   async #becomeWorker(): Promise<void> {
     const { keys, state, nodeId } = this.#membership
     if ([state.raftMemberId, keys.dataKey, keys.unlockKey].every((part) => part === undefined)) return
@@ -141,7 +143,7 @@ export class ManagerRole {
       try {
         await this.#startServer()
       } catch (error) {
-        // The renewer waits for this loop, so it could never get the certificate of a worker.
+        // Give up after a demotion: certificate renewal waits for this loop, so the node could never become a worker.
         if (this.#isDemoted) return
         const delayMs = backoffMs(restartBackoff, failures)
         this.#env.log.error({ err: errorText(error), delayMs }, 'the manager could not start; retrying')
@@ -153,7 +155,7 @@ export class ManagerRole {
   /** Deletes this node's Raft data and member ID. A later manager starts as a new member, with an empty log. */
   async #forgetMember(): Promise<void> {
     await this.#stopServer()
-    // The ID goes first. After a crash, a member without its database would count as damaged.
+    // Delete the member ID first. If a crash left an ID without a database, the next start would report lost data.
     const { raftMemberId: _forgotten, ...state } = this.#membership.state
     await this.#membership.save(state)
     await this.#options.directory.removeManagerFiles()
@@ -189,7 +191,7 @@ export class ManagerRole {
       issue: (csrPem) =>
         server.leads ? server.manager.caServer.issue({ csrPem }, membership.identity) : undefined,
     }
-    // The recovery is done. It must not run again, because other managers may join now.
+    // Clear the force-new-cluster flag, so that a restart does not remove the managers that join from now on.
     const { newCluster, ...state } = membership.state
     if (newCluster === true) await membership.save(state)
     const others = managers.remotes.managers.filter((other) => other.nodeId !== nodeId)
@@ -225,7 +227,9 @@ export class ManagerRole {
       await this.#membership.save({ ...this.#membership.state, advertiseAddr: response.addr })
   }
 
-  /** Renews the certificate after removal from Raft. The new one makes the node a worker, or lets it rejoin. */
+  /**
+   * Renews the certificate after removal from Raft. Depending on its new role, the node becomes a worker or rejoins.
+   */
   #onEvicted(memberId: string): void {
     const { state, stopping, renewer, nodeId } = this.#membership
     // Ignore a late removal notice for an earlier member ID of this node.

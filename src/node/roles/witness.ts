@@ -123,7 +123,7 @@ export class WitnessRole {
     this.#announce()
   }
 
-  /** Registers this member with the leader. Only the response tells a witness that it has been removed. */
+  /** Registers this witness with the leader. The response also tells the witness if it was removed from Raft. */
   #announce(): void {
     const member = this.#member
     if (member === undefined || this.#isAnnouncing) return
@@ -149,7 +149,7 @@ export class WitnessRole {
       await this.#membership.save({ ...this.#membership.state, advertiseAddr: response.addr })
   }
 
-  /** Raft has removed the member, for example in a recovery. The witness joins again as a new member. */
+  /** Handles removal from Raft, for example by a forced new cluster: the witness joins again as a new member. */
   #onEvicted(member: WitnessMember): void {
     const { stopping, nodeId } = this.#membership
     if (this.#member !== member || stopping.aborted) return

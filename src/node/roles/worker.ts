@@ -19,7 +19,9 @@ export class WorkerRole {
   readonly #env: IoEnv
   readonly #membership: Membership
   readonly #options: WorkerRoleOptions
-  /** Created on first use, because most nodes of `skep sim` never get a tunnel. */
+  /**
+   * Created on first use, because most simulated nodes (`skep sim`) are never asked to open a tunnel to their engine.
+   */
   #proxy: EngineProxy | undefined
 
   constructor(env: IoEnv, membership: Membership, options: WorkerRoleOptions) {

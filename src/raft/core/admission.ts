@@ -20,8 +20,8 @@ const witnessTypes: ReadonlySet<Message['type']> = new Set([
   'heartbeatReply',
 ])
 /**
- * How far a witness's term may be ahead of the receiver's. That many elections never fail in a row, and without a
- * limit, a malicious witness could exhaust the term numbers.
+ * How far a witness's term may be ahead of the receiver's. Without a limit, a malicious witness could exhaust the term
+ * numbers. A correct one stays below it, because this many elections never fail in a row.
  */
 const maxWitnessTermLead = 1000
 

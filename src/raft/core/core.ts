@@ -123,7 +123,7 @@ export class RaftCore {
     if (leader === undefined) {
       if (!timers.isElectionDue) return
       if (this.#mayCampaign()) this.#campaign(true)
-      // A member that cannot start an election must still know that there is no leader.
+      // This member cannot campaign, but it must still forget the leader that has timed out.
       else this.#leaderId = undefined
       return
     }
@@ -195,8 +195,8 @@ export class RaftCore {
   }
 
   /**
-   * Reports that the process of `id` has ended, according to its host. If it was the leader, this member campaigns
-   * without waiting for the election timeout. A false report costs one election.
+   * Reports that the process of member `id` has exited (its host refuses connections). If it was the leader, this
+   * member campaigns without waiting for the election timeout. A false report costs one election.
    */
   reportGone(id: MemberId): void {
     if (this.#leader !== undefined || this.#leaderId !== id) return
@@ -297,8 +297,9 @@ export class RaftCore {
   }
 
   /**
-   * The log holds this member's own removal, which the others may have committed. They would then refuse this member.
-   * If it led, the witness would get entries that no other server can get, and could never vote for one of them.
+   * Whether the cluster has a witness, and the log holds this member's own uncommitted removal. It must not campaign
+   * then, because the other managers may have committed the removal and would refuse its entries. Only the witness
+   * would accept them, and could then never vote for another manager.
    */
   #isLeavingBesideWitness(): boolean {
     if (findWitness(this.membership) === undefined) return false

@@ -80,7 +80,8 @@ export class Leader {
   /** Updates the progress table after members were added or removed. */
   onMembership(): void {
     const { members, id, log, limits } = this.#ctx
-    // New followers start close to their timeout, so that we do not wait long for a dead former leader.
+    // Start new followers close to their inactivity timeout, so that a dead one (often the old leader) is detected
+    // early.
     const silentTicks = Math.max(0, limits.timeoutTicks - firstResponseTicks)
     const known = new Map(this.#progress)
     this.#progress.clear()
@@ -189,8 +190,9 @@ export class Leader {
   }
 
   /**
-   * Returns the last index to send to the witness: the last one that this leader and all voters that keep up have on
-   * disk. A witness that is ahead of the surviving members can neither vote for them nor supply the missing entries.
+   * Returns the last index to send to the witness: the highest one that is on the disks of this leader and of all
+   * voters that are keeping up. If the leader dies, a witness that is ahead of the remaining members can neither vote
+   * for them nor supply the missing entries.
    */
   #witnessLimit(): number {
     const { log, members, rules } = this.#ctx
@@ -205,7 +207,7 @@ export class Leader {
 
   #sendSnapshot(to: MemberId, progress: Progress): void {
     const { log, members } = this.#ctx
-    // Skip an inactive follower: its snapshot would only occupy memory.
+    // Send no snapshot to an unresponsive follower, because preparing it would only waste memory.
     if (!progress.isActive) return
     const index = log.applied
     const term = log.term(index)
@@ -325,7 +327,7 @@ export class Leader {
   }
 }
 
-/** Members must be known to the witness; what the state machine gets is none of its business. */
+/** Strips the payload from a data entry for the witness. Membership entries stay intact, because it needs them. */
 function withoutPayload(entry: Entry): Entry {
   return entry.kind === 'data' ? { ...entry, data: empty } : entry
 }

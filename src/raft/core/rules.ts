@@ -20,7 +20,10 @@ export interface Rules {
    * if a majority has it, so it is committed together with a later entry.
    */
   mayCommit(entryTerm: number, leaderTerm: number): boolean
-  /** Sends entries to the witness last, because a witness that is ahead of the surviving server blocks elections. */
+  /**
+   * If true, the witness receives entries last. A witness that is ahead of the remaining manager would refuse to vote
+   * for it after the leader dies.
+   */
   readonly witnessWaits: boolean
 }
 

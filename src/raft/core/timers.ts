@@ -1,4 +1,4 @@
-/** Spreads early elections over this many ticks, because simultaneous candidates would split the vote. */
+/** When the leader is known to be down, followers spread their elections over this many ticks to avoid a split vote. */
 const hurryTicks = 5
 
 /** A member's election timer, heartbeat timer and leader lease, counted in ticks. */

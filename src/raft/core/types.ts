@@ -75,7 +75,7 @@ export type MessageBody =
 export type Message = Envelope & MessageBody
 export type MessageOf<T extends MessageBody['type']> = Envelope & Extract<MessageBody, { type: T }>
 
-/** Reads asked for under `context` are linearizable once the state machine has applied `index`. */
+/** The result of `readIndex(context)`: that read is linearizable once the state machine has applied `index`. */
 export interface ReadState {
   readonly context: number
   readonly index: number

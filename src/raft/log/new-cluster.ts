@@ -41,7 +41,10 @@ function lastMembership({ snapshot, entries }: LogState): RaftMembership {
     .reduce((membership, { data }) => applyChange(membership, decodeChange(data)), snapshot.membership)
 }
 
-/** Lists the changes that make `id` the only voter. Its own changes come first, as the last voter cannot be removed. */
+/**
+ * Lists the changes that make `id` the only voter. It is added or promoted before the others are removed, because the
+ * last voter cannot be removed.
+ */
 function changesToLone(
   { members }: RaftMembership,
   id: MemberId,

@@ -35,11 +35,13 @@ const putSnapshot =
 
 const unstage: SqlOp = { sql: "DELETE FROM raft_snapshots WHERE slot = 'staged'", params: [] }
 
-/** The rows deleted per transaction. 1,000 take about 2 ms; 10,000 would delay commits by 40 ms. */
+/** The rows deleted per transaction during compaction. 1,000 take about 2 ms; 10,000 would delay commits by 40 ms. */
 const compactStep = 1000
 const loadPage = 1000
 
-/** All log writes form one chain. If one fails, later ones must fail too, or the log would have a gap. */
+/**
+ * Links all log writes, so that the database fails later ones after one has failed. Otherwise the log would have a gap.
+ */
 const chain = { chain: 'raft log' }
 
 /** These numbers are stored on disk. Never reuse or reorder them. */
@@ -60,7 +62,10 @@ export class SqliteLog implements LogStorage {
   #snapshotIndex = 0
   #stagedIndex = 0
   #hardState = emptyLogState.hardState
-  /** The index and kind of each non-data entry, for the manifest: an entry's own tag does not cover its kind. */
+  /**
+   * The index and kind of each non-data entry. They go into the log's authenticated summary (`manifest`), because an
+   * entry's own authentication tag does not cover its kind.
+   */
   #otherKinds: readonly IndexedKind[] = []
 
   constructor(db: Database, sealer: Sealer) {
@@ -68,7 +73,9 @@ export class SqliteLog implements LogStorage {
     this.#sealer = sealer
   }
 
-  /** A summary of the log that includes all writes since `load`. */
+  /**
+   * A summary of the log, including all writes since `load`. It is stored encrypted, to detect missing or altered rows.
+   */
   get manifest(): Manifest {
     const { term, votedFor = null, commit } = this.#hardState
     const indexes = {

@@ -9,7 +9,7 @@ import { helloFrame, messagesFrame, pingFrame, readFrame, transportVersion } fro
 
 /** Limits the bytes buffered in the connection. Further appends wait in our queue, where heartbeats overtake them. */
 const windowBytes = 512 * 1024
-/** A longer queue means that the peer is slow. We then drop the queued appends, and Raft probes the peer again. */
+/** Above this queue size, the peer is too slow: the queued appends are dropped, and Raft probes the peer again. */
 const maxQueuedBytes = 4 * 1024 * 1024
 /** Beyond this many queued messages, the oldest are dropped, because newer ones supersede them. */
 const maxQueuedMessages = 256

@@ -16,8 +16,8 @@ export interface Listener {
 }
 
 /**
- * Returns why a node may not act as the member that it names, or undefined if it may. The membership maps each member
- * to its node. A manager may also name an unknown member, because our membership may be out of date.
+ * Checks that a connecting node may act as the Raft member that it claims to be. Returns the reason to refuse it, or
+ * undefined. A manager may claim an unknown member ID, because our membership list may be out of date.
  */
 export function refusalOf(
   { from, to, context }: Pick<Hello, 'from' | 'to' | 'context'>,
@@ -32,7 +32,7 @@ export function refusalOf(
   if (!isItself || (known !== undefined && nodeIdOf(known.context) !== nodeId)) {
     return { code: PeerClose.Refused, reason: `the certificate is not of ${from}` }
   }
-  // A witness only replies, so any member that it has reason to contact already knows it.
+  // Refuse an unknown witness. A witness only sends replies, so it never contacts a member that does not know it.
   if (isWitness && known?.witness !== true) {
     return { code: PeerClose.Refused, reason: `${from} is no witness that this member knows` }
   }

@@ -95,7 +95,7 @@ function shownEndpoint(
   return [request.network, shown]
 }
 
-/** Builds the endpoints of a container that starts in a prepared network namespace. Podman reports none for it. */
+/** Builds the endpoints of a Podman container. Skep sets up its network namespace, so Podman reports none. */
 function namespaceEndpoints(
   { endpoints }: ContainerRequest,
   held: AssignedTask['networks'],

@@ -34,7 +34,7 @@ function withSwarmNetworks(container: InspectedContainer, view: View, task: Task
     .flatMap(({ networkId }) => view.networks.get(networkId) ?? [])
     .filter(({ spec }) => spec.Labels?.[predefinedNetworkLabel] === undefined)
   const endpoints = Object.entries(container.NetworkSettings?.Networks ?? {}).map(([name, endpoint]) => {
-    // The executor appends the ID if the engine already has a network of that name.
+    // An engine network has the swarm network's name, with the ID appended if that name was already taken.
     const network = networks.find(({ id, spec }) => name === spec.Name || name.endsWith(`.${id}`))
     if (network === undefined) return [name, endpoint] as const
     return [

@@ -66,7 +66,10 @@ const encodeTaskSpec = cached((spec: TaskSpec) => {
   )
 })
 
-/** Docker shows this for a task that ended on a node without a container. Ansible's `docker_swarm_info` relies on it. */
+/**
+ * The container status that Docker shows for a task that ended on its node without ever getting a container. Ansible's
+ * `docker_swarm_info` relies on it.
+ */
 const noContainer: ContainerStatus = { containerId: '', pid: 0, exitCode: 0 }
 
 function toTaskStatus({ status, nodeId }: Task): object {

@@ -192,7 +192,7 @@ class Parser {
 
 const spaces = /[ \t\n\r]+/y
 const plainCharacters = /[^"\\\p{Cc}]*/uy
-/** The repetition is bounded, because each iteration uses stack space in the regex engine. */
+/** Matches valid JSON string content. The repetition is bounded, because each iteration uses regex stack space. */
 const validRun = /(?:\\["\\/bfnrt]|\\u[0-9a-fA-F]{4}|[ !#-[\]-\uffff]){1,1000}/y
 
 function isDigit(char: string | undefined): boolean {

@@ -42,7 +42,7 @@ const ui = SwaggerUIBundle({
   deepLinking: true,
   docExpansion: 'none',
   defaultModelsExpandDepth: 0,
-  // Link to /openapi.json instead: that version is for code generators, and has no examples in its descriptions.
+  // Link the page to /openapi.json, the variant for code generators, which has no examples in its descriptions.
   onComplete: () => ui.specActions.updateUrl('/openapi.json'),
 })
 `

@@ -9,7 +9,7 @@ export interface BrowserRules {
   readonly hosts: readonly string[]
   /** True if the server's certificate is valid for this host name. */
   readonly isCertified: (host: string) => boolean
-  /** True to accept all names that exist only in private networks. Set if a listener is not on loopback. */
+  /** True to also accept host names without a dot, `*.internal` and `*.local`. Set if a listener is not on loopback. */
   readonly acceptsPrivateNames: boolean
   /** Web sites that may call the API, such as `https://portainer.example.com`. */
   readonly origins: readonly string[]

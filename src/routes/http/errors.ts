@@ -14,7 +14,7 @@ const statusOf: Partial<Record<ErrorCode, number>> = {
   PermissionDenied: 403,
   NotFound: 404,
   AlreadyExists: 409,
-  // Means that a deployment plan is out of date. Docker's API has no equivalent.
+  // `Aborted` means that a stack's deployment plan is out of date. Docker's API has no equivalent.
   Aborted: 409,
   Unimplemented: 501,
   Unavailable: 503,

@@ -4,7 +4,7 @@ import { assembleList, sendEncoded, sendList } from './response.js'
 /** Longer lists are streamed instead of cached, because they are too large: 100,000 tasks take 130 MB. */
 const maxCachedLength = 20_000
 
-/** Lists from the store. Each list keeps its identity until one of its objects changes. */
+/** The store's lists that a response is built from. Each stays the same array until one of its objects changes. */
 type Sources = readonly [readonly object[], ...(readonly object[])[]]
 
 interface CacheEntry {

@@ -17,7 +17,7 @@ import { listVolumes } from './list.js'
 /** The routes behind `skep volume`. They work on any manager. */
 export function localVolumeRoutes(app: FastifyInstance, context: RouteContext): void {
   const { swarm } = context.backend
-  // Call `manager()` again after a write, because it waits until a follower has applied the write.
+  // Call `manager()` again after a write: it waits until this manager, which may be a follower, has applied it.
   const readMove = async (id: string) => moveResponse((await swarm.manager()).view, id)
 
   app.get('/skep/v1/volumes', { schema: operations.list }, async (_request, reply) =>
@@ -59,7 +59,10 @@ function required(query: Query, name: string): string {
   return value
 }
 
-/** Finds the node that holds a volume which no task has used. Returns undefined if the leader needs no hint. */
+/**
+ * Asks the nodes which of them holds a volume that the store has no record of, because no task has used it. Returns
+ * undefined if the store has a record or the name is invalid.
+ */
 async function findUnrecorded(context: RouteContext, view: View, name: string): Promise<string | undefined> {
   if (!volumeNamePattern.test(name) || copiesOf(view, namedVolume(name)).length > 0) return undefined
   requireFeature(view, 'volumeMoves')

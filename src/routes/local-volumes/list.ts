@@ -12,7 +12,7 @@ import type { RouteContext } from '../context.js'
 import { inTurns } from '../in-turns.js'
 import type { NodeVolumeList } from '../schema/local-volumes.js'
 
-/** Must be longer than a node takes to measure the size of its volumes. */
+/** How long to wait for a node's volume list. Must be longer than the node takes to measure the volumes' sizes. */
 const nodeTimeoutMs = 25_000
 const nodesAtOnce = 100
 
@@ -26,7 +26,7 @@ interface NodeReport {
   readonly warning?: string
 }
 
-/** Lists the volumes that the nodes report, plus recorded volumes that no node reports. */
+/** Lists the volumes that the nodes report, plus those that are recorded in the store but that no node reports. */
 export async function listVolumes(context: RouteContext, view: View): Promise<NodeVolumeList> {
   const nodes = view.nodes.list().filter(({ witness }) => witness !== true)
   const reports = await Promise.all(inTurns(nodes, nodesAtOnce, (node) => askNode(context, node)))
@@ -99,7 +99,7 @@ function useOf(view: View, volume: VolumeName, nodeId: string) {
   return { users, leftBy, recorded: copy !== undefined, status }
 }
 
-/** Explains why a recorded volume is missing from its node's report. Returns '' if that is expected. */
+/** Explains why a volume recorded in the store is missing from its node's report. Returns '' if that is expected. */
 function absenceOf(copy: LocalVolume, report: NodeReport | undefined): string {
   if (report === undefined) return 'node removed'
   if (report.warning !== undefined) return 'node unreachable'

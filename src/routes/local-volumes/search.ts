@@ -16,7 +16,7 @@ const nodeTimeoutMs = 10_000
 const nodesAtOnce = 100
 
 export interface VolumeSearch {
-  /** Volumes that exist on exactly one node, if that node accepts tasks. */
+  /** The volumes that were found on exactly one node, provided that the node's availability is `active`. */
   readonly found: readonly { readonly name: string; readonly nodeId: string }[]
   /** Messages to show in the deployment plan. */
   readonly notes: readonly string[]
@@ -48,7 +48,7 @@ export async function searchVolumes(
   return { found, notes }
 }
 
-/** Returns the names of volumes that must exist only once, and that have neither a record nor a task. */
+/** Returns the names of volumes that must stay on a single node, and that no task or store record mentions yet. */
 function unknownVolumes(view: View, services: readonly ServiceSpec[]): string[] {
   const mounts = services
     .filter(({ Labels }) => placementOf(Labels).volumeCopies === 'one')

@@ -32,7 +32,7 @@ export async function isNetworkPlugin(engine: HostEngine, driver: string): Promi
     throw clusterError('InvalidArgument', text)
   }
   if (spansHosts) {
-    // Without coordination, all engines would assign the same addresses.
+    // Multi-host plugins are rejected, because uncoordinated engines would all assign the same addresses.
     const text = `networks of plugin ${JSON.stringify(driver)} span hosts, which Skep only supports with the overlay driver`
     throw new SwarmError('Unimplemented', text)
   }

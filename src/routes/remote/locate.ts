@@ -9,7 +9,7 @@ export interface TaskContainer {
   readonly containerId: string
 }
 
-/** The ID length that `docker ps` shows. A shorter prefix might also match a local standalone container. */
+/** The shortest container ID prefix to accept, as `docker ps` shows it. A shorter one might match a local container. */
 const leastDigits = 12
 
 /** Finds a task's container by its name, or by an ID prefix of at least 12 digits. */

@@ -40,7 +40,7 @@ interface Encoding {
   readonly buffer: Buffer
 }
 
-/** Caches each service's JSON, keyed by its task list. The list keeps its identity until one of the tasks changes. */
+/** Caches each service's JSON, keyed by its task list, which stays the same array until one of the tasks changes. */
 const encodings = new WeakMap<readonly Task[], Encoding>()
 
 function encodeWithStatus(service: Service, view: View): Buffer {

@@ -13,19 +13,19 @@ import type { Usage } from '../schema/usage.js'
 import { hostnameOf, nodeRow, serviceRow, taskRows } from './rows.js'
 
 const nodeTimeoutMs = 5000
-/** More TLS handshakes at once would only delay each other until they time out. */
+/** How many nodes to query at once. More concurrent TLS handshakes would delay each other until they time out. */
 const nodesAtOnce = 32
 
 type NodeAccess = Pick<SwarmBackend, 'connectToEngine'>
 
 export interface UsageSelection {
-  /** Default: all services. */
+  /** The services to report on. Defaults to all. */
   readonly serviceIds?: string[]
-  /** Default: all nodes. */
+  /** The only node to query. Defaults to all nodes. */
   readonly node?: Node
 }
 
-/** Asks the nodes what they use, and adds reservations and limits. A node without a report causes a warning. */
+/** Collects resource usage from the nodes, and adds reservations and limits. Warns about nodes that send no report. */
 export async function collectUsage(
   env: Env,
   swarm: NodeAccess,
@@ -69,7 +69,7 @@ async function ask(
   const name = hostnameOf(node)
   if (node.status.state !== 'ready') return { warning: `${name} is ${node.status.state}` }
   if (!nodeHasFeature(node, 'usage')) return { warning: `${name} needs a newer skepd` }
-  // The empty purpose keeps an open dashboard from filling the node's log.
+  // Nodes do not log connections with an empty `purpose`. Otherwise an open dashboard would flood their logs.
   const peer = { name, openTunnel: () => swarm.connectToEngine(node.id, '') }
   const invocation = { peer, call: usageCall, args: serviceIds === undefined ? {} : { serviceIds } }
   const ended = new AbortController()

@@ -14,7 +14,7 @@ export function usageRoute(app: FastifyInstance, { env, backend: { swarm } }: Ro
       ...(name !== '' && { serviceIds: selectServices(view, name).map(({ id }) => id) }),
       ...(node !== '' && { node: findNode(view, node) }),
     }
-    // This loads the scheduler's code, which workers never need.
+    // Imported lazily, because it loads the scheduler's code, which workers never need.
     const { collectUsage } = await import('./collect.js')
     return sendJson(reply, await collectUsage(env, swarm, view, selection))
   })

@@ -21,13 +21,16 @@ export function nodeRow(view: View, node: Node, report: UsageReport | undefined)
   }
 }
 
-/** Lists the tasks that the store has on the node, so a node cannot report on the tasks of others. */
+/**
+ * Builds the usage rows of a node's tasks. The task list comes from the store, not from the report, so a node cannot
+ * report usage for another node's tasks.
+ */
 export function taskRows(view: View, node: Node, report: UsageReport | undefined): readonly TaskRow[] {
   const uses = new Map(report?.tasks.map((use) => [use.id, use]))
   return view.tasks.by('node', node.id).flatMap(({ id, serviceId, slot, spec, status, desiredState }) => {
     const service = view.services.get(serviceId ?? '')
     const use = uses.get(id)
-    // A task on a lost node stays RUNNING, but is no longer wanted.
+    // Check the desired state too, because a task on an unreachable node stays RUNNING after it was told to shut down.
     const shouldRun = status.state === TaskState.Running && desiredState < TaskState.Shutdown
     if (service === undefined || status.state > TaskState.Running || (use === undefined && !shouldRun))
       return []
@@ -58,7 +61,7 @@ export function serviceRow(
   }
 }
 
-/** The sum has a limit only if every part has one. */
+/** Adds up usage, reservations and limits. The total is unlimited if any part is unlimited. */
 function totalOf(parts: readonly ResourceUsage[]): ResourceUsage {
   const sum = (key: keyof ResourceUsage) => parts.reduce((total, part) => total + (part[key] ?? 0), 0)
   return resource(

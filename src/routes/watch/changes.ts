@@ -68,7 +68,10 @@ export async function* changeLines(
   }
 }
 
-/** Removes and returns the oldest changes. Never splits one version, because clients resume after a whole version. */
+/**
+ * Removes and returns the oldest changes. Keeps changes with the same version together, because a client that
+ * reconnects resumes after the last version it saw.
+ */
 function takeFirst(pending: Map<string, Changed>, count: number): readonly Changed[] {
   const taken: Changed[] = []
   for (const [key, changed] of pending) {

@@ -4,12 +4,12 @@ import type { VolumeInfo } from '../../model/objects.js'
 import { Lines, WholeNumber } from '../bounds.js'
 import { defineCall } from './calls.js'
 
-/** Not validated, because the managers already have. */
+/** The volume's fields are not validated here, because the managers have already validated them. */
 const volume = Type.Unsafe<CsiVolume>({ type: 'object' })
 const onNode = Type.Object({ volume, pluginNodeId: Type.String() })
 const Nothing = Type.Null()
 
-/** These values go into the Raft log, so they have limits. */
+/** Strings from a CSI plugin are limited in size, because they are written to the Raft log. */
 const Text = Lines(16 * 1024)
 const Texts = Type.Unsafe<Record<string, string>>({
   type: 'object',
@@ -26,8 +26,8 @@ const VolumeInfoSchema = Type.Unsafe<VolumeInfo>(
 )
 
 /**
- * Calls from the leader to a node's CSI plugin. Any of them can be repeated. `unmount` goes to the node that has the
- * volume, and all others to the leader's own node.
+ * Calls from the leader to a node's CSI plugin. All are safe to retry. `unmount` goes to the node that has the volume,
+ * and all others to the leader's own node.
  */
 export const csiCalls = {
   create: defineCall('create-cluster-volume', volume, VolumeInfoSchema),

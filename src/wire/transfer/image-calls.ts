@@ -6,7 +6,7 @@ import { defineCall } from './calls.js'
 const Digest = Type.String({ pattern: '^sha256:[0-9a-f]{64}$' })
 const Image = Type.Object({ digest: Digest })
 
-/** Calls from the leader to nodes about local images. `NodeImages` describes each call. Any of them can be repeated. */
+/** Calls from the leader to nodes about local images. `NodeImages` describes each call. All are safe to retry. */
 export const imageCalls = {
   check: defineCall('check-image', Image, Type.Boolean()),
   send: defineCall('send-image', Image, Type.Null()),

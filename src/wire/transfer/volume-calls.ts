@@ -17,7 +17,7 @@ const NodeVolumeSchema = Type.Object({
 })
 export type NodeVolume = Static<typeof NodeVolumeSchema>
 
-/** Calls from managers to nodes about volumes. `NodeVolumes` describes each call. Any of them can be repeated. */
+/** Calls from managers to nodes about volumes. `NodeVolumes` describes each call. All are safe to retry. */
 export const volumeCalls = {
   list: defineCall('list-volumes', Nothing, Type.Array(NodeVolumeSchema)),
   find: defineCall('find-volumes', Type.Array(Type.String()), Type.Array(Type.String())),

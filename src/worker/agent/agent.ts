@@ -67,7 +67,7 @@ const describeEveryMs = 20_000
 const applyRetryMs = 1000
 /** Limits how long the agent waits for the engine when it starts or describes the node. */
 const engineTimeoutMs = 3000
-/** Enough to open the database, and to report it as damaged. */
+/** How long startup waits for the agent if the engine cannot be up yet. Long enough to detect a damaged database. */
 const openMs = 300
 const untriedDriver = "the container engine has not tried skepd's network driver yet"
 /** Limits how long `stop` and `leave` wait for a start that is still running. */
@@ -103,7 +103,7 @@ export class Agent {
   #facts: NodeFacts = { description: {} }
   /** The data path's most recent description of itself. */
   #networkFacts: DataPathDescription | undefined
-  /** The last result of `Executor.dataPathProblem`. */
+  /** Why the engine cannot use skepd's network driver, if it cannot: the last result of `Executor.dataPathProblem`. */
   #driverProblem: string | undefined = untriedDriver
   readonly #descriptions = new SerialQueue()
   #starting: Promise<void> | undefined
@@ -234,7 +234,8 @@ export class Agent {
     if (this.#isAbandoned) return
     const db = await openStorage()
     if (network && this.#driverProblem === untriedDriver && (await db.loadTables())?.nodes.has(nodeId)) {
-      // The driver worked before the restart. Reporting a problem now would cut off the running containers.
+      // Assumes that the network driver still works, as it did before the restart. Reporting a problem now would cut
+      // the running containers off from the network.
       this.#driverProblem = undefined
       this.#facts = { ...this.#facts, dataPath: boundedDescription(network.description) }
     }
@@ -334,7 +335,7 @@ export class Agent {
     return this.#facts.dataPath
   }
 
-  /** Handles the leader's calls about cluster volumes. They arrive through a session, so the worker has started. */
+  /** Handlers for the leader's CSI volume calls. These arrive through a session, so the worker has started by then. */
   get csiHandlers(): readonly Handler[] {
     return this.#csi.handlers(async (volumeId, signal) => this.#parts?.worker.requireUnused(volumeId, signal))
   }
@@ -429,7 +430,10 @@ export class Agent {
     return { description, dataPath: boundedDescription(dataPath) }
   }
 
-  /** Runs beside the description, so that a slow plugin delays neither the agent's start nor other changes. */
+  /**
+   * Looks for CSI plugins. It runs separately from describing the node, so that a slow plugin delays neither the
+   * agent's start nor other description updates.
+   */
   async #findPlugins(): Promise<void> {
     if (await this.#csi.refresh()) this.redescribe()
   }

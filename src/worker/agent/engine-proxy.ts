@@ -44,7 +44,7 @@ export class EngineProxy {
   /**
    * @param taskOf returns the ID of the local task that owns the container with this full ID.
    * @param examine handles `GET /skep/v1/doctor`.
-   * @param calls handles the calls that are not about volumes.
+   * @param calls handlers for the managers' other calls, except those about volumes.
    */
   constructor(
     env: Env,

@@ -185,7 +185,10 @@ class TaskLogReader {
   }
 }
 
-/** Returns a function that adds the source to each message. Sources are reused, because each enlarges a frame. */
+/**
+ * Returns a function that labels each message with its source (node, service, task and stream). It reuses source
+ * objects, because a frame encodes each distinct object once.
+ */
 function sourceLabeler({ nodeId, serviceId, taskId }: TaskLocation): (message: LogMessage) => TaskLogMessage {
   const sources: Partial<Record<LogMessage['stream'], LogSource>> = {}
   return ({ stream, attrs, timestampNs, data }) => {

@@ -9,7 +9,7 @@ import {
 
 export type ReadLog = Controller['logs']
 
-/** A reader that reconnects has rarely missed more messages than this. */
+/** Size of the log tail that is searched first when a reader resumes. A reader has rarely missed more messages. */
 const nearMessages = 10_000
 /** A request for more messages than this reads the whole log. */
 const maxTail = 100_000_000
@@ -33,7 +33,10 @@ export async function findTail(
     let firstNs: bigint | undefined
     /** The earliest timestamp for which the engine returned all messages. */
     let markNs: bigint | undefined
-    /** Message counts (all, and those in the requested streams): before `markNs`, in total, and within the tail. */
+    /**
+     * Message counts, for all streams (`count`) and for the requested ones (`selected`). `before` covers the messages
+     * before `markNs`, and `seen` covers all that were read.
+     */
     const before = { count: 0, selected: 0 }
     const seen = { count: 0, selected: 0 }
     const last = new Uint8Array(tail)

@@ -26,7 +26,7 @@ export const simulatedNetwork: NetworkConsumer = {
   setTables: () => Promise.resolve(),
 }
 
-/** After a write, the next one waits this many times the write's duration, so that many changes need few writes. */
+/** After saving the tables, pause for this multiple of the time that it took, so that frequent changes are batched. */
 const restPerWrite = 10
 /** How long a start waits for fresh tables before it applies the stored ones. Covers an election and a new session. */
 const awaitManagersMs = 5000
@@ -140,7 +140,10 @@ export class NetworkTablesKeeper {
     this.#isApplying = false
   }
 
-  /** Waits before a retry. New tables end the wait, because they may work and other nodes are waiting for them. */
+  /**
+   * Waits before retrying a failed apply. New tables end the wait, because they may succeed and other nodes wait for
+   * them.
+   */
   async #pause(delayMs: number): Promise<void> {
     const pause = new AbortController()
     this.#retryNow = () => pause.abort()
@@ -149,7 +152,10 @@ export class NetworkTablesKeeper {
     )
   }
 
-  /** Starts writing the tables at once, because the host may crash and then restart with no manager available. */
+  /**
+   * Saves the tables until the disk is up to date. The first write is not delayed, because the host may crash and then
+   * restart with no manager available.
+   */
   async #saveAll(): Promise<void> {
     const { signal } = this.#closing
     while (this.#saved !== this.#tables && !signal.aborted) {

@@ -8,8 +8,8 @@ const maxReportBytes = 512 * 1024
 /** A transient status is reported only after this delay. Most tasks are RUNNING by then, which saves a write. */
 const transientMs = 500
 /**
- * Maximum number of unacknowledged reports. A partial report also waits for the previous acknowledgement, unless a task
- * has ended: the managers must learn of that at once to stop a failing update.
+ * Maximum number of unacknowledged reports. A report that is not full waits until all earlier ones are acknowledged,
+ * unless a task has ended: the managers must learn of that at once to stop a failing update.
  */
 const maxReportsInFlight = 4
 

@@ -53,9 +53,11 @@ interface Live {
   /** The node description that was sent in the `hello` message. */
   readonly greeting: NodeFacts
   isOpen: boolean
-  /** The leader's ID for this session. It changes when a relaying manager switches to another leader. */
+  /**
+   * The ID that the leader gave this session. It changes when the manager that relays the session finds a new leader.
+   */
   sessionId: string
-  /** Position of the last assignment set received. Undefined while waiting for a complete set. */
+  /** The `resultsIn` of the last assignment message, to detect gaps. Undefined while waiting for a complete set. */
   position: number | undefined
   cancelTimer: () => void
   /** Closes the session from the agent's side. */

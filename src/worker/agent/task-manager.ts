@@ -159,7 +159,7 @@ export class TaskManager {
   }
 
   async #once(): Promise<void> {
-    // Reuses the controller until it is aborted, because creating one costs more than many steps do.
+    // Reuses the `AbortController` until it is aborted, because creating one costs more than many of the steps do.
     if (this.#abort.signal.aborted) this.#abort = new AbortController()
     this.#step = this.#nextStep()
     if (this.#isUpdated) {
@@ -217,7 +217,7 @@ export class TaskManager {
     await this.#reach(step)
   }
 
-  /** Records the new state. Avoids a promise while there is no container, which is true for most steps of a new task. */
+  /** Records the task's new state. Before STARTING it does so synchronously, which saves a promise for most steps. */
   #reach({ state, message }: Pick<Act, 'state' | 'message'>): Promise<void> | undefined {
     if (state >= TaskState.Starting) return this.#enter(state, message)
     this.#record({ state, message })
@@ -239,7 +239,7 @@ export class TaskManager {
     })
   }
 
-  /** Whether the status still needs `localMounts`. A running task lacks them if an earlier build started it. */
+  /** Whether `localMounts` must still be reported. A running task lacks them if an older skepd started it. */
   #lacksLocalMounts({ action }: Act): boolean {
     const mayWrite = action === 'start' || action === 'wait'
     return mayWrite && this.#status.localMounts === undefined && hasDataMounts(this.#task)

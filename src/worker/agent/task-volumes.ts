@@ -13,8 +13,8 @@ export function attachedVolumesOf({ clusterVolumes }: AssignedTask): readonly At
 }
 
 /**
- * Mounts a task's cluster volumes. If they are not attached yet, it waits until `signal` aborts: the task's manager
- * starts the step again when they change.
+ * Mounts a task's cluster volumes. If they are not attached to the node yet, it waits until `signal` aborts. The
+ * `TaskManager` aborts and retries this step when the volumes change.
  * @throws {TaskError} a temporary one, with the plugin's error.
  */
 export async function mountVolumes(csi: NodeCsi, task: AssignedTask, signal: AbortSignal): Promise<void> {

@@ -146,8 +146,8 @@ export class Worker implements TaskManagerHost {
   }
 
   /**
-   * Makes sure that no container of this node uses a cluster volume. The managers cannot know that, because they also
-   * end tasks without the node, for example after a long partition.
+   * Ensures that no container on this node uses the cluster volume. The managers cannot tell, because they may mark a
+   * task as ended without hearing from its node, for example after a long partition.
    * @throws {SwarmError} Unavailable while a task may still use the volume.
    */
   async requireUnused(volumeId: string, signal: AbortSignal): Promise<void> {
@@ -158,7 +158,7 @@ export class Worker implements TaskManagerHost {
       [...this.#removals.values()].find(({ task }) => usesVolume(task, volumeId))
     if (active !== undefined)
       throw new SwarmError('Unavailable', `task ${active.task.id} has not stopped yet`)
-    // A task can fail while its container runs.
+    // Stops the containers of ended tasks too, because a task can be marked as failed while its container still runs.
     for (const user of users) await user.resolve()?.shutdown(signal)
   }
 

@@ -11,7 +11,7 @@ import { csiCalls } from '../../wire/transfer/csi-calls.js'
 import type { CsiPlugin, ListCsiPlugins } from './plugin.js'
 import { VolumeCalls } from './volume-calls.js'
 
-/** A first mount may format a large disk. */
+/** Timeout for a mount or unmount. It is long, because the first mount may have to format a large disk. */
 const mountTimeoutMs = 120_000
 const infoTimeoutMs = 10_000
 
@@ -50,7 +50,7 @@ export class NodeCsi {
       this.#infos = infos.toSorted((a, b) => (a.PluginName ?? '').localeCompare(b.PluginName ?? ''))
       return !isDeepStrictEqual(before, this.#infos)
     } catch (error) {
-      // The agent reports an engine that is down.
+      // Logs only at debug level, because the agent already reports an engine that is down.
       this.#env.log.debug({ err: errorText(error) }, 'cannot list the CSI plugins')
       return false
     }
@@ -122,8 +122,8 @@ export class NodeCsi {
   }
 
   /**
-   * Runs `work` after the volume's earlier work. Once it has begun, `signal` only ends the wait: a plugin may finish a
-   * cancelled mount after the unmount that follows it.
+   * Runs `work` after all earlier operations on the volume. Once it has started, `signal` stops only the caller's wait
+   * and not the work, because a plugin might finish a cancelled mount after the unmount that follows it.
    */
   #inTurn(
     volume: CsiVolume,

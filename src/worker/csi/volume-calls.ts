@@ -33,7 +33,7 @@ export class VolumeCalls {
 
   async create(): Promise<VolumeInfo> {
     const { spec, secrets } = this.#volume
-    // Such a plugin only mounts storage that exists, and finds it by the volume's name.
+    // A plugin that cannot create volumes only mounts existing storage, which it finds by the volume's name.
     if (!(await this.#controllerCan('createDelete')))
       return { volumeId: spec.Name, capacityBytes: 0, volumeContext: {}, accessibleTopology: [] }
     const { CapacityRange: range, AccessibilityRequirements: topology } = spec
@@ -42,7 +42,7 @@ export class VolumeCalls {
       parameters: spec.Driver.Options,
       volumeCapabilities: [capabilityOf(this.#volume)],
       secrets,
-      // The CLI always sends these two objects, but CSI forbids empty ones.
+      // Omits an empty capacity range or topology. Docker's CLI always sends both, but CSI forbids empty ones.
       ...((range?.RequiredBytes || range?.LimitBytes) && { capacityRange: range }),
       ...((topology?.Requisite?.length || topology?.Preferred?.length) && {
         accessibilityRequirements: topology,
@@ -56,7 +56,7 @@ export class VolumeCalls {
     if (await this.#controllerCan('createDelete')) await this.#call('Controller/DeleteVolume', this.#use)
   }
 
-  /** @returns the publish context. */
+  /** Attaches the volume to a node, and returns CSI's publish context, which the node needs to mount it. */
   async attach(nodeId: string): Promise<Readonly<Record<string, string>>> {
     if (!(await this.#controllerCan('publishUnpublish'))) return {}
     return (await this.#call('Controller/ControllerPublishVolume', { ...this.#use, nodeId })).publishContext
@@ -83,19 +83,22 @@ export class VolumeCalls {
       await this.#call('Node/NodeUnpublishVolume', request)
       if (request.stagingTargetPath !== '') await this.#call('Node/NodeUnstageVolume', request)
     } catch (error) {
-      // A node whose plugin cannot find the volume would otherwise keep it forever.
+      // Treats NotFound as success. Otherwise, a node whose plugin cannot find the volume would never release it.
       if (!hasCode(error, 'NotFound')) throw error
     }
   }
 
-  /** The fields that most requests share. A request leaves out those that its message lacks. */
+  /** The fields that most CSI requests share. The encoder drops any that a particular request type lacks. */
   get #use() {
     const { info, secrets } = this.#volume
     const { volumeId = '', volumeContext = {} } = info ?? {}
     return { volumeId, volumeContext, secrets, volumeCapability: capabilityOf(this.#volume) }
   }
 
-  /** Returns Docker's paths, which plugins for Swarm expect. The staging path is empty if the plugin does not stage. */
+  /**
+   * Returns the same staging and target paths as Docker, because plugins written for Swarm expect them. The staging
+   * path is empty if the plugin does not support staging.
+   */
   async #paths() {
     const { id } = this.#volume
     const stages = await this.#has('Node/NodeGetCapabilities', stageUnstage)

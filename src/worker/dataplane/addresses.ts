@@ -6,7 +6,7 @@ import { reservedPrefix6 as prefix6 } from '../../model/reserved-ranges.js'
  * routes normally but no user network can use. The IPv6 ranges are in one unique local prefix.
  */
 
-/** The subnet of the containers' gateway endpoints. Every node uses the same range. */
+/** The subnet of the gateway endpoints, the interfaces that link containers to their host. Same on every node. */
 export const gatewaySubnet = '242.0.0.0/16'
 export const gatewayAddress = '242.0.0.1'
 export const gatewaySubnet6 = `${prefix6}:2::/64`

@@ -35,7 +35,7 @@ export interface KernelDataPathOptions {
   readonly stateDir: string
   /** The address to which other nodes send VXLAN packets. Empty means the address that the managers see. */
   readonly addr: string
-  /** Runs the containers' DNS server. If absent, they get none. */
+  /** Runs the DNS server for containers. If absent, Skep provides no DNS. */
   readonly dns?: DnsSupervisor
 }
 
@@ -51,7 +51,7 @@ interface LocalState {
   readonly endpoints: readonly LocalEndpoint[]
 }
 
-/** How long the failure to open a network is reported. The next task usually retries sooner. */
+/** How long a failure to open a network stays in `failures`. A new task usually retries the network before then. */
 const failedOpenMs = 60_000
 
 const partOf = ({ networkId }: LocalEndpoint) => (networkId === gatewayNetworkId ? hostPart : networkId)
@@ -68,7 +68,7 @@ export class KernelDataPath implements DataPath {
   readonly #release: () => Promise<void>
   readonly #hostReads = new SerialQueue()
   #addresses: HostAddresses
-  /** The query that produced `#addresses`. */
+  /** The arguments of the `findHostAddresses` call that produced `#addresses`. */
   #lastQuery: HostQuery | undefined
   #warnings: readonly string[] = []
   #tables: NetworkTables | undefined
@@ -78,7 +78,7 @@ export class KernelDataPath implements DataPath {
   /** The networks that exist on the engine, by ID. */
   readonly #networks = new Map<string, DataPathNetwork>()
   readonly #endpoints = new Map<string, LocalEndpoint>()
-  /** Recent failures to open a network, by network ID. The networks themselves were closed again. */
+  /** Recent failures to open a network, by network ID. Kept here because the failed networks are closed again. */
   readonly #failedOpens = new Map<string, { readonly what: string; readonly untilMs: number }>()
   readonly #parts: Parts
   readonly #ports: PortHolder
@@ -147,7 +147,10 @@ export class KernelDataPath implements DataPath {
     return mtuOf(network, this.#addresses.underlay)
   }
 
-  /** Returns the nodes that can be peers. The map is cached, because a new one would replan every network. */
+  /**
+   * Returns the nodes that can be peers. The result is cached, because a new Map object would invalidate every
+   * network's cached plan.
+   */
   #usableNodes(sent: NetworkTables): NetworkTables['nodes'] {
     if (this.#usable?.of === sent.nodes) return this.#usable.nodes
     const known = this.#usable?.faults ?? []
@@ -266,7 +269,8 @@ export class KernelDataPath implements DataPath {
       await deleteDevice()
       this.#endpoints.delete(endpointId)
     })
-    // Not awaited: a namespace's changes run in order, so a container that reuses the addresses waits for this.
+    // Updates rules and DNS in the background. This is safe because a namespace's changes run in order, so a new
+    // container that reuses the addresses is set up afterwards.
     update().catch((error: unknown) => this.#logRetry(error))
     await this.#save()
   }
@@ -280,14 +284,17 @@ export class KernelDataPath implements DataPath {
     return [...(this.#networks.has(networkId) ? [networkId] : []), ...this.#hostIf(hasGatewayEndpoint)]
   }
 
-  /** Returns the host part if it has changed or failed, because no container may start without the host's rules. */
+  /**
+   * Returns `[hostPart]` if the host's namespace must be updated: its plan has changed, or its last update failed. No
+   * container may start without the host's firewall rules.
+   */
   #hostIf(isChanged: boolean): readonly string[] {
     return isChanged || this.#parts.failures.has(hostPart) ? [hostPart] : []
   }
 
   async announce(taskId: string): Promise<void> {
     this.#announced.add(taskId)
-    // With Podman, the task's endpoints are already attached at this point.
+    // Waits for the DNS data of endpoints that are already attached, which is the case with Podman.
     for (const endpoint of this.endpoints()) if (endpoint.taskId === taskId) await this.#awaitTable(endpoint)
     await this.#updateDns()
   }
@@ -350,7 +357,8 @@ export class KernelDataPath implements DataPath {
 
   async diff(networkId?: string): Promise<readonly Drift[]> {
     const ids = networkId === undefined ? [...this.#networks.keys(), hostPart] : [networkId]
-    // Reports a failed part's error instead of its differences. Failures of the host part affect every network.
+    // For a namespace whose last update failed, reports the error instead of its differences. A failure in the host's
+    // namespace is reported for every network.
     const differences = await this.#parts.differences(ids.filter((id) => !this.#parts.failures.has(id)))
     const failures = this.failures.filter(
       (one) => networkId === undefined || [networkId, hostPart].includes(one.networkId),
@@ -390,9 +398,9 @@ export class KernelDataPath implements DataPath {
   }
 
   /**
-   * Reads the host's addresses and firewalls again.
-   * @param next new tables, which take effect together with the result: a plan from new tables and an old address would
-   * delete the VXLAN devices.
+   * Rereads the host's addresses and firewalls.
+   * @param next new network tables, which take effect together with the new addresses. Planning with new tables and a
+   * stale address would delete the VXLAN devices.
    */
   #readHost(next?: NetworkTables): Promise<void> {
     return this.#hostReads.run(async () => {
@@ -450,7 +458,7 @@ export class KernelDataPath implements DataPath {
   }
 
   async #updateProxy(input: MeshInput): Promise<readonly ProxiedPort[]> {
-    // Until tables arrive, the proxy keeps the ports that an earlier skepd gave it.
+    // Until the managers send network tables, leaves the IPv6 proxy as the previous skepd process configured it.
     if (input.tables === undefined && !this.#isUnused) return []
     return this.#proxy.update(await this.#listeners.ipv4Only(proxyCandidates(input)))
   }
@@ -459,7 +467,7 @@ export class KernelDataPath implements DataPath {
     return this.#file.write({ networks: [...this.#networks.values()], endpoints: this.endpoints() })
   }
 
-  /** Returns the desired state of a part, or undefined if the part should not exist. */
+  /** Returns the desired state of a part (a network namespace), or undefined if it should not exist. */
   async #plan(part: string): Promise<DesiredNamespace | undefined> {
     const { ipv6, hostIpv6, idleTimeouts } = this.#facts
     const { underlay } = this.#addresses

@@ -47,7 +47,7 @@ export interface DataPath {
   detach(endpointId: string, deleteDevice?: () => Promise<void>): Promise<void>
   /** Lists a task under `tasks.NAME` on this node as soon as it is attached, before the managers know that it runs. */
   announce(taskId: string): Promise<void>
-  /** Forgets an announced task, which has ended. */
+  /** Undoes `announce` after the task has ended. */
   withdraw(taskId: string): void
   endpoints(): readonly LocalEndpoint[]
   /** Returns the networks that have containers on this node. */
@@ -61,7 +61,7 @@ export interface DataPath {
 
   /** Number of differences that were repaired since skepd started. */
   readonly repaired: number
-  /** One entry for each plan that could not be applied on this host. `diff` includes them too. */
+  /** Everything that could not be set up on this host, such as a network or a peer. `diff` includes these too. */
   readonly failures: readonly Drift[]
   /**
    * Compares all desired state with the kernel and repairs it.

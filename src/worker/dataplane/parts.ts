@@ -37,11 +37,13 @@ export class Parts {
   readonly #plan: PartPlan
   readonly #observer: PartObserver
   readonly #parts = new Map<string, Part>()
-  /** IDs of the parts whose next change must read the kernel's state first. */
+  /**
+   * IDs of the namespaces that may have drifted. Their next update rereads the kernel instead of trusting the cache.
+   */
   readonly #doubted = new Set<string>()
-  /** Parts whose namespace was removed. */
+  /** IDs of the parts (network namespaces) that have been removed. */
   readonly #removed = new Set<string>()
-  /** The error of each part whose last change failed, by part ID. */
+  /** The error of each network namespace whose last update failed, by part ID. */
   readonly #failures = new Map<string, string>()
   #repaired = 0
   #isClosed = false
@@ -58,19 +60,19 @@ export class Parts {
     return this.#repaired
   }
 
-  /** A one-line error for each part whose last change failed, by part ID. */
+  /** A one-line error for each network namespace whose last update failed, by part ID. */
   get failures(): ReadonlyMap<string, string> {
     return this.#failures
   }
 
-  /** The peers' forwarding entries that the kernel refused. The rest of each part still works. */
+  /** The VXLAN forwarding entries that the kernel rejected. Only traffic to those peers is affected. */
   get refused(): readonly Drift[] {
     return [...this.#parts].flatMap(([networkId, { namespace }]) =>
       namespace.refused.map((what) => ({ networkId, what })),
     )
   }
 
-  /** Makes the given parts match their plans. Tries all of them, then throws the first error. */
+  /** Applies the desired state of the given network namespaces. Tries all of them, then throws the first error. */
   async apply(ids: readonly string[]): Promise<readonly Drift[]> {
     const done = await Promise.allSettled([...new Set(ids)].map((id) => this.#part(id).work.run()))
     for (const id of this.#removed) {
@@ -85,7 +87,7 @@ export class Parts {
   }
 
   /**
-   * Applies the plans of the given parts after reading the kernel's state.
+   * Rereads the given network namespaces from the kernel, and restores their desired state.
    * @returns the changes that other programs had made.
    */
   repair(ids: readonly string[]): Promise<readonly Drift[]> {
@@ -109,7 +111,7 @@ export class Parts {
     return found.flat()
   }
 
-  /** Runs `work` while no change to the part is in progress. Resolves to undefined if the part does not exist. */
+  /** Runs `work` between updates of a network namespace. Resolves to undefined if the namespace does not exist. */
   async between<T>(id: string, work: (namespace: Namespace) => T | Promise<T>): Promise<T | undefined> {
     const part = this.#parts.get(id)
     return part?.work.alone(async () => work(part.namespace))
@@ -123,7 +125,7 @@ export class Parts {
     return drifts
   }
 
-  /** Deletes a container's interface while no change to the part is in progress. Later plans must not include it. */
+  /** Deletes a container's interface between updates of its namespace. Later plans must not include the interface. */
   deleteDevice(id: string, { device, addresses }: LocalEndpoint, remove: () => Promise<void>): Promise<void> {
     const part = this.#parts.get(id)
     if (part === undefined) return remove()
@@ -138,7 +140,7 @@ export class Parts {
     this.#part(id).namespace.expect(device)
   }
 
-  /** Whether a device in the part's plan is missing from the kernel. */
+  /** Whether a device in the namespace's desired state is missing from the kernel. */
   lacks(id: string, device: string): boolean {
     return this.#part(id).namespace.lacks(device)
   }
@@ -151,7 +153,7 @@ export class Parts {
     )
   }
 
-  /** Removes the namespaces that an earlier skepd left behind and that belong to no current part. */
+  /** Removes the network namespaces that a previous skepd process left behind and that are no longer in use. */
   async removeOthers(): Promise<void> {
     const known = this.#names()
     for (const name of await ourNamespaces()) {

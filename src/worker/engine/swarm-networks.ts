@@ -1,3 +1,6 @@
-/** Labels that link an engine network to its swarm network. The names differ if the name was already taken. */
+/**
+ * Labels that link an engine network to its swarm network. The two have different names if the engine already had a
+ * network with the swarm network's name.
+ */
 export const swarmNetworkIdLabel = 'skep.network.id'
 export const swarmNetworkNameLabel = 'skep.network.name'

@@ -92,7 +92,10 @@ function withClusterVolumes(
   return { ...spec, Mounts }
 }
 
-/** `['']` clears the entrypoint, but also the image's command. `[]` clears only the entrypoint. */
+/**
+ * Returns the entrypoint. Turns `['']` into `[]` if there are no arguments, because `['']` would make the engine drop
+ * the image's command as well as its entrypoint.
+ */
 function entrypoint({ Command = [], Args = [] }: ContainerSpec): readonly string[] {
   return Command.length === 1 && Command[0] === '' && Args.length === 0 ? [] : Command
 }

@@ -84,7 +84,7 @@ export interface Dependencies {
 export interface Controller {
   /** Accepts a newer version of the task (desired state, labels). It never changes the container's configuration. */
   update(task: AssignedTask): Promise<void>
-  /** Pulls the image, and creates the networks, volumes and container. After this, only the process can fail `start`. */
+  /** Pulls the image, and creates the networks, volumes and container, so that `start` only has to run the process. */
   prepare(signal: AbortSignal): Promise<void>
   /** Starts the container. Resolves when it is running and, if it has a health check, healthy. */
   start(signal: AbortSignal): Promise<void>
@@ -106,7 +106,10 @@ export interface Controller {
   remove(signal: AbortSignal): Promise<void>
   /** Returns the container's ID, pid and exit code. The values may date from the end of the last step. */
   containerStatus(): Promise<ContainerStatus | undefined>
-  /** Returns `TaskStatus.localMounts`; call it after `prepare`. Without this method, the spec alone decides. */
+  /**
+   * Returns the indexes of the mounts that store data on this node (`TaskStatus.localMounts`). Call it after `prepare`.
+   * Without this method, they are derived from the spec.
+   */
   localMounts?(signal: AbortSignal): Promise<readonly number[]>
   /** Returns the host-mode ports, with the port numbers that were actually assigned. */
   portStatus(): Promise<readonly PortConfig[]>

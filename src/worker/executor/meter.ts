@@ -20,7 +20,7 @@ export interface MeasuredTask {
 }
 
 export interface Reading {
-  /** The time on `Env.monotonicMs`. */
+  /** The time of the reading, from `Env.monotonicMs`. */
   readonly atMs: number
   /** The whole host, including the processes that belong to no task. */
   readonly node: Counters

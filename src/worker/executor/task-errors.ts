@@ -10,7 +10,7 @@ export const unhealthyText = 'dockerexec: unhealthy container'
 export const destroyedText = 'dockerexec: container destroyed'
 export const imageRequiredText = 'dockerexec: image required'
 
-/** Docker reports only the exit code. @param limitBytes 0 means no limit. */
+/** Describes an OOM kill, for which Docker reports only the exit code. @param limitBytes 0 means no limit. */
 export function outOfMemoryText(limitBytes = 0): string {
   return `out of memory (${limitBytes > 0 ? `limit ${byteText(limitBytes)}` : 'no limit: the node ran out'})`
 }

@@ -62,8 +62,8 @@ export function isPublished({ networks }: Pick<AssignedTask, 'networks'>): boole
 }
 
 /**
- * Builds the request that creates the engine network for a swarm network. The IP range leaves the engine no addresses
- * to assign, because the managers assign them all.
+ * Builds the request that creates the engine network for a swarm network. `IPRange` covers only the gateway, so that
+ * the engine assigns no addresses itself. The managers assign them all.
  */
 export function engineNetwork(
   network: AssignedNetwork['network'],

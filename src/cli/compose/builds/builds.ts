@@ -91,7 +91,7 @@ function inBuildOrder({ services }: ComposeModel, failIn: (key: string) => Fail)
   const cycle = findCycle(Object.keys(services), bases)
   if (cycle !== undefined)
     failIn(cycle[0] ?? '')(`builds use each other: ${cycle.join(' -> ')}`, 'build', 'additional_contexts')
-  // A Dockerfile may also start FROM the image of a service in `depends_on`.
+  // Also builds in `depends_on` order, because a Dockerfile may start FROM the image of a service that it depends on.
   const started = postOrder(Object.keys(services), (key) => Object.keys(services[key]?.depends_on ?? {}))
   return postOrder(started, bases)
 }

@@ -11,8 +11,8 @@ export const archiveLimits = { one: 500_000, all: 750_000 } as const
 const longestName = 55
 
 /**
- * Packs the files of a bind mount into a secret. Mounts of the same source share a secret name, unless they need other
- * mount points.
+ * Packs the files of a bind mount into a secret. Mounts of the same source share a secret name, unless they have
+ * different mounts nested inside them, whose mount points must be in the archive.
  * @param others all of the project's bind mounts.
  */
 export function toArchive(stack: string, bind: ProjectBind, others: readonly ProjectBind[]): SecretSpec {

@@ -10,7 +10,7 @@ import type { Project } from '../project.js'
 export type PathContent =
   | { readonly kind: 'missing' }
   | { readonly kind: 'entries'; readonly entries: readonly ShippedEntry[] }
-  /** `reason` is the end of a sentence that starts with the path, such as "./data …". */
+  /** The files cannot be shipped in a secret. `reason` explains why, and follows the path in messages. */
   | { readonly kind: 'unshippable'; readonly reason: string }
 
 export interface Bind {

@@ -36,7 +36,7 @@ export function keepsVolumes({ Labels }: ServiceSpec): boolean {
   return Labels?.['skep.sticky'] !== 'off'
 }
 
-/** The targets of the volumes that `withKeptVolumes` has named. */
+/** Returns the container paths of the anonymous volumes that `withKeptVolumes` has turned into named ones. */
 export function keptTargets(spec: ServiceSpec): readonly string[] {
   return mountsOf(spec).flatMap(({ Source, Target = '' }) =>
     Source === sourceOf(spec.Name ?? '', Target) ? Target : [],

@@ -16,7 +16,7 @@ export type ComparePath = (
 
 /** A project bind mount whose files cannot be shipped in a secret, and so must exist on a node. */
 export interface NodeBind extends ProjectBind {
-  /** Why the files cannot be shipped. It ends a sentence that starts with the path, such as "./data …". */
+  /** Why the files cannot be shipped in a secret. Messages show this text after the path. */
   readonly reason: string
   /** The mount's source path on the node. */
   readonly nodePath: string
@@ -26,7 +26,7 @@ export interface NodeBind extends ProjectBind {
 export interface BindLocation {
   /** The node to constrain the services to. Undefined if the scheduler already keeps tasks with the data. */
   readonly nodeId: string | undefined
-  /** Describes the location to the user. It ends a sentence that starts with the path, such as "./data …". */
+  /** Describes the location to the user. Messages show this text after the path: "./data stays on the node …". */
   readonly text: string
 }
 
@@ -69,7 +69,8 @@ export async function locate(
 
   const [user] = users
   if (user !== undefined) {
-    // Reuse a node constraint only if all services have it, because one may be constrained for an unrelated reason.
+    // Reuses a deployed node constraint only if all services that mount these files have the same one. A single service
+    // may be constrained for an unrelated reason.
     const [common, ...different] = new Set(users.map(({ spec }) => constrainedNode(spec)))
     const nodeId =
       (different.length === 0 ? common : undefined) ?? (needsConstraint(group) ? user.nodeId : undefined)
@@ -87,7 +88,10 @@ export async function locate(
   return { nodeId, text: `is created on ${hostname}, where all services that share it run` }
 }
 
-/** Services that share files need a node constraint, unless all write to one path or already name a node. */
+/**
+ * Whether services that share files must be constrained to one node. That is unnecessary if they all mount the same
+ * path writable, or if each is already pinned to a node.
+ */
 function needsConstraint(group: readonly NodeBind[]): boolean {
   const services = [...new Set(group.map(({ service }) => service))]
   const hasOnePath = group.every(
@@ -112,7 +116,7 @@ export function keepsData({ mount }: Bind): boolean {
 }
 
 /**
- * Returns the bind mount of a path on the node.
+ * Builds a bind mount of `source`, a path on the node.
  * @param mayCreate whether `create_host_path` applies. An already deployed mount keeps its setting, so that no task
  * restarts.
  */

@@ -18,7 +18,7 @@ import {
 } from './on-node.js'
 import { isWritten } from './writes.js'
 
-/** Compose's label. On a service with mounts of the project, it names the project's folder on the node. */
+/** A Compose label. Skep sets it on services that mount project files, to record the project's folder on the node. */
 export const directoryLabel = 'com.docker.compose.project.working_dir'
 
 /** Access to the files of the machine that runs `skep deploy`, and to the state of the swarm. */
@@ -26,7 +26,7 @@ export interface BindFacts {
   readonly read: (path: string) => PathContent
   readonly exists: (path: string) => boolean
   readonly compare: ComparePath
-  /** The stack's deployed services whose mounts have been in use. */
+  /** The stack's deployed services, except those that never started and that Skep did not deploy. */
   readonly deployed: readonly DeployedService[]
 }
 
@@ -41,7 +41,7 @@ export interface PlacedBinds {
 /** The decision for one bind mount: ship its files as an archive, or mount a path on the node. */
 interface Decision {
   readonly bind: Bind
-  /** Explains the decision to the user. It ends a sentence that starts with the path, such as "./data …". */
+  /** Explains the decision to the user. Messages show this text after the mount's path. */
   readonly text: string
   readonly archive?: SecretSpec
   readonly mount?: Mount
@@ -97,7 +97,8 @@ export async function placeBinds(
     }
   }
   for (const bind of binds.filter(({ written }) => written['x-origin'] === undefined)) {
-    // Create the path only if this machine lacks it too. Otherwise, it may be a file, not a folder.
+    // The node may create a missing path only if it is missing here too. A path that exists here could be a file, and
+    // the node would create a folder.
     const mount = nodeMount(bind, bind.source, keepsData(bind) && !facts.exists(bind.source), facts.deployed)
     const created = mount.BindOptions?.CreateMountpoint === true ? ', and is created if it is missing' : ''
     decisions.push({ bind, text: `is a path of the node that runs the task${created}`, mount })
@@ -137,7 +138,10 @@ function temporaryFolderNotes(decisions: readonly Decision[]): readonly string[]
   )
 }
 
-/** Returns the project's folder on the node. Reuses the deployed one, so other checkouts find the same data. */
+/**
+ * Returns the project's folder on the node. Keeps the folder of the previous deployment, so that deploying from another
+ * checkout uses the same data.
+ */
 async function directoryOnNode({ directory }: Project, { deployed, compare }: BindFacts): Promise<string> {
   const [before = directory] = deployed.flatMap(({ spec }) => spec.Labels?.[directoryLabel] ?? [])
   return before === directory || (await compare(directory)).same ? directory : before

@@ -47,7 +47,7 @@ const dataFile = /(^|\/)(acme[^/]*|db|data|database)\.json$|(^|\/)sentinel[^/]*\
 
 /**
  * Guesses whether the container writes to the mount, because many Compose files omit `:ro` on configuration files. A
- * wrong "no" is visible: the plan shows the mount as read-only, and writes fail.
+ * false negative is easy to notice: the plan shows the mount as read-only, and writes fail.
  */
 export function isWritten({ service, mount, content, source, target }: ProjectBind): boolean {
   if (mount.ReadOnly !== undefined) return !mount.ReadOnly

@@ -1,7 +1,7 @@
 import type { Environment } from '../env-file.js'
 import type { ComposeDeviceRequest, ServiceModel } from '../model.js'
 
-/** Skep's labels for keys that Docker's service spec has no field for. */
+/** Converts Compose keys that have no field in Docker's service spec to Skep's own labels. */
 export function containerOptionLabels(service: ServiceModel): Environment {
   const { devices = [], security_opt: securityOptions = [], deploy } = service
   const requests = [...(service.gpus ?? []), ...(deploy?.resources?.reservations?.devices ?? [])]

@@ -11,7 +11,7 @@ import { unknownFormat, unseal } from './records.js'
 
 export interface DockerKeys {
   readonly credentials: NodeCredentials
-  /** The keys of the Raft data: one, two during a rotation, or none on a worker. */
+  /** The keys that encrypt the Raft data. A manager has one, or two during a key rotation. A worker has none. */
   readonly dataKeys: readonly Uint8Array[]
   /** Set if the key file is encrypted. */
   readonly unlockKey: Buffer | undefined

@@ -15,7 +15,7 @@ export interface HiddenData {
   readonly secrets: ReadonlyMap<string, string>
   /** The `X-Registry-Auth` of each service's current and previous spec, by ID. Empty without a login. */
   readonly logins: ReadonlyMap<string, { readonly current: string; readonly previous: string }>
-  /** Empty if an external CA has the key. */
+  /** The root CA's private key. Empty if the swarm uses an external CA that holds the key. */
   readonly rootKeyPem: string
   /** When the certificate of each removed node expires (Unix ms), by node ID. Undefined if Docker did not know. */
   readonly removedNodes: ReadonlyMap<string, number | undefined>
@@ -49,7 +49,7 @@ export async function readHiddenData(
     for (const entry of entriesIn(await buffer(files.stream(path)))) {
       const at = (entry.index ?? 0) - index - 1
       if (at > requests.length) throw unknownFormat(`the Raft log has a gap before entry ${entry.index}`)
-      // An entry with a known index replaces that entry and all later ones.
+      // As in Raft, an entry whose index was already read overwrites the old entry and discards all later ones.
       requests.length = Math.max(0, at)
       if (at >= 0) requests.push((entry.type ?? normalEntry) === normalEntry ? entry.data : undefined)
     }
@@ -69,7 +69,10 @@ function readSnapshot(file: Buffer, keys: readonly Uint8Array[]) {
   return { index: metadata?.index ?? 0, objects }
 }
 
-/** A frame begins with 8 bytes, little-endian: the length, and in the last byte the padding. Zeros follow the last one. */
+/**
+ * Yields the Raft entries in a WAL file. Each record has an 8-byte little-endian header with its length, and its
+ * padding size in the last byte. The file is zero-filled after the last record.
+ */
 function* entriesIn(file: Buffer) {
   for (let at = 0; at + 8 <= file.length;) {
     const [start, length, padding] = [at + 8, file.readUInt32LE(at), file.readUInt8(at + 7) & 7]

@@ -3,7 +3,7 @@ import protobuf from 'protobufjs'
 import { errorText, SwarmError } from '../../../model/errors.js'
 
 /**
- * The fields of Docker's stored messages that its API hides. The decoder skips all others.
+ * Protobuf definitions for the fields that Docker stores but its API does not return. The decoder skips other fields.
  * Source of the numbers: moby/swarmkit api/*.proto; etcd's walpb, snappb and raftpb.
  */
 const { root } = protobuf.parse(`
@@ -78,12 +78,12 @@ interface Messages {
 const noBytes = new Uint8Array()
 const algorithms = { none: 0, secretbox: 1, fernet: 2 } as const
 
-/** Creates the error for a file that this build cannot read. */
+/** Creates the error for a Docker state file whose format this version of Skep cannot read. */
 export function unknownFormat(what: string, cause?: unknown): SwarmError {
   return new SwarmError('FailedPrecondition', `Docker's swarm data has an unknown format: ${what}`, { cause })
 }
 
-/** @throws {SwarmError} FailedPrecondition if the bytes are not such a message. */
+/** Decodes a protobuf message. @throws {SwarmError} FailedPrecondition if the bytes are not a valid `name`. */
 export function decodeMessage<N extends keyof Messages>(name: N, bytes: Uint8Array = noBytes): Messages[N] {
   const type = root.lookupType(name)
   try {

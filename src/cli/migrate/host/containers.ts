@@ -1,4 +1,4 @@
-// The containers of this host's engine during a migration.
+// Lists, stops and removes this host's containers during a migration.
 import Type, { type Static } from 'typebox'
 import { Shape } from '../../../model/shape.js'
 import { stringMap } from '../../../model/spec/schema.js'
@@ -15,7 +15,7 @@ const labels = Type.Optional(stringMap())
 const ContainerSchema = Type.Object({
   Id: text,
   Names: Type.Array(text),
-  /** The image's name, or its ID if the name means another image by now. */
+  /** The image's name, or its ID if that name now points to a different image. */
   Image: text,
   ImageID: text,
   State: text,
@@ -47,7 +47,10 @@ const list = (engine: DockerApi, filters: Parameters<typeof filtersQuery>[0]) =>
 
 const taskContainers = (engine: DockerApi) => list(engine, { label: [taskIdLabel] })
 
-/** The containers that are no tasks and have not stopped, oldest first. One that crashes is mostly `restarting`. */
+/**
+ * Lists the standalone (non-task) containers that have not stopped, oldest first. This includes `restarting`, the state
+ * in which a crash-looping container spends most of its time.
+ */
 const liveStandalone = async (engine: DockerApi) =>
   (await list(engine, { status: ['running', 'restarting', 'paused'] }))
     .filter(({ Labels }) => Labels?.[taskIdLabel] === undefined)
@@ -72,7 +75,7 @@ export async function taskData(engine: DockerApi): Promise<Pick<Inventory, 'task
   }
 }
 
-/** Sorts the live containers that are no tasks by whether they can start again in the other swarm. */
+/** Splits the live standalone (non-task) containers into those that can restart after the migration, and the rest. */
 export async function standaloneContainers(
   engine: DockerApi,
 ): Promise<{ readonly returning: readonly string[]; readonly lost: Inventory['lostContainers'] }> {
@@ -87,7 +90,7 @@ export async function standaloneContainers(
   for (const { Id, Names, State, Mounts = [] } of await liveStandalone(engine)) {
     const inspected = await tolerating([404], engine.get(`/containers/${Id}/json`, inspectShape))
     const { AutoRemove, NetworkMode, PidMode, IpcMode } = inspected?.HostConfig ?? {}
-    // The engine saves the other container's ID, and that container is always the older one.
+    // The containers whose namespaces this one shares. They are always older, so this loop has already classified them.
     const ownerIds = [NetworkMode, PidMode, IpcMode].flatMap(
       (mode = '') => /^container:(.+)/.exec(mode)?.[1] ?? [],
     )
@@ -131,15 +134,18 @@ export async function holdVolumes(engine: DockerApi, planId: string): Promise<vo
   await tolerating([409], engine.send('POST', `/containers/create?name=skep-migration-${planId}`, body))
 }
 
-/** Removes the containers of `holdVolumes`. The engine keeps volumes that are mounted by name. */
+/**
+ * Removes the placeholder containers that `holdVolumes` created. Their volumes survive, because they are mounted by
+ * name.
+ */
 export async function releaseVolumes(engine: DockerApi): Promise<void> {
   for (const { Id } of await list(engine, { label: [holderLabel] }))
     await tolerating([404], engine.send('DELETE', `/containers/${Id}?v=1`))
 }
 
 /**
- * Stops the containers of all tasks with their grace periods, which dockerd would cut short. Removes them without their
- * volumes, because the tasks get new containers with the same names.
+ * Stops and removes the containers of all tasks, but keeps their volumes. Each gets its full stop grace period, which a
+ * dockerd shutdown would cut short. They must be removed, because their replacements have the same names.
  */
 export async function removeTasks(
   engine: DockerApi,
@@ -159,7 +165,7 @@ export async function removeTasks(
     await Promise.all(left.map(remove))
 }
 
-/** Stops the containers that are no tasks, each with its own timeout. */
+/** Stops the standalone (non-task) containers, each with its own stop timeout. */
 export async function stopStandalone(engine: DockerApi): Promise<void> {
   const stop = ({ Id }: ListedContainer) =>
     tolerating([304, 404], engine.send('POST', `/containers/${Id}/stop`))

@@ -35,7 +35,7 @@ export const readInfo = (api: DockerApi): Promise<Static<typeof InfoSchema>> => 
 
 const retryMs = 1000
 
-/** Waits for dockerd, unless the journal knows its data root. */
+/** Builds the host context. Waits for dockerd to report its data root, unless the migration journal already has it. */
 export async function openHost(env: IoEnv, settings: MigrationSettings): Promise<HostContext> {
   const dockerd = apiAt(() => (isSocketOn() ? movedDockerSocket : dockerSocket))
   const skepd = apiAt(() => settings.skepdSocket)

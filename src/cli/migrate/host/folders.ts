@@ -4,17 +4,17 @@ import { SwarmDirectory } from '../../../node/state-file.js'
 import type { MigrationSettings } from '../protocol.js'
 
 /**
- * The swarm folders of a host. A switch is two renames: first Docker's folder goes, then Skep's comes. So whenever the
- * host boots, at most one daemon is in a swarm.
+ * The folders in which dockerd and skepd keep their swarm state. A host migrates with two renames: Docker's folder is
+ * moved aside, and then Skep's is moved into place. So after a reboot at any point, at most one daemon is in a swarm.
  */
 export class SwarmFolders {
-  /** The folder from which dockerd starts. */
+  /** The folder from which dockerd loads its swarm state. */
   readonly docker: string
-  /** Docker's folder while Skep has the host. */
+  /** Where dockerd's swarm state is moved when the host migrates to Skep. An undo moves it back. */
   readonly saved: string
-  /** The folder from which skepd starts. */
+  /** The folder from which skepd loads its swarm state. */
   readonly skep: SwarmDirectory
-  /** Skep's folder until the host switches. */
+  /** Where skepd's swarm state is prepared, before `activate` moves it into place. */
   readonly staged: SwarmDirectory
   readonly #files: Files
 
@@ -30,22 +30,22 @@ export class SwarmFolders {
     return this.#files.list(this.saved).length > 0
   }
 
-  /** The folder that holds Docker's swarm now. */
+  /** The current location of dockerd's swarm state: its usual folder, or `saved` if it has been moved aside. */
   get ofDockerSwarm(): string {
     return this.isSaved ? this.saved : this.docker
   }
 
-  /** Takes the stopped dockerd out of swarm mode. */
+  /** Moves dockerd's swarm state aside, so that it next starts outside swarm mode. dockerd must be stopped. */
   async save(): Promise<void> {
     if (!this.isSaved) await this.#replace(this.docker, this.saved)
   }
 
-  /** Puts the stopped dockerd back into its swarm. */
+  /** Moves dockerd's swarm state back, so that it rejoins its swarm when it starts. dockerd must be stopped. */
   async restore(): Promise<void> {
     if (this.isSaved) await this.#replace(this.saved, this.docker)
   }
 
-  /** Puts the stopped skepd into its swarm. */
+  /** Moves the staged swarm state into place, so that skepd starts as a member of the swarm. skepd must be stopped. */
   async activate(): Promise<void> {
     if (this.staged.holdsCertificate) await this.#replace(this.staged.path, this.skep.path)
   }

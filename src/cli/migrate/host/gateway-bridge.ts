@@ -1,4 +1,5 @@
-// Docker's `docker_gwbridge`, which skepd replaces. Users choose its subnet or MTU if the defaults break their network.
+// Saves and restores the settings of Docker's `docker_gwbridge` network, which skepd replaces. Users may have changed
+// its subnet or MTU because the defaults broke their network.
 import Type from 'typebox'
 import { Shape } from '../../../model/shape.js'
 import type { Spec } from '../../../model/spec/index.js'
@@ -24,7 +25,7 @@ export const GatewayBridgeSchema = Type.Partial(
 type GatewayBridge = Spec<typeof GatewayBridgeSchema>
 const shape = new Shape(GatewayBridgeSchema)
 
-/** @returns undefined if the engine has no such network, or has Skep's. */
+/** Reads the settings of `docker_gwbridge`. Returns undefined if it is missing, or is Skep's replacement. */
 export async function readGatewayBridge(engine: DockerApi): Promise<GatewayBridge | undefined> {
   const network = await tolerating([404], engine.get(`/networks/${gatewayNetworkName}`, shape))
   return network?.Driver === 'bridge' ? network : undefined

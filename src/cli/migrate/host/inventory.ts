@@ -14,7 +14,7 @@ import { readJournal } from './journal.js'
 
 type Findings = Pick<Inventory, 'obstacles' | 'warnings'>
 
-/** Describes this host for an order with this goal. Changes nothing. */
+/** Collects the facts about this host that the coordinator needs to plan `goal`. Changes nothing. */
 export async function takeInventory(host: HostContext, goal: Goal): Promise<Inventory> {
   const { settings, keys } = host
   const phase = phaseOf(host)
@@ -51,10 +51,10 @@ async function containersFor({ dockerd }: HostContext, goal: Goal, phase: Invent
   if (goal === 'finish') return none
   try {
     const [data, { lost }] = await Promise.all([taskData(dockerd), standaloneContainers(dockerd)])
-    // An undo does not restart the engine of a host that has not switched.
+    // An undo restarts the engine only on hosts that have migrated to Skep, so other hosts lose no containers.
     return { ...data, lostContainers: goal === 'undo' && phase !== 'skep' ? [] : lost }
   } catch (error) {
-    // In the middle of a switch, dockerd is stopped and has no containers.
+    // dockerd may be stopped in the middle of a migration. It then has no running containers to report.
     if (phase === 'switching' || phase === 'skep') return none
     throw error
   }

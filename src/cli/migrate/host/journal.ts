@@ -13,9 +13,9 @@ const JournalSchema = Type.Object({
   plan: PlanSchema,
   /** dockerd's data root. */
   dockerRoot: text,
-  /** Who could use Docker's socket before the switch. */
+  /** The owner, group and mode of Docker's socket before the migration. */
   socketAccess: Type.Object({ user: text, group: text, mode: text }),
-  /** Docker's `docker_gwbridge` before the switch. */
+  /** The settings of Docker's `docker_gwbridge` network before the migration, which an undo restores. */
   gatewayBridge: Type.Optional(GatewayBridgeSchema),
   /** The IDs of the standalone containers to start again. */
   containers: Type.Array(text),
@@ -23,7 +23,7 @@ const JournalSchema = Type.Object({
 })
 const shape = new Shape(JournalSchema)
 
-/** What a host must remember of a migration. It contains no spec, secret or key. */
+/** The migration state that each host keeps on disk. It contains no specs, secrets or keys. */
 export type HostJournal = Spec<typeof JournalSchema>
 
 export const journalPath = (folder: string): string => join(folder, 'journal.json')

@@ -6,12 +6,12 @@ import { readDockerKeys, type DockerKeys } from '../docker-state/node-files.js'
 import { readUnlockKey } from '../swarm-objects.js'
 import type { SwarmFolders } from './folders.js'
 
-/** Opens this node's keys. Unlock keys come from the daemons or from the user, and stay in memory. */
+/** Loads and decrypts this node's keys. Unlock keys come from the daemons or the user, and are kept only in memory. */
 export class HostKeys {
   readonly #env: IoEnv
   readonly #folders: SwarmFolders
   readonly #daemons: readonly DockerApi[]
-  /** Docker's and Skep's unlock keys differ after a rotation. */
+  /** All known unlock keys. There can be several, because Docker's and Skep's differ after a key rotation. */
   readonly #unlockKeys = new Set<string>()
 
   constructor(env: IoEnv, folders: SwarmFolders, daemons: readonly DockerApi[]) {
@@ -24,7 +24,7 @@ export class HostKeys {
     return [...this.#unlockKeys]
   }
 
-  /** Remembers a key. @throws {SwarmError} Unauthenticated if this node's key files need another one. */
+  /** Checks and remembers an unlock key. @throws {SwarmError} Unauthenticated if it cannot decrypt the key files. */
   async unlock(text: string): Promise<void> {
     const key = parseUnlockKey(text)
     const opensSkep = (await this.#folders.skep.loadKeys(key).catch(() => undefined))?.unlockKey !== undefined
@@ -32,7 +32,7 @@ export class HostKeys {
     this.#unlockKeys.add(text)
   }
 
-  /** @throws {SwarmError} FailedPrecondition if the key file has an unknown format. */
+  /** Loads this node's Docker keys. @throws {SwarmError} FailedPrecondition if the key file has an unknown format. */
   docker(): Promise<DockerKeys | 'locked' | undefined> {
     return this.#open((key) => readDockerKeys(this.#env.files, this.#folders.ofDockerSwarm, key))
   }
@@ -46,8 +46,8 @@ export class HostKeys {
   }
 
   /**
-   * Returns the credentials for the migration's port: Docker's while they are valid, and else Skep's. They trust both
-   * roots, because the hosts of an undo change theirs one by one.
+   * Returns the TLS credentials for the migration port: Docker's while they are valid, otherwise Skep's. They trust the
+   * root CAs of both swarms, because during an undo the hosts change their root CA one at a time.
    */
   async credentials(): Promise<NodeCredentials | 'locked' | undefined> {
     const { skep } = this.#folders
@@ -79,7 +79,8 @@ export class HostKeys {
     }
     const known = await tryKnown()
     if (known !== 'locked') return known
-    // A daemon has no key to give while it is locked, stopped, or not in a swarm.
+    // Asks both daemons for their unlock keys. Ignores errors, because a daemon may be locked, stopped or not in a
+    // swarm.
     for (const text of await Promise.all(this.#daemons.map((api) => readUnlockKey(api).catch(() => ''))))
       if (text !== '') this.#unlockKeys.add(text)
     return tryKnown()

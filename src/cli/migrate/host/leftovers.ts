@@ -14,7 +14,7 @@ export async function removeLeftovers(programs: Programs): Promise<void> {
   const [rules, rules6, states, policies, mounts, addresses] = await Promise.all([
     list(programs, 'iptables-save'),
     list(programs, 'ip6tables-save'),
-    // The listing contains keys, so the filter keeps those of other tunnels out of this process.
+    // The output contains IPsec keys, so list only Docker's states. This process must not see other tunnels' keys.
     list(programs, 'ip', '-o', 'xfrm', 'state', 'list', 'reqid', String(dockerMark)),
     list(programs, 'ip', '-o', 'xfrm', 'policy', 'list'),
     list(programs, 'cat', '/proc/mounts'),
@@ -27,7 +27,7 @@ export async function removeLeftovers(programs: Programs): Promise<void> {
     ...namespaceRemovals(mounts),
   ]
   for (const command of commands) await programs.run(...command)
-  // Lists connections last, because the rules create new ones until they are gone.
+  // Lists conntrack entries last, because Docker's NAT rules keep creating new ones until they are removed.
   const connections = await list(programs, 'conntrack', '-L', '--dst-nat')
   await forgetConnections(programs, undefined, formerTargets(addresses, connections))
 }
@@ -96,7 +96,10 @@ function ipsecRemovals(states: Lines, policies: Lines): readonly Command[] {
 /** Matches the namespaces of the routing mesh, of load balancers and of overlay networks, but none of a container. */
 const swarmNamespace = /^nsfs (\/run\/docker\/netns\/(?:ingress_sbox|lb_\w+|\d+-\w+)) /
 
-/** A namespace's VXLAN devices, which hold the UDP port and their IDs, disappear with its mount. */
+/**
+ * Returns the commands that delete Docker's swarm network namespaces. This also deletes their VXLAN devices, which
+ * frees the UDP port and the VXLAN IDs.
+ */
 function namespaceRemovals(mounts: Lines): readonly Command[] {
   const paths = [...new Set(captures(mounts, swarmNamespace))]
   if (paths.length === 0) return []
@@ -107,8 +110,8 @@ function namespaceRemovals(mounts: Lines): readonly Command[] {
 }
 
 /**
- * Returns the addresses in `docker_gwbridge` that connections are translated to. A UDP flow keeps its translation for
- * as long as its sender keeps sending.
+ * Returns the `docker_gwbridge` addresses that conntrack entries still DNAT to. These entries must be deleted, because
+ * a UDP flow keeps its old destination for as long as its sender keeps sending.
  */
 function formerTargets(addresses: Lines, connections: Lines): readonly string[] {
   const bridge = new BlockList()

@@ -1,4 +1,4 @@
-// Writes the folder from which skepd will start, while Docker's swarm still runs.
+// Prepares the swarm state that skepd will start from, while Docker's swarm is still running.
 import { dirname } from 'node:path'
 import { KeyReadWriter, certificateIdentity } from '../../../ca/index.js'
 import { chunksOf } from '../../../env/chunks.js'
@@ -17,7 +17,7 @@ import type { DockerAddresses, DockerKeys } from '../docker-state/node-files.js'
 import { importedTables, type ImportedObjects } from '../plan/objects.js'
 import type { Inventories, MigrationPlan } from '../protocol.js'
 
-/** What makes this host a node of Docker's swarm. */
+/** This host's identity in Docker's swarm: its keys and addresses. */
 export interface DockerNode {
   readonly keys: DockerKeys
   readonly addresses: DockerAddresses
@@ -31,8 +31,8 @@ export interface SwarmContent {
 const writesAtOnce = 500
 
 /**
- * Gives Skep's folder this node's key, certificate and addresses. The founder's also gets a database with all objects,
- * encrypted like any manager's. The other managers get them from the founder.
+ * Writes this node's key, certificate and addresses to Skep's state folder. On the manager that bootstraps Skep's
+ * swarm, it also writes an encrypted database with all objects (`content`). The other managers get them through Raft.
  */
 export async function stageNode(
   env: IoEnv,
@@ -68,7 +68,7 @@ export async function stageNode(
   await directory.complete()
 }
 
-/** Converts Docker's addresses. Only a manager must advertise one. */
+/** Converts Docker's address settings to Skep's node state. Workers may have no advertise address in Docker. */
 export function nodeState(nodeId: string, docker: DockerAddresses, plan: MigrationPlan): SavedNodeState {
   const hostOf = (id: string) => plan.hosts.find((host) => host.nodeId === id)
   const listenAddr = docker.ListenAddr || `0.0.0.0:${defaultClusterPort}`
@@ -79,7 +79,8 @@ export function nodeState(nodeId: string, docker: DockerAddresses, plan: Migrati
   return {
     listenAddr,
     advertiseAddr: managerAddr,
-    // Docker sends container traffic to the advertised address. Skep would use the one that managers see.
+    // By default, Docker sends container traffic to the advertised address, but Skep uses the address that managers
+    // see. If they differ, set the advertised one explicitly.
     dataPathAddr: docker.DataPathAddr || (advertised === addr ? '' : advertised),
     localAddr: docker.LocalAddr || addr,
     managers: [{ nodeId: plan.coordinatorId, addr: hostOf(plan.coordinatorId)?.managerAddr ?? '' }],
@@ -93,7 +94,7 @@ function untilLeading({ raft }: Replica): Promise<void> {
   })
 }
 
-/** Writes each object in a transaction of its own, because a log entry holds only about one large config. */
+/** Imports all objects into the store, one per transaction, because a Raft entry fits only about one large config. */
 export async function fill(store: Store, { objects, inventories }: SwarmContent): Promise<void> {
   const writeEach = async <T>(items: readonly T[], write: (tx: Tx, item: T) => unknown) => {
     for (const chunk of chunksOf(items, writesAtOnce))
@@ -103,7 +104,8 @@ export async function fill(store: Store, { objects, inventories }: SwarmContent)
     await writeEach<ImportedObjects[typeof table][number]>(objects[table], (tx, object) =>
       tx.create(table, object),
     )
-  // Records where data is before any task starts, so that a task whose first start fails stays with its data.
+  // Records which node has each task's data before any task starts, so that a task whose first start fails is retried
+  // on that node.
   const started = store.view.tasks.list().filter(({ migrated, status }) => migrated ?? status.container)
   const latest = [
     ...groupBy(
@@ -115,7 +117,7 @@ export async function fill(store: Store, { objects, inventories }: SwarmContent)
     latest.flatMap((tasks) => tasks.slice(-1)),
     (tx, task) => recordTask(tx, { ...task, status: { ...task.status, state: TaskState.Running } }),
   )
-  // No task shows where the volumes of a service without replicas are.
+  // A service that is scaled to zero has no tasks that show where its volumes are, so use the hosts' volume lists.
   const idle = store.view.services.list().filter(({ spec }) => spec.Mode?.Replicated?.Replicas === 0)
   const volumes = idle.flatMap(({ spec }) => declaredDataMounts(spec.TaskTemplate))
   await writeEach(volumes, (tx, volume) => {

@@ -4,19 +4,24 @@ import { SerialQueue } from '../../../env/serial-queue.js'
 import { errorText, SwarmError } from '../../../model/errors.js'
 import type { HostStep, MigrationPlan, StepResult } from '../protocol.js'
 
-/** A call returns after this time even if its step goes on, so that a coordinator soon notices a dead host. */
+/**
+ * A request to run a step returns after this time even if the step is still running. The coordinator then polls, and so
+ * notices a dead host quickly.
+ */
 export const stepCallMs = 2000
 
 export interface StepRunnerHost {
   /** The plan in this host's journal. */
   currentPlan(): MigrationPlan | undefined
-  /** The IDs of the nodes that are managers now. A certificate does not show a demotion or removal. */
+  /**
+   * The IDs of the current managers. A caller's certificate is not enough, because it outlives a demotion or removal.
+   */
   managerIds(): Promise<readonly string[]>
   /** @returns the step's warnings for the user, if it has any. */
   perform(step: HostStep, plan: MigrationPlan): Promise<readonly string[] | void>
 }
 
-/** Decides who may give this host an order, and runs the steps one at a time. */
+/** Authorizes the coordinator's requests, and runs the migration steps on this host one at a time. */
 export class StepRunner {
   readonly #env: Env
   readonly #host: StepRunnerHost
@@ -35,8 +40,9 @@ export class StepRunner {
   }
 
   /**
-   * Begins a step, or continues to wait for it.
-   * @throws {SwarmError} PermissionDenied; Aborted if another order has this host; Unknown if the step fails.
+   * Starts a step, or keeps waiting for it if it is already running.
+   * @throws {SwarmError} PermissionDenied; Aborted if this host is following a different plan; Unknown if the step
+   * fails.
    */
   async run(callerId: string, step: HostStep, plan: MigrationPlan): Promise<StepResult> {
     if (callerId !== plan.coordinatorId)
@@ -71,7 +77,7 @@ export class StepRunner {
 
   async #perform(step: HostStep, plan: MigrationPlan): Promise<readonly string[]> {
     try {
-      // Another order may have come while this step waited in the queue.
+      // Check again, because another plan (such as an undo) may have replaced this one while the step was queued.
       await this.#admit(step, plan)
       this.#env.log.info({ step }, 'beginning a step of the migration')
       return (await this.#host.perform(step, plan)) ?? []

@@ -34,10 +34,13 @@ import { journalPath, readJournal, writeJournal, type HostJournal } from './jour
 import { removeLeftovers } from './leftovers.js'
 import { stageNode, type DockerNode } from './stage.js'
 
-/** @returns warnings for the user, if there are any. */
+/** Runs one migration step on this host. Resolves with warnings for the user, if there are any. */
 type Step = (host: HostContext, plan: MigrationPlan) => Promise<readonly string[] | void>
 
-/** How long a manager tries to reach Skep's leader. Without a leader, no task can move anyway. */
+/**
+ * How long a manager retries pausing the nodes of Skep's swarm. Giving up is safe, because without a leader no task can
+ * be rescheduled.
+ */
 const pauseTimeoutMs = 15_000
 const retryMs = 250
 const dockerdStopMs = 2000
@@ -47,7 +50,7 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
     await begin(host, plan)
     const node = await dockerNodeOf(host)
     const { nodeId } = certificateIdentity(parseCertificate(node.keys.credentials.certificatePem))
-    // The founder has staged its folder before it gave the order.
+    // The coordinator has already staged its own state folder, before it started the migration.
     if (nodeId !== plan.coordinatorId) await stageNode(host.env, host.folders.staged, node, plan)
   },
 
@@ -58,7 +61,8 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
 
   async 'stop-docker'({ env, folders }) {
     const stopped = stopDockerd()
-    // A manager that has lost its majority waits 20 s for a leader before it stops. It has no containers left to stop.
+    // Kill dockerd if it is slow to stop: a manager without a quorum waits 20 s for a leader. This is safe, because its
+    // containers have already stopped.
     if ((await inTime(env, dockerdStopMs, stopped)) === undefined)
       await tryEach(() => systemctl('kill --signal=KILL docker.service'))
     await stopped
@@ -69,7 +73,7 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
 
   async 'start-skep'(host) {
     if (host.folders.staged.holdsCertificate) {
-      // After a reboot, both daemons run again.
+      // Stop the daemons again, because a reboot since the previous step would have started them.
       await stopDaemons()
       await installUnits(journalOf(host).socketAccess)
       await host.folders.activate()
@@ -112,7 +116,7 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
     await removeTasks(dockerd, plan.graceSeconds)
     if (await isActive('skepd.service')) await tolerating([503], skepd.send('POST', '/swarm/leave?force=1'))
     else {
-      // A skepd that cannot start must not block the way back. Its table exists only if it has run since the boot.
+      // A skepd that cannot start must not block the undo, so clean up for it. Its nftables table may not exist.
       await env.files.remove(folders.skep.path)
       await tryEach(() => execute('nft', ['delete', 'table', 'inet', 'skep']))
     }
@@ -143,7 +147,8 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
   async clean({ env, settings, folders, dockerd }, { goal }) {
     await releaseVolumes(dockerd)
     if (goal === 'finish') await env.files.remove(folders.saved)
-    // The journal goes first, because a coordinator's order in the same folder brings this step back after a crash.
+    // Delete the journal first. After a crash here, the coordinator's saved progress in the same folder reruns this
+    // step.
     await env.files.remove(journalPath(settings.folder))
     await env.files.remove(settings.folder)
   },
@@ -160,14 +165,14 @@ export async function dockerNodeOf({ env, folders, keys }: HostContext): Promise
 /** Unlocks a daemon, if it is a locked manager. */
 export async function unlock({ keys }: HostContext, daemon: DockerApi): Promise<void> {
   for (const UnlockKey of keys.unlockKeys) {
-    // The daemon refuses a key that is not its own, and any key if it is not locked.
+    // Tries every known key, and ignores the errors for a wrong key and for a daemon that is not locked.
     await tolerating([400, 401, 409, 503], daemon.send('POST', '/swarm/unlock', { UnlockKey }))
   }
 }
 
 /**
- * An unlock can leave dockerd's network layer outside the swarm, so that it rejects all tasks until it restarts. This
- * race is in dockerd (`UnlockSwarm`, seen in 28.5). The invalid name keeps the probe from creating a network.
+ * Probes for a race in dockerd (`UnlockSwarm`, seen in 28.5): after an unlock, its network layer may consider swarm
+ * mode inactive, and all tasks then fail until dockerd restarts. The name is invalid, so no network is created.
  */
 function canCreateSwarmNetworks(dockerd: DockerApi): Promise<boolean> {
   return dockerd
@@ -189,7 +194,7 @@ async function warningOf(what: string, request: Promise<unknown>): Promise<reado
   }
 }
 
-/** Accepts an order, and secures the anonymous volumes before anything stops. */
+/** Writes the plan to this host's journal, and protects the tasks' anonymous volumes before anything is stopped. */
 async function begin(
   { env, settings, dockerRoot, dockerd }: HostContext,
   plan: MigrationPlan,

@@ -4,7 +4,10 @@ import { canonical, NodeSpecSchema, SwarmSpecSchema } from '../../../model/spec/
 import type { ObjectDigest } from '../protocol.js'
 import { hostnameOf, type SwarmObjects } from '../swarm-objects.js'
 
-/** Returns a digest of everything that users can change. Docker and Skep give the same digests for the same swarm. */
+/**
+ * Hashes the user-editable state of each object, to detect later changes. An object has the same digest in Docker and
+ * in Skep.
+ */
 export function digestsOf(objects: SwarmObjects): readonly ObjectDigest[] {
   const { swarm, unlockKey, nodes, services, networks, secrets, configs } = objects
   const digest = (id: string, title: string, value: unknown) => ({
@@ -26,7 +29,7 @@ export function digestsOf(objects: SwarmObjects): readonly ObjectDigest[] {
     digest('tokens', 'a join token', [swarm.JoinTokens.Worker, swarm.JoinTokens.Manager]),
     digest('unlock', 'the unlock key', unlockKey),
     ...nodes.map((node) => {
-      // The migration itself pauses nodes.
+      // Treats paused and active as equal, because the migration itself pauses nodes.
       const Availability = node.Spec.Availability === 'drain' ? 'drain' : ''
       return digest(
         node.ID,

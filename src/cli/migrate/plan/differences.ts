@@ -6,7 +6,7 @@ import type { ApiNetwork, ApiService, ApiTask, SwarmObjects } from '../swarm-obj
 import { anonymousVolumesIn, runningTasksIn } from './homes.js'
 import { hasIpv6 } from './networks.js'
 
-/** What the rules know about a service. */
+/** The facts about a service that the `rules` below test. */
 interface ServiceFacts extends Pick<ApiService, 'Spec'> {
   readonly networks: readonly ApiNetwork[]
   readonly usesMesh: boolean
@@ -15,7 +15,10 @@ interface ServiceFacts extends Pick<ApiService, 'Spec'> {
   readonly skipsNodes: boolean
 }
 
-/** The rows of docs/differences.md that can break a working service, each with the test for the services that it concerns. */
+/**
+ * The differences from Docker (see docs/differences.md) that can break a working service. Each has a predicate that
+ * selects the affected services.
+ */
 const rules: readonly (readonly [text: string, concerns: (service: ServiceFacts) => boolean])[] = [
   [
     "Containers see the client's address. Rules in DOCKER-USER must name the container's port, not the published one",

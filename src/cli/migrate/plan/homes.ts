@@ -14,12 +14,12 @@ import {
 
 const bySlot = (a: ApiTask, b: ApiTask) => (a.Slot ?? 0) - (b.Slot ?? 0)
 const isWanted = ({ DesiredState }: ApiTask) => ['ready', 'running'].includes(DesiredState)
-/** A task that only waits for its start has a container too, but no data yet. */
+/** True for an ended task that had a container. A task that is still waiting to start has one too, but no data yet. */
 const hadContainer = (task: ApiTask) => !isWanted(task) && Boolean(task.Status.ContainerStatus?.ContainerID)
 
 /**
- * Returns a function that finds a task's container. Only the task's own host counts, or a worker could choose the image
- * and the volumes of a task on a manager.
+ * Returns a function that finds a task's container. It trusts only the report of the task's own host. Otherwise, a
+ * compromised worker could choose the image and volumes of a task on a manager.
  */
 export function containersIn(inventories: Inventories): (task: ApiTask) => FormerContainer {
   const containers = new Map(
@@ -46,8 +46,8 @@ export function runningTasksIn({ tasks }: SwarmObjects): (service: ApiService) =
 }
 
 /**
- * Returns the tasks that mark where each service runs, lowest slot first. For a slot with data that waits for a restart,
- * that is the last task that had a container.
+ * Returns a function that lists the running tasks of a service, lowest slot first. If a replica with local data is
+ * waiting for a restart, the list has its previous task instead, because that task's node has the data.
  */
 export function placedTasksIn(objects: SwarmObjects): (service: ApiService) => readonly ApiTask[] {
   const runningOf = runningTasksIn(objects)
@@ -63,7 +63,7 @@ export function placedTasksIn(objects: SwarmObjects): (service: ApiService) => r
   }
 }
 
-/** Finds the home of each service for which `tasksOf` returns tasks. */
+/** Finds the nodes and volumes that hold each service's data. Skips services for which `tasksOf` returns no task. */
 export function findHomes(
   objects: SwarmObjects,
   inventories: Inventories,
@@ -88,8 +88,8 @@ export function findHomes(
 }
 
 /**
- * Updates the homes of the switch with those in Skep's swarm. Replicas that do not run there follow Skep's records,
- * because their volumes may have moved. The number of replicas stays Docker's.
+ * Updates the data locations recorded at migration time with the current ones from Skep's swarm. Replicas that are not
+ * running use Skep's volume records, because their volumes may have moved. Replica counts remain those in Docker's specs.
  */
 export function moveHomes(
   atSwitch: readonly ServiceHome[],
@@ -126,9 +126,11 @@ export const isSpread = ({ nodeIds, replicas }: ServiceHome): boolean =>
   new Set(nodeIds.slice(0, replicas)).size > 1
 
 /**
- * Changes Docker's spec so that its tasks start again, and only where their data is.
- * @param replicas the number of replicas to start, if the service is spread. Each new one then has only one best node.
- * @param allNodeIds the nodes of the swarm. Constraints have no "or", so they must exclude all others.
+ * Changes a Docker service spec so that its tasks restart only on the nodes that have their data.
+ * @param replicas the replica count to set, if the service spans several nodes. Raising it by one at a time leaves only
+ * one best node for each new replica.
+ * @param allNodeIds all nodes of the swarm. Constraints have no "or", so allowing several nodes means excluding the
+ * rest.
  */
 export function specAtHome(
   spec: ServiceSpec,
@@ -182,7 +184,10 @@ export function unconverged(
   })
 }
 
-/** Returns a warning for each replica that runs without the volumes of its slot. Docker chooses slots and nodes. */
+/**
+ * Returns a warning for each replica that is not on the node with its slot's volumes. This can happen after an undo,
+ * because Docker assigns the slots and nodes.
+ */
 export function misplaced({ homes, hosts }: MigrationPlan, tasks: readonly ApiTask[]): readonly string[] {
   const nameOf = (id = '') => hosts.find(({ nodeId }) => nodeId === id)?.hostname ?? id
   return tasks.filter(isRunning).flatMap(({ ServiceID, Slot = 0, NodeID }) => {

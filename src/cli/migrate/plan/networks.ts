@@ -8,7 +8,7 @@ import type { ApiNetwork, SwarmObjects } from '../swarm-objects.js'
 
 /**
  * Converts Docker's networks, with their subnets and gateways. Overlay networks get new VXLAN IDs, so that they never
- * exchange packets with a late host that still runs Docker's swarm mode.
+ * exchange packets with a host that has not migrated yet.
  */
 export function importNetworks(objects: SwarmObjects): readonly NewObject<Network>[] {
   const listed = objects.networks.map((network, at) => {
@@ -31,8 +31,8 @@ export function importNetworks(objects: SwarmObjects): readonly NewObject<Networ
 }
 
 /**
- * Returns what the user asked for. Docker's list mixes that with what the allocator or this host's engine chose, so this
- * prefers the copy of the spec in a task.
+ * Returns the network's spec as the user wrote it. Docker's network list mixes in values that the allocator or the
+ * engine chose, so this prefers the copy of the spec in a task's network attachment.
  */
 export function networkSpecOf(network: ApiNetwork, { tasks }: SwarmObjects): NetworkSpec {
   const copy = tasks

@@ -11,14 +11,14 @@ import type { ApiNode, SwarmObjects } from '../swarm-objects.js'
 import { importNetworks } from './networks.js'
 import { importService, importTasks, metaOf, revisionsFrom } from './services.js'
 
-/** All that is known about Docker's swarm before a switch. */
+/** Everything that is read from Docker's swarm before it migrates to Skep. */
 export interface DockerSwarm {
   readonly objects: SwarmObjects
   readonly hidden: HiddenData
   readonly inventories: Inventories
 }
 
-/** The tables that an import fills. Objects refer only to those of earlier tables. */
+/** The store tables that the migration fills, in dependency order: objects refer only to objects in earlier tables. */
 export const importedTables = [
   'clusters',
   'nodes',
@@ -34,7 +34,7 @@ export type ImportedObjects = {
   readonly [K in (typeof importedTables)[number]]: readonly NewObject<Tables[K]>[]
 }
 
-/** Converts Docker's swarm to the objects of Skep's store. The swarm must have no obstacle. */
+/** Converts Docker's swarm to the objects of Skep's store. Call it only if `obstaclesOf` has found no obstacles. */
 export function importObjects({ objects, hidden, inventories }: DockerSwarm, nowMs: number): ImportedObjects {
   const services = objects.services.map((service) => importService(service, hidden))
   return {
@@ -69,7 +69,7 @@ function importCluster(
     joinTokens: { worker: swarm.JoinTokens.Worker, manager: swarm.JoinTokens.Manager },
     ...(unlockKey !== '' && { unlockKey: parseUnlockKey(unlockKey).toString('base64') }),
     defaultAddressPools: swarm.DefaultAddrPool ?? null,
-    // Old swarms have zeros here.
+    // Old swarms report 0 for the subnet size and the data path port, so use the defaults.
     subnetSize: swarm.SubnetSize || defaultSubnetSize,
     dataPathPort: swarm.DataPathPort || defaultDataPathPort,
     blacklistedCertificates: Object.fromEntries(
@@ -78,7 +78,9 @@ function importCluster(
   }
 }
 
-/** A manager gets its address when it joins Raft. */
+/**
+ * Converts a node. A manager's Raft address is left out, because it is set when the manager joins Skep's Raft cluster.
+ */
 function importNode(node: ApiNode, inventories: Inventories): NewObject<Node> {
   const role = node.Spec.Role === 'manager' ? 'manager' : 'worker'
   const certificatePem = inventories.get(node.ID)?.certificatePem ?? ''
@@ -92,6 +94,6 @@ function importNode(node: ApiNode, inventories: Inventories): NewObject<Node> {
   }
 }
 
-/** Returns a node's IP address. Docker sometimes shows 0.0.0.0 as a manager's, so this prefers the advertised one. */
+/** Returns a node's IP address. Prefers a manager's advertised address, because Docker sometimes reports 0.0.0.0. */
 export const addressOf = ({ ManagerStatus, Status }: ApiNode): string =>
   statusAddress(ManagerStatus?.Addr, Status.Addr ?? '')

@@ -17,7 +17,7 @@ type Found = readonly MigrationObstacle[]
 export const obstacleIf = (condition: boolean, problem: string, cure: string): Found =>
   condition ? [{ problem, cure }] : []
 
-/** Finds all that keeps Skep from taking over this swarm. */
+/** Finds everything that prevents Skep from taking over this swarm. */
 export function obstaclesOf(swarm: DockerSwarm, nowMs: number): Found {
   const { objects, hidden, inventories } = swarm
   const { RootRotationInProgress, TLSInfo, Spec } = objects.swarm

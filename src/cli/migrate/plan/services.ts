@@ -13,7 +13,10 @@ import { byAge, type ApiService, type ApiTask, type SwarmObjects } from '../swar
 import { containersIn } from './homes.js'
 import { hasIpv6 } from './networks.js'
 
-/** Docker's API hides the versions of specs. Later updates use log indexes, which are higher than these. */
+/**
+ * The versions given to imported specs, because Docker's API hides the real ones. Later updates use Raft log indexes,
+ * which are always higher.
+ */
 const specVersions = { previous: 0, current: 1 }
 
 /** Returns an object's ID and times. */
@@ -80,8 +83,8 @@ const slotOf = ({ ServiceID, Slot = 0, NodeID, JobIteration }: ApiTask): string 
   `${ServiceID}.${Slot === 0 && JobIteration === undefined ? NodeID : Slot}`
 
 /**
- * Converts Docker's tasks. One that runs keeps its ID, node and addresses, and starts again there. Those that have ended
- * stay too, because Skep would otherwise run finished jobs again.
+ * Converts Docker's tasks. A running task keeps its ID, node and addresses, and restarts on the same node. Ended tasks
+ * are imported too, because Skep would otherwise run finished jobs again.
  */
 export function importTasks(
   objects: SwarmObjects,
@@ -101,7 +104,8 @@ export function importTasks(
       if (state > TaskState.Running) return found === slot.at(-1) ? withoutAttempts(task) : task
       if (task.desiredState > TaskState.Complete) return withState(task, TaskState.Shutdown, 'shutdown')
       if (state < TaskState.Assigned) return task
-      // Docker gives a task one address in each network. The allocator adds the one of the other IP family.
+      // Docker gives a task only one address per network. In a dual-stack network, the task goes back to NEW, so that
+      // Skep's allocator adds an address of the other IP family.
       const lacksAddress = task.networks.some(({ networkId }) => dualStack.has(networkId))
       return {
         ...withState(task, lacksAddress ? TaskState.New : TaskState.Assigned, 'moves from Docker to Skep'),
@@ -155,7 +159,10 @@ const withState = (task: NewObject<Task>, state: TaskState, message: string): Ne
   status: { state, timestampMs: task.status.timestampMs, message },
 })
 
-/** Marks the last task of a slot that Docker has given up. Docker counts restarts only in its leader's memory. */
+/**
+ * If Docker has stopped restarting a slot, marks the restart attempts of its last task as used up. The real count is
+ * unavailable, because Docker keeps it only in the leader's memory.
+ */
 function withoutAttempts(task: NewObject<Task>): NewObject<Task> {
   const attempts = task.spec.RestartPolicy?.MaxAttempts ?? 0
   if (attempts === 0 || task.desiredState < TaskState.Shutdown) return task

@@ -1,4 +1,4 @@
-// Decides what an order will do, and whether it can.
+// Plans a migration operation (switch to Skep, undo or finish), and reports its effects and obstacles.
 import { stopTimeoutSeconds } from '../../../worker/executor/container-config.js'
 import {
   migrationPort,
@@ -16,11 +16,11 @@ import { anonymousVolumesIn, findHomes, isSpread, moveHomes, placedTasksIn, runn
 import { addressOf, type DockerSwarm } from './objects.js'
 import { obstacleIf, obstaclesOf } from './obstacles.js'
 
-/** The responses of the hosts that an order concerns. */
+/** The responses of the hosts that take part in the migration. */
 export interface HostResponses {
   readonly hosts: readonly PlannedHost[]
   readonly inventories: Inventories
-  /** Why the other hosts did not respond, by node ID. */
+  /** The error for each host that did not respond, by node ID. */
   readonly failures: ReadonlyMap<string, string>
 }
 
@@ -51,7 +51,7 @@ export function reportSwitch(swarm: DockerSwarm, responses: HostResponses, nowMs
   const stacks = new Set(services.flatMap(({ Spec }) => Spec.Labels?.['com.docker.stack.namespace'] ?? []))
   const logins = services.filter(({ ID }) => hidden.logins.get(ID)?.current)
   const managers = nodes.filter(({ ManagerStatus }) => ManagerStatus !== undefined)
-  // A node that is down has its own obstacle, and a better cure.
+  // Leaves out nodes that are down, because `obstaclesOf` already reports them, with more useful advice.
   const isReady = ({ nodeId }: PlannedHost) =>
     nodes.some(({ ID, Status }) => ID === nodeId && Status.State === 'ready')
   const ofHosts = reportHosts('switch', { ...responses, hosts: responses.hosts.filter(isReady) })
@@ -78,7 +78,7 @@ export function planSwitch({ objects, inventories }: DockerSwarm): PlanContent {
   }
 }
 
-/** @param skep undefined if Skep's swarm does not respond, or has not been founded. */
+/** Reports what an undo would do. @param skep undefined if Skep's swarm does not respond, or does not exist yet. */
 export function reportUndo(
   plan: MigrationPlan,
   skep: SkepSwarm | undefined,
@@ -185,7 +185,9 @@ function reportHosts(goal: Goal, { hosts, inventories, failures }: HostResponses
   }
 }
 
-/** Docker starts no task on a paused or drained node, not even one that ran there before. */
+/**
+ * Warns about nodes that run tasks now, but are paused or drained in Docker's swarm, which will start no tasks there.
+ */
 function inactiveHosts(hosts: readonly PlannedHost[], now: SwarmObjects | undefined): readonly string[] {
   const busyIds = new Set(now?.tasks.filter(isRunning).map(({ NodeID }) => NodeID))
   return hosts
@@ -196,7 +198,10 @@ function inactiveHosts(hosts: readonly PlannedHost[], now: SwarmObjects | undefi
     )
 }
 
-/** Docker can mount an anonymous volume again only by name, which all replicas would share. */
+/**
+ * Lists the services whose anonymous volumes an undo cannot keep. Docker can remount such a volume only by name, and
+ * all replicas would then share it.
+ */
 function lostVolumes(now: SwarmObjects, homes: MigrationPlan['homes'], inventories: Inventories) {
   const [tasksOf, volumesOf] = [runningTasksIn(now), anonymousVolumesIn(inventories)]
   return now.services

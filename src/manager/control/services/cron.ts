@@ -9,8 +9,8 @@ import type { Control } from '../interface.js'
 import { findService } from '../lookup.js'
 
 /**
- * Returns the fields that a cron job gets with a new spec, or undefined if the spec has no schedule. A run in progress
- * continues, and no new one starts.
+ * Returns the cron fields to store when a service is created or updated, or undefined if the spec has no schedule. A
+ * run in progress continues, and the spec change does not start a new one.
  * @param nowMs the Unix time from which a new schedule counts.
  * @param before the service before an update.
  */
@@ -25,7 +25,7 @@ export function scheduleJob(
   const kept = isSame ? before?.cron?.handled : undefined
   return {
     cron: { ...before?.cron, handled: kept ?? [{ fromMs: 0, untilMs: timetableOf(rules).after(nowMs) }] },
-    // The Docker CLI waits for a job's tasks unless it sees a completed update.
+    // Reports a completed update, because the Docker CLI would otherwise block until the job's tasks have run.
     updateStatus: {
       state: 'completed',
       startedAtMs: nowMs,

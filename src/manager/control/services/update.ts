@@ -121,7 +121,7 @@ function replacement(service: Service, spec: ServiceSpec, args: Args): Patch<Ser
     // `--force` starts the service immediately, even if its deployment still waits for dependencies.
     ...(forceOf(spec) !== forceOf(service.spec) && { waitsFor: undefined }),
   }
-  // A retry keeps the previous spec, so that the update can still be rolled back. Docker overwrites it.
+  // Retrying an update keeps `previousSpec`, so that the update can still be rolled back. Docker overwrites it.
   if (isTriedAgain(service, spec)) return { ...next, updateStatus: undefined }
   return {
     ...next,

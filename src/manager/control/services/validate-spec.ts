@@ -8,7 +8,10 @@ import { checkTimetable } from '../../../model/timetable.js'
 import { validateTaskSpec } from './validate-task.js'
 
 const lastPort = 65535
-/** About 8,000 ports. The allocator writes them twice in one log entry, which must fit `maxEntryBytes`. */
+/**
+ * Size limit of an endpoint spec: about 8,000 ports. The allocator writes the ports twice in one Raft log entry, which
+ * must fit in `maxEntryBytes`.
+ */
 const maxEndpointBytes = 640 * 1024
 
 /**

@@ -4,11 +4,11 @@ import { madeAtMs, type Service, type Task } from '../../../model/objects.js'
 import { TaskState } from '../../../model/task-state.js'
 import type { Tx } from '../../../store/store.js'
 
-/** Whether a deployment gives the service new tasks although its spec is the same. */
+/** Whether redeploying the stack must replace the service's tasks after a failure, even if its spec is unchanged. */
 export function mustRunAgain(tx: Tx, service: Service): boolean {
   if (service.cron !== undefined) return false
   const { state, rollout: { slots = 1, idle = 0 } = {} } = service.updateStatus ?? {}
-  // No task was serving when this update began, so a retry cannot stop a working task.
+  // A paused update is safe to retry if no task was serving when it began, because the retry stops nothing that works.
   const isPausedOneShot = state === 'paused' && idle >= slots && !isFailureOver(tx, service)
   return isPausedOneShot || hasGivenUp(tx, service)
 }
@@ -27,8 +27,8 @@ function hasGivenUp(tx: Tx, service: Service): boolean {
 }
 
 /**
- * Whether a deployment of the same spec clears the status of a failed update. A paused update continues only after its
- * new tasks have recovered, because it would otherwise stop more of the tasks that work.
+ * Whether redeploying an unchanged spec clears the status of a failed update. A paused update resumes only after its
+ * new tasks have recovered, because it would otherwise stop even more healthy tasks.
  */
 export function isFailureOver(tx: Tx, service: Service): boolean {
   const state = service.updateStatus?.state

@@ -10,7 +10,10 @@ export function withoutPlatforms({ TaskTemplate: task }: ServiceSpec): TaskSpec 
   return { ...task, Placement: { Preferences: [], ...task?.Placement, Platforms: [] } }
 }
 
-/** Whether `next` has new platforms that exclude the node of a task. An update would leave that task where it is. */
+/**
+ * Whether the new platforms in `next` exclude a node that runs one of the service's tasks. A normal update would not
+ * move that task.
+ */
 export function isOnWrongPlatform(view: View, service: Service, next: ServiceSpec): boolean {
   const platforms = next.TaskTemplate?.Placement?.Platforms ?? []
   const former = service.spec.TaskTemplate?.Placement?.Platforms

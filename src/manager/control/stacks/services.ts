@@ -81,7 +81,8 @@ function nextSpec(tx: Tx, sent: ServiceSpec, existing: Service): ServiceSpec {
     keepOrder(normaliseServiceSpec(asBefore(spec, existing)), existing.spec)
   const keepsTasks = (spec: ServiceSpec) => !getsNewTasks({ existing, spec })
   const plain = complete(sent)
-  // Skips the default restart policy if it alone would restart a server that `docker stack deploy` created.
+  // Does not add the default restart policy if that would be the only change, because it would needlessly restart a
+  // long-running service that `docker stack deploy` created.
   const spec =
     keepsTasks(plain) && !hasCompletedTask(tx, existing) ? plain : complete(withDefaultRestart(sent))
   const needsNewTasks = mustRunAgain(tx, existing) || isOnWrongPlatform(tx, existing, spec)
@@ -156,7 +157,8 @@ function applyService(
   const { id, version, spec: before } = existing
   if (isDeepStrictEqual(spec, before)) {
     const { registryAuth, updateStatus } = existing
-    // An unchanged service does not wait for dependencies. It still stores new credentials, for pulls on other nodes.
+    // An unchanged service does not wait for its dependencies. New registry credentials are still stored, because other
+    // nodes may need to pull the image later.
     const next = {
       dependsOn: waits.dependsOn,
       registryAuth: more.registryAuth ?? registryAuth,
@@ -177,7 +179,7 @@ function asBefore(spec: ServiceSpec, { spec: before }: Service): ServiceSpec {
   const container = spec.TaskTemplate?.ContainerSpec
   const former = before.TaskTemplate?.ContainerSpec?.Image ?? ''
   const sent = container?.Image ?? ''
-  // No registry knows the digest of a local image.
+  // Keeps the old digest while the tag is the same, unless it belongs to a local image, which no registry could serve.
   const keepsDigest = !sent.includes('@') && isSameTag(sent, former) && !usesLocalImage(before.Labels)
   // Without a digest, the old platforms came from the Compose file and not from a registry, so they are not kept.
   const Platforms =

@@ -13,9 +13,9 @@ interface DeclaredVolume {
 }
 
 /**
- * Compares the volumes of a stack with those that services mount now. Engines ignore the options of a mount if its
- * volume exists.
- * @throws {SwarmError} FailedPrecondition for other options; AlreadyExists if two stacks derive the same name.
+ * Checks a stack's volumes for conflicts with those that existing services mount. Docker Engine would silently ignore
+ * changed options for a volume that already exists.
+ * @throws {SwarmError} FailedPrecondition for changed options; AlreadyExists if two stacks derive the same name.
  */
 export function checkVolumes(view: View, stack: string, services: readonly ServiceSpec[]): void {
   const existing = view.services.list().flatMap(({ spec }) => declaredVolumes(spec))

@@ -39,10 +39,10 @@ class LogCursor {
       this.#mark = { sinceNs: timestampNs, skip: 0 }
     if (timestampNs >= this.#mark.sinceNs) this.#mark.skip++
     if (this.#next !== undefined && timestampNs >= this.#next.sinceNs) this.#next.skip++
-    // Skipped messages may be as recent as the first message received.
+    // Starts from the first message received, because the messages skipped before it may be just as recent.
     this.#newestNs ??= timestampNs
     if (timestampNs <= this.#newestNs + logDisorderNs) return
-    // All earlier messages are older than this one, so it can start the next mark.
+    // This message is newer than all earlier ones, so its timestamp is a safe point to resume from later.
     this.#mark = this.#next ?? this.#mark
     this.#next = { sinceNs: timestampNs, skip: 1 }
     this.#newestNs = timestampNs
@@ -108,8 +108,8 @@ export class LogCursors {
   }
 
   /**
-   * Deletes the cursors of removed tasks, which pile up when a reader follows a service for months. A follower's store
-   * may not have the newest tasks yet, so a task must be missing twice.
+   * Deletes the cursors of removed tasks, which pile up when a reader follows a service for months. A task must be
+   * missing in two consecutive passes, because a follower's store may not have the newest tasks yet.
    */
   #forget(): void {
     const gone = new Set<string>()

@@ -36,7 +36,7 @@ interface NodeStream {
 /** Flow-control window that all nodes of a subscription share. `windowLimits` bounds each node's share. */
 const allWindowsBytes = 32 * 1024 * 1024
 const windowLimits = { leastBytes: 16 * 1024, mostBytes: 1024 * 1024 }
-/** A node that sends this many windows ahead of the reader violates the protocol. */
+/** A node's log stream is ended if its unread data exceeds this many flow-control windows. */
 const mostWindows = 64
 /** Approximate size limit of one batch for the reader. */
 const batchBytes = 64 * 1024

@@ -9,7 +9,7 @@ const keptEntries = 512
 /** Records the most recent changes to a table, by revision. */
 export class ChangeLog {
   readonly #entries: Entry[] = []
-  /** Changes up to this revision may be missing. */
+  /** The log is complete only after this revision. Older changes may have been dropped. */
   #forgotten: number
 
   /** @param revision the table's current revision. */

@@ -6,7 +6,7 @@ import type { Env } from '../../../env/env.js'
  */
 const acknowledgeMs = 5000
 
-/** Containers that one commit told to stop. */
+/** A batch of containers that were told to stop in the same commit, and are drained together. */
 interface Wave {
   readonly revision: number
   readonly tasks: readonly DrainingTask[]
@@ -39,7 +39,7 @@ export class Drains {
     return this.#held.has(taskId)
   }
 
-  /** @param waitsFor nodes that have to acknowledge `revision`. */
+  /** Starts draining `tasks`. @param waitsFor nodes that must first acknowledge `revision` of the network tables. */
   begin(revision: number, tasks: readonly DrainingTask[], waitsFor: ReadonlySet<string>): void {
     for (const { id } of tasks) this.#held.add(id)
     const wave: Wave = {

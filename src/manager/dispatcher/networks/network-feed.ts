@@ -7,7 +7,10 @@ import { Drains } from './drains.js'
 import { isStopping, NetworkIndex } from './network-index.js'
 import { NetworkSet } from './network-set.js'
 
-/** Batching delay per affected node. A message costs the leader about 30 µs, and published ports affect all nodes. */
+/**
+ * Table changes are batched for this long per affected node. Each message costs the leader about 30 µs, and a change to
+ * published ports affects all nodes.
+ */
 const gatherMsPerNode = 0.1
 const maxGatherMs = 250
 
@@ -125,7 +128,7 @@ export class NetworkFeed {
     this.#beginDrain(tasks, waitsFor)
   }
 
-  /** Drains tasks that were replaced while their node was down, because its old tables still route to them. */
+  /** When a down node returns, drains its tasks that were replaced meanwhile: its stale tables still route to them. */
   #drainReturned(nodeId: string): void {
     const tasks = [...this.#view.tasks.by('node', nodeId)]
     const left = tasks.filter((task) => task.networks.length > 0 && isStopping(task))

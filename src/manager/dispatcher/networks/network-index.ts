@@ -149,7 +149,7 @@ export class NetworkIndex {
     if (row === undefined) return
     this.#addTable(row)
     this.#markAffected(id)
-    // No spec names the ingress network, so all services must be checked. This is rare, because there is only one.
+    // Service specs never name the ingress network, so it needs a scan of all services. That network rarely changes.
     const { services } = this.#view
     const users = row.ingress ? services.unsorted() : services.by('network', id)
     for (const service of users) this.setService(service.id, service)

@@ -15,13 +15,16 @@ import { dueRun } from './schedule.js'
 
 /** Timers do not notice a step of the wall clock, so a cron job is checked at least this often. */
 const maxSleepMs = 60_000
-/** A new leader waits this long before it times out, skips or replaces an earlier run, which may have ended already. */
+/**
+ * A new leader waits this long for nodes to report before it acts on a run that began under an earlier leader, because
+ * that run may have ended already.
+ */
 const reportWaitMs = 30_000
 
 /**
  * Ends the run of a cron job at its timeout, and starts the next one when it is due.
  * @param leadsSinceMs when this manager became the leader, in cluster time.
- * @returns when to call this again, in cluster time; Infinity for another service.
+ * @returns when to call this again, in cluster time; Infinity if the service is not a cron job.
  */
 export function followSchedule(tx: Tx, service: Service, leadsSinceMs: number, log: Logger): number {
   const { id, cron, spec } = service
@@ -55,7 +58,7 @@ export function followSchedule(tx: Tx, service: Service, leadsSinceMs: number, l
 /** Records the result of the run in progress. Call this when the job has no more tasks to run. */
 export function finishRun(tx: Tx, view: JobView): void {
   const { id, cron } = view.service
-  // After an outage, a global job must not end before all nodes had the chance to return.
+  // After an outage, the run of a global job stays open until every node has reconnected or is marked as down.
   if (cron?.run === undefined || view.nodes.some(mayReturn)) return
   tx.update('services', id, { cron: withEndedRun(cron, outcomeOf(view, cron.run.iteration), tx.nowMs) })
 }

@@ -24,7 +24,7 @@ class JobLoop implements Loop {
   readonly #jobs = new Set<string>()
   readonly #globalJobs = new Set<string>()
   readonly #dirty = new Set<string>()
-  /** In cluster time. */
+  /** When this manager became the leader, in cluster time. */
   #leadsSinceMs = 0
 
   constructor(env: Env, store: Store, wake: () => void) {

@@ -94,7 +94,7 @@ function plannerOf({ spec, cron }: Service): typeof planReplicatedJob {
   return modeOf(spec) === 'global-job' ? planGlobalJob : planReplicatedJob
 }
 
-/** Between its runs, a cron job gets no tasks, and stops those that a timeout has left. */
+/** Plans a cron job between runs: creates no tasks, and stops any left over from a run that timed out. */
 function planIdleJob(_view: JobView, tasks: readonly Task[]): ModePlan {
   const shutdown = tasks.filter((task) => task.desiredState <= TaskState.Complete && !isDead(task))
   return { outcomes: [{ state: 'given up', shutdown }], replacements: [], create: [] }

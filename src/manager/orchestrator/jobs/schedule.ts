@@ -2,8 +2,8 @@ import { nextRunMs, type TimeSpan } from '../../../model/cron.js'
 import type { Timetable } from '../../../model/timetable.js'
 
 /**
- * Each outage or clock step can add a span, so their number is limited. The past gets more, because under a clock that
- * is far ahead it also holds the spans of the future.
+ * Limits the time spans that record which scheduled runs are handled, because each outage or clock jump can add one.
+ * The limit for the past is higher, because a clock that is far ahead makes future spans look like past ones.
  */
 const maxSpans = { past: 20, future: 10 }
 
@@ -11,15 +11,15 @@ export interface DueRun {
   readonly scheduledMs: number
   /** True if the catch-up window has passed, so the run must not start. */
   readonly isMissed: boolean
-  /** The job's new `CronStatus.handled`. */
+  /** The time spans that need no further run, including this one. To be stored as `CronStatus.handled`. */
   readonly handled: readonly TimeSpan[]
 }
 
 /**
- * Returns the latest scheduled time up to `nowMs`, unless it is already handled. Earlier times get no run of their own.
+ * Returns the latest scheduled time up to `nowMs`, unless it is already handled. Earlier missed times are skipped.
  *
- * Times without a run stay unhandled. So a wall clock that was months ahead does not silence the job after it returns,
- * and a clock that steps back repeats nothing.
+ * Skipped times are not marked as handled. So if the wall clock jumps months ahead and is then corrected, the job still
+ * runs in those months. A clock that is set back repeats no run.
  */
 export function dueRun(
   timetable: Timetable,
@@ -44,7 +44,7 @@ function merged(spans: readonly TimeSpan[]): readonly TimeSpan[] {
   return result
 }
 
-/** Closes the oldest gaps, and forgets the farthest spans of the future. */
+/** Applies `maxSpans`: merges the oldest spans into one, and drops those farthest in the future. */
 function trimmed(spans: readonly TimeSpan[], nowMs: number): readonly TimeSpan[] {
   const past = spans.filter(({ fromMs }) => fromMs <= nowMs).slice(-maxSpans.past)
   const future = spans.filter(({ fromMs }) => fromMs > nowMs).slice(0, maxSpans.future)

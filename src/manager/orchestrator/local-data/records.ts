@@ -45,7 +45,7 @@ function volumesToRecord(view: View, task: Task): readonly VolumeName[] {
   const mounts = dataMountsOf(task)
   const { localMounts } = task.status
   if (localMounts !== undefined) return mounts.filter(({ index }) => localMounts.includes(index))
-  // A node that was lost before it reported the start may still be running the task.
+  // A lost node may have started the task without reporting it. Only `skep.sticky=require` assumes that it did.
   if (!hasStarted(task) && stickinessOf(view, task) !== 'require') return []
   return mounts.filter((mount) => !isNonLocal(view, volumeKey(mount)))
 }
@@ -57,7 +57,7 @@ function isSuperseded(view: View, task: Task): boolean {
   return newestTask([task, ...started]) !== task
 }
 
-/** Records that the task's slot uses the copy on this node, and marks the slot's previous copy as left behind. */
+/** Records that the task's slot uses the volume's copy on this node, and has left any previous copy behind. */
 function bind(tx: Tx, task: Task, volume: VolumeName, nodeId: string): void {
   const user = userOf(task)
   const former = copyUsedBy(tx, user, volumeKey(volume))

@@ -81,8 +81,8 @@ function freeSlots(filled: readonly Slot[], count: number): readonly number[] {
 
 /**
  * Sorts slots for scaling down, those to keep first. Slots with several tasks or no node are removed first, then those
- * in the spread branch and on the node with the most replicas. Ties remove slots that do not run, then those on nodes
- * that accept no tasks, then the highest numbers. With `binpack`, the node with the fewest replicas loses them instead.
+ * in the spread group and on the node with the most replicas (with `binpack`, the node with the fewest). On a tie, it
+ * removes slots that are not running, then those on nodes that accept no tasks, then the highest slot numbers.
  */
 function inOrderOfKeeping(
   slots: readonly Slot[],
@@ -121,7 +121,9 @@ interface PlacedSlot {
   readonly node: Node | undefined
 }
 
-/** Orders slots round-robin over the branches of the first level, and within each branch by the next level. */
+/**
+ * Interleaves slots round-robin by the first of `levels` (a spread label or the node), then recursively by the rest.
+ */
 function inTurns(
   slots: readonly PlacedSlot[],
   levels: readonly ((slot: PlacedSlot) => string)[],

@@ -95,7 +95,7 @@ function isOnInvalidNode(task: Task, { nodeOf }: SlotView): boolean {
   return task.nodeId !== undefined && isInvalidNode(nodeOf(task.nodeId))
 }
 
-/** Whether the task is serving, up to date and staying, so that all other tasks of its slot can stop. */
+/** Whether the task is serving, up to date and not about to move, so that all other tasks of its slot can stop. */
 function isSettled(task: Task, view: SlotView): boolean {
   if (!isServing(task) || task.desiredState !== TaskState.Running) return false
   return !isLeaving(task, view.nodeOf) && !isDirtyTask(task, view)

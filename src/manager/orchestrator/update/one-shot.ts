@@ -5,8 +5,8 @@ import { shouldRestart, stableMs } from '../restart-policy.js'
 import { newestTask } from '../slot.js'
 
 /**
- * Whether a task of an update has done its work by exiting with 0, as a migration does. Docker counts every early end
- * as a failure. Skep does so only if the task replaces one that was serving, because the service is then down.
+ * Whether a task that exited with 0 during an update is a success, like a database migration. Docker treats every early
+ * exit as a failure. Skep does so only if the task replaces one that was serving, because the service is then down.
  * @param slotTasks all tasks of its slot.
  */
 export function hasDoneItsWork(
@@ -20,7 +20,9 @@ export function hasDoneItsWork(
   return idle >= slots || (slots === 1 && replacesFailing(task, slotTasks)) || isAwaited(view, service)
 }
 
-/** Whether the task's predecessor was in a crash loop. Such a task runs at times, but does not count as serving. */
+/**
+ * Whether the task's predecessor was in a crash loop. Such a task is briefly RUNNING, but is not considered serving.
+ */
 function replacesFailing(task: Task, slotTasks: readonly Task[]): boolean {
   const former = newestTask(slotTasks.filter(({ specVersion }) => specVersion !== task.specVersion))
   if (former === undefined) return false

@@ -46,8 +46,9 @@ interface Found {
   /** Number of slots that need an update. `needs` also counts those that only move. Both include slots in progress. */
   updates: number
   needs: number
-  /** Number of slots examined. `isReconnecting` is true if a task must restart because its node gained a data path. */
+  /** Number of slots examined. */
   slots: number
+  /** True if a task must restart to join its overlay networks, which its node did not support when the task started. */
   isReconnecting: boolean
 }
 
@@ -170,7 +171,7 @@ export class Rollout {
   enqueue(service: Service): void {
     const { idle, running, updates, slots, isReconnecting } = this.#found
     this.beginScan()
-    // No user asked for a restart to join the data path, so it replaces at most half of the slots at a time.
+    // Restarts that only reconnect tasks to overlay networks are automatic, so at most half the slots restart at once.
     this.#mostActive = isReconnecting && !isUpdating(service) ? Math.max(1, Math.floor(slots / 2)) : Infinity
     this.#isNew = false
     if (!isUpdating(service) || this.#total === 0) {
@@ -253,8 +254,8 @@ export class Rollout {
   }
 
   /**
-   * Dequeues the next slot, if the parallelism allows it. A slot that was not running before and now finds no node does
-   * not block a slot whose update would make room for it, because it does not reduce the number of running replicas.
+   * Dequeues the next slot, if the update parallelism allows it. Exception: an unschedulable slot that was not running
+   * before reduces no capacity, so it does not hold back a queued slot whose update would make room for it.
    */
   #takeNext(view: RolloutView, limit: number): RolloutSlot | undefined {
     if (this.#active.size < limit) return this.#queue.shift()
@@ -264,7 +265,7 @@ export class Rollout {
       view.tasksOf(key).filter((task) => isLive(task) && isRefused(task)),
     )
     if (refused.length === 0) return undefined
-    // Idle slots that are still queued have no new task yet, so they cannot be among the refused ones.
+    // Queued slots without a running task have no new task yet, so they cannot be among the unschedulable ones.
     const queuedIdle = [...this.#idleInQueue].filter((key) => !view.tasksOf(key).some(isRunning)).length
     const refusedIdle = Math.min(refused.length, Math.max(1, idle - queuedIdle))
     if (this.#active.size - refusedIdle >= limit) return undefined

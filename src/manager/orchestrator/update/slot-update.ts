@@ -42,7 +42,7 @@ function isDirty(task: Task, { service, nodeOf }: SlotContext): boolean {
   return isTaskDirty(service, task, task.nodeId === undefined ? undefined : nodeOf(task.nodeId))
 }
 
-/** Whether the task must be moved or reconnected. Global tasks never move, because a drain stops them. */
+/** Whether the task must move, or restart to join its overlay networks. Global tasks never move: a drain stops them. */
 function leaves(place: Place, task: Task, { nodeOf }: SlotContext): boolean {
   return 'slot' in place ? isLeaving(task, nodeOf) : isReconnecting(task, nodeOf)
 }
@@ -54,8 +54,8 @@ export function leavingTasks({ place, tasks }: RolloutSlot, { nodeOf }: SlotCont
 
 /**
  * Returns why a slot needs work, if it does. `update`: it has an outdated task, or several tasks that are meant to run.
- * `move`: its task is up to date, but must leave its node or join the data path. While the update is paused or waits
- * for other services, only slots that must leave get work.
+ * `move`: its task is up to date, but must leave its node or restart to join its overlay networks. While the update is
+ * paused or waits for other services, all slots that need not move are skipped.
  */
 export function needOf(slot: RolloutSlot, context: SlotContext): 'update' | 'move' | undefined {
   const { service } = context
@@ -96,7 +96,7 @@ export function progressOf(
   failedAtMs: number | undefined,
 ): SlotProgress {
   const { service } = context
-  // The delay applies only to updates, because an operator is waiting for a drain to finish.
+  // The update delay does not apply to node drains, because an operator is waiting for the drain to finish.
   const delayMs = isUpdating(service) ? updateRules(service).delayMs : 0
   const filling = fillingTasks(service, tasks)
   const updated = filling.find((task) => !isDirty(task, context) && !leaves(place, task, context))
@@ -131,7 +131,7 @@ export function planSlotUpdate(
     const others = order === 'stop-first' || isRunning(updated) ? live.filter((task) => task !== updated) : []
     return { place, shutdownTaskIds: others.map(({ id }) => id) }
   }
-  // A service that publishes ports is a server. Its node may only be late to notice that a slow task listens.
+  // A service that publishes ports is expected to listen, even if its node gave up waiting for a slow task to do so.
   const isServer = (service.spec.EndpointSpec?.Ports ?? []).length > 0
   const isPortless = !isServer && live.length > 0 && live.every(({ status }) => status.portless === true)
   const past: Omit<NewTaskOptions, 'desiredState'> = {

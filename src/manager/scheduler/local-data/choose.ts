@@ -90,8 +90,8 @@ function holdsOf(view: View, key: string): readonly string[] {
 }
 
 /**
- * Waits while another task may still record a copy of the volume. Its placement alone is not enough, because its node
- * may reject it or find that the volume is not local.
+ * Makes a task wait until the other tasks that share its volume have their copy recorded. Being assigned is not enough,
+ * because the node may still reject such a task or find that the volume is not local.
  */
 function awaitRecords(view: View, tasks: readonly Task[]): Choice | undefined {
   const other = tasks.find((task) => isUnrecorded(view, task))
@@ -146,7 +146,7 @@ function objections(nodeId: string, { view, nodes, requirements }: ChoiceContext
 /** Whether the new task must wait for `old` to stop, to avoid two writers. Start-first allows the overlap. */
 function mustStopFirst(view: View, old: Task, task: Task): boolean {
   if (old.serviceId !== task.serviceId) return true
-  // The orchestrator already delays such a task, with a timeout. Assigning it now lets the node pull the image.
+  // The orchestrator already makes a READY task wait for `old`, with a timeout. Assigning it now starts the image pull.
   const isHeldBack = task.desiredState === TaskState.Ready && stickinessOf(view, task) === 'prefer'
   return old.desiredState > TaskState.Complete && !isHeldBack
 }

@@ -7,7 +7,9 @@ export class DataTasks {
   readonly #waiting = new Map<string, Task>()
   /** IDs of the waiting tasks that the current round has not tried yet. */
   readonly #due = new Set<string>()
-  /** `NodeSet.improvements` at the start of the current round. Undefined if another change requires a new round. */
+  /**
+   * The value of the `NodeSet.improvements` counter when this round of attempts began. Undefined forces a new round.
+   */
   #triedAt: number | undefined
   readonly #placed = new Map<string, Map<string, Task>>()
   /** The keys under which each task is listed in `#placed`, by task ID. */

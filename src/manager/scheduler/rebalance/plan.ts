@@ -166,7 +166,7 @@ class ServiceView {
           amount: a - b,
           reason: `${inFrom} runs ${count(a)} of the service, ${inTo} runs ${b}`,
         }
-      // With a difference of 1, the move is neutral here and later levels decide. Below 1, it does harm.
+      // If the counts differ by 1, a move only swaps them and the next criterion decides. Below 1, it adds skew.
       if (a - b < 1) return undefined
     }
     const [a, b] = [from.activeOf(this.#service.id), to.activeOf(this.#service.id)]

@@ -83,7 +83,7 @@ class Rebalancer implements Loop {
       await this.#followMoves()
       await this.#beginMoves(signal)
     } catch (error) {
-      // Marks all services again, because the failed pass has already removed them from `#due`.
+      // Reschedules all services to rebalance, because the failed pass has already removed them from `#due`.
       for (const service of this.#store.view.services.list()) {
         if (this.#isDesired(service)) this.#mark(service.id, retryMs)
       }
@@ -163,7 +163,7 @@ class Rebalancer implements Loop {
     const failed: string[] = []
     for (const [taskId, serviceId] of this.#moving) {
       const task = view.tasks.get(taskId)
-      // The desired state also covers a task that ended by itself, because the orchestrator then sets it to SHUTDOWN.
+      // A move ends when it is cancelled or the old task is told to stop, which also happens after that task exits.
       if (task?.moveTo === undefined || task.desiredState > TaskState.Running) {
         this.#moving.delete(taskId)
         this.#mark(serviceId, 0)

@@ -11,7 +11,10 @@ import { awaitedDigest, imageUse, desiredCopies, type ImageUse } from './plan.js
 import { SharedExports } from './shared-exports.js'
 import { Sweeper } from './sweeper.js'
 
-/** Limits on concurrent copies, which all pass through the leader. Spare copies leave room for urgent ones. */
+/**
+ * Limits concurrent image copies by reason, because all pass through the leader. Copies made only for redundancy
+ * (`spare`) have a lower limit, to leave room for urgent ones.
+ */
 const maxCopies = { task: 4, update: 4, spare: 2 } as const
 const copyBackoff = { firstMs: 2000, maxMs: 60_000 }
 /** Waiting tasks are rejected after this many failed copies. Nodes need a few seconds to reconnect after an election. */

@@ -5,7 +5,7 @@ import type { Env } from '../../../env/env.js'
 /** How far a reader may be behind before the export pauses. */
 const bufferBytes = 512 * 1024
 const checkEveryMs = 1000
-/** A reader is dropped after it has held up other readers at this many checks. */
+/** A slow reader is dropped once this many periodic checks have found it holding up the other readers. */
 const maxDelays = 10
 
 type Save = (digest: string, signal: AbortSignal) => Promise<Readable>
@@ -16,8 +16,8 @@ export class FellBehind extends Error {
 }
 
 /**
- * Lets copies of one image share an export. The classic image store writes the whole image to disk before it sends the
- * first byte, and all copies that start during that time get the same bytes.
+ * Lets concurrent transfers of one image share a single export. Docker's classic image store writes the whole image to
+ * disk before it sends the first byte, so all transfers that start during that time can read the same stream.
  */
 export class SharedExports {
   readonly #env: Pick<Env, 'after'>
@@ -47,7 +47,7 @@ export class SharedExports {
 }
 
 class SharedExport {
-  /** False once a reader has closed, because it may have given up on an export that hangs. */
+  /** Whether new readers may join. False once a reader has closed, because it may have given up on a hanging export. */
   isJoinable = true
   readonly #env: Pick<Env, 'after'>
   readonly #unread = new AbortController()

@@ -5,7 +5,7 @@ export function curlCommand(method: string, path: string, example: Example): str
   const { id = '', query = {}, headers = {}, reads = {}, prepare, body, upload, output } = example
   const isGet = method === 'get'
   const valueOf = (name: string, value: unknown) => (name in reads ? `$${name}` : String(value))
-  // curl can URL-encode query parameters only for GET requests.
+  // curl's `--data-urlencode` builds a query string only for GET, so encode the values here for other methods.
   const search = Object.entries(query).map(
     ([name, value]) =>
       `${name}=${isGet || name in reads ? valueOf(name, value) : encodeURIComponent(String(value))}`,

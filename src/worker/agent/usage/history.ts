@@ -7,19 +7,22 @@ import {
 
 export type Use = UsageReport['node']
 
-/** Beyond this number, the services that left the node first lose their history. */
+/** Limits how many services that no longer run on this node keep their usage history. The oldest are dropped first. */
 export const maxFormerServices = 500
 
 /**
- * The last hour of a node, and of each service that ran on it. It keeps services and not tasks, so that tasks that crash
- * all the time need no more memory.
+ * The last hour of CPU and memory usage, for the node and for each service that ran on it. It is kept per service
+ * instead of per task, so that crash-looping tasks need no extra memory.
  */
 export class UsageHistory {
   readonly #node = emptySeries()
-  /** The service that left the node first comes first. */
+  /** Usage by service ID, ordered by when each service last ran on this node, oldest first. */
   readonly #services = new Map<string, UsageSeries>()
 
-  /** Appends a step, and drops the values that are older than an hour. @param running the tasks of each service. */
+  /**
+   * Appends one data point to each series, and drops those that are older than an hour.
+   * @param running the usage of each running task, by service ID.
+   */
   add(node: Use, running: ReadonlyMap<string, readonly Use[]>): void {
     append(this.#node, [node])
     for (const id of running.keys()) {

@@ -10,7 +10,7 @@ import type { Counters, DiskSpace, Meter, Reading } from '../../executor/meter.j
 import type { TaskManager } from '../task-manager.js'
 import { UsageHistory, type Use } from './history.js'
 
-/** A younger reading is used again. This limits the cost of many requests, and keeps rates from being noise. */
+/** A reading younger than this is reused. That limits the cost of frequent requests, and avoids noisy CPU rates. */
 export const minReadingGapMs = 2000
 
 type LocalTasks = () => Iterable<Pick<TaskManager, 'task' | 'status'>>
@@ -29,7 +29,7 @@ export class UsageSampler {
   readonly #samples = new SerialQueue()
   #latest: Sample | undefined
   #beforeLatest: Reading | undefined
-  /** The reading at the end of the history's last step. */
+  /** The reading from which the most recent data point of the history was computed. */
   #recorded: Reading | undefined
   #cancelStep: () => void = () => undefined
 
@@ -39,7 +39,7 @@ export class UsageSampler {
     this.#tasks = tasks
   }
 
-  /** Serves the managers' call. */
+  /** Handles the managers' requests for a usage report. */
   get handler(): Handler {
     return handle(usageCall, async ({ serviceIds }) => ({ result: await this.report(serviceIds) }))
   }
@@ -48,7 +48,7 @@ export class UsageSampler {
   start(): void {
     this.#cancelStep = this.#env.after(usageStepMs, () => this.start())
     this.#record().catch((error: unknown) => {
-      // Users see this error when they ask for a report.
+      // Logs only at debug level, because users see the same error when they request a usage report.
       this.#env.log.debug({ err: errorText(error) }, 'cannot measure the use of CPU and memory')
     })
   }

@@ -11,7 +11,7 @@ export interface Changes {
   readonly newLinks: readonly (readonly [name: string, words: string])[]
   readonly add: Batches
   readonly remove: Batches
-  /** Addresses whose host route is removed. */
+  /** Addresses whose host route (/32 or /128) these changes remove. */
   readonly gone: readonly string[]
 }
 
@@ -78,7 +78,7 @@ export function changesBetween(before: Entries, desired: Entries): Changes {
   }
 }
 
-/** Returns the changes without removals, except of links that are created again. */
+/** Returns the changes without removals. It keeps only the deletion of links that must be recreated. */
 export const additionsOf = (changes: Changes): Changes => ({
   ...changes,
   deletedLinks: changes.newLinks.map(([name]) => name).filter((name) => changes.deletedLinks.includes(name)),

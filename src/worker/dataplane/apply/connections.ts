@@ -8,7 +8,10 @@ const few = 4
 /** Options of `conntrack` that select the entries to delete. */
 type Kind = readonly string[]
 const all: readonly Kind[] = [[]]
-/** Selects TCP handshakes and all UDP flows, because a UDP flow would stay with an unreachable container forever. */
+/**
+ * Selects incomplete TCP handshakes and all UDP flows. A UDP flow would otherwise stay pinned to an unreachable
+ * container forever.
+ */
 const unaccepted: readonly Kind[] = [
   ['-p', 'tcp', '--state', 'SYN_SENT'],
   ['-p', 'udp'],

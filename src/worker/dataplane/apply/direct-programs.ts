@@ -12,7 +12,10 @@ interface Kernel {
   readonly routes: RouteChanges
 }
 
-/** Shared by the whole process, to limit the number of threads in use. Resolves to undefined if koffi does not load. */
+/**
+ * The system call bindings, shared by the whole process to limit thread use. Resolves to undefined if the FFI library
+ * koffi does not load.
+ */
 let kernel: Promise<Kernel | undefined> | undefined
 
 /**
@@ -41,7 +44,7 @@ export class DirectPrograms implements Programs {
   }
 }
 
-/** Resolves to the errors of a command's failed parts. Undefined if the real program must run the command. */
+/** Resolves to one error message per failed operation. Undefined if the command needs the real program. */
 type Work = Promise<readonly string[]> | undefined
 
 function changeLinks({ routes }: Kernel, command: string, input: string): Work {

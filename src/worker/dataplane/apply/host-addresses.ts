@@ -7,7 +7,7 @@ export interface HostAddresses {
   readonly underlay: Underlay
   /** The host's other addresses that may be the source of connections to other hosts. */
   readonly others: readonly string[]
-  /** True if only the default route covers `dockerGateway`, so that the host does not use that address. */
+  /** True if no route except the default one covers the address `dockerGateway`, so it is not in a host network. */
   readonly isDockerGatewayFree: boolean
 }
 
@@ -40,7 +40,7 @@ export async function findHostAddresses(
     ask<Interface>(programs, 'addr', 'show'),
     ask<Route>(programs, 'route', 'show', 'match', dockerGateway),
     ask<Route>(programs, '-6', 'route', 'show', 'default'),
-    // The lookup fails if the host has no route to the peer; then no interface is chosen by it.
+    // The lookup fails if the host has no route to the peer. Treats that like having no peer.
     peer === undefined ? [] : ask<Route>(programs, 'route', 'get', peer).catch(() => []),
   ])
   const defaults = covering.filter(({ dst }) => dst === 'default')
@@ -72,6 +72,6 @@ async function ask<T>(programs: Programs, ...args: readonly string[]): Promise<r
   return output.trim() === '' ? [] : (JSON.parse(output) as readonly T[])
 }
 
-/** Uses the usual MTU instead of the loopback device's, which exceeds the size of a UDP packet. */
+/** Returns a device's MTU. Uses `usualMtu` for the loopback device, whose MTU exceeds the maximum UDP packet size. */
 const mtuOf = (device: Interface | undefined) =>
   device === undefined || device.ifname === 'lo' ? usualMtu : device.mtu

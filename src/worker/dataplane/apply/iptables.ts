@@ -63,7 +63,7 @@ export class Iptables {
     return compared.flat()
   }
 
-  /** Lists the current rules. Returns undefined if iptables is not installed, so that Skep needs no rules there. */
+  /** Lists the current rules. Returns undefined if iptables is not installed, in which case Skep adds no rules. */
   async #read(program: string): Promise<readonly string[] | undefined> {
     try {
       return (await this.#programs.run(program, ['-w', lockSeconds, '-S'])).split('\n')

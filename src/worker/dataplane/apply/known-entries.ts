@@ -4,7 +4,10 @@ import { desiredEntries, type Entries } from './entries.js'
 
 type Kind = keyof Entries
 
-/** Remembers the entries that skepd has applied to a namespace. Computes the next changes, and skips unchanged groups. */
+/**
+ * Remembers the routes, addresses and other entries that skepd has applied to a network namespace, and computes the
+ * changes that the next plan requires. Skips the `DesiredNamespace.groups` that have not changed.
+ */
 export class KnownEntries {
   readonly #entries: Record<Kind, Map<string, string>>
   /** The plan that produced the entries. Undefined if the next plan must be compared in full. */
@@ -19,7 +22,7 @@ export class KnownEntries {
     return this.#entries
   }
 
-  /** Makes the next `advance` compare all groups. */
+  /** Makes the next `advance` compare all entries, including those in groups that the plan has not changed. */
   doubtGroups(): void {
     this.#plan = undefined
   }
@@ -41,7 +44,7 @@ export class KnownEntries {
    */
   advance(desired: DesiredNamespace, absent: ReadonlySet<string>): Changes {
     const last = this.#plan
-    // Compares all groups if the links have changed, because a recreated link loses all its entries.
+    // Compares every entry if the links have changed, because a recreated link loses its routes and addresses.
     const isPartial = last !== undefined && JSON.stringify(last.links) === JSON.stringify(desired.links)
     const next = withoutDevices(desiredEntries(isPartial ? withoutGroupsOf(last, desired) : desired), absent)
     const before = isPartial
@@ -57,8 +60,8 @@ export class KnownEntries {
   }
 
   /**
-   * Returns the known entries that are in `old` or that `next` overwrites. Skips old entries that another group has
-   * overwritten.
+   * Returns the applied entries that a plan change replaces: those in `old`, and those that `next` overwrites. Skips an
+   * entry of `old` if a different value has been applied for its key since.
    */
   #replacedBy(next: Entries, old: Entries): Entries {
     return byKind((kind) => {

@@ -39,7 +39,7 @@ export class NamespaceFile {
         await this.#programs.run('ip', ['netns', 'add', this.#name])
       } else {
         await (await open(path, 'wx')).close()
-        // `mount` must not resolve this symlink, because for an unnamed namespace it points to no real path.
+        // `mount` must not resolve this symlink: once the namespace's file is deleted, its target is not a real path.
         const held = `/proc/${process.pid}/fd/${this.#handle.fd}`
         await this.#programs.run('mount', ['--no-canonicalize', '--bind', held, path])
       }

@@ -56,7 +56,7 @@ export class Namespace {
   #known: KnownEntries | undefined
   /** Devices that are in the last plan but not in the kernel, because their containers have exited. */
   #absent = new Set<string>()
-  /** True if an absent device exists again, so that even unchanged groups may lack entries in the kernel. */
+  /** True if a missing device has reappeared. Its entries must then be added even if the plan is unchanged. */
   #isDeviceBack = false
   /** The `bridge` commands for peers' forwarding entries that failed in the last repair, with their errors. */
   #refused: ReadonlyMap<string, string> = new Map()
@@ -154,7 +154,7 @@ export class Namespace {
       file === 'created'
         ? [this.#startEmpty(), []]
         : await Promise.all([readKernel(this.#programs, this.#name, [...sysctls]), this.#ruleDifferences()])
-    // The rules of an earlier skepd are unknown, so assumes that they may have led to any routed address.
+    // The previous skepd's NAT rules are unknown, so assumes that any routed address may have conntrack entries.
     if (before === undefined) this.#stale.addTargets([...actual.routes.keys()].flatMap(addressOfHostRoute))
     this.#absent = new Set(
       [...devicesOf(planned)].filter((device) => !devices.has(device) && !planned.links.has(device)),

@@ -38,7 +38,7 @@ export function nftObjects(body: string): Objects {
 export class PlanParser {
   #known: ReadonlyMap<string, Objects> = new Map()
 
-  /** @param body text from `plan/nft.ts`, in which a line starts with a brace only at the end of an object. */
+  /** @param body text from `plan/nft.ts`. Parsing relies on each object ending with a line that has only `}`. */
   parse(body: string): Objects {
     const known = new Map<string, Objects>()
     const objects = new Map<string, string>()
@@ -93,7 +93,7 @@ export function updatingScript(before: Objects, desired: Objects, table = mainTa
   ].join('')
 }
 
-/** The script lines that update one object: before the table's block, inside it, and after it. */
+/** The `nft` commands that update one object. They go before, inside and after the script's `table { … }` block. */
 interface Edit {
   readonly first?: string
   readonly declared?: string

@@ -58,7 +58,7 @@ const trials = {
 }
 
 function loadRules(features: Parameters<typeof sampleRules>[0]): string {
-  // Each set of rules gets its own table, because replacing one makes the kernel wait.
+  // Each set of rules gets its own table, because replacing an existing table is slow in the kernel.
   const suffix = Object.values(features).join('_')
   const tables = sampleRules(features).map((body, at) => `table inet skep_${at}_${suffix} {\n${body}}\n`)
   return `printf %s '${tables.join('')}${redirectSample}' | nft -f -`
@@ -102,7 +102,7 @@ export async function probeHost(
       script.length === 0 ? '' : await run.run('unshare', ['--net', 'sh'], `set -f\n${script.join('\n')}\n`)
     lines = output.split('\n')
   } catch (error) {
-    // A timeout on an overloaded host says nothing about its kernel, so the start fails and can be repeated.
+    // Rethrows timeouts: an overloaded host may still support these features, so startup must fail and be retried.
     if (!(error instanceof ProgramError) || (error.exitCode === undefined && !error.isMissing)) throw error
     return { problem: `skepd cannot make network namespaces: ${errorText(error)}` }
   }

@@ -13,7 +13,7 @@ import type { Programs } from './programs.js'
 export class UdpFlows {
   readonly #name: string | undefined
   readonly #programs: Programs
-  /** The rules that already apply to all existing flows. */
+  /** The NAT destinations whose older UDP flows have already been deleted from conntrack. */
   #known: Pick<DesiredNamespace, 'udpDestinations' | 'proxied'> = {}
 
   /** @param name the namespace's name, or undefined for the host's namespace. */
@@ -56,7 +56,7 @@ export class UdpFlows {
       .map(([, address = '', port]) => ({ address, port: Number(port) }))
       .filter(({ port }) => ports.has(undefined) || ports.has(port))
     if (flows.length === 0) return
-    // Only flows to local addresses count: flows to the same port on other machines must keep their masquerading.
+    // Deletes only flows to local addresses. Flows to the same port on other machines must keep their masquerading.
     const own = await this.#ownAddresses()
     const served = new Set(destinations.map(({ address = '*', port = '*' }) => `${address} ${port}`))
     const filters = flows.flatMap(({ address, port }) => {

@@ -40,7 +40,7 @@ const networkOptions = 'com.docker.network.generic'
 const portMap = 'com.docker.network.portmap'
 const protocols: Readonly<Record<number, PortMapping['protocol']>> = { 6: 'tcp', 17: 'udp', 132: 'sctp' }
 
-/** An endpoint that Docker has created, but whose container has not joined yet. */
+/** The settings from Docker's `CreateEndpoint` call, which `Join` needs to create the interface. */
 interface Planned extends Pick<
   LocalEndpoint,
   'mac' | 'addresses' | 'links' | 'taskId' | 'dnsServers' | 'isPublished'
@@ -147,7 +147,7 @@ export class NetworkDriver {
       ...(textOption(Options, publishedOption) !== undefined && { isPublished: true }),
       ...(dnsServers !== undefined && { dnsServers: dnsServers.split(',') }),
     })
-    // Returns only values that the request lacked, because the engine rejects a response that repeats its own.
+    // Returns only the values that the request lacked, because the engine rejects a response that repeats any.
     return Promise.resolve({
       Interface: {
         ...(MacAddress === '' && { MacAddress: mac }),
@@ -197,7 +197,8 @@ export class NetworkDriver {
         ? { Destination: destination, RouteType: 1 }
         : { Destination: destination, RouteType: 0, NextHop: via },
     )
-    // Without a gateway endpoint, a container cannot reach the outside, even if the host's rules are lost.
+    // Containers in internal networks get no interface to the host, so they stay isolated even if the host's firewall
+    // rules are flushed.
     const isEnclosed = purpose.network.internal && this.#endpoint(EndpointID)?.isPublished !== true
     return { InterfaceName, StaticRoutes, ...(isEnclosed && { DisableGatewayService: true }) }
   }
@@ -217,7 +218,10 @@ export class NetworkDriver {
     await this.#dataPath.attach(endpoint)
   }
 
-  /** Reads the task ID and DNS servers from the sandbox's other endpoints, because gateway requests lack them. */
+  /**
+   * Copies the task ID and DNS servers from the container's other endpoints, because Docker's requests for the gateway
+   * endpoint omit them.
+   */
   #ofSandbox(sandbox: string): Pick<LocalEndpoint, 'taskId' | 'dnsServers'> {
     const others = this.#dataPath.endpoints().filter((other) => other.sandbox === sandbox)
     const taskId = others.find((other) => other.taskId !== undefined)?.taskId

@@ -7,7 +7,7 @@ import { gatewaySubnet, gatewaySubnet6 } from '../addresses.js'
 /** Whether the host's kernel supports IPv6. If not, gateway endpoints get only IPv4 addresses. */
 export const hostHasIpv6 = (): boolean => existsSync('/proc/net/if_inet6')
 
-/** The range of host numbers for containers, valid in both the IPv4 and the IPv6 subnet. Number 1 is the gateway. */
+/** The range of subnet offsets that containers can get, in both IPv4 and IPv6. Offset 1 is the gateway. */
 const first = 2
 const last = 0xfffe
 

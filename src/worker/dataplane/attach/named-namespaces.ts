@@ -158,7 +158,10 @@ export class NamedNamespaces {
   }
 }
 
-/** Whether the container gets a gateway endpoint. As in Docker, one that is only in internal networks does not. */
+/**
+ * Whether the container gets an interface to the host. As in Docker, it gets none if all its networks are internal and
+ * it has no published ports.
+ */
 const hasGateway = ({ networks, isPublished }: NamespaceSpec): boolean =>
   isPublished || networks.length === 0 || networks.some(({ network }) => !network.internal)
 

@@ -17,7 +17,7 @@ const DataPathNetworkSchema = Type.Object({
   mtu: Type.Optional(Type.Integer()),
 })
 
-/** The purpose of a network on the engine: it carries either a swarm overlay network or the gateway endpoints. */
+/** What an engine network is used for: a swarm overlay network, or the containers' interfaces to the host. */
 const PurposeSchema = Type.Union([
   Type.Object({
     kind: Type.Literal('overlay'),
@@ -80,7 +80,7 @@ export class NetworkRecords {
     return this.#records.get(engineId)
   }
 
-  /** Whether any of the engine's networks carries the swarm network with this ID. */
+  /** Whether any of the engine's networks implements the swarm network with this ID. */
   carries(networkId: string): boolean {
     return [...this.#records.values()].some(
       (purpose) => purpose.kind === 'overlay' && purpose.network.id === networkId,

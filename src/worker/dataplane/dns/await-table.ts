@@ -3,7 +3,7 @@ import { gatewayNetworkId, type LocalEndpoint } from '../local-endpoint.js'
 import type { DnsInput } from './config.js'
 
 const pollEveryMs = 20
-/** After this time the container starts without its table, because the managers may be down. */
+/** Maximum wait for a network's DNS data. The container then starts anyway, because the managers may be down. */
 const timeoutMs = 10_000
 
 type Known = Pick<DnsInput, 'tables' | 'announced'>
@@ -19,7 +19,7 @@ export async function awaitTable(env: Env, endpoint: Joining, known: () => Known
 }
 
 function isExpected({ networkId, taskId = '' }: Joining, { tables, announced }: Known): boolean {
-  // Does not wait if there are no tables at all, because a locked manager never gets any.
+  // Does not wait if this node has no network tables at all, because a manager that awaits its unlock key gets none.
   if (tables === undefined || networkId === gatewayNetworkId) return false
   const table = tables.networks.get(networkId)
   return table === undefined || (announced.has(taskId) && !table.endpoints.has(taskId))

@@ -15,9 +15,9 @@ const slackBytes = 64 * 1024
 export class DnsConfigFile {
   readonly #path: string
   readonly #file: BootFile<DnsConfig>
-  /** Bytes that may be appended before the file is compacted. Zero if the state of the file's end is unknown. */
+  /** Bytes that may be appended before the file is compacted. Zero if the file may end with a partial write. */
   #roomBytes = 0
-  /** True if the file has appended changes, or is missing one. */
+  /** True if the file is not a single up-to-date snapshot: changes were appended, or a write has failed. */
   #needsRewrite = false
 
   constructor(path: string) {

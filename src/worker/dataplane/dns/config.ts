@@ -45,12 +45,12 @@ export interface DnsSandbox {
 }
 
 export interface DnsInput {
-  /** Undefined while skepd starts, and while a manager is locked. */
+  /** The managers' network tables. Undefined while skepd starts, and while this manager awaits its unlock key. */
   readonly tables: NetworkTables | undefined
   /** Networks that are open on this node, by ID. */
   readonly networks: ReadonlyMap<string, DataPathNetwork>
   readonly endpoints: readonly LocalEndpoint[]
-  /** IDs of the tasks that were passed to `DataPath.announce`. */
+  /** IDs of the local tasks to list in DNS before the managers know that they run. See `DataPath.announce`. */
   readonly announced: ReadonlySet<string>
 }
 
@@ -73,7 +73,7 @@ export function planDns(input: DnsInput, previous: DnsConfig): DnsConfig {
   return { zones, sandboxes }
 }
 
-/** Caches each sandbox with the objects it was computed from. The first of those objects is the key. */
+/** Caches each `DnsSandbox` with the endpoints and networks it was computed from, keyed by its first endpoint. */
 const knownSandboxes = new WeakMap<
   object,
   { readonly sources: readonly object[]; readonly sandbox: DnsSandbox }

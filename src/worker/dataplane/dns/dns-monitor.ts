@@ -32,7 +32,7 @@ const monitor = new DnsMonitor(env, libc, server)
 try {
   setPriority(constants.priority.PRIORITY_HIGH)
 } catch {
-  // Fails if the host is itself a container. The priority only helps to get DNS ready before a container starts.
+  // Raising the priority fails inside a container. That is harmless, because it only speeds up DNS setup.
 }
 
 void new Channel(process, async ({ body }) => {

@@ -9,7 +9,7 @@ import { chroot, trimMalloc } from './libc.js'
 import type { DialRequest, DialResponse, DnsServerRequest } from './protocol.js'
 import { DnsServer } from './server/server.js'
 
-/** The unprivileged half of the DNS server. It can access only the sockets that the monitor sends it. */
+/** The unprivileged half of the DNS server. It can access only the sockets that the DNS monitor process sends it. */
 
 const nobody = 65_534
 

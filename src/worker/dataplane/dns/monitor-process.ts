@@ -14,7 +14,10 @@ import { nodeFlags, type MonitorRequest, type MonitorStatus } from './protocol.j
 const program = fileURLToPath(new URL('./dns-monitor.js', import.meta.url))
 const processName = 'skep-dns'
 const pingEveryMs = 2000
-/** The monitor counts as hung after this many missed pings. A timeout would also fire if skepd itself pauses. */
+/**
+ * The DNS monitor process is considered hung after this many unanswered pings. Pings are counted because a timeout
+ * would also fire if skepd itself stalls.
+ */
 const maxOpenPings = 3
 const maxOpenPingsAtStart = 30
 const killAfterMs = 60_000
@@ -112,7 +115,7 @@ export class MonitorProcess {
   #fail(reason: string): void {
     if (!this.isAlive) return
     this.#failure = /^\w*Error.*/m.exec(this.#stderr)?.[0] ?? reason
-    // The monitor may only be slow, so it keeps serving until its successor stops it. This timer kills one that hangs.
+    // The DNS monitor may only be slow, so it keeps serving until it is replaced. The timer kills it in case it hangs.
     this.#env.after(killAfterMs, () => this.#child.kill('SIGKILL'))
     this.release()
     this.#onFailure?.(this.#failure)

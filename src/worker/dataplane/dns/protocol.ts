@@ -26,7 +26,7 @@ export interface MonitorStatus {
 export type DnsServerRequest =
   MonitorRequest | { readonly type: 'listen' | 'close'; readonly sandbox: string }
 
-/** The server's request for a socket to an upstream server. The monitor chooses the address. */
+/** The DNS server's request for a socket to an upstream server. The privileged monitor process picks the address. */
 export interface DialRequest {
   readonly sandbox: string
   readonly transport: DnsTransport
@@ -44,8 +44,8 @@ export interface DialResponse {
   /** True if this is the last upstream server in the list. */
   readonly isLast: boolean
   /**
-   * True if the socket may be reused for all queries until the sandbox changes: responses to it cannot be forged, and
-   * its server accepts all names.
+   * True if the socket may be reused for all queries until the container's DNS configuration changes. This holds for
+   * the engine's resolver, whose responses cannot be spoofed and which handles all names.
    */
   readonly isReusable: boolean
 }

@@ -16,10 +16,10 @@ export class DnsSupervisor {
   readonly #file: DnsConfigFile
   readonly #work = new Coalescer(() => this.#sync())
   #input: DnsInput | undefined
-  /** The configuration that the monitor serves. */
+  /** The configuration that the DNS processes currently serve. */
   #config: DnsConfig | undefined
   #monitor: MonitorProcess | undefined
-  /** The error that keeps the monitor from running, if any. */
+  /** The error that prevents the DNS monitor process from running, if any. */
   #failure: string | undefined
   #cancelRetry: () => void = () => undefined
 

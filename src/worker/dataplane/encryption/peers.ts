@@ -41,13 +41,13 @@ export function peersOf(nodes: readonly DataPathNode[], slot: KeySlot): readonly
 /** WireGuard renews a session that is in use after two minutes, and drops it after three. */
 const sessionMs = 180_000
 
-/** Whether the peer's last handshake is recent. One far in the future predates a clock change, so it does not count. */
+/** Whether the peer's last handshake is recent. A timestamp far in the future, left by a clock change, is not. */
 export const isConnected = (peer: PeerState | undefined, nowMs: number): boolean =>
   peer !== undefined && Math.abs(nowMs - peer.handshakeMs) < sessionMs
 
 /**
- * Returns the nodes that respond only on the non-preferred slot, because a firewall blocks the other port or the node
- * lacks this node's newest key.
+ * Returns the nodes that respond only on the standby WireGuard device, not on the `preferred` one. This happens if a
+ * firewall blocks the preferred device's port, or if the node lacks this node's newest key.
  * @param devices the WireGuard devices, by name.
  */
 export function strayNodes(

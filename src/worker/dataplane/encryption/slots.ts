@@ -19,13 +19,13 @@ const quietMs = hourMs
 /** Returns the slot that carries the traffic, except to peers that do not respond on it. */
 export const preferredSlot = (nowMs: number): KeySlot => (periodOf(nowMs) % 2 === 0 ? 0 : 1)
 
-/** Number of the current period. */
+/** Returns the index of the current key rotation period, counted from the Unix epoch. */
 export const periodOf = (nowMs: number): number => Math.floor(nowMs / periodMs)
 
 /**
- * Whether the idle slot may get a new key now.
- * @param spread a random number from 0 to 1 per node. It staggers key changes, because managers send each one to all
- * peers.
+ * Whether it is time to rotate the key of the idle WireGuard device.
+ * @param spread a random number from 0 to 1 per node. It staggers the nodes' rotations, because the managers must send
+ * each new key to all peers.
  */
 export function isRenewalTime(nowMs: number, spread: number): boolean {
   const sinceMs = nowMs % periodMs

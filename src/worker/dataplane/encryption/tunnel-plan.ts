@@ -5,15 +5,16 @@ import type { DesiredNamespace } from '../plan/desired.js'
 import { deviceOf, slots, type KeySlot } from './slots.js'
 
 export interface TunnelRouting {
-  /** The slot that carries the traffic. */
+  /** Which of the node's two WireGuard devices currently carries the traffic. */
   readonly preferred: KeySlot
-  /** Nodes that are reachable only through the non-preferred slot. */
+  /** Nodes that are reachable only through the other WireGuard device. */
   readonly strays: readonly DataPathNode[]
 }
 
 /**
- * Extends the host's plan so that encrypted networks use the tunnel and can take no other path.
- * @param index this node's index, or undefined if there is no tunnel yet. Their packets are then only dropped.
+ * Extends the host's plan so that encrypted networks use the WireGuard tunnel and can take no other path.
+ * @param index this node's index, or undefined if there is no tunnel yet. In that case, the plan only drops the packets
+ * of encrypted networks.
  */
 export function withTunnel(
   host: DesiredNamespace,
@@ -31,7 +32,7 @@ export function withTunnel(
   return {
     ...host,
     nftables,
-    // Uses a loose reverse path filter, because two nodes may briefly prefer different slots.
+    // Uses a loose reverse path filter, because two nodes may briefly use different WireGuard devices.
     sysctls: {
       ...host.sysctls,
       ...Object.fromEntries(devices.map((device) => [`net.ipv4.conf.${device}.rp_filter`, '2'])),

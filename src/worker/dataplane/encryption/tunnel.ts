@@ -26,7 +26,7 @@ export interface TunnelInput {
   readonly mtu: number
 }
 
-/** A slot's key, and the period in which it was created. The period is undefined if an earlier skepd created the key. */
+/** A WireGuard device's key pair and the rotation period that created it (undefined if a previous skepd did). */
 interface SlotKey extends KeyPair {
   readonly period: number | undefined
 }
@@ -77,7 +77,7 @@ export class Tunnel {
     }
   }
 
-  /** Each slot's public key, for other nodes. One changes per period. Undefined if this host lacks WireGuard. */
+  /** The public keys of both WireGuard devices, for other nodes. Undefined if this host lacks WireGuard. */
   get publicKeys(): readonly string[] | undefined {
     return this.#kind === undefined ? undefined : this.#keys.map(({ publicKey }) => publicKey)
   }
@@ -164,7 +164,7 @@ export class Tunnel {
     this.#refused = refused
   }
 
-  /** Rotates the idle slot's key when that is due, unless a peer is reachable only through that slot. */
+  /** Rotates the idle WireGuard device's key when it is due, unless a peer is reachable only through that device. */
   #renewKey(nowMs: number): void {
     const { preferred, strays } = this.#routing
     const idle: KeySlot = preferred === 0 ? 1 : 0
@@ -200,7 +200,7 @@ export class Tunnel {
     const name = deviceOf(slot)
     const add = (peers: typeof set) => this.#configure(peerConfig(peers), 'addconf', name)
     const refused = await refusedOf(set, add)
-    // Adding no peers throws if the device, rather than a peer, caused the refusals.
+    // Runs `wg addconf` without peers, which throws if the device itself, not a peer, caused the failures.
     if (refused.size > 0) await add([])
     if (remove.length > 0) {
       await this.#programs.run('wg', ['set', name, ...remove.flatMap((key) => ['peer', key, 'remove'])])
@@ -219,7 +219,7 @@ export class Tunnel {
   }
 }
 
-/** Whether this node has encrypted networks. That includes the ingress network, although no container opens it. */
+/** Whether this node has encrypted networks. An encrypted ingress network counts even though no container joins it. */
 function hasEncrypted(
   tables: NetworkTables | undefined,
   open: ReadonlyMap<string, DataPathNetwork>,

@@ -25,8 +25,8 @@ export interface PeerChanges {
 }
 
 /**
- * Returns only the peers that differ, because setting allowed IPs briefly drops packets. A peer that is connected from
- * another address keeps it, because the path may go through NAT.
+ * Returns only the peers that differ, because setting allowed IPs briefly drops packets. A connected peer keeps its
+ * current endpoint even if that differs from the desired one, because it may be behind NAT.
  */
 export function peerChanges(
   desired: readonly TunnelPeer[],

@@ -9,7 +9,7 @@ export type Probe = (nodeIndex: number) => { state(): ProbeState; close(): void 
 const intervalMs = 500
 /** Number of intervals after which a probe times out. */
 const timeoutTicks = 2
-/** Number of consecutive failed probes after which a peer counts as silent. */
+/** Number of consecutive failed probes after which a peer is considered unreachable ("silent"). */
 const misses = 3
 /** Limits the cost of probing. If there are more peers than this, they take turns. */
 const probesPerTick = 100

@@ -5,7 +5,10 @@
 export interface DesiredNamespace extends DesiredEntries {
   /** The namespace's name in `/run/netns`, or undefined for the host's namespace. */
   readonly name: string | undefined
-  /** True until the managers send tables. Nothing is removed meanwhile, so an earlier skepd's entries stay. */
+  /**
+   * True until the managers send network tables. Until then nothing is removed, so that the state that the previous
+   * skepd process set up keeps working.
+   */
   readonly isIncomplete?: boolean
   /** The network's own devices, without containers' veth pairs, which are created when a container is attached. */
   readonly links: readonly DesiredLink[]
@@ -14,7 +17,10 @@ export interface DesiredNamespace extends DesiredEntries {
    * have an entry for the same destination, the newer one wins.
    */
   readonly groups?: readonly Partial<DesiredEntries>[]
-  /** Container addresses that `nftables` sends connections to. Their conntrack entries end with the container. */
+  /**
+   * Container addresses that `nftables` sends connections to. Their conntrack entries are deleted when the container is
+   * removed.
+   */
   readonly targets?: readonly string[]
   /** Body of `table inet skep`: sets, maps and chains in the syntax of `nft`. */
   readonly nftables: string

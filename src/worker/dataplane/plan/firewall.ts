@@ -61,7 +61,7 @@ export function firewallRules(
       ...acceptTargets.map((rule) => `iifname "skmesh" ct status dnat ${rule}`),
       'iifname "skmesh" drop',
       'ct status dnat accept',
-      // `firewallIptables` covers Docker's other bridges, whose names are unknown here.
+      // Docker's user-defined bridges cannot be listed by name here, so `firewallIptables` protects them.
       'oifname != { "skg*", "skmesh", "docker0", "podman*", "cni-podman*" } accept',
       'drop',
     ]),
@@ -77,7 +77,8 @@ export function firewallRules(
       'iifname "skg*" iifname != @sk_internal accept',
       'drop',
     ]),
-    // This hook sees the interface from before DNAT, so host connections to published ports pass the first rule.
+    // Filters the host's own traffic to containers. Connections to published ports pass the first rule, because this
+    // hook sees the output interface from before DNAT.
     nftChain('sk_guard-out', [
       'type filter hook output priority 0; policy accept;',
       `oifname != ${toContainers} accept`,

@@ -60,8 +60,8 @@ export function meshRules(input: MeshRulesInput): string {
     entriesMap(serves && mesh !== undefined ? mesh.peers : []),
     nftChain('sk_raw', [
       'type filter hook prerouting priority -300; policy accept;',
-      // Gives each entry node its own conntrack zone (the last two bytes of its MAC address), because the same client
-      // port may arrive through two entry nodes.
+      // Gives each entry node (the node that the client connected to) its own conntrack zone, because the same client
+      // address and port may arrive through two of them. The zone is the last two bytes of the node's MAC address.
       'iifname "skmesh" ct original zone set @ll,80,16',
     ]),
     nftChain('sk_entry', [
@@ -121,7 +121,7 @@ export function meshRules(input: MeshRulesInput): string {
   ].join('')
 }
 
-/** Lets containers reach the host and its published ports at the gateway address that Docker's swarm usually has. */
+/** Lets containers reach the host and its published ports at the usual address of `docker_gwbridge`. */
 const dockerGatewayRules = ['meta l4proto . th dport vmap @sk_published', `dnat ip to ${gatewayAddress}`].map(
   (action) => `iifname "skg*" ip daddr ${dockerGateway} ${action}`,
 )
@@ -147,8 +147,8 @@ const localTranslations = remember(({ addresses, gatewayEndpoint }: MeshTask) =>
 )
 
 /**
- * Pairs a task's mesh addresses with its node's addresses. If that node is the client, replies would bypass the entry
- * node, so such connections need SNAT.
+ * Returns the (client, task) address pairs for hairpin connections, in which the task's own node connects through
+ * another node's published port. They need SNAT, because replies would otherwise bypass that other node.
  */
 const hairpinPairs = remember(({ addresses, node }: MeshTask) =>
   byFamily(
@@ -176,7 +176,10 @@ function sourceRules(self: DataPathNode | undefined): readonly string[] {
   ]
 }
 
-/** Returns the idle timeout rules for local tasks. Entry nodes set their timeouts in each published port's chain. */
+/**
+ * Returns the idle timeout rules for mesh connections to local tasks. The node that the client connected to sets its
+ * timeouts separately, in the published port's chain.
+ */
 function idleTasks(mesh: Mesh | undefined) {
   return (mesh?.tasks ?? [])
     .filter((task) => isLocalTask(task) && task.idleMs !== undefined)

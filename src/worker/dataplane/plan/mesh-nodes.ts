@@ -110,7 +110,10 @@ const peersOf = remember(
   },
 )
 
-/** Returns the published containers of non-simulated nodes. Local ones count once they have a gateway endpoint. */
+/**
+ * Returns the tasks with published ports, except simulated ones. A local task is included only once its container has a
+ * gateway endpoint.
+ */
 function tasksOf(
   { nodes, nodeId }: NetworkTables,
   { network, endpoints, services }: NetworkTable,

@@ -19,7 +19,10 @@ export const isEntryMark = '& 0xff000000 == 0x5b000000'
 /** Priority of the routing rule that sends marked packets into the rule tree: after `local`, before `main`. */
 const entrance = 500
 const beforeTree = 39_999
-/** The base rule priority of each tree level, keyed by the number of low bits in which a group's node indexes differ. */
+/**
+ * The first routing rule priority of each level in the rule tree. The key is the number of low bits of the node index
+ * that are still to be matched at that level.
+ */
 const groups = new Map([
   [16, 40_000],
   [12, 40_100],

@@ -190,7 +190,8 @@ function deviceSysctls(device: string, ipv6: boolean, hasTables: boolean): Desir
   return {
     // Uses a loose reverse path filter, because clients' packets arrive on a device that has no route back to them.
     [`net.ipv4.conf.${device}.rp_filter`]: '2',
-    // Earlier versions enabled `route_localnet`, and their rules need it until the first tables replace them.
+    // Older versions of skepd enabled `route_localnet`, and their rules depend on it. So it is turned off only once the
+    // managers' tables have arrived and those rules are replaced.
     ...(hasTables && { [`net.ipv4.conf.${device}.route_localnet`]: '0' }),
     // Ignores router advertisements, with which a container that has NET_RAW could become the host's router.
     ...(ipv6 && { [`net.ipv6.conf.${device}.accept_ra`]: '0' }),

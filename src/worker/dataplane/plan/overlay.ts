@@ -52,7 +52,7 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
 }
 
 const sourceGuard = nftChain('sk_guard-addresses', [
-  // Runs before `broadcastRules` copies the packet.
+  // This priority drops forged packets before `broadcastRules` can copy them.
   'type filter hook prerouting priority -460; policy accept;',
   `iifname != "${overlayDevice}" ${dropForgedSource}`,
 ])
@@ -80,7 +80,7 @@ function betweenNodes(
 } {
   const { network, nodes, nodeId, port, underlay } = input
   const self = nodes.get(nodeId)
-  // The VXLAN device must wait for the tables, because its MAC address derives from the node's index.
+  // There is no VXLAN device until the managers' tables arrive, because its MAC address derives from the node's index.
   if (self === undefined) return { peers: [], links: [], routes: [], neighbours: [], forwarding: [] }
   const local = network.encrypted ? underlayOf(network, self) : underlay.address
   const remote = remoteEndpoints(input)

@@ -21,7 +21,7 @@ export function proxyRules(proxied: readonly ProxiedPort[], mesh: Mesh | undefin
     nftChain('sk_proxy-pre', ['type nat hook prerouting priority -106; policy accept;', ...fromMesh]),
     nftChain('sk_proxy-in', [
       'type nat hook input priority 95; policy accept;',
-      // Replaces the client's address, which may have no route from here, with the address of the unused node 0.
+      // Replaces the client's address, to which this host may have no route, with the unused address of node index 0.
       `iifname "skmesh" ip6 daddr ${gatewayAddress6} snat ip6 to ${nodeAddress6(0)}`,
     ]),
     nftChain('sk_proxy-out', [

@@ -108,7 +108,10 @@ function onlyThrough(places: readonly string[]): readonly string[] {
   return [`meta iif != 0 iifname != { ${[...names].join(', ')} } drop`]
 }
 
-/** Returns rules that reject connections to a port without containers, which skepd's own socket would accept. */
+/**
+ * Returns rules that reject connections to a port without containers. Otherwise they would reach the socket with which
+ * skepd reserves the port.
+ */
 function refusals({ protocol, targets }: PublishedPort, held: HeldAddresses): readonly string[] {
   return families.flatMap((family) => {
     const condition = reaches(family, held)

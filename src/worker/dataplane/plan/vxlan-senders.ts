@@ -24,8 +24,8 @@ import type { Underlay } from './underlay.js'
 export const overlayDevice = 'vx0'
 
 /**
- * The TTL limit for packets that are not from Skep's devices: half the kernel's default. So nodes, and other users of
- * the port, can be up to this many routers apart.
+ * The TTL cap for packets to the VXLAN port that Skep's devices did not send. Receivers trust only a higher TTL. It is
+ * half the kernel's default, so both kinds of packets can cross about this many routers.
  */
 const foreignTtl = 32
 
@@ -57,7 +57,8 @@ export function vxlanSenderRules(tables: NetworkTables, underlay: Underlay): rea
       'type filter hook postrouting priority 105; policy accept;',
       `${isNotOurDevice} oifname "skwg*" drop`,
       ...lowerTtl.map((rule) => `${isNotOurDevice} ${rule}`),
-      // Drops container flows that leave from the VXLAN port, because peers' packets would count as their replies.
+      // Drops masqueraded flows whose source port is the VXLAN port. Conntrack would treat other nodes' VXLAN packets
+      // as replies, and deliver them to the container.
       `udp sport ${port} ct direction original ct status snat oifname != { "skg*", "${meshDevice}" } drop`,
     ]),
     nftChain('sk_guard-vxlan-in', [
@@ -67,7 +68,7 @@ export function vxlanSenderRules(tables: NetworkTables, underlay: Underlay): rea
     ]),
     nftChain('sk_vxlan', [
       `meta priority set ${strangerTag}`,
-      // Checks the input interface, because local containers and users can forge only a node's address.
+      // Also checks the input interface, because local containers and users can spoof a node's source address.
       'iifname "skwg*" jump sk_tag',
       ...(underlay.device === undefined ? [] : [`iifname "${underlay.device}" jump sk_tag`]),
       'iifname != "lo" fib saddr . iif oif exists jump sk_tag',

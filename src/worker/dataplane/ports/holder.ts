@@ -113,7 +113,7 @@ export class PortHolder {
       holding.problems = new Map()
       if ((await this.#open(holding, hasIpv6 ? any6 : any4, '127.0.0.1')) === undefined) return 'all'
     }
-    // Binds each address separately, because another program, such as a DNS server, may have the port on one.
+    // Binds each address separately, because another program, such as a DNS server, may use the port on one of them.
     const addresses = addressesOf(claim, interfaces)
     for (const [address, socket] of sockets) {
       if (addresses.includes(address)) continue
@@ -166,8 +166,8 @@ const any6 = '::'
 const any4 = '0.0.0.0'
 
 /**
- * Returns the addresses to bind. A container's own address is not checked against `interfaces`, which omits 127.0.0.2
- * and an idle `docker0`.
+ * Returns the host addresses to bind. An address that was given for a single container's port is used unchecked,
+ * because `interfaces` omits valid ones such as 127.0.0.2 and that of an idle `docker0`.
  */
 const addressesOf = ({ at, container }: HostPortClaim, interfaces: () => Interfaces): readonly string[] =>
   container === undefined ? localAddresses(interfaces(), at) : at

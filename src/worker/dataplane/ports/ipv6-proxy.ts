@@ -56,7 +56,7 @@ export class Ipv6Proxy {
     if (targets.size === 0 && this.#proxied?.length === 0 && this.#problem === undefined) return []
     try {
       const ports = await this.#setTargets([...targets.keys()])
-      // Keeps unchanged objects, because plans reuse a port's rules only if it is the same object.
+      // Reuses the objects of unchanged ports, because their nftables rules are cached by object identity.
       const known = new Map(this.#proxied?.map((one) => [keyOf(one), one]))
       this.#proxied = [...targets.values()]
         .map((target, at) => ({ ...target, proxyPort: Number(ports[at]) }))

@@ -55,7 +55,7 @@ export class ContainerListeners {
     return found !== undefined
   }
 
-  /** Returns the containers with only their IPv4-only ports. First checks the containers that are due. */
+  /** Returns each container with the ports on which it listens only on IPv4. First runs any checks that are due. */
   async ipv4Only(containers: readonly ProxyCandidate[]): Promise<readonly ProxyCandidate[]> {
     const devices = new Set(containers.map(({ gatewayEndpoint }) => gatewayEndpoint.device))
     for (const device of this.#watched.keys()) if (!devices.has(device)) this.#watched.delete(device)

@@ -23,11 +23,11 @@ const fullComparisonMs = 300_000
  */
 const partsAtOnce = 20
 
-/** The pace for evaluating notifications. It is fast, because that runs no program and reads only what has changed. */
+/** Rate limit for evaluating kernel notifications. It is generous, because this work starts no process. */
 const judging: Pace = { delayMs: 50, burst: 1, perSecond: 1000 }
-/** The pace for repairs. If another program keeps undoing them, they slow down to one per sweep. */
+/** Rate limit for repairs. If another program keeps undoing them, they slow down to one per `sweepMs`. */
 const repairing: Pace = { delayMs: 0, burst: 10, perSecond: 1000 / sweepMs }
-/** The pace for restoring sysctls, which is cheap. On some hosts, udev changes them for each new interface. */
+/** Rate limit for restoring sysctls, which is cheap. On some hosts, udev changes them for each new interface. */
 const restoringSysctls: Pace = { delayMs: 0, burst: 10, perSecond: 2 }
 const checkingIptables: Pace = { delayMs: 50, burst: 10, perSecond: 2 }
 const readingHost: Pace = { delayMs: 100, burst: 5, perSecond: 1000 / sweepMs }
@@ -35,7 +35,7 @@ const readingHost: Pace = { delayMs: 100, burst: 5, perSecond: 1000 / sweepMs }
 /** The operations that `DriftWatch` triggers. `DriftWatch` logs their failures. */
 export interface DriftTarget {
   parts(): Pick<Parts, 'apply' | 'between' | 'noteRepairs' | 'repair' | 'failures' | 'refused'>
-  /** IDs of the parts that should exist. */
+  /** IDs of the parts (network namespaces) that should exist. */
   partIds(): readonly string[]
   /** Reads the host's addresses and firewalls again, and applies the plans that depend on them. */
   refreshHost(): Promise<void>
@@ -44,8 +44,9 @@ export interface DriftTarget {
 }
 
 /**
- * The kind of drift to repair. Rules and sysctls have their own quick repairs, because a full comparison of a large
- * host takes too long. Each kind is rate-limited separately, so that a conflict over one does not delay the others.
+ * The kind of drift to repair. Firewall rules and sysctls have their own quick repairs, because a full comparison takes
+ * too long on a large host. Each kind has its own rate limit, so that a program that keeps changing one kind does not
+ * delay repairs of the others.
  */
 type Damage = 'nftables' | 'iptables' | 'sysctls' | 'anything'
 
@@ -57,7 +58,7 @@ interface WatchedPart {
   desired: Pick<DesiredNamespace, 'iptables' | 'isIncomplete'>
 }
 
-/** Decides when a part is compared with the kernel. See `DESIGN.md` in this folder. */
+/** Decides when to compare a network namespace with its desired state. See `DESIGN.md` in this folder. */
 export class DriftWatch implements PartObserver {
   readonly #env: Env
   readonly #libc: Libc | undefined
@@ -65,7 +66,7 @@ export class DriftWatch implements PartObserver {
   readonly #iptables: Iptables
   readonly #legacy: LegacyIptables | undefined
   readonly #watched = new Map<string, WatchedPart>()
-  /** IDs of the parts whose missing notifications have already been logged. */
+  /** IDs of the namespaces for which subscribing to kernel notifications failed. Used to log that only once. */
   readonly #unwatchable = new Set<string>()
   readonly #iptablesCheck: Paced
   readonly #hostRead: Paced
@@ -74,7 +75,7 @@ export class DriftWatch implements PartObserver {
   #comparedTurn = 0
   #isClosed = false
 
-  /** @param libc if undefined, there are no kernel notifications, so each sweep compares the parts. */
+  /** @param libc if undefined, there are no kernel notifications, so the namespaces are polled instead. */
   constructor(env: Env, programs: Programs, libc: Libc | undefined, target: DriftTarget) {
     this.#env = env
     this.#libc = libc
@@ -112,7 +113,8 @@ export class DriftWatch implements PartObserver {
     const part = this.#watched.get(id)
     if (part === undefined) return
     part.desired = { ...(iptables && { iptables }), isIncomplete: isIncomplete === true }
-    // Checks even without notifications, so that a no-op transaction by skepd cannot mask a later foreign one.
+    // Checks even without a notification, to resync the nftables transaction counts. Otherwise a no-op transaction by
+    // skepd, which the kernel does not report, would hide a later one by another program.
     part.judge.request()
   }
 
@@ -159,7 +161,7 @@ export class DriftWatch implements PartObserver {
   }
 
   /**
-   * Checks a part for drift, and requests the necessary repairs.
+   * Checks a network namespace for drift, and requests the necessary repairs.
    * @param changes `silent` also checks for changes that the kernel does not report.
    */
   async #judge(id: string, changes: 'notified' | 'silent'): Promise<void> {
@@ -199,17 +201,17 @@ export class DriftWatch implements PartObserver {
     try {
       parts.noteRepairs(id, (await parts.between(id, work)) ?? [])
     } catch (error) {
-      // Falls back to a full comparison, which reports the failure and is retried by the sweeps.
+      // Falls back to a full comparison, which reports its own failure and is retried periodically.
       this.#doubt(id, 'anything', errorText(error))
     }
   }
 
   async #restoreIptables(id: string): Promise<readonly string[]> {
-    // The part may have been removed while this repair was queued.
+    // The namespace may have stopped being watched while this repair was queued.
     const desired = this.#watched.get(id)?.desired.iptables
     if (desired === undefined) return []
     const found = await this.#iptables.repair(desired)
-    // Resets the fingerprint, because the same change made again would otherwise go unnoticed.
+    // Discards the saved hash of the iptables-legacy rules, or a repeat of the same change would go unnoticed.
     this.#legacy?.doubt()
     return found
   }
@@ -243,7 +245,7 @@ export class DriftWatch implements PartObserver {
     const parts = this.#target.parts()
     const ids = this.#target.partIds()
     const refusing = new Set(parts.refused.map(({ networkId }) => networkId))
-    // Includes all failed parts, because one whose removal has failed is no longer in `ids`.
+    // Includes all namespaces whose last update failed, because `ids` omits those that could not be removed.
     const polled = [...new Set([...ids, ...parts.failures.keys()])].filter(
       (id) =>
         this.#watched.get(id)?.desired.isIncomplete !== false || parts.failures.has(id) || refusing.has(id),
@@ -258,7 +260,7 @@ export class DriftWatch implements PartObserver {
     await Promise.all([parts.repair(due), this.#target.tend()])
   }
 
-  /** Compares the next part in full. Every second comparison is of the host's namespace. */
+  /** Fully compares one namespace with its desired state. Alternates between the host's and the next network's. */
   async #compareNext(): Promise<void> {
     const ids = this.#target.partIds()
     if (ids.length === 0) return

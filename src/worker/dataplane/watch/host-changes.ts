@@ -7,7 +7,7 @@ import type { EntryEvent, LinkEvent } from './route-events.js'
 /** Whether a device is Skep's own or a container's veth end. Such devices appear and disappear with each container. */
 const isOfContainer = (device: string) => /^(veth|skc)/.test(device) || isOurHostDevice(device)
 
-/** Whether a link event affects how the host reaches other nodes. A new link does not until it has an address. */
+/** Whether a link event affects how the host reaches other nodes. New links are ignored until they get an address. */
 export function changesUplink(link: LinkEvent, before: LinkEvent | undefined): boolean {
   if (before === undefined || isOfContainer(link.name)) return false
   // Gaining a carrier matters, because Node.js lists a link's addresses only while it has one.

@@ -12,7 +12,7 @@ const infoBytes = 84
 /** Offsets in `struct ipt_get_entries`, which holds the table's name, the size, and the rules. */
 const entries = { sizeAt: 32, rulesAt: 40 }
 const counterBytes = 16
-/** Larger tables are too expensive to copy on every check, so only changes to their layout are noticed. */
+/** Maximum size of a table whose rules are read on each check. For larger ones, only size and layout are compared. */
 const maxRuleBytes = 131_072
 
 /** `nextAt` and `countersAt` are the offsets of `next_offset` and `counters` in `ipt_entry` and `ip6t_entry`. */

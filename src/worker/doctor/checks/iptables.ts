@@ -8,7 +8,7 @@ import type { IptablesState } from '../facts.js'
 import { warn, type Verdict } from '../finding.js'
 import { check } from './check.js'
 
-/** Finds firewall rules that were written for Docker's swarm and miss Skep's packets. */
+/** Finds user firewall rules that were written for Docker's swarm mode, and do not match Skep's packets. */
 export const iptablesCheck = check('rules for Docker', 'iptables', (state) =>
   Object.entries(state.listings).flatMap(([program, listing]) => {
     const rules = parseRules(listing)
@@ -37,7 +37,9 @@ interface Mistake {
   readonly effect: string
   /** A rule that does what the user meant. */
   readonly corrected: string
-  /** Set if the corrected rule replaces the user's. Otherwise that stays too, for other containers. */
+  /**
+   * Set if the corrected rule replaces the user's rule. Otherwise both are needed, the original for other containers.
+   */
   readonly replaces?: true
 }
 
@@ -118,7 +120,7 @@ function gatewayMistakes({ text }: FilterRule, isFree: boolean): readonly Mistak
 }
 
 function isFixed({ corrected }: Mistake, { chain }: FilterRule, rules: readonly FilterRule[]): boolean {
-  // iptables may omit a match that has no options.
+  // Normalizes rules before comparing them, because iptables may omit a match (`-m tcp`) that has no options.
   const canonical = (text: string) => text.replace(/-m (tcp|udp|sctp) | --ctdir ORIGINAL/g, '').trim()
   return rules.some((rule) => rule.chain === chain && canonical(rule.text) === canonical(corrected))
 }

@@ -32,7 +32,10 @@ export class DockerEngine implements HostEngine {
   readonly #closed = new AbortController()
   readonly #latest: LatestResponses
   #facts: EngineFacts
-  /** True if the engine may have been replaced or upgraded. Its facts are then read again before the next request. */
+  /**
+   * True if the engine may have been replaced or upgraded. Its version and features are then read again before the next
+   * request.
+   */
   #isStale = true
   #asking: Promise<void> | undefined
   /** True until the engine has responded for the first time in this process. */
@@ -100,7 +103,8 @@ export class DockerEngine implements HostEngine {
    */
   async isInSwarmMode(): Promise<boolean> {
     try {
-      // The facts count as fresh while another call waits for `/info`, so this asks by itself.
+      // Sends its own `/info` request, because the cached facts are treated as fresh while another call is refreshing
+      // them.
       const { body } = await this.call({ method: 'GET', path: '/info' })
       refuseSwarm(readResponse(infoShape, 'GET /info', body), this.description)
       return false
@@ -231,7 +235,10 @@ export class DockerEngine implements HostEngine {
     return `/v${clampApiVersion(apiVersion, this.minApiVersion, this.apiVersion)}${path}`
   }
 
-  /** Marks the facts as stale if the engine's `Api-Version` has changed, or it was unreachable (no headers). */
+  /**
+   * Marks the cached engine facts as stale if the `Api-Version` has changed, or the engine was unreachable (no
+   * headers).
+   */
   #onResponse(headers: IncomingHttpHeaders | undefined): void {
     const { headerVersion } = this.#facts
     if (headers === undefined || (headers['api-version'] ?? headerVersion) !== headerVersion) {

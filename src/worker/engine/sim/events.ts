@@ -16,7 +16,7 @@ export class SimEvents {
     this.#limit = limit
   }
 
-  /** Whether the next event would be buffered or delivered to a listener. */
+  /** False if an event would be neither buffered nor delivered to a listener, so that there is no need to create it. */
   get isHeard(): boolean {
     return this.#limit > 0 || this.#listeners.size > 0
   }

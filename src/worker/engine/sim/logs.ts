@@ -12,8 +12,8 @@ interface Lines {
 }
 
 /**
- * Yields the log of a simulated container. Nothing is stored: each line's time is computed from the label's interval
- * and the container's run times. All lines go to stdout.
+ * Yields the log of a simulated container. Nothing is stored: each line's time is computed from the container's run
+ * times and the interval in its `skep.sim.log` label. All lines go to stdout.
  */
 export async function* simLogs(
   env: Env,

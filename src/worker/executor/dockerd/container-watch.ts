@@ -11,7 +11,7 @@ import type { HealthRunner } from './health-runner.js'
 
 /** How often to inspect the container without an event, in case an event was lost. */
 const pollIntervalMs = 60_000
-/** Skip up to this many periodic inspections while dockerd is quiet, because it drops events only in bursts. */
+/** Maximum number of consecutive polls to skip while dockerd sends no events. It drops events only during bursts. */
 const maxSkippedPolls = 9
 const engineRetryMs = 500
 const inBetweenMs = 1000

@@ -67,7 +67,7 @@ export class DockerController implements Controller {
   readonly #dependencies: Dependencies
   readonly #watch: ContainerWatch
   #task: AssignedTask
-  /** The container's state after the last step, cached for status reports. If undefined, they inspect the container. */
+  /** The container's state after the last step, cached for status reports. If undefined, it is inspected again. */
   #outcome: ContainerInspect | undefined
 
   constructor(host: ControllerHost, task: AssignedTask, dependencies: Dependencies) {
@@ -119,7 +119,7 @@ export class DockerController implements Controller {
     const mounts = containerConfig(this.#task, this.#dependencies).HostConfig?.Mounts ?? []
     const sourcesOf = (type: string) => mounts.flatMap(({ Type, Source }) => (Type === type && Source) || [])
     const volumes: string[] = []
-    // A volume that exists keeps its own options, whatever the spec says.
+    // Ask the engine for each volume's host path, because an existing volume ignores the options in the spec.
     for (const name of sourcesOf('volume')) {
       try {
         const { Driver, Options } = await api.inspectVolume(name, signal)

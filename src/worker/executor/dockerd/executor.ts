@@ -101,7 +101,10 @@ export class DockerExecutor implements Executor {
       .map(({ taskId, containerId }) => ({ taskId, containerId }))
   }
 
-  /** Warns about containers of other node IDs. Only an operator knows if they are leftovers or another daemon's. */
+  /**
+   * Warns about task containers that belong to other node IDs. They are not removed, because only an operator can tell
+   * leftovers from the containers of another running daemon.
+   */
   #warnAboutOtherNodes(nodeIds: ReadonlySet<string>): void {
     for (const id of nodeIds) {
       this.#host.env.log.warn(
@@ -142,7 +145,7 @@ export class DockerExecutor implements Executor {
       await this.#host.api.ping(signal)
       return await this.#host.networks.problem(signal)
     } catch (error) {
-      // The engine is slow, but containers from before skepd's restart show that it can use the data path.
+      // The engine did not respond in time, but it already has containers on the data path, so report no problem.
       if (signal.aborted && (this.#options.dataPath?.endpoints().length ?? 0) > 0) return undefined
       throw error
     }

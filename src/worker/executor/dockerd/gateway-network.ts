@@ -11,12 +11,15 @@ import { isUnavailable } from './engine-errors.js'
 /** How long to remember that the engine rejected Skep's network driver. Each new attempt would block for 15 seconds. */
 const refusalMs = 300_000
 
-/** Manages the engine network for gateway endpoints. Docker's containers need it to use the data path. */
+/** Manages `docker_gwbridge`, the engine network that links containers to the host. The data path requires it. */
 export class GatewayNetwork {
   readonly #env: Env
   readonly #api: EngineApi
   readonly #isLocal: () => Promise<boolean>
-  /** True once this process has created the network. An older one may be outdated or unknown to the driver. */
+  /**
+   * True once this process has created or adopted the network. One that a previous skepd created may be outdated, or
+   * unknown to Skep's network driver.
+   */
   #isOurs = false
   #refusal: { readonly problem: string; readonly untilMs: number } | undefined
 
@@ -36,10 +39,10 @@ export class GatewayNetwork {
   }
 
   /**
-   * Makes the network where it is missing.
-   * @param isKnown whether the driver knows the network of an earlier process.
-   * @returns why the engine's containers cannot be on the data path, if they cannot.
-   * @throws {SwarmError} Unavailable when the engine is away.
+   * Creates the gateway network if it is missing, and replaces an unused one that this process did not create.
+   * @param isKnown whether Skep's network driver still knows the network that a previous skepd process created.
+   * @returns the reason why the engine's containers cannot use the data path, or undefined if they can.
+   * @throws {SwarmError} Unavailable if the engine is unreachable.
    */
   async ensure(networks: readonly NetworkSummary[], isKnown: boolean): Promise<string | undefined> {
     if (this.isAmong(networks)) return undefined
@@ -56,7 +59,8 @@ export class GatewayNetwork {
       } catch (error) {
         if (isUnavailable(error)) throw error
         if (made.Driver === driverName) {
-          // If a container started during a later replacement, the engine would create a bridge with this name.
+          // The network is in use, so adopt it if the driver knows it. Replacing it later is risky: if a
+          // container started in between, the engine would create its own bridge with this name.
           this.#isOurs = isKnown
           return undefined
         }

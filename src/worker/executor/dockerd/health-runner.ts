@@ -101,7 +101,7 @@ export class HealthRunner {
       if (plan === undefined) return
       const latest = `${container?.State.StartedAt} ${container && latestEnd(container)}`
       const leftMs = Math.min(plan.dueMs - this.#env.nowMs(), plan.intervalMs + timerSlackMs)
-      // Wait only once for each check. If the clock was set back, it would otherwise not become due.
+      // Wait only once for each check. Otherwise, setting the system clock back would keep postponing the check.
       const waitMs = latest === waitedFor ? 0 : leftMs
       if (waitMs > 0 || container?.State.Status !== 'running') {
         // Inspect again after the wait, because a systemd timer may have run the check meanwhile.

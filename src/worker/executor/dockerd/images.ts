@@ -44,7 +44,7 @@ export class Images {
   async ensure(image: string, task: AssignedTask, signal: AbortSignal): Promise<void> {
     if (usesLocalImage(task.serviceAnnotations.labels))
       return awaitCopy(this.#env, () => this.#api.hasImage(image, signal), signal)
-    // A pull could upgrade the application in the middle of a migration.
+    // A task migrated from Docker's swarm keeps its local image, because a pull could upgrade the application.
     if (task.migrated !== undefined && (await this.#api.hasImage(image, signal))) return
     const { registryAuth } = task
     const key = `${image} ${registryAuth ?? ''}`

@@ -6,12 +6,12 @@ import { inSlices } from '../../../env/turns.js'
 import type { Counters, DiskSpace, MeasuredTask, Meter, Reading } from '../meter.js'
 import type { EngineApi } from './api.js'
 
-/** The unit of `/proc/stat`. */
+/** `/proc/stat` reports CPU time in ticks of 1/100 s (USER_HZ). */
 const ticksPerSecond = 100
 /** The name of a container's cgroup, under Docker and Podman, with the drivers `cgroupfs` and `systemd`. */
 const containerCgroup = /^(?:docker-|libpod-)?([0-9a-f]{64})(?:\.scope)?$/
 
-/** A number in a file: the one after `key` at the start of a line, or else the first one. */
+/** Locates a counter in a cgroup file: the number on the line that starts with `key`, or else the first number. */
 type Field = readonly [file: string, key?: string]
 
 interface Layout {
@@ -43,14 +43,15 @@ const cgroupV2: Layout = {
 }
 
 /**
- * Reads the counters of the host and of its containers from the kernel's files, which is far cheaper than the engine's
- * `stats` call. It finds cgroups by name and not through `/proc/PID`, because the engine's PIDs may be others than ours.
+ * Reads the resource counters of the host and its containers from the kernel's files, which is far cheaper than the
+ * engine's `stats` call. It finds cgroups by name, not through `/proc/PID`, because the engine may be in another PID
+ * namespace.
  */
 export class KernelMeter implements Meter {
   readonly #env: Env
   readonly #api: Pick<EngineApi, 'info'>
   readonly #root: string
-  /** The folders of all containers' cgroups at the last search, by tree and container ID. */
+  /** The containers' cgroup folders as of the last search, by cgroup hierarchy and container ID. */
   readonly #folders = new Map<string, ReadonlyMap<string, string>>()
   #engineFolder: string | undefined
 
@@ -82,7 +83,10 @@ export class KernelMeter implements Meter {
     return { freeBytes: bavail * bsize, totalBytes: blocks * bsize }
   }
 
-  /** Searches a tree only if a container is new, and first beside the known ones. */
+  /**
+   * Returns the cgroup folders by container ID. Searches the hierarchy `tree` only if a container is not cached,
+   * starting with the parent folders of the known cgroups.
+   */
   async #find(tree: string, tasks: readonly MeasuredTask[]): Promise<ReadonlyMap<string, string>> {
     const known = this.#folders.get(tree) ?? new Map<string, string>()
     const isComplete = (folders: typeof known) => tasks.every(({ containerId }) => folders.has(containerId))
@@ -107,9 +111,9 @@ export class KernelMeter implements Meter {
   }
 }
 
-/** Adds the containers' cgroups below `folder` to `found`. Skips the insides of containers, which they control. */
+/** Adds the container cgroups below `folder` to `found`. Skips their child cgroups, which a container can create. */
 async function search(folder: string, found: Map<string, string>): Promise<void> {
-  // A cgroup can disappear during the search, or be closed to a skepd without root.
+  // A cgroup can disappear during the search, or be unreadable if skepd is not root.
   const entries = await readdir(folder, { withFileTypes: true }).catch(() => [])
   for (const { name } of entries.filter((entry) => entry.isDirectory())) {
     const id = containerCgroup.exec(name)?.[1]

@@ -7,12 +7,12 @@ import { errorText } from '../../../model/errors.js'
 import type { PortConfig } from '../../../model/spec/index.js'
 import { listenTimeoutMs } from '../interface.js'
 
-/** Until the timeout, the pause between two checks grows with the container's age, within these limits. */
+/** Bounds of the poll interval before `listenTimeoutMs` has passed. The interval grows with the container's age. */
 const minPauseMs = 20
 const maxPauseMs = 500
-/** After the timeout, each pause is a quarter of the container's age, up to this limit. */
+/** Maximum poll interval after `listenTimeoutMs`, when the interval is a quarter of the container's age. */
 const maxLatePauseMs = 3600_000
-/** By default, Linux gives clients the ports from here on. A client's UDP socket can look like a server's. */
+/** Start of Linux's default ephemeral port range. A UDP socket in this range is probably a client, not a server. */
 const firstEphemeralPort = 32_768
 
 const programs = new HostPrograms()
@@ -21,9 +21,10 @@ const isTcp = (port: string) => port.startsWith('tcp/')
 const isEphemeral = (port: string) => Number(port.split('/')[1]) >= firstEphemeralPort
 
 /**
- * Resolves when a container listens on all its published ports or, if it has none, on any TCP port. From just before
- * `listenTimeoutMs` on, any port of a server is enough, also a UDP port. Resolves also if the sockets cannot be listed.
- * @param sandbox path of the container's network namespace. The engine's PIDs may be others than ours.
+ * Resolves when a container listens on all its published ports or, if it has none, on any TCP port. Starting shortly
+ * before `listenTimeoutMs`, any TCP or UDP server socket is enough. Also resolves if the sockets cannot be listed.
+ * @param sandbox path of the container's network namespace. A PID would not do, because the engine may be in another
+ * PID namespace.
  */
 export async function untilListening(
   env: Env,
@@ -38,7 +39,7 @@ export async function untilListening(
     if (isLate) return open.some((port) => isTcp(port) || !isEphemeral(port) || desired.includes(port))
     return desired.length > 0 ? desired.every((port) => open.includes(port)) : open.some(isTcp)
   }
-  // Without koffi, `ss` lists the sockets.
+  // If the native bindings (koffi) do not load, `listeningSockets` runs `ss` instead.
   const libc = await loadLibc().catch(() => undefined)
   const startMs = env.monotonicMs()
   try {

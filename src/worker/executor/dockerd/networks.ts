@@ -64,7 +64,7 @@ export class EngineNetworks implements Attacher {
   readonly #api: EngineApi
   readonly #dataPath: DataPath | undefined
   readonly #gateway: GatewayNetwork
-  /** The data path has kept its files, and with them the gateway network of an earlier process. */
+  /** True if the data path restored endpoints at startup, so the driver still knows the existing `docker_gwbridge`. */
   readonly #hadEndpoints: boolean
   readonly #hostSubnets: () => readonly SubnetHolder[]
   #problem: string | undefined
@@ -80,7 +80,7 @@ export class EngineNetworks implements Attacher {
   /** Serializes the decisions to create or remove networks. */
   readonly #changes = new SerialQueue()
   readonly #creations = new NetworkCreations()
-  /** The queued `tidy` that has not started yet. New callers share it. */
+  /** The queued `tidy` that has not started yet. Further calls wait for it instead of queueing another. */
   #tidying: Promise<void> | undefined
   #isTidying = false
 
@@ -138,11 +138,11 @@ export class EngineNetworks implements Attacher {
     return this.#problem
   }
 
-  /** Uses the recorded networks, because `task` may no longer list them. */
+  /** Releases the networks that were recorded for the task, because `task` itself may no longer list them. */
   async release(task: AssignedTask, signal: AbortSignal): Promise<void> {
     const wasLast = [this.#planned.delete(task.id), this.#seen.delete(task.id)].includes(true)
     this.#dataPath?.withdraw(task.id)
-    // A `tidy` in progress may have seen the container before it ended.
+    // Tidy again if a `tidy` is in progress, because it may have seen this container still running.
     if (wasLast || this.#hasStrays || this.#isTidying) await abortable(signal, this.tidy())
   }
 
@@ -175,7 +175,10 @@ export class EngineNetworks implements Attacher {
     })
   }
 
-  /** Standalone containers keep running without these networks. Behaviour: moby daemon/network.go, clearAttachableNetworks. */
+  /**
+   * Disconnects all running containers from these networks, without stopping them.
+   * Behaviour: moby daemon/network.go, clearAttachableNetworks.
+   */
   async #disconnectAll(networks: readonly NetworkSummary[]): Promise<void> {
     if (networks.length === 0) return
     for (const { Id, State = '', NetworkSettings } of await this.#api.listContainers()) {

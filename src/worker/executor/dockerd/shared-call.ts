@@ -12,8 +12,8 @@ interface Round<T> {
 }
 
 /**
- * Coalesces concurrent calls to the engine. Callers that arrive during a call share the next call, so nobody gets a
- * result that is older than their request.
+ * Coalesces concurrent calls to the engine. Requests that arrive during a call are batched into the next call, so no
+ * caller gets a result that is older than its request.
  */
 export class SharedCall<T> {
   readonly #env: Env

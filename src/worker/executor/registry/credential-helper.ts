@@ -53,7 +53,7 @@ function run(program: string, input: string, signal: AbortSignal): Promise<strin
   })
 }
 
-/** Extracts a helper's error message. Helpers print errors and credentials to stdout, so never show possible JSON. */
+/** Extracts a helper's error message. Never returns output that may be JSON, because it could contain credentials. */
 function reasonIn(output: string): string | undefined {
   const [line = ''] = output.trim().split('\n')
   return line === '' || output.includes('{') ? undefined : line.slice(0, maxReasonLength)

@@ -8,8 +8,8 @@ export function resolveLinks(path: string): Promise<string> {
 }
 
 /**
- * Finds a host path through which a container could reach a full API: a path that contains or lies within a guarded
- * one, or any socket, because nothing tells what listens there.
+ * Finds a mounted host path through which a container could reach an unrestricted API: a path that contains or lies
+ * within a guarded one, or any socket, because there is no way to tell what listens on it.
  * @param guarded this node's API sockets and data root. The usual folders of engines are always guarded.
  */
 export async function findBypass(
@@ -27,8 +27,8 @@ export async function findBypass(
 }
 
 /**
- * Identifies the file at `path`, and then each folder above it. Uses inodes where they exist, because a bind mount
- * gives a folder a second path.
+ * Returns an identifier for the file at `path` and for each folder above it. Uses device and inode numbers for files
+ * that exist, because a bind mount gives a folder a second path.
  */
 async function lineageOf(path: string): Promise<readonly [string, ...string[]]> {
   const real = await resolveLinks(path)

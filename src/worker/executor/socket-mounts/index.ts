@@ -26,7 +26,10 @@ import {
 } from './sources.js'
 
 const checkIntervalMs = 2000
-/** Every user in the container may connect, because the folder keeps the host's users out. Prometheus is not root. */
+/**
+ * Owner and mode of the service discovery socket. It is world-writable, because clients such as Prometheus do not run
+ * as root. On the host, the parent folder keeps other users out.
+ */
 const discoveryAccess = { uid: 0, gid: 0, mode: 0o666 }
 /** Keeps a hostile task from using up the memory and the file descriptors of the relay and of skepd. */
 export const maxDiscoveryClients = 64
@@ -34,8 +37,8 @@ export const maxDiscoveryClients = 64
 type WithHostConfig = Pick<ContainerCreateBody, 'HostConfig'>
 
 /**
- * Gives Skep's API to containers that mount the socket of the engine or of skepd. They get the socket of a relay
- * instead: a process that outlives skepd, because a mounted socket file dies with its listener.
+ * Exposes Skep's API to containers that mount the socket of the engine or of skepd. They get the socket of a relay
+ * process instead. The relay outlives skepd, because a bind-mounted socket stops working when its listener exits.
  */
 export class SocketMounts {
   readonly #env: Env
@@ -77,7 +80,7 @@ export class SocketMounts {
     return pathThrough(this.#dataRootFd, join(mountsFolder, upstreamSocket))
   }
 
-  /** Resolves when a task has mounted the discovery socket, with the path on which skepd must then serve it. */
+  /** Waits until a task mounts the service discovery socket. Returns the path on which skepd must serve that API. */
   async discoveryUpstreamPath(): Promise<string> {
     if (![...this.#relays].some(isForDiscovery))
       await new Promise<void>((resolve) => (this.#onDiscovery = resolve))
@@ -112,9 +115,9 @@ export class SocketMounts {
   }
 
   /**
-   * Like `redirect`, for a task with `skep.api=discover`: its relays lead to the discovery socket.
-   * @param paths the host paths of the task's bind mounts and volumes. Skep's own files for secrets are not among them.
-   * @throws {SwarmError} PermissionDenied if one of the paths may lead to a full API; Unknown if a relay cannot start.
+   * Like `redirect`, for a task with `skep.api=discover`, which may use only the service discovery API.
+   * @param paths the host paths of the task's bind mounts and volumes, excluding Skep's own files for secrets.
+   * @throws {SwarmError} PermissionDenied if a path may expose an unrestricted API; Unknown if a relay cannot start.
    */
   async restrict<T extends WithHostConfig>(
     body: T,
@@ -211,7 +214,7 @@ async function statSocket(path: string): Promise<Stats | undefined> {
   return found?.isSocket() ? found : undefined
 }
 
-/** Returns the `sources` that name one of the `sockets`, maybe through links. */
+/** Returns the `sources` that refer to one of the `sockets`, directly or through symlinks. */
 async function leadingTo(sockets: readonly string[], sources: readonly string[]): Promise<readonly string[]> {
   const known = await Promise.all(sockets.map(resolveLinks))
   const resolved = await Promise.all(sources.map(resolveLinks))

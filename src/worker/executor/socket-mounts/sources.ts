@@ -5,7 +5,7 @@ import { unescape } from 'node:querystring'
 // extra state: DATA_ROOT/socket-mounts/%2Fvar%2Frun%2Fdocker.sock/api.sock.
 
 export const mountsFolder = 'socket-mounts'
-/** Like `mountsFolder`, for tasks with `skep.api=discover`. skepd serves only their requests on its socket there. */
+/** Like `mountsFolder`, for tasks with `skep.api=discover`. Its sockets offer only the service discovery API. */
 export const discoveryFolder = 'discovery-mounts'
 export const relayFolders: readonly string[] = [mountsFolder, discoveryFolder]
 /** The file name of the socket in each relay's folder. Containers mount this socket. */

@@ -12,7 +12,10 @@ import { EngineImages, type ListedImage } from './engine-images.js'
 import { imageCalls } from '../../../wire/transfer/image-calls.js'
 import { planRemoval, taggedDigest, type Removal } from './removal.js'
 
-/** Images used within this time are kept, because a sweep's list of used images may predate a new deployment. */
+/**
+ * Images used within this time are never garbage-collected, because the leader's list of images in use may predate a
+ * new deployment.
+ */
 const recentUseMs = 30_000
 const exportTimeoutMs = 10 * 60_000
 
@@ -109,7 +112,8 @@ export class NodeImages {
       archive.destroy()
     }
     this.#noteUse(digest)
-    // Adds the tag that tasks wait for last, because the containerd store shows an archive's tags too early.
+    // Adds the tag that tasks wait for only after the load has finished. It cannot be in the archive, because the
+    // containerd image store shows an archive's tags too early.
     await this.#tagging.run(() => this.#images.tag(copyTag, tag))
   }
 

@@ -29,14 +29,14 @@ export function planRemoval(image: ListedImage): Removal | undefined {
   const isBuilt = image.labels[builtImageLabel] === 'true'
   const digest = taggedDigest(image)
   if (digest === undefined) {
-    // Keeps tagged images: they may be the user's own, because `FROM` inherits Skep's build label.
+    // Removes only untagged builds. A tagged image may be the user's own, which inherited Skep's label through `FROM`.
     return isBuilt && image.tags.length === 0 ? { graceMs: undeployedGraceMs, remove: [image.id] } : undefined
   }
   const copyTag = localImageTag(digest, 'copy')
   const ours = [localImageTag(digest), copyTag].filter((tag) => image.tags.includes(tag))
   const others = image.tags.filter((tag) => !tag.startsWith(`${ownRegistry}/`))
   if (ours.includes(copyTag)) return { graceMs: 0, remove: ours }
-  // A build adds exactly one tag. More tags mean that a user wants to keep the image.
+  // A build by Skep leaves exactly one ordinary tag. More tags mean that a user wants to keep the image.
   if (isBuilt && others.length === 1) return { graceMs: latestBuildGraceMs, remove: [...others, ...ours] }
   if (isBuilt || others.length > 0) return { graceMs: 0, remove: ours }
   // Adds a placeholder tag, because engines delete an image when its last tag is removed.

@@ -184,7 +184,10 @@ export class NodeVolumes {
     throw refusal(`${message}: stop it first`)
   }
 
-  /** Aborts the previous call for the same copy first, because a dead leader's tunnel can still appear open. */
+  /**
+   * Runs `work` after aborting any earlier call for the same volume copy, because a call from a dead leader can still
+   * appear to be open.
+   */
   async #alone<T>(
     copy: Copy,
     { signal }: CallContext,

@@ -21,7 +21,10 @@ export interface VolumeFiles {
   setAside(path: string, backup: string): Promise<void>
 }
 
-/** The names of the folders inside a staging volume. The marker remains after the copy is installed. */
+/**
+ * Folder names inside a staging volume: the unpacked copy, and a marker that is created once the copy is verified. The
+ * marker remains after the copy is installed.
+ */
 const copyName = 'copy'
 const verifiedMarker = 'verified'
 

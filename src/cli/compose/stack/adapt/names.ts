@@ -44,7 +44,10 @@ function linksIn({ services }: ComposeModel): readonly Link[] {
   )
 }
 
-/** Refuses links that cannot become aliases. An alias applies to a whole network, a link to one service. */
+/**
+ * Refuses links that cannot become network aliases. An alias is visible to the whole network, whereas a link is private
+ * to one service, so names can clash.
+ */
 function checkLink(link: Link, links: readonly Link[], { services }: ComposeModel, report: KeyReport): void {
   const { from, to, alias, networks } = link
   const path = ['services', from, 'links']

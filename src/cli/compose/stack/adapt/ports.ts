@@ -7,7 +7,10 @@ import { mapServices, withLabel, type Adaptation, type KeyReport } from '../repo
 
 type Refuse = (text: string) => never
 
-/** Publishes ports as Compose would: only at the given host address, with one port from a range, or not at all. */
+/**
+ * Adapts ports to behave as in Compose: it honours host addresses, picks one port from a published range, and drops
+ * ports that Compose would not publish.
+ */
 export const adaptPorts: Adaptation = (model, report) => {
   const owners = new Map<string, string>()
   const taken = new Set(Object.values(model.services).flatMap(({ ports = [] }) => ports.map(portName)))
@@ -40,7 +43,8 @@ export const adaptPorts: Adaptation = (model, report) => {
 
 function whyUnpublished({ network_mode: mode, networks = {} }: ServiceModel, model: ComposeModel) {
   if (mode !== undefined) return ['host', 'none'].includes(mode) ? `network_mode is ${mode}` : undefined
-  // Only internal bridges hide ports. A file with `driver: overlay` expects a swarm, which publishes them.
+  // Ports stay unpublished only if all networks are internal bridges. A file with `driver: overlay` was written for a
+  // swarm, which does publish them.
   const isClosed = Object.keys(networks)
     .flatMap((key) => model.networks[key] ?? [])
     .every((network) => network.internal === true && isBridge(network))
@@ -82,7 +86,10 @@ function noteAddresses(ports: readonly PortModel[], path: readonly string[], rep
   }
 }
 
-/** Merges ports that differ only in host address. The addresses go into a label, because specs lack a field. */
+/**
+ * Merges ports that differ only in host address. The addresses go into a label, because service specs have no such
+ * field.
+ */
 function withAddresses(service: ServiceModel, ports: readonly PortModel[], refuse: Refuse): ServiceModel {
   const hostMode = ports.filter(({ mode }) => mode === 'host')
   if (hostMode.some(({ host_ip: address = '0.0.0.0' }) => address !== '0.0.0.0'))
@@ -107,7 +114,8 @@ function withAddresses(service: ServiceModel, ports: readonly PortModel[], refus
   const own = service.deploy?.labels?.[publishAddrLabel]
   const lists = new Set(places.map(({ addresses }) => addresses.join()))
   if (own === undefined && lists.size === 1) return withLabel(merged, publishAddrLabel, [...lists].join())
-  // A label entry for a container port also applies to its published ports that have no entry of their own.
+  // In the label, an entry for a container port (`:80/tcp`) also restricts each published port that maps to it, unless
+  // that port has its own entry. So unrestricted ports may need explicit entries.
   const limited = new Set(places.flatMap(({ name, addresses }) => (addresses.length > 0 ? [name] : [])))
   const entries = places.flatMap(({ name, same, addresses }) => {
     const isCovered = same.some(({ target, protocol }) => limited.has(`:${target}/${protocol}`))

@@ -6,7 +6,10 @@ const swarmAction = String.raw`\{\{(?:(?:(?!\}\}).)*?(?<![\w)])\.(?:Service|Node
 const anySwarmAction = new RegExp(swarmAction, 's')
 const actionStart = new RegExp(`(${swarmAction})|\\{\\{`, 'gs')
 
-/** Escapes `{{` in variables, because a swarm expands templates and Compose does not. Keeps Swarm templates. */
+/**
+ * Escapes `{{` in environment variables, because a swarm expands templates and Compose does not. Swarm's own
+ * placeholders, such as `{{.Task.Slot}}`, are left as they are.
+ */
 export const escapeTemplates: Adaptation = (model) =>
   mapServices(model, ({ environment = {}, ...service }) => ({
     ...service,
@@ -16,7 +19,7 @@ export const escapeTemplates: Adaptation = (model) =>
   }))
 
 function escaped(text: string): string {
-  // Keep a valid Swarm template whole, because actions such as `{{end}}` belong to it although they use no Swarm value.
+  // Leaves a valid Swarm template unchanged, because escaping actions such as `{{end}}` would break it.
   if (anySwarmAction.test(text) && isTemplate(text)) return text
   return text.replace(actionStart, (_, own: string | undefined) => own ?? '{{"{{"}}')
 }

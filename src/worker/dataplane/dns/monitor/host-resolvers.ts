@@ -3,7 +3,7 @@ import { isIP } from 'node:net'
 import type { Env } from '../../../../env/env.js'
 
 const checkEveryMs = 1000
-/** The C library also uses at most this many servers. */
+/** Maximum number of `nameserver` lines to use. The C library's resolver has the same limit. */
 const maxServers = 3
 /** The server that the C library uses if `resolv.conf` lists none. */
 const localServer = '127.0.0.1'

@@ -14,7 +14,7 @@ import { ServedSandbox, type SandboxTools } from './sandbox.js'
 import { addressesIn, bindUdp, connectTcp, hostNamespace } from './sockets.js'
 import { upstreamsOf } from './upstreams.js'
 
-/** Number of sandboxes that are updated concurrently. A queue is avoided, because `standBy` could not cancel it. */
+/** Number of containers that are updated concurrently. Uses batches, because `standBy` could not cancel a queue. */
 const batchSize = 8
 
 /** Does all privileged work on behalf of the DNS server. It never reads a DNS message. */
@@ -50,8 +50,8 @@ export class DnsMonitor {
 
   /** Applies a change. Resolves when it is in effect in all existing namespaces. */
   async change(change: DnsChange): Promise<void> {
-    // Updates the desired sandboxes before awaiting the server, because it reuses any upstream socket that it requests
-    // after the change.
+    // Records the new configuration before awaiting the DNS server process. Otherwise the server could be given an
+    // upstream socket for the old configuration, and would keep reusing it.
     const changed = this.#tools.server.request({ type: 'change', change })
     for (const path of change.sandboxes.removed) this.#desire(path, undefined)
     for (const sandbox of change.sandboxes.put) this.#desire(sandbox.path, sandbox)

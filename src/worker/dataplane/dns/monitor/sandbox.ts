@@ -19,7 +19,10 @@ import { bindUdp, isLoopbackUp, listenTcp, namespaceAt } from './sockets.js'
  * the file, mounts the namespace on it, and brings up the loopback device. Only the first step causes an inotify event.
  */
 const pollEveryMs = 2
-/** Poll interval while inotify watches for the missing file. The event is lost if the folder is replaced. */
+/**
+ * Fallback poll interval while inotify waits for the namespace's file, because inotify misses the event if the folder
+ * is replaced.
+ */
 const watchedPollEveryMs = 500
 const appearWithinMs = 60_000
 
@@ -129,7 +132,7 @@ export class ServedSandbox {
     try {
       this.#commit(removeRedirect)
     } catch (error) {
-      // Usually the container has stopped, and the engine is removing the namespace.
+      // Ignores the error if the namespace is gone, which usually means that the container has stopped.
       if (namespaceAt(this.path) !== undefined) throw error
     }
   }

@@ -57,7 +57,7 @@ export async function addressesIn(namespace: string): Promise<readonly string[]>
     .map(({ address }) => address)
 }
 
-/** Whether the loopback device is up. A socket that binds to it any earlier sends from the wrong address. */
+/** Whether the loopback device is up. A socket that is bound before then sends from the wrong source address. */
 export async function isLoopbackUp(namespace: string): Promise<boolean> {
   return 'lo' in (await inNamespace(namespace, networkInterfaces))
 }

@@ -10,7 +10,10 @@ export interface UpstreamServer {
 
 export interface UpstreamFacts {
   readonly hostServers: readonly string[]
-  /** True if the container is also in one of the engine's own networks, such as a bridge, whose rules then apply. */
+  /**
+   * True if the container is also in a non-swarm network, such as a bridge. It may then use the engine's resolver even
+   * if its overlay networks are internal.
+   */
   readonly hasLocalNetwork: boolean
 }
 

@@ -8,11 +8,14 @@ export interface Directory {
   readonly addresses: ReadonlyMap<string, readonly string[]>
   /** PTR records, such as `5.1.0.10.in-addr.arpa` → `web.1.x8s….mynet`. */
   readonly pointers: ReadonlyMap<string, string>
-  /** The names of each task's own `dnsrr` service, by task ID. Tasks use them to find peers, not to balance load. */
+  /**
+   * The names of each task's own `dnsrr` service, by task ID. A task looks them up to discover its peers, not to
+   * balance load.
+   */
   readonly peerNames: ReadonlyMap<string, ReadonlySet<string>>
   /**
-   * The service names that resolve to the asking task itself while no task of its service is healthy, by task ID. The
-   * task's health check may connect to them, as in Compose.
+   * By task ID, the service names that resolve to the querying task itself while its service has no healthy task. This
+   * lets a health check connect to its own service by name, as in Compose.
    */
   readonly ownNames: ReadonlyMap<string, OwnNames>
 }
@@ -56,7 +59,8 @@ function namesIn({ endpoints, services }: Zone): Omit<Directory, 'pointers'> {
     for (const task of started.length === 0 ? tasks : [])
       if (task.phase === 'starting') ownNames.set(task.id, { names, addresses: task.addresses })
   }
-  // A service name wins over an equal hostname, which would bypass the virtual IP and reach draining containers.
+  // A service name overrides an identical container hostname, which would bypass the virtual IP and could resolve to
+  // containers that are shutting down.
   for (const [name, containers] of ofContainers) {
     if ((addresses.get(name) ?? []).length === 0) addresses.set(name, containerAddresses(containers))
   }

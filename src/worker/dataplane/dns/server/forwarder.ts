@@ -16,7 +16,7 @@ export type DialUpstream = (request: DialRequest) => Promise<ChannelMessage<Dial
 /** Maximum pending queries per container, as in libnetwork's resolver. The limit also breaks forwarding loops. */
 const maxPending = 1024
 const nextServerAfterMs = 2000
-/** Longer than the engine's resolver needs to try three servers for 4 s each. */
+/** Timeout for the last upstream server. It gives the engine's resolver time to try three servers for 4 s each. */
 const lastServerTimeoutMs = 13_000
 
 /** Forwards one container's queries to its upstream servers, unchanged. Retrying a lost query is left to the client. */
@@ -24,11 +24,11 @@ export class DnsForwarder {
   readonly #env: Env
   readonly #sandbox: string
   readonly #dial: DialUpstream
-  /** Requests one socket at a time, so that a flood from this container does not delay others at the monitor. */
+  /** Requests one socket at a time from the DNS monitor process, so that this container cannot starve the others. */
   readonly #udpDials = new SerialQueue()
   /** A socket that all queries reuse, because opening one costs much more than a query. */
   #shared: SharedUpstream | undefined
-  /** Incremented when sockets that were requested earlier must not be reused. Undefined after `close`. */
+  /** Incremented when the upstream may have changed, so that older sockets are not reused. Undefined after `close`. */
   #generation: number | undefined = 0
   #pending = 0
 
@@ -95,7 +95,7 @@ export class DnsForwarder {
   }
 }
 
-/** False for SERVFAIL and REFUSED, which another server may avoid. NXDOMAIN is final, as in libnetwork. */
+/** False for SERVFAIL and REFUSED, after which another server is worth trying. NXDOMAIN is final, as in libnetwork. */
 function isUseful(response: Buffer): boolean {
   const code = codeOf(response)
   return code !== rcode.serverFailure && code !== rcode.refused

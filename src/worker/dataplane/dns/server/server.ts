@@ -13,7 +13,10 @@ export class DnsServer {
   readonly #env: Env
   readonly #dial: DialUpstream
   readonly #state = new DnsState()
-  /** These three maps are keyed by sandbox path. A client is created on its first query after each change. */
+  /**
+   * These three maps are keyed by the path of a container's network namespace. A `DnsClient` is built lazily, on the
+   * container's first query after each configuration change.
+   */
   readonly #clients = new Map<string, DnsClient>()
   readonly #forwarders = new Map<string, DnsForwarder>()
   readonly #closers = new Map<string, readonly (() => void)[]>()

@@ -3,7 +3,7 @@ import type { Env } from '../../../../env/env.js'
 import { takeDatagrams, type Datagrams } from './datagrams.js'
 import { isResponseTo } from './messages.js'
 
-/** `closed`: the socket has failed or was closed, so another socket may still get a response. */
+/** The result of a query. `closed` means that the socket failed or was closed, so a retry on another may succeed. */
 type Outcome = Buffer | 'timeout' | 'closed'
 
 interface PendingQuery {
