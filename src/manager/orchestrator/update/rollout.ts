@@ -5,6 +5,7 @@ import { isLive, isPaused, isRollingBack, isUpdating, statusTimeMs, updateRules 
 import type { Place } from '../task.js'
 import { isInTheWay, isRefused, type FitsInsteadOf } from '../in-the-way.js'
 import {
+  firstFailureMs,
   isRunning,
   leavingTasks,
   needOf,
@@ -143,12 +144,14 @@ export class Rollout {
   ): void {
     for (const slot of slots) {
       const key = placeKey(view.service.id, slot.place)
+      const need = needOf(slot, view)
       if (this.#isNew) {
         this.#noteStarts(slot.tasks, view)
-        if (wasBegun(slot, view)) this.#activate(key, slot.place, Math.max(...slot.tasks.map(madeAtMs)))
+        if (need === 'update' || isUpdating(view.service)) this.#recallFailure(key, slot, view)
+        if (wasBegun(slot, view, this.#failedAtMs.get(key)))
+          this.#activate(key, slot.place, Math.max(...slot.tasks.map(madeAtMs)))
       }
       this.#found.slots++
-      const need = needOf(slot, view)
       if (need === undefined) continue
       this.#found.isReconnecting ||= slot.tasks.some((task) => isReconnecting(task, view.nodeOf))
       this.#found.needs++
@@ -275,6 +278,12 @@ export class Rollout {
     return at < 0 ? undefined : this.#queue.splice(at, 1)[0]
   }
 
+  /** Learns from the tasks about a failure that was counted before this rollout ran, such as under another leader. */
+  #recallFailure(key: string, slot: RolloutSlot, context: SlotContext): void {
+    const failedAtMs = this.#failedAtMs.get(key) ?? firstFailureMs(slot, context)
+    if (failedAtMs !== undefined) this.#failedAtMs.set(key, failedAtMs)
+  }
+
   #activate(key: string, place: Place, begunAtMs: number): void {
     if (!this.#active.has(key)) this.#active.set(key, { place, begunAtMs })
     this.#touched.add(key)
@@ -334,6 +343,7 @@ export class Rollout {
 
   #settleSlot(key: string, place: Place, view: RolloutView): void {
     const slot = { place, tasks: view.tasksOf(key) }
+    if (isUpdating(view.service)) this.#recallFailure(key, slot, view)
     const progress = progressOf(slot, view, this.#failedAtMs.get(key))
     this.#doneAtMs.delete(key)
     if (progress.kind === 'busy') return

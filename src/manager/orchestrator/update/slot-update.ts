@@ -1,4 +1,4 @@
-import type { Node, Service, Task } from '../../../model/objects.js'
+import { madeAtMs, type Node, type Service, type Task } from '../../../model/objects.js'
 import { TaskState } from '../../../model/task-state.js'
 import { movedRestart } from '../restart-policy.js'
 import { fillingTasks, isDrained, isLeaving, isReconnecting, isStopping } from '../slot.js'
@@ -68,7 +68,7 @@ export function needOf(slot: RolloutSlot, context: SlotContext): 'update' | 'mov
 }
 
 /** Whether the slot's update or move has already started, for example under a previous leader, and is not finished. */
-export function wasBegun(slot: RolloutSlot, context: TimedContext): boolean {
+export function wasBegun(slot: RolloutSlot, context: TimedContext, failedAtMs: number | undefined): boolean {
   const { service, nowMs, nodeOf } = context
   const isNew = (task: Task) => task.specVersion === service.specVersion
   const isUpdated = slot.tasks.some(isNew) && !slot.tasks.every(isNew)
@@ -79,8 +79,16 @@ export function wasBegun(slot: RolloutSlot, context: TimedContext): boolean {
       (task.nodeId !== undefined && isStoppedByDrain(task, nodeOf)),
   )
   if (!isUpdated && !isMoved) return false
-  const progress = progressOf(slot, context, undefined)
+  const progress = progressOf(slot, context, failedAtMs)
   return progress.kind === 'busy' || (progress.kind === 'settling' && progress.untilMs > nowMs)
+}
+
+/** Returns when the slot counted as a failure of the update, if its current task follows such a failure. */
+export function firstFailureMs({ tasks }: RolloutSlot, { service }: SlotContext): number | undefined {
+  const successors = tasks.filter(
+    ({ specVersion, restart }) => specVersion === service.specVersion && restart?.failedUpdate === true,
+  )
+  return successors.some(isLive) ? Math.min(...successors.map(madeAtMs)) : undefined
 }
 
 /** Whether the task was told to stop on a node that is still being drained. */

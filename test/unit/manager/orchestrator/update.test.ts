@@ -524,3 +524,25 @@ test('6.12 the new task of an earlier update stops at once, and the serving one 
   await h.until('updated', () => h.live(id).length === 1 && h.running(id).length === 1)
   await h.stop()
 })
+
+for (const Order of ['stop-first', 'start-first']) {
+  for (const config of [{ FailureAction: 'continue' }, { MaxFailureRatio: 1 }]) {
+    test(`a new leader does not wait for the failed slots of a ${Order} update with ${JSON.stringify(config)}`, async () => {
+      const { h, id, state, made } = await deployed({ Order, Delay: 10 * second, ...config }, 3)
+      h.behaviours.set('app:2', { refuses: 'failed' })
+      await h.updateService(id, withImage('app:2'))
+      const slots = () => new Set(made('app:2').map(({ slot }) => slot)).size
+      await h.until('a restart', () => made('app:2').length === 2)
+      await h.changeLeader()
+      await h.run(5000)
+      assert.equal(slots(), 1)
+      await h.run(30_000)
+      assert.deepEqual([state(), slots()], ['completed', 3])
+      const { updateStatus } = h.service(id)
+      await h.changeLeader()
+      await h.run(1000)
+      assert.deepEqual(h.service(id).updateStatus, updateStatus)
+      await h.stop()
+    })
+  }
+}
