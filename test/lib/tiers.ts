@@ -17,6 +17,7 @@ export const quickPaths = [
   'contract/plugin-stop.test.ts',
   'contract/raft-log.test.ts',
   'e2e/bad-input.test.ts',
+  'e2e/closed-output.test.ts',
   'e2e/daemon.test.ts',
   'e2e/departures.test.ts',
   'e2e/kill.test.ts',

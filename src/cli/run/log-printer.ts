@@ -1,4 +1,3 @@
-import { once } from 'node:events'
 import type { Writable } from 'node:stream'
 import { errorText } from '../../model/errors.js'
 import { readFrames } from '../../worker/engine/docker/multiplexed.js'
@@ -49,10 +48,17 @@ export class LogPrinter {
         if (before + data.length <= printed) continue
         this.#printed.set(stream, before + data.length)
         const out = stream === 2 ? this.#stderr : this.#stdout
-        if (!out.write(data.subarray(printed - before))) await once(out, 'drain')
+        await write(out, data.subarray(printed - before))
       }
     }
   }
+}
+
+/** Waits while `out` is full. Ignores its errors, so that a closed stdout does not end the log on stderr. */
+function write(out: Writable, data: Uint8Array): Promise<void> {
+  return new Promise((resolve) => {
+    if (out.write(data, () => resolve())) resolve()
+  })
 }
 
 async function* asFrames(raw: AsyncIterable<Buffer>) {

@@ -2,6 +2,7 @@ import { setTimeout as wait } from 'node:timers/promises'
 import { Command } from 'commander'
 import { DaemonClient } from '../daemon-client.js'
 import { formatOption, hostOption } from '../flags.js'
+import { isStdoutOpen } from '../output.js'
 import { statusText, type SwarmState } from './text.js'
 
 const watchIntervalMs = 1000
@@ -19,7 +20,7 @@ with the reason and the last change before it. Exits with 0 only if every servic
   .action(async (name = '', { watch, host, format }) => {
     const api = new DaemonClient(host)
     const path = `/skep/v1/status?name=${encodeURIComponent(name)}`
-    for (let shown = ''; ; await wait(watchIntervalMs)) {
+    for (let shown = ''; isStdoutOpen(); await wait(watchIntervalMs)) {
       const state = (await api.json('GET', path)) as SwarmState
       const text = format === 'json' ? JSON.stringify(state, undefined, 2) : statusText(state, name !== '')
       if (text !== shown) console.log(text)

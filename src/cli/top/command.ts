@@ -3,6 +3,7 @@ import { Command } from 'commander'
 import type { Usage } from '../../routes/schema/usage.js'
 import { DaemonClient } from '../daemon-client.js'
 import { formatOption, hostOption, nonEmpty } from '../flags.js'
+import { isStdoutOpen } from '../output.js'
 import { usageText } from './text.js'
 
 const watchIntervalMs = 3000
@@ -22,7 +23,7 @@ service, a stack or --node, it shows their tasks. Run it on a manager.`,
   .action(async (name = '', { node = '', watch, host, format }) => {
     const api = new DaemonClient(host)
     const path = `/skep/v1/usage?${new URLSearchParams({ name, node }).toString()}`
-    for (; ; await wait(watchIntervalMs)) {
+    for (; isStdoutOpen(); await wait(watchIntervalMs)) {
       const usage = (await api.json('GET', path)) as Usage
       if (watch && process.stdout.isTTY) process.stdout.write(clearScreen)
       console.log(format === 'json' ? JSON.stringify(usage, undefined, 2) : usageText(usage, { name, node }))

@@ -9,13 +9,18 @@ function frame(stream: number, text: string): Buffer {
 }
 
 /** Returns stdout and stderr after a log was followed and then read as a whole. */
-async function printed(type: string, followed: readonly Buffer[], whole: readonly Buffer[]) {
+async function printed(
+  type: string,
+  followed: readonly Buffer[],
+  whole: readonly Buffer[],
+  stdout = new PassThrough(),
+) {
   const headers = { 'content-type': `application/vnd.docker.${type}-stream` }
   const open = (_method: string, path: string) =>
     Promise.resolve(
       Object.assign(Readable.from(path.endsWith('true') ? followed : whole), { headers }) as IncomingMessage,
     )
-  const [stdout, stderr] = [new PassThrough(), new PassThrough()]
+  const stderr = new PassThrough()
   await new LogPrinter({ open }, 't1', stdout, stderr).finish()
   return [stdout, stderr].map((stream) => String(stream.read() ?? ''))
 }
@@ -34,4 +39,10 @@ test('an incomplete log is reported', async () => {
     'a',
     '! the log of task t1 may be incomplete: node is down\n',
   ])
+})
+
+test('a closed stdout does not end the log on stderr', async () => {
+  const closed = new PassThrough({ transform: (_data, _encoding, done) => done(new Error('write EPIPE')) })
+  closed.on('error', () => undefined)
+  assert.deepEqual(await printed('multiplexed', [], [frame(1, 'a'), frame(2, 'x')], closed), ['', 'x'])
 })
