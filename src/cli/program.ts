@@ -1,6 +1,6 @@
 import { Command, type CommandUnknownOpts } from 'commander'
 import { packageVersion } from '../env/package-version.js'
-import { refuseFlagsAsValues } from './flags.js'
+import { nonEmpty, refuseFlagsAsValues } from './flags.js'
 import { fullName, helpStyle } from './help.js'
 
 /** Loaders of the subcommands by name, in the order of the help. */
@@ -59,6 +59,8 @@ export async function loadProgram(name = ''): Promise<CommandUnknownOpts> {
 function configure(command: CommandUnknownOpts): CommandUnknownOpts {
   command.commands.forEach(configure)
   refuseFlagsAsValues(command.options)
+  for (const argument of command.registeredArguments)
+    if (argument.required && argument.parseArg === undefined) argument.argParser(nonEmpty)
   return command
     .helpOption('-h, --help', 'Print this help')
     .configureHelp(helpStyle)

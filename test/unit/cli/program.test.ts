@@ -75,6 +75,7 @@ test('a usage error names the command and the mistake, and exits with 1', async 
     ['status --version', /^skep status: unknown option '--version'/],
     ['net list', /choices are diff\.\n$/],
     ['witness --data-root=', /must not be empty/],
+    ['run ', /^skep run: .* 'SERVICE'. It must not be empty/],
     ['backup -o --stale', /argument '--stale' is invalid. It is a flag, so the value is missing/],
     ['witness --data-root --help', /It is a flag/],
     ['status -H --format=json', /It is a flag/],
