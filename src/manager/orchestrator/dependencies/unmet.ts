@@ -32,6 +32,8 @@ function isMet(
   const wasUndone = state === 'paused' || state === 'rolled-back'
   if (state === 'stopped' || state === 'complete') return true
   if (!required && (state === 'failing' || wasUndone)) return true
+  // A deployment starts no run of a cron job.
+  if (other.cron !== undefined) return condition !== 'completed' || other.cron.lastSuccessMs !== undefined
   if (state === 'updating' || condition === 'completed') return false
   if (wasUndone && hasChangedSince(other, currentRevision(view, service).setAtMs)) return false
   const isReady = (task: Task) =>

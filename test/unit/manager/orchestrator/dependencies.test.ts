@@ -388,3 +388,26 @@ test('a task is not stable while its node has no session', async () => {
   assert.deepEqual(await shop.stabilities('db', 1000), ['stable'])
   await shop.h.stop()
 })
+
+const hourly = { Labels: { 'com.docker.stack.namespace': 'shop', 'skep.cron': '@hourly' } }
+
+test('no service waits for a cron job to start', async () => {
+  const shop = await Shop.open({}, { condition: 'started' })
+  await shop.deploy('1', '1', { ...hourly, Mode: { ReplicatedJob: {} } })
+  await shop.h.run(5000)
+  assert.deepEqual(shop.running('web'), ['web:1'])
+  await shop.h.stop()
+})
+
+test('a cron job counts as complete from its first successful run on', async () => {
+  const shop = await Shop.open(
+    { 'db:1': { endsAfterMs: 1000, endState: TaskState.Complete } },
+    { condition: 'completed' },
+  )
+  await shop.deploy('1', '1', { ...hourly, Mode: { ReplicatedJob: {} } })
+  await shop.h.run(59 * 60_000)
+  assert.deepEqual(shop.running('web'), [])
+  await shop.h.run(2 * 60_000)
+  assert.deepEqual(shop.running('web'), ['web:1'])
+  await shop.h.stop()
+})
