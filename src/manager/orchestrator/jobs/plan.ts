@@ -162,6 +162,9 @@ function planSlot(tasks: readonly Task[], view: JobView, jobIteration: number): 
     const isOver = last !== undefined && endedByItself(last) && !shouldRestart(last)
     return { state: isOver ? 'given up' : 'empty', shutdown: [] }
   }
+  // An update starts no new run of a cron job, so it must repair the task that no node fits.
+  const isOutdated = service.cron !== undefined && task.specVersion !== service.specVersion
+  if (isOutdated && task.status.state < TaskState.Assigned) return { state: 'empty', shutdown: desired }
   const lost = !isDead(task) && task.nodeId !== undefined && isInvalidNode(nodeOf(task.nodeId))
   if (!isDead(task) && !lost) return waitOrRun(task, { ...view, tasks })
   if (isDead(task) && !isDue(task, nowMs)) {

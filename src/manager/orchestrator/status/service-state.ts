@@ -132,7 +132,8 @@ function judge(
     service.waitsFor ??
     imageWaitText(view, service)
   const outdated = slots.filter(({ isOutdated }) => isOutdated).length
-  if (isUpdating(service) || outdated > 0) {
+  // Jobs have no rollout, so their update status stays `rollback_started`.
+  if ((isUpdating(service) && !isJob(service.spec)) || outdated > 0) {
     const done = isRollingBack(service) ? 'rolled back' : 'updated'
     return underWay(`${desired - Math.min(outdated, desired)} of ${desired} replicas are ${done}`, trouble)
   }

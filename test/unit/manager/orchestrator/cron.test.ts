@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { allocatorLoop } from '../../../../src/manager/allocator/index.js'
+import { orchestratorLoops } from '../../../../src/manager/orchestrator-loops.js'
 import { serviceState } from '../../../../src/manager/orchestrator/index.js'
+import { schedulerLoop } from '../../../../src/manager/scheduler/index.js'
 import { nextRunMs } from '../../../../src/model/cron.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/task-state.js'
@@ -11,8 +14,12 @@ const minuteMs = 60_000
 const succeeds = (endsAfterMs = 1000): Behaviour => ({ endsAfterMs, endState: TaskState.Complete })
 
 /** Starts a cluster at midnight, with a job that runs every ten minutes. */
-async function scheduled(behaviour: Behaviour, labels: Record<string, string> = {}, more: ServiceSpec = {}) {
-  const h = new Harness()
+async function scheduled(
+  behaviour: Behaviour,
+  labels: Record<string, string> = {},
+  more: ServiceSpec = {},
+  h = new Harness(),
+) {
   const midnightMs = h.env.nowMs()
   const { loops } = h
   const nodes = await h.addNodes(2)
@@ -176,4 +183,33 @@ test('a global run fails if it loses a node, and a run without tasks fails too',
   const empty = await scheduled(succeeds(), {}, { Mode: { ReplicatedJob: { TotalCompletions: 0 } } })
   await empty.untilMinute(11)
   assert.equal(empty.state().reason, 'run 1 did not succeed: the job has 0 replicas')
+})
+
+for (const Mode of [{ ReplicatedJob: {} }, { GlobalJob: {} }]) {
+  test(`an update repairs a run of a ${Object.keys(Mode)[0]} that no node fits`, async () => {
+    const Resources = { Reservations: { MemoryBytes: 2 ** 50 } }
+    const { h, state, untilMinute, runs } = await scheduled(
+      succeeds(),
+      {},
+      { Mode, TaskTemplate: { Resources } },
+      new Harness({ loops: [...orchestratorLoops, allocatorLoop, schedulerLoop], placement: false }),
+    )
+    await untilMinute(11)
+    assert.equal(state().state, 'pending')
+    await h.updateService('backup', (spec) => ({
+      ...spec,
+      TaskTemplate: { ...spec.TaskTemplate, Resources: {} },
+    }))
+    await untilMinute(12)
+    assert.deepEqual(runs(), [1, 'succeeded'])
+  })
+}
+
+test('a job is complete after a rollback that removes its schedule', async () => {
+  const { h, state, untilMinute } = await scheduled(succeeds())
+  await h.updateService('backup', (spec) => ({ ...spec, Labels: {} }))
+  await h.rollbackService('backup')
+  await h.rollbackService('backup')
+  await untilMinute(1)
+  assert.equal(state().state, 'complete')
 })
