@@ -90,6 +90,8 @@ export interface UpdateStatus {
   readonly message: string
   /** The number of slots to update, how many of them were not running before, and how many failed. Not in the API. */
   readonly rollout?: { readonly slots: number; readonly idle?: number; readonly failures: number }
+  /** If the deadline caused this rollback: how long the update waited, and for what. Not in the API. */
+  readonly stall?: string
 }
 
 export interface JobStatus {

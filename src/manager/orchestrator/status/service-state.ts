@@ -167,10 +167,9 @@ function withTrouble(text: string, trouble: string | undefined): string {
 function settled(view: View, service: Service, slots: readonly SlotState[]): Judgement {
   const last = revisionsOf(view, service.id).at(-1)
   if (service.updateStatus?.state === 'rollback_completed' && last?.replacedBy === 'failure') {
-    return {
-      state: 'rolled-back',
-      reason: `the update to revision ${last.number} failed and was rolled back`,
-    }
+    const { stall } = service.updateStatus
+    const text = `the update to revision ${last.number} failed and was rolled back`
+    return { state: 'rolled-back', reason: stall === undefined ? text : `${text} ${stall}` }
   }
   return { state: slots.every(isDone) ? 'complete' : 'converged', reason: '' }
 }

@@ -1,4 +1,6 @@
+import type { Service } from '../../../model/objects.js'
 import { updateDeadlineLabel, updateDeadlineMs } from '../../../model/update-deadline.js'
+import { imageWaitText } from '../../../store/local-images.js'
 import { keepRevision } from '../../../store/revisions.js'
 import type { Tx } from '../../../store/transaction.js'
 import { newestTask } from '../slot.js'
@@ -17,22 +19,36 @@ export function enforceDeadline(tx: Tx, serviceId: string, rollout: Rollout): nu
   if (service?.updateStatus === undefined || !isUpdating(service)) return Infinity
   const deadlineMs = updateDeadlineMs(service.spec.Labels)
   if (deadlineMs === undefined) return Infinity
-  const stalled = rollout.stalledSlot
-  const task = stalled && newestTask(tx.tasks.by('slot', stalled.key))
-  if (stalled === undefined || task === undefined) return Infinity
-  if (tx.clusterMs < stalled.sinceMs + deadlineMs) return stalled.sinceMs + deadlineMs
+  const wait = waitOf(tx, service, rollout)
+  if (wait === undefined) return Infinity
+  if (tx.clusterMs < wait.sinceMs + deadlineMs) return wait.sinceMs + deadlineMs
 
-  const waiting = waitingReason(task, { nodeOf: (id) => tx.nodes.get(id) })
-  const reason = `after ${service.spec.Labels?.[updateDeadlineLabel]} without progress: ${waiting}`
+  const stall = `after ${service.spec.Labels?.[updateDeadlineLabel]} without progress: ${wait.text}`
   if (updateRules(service).failureAction === 'continue') {
-    rollout.noteFailure(stalled.key, tx.clusterMs)
+    wait.skip()
     tx.update('services', serviceId, {
-      updateStatus: { ...service.updateStatus, message: `continuing ${reason}` },
+      updateStatus: { ...service.updateStatus, message: `continuing ${stall}` },
     })
     return tx.clusterMs
   }
-  const patch = stopUpdate(service, service.updateStatus, reason)
+  const patch = stopUpdate(service, service.updateStatus, stall, { stall })
   if (patch.spec !== undefined) keepRevision(tx, service, 'failure')
   tx.update('services', serviceId, patch)
   return Infinity
+}
+
+/** Returns what a rollout waits for, unless that is only a delay. `skip` lets the rollout go on without it. */
+function waitOf(tx: Tx, service: Service, rollout: Rollout) {
+  const { stalledSlot, awaitsImageSinceMs } = rollout
+  if (awaitsImageSinceMs !== undefined) {
+    const text = `${service.spec.Name} ${imageWaitText(tx, service)}`
+    return { sinceMs: awaitsImageSinceMs, text, skip: () => rollout.skipImageWait() }
+  }
+  const task = stalledSlot && newestTask(tx.tasks.by('slot', stalledSlot.key))
+  if (stalledSlot === undefined || task === undefined) return undefined
+  return {
+    sinceMs: stalledSlot.sinceMs,
+    text: waitingReason(task, { nodeOf: (id) => tx.nodes.get(id) }),
+    skip: () => rollout.noteFailure(stalledSlot.key, tx.clusterMs),
+  }
 }

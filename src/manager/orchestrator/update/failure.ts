@@ -35,21 +35,27 @@ export function afterUpdateFailure(service: Service, task: Task): Patch<Service>
 /**
  * Applies the failure action `pause` or `rollback`. A rollback that fails is always paused.
  * @param reason ends the status message, such as `due to failure of task x`.
+ * @param kept stays in the status of a rollback, whose message changes when it completes.
  */
-export function stopUpdate(service: Service, status: UpdateStatus, reason: string): Patch<Service> {
+export function stopUpdate(
+  service: Service,
+  status: UpdateStatus,
+  reason: string,
+  kept: Pick<UpdateStatus, 'stall'> = {},
+): Patch<Service> {
   const { failureAction } = updateRules(service)
   if (isRollingBack(service)) {
     const message = `${failureAction === 'rollback' ? 'rollback' : 'update'} paused ${reason}`
     return { updateStatus: { ...status, state: 'rollback_paused', message } }
   }
   if (failureAction === 'rollback' && service.previousSpec !== undefined) {
-    return rollback(service, `update rolled back ${reason}`)
+    return rollback(service, { ...kept, message: `update rolled back ${reason}` })
   }
   return { updateStatus: { ...status, state: 'paused', message: `update paused ${reason}` } }
 }
 
 /** Restores the previous spec and clears `previousSpec`, so that an automatic rollback cannot itself be rolled back. */
-function rollback(service: Service, message: string): Patch<Service> {
+function rollback(service: Service, why: Pick<UpdateStatus, 'message' | 'stall'>): Patch<Service> {
   const { startedAtMs } = service.updateStatus ?? {}
   return {
     spec: service.previousSpec ?? service.spec,
@@ -61,7 +67,7 @@ function rollback(service: Service, message: string): Patch<Service> {
     updateStatus: {
       state: 'rollback_started',
       ...(startedAtMs === undefined ? {} : { startedAtMs }),
-      message,
+      ...why,
     },
   }
 }

@@ -105,6 +105,8 @@ export class Rollout {
   #progressAtMs = 0
   /** When the latest new task began to serve. */
   #lastStartMs = -Infinity
+  #awaitsImageSinceMs: number | undefined
+  #skipsImageWait = false
 
   /** True until the first scan, which finds the slots that a previous leader started. */
   #isNew = true
@@ -202,6 +204,16 @@ export class Rollout {
     return undefined
   }
 
+  /** Since when the rollout has waited only for nodes to receive its image. A new leader counts from its own start. */
+  get awaitsImageSinceMs(): number | undefined {
+    return this.#awaitsImageSinceMs
+  }
+
+  /** Lets slots start although some nodes lack the image. */
+  skipImageWait(): void {
+    this.#skipsImageWait = true
+  }
+
   /**
    * Starts as many slot updates as the update settings currently allow.
    * @param room number of new tasks that fit in the transaction.
@@ -215,7 +227,9 @@ export class Rollout {
     const updates: SlotUpdate[] = []
     const overdue = this.#takeOverdue(view, most)
     for (const slot of overdue) updates.push(planSlotUpdate(slot, view, true))
-    const isHeld = view.awaitsImage && this.#queue.length > 0
+    const isHeld = view.awaitsImage && !this.#skipsImageWait && this.#queue.length > 0
+    this.#awaitsImageSinceMs =
+      isHeld && this.#active.size === 0 ? (this.#awaitsImageSinceMs ?? nowMs) : undefined
     while (updates.length < most) {
       const slot = isHeld ? undefined : this.#takeNext(view, limit)
       if (slot === undefined) break
@@ -379,13 +393,14 @@ export class Rollout {
 }
 
 function completed(service: Service, wallMs: number): UpdateStatus {
-  const startedAtMs = service.updateStatus?.startedAtMs
+  const { startedAtMs, stall } = service.updateStatus ?? {}
   const rollback = isRollingBack(service)
   return {
     state: rollback ? 'rollback_completed' : 'completed',
     ...(startedAtMs === undefined ? {} : { startedAtMs }),
     completedAtMs: wallMs,
     message: rollback ? 'rollback completed' : 'update completed',
+    ...(stall !== undefined && { stall }),
   }
 }
 

@@ -34,7 +34,8 @@ const nodes: readonly Node[] = [
   aNode({ id: 'drained', spec: { Availability: 'drain' } }),
 ]
 
-test('updates and rollbacks stop no task until all nodes that could run the service have the image', async () => {
+/** Runs the first image. Only node a has the second one. */
+async function deployed() {
   const h = new Harness({ loops: [...orchestratorLoops, allocatorLoop, schedulerLoop], placement: false })
   await h.write((tx) => {
     for (const node of nodes) tx.create('nodes', newObject(node))
@@ -47,6 +48,11 @@ test('updates and rollbacks stop no task until all nodes that could run the serv
   const runs = (digest: string) =>
     h.running(id).filter(({ spec }) => spec.ContainerSpec?.Image === `app@${digest}`)
   await h.until('the first tasks', () => runs(first).length === 4)
+  return { h, id, runs }
+}
+
+test('updates and rollbacks stop no task until all nodes that could run the service have the image', async () => {
+  const { h, id, runs } = await deployed()
   assert.deepEqual(new Set(runs(first).map(({ nodeId }) => nodeId)), new Set(['a', 'b']))
 
   const setState = (state: NodeState) =>
@@ -75,3 +81,25 @@ test('updates and rollbacks stop no task until all nodes that could run the serv
   await expectWait(second, first, 'rollback_started', 'rollback_completed')
   await h.stop()
 })
+
+for (const [FailureAction, state, updated] of [
+  ['pause', 'paused', 0],
+  ['continue', 'completed', 4],
+] as const) {
+  test(`the deadline of an update with the action ${FailureAction} ends the wait for its image`, async () => {
+    const { h, id, runs } = await deployed()
+    const spec = specOf(second)
+    const Labels = { ...spec.Labels, 'skep.update.deadline': '1m' }
+    await h.updateService(id, () => ({ ...spec, Labels, UpdateConfig: { FailureAction, Parallelism: 1 } }))
+    await h.run(59_000)
+    assert.deepEqual([h.service(id).updateStatus?.state, runs(second).length], ['updating', 0])
+    await h.run(1100)
+    assert.match(
+      h.service(id).updateStatus?.message ?? '',
+      / after 1m without progress: web waits for its image to reach b$/,
+    )
+    await h.run(30_000)
+    assert.deepEqual([h.service(id).updateStatus?.state, runs(second).length], [state, updated])
+    await h.stop()
+  })
+}

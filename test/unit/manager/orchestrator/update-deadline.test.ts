@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { serviceState } from '../../../../src/manager/orchestrator/index.js'
 import type { UpdateConfig } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { revisionsOf } from '../../../../src/store/revisions.js'
@@ -54,6 +55,17 @@ test('the deadline rolls an update back, and pauses a rollback that makes no pro
   await h.run(10 * minuteMs)
   assert.equal(state(), 'rollback_paused')
   assert.match(message(), /web\.\d accepts no connections on node001$/)
+  await h.stop()
+})
+
+test('the status still names the waiting task after the rollback', async () => {
+  const { h, id, state } = await updating({ FailureAction: 'rollback' })
+  await h.run(11 * minuteMs)
+  assert.equal(state(), 'rollback_completed')
+  assert.match(
+    serviceState(h.store.view, h.service(id), h.store.clock.nowMs()).reason,
+    /^the update to revision 2 failed and was rolled back after 10m without progress: web\.\d is starting on node001$/,
+  )
   await h.stop()
 })
 
