@@ -1,4 +1,4 @@
-import type { Task } from '../api/types.js'
+import type { Service, Task } from '../api/types.js'
 
 /** One replica of a service, with its current task and its earlier tasks. */
 export interface Slot {
@@ -18,15 +18,16 @@ export function isActive({ DesiredState, Status }: Task): boolean {
   return !ended.has(Status.State) && DesiredState !== 'shutdown' && DesiredState !== 'remove'
 }
 
-export function slotKey({ Slot: slot, NodeID, ID }: Task): string {
-  return slot === undefined ? (NodeID ?? ID) : String(slot)
+/** The API leaves out slot 0, which is the first slot of a replicated job. */
+function slotKey({ Slot: slot, NodeID, ID }: Task, mode: Service['Spec']['Mode']): string {
+  return slot === undefined && mode?.ReplicatedJob === undefined ? (NodeID ?? ID) : String(slot ?? 0)
 }
 
 /** Groups tasks by replica. Omits tasks that were stopped because they were no longer needed. */
-export function slotsOf(tasks: readonly Task[]): readonly Slot[] {
+export function slotsOf(tasks: readonly Task[], mode: Service['Spec']['Mode']): readonly Slot[] {
   const byKey = new Map<string, Task[]>()
   for (const task of tasks) {
-    const key = slotKey(task)
+    const key = slotKey(task, mode)
     const known = byKey.get(key)
     if (known === undefined) byKey.set(key, [task])
     else known.push(task)

@@ -39,7 +39,7 @@ function Details({ service }: { readonly service: Service }) {
   )
   useUsage(`name=${id}`)
   const revisions = history.data?.revisions ?? []
-  const slots = slotsOf(tasks)
+  const slots = slotsOf(tasks, service.Spec.Mode)
   const active = tasks.filter(isActive).length
   const replicas = replicasOf(service)
   return (
@@ -156,7 +156,8 @@ function modeText(service: Service): string {
   const { Global, ReplicatedJob, GlobalJob } = service.Spec.Mode ?? {}
   if (Global !== undefined) return 'one task on every node'
   if (GlobalJob !== undefined) return 'once on every node'
-  if (ReplicatedJob !== undefined) return `until ${ReplicatedJob.TotalCompletions ?? 1} tasks are complete`
+  if (ReplicatedJob !== undefined)
+    return `${count(ReplicatedJob.TotalCompletions ?? 1, 'task')} to completion`
   return count(replicasOf(service) ?? 1, 'replica')
 }
 

@@ -27,7 +27,10 @@ const columns: readonly Column<Service>[] = [
       return state === undefined ? '…' : <State mark={markOfState[state.state]}>{state.state}</State>
     },
   },
-  { title: 'Tasks', cell: ({ ID }) => <Dots slots={slotsOf(tasksByService.value.get(ID) ?? [])} /> },
+  {
+    title: 'Tasks',
+    cell: ({ ID, Spec }) => <Dots slots={slotsOf(tasksByService.value.get(ID) ?? [], Spec.Mode)} />,
+  },
   ...usageColumns(({ ID }: Service) => usageOfService.value.get(ID), { isBrief: true }),
   { title: 'Image', cell: ({ Spec }) => shortImage(Spec.TaskTemplate?.ContainerSpec?.Image ?? '') },
   {

@@ -18,7 +18,7 @@ const task = (ID: string, Slot: number, State: string, DesiredState: string): Ta
 })
 
 const summary = (tasks: readonly Task[]) =>
-  slotsOf(tasks).map(
+  slotsOf(tasks, {}).map(
     (slot) => `${slot.key}: ${slot.current.ID} ${markOfSlot(slot)}, ${slot.earlier.length} before`,
   )
 
@@ -39,4 +39,13 @@ test('slots that are no longer desired disappear, and completed ones stay', () =
     task('3', 10, 'failed', 'shutdown'),
   ]
   assert.deepEqual(summary(tasks), ['2: 2 done, 0 before', '10: 3 fail, 0 before'])
+})
+
+test('the runs of a job with one replica share a slot, whichever node they ran on', () => {
+  const tasks = ['a', 'b'].map((NodeID) => {
+    const { Slot: _omitted, ...run } = task(NodeID, 0, 'complete', 'complete')
+    return { ...run, NodeID }
+  })
+  assert.equal(slotsOf(tasks, { ReplicatedJob: {} }).length, 1)
+  assert.equal(slotsOf(tasks, { GlobalJob: {} }).length, 2)
 })
