@@ -16,6 +16,9 @@ export function sinceNs({ sinceMs = 0 }: Pick<LogOptions, 'sinceMs'>): bigint {
   return BigInt(Math.ceil(sinceMs * 1000)) * 1000n
 }
 
+/** Ends the line that a manager adds to a followed log while a task's node is away. */
+export const absenceText = ' cannot be reached; logs of its tasks follow when it is back\n'
+
 export interface LogMessage {
   readonly stream: 'stdout' | 'stderr'
   readonly timestampNs: bigint

@@ -15,6 +15,7 @@ services:
     deploy: { mode: replicated-job, labels: { skep.cron: 0 0 29 2 * } }
   hangs:
     image: busybox
+    labels: { skep.sim.stop: 1s }
     deploy: { mode: global-job, labels: { skep.cron: 0 0 29 2 *, skep.cron.timeout: 1s } }
 `
 
@@ -36,6 +37,7 @@ test(
 
     const [failed, late] = await Promise.all([run('run shop_fails'), run('run shop_hangs')])
     assert.deepEqual([failed.code, late.code], [3, 124])
+    assert.doesNotMatch(await docker.ok('service ps shop_hangs'), /Running/)
     assert.match(failed.stdout, /^(hello.*\n)+$/)
     assert.match(failed.stderr, /^run 1 of shop_fails did not succeed: .*non-zero exit \(3\)\n$/)
 

@@ -19,13 +19,16 @@ interface StartedRun {
 interface JobTask {
   readonly ID: string
   readonly JobIteration?: { readonly Index?: number }
-  readonly Status: { readonly ContainerStatus?: { readonly ContainerID: string } }
+  readonly Status: { readonly State: string; readonly ContainerStatus?: { readonly ContainerID: string } }
 }
 
 /** Exit codes for a run whose container returned none. They match those of `timeout` and `docker run`. */
 const exitCodes = { timedOut: 124, failed: 125 } as const
 /** How long to keep retrying an unreachable manager. This covers an election or a restart of the daemon. */
 const reconnectTimeoutMs = 60_000
+/** How long to wait for the last output of a run after its timeout. The tasks of a lost node never report their end. */
+const stopTimeoutMs = 30_000
+const onNode = ['assigned', 'accepted', 'preparing', 'ready', 'starting', 'running']
 const env = systemEnv(silentLog)
 const clock = { nowMs: () => env.monotonicMs(), sleep: (ms: number) => sleep(env, ms) }
 
@@ -77,14 +80,21 @@ async function watch(
   onContainer: (taskId: string) => void,
 ): Promise<EndedRun> {
   const filters = encodeURIComponent(JSON.stringify({ service: [serviceId] }))
+  let stopping: DeployTimeout | undefined
   for (let shown = ''; ;) {
     const retries = new DeployTimeout(clock, reconnectTimeoutMs)
     const get = (path: string) => retries.ask(() => api.json('GET', path))
     const [service] = ((await get(`/skep/v1/status?name=${serviceId}`)) as SwarmState).services
-    for (const { ID, JobIteration, Status } of (await get(`/tasks?filters=${filters}`)) as readonly JobTask[])
-      if (JobIteration?.Index === iteration && Status.ContainerStatus?.ContainerID) onContainer(ID)
+    const all = (await get(`/tasks?filters=${filters}`)) as readonly JobTask[]
+    const tasks = all.filter(({ JobIteration }) => JobIteration?.Index === iteration)
+    for (const { ID, Status } of tasks) if (Status.ContainerStatus?.ContainerID) onContainer(ID)
     const lastRun = service?.cron?.lastRun
-    if (lastRun?.iteration === iteration) return lastRun
+    if (lastRun?.iteration === iteration) {
+      stopping ??= new DeployTimeout(clock, stopTimeoutMs)
+      const isStopping =
+        lastRun.result === 'timed-out' && tasks.some(({ Status }) => onNode.includes(Status.State))
+      if (!isStopping || stopping.isOver) return lastRun
+    }
     if (service?.cron === undefined || (lastRun?.iteration ?? 0) > iteration)
       throw new Error(`the result of run ${iteration} is unknown, because the job has changed or run again`)
     if (service.state === 'pending' && service.reason !== shown)

@@ -1,5 +1,6 @@
 import type { Writable } from 'node:stream'
 import { errorText } from '../../model/errors.js'
+import { absenceText } from '../../model/logs.js'
 import { readFrames } from '../../worker/engine/docker/multiplexed.js'
 import type { DaemonClient } from '../daemon-client.js'
 
@@ -11,6 +12,7 @@ export class LogPrinter {
   readonly #stderr: Writable
   /** The number of bytes printed, by stream number. */
   readonly #printed = new Map<number, number>()
+  readonly #failed = new Set<Writable>()
   readonly #stop = new AbortController()
   readonly #following: Promise<void>
 
@@ -43,22 +45,32 @@ export class LogPrinter {
     for await (const frames of isTerminal ? asFrames(response) : readFrames(response)) {
       for (const { stream, data } of frames) {
         if (stream === 3) throw new Error(data.toString().trim())
+        // The next request lacks this notice, so it must not count as a part of the log.
+        if (stream === 2 && data.includes(absenceText)) {
+          await this.#write(this.#stderr, data)
+          continue
+        }
         const [before, printed] = [received.get(stream) ?? 0, this.#printed.get(stream) ?? 0]
         received.set(stream, before + data.length)
         if (before + data.length <= printed) continue
         this.#printed.set(stream, before + data.length)
         const out = stream === 2 ? this.#stderr : this.#stdout
-        await write(out, data.subarray(printed - before))
+        await this.#write(out, data.subarray(printed - before))
       }
     }
   }
-}
 
-/** Waits while `out` is full. Ignores its errors, so that a closed stdout does not end the log on stderr. */
-function write(out: Writable, data: Uint8Array): Promise<void> {
-  return new Promise((resolve) => {
-    if (out.write(data, () => resolve())) resolve()
-  })
+  /** Waits while `out` is full. Skips it after an error, so that a closed stdout does not end the log on stderr. */
+  async #write(out: Writable, data: Uint8Array): Promise<void> {
+    if (this.#failed.has(out)) return
+    await new Promise<void>((resolve) => {
+      const hasRoom = out.write(data, (error) => {
+        if (error) this.#failed.add(out)
+        resolve()
+      })
+      if (hasRoom) resolve()
+    })
+  }
 }
 
 async function* asFrames(raw: AsyncIterable<Buffer>) {

@@ -2,7 +2,13 @@ import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Env } from '../../env/env.js'
 import { isOlderThan } from '../../model/api-version.js'
 import { SwarmError, errorText } from '../../model/errors.js'
-import type { LogOptions, LogSelector, TaskLogMessage, TaskLocation } from '../../model/logs.js'
+import {
+  absenceText,
+  type LogOptions,
+  type LogSelector,
+  type TaskLogMessage,
+  type TaskLocation,
+} from '../../model/logs.js'
 import type { Service, Task } from '../../model/objects.js'
 import type { View } from '../../store/store.js'
 import type { RouteContext, WithId } from '../context.js'
@@ -72,7 +78,7 @@ function absenceNotice(env: Env, view: View, place: TaskLocation): TaskLogMessag
   return {
     source: { ...place, stream: 'stderr', attrs: {} },
     timestampNs: BigInt(env.nowMs()) * 1_000_000n,
-    data: Buffer.from(`skep: node ${name} cannot be reached; logs of its tasks follow when it is back\n`),
+    data: Buffer.from(`skep: node ${name}${absenceText}`),
   }
 }
 

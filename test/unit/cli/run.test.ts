@@ -3,6 +3,7 @@ import type { IncomingMessage } from 'node:http'
 import { PassThrough, Readable } from 'node:stream'
 import { test } from 'node:test'
 import { LogPrinter } from '../../../src/cli/run/log-printer.js'
+import { absenceText } from '../../../src/model/logs.js'
 
 function frame(stream: number, text: string): Buffer {
   return Buffer.concat([Buffer.from([stream, 0, 0, 0, 0, 0, 0, text.length]), Buffer.from(text)])
@@ -45,4 +46,9 @@ test('a closed stdout does not end the log on stderr', async () => {
   const closed = new PassThrough({ transform: (_data, _encoding, done) => done(new Error('write EPIPE')) })
   closed.on('error', () => undefined)
   assert.deepEqual(await printed('multiplexed', [], [frame(1, 'a'), frame(2, 'x')], closed), ['', 'x'])
+})
+
+test('the notice of an absent node does not hide the end of the log', async () => {
+  const notice = `skep: node a${absenceText}`
+  assert.deepEqual(await printed('multiplexed', [frame(2, notice)], [frame(2, 'x')]), ['', `${notice}x`])
 })
