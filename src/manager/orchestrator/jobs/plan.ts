@@ -1,11 +1,13 @@
 import { nodeMatches, tryParseConstraints } from '../../../model/constraint.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
 import { TaskState } from '../../../model/task-state.js'
+import { isTaskDirty } from '../dirty.js'
 import { isInvalidNode } from '../node.js'
 import { isDue, promotionDelayMs } from '../restart/plan-slot.js'
 import { movedRestart, nextRestart, shouldRestart } from '../restart-policy.js'
 import { endedByItself, groupByNode, groupBySlot, isStopping, newestTask } from '../slot.js'
 import { isDead, modeOf, statusTimeMs } from '../spec.js'
+import { hasPlacementError } from '../status/slot-state.js'
 import type { NewTaskOptions, Place } from '../task.js'
 
 export interface JobView {
@@ -162,9 +164,7 @@ function planSlot(tasks: readonly Task[], view: JobView, jobIteration: number): 
     const isOver = last !== undefined && endedByItself(last) && !shouldRestart(last)
     return { state: isOver ? 'given up' : 'empty', shutdown: [] }
   }
-  // An update starts no new run of a cron job, so it must repair the task that no node fits.
-  const isOutdated = service.cron !== undefined && task.specVersion !== service.specVersion
-  if (isOutdated && task.status.state < TaskState.Assigned) return { state: 'empty', shutdown: desired }
+  if (needsNewSpec(task, service)) return { state: 'empty', shutdown: desired }
   const lost = !isDead(task) && task.nodeId !== undefined && isInvalidNode(nodeOf(task.nodeId))
   if (!isDead(task) && !lost) return waitOrRun(task, { ...view, tasks })
   if (isDead(task) && !isDue(task, nowMs)) {
@@ -179,6 +179,16 @@ function planSlot(tasks: readonly Task[], view: JobView, jobIteration: number): 
   const { restart, delayMs } = nextRestart(service, task, undefined, nowMs, false)
   const options = { desiredState, jobIteration, restart, notBeforeMs: nowMs + delayMs }
   return { state: 'running', shutdown: desired, replacement: options }
+}
+
+/** An update starts no new run of a cron job, so it must replace a task that still waits for a node. */
+function needsNewSpec(task: Task, service: Service): boolean {
+  if (service.cron === undefined || task.specVersion === service.specVersion) return false
+  // Labels can prevent a placement too, although they make no task dirty.
+  return (
+    hasPlacementError(task) ||
+    (task.status.state < TaskState.Assigned && isTaskDirty(service, task, undefined))
+  )
 }
 
 function waitOrRun(task: Task, view: JobView): SlotOutcome {
