@@ -15,7 +15,7 @@ export interface NodeIdentity {
 export const managerOu = 'swarm-manager'
 export const workerOu = 'swarm-worker'
 export const witnessOu = 'swarm-witness'
-/** CN of the root; also the TLS server name of the join calls. */
+/** The root CA's common name. A joining node also uses it as the TLS server name. */
 export const caName = 'swarm-ca'
 
 const units: Readonly<Record<NodeRole, string>> = {

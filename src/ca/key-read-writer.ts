@@ -141,7 +141,7 @@ export class KeyReadWriter {
     return this.#file.dataKey
   }
 
-  /** The new data key during a rotation. It encrypts all new payloads. */
+  /** The new data key during a rotation. All new data is encrypted with it. */
   get pendingDataKey(): DataKey | undefined {
     return this.#file.pendingDataKey
   }
@@ -212,8 +212,8 @@ export class KeyReadWriter {
   }
 
   /**
-   * Starts a rotation, and returns the key for all new payloads. If a rotation is already running, this only records
-   * that another one is needed, and returns the pending key.
+   * Starts a rotation of the data key, and returns the key that encrypts all new data. If a rotation is already
+   * running, this only records that another one is needed, and returns the pending key.
    */
   rotateDataKey(env: Env): Promise<DataKey> {
     return this.#writes.run(async () => {

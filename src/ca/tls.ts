@@ -30,7 +30,8 @@ export function serverTlsOptions(credentials: NodeCredentials, roots?: readonly 
   return {
     ...common(credentials, roots),
     requestCert: true,
-    // `peerIdentity` rejects clients instead, because it can distinguish a missing certificate from an invalid one.
+    // Let the handshake succeed. `peerIdentity` checks the client later, and can tell a missing certificate from an
+    // invalid one.
     rejectUnauthorized: false,
     // Disables session tickets: a resumed session would reuse the old certificate without verifying it again.
     secureOptions: constants.SSL_OP_NO_TICKET,

@@ -4,13 +4,13 @@ import { purposeOids } from './chain.js'
 import { oid, sequence, toDer } from './der.js'
 import { formatPem } from './pem.js'
 
-/** OpenSSL's trust settings, as `openssl x509 -addtrust` appends them to a certificate. */
+/** The DER suffix that marks a certificate as trusted for TLS servers and clients, as in `openssl x509 -addtrust`. */
 const trustSettings = toDer(sequence(sequence(oid(purposeOids.server), oid(purposeOids.client))))
 
 /**
- * A PEM bundle of roots, for the option `ca` of TLS. The root of a swarm may be an intermediate CA, whose issuer the
- * nodes must not trust. OpenSSL ends a chain at such a certificate only if it has trust settings. Node's
- * `allowPartialTrustChain` is no alternative, because servers ignore it.
+ * Converts root certificates to a PEM bundle for the TLS `ca` option. A swarm's root may be an intermediate CA whose
+ * issuer the nodes must not trust. OpenSSL accepts such a certificate as a trust anchor only if it has trust settings,
+ * so this adds them. Node's `allowPartialTrustChain` does not help, because servers ignore it.
  * @throws {SwarmError} InvalidArgument if the bundle is malformed.
  */
 export const trustAnchors = memoize((rootPem): string =>

@@ -52,7 +52,8 @@ export class DaemonClient {
           method,
           path,
           signal,
-          // Node.js ignores `createConnection` if `agent` is set, so set it only for other connections.
+          // Disable connection pooling, unless `createConnection` is set: Node.js ignores that option if `agent` is
+          // set.
           ...(options.createConnection === undefined && { agent: false }),
           headers: {
             ...headers,

@@ -28,8 +28,8 @@ export function nonEmpty(text: string): string {
 }
 
 /**
- * Makes a command's options refuse its flags as their values. Commander would read `--output $UNSET --stale` as a file
- * named `--stale`.
+ * Rejects a flag where an option's value is expected. Commander would otherwise read `--output $UNSET --stale` as an
+ * output file named `--stale`.
  */
 export function refuseFlagsAsValues(options: readonly Option[]): void {
   const flags = ['-h', '--help', ...options.flatMap(({ short, long }) => [short, long])]

@@ -2,14 +2,14 @@ import { errorText } from '../model/errors.js'
 
 let isOpen = true
 
-/** False once a write to stdout has failed. A command that only watches must then end. */
+/** False once a write to stdout has failed. Commands that only display progress or logs should then exit. */
 export function isStdoutOpen(): boolean {
   return isOpen
 }
 
 /**
- * Lets a command continue when its output fails, because it may be halfway through a change. A reader that leaves early,
- * as `head` does, is no error. Other failures, such as a full disk, make the command fail at its end.
+ * Keeps a command running when a write to stdout or stderr fails, because it may be halfway through a change. A broken
+ * pipe (as with `| head`) is ignored. Other stdout errors, such as a full disk, cause a non-zero exit code.
  */
 export function handleOutputErrors(): void {
   process.stderr.on('error', () => undefined)

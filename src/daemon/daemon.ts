@@ -69,11 +69,11 @@ class Cleanup {
   }
 }
 
-/** Facts about how this program was started that are not part of its configuration. */
+/** Details of how this program was started, other than its configuration. */
 export interface Invocation {
   readonly program: Program
   readonly version: string
-  /** Path of the dockerd to spawn if `--engine` names none. Undefined if no dockerd was found. */
+  /** The dockerd found in `PATH`, if any. It is used when `--engine spawn` gives no path. */
   readonly dockerd: string | undefined
   /** Rereads the configuration file and returns the current settings. */
   readonly readAgain: () => DaemonConfig
@@ -93,7 +93,7 @@ export async function runDaemon(config: DaemonConfig, invocation: Invocation): P
   const dump = new StateDump(env)
   // The umask protects a socket between bind and chmod. Behaviour: dockerd sets the same umask.
   process.umask(0o022)
-  // `base` holds the parts that all others depend on. They stop last, and the shutdown timeout does not apply.
+  // `base` shuts down the components that all others depend on. It runs last, and is exempt from the shutdown timeout.
   const base = new Cleanup(env)
   const cleanup = new Cleanup(env)
   // From here on, a signal triggers a graceful shutdown, even during startup.
@@ -190,7 +190,7 @@ async function createNode(
     awaitsMigration: isSystemService() && spawned === undefined,
   })
   cleanup.add('the connection to the engine', () => engine.close())
-  // With `--engine auto`, we learn only after opening the engine whether it is simulated and needs no network.
+  // A simulated engine does not use the network. With `--engine auto`, the kind of engine is not known until now.
   const network = engine.kind === 'simulated' ? undefined : opened
   cleanup.add('the record of the engine', await trackEngineOfTasks(env, config.dataRoot, engine))
   if (engine instanceof DockerEngine) socketMounts?.useEngine(engine)

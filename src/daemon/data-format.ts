@@ -29,7 +29,7 @@ export async function claimDataFormat(dataRoot: string, version: string): Promis
     const release = (found?.release ?? version) === version ? '' : ` (${found?.release})`
     throw new OptionError(`cannot use the data in ${dataRoot}: ${problem}${release}`)
   }
-  // `since` is for an older skepd (data format 2), which prints it in its error: "install skepd SINCE or newer".
+  // `since` exists for older skepd versions (data format 2), which print the error "install skepd <since> or newer".
   const mark = { format: dataFormat, since: `with data format ${dataFormat}`, release: version }
   await replaceFile(systemFiles, path, `${JSON.stringify(mark)}\n`, 0o600)
 }

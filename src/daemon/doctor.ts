@@ -23,7 +23,7 @@ import { isLoopback, type DaemonConfig } from './config.js'
 const defaultDataPort = 4789
 const leaderTimeoutMs = 3000
 
-/** The parts of this daemon that the doctor examines. */
+/** The components of this daemon that `skep doctor` checks. */
 export interface DoctorTarget {
   readonly config: Pick<DaemonConfig, 'dataRoot' | 'listeners' | 'tls'>
   readonly engine: HostEngine

@@ -71,7 +71,10 @@ export interface EngineChoice {
   readonly known?: KnownEngine
 }
 
-/** Updates the engine's socket path after `skep socket on` has moved dockerd's socket, or `off` has moved it back. */
+/**
+ * Updates the engine's socket path, because `skep socket on` moves dockerd's socket and `skep socket off` moves it
+ * back.
+ */
 export function followDockerSocket({ engine, known }: EngineChoice, isMoved: boolean): EngineChoice {
   const follow = (path: string) => {
     if (isMoved) return isDockerSocket(path) ? movedDockerSocket : path

@@ -5,7 +5,7 @@ const checkEveryMs = 2000
 /** The process counts as idle if its event loop was busy for less than this time between two checks. */
 const restingWorkMs = 200
 const minGrowthBytes = 6 * 1024 * 1024
-/** The first garbage collection empties pages, and the second one returns them to the kernel. */
+/** Garbage collections per trim: the first empties heap pages, and the second returns them to the kernel. */
 const collections = 2
 /** Larger heaps are not trimmed, because the final pause of a garbage collection grows with the heap. */
 const maxOldHeapBytes = 96 * 1024 * 1024

@@ -24,7 +24,7 @@ async function bindCalls() {
 
 let calls: ReturnType<typeof bindCalls> | undefined
 
-/** Measures and frees the memory of this process. Freeing fails if koffi cannot load, and `trimMalloc` needs glibc. */
+/** Measures and frees this process's memory. Freeing requires the koffi FFI library, and `trimMalloc` also glibc. */
 export const ownMemory: ProcessMemory = {
   workMs: () => performance.eventLoopUtilization().active,
   residentBytes: () => process.memoryUsage.rss(),

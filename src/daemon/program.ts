@@ -12,7 +12,7 @@ export interface Machine {
   readonly environment: Readonly<Record<string, string | undefined>>
 }
 
-/** Picks the program by the file name in `argv`. Do not resolve symlinks in `path`: the link's own name decides. */
+/** Decides from the executable's name whether to act as skepd or dockerd. `path` must not have symlinks resolved. */
 export function programOf(path: string | undefined): Program {
   return basename(path ?? '') === 'dockerd' ? 'dockerd' : 'skepd'
 }

@@ -20,7 +20,7 @@ export class StateDump {
     process.on('SIGUSR1', () => this.#dump())
   }
 
-  /** Sets what the dump contains. `parts` returns a few facts per component, one log line each, and never secrets. */
+  /** Sets the callback that supplies the dump. Each entry that it returns is logged as one line, so omit secrets. */
   of(parts: () => Readonly<Record<string, object>>): void {
     this.#parts = parts
   }

@@ -1,7 +1,7 @@
 /** Waits for `promise`, but rejects with the signal's reason if the signal aborts first. */
 export function abortable<T>(signal: AbortSignal, promise: Promise<T>): Promise<T> {
   if (signal.aborted) {
-    // The work continues, so prevent an unhandled rejection. A later caller can still see its result.
+    // Nobody awaits `promise` here, so prevent an unhandled rejection. Other callers can still await it.
     promise.catch(() => undefined)
     return Promise.reject(signal.reason as Error)
   }

@@ -5,7 +5,7 @@ export interface AnySignal {
   readonly release: () => void
 }
 
-/** All signals derived from a source share one listener: `EventTarget` warns about many, and searches them linearly. */
+/** Signals derived from one source share a single listener, because `EventTarget` is slow and warns if it has many. */
 const followersBySource = new WeakMap<AbortSignal, Set<(reason: unknown) => void>>()
 
 /**

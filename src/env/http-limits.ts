@@ -34,7 +34,8 @@ export function limitRequests(server: Server, maxPipelined = defaultMaxPipelined
   const refuse = (response: ServerResponse, status: number) =>
     response.writeHead(status, { Connection: 'close' }).end()
 
-  // Handle a missing Host and an unknown Expect header here. Node.js would reject them itself, bypassing our limit.
+  // Reject a missing Host or an unknown Expect header ourselves. If Node.js did, these requests would bypass the limit
+  // on pipelined requests.
   Object.assign(server, { requireHostHeader: false })
   server.on('checkExpectation', (request, response) => admit(request, response) && refuse(response, 417))
   const handle = takeListeners(server, 'request')
@@ -88,7 +89,7 @@ function limitTinyChunks(request: IncomingMessage, response: ServerResponse): vo
   const { socket } = request
   const push = request.push.bind(request)
   let count = 0
-  // Wrap `push`, because a `data` listener would start the stream before its reader is attached.
+  // Count chunks by wrapping `push`. A `data` listener would make the stream flow before its real reader is attached.
   request.push = (chunk: Buffer | null) => {
     if (chunk === null || chunk.length >= tinyChunkBytes) return push(chunk)
     if (count++ === 0) setImmediate(() => (count = 0))

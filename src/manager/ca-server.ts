@@ -220,7 +220,7 @@ function requesterIn(
   // A known CSR means that the node repeats a request whose response was lost.
   const [asked] = view.nodes.by('csr', request.csrPem)
   if (asked?.role === role) return { id: asked.id, role, isWitness: asked.witness === true, isNew: false }
-  // Refuses before creating the node, because a manager that never starts would stay in the node list.
+  // Reject a manager that cannot open its cluster port now, or it would stay in the node list without ever starting.
   if (role === 'manager' && request.cannotListen !== undefined) {
     throw new SwarmError('Unknown', request.cannotListen)
   }

@@ -40,7 +40,7 @@ const names: Readonly<Record<keyof Control, true | Feature>> = {
 export interface ForwardedWrite {
   readonly name: keyof Control
   readonly args: unknown
-  /** The networks in the write that are local to the follower's engine. The leader cannot look them up. */
+  /** The networks named in the write that exist only on the follower's engine, which the leader cannot query. */
   readonly localNetworks: Readonly<Record<string, string>>
 }
 
@@ -73,7 +73,7 @@ export function featuresOfWrite(name: keyof Control, args: unknown): readonly Fe
   const labels = specs.flatMap(({ Labels, TaskTemplate }) =>
     Object.keys({ ...Labels, ...TaskTemplate?.ContainerSpec?.Labels }),
   )
-  // An older leader cannot parse per-port addresses, and would publish the ports on all addresses.
+  // Listing addresses per port needs a newer leader. An older one would publish the ports on all addresses.
   const namesPorts = specs.some(({ Labels }) => String(Labels?.[publishAddrLabel]).includes('='))
   return [
     ...(own === true ? [] : [own]),

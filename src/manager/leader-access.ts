@@ -13,8 +13,8 @@ const requestTimeoutMs = 20_000
  */
 const leaderlessMs = 5000
 /**
- * Replaces `leaderlessMs` after this manager starts, when the others may be starting too. An early error is harmful:
- * Traefik drops the routes of each service whose tasks it cannot list.
+ * Used instead of `leaderlessMs` just after this manager starts, because the other managers may still be starting.
+ * Failing requests too early does harm: Traefik drops the routes of any service whose tasks it cannot list.
  */
 const firstElectionMs = 15_000
 const retryMs = 25

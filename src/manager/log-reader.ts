@@ -30,11 +30,12 @@ export interface LogReaderHost {
 }
 
 const reconnectBackoff = { firstMs: 20, maxMs: 500 }
-/** How long a reader without `follow` waits for a leader. */
+/** How long a log request without `follow` waits for a leader to become available. */
 const waitTimeoutMs = 20_000
 
 /**
- * Streams logs across leader changes, by sending each new leader the position in each log. Ends like `Dispatcher.logs`.
+ * Streams logs, and survives leader changes by telling the new leader where to resume each task's log. The stream ends
+ * under the same conditions as `Dispatcher.logs`.
  * @throws {SwarmError} like `Dispatcher.logs`, but Unavailable only if this manager stops. Without `follow`, also
  * reports incomplete logs if there is no leader.
  */
@@ -76,7 +77,10 @@ export async function* readLogs(
   }
 }
 
-/** Applies `tail` to the selected tasks. With `follow`, tasks that start later are exempt, and are read in full. */
+/**
+ * Returns where each task's log starts: `tail` lines from its end. With `follow`, tasks that have not started yet are
+ * omitted, so their logs are read in full.
+ */
 function startsOf(view: View, selector: LogSelector, tail: number, follow: boolean): LogStarts {
   const tasks = selectedTasks(view, selector).filter(
     ({ status }) => !follow || status.state >= TaskState.Starting,
@@ -84,7 +88,7 @@ function startsOf(view: View, selector: LogSelector, tail: number, follow: boole
   return new Map(tasks.map(({ id }) => [id, { tail }]))
 }
 
-/** Reports an unavailable node to the reader only once per outage, although each new leader reports it again. */
+/** Deduplicates "node unreachable" notices in a log stream, which each new leader repeats for the same outage. */
 class Absences {
   readonly #nodeIds = new Set<string>()
 

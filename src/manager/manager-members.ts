@@ -60,7 +60,7 @@ export class ManagerMembers implements RaftMembers {
     this.#store = store
   }
 
-  /** Sets the one listener that is called when this leader adds a member, which then waits for promotion to voter. */
+  /** Sets the callback that runs after this leader adds a member to Raft. Replaces any previous callback. */
   onJoined(listener: () => void): void {
     this.#onJoined = listener
   }
@@ -172,7 +172,7 @@ export class ManagerMembers implements RaftMembers {
       await this.#changing(added)
       this.#onJoined()
     }
-    // Other nodes must not send requests to a witness.
+    // Do not publish a witness's address as a manager address, because other nodes must not send requests to it.
     if (node.witness !== true) await this.#noteAddress(node, addr)
     return { addr }
   }

@@ -190,7 +190,7 @@ export class Manager {
     return this.#ready && this.members.leads
   }
 
-  /** The role in which a node may act now: see `presentRole`. */
+  /** Returns a node's effective role, which differs from its certificate after a demotion or removal. */
   roleOf(identity: NodeIdentity, certificate?: Certificate): NodeRole | undefined {
     // A follower's store may lag, so it trusts a certificate that is newer than its own record. The leader never lags.
     const mayBeNewer = certificate !== undefined && !this.isLeading
@@ -336,7 +336,7 @@ export class Manager {
     await this.dispatcher.close()
   }
 
-  /** Refuses a write if the leader's skepd is too old to know the feature, and so cannot refuse the write itself. */
+  /** Rejects a write that needs `feature` if the leader's skepd is too old to know it, and so would not reject it. */
   #requireOfLeader(feature: Feature): void {
     const leader = this.view.nodes.get(this.#leaderNodeId() ?? '')
     if (leader !== undefined && !hasFeature(this.view, feature)) requireNodeFeature(leader, feature)
@@ -366,7 +366,7 @@ export class Manager {
       const isMember = (nodeId: string) => this.members.has(nodeId)
       await bootstrap(this.#env, this.#store, this.#newCluster, this.#node, isMember)
     } catch (error) {
-      // Leadership was lost during the bootstrap. The next leader repeats it.
+      // Leadership was lost while initializing the cluster's objects. The next leader tries again.
       this.#env.log.warn({ err: errorText(error) }, 'could not take up leadership of the swarm')
       return
     }

@@ -1,5 +1,8 @@
 import { createOrchestratorLoops } from './orchestrator/index.js'
 import { fitsInsteadOf } from './scheduler/index.js'
 
-/** The orchestrator's loops. The scheduler's placement check is injected here, as neither may import the other. */
+/**
+ * The orchestrator's control loops. The scheduler's placement check is injected here, because the orchestrator and the
+ * scheduler must not import each other.
+ */
 export const orchestratorLoops = createOrchestratorLoops(fitsInsteadOf)

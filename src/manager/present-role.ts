@@ -17,7 +17,8 @@ export function presentRole(
     return undefined
   const node = nodes.get(nodeId)
   if (node === undefined) {
-    // An unknown node with an expired certificate may be a removed node whose blacklist entry has expired.
+    // Reject an unknown node if its certificate has expired: it may have been removed, and since dropped from the
+    // blacklist.
     return shown === undefined || shown.certificate.notAfterMs < shown.nowMs ? undefined : role
   }
   if (node.witness === true) return 'witness'
@@ -25,14 +26,19 @@ export function presentRole(
   return shown !== undefined && isNewer(shown.certificate, node) ? 'manager' : 'worker'
 }
 
-/** Whether the certificate is newer than the stored one. Equal times count, as external CAs may round them. */
+/**
+ * Whether the certificate is newer than the stored one. A tie counts as newer, because external CAs may round times.
+ */
 function isNewer({ notBeforeMs, der }: Certificate, { certificate }: Node): boolean {
   if (certificate?.certificatePem === undefined) return false
   const known = parseCertificate(certificate.certificatePem)
   return known.notBeforeMs <= notBeforeMs && !known.der.equals(der)
 }
 
-/** Returns the nodes that a commit removed or gave a new role. New nodes have no connections, so are omitted. */
+/**
+ * Returns the IDs of the nodes that a commit removed or whose role it changed. Omits new nodes, which have no
+ * connections to recheck.
+ */
 export function nodesWithOtherRoles({ changes }: Commit): ReadonlySet<string> {
   return new Set(
     changes.flatMap((change) => {

@@ -49,7 +49,10 @@ export class RootRotator {
     await this.#passes.idle()
   }
 
-  /** Whether a change needs a pass. Outside a rotation, only a node's description can report a new issuer. */
+  /**
+   * Whether a store change requires checking the nodes again. Outside a rotation, a node change matters only if it
+   * affects the description, which holds the certificate's issuer.
+   */
   #concerns(change: Change): boolean {
     if (change.table !== 'nodes') return change.table === 'clusters'
     const isRotating = clusterOf(this.#store.view)?.rootCa.rotation !== undefined
@@ -96,8 +99,8 @@ export class RootRotator {
     const underWay = there.filter(({ certificate }) => certificate?.status === 'rotate').length
     const idle = there.filter(({ id, certificate }) => {
       const askedAtMs = this.#askedAtMs.get(id)
-      // Outside a rotation, a wrong issuer is left over from a cancelled one. The node is then asked to renew only
-      // once, because the issuer never matches if an external CA signs with an intermediate certificate.
+      // If no rotation is running, the wrong issuer is left over from a cancelled rotation. In that case, asks the node
+      // to renew only once, because the issuer never matches if an external CA signs with an intermediate certificate.
       const isDue = askedAtMs === undefined || (isRotating && nowMs - askedAtMs >= askAgainMs)
       return certificate?.status !== 'rotate' && isDue
     })

@@ -30,7 +30,7 @@ function readDelayMs(labels: Readonly<Record<string, string>>): number | undefin
     const delayMs = parseDurationMs(text)
     if (delayMs >= 0 && delayMs <= maxBrakeDelayMs) return delayMs
   } catch {
-    // The error below explains the valid format.
+    // Fall through to the error below, which explains the valid format.
   }
   throw new SwarmError(
     'InvalidArgument',
@@ -40,8 +40,8 @@ function readDelayMs(labels: Readonly<Record<string, string>>): number | undefin
 
 /** Returns the time (Unix ms) until which the tasks of a down node are not rescheduled. Undefined if they may move. */
 export function heldUntil({ status, updatedAtMs }: Node): number | undefined {
-  // Convert from cluster time (both status fields) to Unix time. `updatedAtMs` is the Unix time that corresponds to
-  // `sinceMs`, because the node object has not changed since the node went down.
+  // `sinceMs` and `tasksHeldUntilMs` are in cluster time. To convert to Unix time, add their difference to
+  // `updatedAtMs`: the node object was last written at `sinceMs`, when the node went down.
   const { sinceMs = updatedAtMs, tasksHeldUntilMs } = status
   return tasksHeldUntilMs === undefined ? undefined : updatedAtMs + tasksHeldUntilMs - sinceMs
 }

@@ -110,7 +110,7 @@ export function requireManagerVersion(
   )
 }
 
-/** FailedPrecondition: the feature needs a newer skepd on the `outdated` nodes. */
+/** Builds the FailedPrecondition error that tells the user to upgrade the `outdated` nodes to use this feature. */
 function featureRefusal(feature: Feature, outdated: readonly Node[]): Error {
   const { since, title } = features[feature]
   const names = outdated.map(

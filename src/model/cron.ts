@@ -39,7 +39,7 @@ export interface TimeSpan {
 
 /** What the managers remember about a cron job. */
 export interface CronStatus {
-  /** The periods whose scheduled runs need not be started again. Sorted; each period ends at a scheduled time. */
+  /** Time spans whose scheduled runs were already started or skipped. Sorted; each span ends at a scheduled time. */
   readonly handled: readonly TimeSpan[]
   /** The run in progress. Tasks are created for the job only while this is set. */
   readonly run?: CronRun
@@ -100,7 +100,7 @@ export function cronRulesOf(labels: Readonly<Record<string, string>> = {}): Cron
   }
 }
 
-/** Returns the time of the next scheduled run, or `nowMs` if the leader has not evaluated the schedule up to now. */
+/** Returns the time of the next scheduled run. Returns `nowMs` if the leader has yet to check whether a run is due. */
 export function nextRunMs(handled: readonly TimeSpan[], nowMs: number): number {
   return handled.find(({ fromMs, untilMs }) => fromMs <= nowMs && nowMs < untilMs)?.untilMs ?? nowMs
 }

@@ -1,8 +1,8 @@
 import { latestClusterVersion } from './cluster-version.js'
 
 /**
- * The format version of the files in a data root or a backup. It rises with the cluster version, so that a node cannot
- * be downgraded to a skepd that supports a lower cluster version than the node has already reported.
+ * The format version of the files in a data root or a backup. It increases with the cluster version. This prevents a
+ * downgrade to a skepd that lacks a cluster version which the node has already reported as supported.
  */
 export const dataFormat = latestClusterVersion + 1
 

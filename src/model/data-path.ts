@@ -69,7 +69,7 @@ export interface DataPathEndpoint {
   /** Whether the container gets new connections. If it is starting, unhealthy or draining, it only stays routable. */
   readonly serving: boolean
   /**
-   * Set only until the container is `serving`. `started` means that it is running and healthy, but not listening yet.
+   * The startup phase, absent once the container is `serving`. `started` means running and healthy, but not listening.
    */
   readonly phase?: 'starting' | 'started'
 }

@@ -1,6 +1,6 @@
 export const dependencyConditions = ['started', 'healthy', 'completed'] as const
 
-/** Makes a service wait for another service whenever a stack deployment changes it. */
+/** A `depends_on` rule: when a stack deployment changes the service, it waits for another service first. */
 export interface Dependency {
   readonly serviceName: string
   /** The name of the service to wait for. */

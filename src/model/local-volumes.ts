@@ -88,7 +88,7 @@ export function hasDataMounts({ spec }: Pick<Task, 'spec'>): boolean {
   return declaredDataMounts(spec).length > 0
 }
 
-/** Keys of the volumes that all tasks of a service mount under the same name. */
+/** Returns the `volumeKey` of each volume that all tasks of a service share, because its name is not a template. */
 export function commonVolumeKeys(spec: Service['spec']): readonly string[] {
   return declaredDataMounts(spec.TaskTemplate)
     .filter((mount) => !isTemplate(mount))

@@ -16,7 +16,7 @@ export function sinceNs({ sinceMs = 0 }: Pick<LogOptions, 'sinceMs'>): bigint {
   return BigInt(Math.ceil(sinceMs * 1000)) * 1000n
 }
 
-/** Ends the line that a manager adds to a followed log while a task's node is away. */
+/** The end of the message (`skep: node NAME…`) that a manager inserts into a followed log if a node is unreachable. */
 export const absenceText = ' cannot be reached; logs of its tasks follow when it is back\n'
 
 export interface LogMessage {
@@ -41,7 +41,7 @@ export interface TaskLocation {
   readonly taskId: string
 }
 
-/** The origin of log messages. All messages with the same origin share one object. */
+/** The task and stream that a log message came from. Messages from the same source share one object. */
 export interface LogSource extends TaskLocation {
   readonly stream: LogMessage['stream']
   readonly attrs: LogMessage['attrs']

@@ -131,7 +131,7 @@ function readDurationMs(value: string, minMs: number, maxMs: number): number | u
     const ms = parseDurationMs(value)
     return ms >= minMs && ms <= maxMs ? ms : undefined
   } catch {
-    // The caller reports the valid format, which is more helpful than Go's error.
+    // Drop the parse error: the caller's message, which describes the valid format, is more helpful.
     return undefined
   }
 }

@@ -7,7 +7,9 @@ export type StopScope = 'daemon' | 'engine' | 'host'
 /** How long a disconnected node keeps its tasks if there is evidence that its containers still run. */
 export const restartGraceMs = 120_000
 
-/** True if the node's containers must get no connections, whatever state their tasks last reported. */
+/**
+ * True if no traffic may be routed to the node's containers, regardless of the state that their tasks last reported.
+ */
 export function isOutOfService(node: Node | undefined): boolean {
   return node?.status.state === 'down' || node?.status.evidence === 'engine-stopped'
 }

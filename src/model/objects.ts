@@ -34,8 +34,8 @@ export interface Meta {
   /** Index of the log entry that wrote this version. Users see it as `Version.Index`. */
   readonly version: number
   /**
-   * The latest earlier versions with the same spec, for nodes, services and the cluster. An update based on any of them
-   * is still accepted, so that the managers' own writes do not make a user's update stale.
+   * Recent earlier versions in which the spec was the same as now. Set on nodes, services and the cluster. An update
+   * based on any of them is still accepted, so that the managers' own writes do not make a user's update stale.
    */
   readonly sameSpecVersions?: readonly number[]
   readonly createdAtMs: number
@@ -61,8 +61,8 @@ export interface Service extends Meta {
   /** The `depends_on` entries from the service's Compose file. Not in the API. */
   readonly dependsOn?: readonly Dependency[]
   /**
-   * Describes the unmet dependency of this deployment, if any. Until it is met, new tasks are not scheduled, and tasks
-   * with the previous spec keep running.
+   * Describes the `depends_on` condition that the service is waiting for, if any. Until it is met, new tasks are not
+   * scheduled, and tasks with the previous spec keep running.
    */
   readonly waitsFor?: string
 }
@@ -88,9 +88,11 @@ export interface UpdateStatus {
   readonly startedAtMs?: number
   readonly completedAtMs?: number
   readonly message: string
-  /** The number of slots to update, how many of them were not running before, and how many failed. Not in the API. */
+  /** Progress counters: slots to update, slots that had no running task at the start, and failures. Not in the API. */
   readonly rollout?: { readonly slots: number; readonly idle?: number; readonly failures: number }
-  /** If the deadline caused this rollback: how long the update waited, and for what. Not in the API. */
+  /**
+   * Set if the update was rolled back for missing its deadline. Says how long it waited, and for what. Not in the API.
+   */
   readonly stall?: string
 }
 
@@ -118,8 +120,8 @@ export interface Task extends Meta {
   /** Set if the task replaces one that ended. Not in the API. */
   readonly restart?: TaskRestart
   /**
-   * Set if the task replaces one that never listened on a port, so an update does not wait for this one to listen. Not
-   * in the API.
+   * Set if this task's predecessor never listened on a port. A rolling update then does not wait for this task to
+   * listen either. Not in the API.
    */
   readonly replacesPortless?: true
   /** The creation time in cluster time (see `ClusterClock`). Absent for standalone containers. Not in the API. */
@@ -171,7 +173,7 @@ export interface TaskStatus {
   readonly container?: ContainerStatus
   /** Host-mode ports, with the numbers that the engine assigned. */
   readonly ports?: readonly PortConfig[]
-  /** Set while the container runs but does not accept connections yet. Not in the API. */
+  /** False if the container is running but not yet accepting connections, otherwise absent. Not in the API. */
   readonly serving?: false
   /** Set if the container has not listened on any port, and its node has stopped waiting for that. Not in the API. */
   readonly portless?: true
@@ -204,7 +206,7 @@ export type Role = 'worker' | 'manager'
 export type NodeState = 'unknown' | 'down' | 'ready' | 'disconnected'
 
 /**
- * The managers' evidence about a node that has no session.
+ * What the managers know about whether a disconnected node's containers are still running.
  * - `daemon-stopped`: skepd reported that it is stopping, and that its containers keep running.
  * - `engine-stopped`: skepd reported that its containers stop with it.
  * - `host-responds`: the host has responded to a probe since the session ended.
@@ -232,13 +234,13 @@ export interface Node extends Meta {
   readonly managerAddr?: string
   /** Set for a manager that only votes in Raft. It has no cluster state, serves no requests and runs no tasks. */
   readonly witness?: true
-  /** The build that the node reported in its last session. Absent for builds of cluster version 1. */
+  /** The skepd version that the node last reported. Absent if that skepd supports only cluster version 1. */
   readonly build?: Build
   /** The node's own report of its overlay networking. Not in the API. */
   readonly dataPath?: DataPathDescription
   /**
-   * The Raft index at which the node first reported each of its overlay addresses and keys. If two nodes report the
-   * same one, this serves as a tie-breaker. Not in the API.
+   * Maps each of the node's overlay addresses and WireGuard keys to the Raft index at which the node first reported it.
+   * Breaks the tie if two nodes claim the same one. Not in the API.
    */
   readonly claimedSince?: Readonly<Record<string, number>>
   /** The node's unique number in overlay networking, assigned by the allocator (see `DataPathNode`). Not in the API. */
@@ -335,11 +337,14 @@ export interface LocalVolume extends Meta {
   readonly nodeId: string
   /** Kept so that messages can still name the node after its removal. */
   readonly hostname: string
-  /** The slots that use this copy, such as `db.1` (see `userOf`). Each slot uses one copy of a volume. */
+  /** The service slots that use this node's copy of the volume, such as `db.1` (see `userOf`). A slot uses only one. */
   readonly users: readonly string[]
   /** The slots that used this copy, but then started on another node without its data. */
   readonly leftBy: readonly string[]
-  /** While set, tasks that use this copy of the volume are stopped. Their replacements wait, and show this reason. */
+  /**
+   * If set, tasks may not use this copy of the volume. Running tasks are stopped, and their replacements wait and show
+   * this text as the reason.
+   */
   readonly hold?: string
 }
 
@@ -355,11 +360,14 @@ export interface VolumeMove extends Meta {
   readonly copiedBytes: number
   /** Why the move failed, or why its current step is being retried. */
   readonly error?: string
-  /** The IDs of the `localVolumes` records that exist only to block tasks (through `hold`) during this move. */
+  /**
+   * IDs of the `localVolumes` records that were created only to keep tasks off the volumes during the move (see
+   * `hold`).
+   */
   readonly placeholders: readonly string[]
-  /** The volumes on the target node that hold the replaced files. */
+  /** Backup volumes on the target node, with the files that the move overwrote. */
   readonly backups: readonly string[]
-  /** True once the move has ended and the target has removed its staging volumes. */
+  /** True once the move has ended and the target node has removed the temporary volumes that it used for the copy. */
   readonly isCleanedUp: boolean
 }
 
@@ -373,14 +381,14 @@ export interface LocalImage extends Meta {
   readonly platform: Platform
   /** The IDs of the nodes that have the image. */
   readonly holders: readonly string[]
-  /** Why the last copy to a node failed, by node ID. */
+  /** The error of the last failed attempt to copy the image to each node, by node ID. */
   readonly failures: Readonly<Record<string, string>>
 }
 
 /** The singleton object with the swarm's settings. Its ID is the cluster ID. */
 export interface Cluster extends Meta {
   readonly spec: SwarmSpec
-  /** See cluster-version.ts. Absent means version 1. */
+  /** Determines which features the swarm may use (see cluster-version.ts). Absent means version 1. */
   readonly clusterVersion?: number
   readonly rootCa: RootCa
   readonly joinTokens: { readonly worker: string; readonly manager: string }
@@ -440,7 +448,7 @@ export interface Deployment extends Meta {
   /** The user who deployed the stack. Absent if its services were changed one by one. */
   readonly author?: string
   readonly networks: readonly NetworkSpec[]
-  /** These specs refer to networks, configs and secrets by name. */
+  /** The stack's service specs. They refer to networks, configs and secrets by name instead of ID. */
   readonly services: readonly ServiceSpec[]
   readonly dependencies: readonly Dependency[]
 }

@@ -144,7 +144,10 @@ function readSelector(text: string): ServiceSelector | undefined {
   return { label, value: value === '*' ? undefined : value }
 }
 
-/** Returns the labels to spread over, such as `node.labels.dc`, outermost first. Skips other kinds, as Docker does. */
+/**
+ * Returns the labels in the spread preferences, such as `node.labels.dc`, in order of precedence. Like Docker, it
+ * ignores anything other than node and engine labels.
+ */
 export function spreadDescriptors(
   preferences: readonly PlacementPreference[] | undefined,
 ): readonly string[] {

@@ -2,7 +2,8 @@ import { SwarmError } from './errors.js'
 import { parseDurationMs } from './duration.js'
 
 /**
- * How a simulated container behaves. Times are relative to the start of the pull, start or stop, or of the container.
+ * How a simulated container behaves. Pull, start and stop delays count from the start of that operation. Other times
+ * count from the container's start.
  */
 export interface SimBehaviour {
   readonly pull: { readonly delayMs: number } | 'fail'

@@ -167,7 +167,7 @@ function currentHost(
   defaultAdvertiseAddr: string | undefined,
 ): string {
   const isHere = interfaces.some(({ addresses }) => addresses.includes(known))
-  // An explicit address may not be on any local interface (NAT), so it is kept as the user gave it.
+  // If the user gave a literal address, keep it even if no local interface has it, because the node may be behind NAT.
   const text = defaultAdvertiseAddr ?? (isHere ? undefined : from)
   const desired = text === undefined ? undefined : parseHostPort(text, defaultClusterPort)?.host
   try {

@@ -109,7 +109,9 @@ export async function fetchRoot(
   return rootPem
 }
 
-/** Returns the managers in the response plus `address`, which may be the only one that this node can reach. */
+/**
+ * Returns the managers listed in the response, plus the one at `address`, in case this node cannot reach the others.
+ */
 function managersOf({ managers = [] }: IssuedCertificate, address: HostPort): readonly WeightedManager[] {
   const addr = formatHostPort(address)
   return managers.some((manager) => manager.addr === addr) ? managers : [...managers, { nodeId: '', addr }]

@@ -17,8 +17,8 @@ export function dataSealer(dataKey: DataKey, pendingDataKey: DataKey | undefined
 }
 
 /**
- * Replaces this manager's data key when the key file is first locked, because the old key was on disk unencrypted.
- * Re-encrypts all data, then discards the old key. An interrupted rotation continues after a restart.
+ * Replaces this manager's data encryption key when autolock first encrypts the key file, because the old key was stored
+ * in plaintext. Re-encrypts all data, then discards the old key. An interrupted rotation continues after a restart.
  * Behaviour: moby/swarmkit manager/deks.go, which waits for a snapshot and deletes older data.
  */
 export class DataKeyRotation {

@@ -4,8 +4,8 @@ import { isOnDataPath } from '../model/data-path.js'
 import type { View } from '../store/store.js'
 
 /**
- * Returns a function that checks whether a node's host is still up. Returns undefined if the node has no real overlay
- * data path, because the probe relies on the data path's kernel rules to respond.
+ * Returns a function that checks whether a node's host is still up. Returns undefined if the node's overlay networking
+ * is absent or simulated, because the probe is answered by the kernel rules that overlay networking installs.
  */
 export function hostProbeOf(view: View, nodeId: string): HostProbe | undefined {
   const node = view.nodes.get(nodeId)

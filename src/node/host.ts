@@ -30,7 +30,7 @@ export interface HostNetwork extends NetworkConsumer {
 
 const engineTimeoutMs = 10_000
 
-/** Removes the swarm's networks from the host. An engine that is down or hangs only causes a warning. */
+/** Removes the swarm's networks from the host. If the engine is down or hangs, logs a warning and continues. */
 export async function removeNetworks(env: Env, { executor, network }: Host): Promise<void> {
   const removed = Promise.resolve(executor.removeNetworks?.()).then(() => true)
   const outcome = await inTime(env, engineTimeoutMs, removed).catch(errorText)

@@ -82,7 +82,7 @@ function planPools(request: SwarmInitRequest): Pick<InitPlan, 'addressPools' | '
       )
     }
   }
-  // The CLI sends an empty list. Docker reports it as null, and still uses the default pool.
+  // The Docker CLI sends an empty list by default. Like Docker, report that as null but still use the default pool.
   return {
     addressPools: pools === undefined ? defaultAddressPools : pools.length === 0 ? null : pools,
     subnetSize,

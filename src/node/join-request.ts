@@ -100,7 +100,7 @@ function badRequest(text: string): SwarmError {
   return new SwarmError('InvalidArgument', text)
 }
 
-/** @throws {SwarmError} Unknown for an invalid availability, because dockerd responds with 500. */
+/** Parses a node's availability. @throws {SwarmError} Unknown if it is invalid, to match dockerd's status 500. */
 export function availabilityOf(text: string | undefined): JoinTarget['availability'] {
   const value = (text === undefined || text === '' ? 'active' : text).toLowerCase()
   if (value === 'active' || value === 'pause' || value === 'drain') return value

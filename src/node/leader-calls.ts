@@ -21,7 +21,7 @@ export const relayPath = '/relay'
 const forwardTimeoutMs = 20_000
 /** Shorter than the leader's keep-alive timeout, so that this side closes idle connections first. */
 const idleTimeoutMs = 15_000
-/** At most an election timeout, because after that time another manager may be the leader. */
+/** Timeout for connecting to the leader. It must not exceed the election timeout, after which the leader may change. */
 const relayHandshakeTimeoutMs = 2000
 
 /** A follower's calls to the leader, over connections that stay open. */

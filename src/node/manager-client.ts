@@ -35,7 +35,8 @@ export class ManagerClient {
   readonly #onForeignRoot: (rootPem: string) => void
 
   /**
-   * @param onForeignRoot called with a manager's root CA (not yet verified) if that manager's certificate is untrusted.
+   * @param onForeignRoot called if a manager's certificate is signed by an unknown root CA. It receives that root,
+   * which has not been verified.
    */
   constructor(
     env: IoEnv,

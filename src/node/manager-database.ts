@@ -70,8 +70,9 @@ function checkSize({ files }: IoEnv, path: string): void {
 }
 
 /**
- * Checks SQLite's own structures. A damaged index or free list lets all reads succeed, and corrupts later writes.
- * @returns whether the database has the `manifests` table. The file header and the schema must agree on that.
+ * Runs SQLite's integrity check and verifies the schema. With a damaged index or free list, reads may all succeed while
+ * later writes corrupt the data.
+ * @returns whether the database has the `manifests` table, according to both the file header and the schema.
  */
 async function checkStructure(db: Database): Promise<boolean> {
   const [check = {}] = await db.read('PRAGMA integrity_check(1)')
@@ -79,7 +80,7 @@ async function checkStructure(db: Database): Promise<boolean> {
   if (result !== 'ok') throw new Error(result.split('\n').at(-1))
 
   const tables = await db.read("SELECT name, sql FROM sqlite_schema WHERE type = 'table'")
-  // Detect data format 1 by a table that only it has, because a manually copied swarm folder lacks the format marker.
+  // Only data format 1 has this table. Check for it here, because a swarm folder copied by hand has no `format.json`.
   if (tables.some(({ name }) => name === 'stored_objects')) {
     throw new SwarmError('FailedPrecondition', `cannot use ${db.path}: ${formatProblem(1)}`)
   }

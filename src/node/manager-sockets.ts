@@ -15,8 +15,8 @@ import { tunnelPath, type Tunnels } from './tunnels.js'
 
 const startingText = 'this manager is starting'
 /**
- * How long a node may send logs at a higher rate limit after the manager last asked for them. While logs are streaming,
- * the manager asks many times per second.
+ * A node gets a higher rate limit for this long after the manager last requested log data from it. While logs are
+ * streaming, the manager sends such requests many times per second.
  */
 const wantsLogsMs = 5000
 /** Limits the data queued for a witness, because a witness that never reads from its socket would exhaust memory. */

@@ -101,7 +101,9 @@ export class Membership<State extends Pick<SavedNodeState, 'managers'> = SavedNo
     return this.#write(() => this.#writeState(state))
   }
 
-  /** Adds the trusted root CA and the certificate's issuer, which the leader uses to track a root CA rotation. */
+  /**
+   * Adds the trusted root CA and the certificate's issuer to a node description, so the leader can track a CA rotation.
+   */
   describe(description: NodeDescription): NodeDescription {
     const { certificatePem, rootPem } = this.keys.credentials
     return { ...description, TLSInfo: tlsInfo(rootPem, issuerOf(certificatePem, rootPem)) }

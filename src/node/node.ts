@@ -65,7 +65,7 @@ export class Node {
   /** The reason for the state `error` or `locked`. */
   #error = ''
   #roles: Roles | undefined
-  /** A join continues in the background after its call has timed out. */
+  /** The join in progress, if any. It continues in the background even if the API request has timed out. */
   #joining: { readonly abort: AbortController; readonly ended: Promise<unknown> } | undefined
   #cancelRetry: () => void = () => undefined
   #settleByMs = 0
@@ -128,8 +128,8 @@ export class Node {
   }
 
   /**
-   * Waits while a node that has just started is `pending` and may soon be `active`. dockerd serves no API in that time,
-   * so scripts that see `pending` conclude that the node has lost its swarm.
+   * Waits briefly for a node that has just started to go from `pending` to `active`. dockerd does not serve its API
+   * during that phase, so scripts do not expect `pending` and take it to mean that the node has lost its swarm.
    */
   async settled(): Promise<void> {
     const maySettle = () =>
@@ -247,7 +247,11 @@ export class Node {
     })
   }
 
-  /** @throws {SwarmError} Unknown without a leader, unless `stale` is set; InvalidArgument for a bad or missing key. */
+  /**
+   * Creates a backup of this manager.
+   * @throws {SwarmError} Unknown if there is no leader and `stale` is not set; InvalidArgument for a bad or missing
+   * unlock key.
+   */
   async backup({ unlockKey, stale }: BackupRequest): Promise<Backup> {
     const key = unlockKey === '' ? undefined : parseUnlockKey(unlockKey)
     if (!stale) await this.manager()
@@ -345,7 +349,7 @@ export class Node {
       await this.#directory.wipe()
       throw error
     }
-    // Start serving requests only now, because an earlier crash would discard the swarm, including any client writes.
+    // Accept requests only now. After a crash before this point the new swarm is discarded, so writes would be lost.
     this.#roles = roles
     this.#enter('active')
     await this.#awaitSession()
@@ -429,7 +433,9 @@ export class Node {
     this.#joining = undefined
   }
 
-  /** Waits for the node's first session, because in Docker an operation ends only when the node is ready. */
+  /**
+   * Waits for the node's first session with a manager, because Docker's commands return only once the node is ready.
+   */
   async #awaitSession(): Promise<void> {
     const registered = this.membership?.registered.then(() => true)
     if (registered !== undefined && (await inTime(this.#env, joinTimeoutMs, registered)) !== true)

@@ -14,7 +14,7 @@ export const raftPath = '/raft'
 const handshakeTimeoutMs = 2000
 
 /**
- * Returns a function that connects to a Raft member at the address in its context, and verifies its node ID. It accepts
+ * Returns a function that connects to a Raft member at its recorded address, and verifies its node ID. It accepts
  * expired certificates, because renewing them requires a leader, and electing one requires these connections.
  */
 export function dialMember(env: IoEnv, keys: KeyReadWriter): Dial {

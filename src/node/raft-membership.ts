@@ -33,7 +33,7 @@ export async function joinRaft(
     readonly memberId: string
     readonly addr: string
     readonly isMember: () => boolean
-    /** Delay before the first call. It gives an existing log time to load, which may make the call unnecessary. */
+    /** Delay before the first join request. Meanwhile an existing Raft log can load and show that no join is needed. */
     readonly firstDelayMs: number
     readonly callManagers: (name: string, args: unknown) => Promise<unknown>
   },

@@ -110,7 +110,7 @@ export async function mergeSettings(
   const spec = mergedSwarmSpec(cluster.spec, request.Spec, request.AutoLockManagers ?? false)
   const addressing = {
     ...((request.DataPathPort ?? 0) !== 0 && { dataPathPort: plan.dataPathPort }),
-    // The CLI always sends a subnet size, so it applies only together with an address pool.
+    // Ignore the subnet size unless an address pool is given too, because the CLI always sends a size.
     ...((request.DefaultAddrPool ?? []).length > 0 && {
       defaultAddressPools: plan.addressPools,
       subnetSize: plan.subnetSize,

@@ -87,7 +87,7 @@ export class Replica {
     }
   }
 
-  /** Creates the database of a new member. From then on, a missing or empty file means lost data. */
+  /** Creates a new member's database. After this, a missing or empty database file is treated as data loss. */
   static async create(env: IoEnv, directory: SwarmDirectory, keys: KeyReadWriter): Promise<void> {
     directory.create()
     const { db } = await openManagerDatabase(env, directory.managerDatabase, sealerOf(keys), true)

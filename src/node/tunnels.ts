@@ -114,7 +114,7 @@ export class Tunnels {
     })
   }
 
-  /** Closes the socket and stops reading from it, because tunnel data is not rate-limited. */
+  /** Closes an unexpected tunnel. Also stops reading from it at once, because tunnels have no rate limit. */
   #refuse(socket: WebSocket): void {
     socket.close(CloseCode.NotFound, 'nobody waits for this tunnel')
     socket.pause()

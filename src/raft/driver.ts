@@ -292,7 +292,7 @@ export class RaftDriver {
     this.#wake()
   }
 
-  /** @throws {RefusedMessageError}. Any other error is a local fault, and stops this member. */
+  /** Passes a message to the Raft core. Rethrows `RefusedMessageError`; any other error is fatal to this member. */
   #step(message: Message): void {
     if (this.#stopped) return
     try {

@@ -46,7 +46,7 @@ export interface StateMachine {
   apply(index: number, term: number, data: Uint8Array): void
   /** Streams the current state in chunks. Later changes must not appear in the stream. */
   snapshot(): AsyncIterable<Uint8Array>
-  /** Reads another member's snapshot without changing the state yet. May take long. Calls never overlap. */
+  /** Reads and stages another member's snapshot without changing the state. This can be slow. Calls never overlap. */
   restore(snapshot: SnapshotMetadata, content: AsyncIterable<Uint8Array>): Promise<StagedState>
 }
 
@@ -59,7 +59,7 @@ export interface StagedState {
 }
 
 export interface Leadership {
-  /** True once this member leads and has applied everything that may have been acknowledged before. */
+  /** True once this member is the leader and has applied every entry that an earlier leader may have committed. */
   readonly isLeader: boolean
   readonly leaderId: MemberId | undefined
   readonly term: number

@@ -109,7 +109,7 @@ export interface SwarmBackend {
 
 export interface ManagerBackend {
   readonly view: View
-  /** The clock that the task timestamps in `view` refer to. See `ClusterClock`. */
+  /** The cluster-time clock, for comparison with the task timestamps in `view`. See `ClusterClock`. */
   readonly clock: Pick<ClusterClock, 'nowMs'>
   readonly events: EventSource
   readonly changes: ChangeFeed

@@ -29,13 +29,13 @@ import { selectTasks } from './tasks.js'
 const allowedUrl =
   /^(?:\/v(?<version>\d+\.\d+))?\/(?<name>_ping|version|services|tasks|networks|nodes)(?:(?<=nodes)\/(?<id>\w[\w.-]*))?(?:\?(?<query>.*))?$/
 
-/** Limits discovery requests to a tenth of the event loop's time (in ms), because it may also run a manager. */
+/** Limits discovery requests to 100 ms of event loop time per second, because this process may also be a manager. */
 const timeShare = { perSecond: 100, burst: 1000 }
-/** Estimated costs, in ms, of work that we cannot time: HTTP handling per request, and sending each listed object. */
+/** Estimated ms of work that cannot be measured, per request and per listed object. It counts against `timeShare`. */
 const costs = { request: 0.2, object: 0.005 }
 /** Limits the filter values per request, because each value is compared with every object. */
 const maxFilterValues = 16
-/** Docker's clients send one request at a time, but the next one can arrive before a response has closed. */
+/** Requests in flight per connection. Docker clients do not pipeline, but a request can overlap the last response. */
 const maxPipelined = 2
 /** The maximum number of queued requests, including those whose clients have disconnected. */
 const maxWaiting = 128
@@ -93,7 +93,10 @@ function isPlain({ headers }: IncomingMessage): boolean {
   return upgrade === undefined && encoding === undefined && length === '0'
 }
 
-/** Picks the responder. @throws {SwarmError} PermissionDenied for a request that is not allowed; errors of `read`. */
+/**
+ * Routes a request to the function that responds to it.
+ * @throws {SwarmError} PermissionDenied if the request is not allowed; any error from `read`.
+ */
 async function route(
   request: IncomingMessage,
   skepVersion: string,

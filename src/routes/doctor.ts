@@ -81,7 +81,10 @@ function removal({ id, role }: Node): string {
   return role === 'manager' ? `docker node demote ${id} && ${remove}` : remove
 }
 
-/** Other nodes are not trusted. Their responses are limited in size, validated, and stripped of terminal escapes. */
+/**
+ * Size limit for another node's response. Nodes are not trusted, so it is also validated and stripped of terminal
+ * escapes.
+ */
 const maxResponseBytes = 256 * 1024
 const ResponseSchema = Type.Array(FindingSchema)
 const responseShape = new Shape(ResponseSchema)

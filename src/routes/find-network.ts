@@ -16,7 +16,7 @@ export function isVisibleNetwork({ spec: { Labels: labels } }: Network): boolean
 /** A network of the engine, as users see it. */
 export interface LocalNetwork {
   readonly network: NetworkInspect
-  /** The engine's ID for the network. It differs from `network.Id` if the network implements a cluster network. */
+  /** The engine's ID for the network. For a swarm network, it differs from `network.Id`, which is the swarm's ID. */
   readonly engineId: string
 }
 

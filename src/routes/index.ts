@@ -76,7 +76,7 @@ export function dockerRoutes(app: FastifyInstance, context: RouteContext): void 
     done()
   })
   app.addHook('preHandler', ({ rawBody }, _reply, done) => {
-    // A large body was slow to decode and will be slow to handle, so let other work run in between.
+    // A large body is slow both to decode and to handle, so yield to the event loop between the two steps.
     if (rawBody === undefined || rawBody.length < longBodyBytes) done()
     else void ownTurn(context.env).then(() => done())
   })

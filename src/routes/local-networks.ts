@@ -38,7 +38,9 @@ export async function localNetwork(
   return response && asCurrent(contentOf(response) as NetworkInspect)
 }
 
-/** The engine drivers that implement overlay networks. A node that cannot run overlays falls back to a bridge. */
+/**
+ * The engine drivers that can back a swarm overlay network: Skep's own, or `bridge` on nodes without overlay support.
+ */
 const overlayCarriers = new Set([driverName, 'bridge'])
 
 /** Presents an engine network that implements a cluster network with that cluster network's ID, name and settings. */

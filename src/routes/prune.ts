@@ -10,7 +10,7 @@ import { Filters, matchesLabels } from './http/filters.js'
 
 /** From this API version on, a prune removes only anonymous volumes, unless the `all` filter is set. */
 const anonymousOnlySince = '1.42'
-/** From this API version on, `keep-storage` is named `reserved-space`, and the limits in `newSpaces` exist. */
+/** From this API version on, `keep-storage` is named `reserved-space`, and the parameters in `newSpaces` exist. */
 const reservedSpaceSince = '1.48'
 const newSpaces = ['max-used-space', 'min-free-space']
 
@@ -28,7 +28,7 @@ interface LocalVolume {
  */
 export function pruneRoutes(app: FastifyInstance, { backend: { engine } }: RouteContext): void {
   const hidden = { schema: { hide: true } }
-  /** Reports whether the client's API version, and the version used with the engine, are older than `since`. */
+  /** Whether the client's API version, and the version that we use with the engine, are each older than `since`. */
   const ages = ({ apiVersion }: FastifyRequest, since: string) => {
     const spoken = clampApiVersion(apiVersion, engine.minApiVersion, engine.apiVersion)
     return { client: isOlderThan(apiVersion, since), engine: isOlderThan(spoken, since) }

@@ -195,8 +195,8 @@ async function findUnplaced(env: Env, view: View, changes: readonly StackChange[
 }
 
 /**
- * Builds a hypothetical task with the new spec, to test where it fits. If the service has a running task, the result
- * takes its place, so that task's reservations count as free.
+ * Builds a hypothetical task with the new spec, to test where it could be scheduled. It stands in for one of the
+ * service's running tasks, if there is one, so that task's reservations count as free.
  */
 function nextTask(
   view: View,

@@ -98,7 +98,7 @@ function desiredStates(filters: Filters): readonly number[] {
     if (!(taskStates as readonly string[]).includes(name)) {
       throw new SwarmError('Unknown', `Invalid desired-state filter: '${value}'`)
     }
-    // Docker accepts a state name that Skep's tasks never have. It maps to -1, which matches nothing.
+    // Docker's `allocated` state does not exist in Skep. It maps to -1, which matches no task.
     return parseTaskState(name) ?? -1
   })
 }

@@ -78,7 +78,9 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
     },
   )
 
-  /** Returns a hook that passes the unread request to the engine, unless it involves a cluster volume. */
+  /**
+   * Returns a hook that proxies the request to the engine before its body is read, unless it involves a cluster volume.
+   */
   function unless(concerns: (view: View, request: FastifyRequest) => boolean) {
     return async (request: FastifyRequest, reply: FastifyReply) => {
       const view = await viewFor(request)

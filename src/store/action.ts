@@ -27,7 +27,7 @@ export interface CreateSharingTask {
   readonly object: Omit<NewObject<Task>, 'spec'>
 }
 
-/** Creates a revision from the service's current spec, so that the Raft log need not contain that spec twice. */
+/** Saves the service's current spec as a revision. The action omits the spec, so the Raft log does not repeat it. */
 export interface CreateSharingRevision {
   readonly op: 'create-sharing'
   readonly table: 'revisions'

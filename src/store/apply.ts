@@ -4,8 +4,8 @@ import type { Action } from './action.js'
 import type { TableSet } from './schema.js'
 
 /**
- * Tables whose objects both users and managers update. They track `sameSpecVersions`, so that a manager's own write
- * does not make a user's update fail as stale.
+ * Tables whose objects are updated both by users and by the managers themselves. These objects track
+ * `sameSpecVersions`, so that a status write by a manager does not make a user's update fail with a version conflict.
  */
 const specIsVersioned: ReadonlySet<TableName> = new Set<TableName>(['clusters', 'nodes', 'services'])
 const keptVersions = 16
@@ -27,7 +27,7 @@ export interface TableChange<K extends TableName> {
  */
 export function evaluate(tables: TableSet, index: number, action: Action): Change {
   switch (action.op) {
-    // Extra fields go before the object spread, because V8 takes about a microsecond for each field after a spread.
+    // Below, added fields come before the object spread, because V8 needs about a microsecond per field after one.
     case 'create':
       return created(tables, action.table, { version: index, ...action.object })
     case 'create-sharing': {

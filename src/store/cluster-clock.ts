@@ -8,7 +8,7 @@ import type { TableName, Tables } from '../model/objects.js'
  */
 export class ClusterClock {
   readonly #env: Env
-  /** The offset from the monotonic clock. */
+  /** Cluster time minus the monotonic clock. */
   #aheadMs: number
   /** The latest timestamp seen in a write, in cluster time and in the writer's wall clock time. */
   #learned: { readonly atMs: number; readonly wallMs: number } | undefined
@@ -31,9 +31,9 @@ export class ClusterClock {
   }
 
   /**
-   * Adds the time for which the whole cluster may have been down. Call it when this member becomes leader without
-   * having seen another leader since it started. Only the wall clock can measure that gap, so it is trusted this once,
-   * but cluster time never moves backwards.
+   * Advances the clock by the time that the whole cluster may have been down. Call it when this member becomes leader
+   * without having seen another leader since it started. Only the wall clock can measure that gap, so it is trusted
+   * this once, but cluster time never moves backwards.
    */
   resume(): void {
     if (this.#learned === undefined) return

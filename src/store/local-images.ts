@@ -7,7 +7,7 @@ import { TaskState } from '../model/task-state.js'
 import type { View } from './schema.js'
 import type { Tx } from './transaction.js'
 
-/** Records local images in the store. Call it in the transaction that first uses them. */
+/** Records local images in the store. Call it in the same transaction that writes the services that use them. */
 export function recordImages(tx: Tx, images: readonly FoundImage[] = []): void {
   for (const { digest, platform, nodeId } of images) {
     if (tx.localImages.get(digest) !== undefined) setHolder(tx, digest, nodeId, true)
@@ -41,8 +41,8 @@ interface AwaitedImage {
 }
 
 /**
- * Returns the nodes that must receive the service's image before an update stops a task with the old one. All eligible
- * nodes need it, because the scheduler chooses a node only after the old task has stopped.
+ * Returns the nodes that must receive a service's new local image before its update may stop any old task. Every
+ * eligible node needs the image, because the scheduler chooses a node only after the old task has stopped.
  */
 export function awaitedImage(view: View, { id, spec }: Service): AwaitedImage | undefined {
   const digest = localDigestOf(spec)

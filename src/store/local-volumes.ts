@@ -19,7 +19,7 @@ export function copyOn(
   return view.localVolumes.get(copyId(volume, nodeId))
 }
 
-/** Returns the record of a volume on one node. Creates it, without users, if it is missing. */
+/** Returns the record of a volume on one node. If it is missing, creates one that no task slot uses yet. */
 export function ensureCopy(tx: Tx, { type, source }: VolumeName, nodeId: string): LocalVolume {
   const id = copyId({ type, source }, nodeId)
   const hostname = tx.nodes.get(nodeId)?.description?.Hostname || nodeId
@@ -36,7 +36,9 @@ export function tasksUsing(view: Pick<View, 'tasks'>, volume: VolumeName, nodeId
     .filter((task) => task.nodeId === nodeId && mayRun(task))
 }
 
-/** Returns why the task must wait, if one of its volumes on that node is on hold (`LocalVolume.hold`). */
+/**
+ * Returns the reason why the task may not start, if one of its volumes on that node is blocked (`LocalVolume.hold`).
+ */
 export function holdOn(view: Pick<View, 'localVolumes'>, task: Task, nodeId: string): string | undefined {
   return dataMountsOf(task).flatMap((mount) => copyOn(view, mount, nodeId)?.hold ?? [])[0]
 }

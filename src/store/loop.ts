@@ -13,7 +13,7 @@ export interface Loop extends Completer {
   readonly name: string
   /** Rebuilds the loop's state from the store. Called once, right before `onCommit` is subscribed. */
   start(view: View): void
-  /** Records the work that a commit causes. Must not write or wait. */
+  /** Notes what the next tick must do because of this commit. Must not write to the store or block. */
   onCommit(commit: Commit): void
   /** Whether a tick would do anything now. Checked after each commit. If absent, every commit causes a tick. */
   readonly hasWork?: boolean
@@ -74,7 +74,9 @@ class LoopRun {
   #running: Promise<void> | undefined
   #desired = false
   #failures = 0
-  /** Rate limiter: each tick moves this monotonic time (ms) forward by one `tickPeriodMs`. */
+  /**
+   * Rate limiter state (monotonic ms). Each tick adds `tickPeriodMs`, and ticks wait while it is too far ahead of now.
+   */
   #spentUntilMs = 0
 
   constructor(env: Env, store: Store, factory: LoopFactory) {

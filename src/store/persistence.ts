@@ -21,7 +21,7 @@ import type { Commit, Store } from './store.js'
 
 /** Delays the flush, so that short-lived states are never written. Until then, the Raft log holds the changes. */
 const flushDelayMs = 5000
-/** This many outdated object versions may always stay on disk, so that a small store is not constantly rewritten. */
+/** Up to this many outdated object versions never trigger a full rewrite, so a small store is not rewritten often. */
 const toleratedEntries = 1000
 /** How many objects of an incoming snapshot are written at a time. */
 const snapshotChunk = 500
@@ -33,7 +33,7 @@ export interface Companion {
    * called once they are on disk. If the flush fails, the next `take` must return them again.
    */
   take(): { readonly ops: Iterable<SqlOp>; readonly done: () => void }
-  /** The column that holds this data, encrypted with the data key. */
+  /** The database column that holds this data, encrypted with the manager's data key. */
   readonly sealed: SealedColumn
 }
 

@@ -46,13 +46,13 @@ const indexes = {
   configs: { name: byName<Config>() },
   volumes: { name: byName<Volume>() },
   localVolumes: {
-    /** Indexed by `volumeKey`. */
+    /** Finds the copies of a volume on all nodes, by `volumeKey`, such as `volume db_data`. */
     volume: indexBy((copy: LocalVolume) => volumeKey(copy), itself),
     user: indexBy(
       ({ users }: LocalVolume) => users,
       (users) => users,
     ),
-    /** Indexed by the name of each service that left this copy behind when one of its tasks moved to another node. */
+    /** Finds, by service name, the volumes that a service's tasks abandoned when they moved to another node. */
     leftBy: indexBy(
       ({ leftBy }: LocalVolume) => leftBy,
       (users) => users.map(serviceOfUser),
@@ -64,7 +64,7 @@ const indexes = {
     name: byName<Service>(),
     /** Indexed by the ID of each network that the service's tasks join. */
     network: indexBy(({ spec }: Service) => spec, targets),
-    /** Indexed by `volumeKey`. */
+    /** Finds the services that mount a local volume or host path, by `volumeKey`, such as `volume db_data`. */
     localVolume: indexBy(({ spec }: Service) => spec, commonVolumeKeys),
     /** Indexed by each published port, such as `8080/tcp`. */
     publishedPort: indexBy((service: Service) => service, publishedPorts),
@@ -96,7 +96,7 @@ const indexes = {
       ({ networks }: Task) => networks,
       (networks) => networks.map(({ networkId }) => networkId),
     ),
-    /** Indexed by the `volumeKey` of each data mount. */
+    /** Finds the tasks that keep data in a local volume or host path, by `volumeKey`, such as `volume db_data`. */
     localVolume: {
       hasSameKeys: (a: Task, b: Task) => a.spec === b.spec,
       keysOf: (task: Task) => dataMountsOf(task).map(volumeKey),

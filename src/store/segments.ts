@@ -17,10 +17,10 @@ import type { TaskSpec } from '../model/spec/index.js'
 import { SpecSharing, type StoredObject } from './spec-sharing.js'
 
 /**
- * Stores the objects in SQLite. Every flush adds segments: encrypted JSON with the objects that changed since the
- * previous flush. The newest segment that contains an object holds its state. `segment_state` records the range of
- * valid flushes, from `base` to `flush`. So a large flush can use many small transactions, which do not block the Raft
- * log, and still becomes valid atomically.
+ * The SQLite schema for cluster objects. Each flush appends segments: encrypted JSON with the objects that changed
+ * since the previous flush. The newest segment that contains an object holds its state. Only the flushes from `base` to
+ * `flush` in `segment_state` are valid. A large flush can therefore use many small transactions, which do not block the
+ * Raft log, and still take effect atomically.
  */
 export const objectSchema: readonly string[] = [
   `CREATE TABLE IF NOT EXISTS segments (
@@ -97,7 +97,7 @@ export class FlushSegments {
     this.#digest = kept.digest
   }
 
-  /** Returns the state that makes the segments built so far valid. */
+  /** Returns the `segment_state` values to write in order to commit the segments built so far. */
   stateAt(appliedIndex: number): SegmentState {
     return {
       appliedIndex,
@@ -176,7 +176,7 @@ class SegmentText {
 
 /** A task that is being loaded. Its spec is replaced in place, because field order matters when states are compared. */
 interface LoadedTask extends Meta {
-  /** Initially an index into the segment's `specs`, and then the spec itself. */
+  /** The task's spec. Until it is resolved, this is its index in the segment's `specs` list. */
   spec: TaskSpec | number | undefined
 }
 

@@ -32,8 +32,8 @@ export function stickinessOf(view: View, task: Task): Stickiness {
 }
 
 /**
- * Whether the node has reported that the task started. Nodes on cluster version 1 do not report `localMounts`, so this
- * also checks the task state.
+ * Whether the node has reported that the task started. Nodes report `localMounts` once it has, but older ones (cluster
+ * version 1) do not, so this also checks the task state.
  */
 export function hasStarted({ status: { state, localMounts } }: Task): boolean {
   return localMounts !== undefined || state === TaskState.Running || state === TaskState.Complete
@@ -59,7 +59,7 @@ export function nonLocalMounts(task: Task): readonly DataMount[] {
 
 /**
  * Whether a node has reported that the volume is not on a local disk, and no node has a local copy of it.
- * @param key see `volumeKey`.
+ * @param key identifies the volume, such as `volume db_data` (see `volumeKey`).
  */
 export function isNonLocal(view: View, key: string): boolean {
   if (view.localVolumes.countBy('volume', key) > 0) return false
@@ -74,9 +74,9 @@ export function copyUsedBy(view: View, user: string, key: string): LocalVolume |
 }
 
 /**
- * Whether `task`, a slot 1 replica without data, takes over the data of `user` (such as `db.3`), a replica that was
- * scaled away. Docker and cluster version 1 may keep any slot when they scale down, but a redeployed service starts at
- * slot 1.
+ * Whether `task`, which is in slot 1 and has no data, inherits the data of `user` (such as `db.3`), a replica that a
+ * scale-down removed. Docker and older Skep (cluster version 1) may keep any slot when they scale down, but a
+ * redeployed service starts at slot 1.
  */
 export function inheritsData(view: View, task: Task, user: string): boolean {
   if (task.slot !== 1 || serviceOfUser(user) !== task.serviceAnnotations.name) return false
@@ -87,7 +87,7 @@ export function inheritsData(view: View, task: Task, user: string): boolean {
   return slot > replicas && !view.tasks.by('service', serviceId).some(isInSlot)
 }
 
-/** Whether the task's slot has recorded local data, and its tasks are placed where that data is. */
+/** Whether the task is sticky: its slot has local data on some node, and the scheduler should place it there. */
 export function followsData(view: View, task: Task): boolean {
   return view.localVolumes.countBy('user', userOf(task)) > 0 && stickinessOf(view, task) !== 'off'
 }
@@ -104,7 +104,7 @@ export interface LeftData extends Pick<LocalVolume, 'type' | 'source' | 'nodeId'
   readonly text: string
 }
 
-/** All data that the slots of a service have left behind. */
+/** Lists the local data that a service's replicas left behind when they moved to other nodes. */
 export function dataLeftBy(view: View, serviceName: string): readonly LeftData[] {
   return view.localVolumes.by('leftBy', serviceName).flatMap((copy) => {
     const { type, source, nodeId } = copy

@@ -121,7 +121,8 @@ export class Store {
       own.resolve()
       return
     }
-    // Another leader's entry precedes or replaces ours: this member has lost leadership but was not notified yet.
+    // Another leader's entry came before our pending one, or replaced it. So this member has lost leadership, but has
+    // not been notified yet.
     if (own !== undefined && (data.length > 0 || own.index <= index)) this.leadershipLost()
     const changes = decodeActions(data).map((action) => {
       const change = evaluate(this.#committed, index, action)

@@ -18,7 +18,10 @@ export interface ReadTable<T extends Meta, I extends string = string> {
 
 /** Defines a secondary index: the keys of an object, and a cheap check that an update has not changed them. */
 export interface IndexRule<T> {
-  /** Whether both objects have the same keys. A false negative is safe: the keys are then compared. */
+  /**
+   * A fast check that two objects have the same index keys. If unsure, return false: the keys are then compared in
+   * full.
+   */
   readonly hasSameKeys: (a: T, b: T) => boolean
   /** Returns the object's keys in this index: none, one or several. */
   readonly keysOf: (object: T) => readonly string[]
@@ -131,8 +134,8 @@ class IndexBucket<T> {
   }
 
   /**
-   * Returns the same array until an object changes, so callers can cache by identity. A list of fewer than two objects
-   * is always a new array.
+   * Returns the same array until an object changes, so callers can cache by identity. The exception is a list of zero
+   * or one objects, which is a new array on each call.
    */
   list(): readonly T[] {
     const rows = this.#many?.list() ?? this.#few
@@ -166,8 +169,8 @@ interface Index<T> {
 }
 
 /**
- * An in-memory table with secondary indexes. The store keeps two of each: one with the committed objects, and one that
- * also includes the entries in flight.
+ * An in-memory table with secondary indexes. The store keeps two copies of each table: one with the committed objects,
+ * and one that also includes the writes that Raft has not committed yet.
  */
 export class Table<T extends Meta, I extends string> implements ReadTable<T, I> {
   readonly #rows = new SortedRows<T>()

@@ -7,7 +7,7 @@ import { evaluate, mustBeNew, put, singular, type Change } from './apply.js'
 import type { ClusterClock } from './cluster-clock.js'
 import { isUniquelyNamed, type TableSet, type View } from './schema.js'
 
-/** A transaction. Reads see its own writes, and all earlier entries in flight. */
+/** A transaction. Reads see its own writes and those of all earlier transactions, even if not yet committed. */
 export interface Tx extends View {
   /** The wall clock time of this transaction, stamped on the objects that it writes. For display only. */
   readonly nowMs: number
@@ -31,11 +31,11 @@ export interface Tx extends View {
 }
 
 /**
- * A part of the leader that fills in new objects within the transaction that creates them, for example with addresses
- * or a node. Otherwise each addition would need its own log entry.
+ * A hook on the leader that fills in a new object, for example a task's addresses or node, in the transaction that
+ * creates it. This saves a separate Raft log entry for each of those steps.
  */
 export interface Completer {
-  /** @returns the completed service, or `service` itself if there is nothing to add yet. */
+  /** @returns the service with its fields filled in, or `service` itself if there is nothing to add yet. */
   completeService?(tx: Tx, service: NewObject<Service>): NewObject<Service>
   completeTask?(tx: Tx, task: NewObject<Task>): NewObject<Task>
   completeNode?(tx: Tx, node: NewObject<Node>): NewObject<Node>
@@ -46,7 +46,7 @@ export interface Completer {
 /** The placeholder version of objects in an open transaction, until the Raft log assigns an index to it. */
 const unnumbered = -1
 
-/** A running transaction. It writes directly into the head tables, and can undo all its writes. */
+/** An open transaction. It writes directly to the tables that hold uncommitted state, and can undo all its writes. */
 export class Draft implements Tx {
   readonly nowMs: number
   readonly clusterMs: number
@@ -67,7 +67,9 @@ export class Draft implements Tx {
   readonly tasks: View['tasks']
   readonly #head: TableSet
   readonly #completers: Iterable<Completer>
-  /** The IDs of the objects to which completers may have assigned resources. */
+  /**
+   * IDs of the new objects that were passed to the `Completer` hooks, which must be notified if the transaction fails.
+   */
   readonly #completedIds: string[] = []
   #isOpen = true
 
@@ -138,7 +140,7 @@ export class Draft implements Tx {
   #complete(table: TableName, object: { readonly id: string }): object {
     if (table !== 'services' && table !== 'tasks' && table !== 'nodes') return object
     this.#mustBeOpen()
-    // Check for conflicts before completers assign resources, because the ID may belong to an existing object.
+    // Check for a duplicate ID or name first, so that no `Completer` allocates resources under an existing object's ID.
     mustBeNew(this.#head, table, object.id)
     this.#checkName(table, object)
     this.#completedIds.push(object.id)
@@ -177,8 +179,8 @@ export class Draft implements Tx {
   }
 
   /**
-   * Returns a create action without the spec if the new task or revision shares its service's spec. This keeps the log
-   * entry small.
+   * If a new task or revision has the same spec as its service, returns a create action that omits the spec, to keep
+   * the Raft log entry small.
    */
   #sharing(table: TableName, object: object): Action | undefined {
     if (table === 'revisions') {

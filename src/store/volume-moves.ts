@@ -29,9 +29,7 @@ export function holdVolumes(tx: Tx, { id, volumes, from, to }: VolumeMove): void
   tx.update('volumeMoves', id, { state: 'stopping', placeholders, error: undefined })
 }
 
-/**
- * Completes a move: assigns the replicas that use the volumes to the target node's copies, and lets their tasks start.
- */
+/** Completes a volume move: records that the replicas' data is now on the target node, and lets their tasks start. */
 export function completeMove(
   tx: Tx,
   { id, volumes, from, to }: VolumeMove,
@@ -60,7 +58,8 @@ export function abandonMove(
     for (const { nodeId } of [from, to]) {
       const copy = copyOn(tx, volume, nodeId)
       if (copy?.hold === undefined) continue
-      // Delete a record that was created only for this move, because it would attract tasks to a node without the data.
+      // Delete the volume record if only this move needed it. Otherwise tasks would be scheduled on a node without the
+      // data.
       if (placeholders.includes(copy.id) && copy.users.length === 0) tx.remove('localVolumes', copy.id)
       else tx.update('localVolumes', copy.id, { hold: undefined })
     }

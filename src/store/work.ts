@@ -5,7 +5,7 @@ import type { Tx } from './transaction.js'
 
 /** How many objects a loop may read or change before it yields to the event loop. */
 const costPerTurn = 100
-/** With this many transactions in flight, a loop waits for the oldest one. */
+/** Maximum number of uncommitted transactions per control loop. At the limit, the loop waits for the oldest one. */
 const maxInFlight = 64
 /**
  * A loop pauses while one of its commits has been pending for longer than this. The managers are then busy, and more
@@ -56,8 +56,9 @@ export class Work {
   }
 
   /**
-   * Calls `batch` while `hasMore` and `canContinue` are true. Between batches, other work runs and the log catches up.
-   * Unlike `inSlices`, this counts objects instead of time, so simulations interleave loops as a real manager does.
+   * Calls `batch` while `hasMore` and `canContinue` are true. Between batches, other work runs and commits catch up.
+   * Unlike `inSlices`, this yields after a number of objects, not a length of time, so it also yields in simulated
+   * time.
    * @param batch returns how many objects it has read or changed.
    */
   async inBatches(hasMore: () => boolean, batch: () => number): Promise<void> {
@@ -65,7 +66,7 @@ export class Work {
   }
 
   /**
-   * Removes each current ID from `dirty`, in sorted order, and runs one transaction for it.
+   * Runs one transaction for each ID in `dirty`, in sorted order, and removes the ID. IDs added meanwhile are left.
    * @param fn returns how many objects it has read or changed.
    * @param failed receives the IDs whose transaction fails.
    */

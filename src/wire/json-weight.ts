@@ -4,7 +4,10 @@ import { SwarmError } from '../model/errors.js'
 
 /** The limit for JSON nesting. Valid messages from nodes are fewer than ten levels deep. */
 const maxDepth = 32
-/** The limit for `jsonWeight`. A valid task status with the most ports weighs 82,000, and the longest report 88,000. */
+/**
+ * The highest parsing cost (`jsonWeight`) allowed. The largest valid task status scores 82,000, and the longest valid
+ * report 88,000.
+ */
 export const maxJsonWeight = 100_000
 /** A new field name weighs more than a value, because V8 builds a hidden class for each new sequence of names. */
 const nameWeight = 8
@@ -19,7 +22,7 @@ const backslash = 0x5c
  */
 export function jsonWeight(text: string, limit = maxJsonWeight): number {
   const root: Names = { name: '', next: new Map() }
-  /** For each open object, its field names so far, as a node in the trie of all name sequences. */
+  /** One trie node for each JSON object being parsed. It represents the field names seen in that object so far. */
   const open: Names[] = []
   let weight = 0
   let stringAt = 0
@@ -55,7 +58,7 @@ export function jsonWeight(text: string, limit = maxJsonWeight): number {
         if (names === undefined || stringAt === stringEnd) return weight
         const name = text.slice(stringAt, stringEnd)
         stringAt = stringEnd
-        // List items usually have the same field names, and a comparison is faster than a map lookup.
+        // Tries the previous match before the slower map lookup, because list items usually have the same field names.
         let next = names.last?.name === name ? names.last : names.next.get(name)
         if (next === undefined) {
           names.next.set(name, (next = { name, next: new Map() }))
@@ -80,11 +83,11 @@ interface Names {
   last?: Names
 }
 
-/** Matches unprintable characters that JSON allows unescaped. They add weight, because `plain` must strip each one. */
+/** Matches unprintable characters that JSON allows unescaped. They add to the cost, because each must be stripped. */
 const mayBeUnprintable = (code: number) =>
   (code >= 0x7f && code <= 0x9f) || (code >= 0x2028 && code <= 0x2069)
 
-/** @throws {SwarmError} InvalidArgument if `text` is too deep, or heavier than `limit`. */
+/** @throws {SwarmError} InvalidArgument if `text` is nested too deeply, or its parsing cost exceeds `limit`. */
 export function checkJsonWeight(text: string, limit = maxJsonWeight): void {
   if (jsonWeight(text, limit) > limit)
     throw new SwarmError('InvalidArgument', 'malformed message: it is too deep, or has too many values')

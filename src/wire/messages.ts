@@ -175,7 +175,7 @@ export const managerMessageSchemas = {
     type: Type.Literal('log-unsubscribe'),
     subscriptionId: Type.String(),
   }),
-  /** The reader has consumed `bytes`, so the node may send that many more. */
+  /** Log flow control: the reader has consumed `bytes`, so the node may send that many more. */
   'log-credit': Type.Object({
     type: Type.Literal('log-credit'),
     subscriptionId: Type.String(),

@@ -11,7 +11,7 @@ import { Lines, WholeNumber } from './bounds.js'
 
 /** The messages in which managers and agents exchange overlay network state. `model/data-path.ts` defines the types. */
 
-/** Gives `schema` the static type that the model has for it. */
+/** Casts `schema` so that its static type is `T`, the corresponding type in `src/model`. */
 const typed = <T>(schema: TSchema) => Type.Unsafe<T>(schema)
 
 /** The limits for texts and warnings in a `DataPathDescription`. Agents truncate theirs to fit. */
@@ -123,6 +123,6 @@ export const networkManagerSchemas = { 'network-tables': NetworkTablesSchema }
 
 /** The network messages from an agent to a manager. */
 export const networkAgentSchemas = {
-  /** Confirms that the node has applied the tables of this revision to its kernel. */
+  /** Confirms that the node has applied this revision of the overlay network state to its kernel. */
   'network-ack': Type.Object({ type: Type.Literal('network-ack'), revision: WholeNumber }),
 }

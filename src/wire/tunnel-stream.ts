@@ -46,11 +46,11 @@ export function tunnelStream(socket: WebSocket): Duplex {
 
 /**
  * Returns the raw socket under a `tunnelStream`, to use in place of that stream. Without WebSocket framing, bulk data
- * needs about a third less CPU. Each end must switch while no data is in flight to it. Afterwards, a broken connection
- * can look like a normal end of stream.
+ * needs about a third less CPU. Each end may call this only while no data is on its way to that end. Afterwards, a
+ * broken connection can look like a normal end of stream.
  */
 export function withoutFrames(tunnel: Duplex): Duplex {
-  // `ws` has no public way to give up its connection. It keeps handling `error` and `close`, and can still terminate it.
+  // `ws` has no public API to detach its socket. It still handles `error` and `close`, and can terminate the socket.
   const connection: unknown = Reflect.get(webSockets.get(tunnel) ?? {}, '_socket')
   if (!(connection instanceof Duplex)) throw new TypeError('the stream is not a tunnel')
   connection.allowHalfOpen = true

@@ -17,7 +17,7 @@ export function completeModel(tree: Mapping, project: string): ComposeModel {
     configs: named('configs'),
     secrets: named('secrets'),
   }
-  // The cast is safe because every file has passed the schema, and every value has its long form.
+  // The cast is safe because every file was validated against the schema, and all short syntax has been expanded.
   return model as ComposeModel
 }
 
@@ -26,7 +26,7 @@ function asMapping(value: Value): Mapping {
 }
 
 function completeService({ network_mode: mode = '', ...others }: Mapping): Mapping {
-  // Files write `network_mode: ${MODE:-}`, which means no mode if the variable is not set.
+  // Treat an empty `network_mode` as unset. It typically comes from `${MODE:-}` when the variable is not set.
   const service: Mapping = mode === '' ? others : { ...others, network_mode: mode }
   const networks = mappingAt(service, 'networks')
   const dependencies = { ...impliedDependencies(service), ...mappingAt(service, 'depends_on') }

@@ -32,7 +32,9 @@ export class FolderError extends Error {
   }
 }
 
-/** Treats a folder as no file, because Compose skips the `.env` folder that many Python projects have. */
+/**
+ * Whether a file exists at `path`. A folder does not count: Compose skips the `.env` folder of many Python projects.
+ */
 export function hasFile(path: string, readFile: ReadFile): boolean {
   try {
     return readFile(path) !== undefined

@@ -35,7 +35,7 @@ export function locateProject(invocation: ComposeInvocation): Omit<ProjectSource
   ).map(absolute)
   const directory = invocation.directory === undefined ? undefined : absolute(invocation.directory)
   const start = directory ?? (flagged[0] === undefined ? workingDirectory : posix.dirname(flagged[0]))
-  // This `.env` may name Compose files in another folder. `loadProject` adds the `.env` of that folder.
+  // `COMPOSE_FILE` in this folder's `.env` may point to another folder. `loadProject` then reads the `.env` there too.
   const environment = projectEnvironment(start, envFiles, outer, readFile)
   const listed = listIn(environment['COMPOSE_FILE'], environment['COMPOSE_PATH_SEPARATOR'] || ':')
   const named = flagged.length > 0 ? flagged : listed.map(absolute)

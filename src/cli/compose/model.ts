@@ -45,7 +45,7 @@ export interface NetworkModel extends ResourceModel {
 export interface SourceModel extends ResourceModel {
   readonly file?: string
   readonly environment?: string
-  /** The inline content, or the value of the `environment` variable if that is set. */
+  /** The inline content or, if `environment` names an environment variable, that variable's value. */
   readonly content?: string
   readonly template_driver?: string
 }
@@ -150,7 +150,7 @@ export interface HealthCheckModel {
   readonly disable?: boolean
 }
 
-/** The key `build` of a service, in its long form. */
+/** A service's `build` section, in Compose's long syntax. */
 export interface BuildModel {
   /** Added by Skep: the base folder for relative paths. */
   readonly 'x-directory': string

@@ -1,7 +1,10 @@
 import { lookupIn, type Environment } from './env-file.js'
 import { isMapping, mappingAt, mapValues, type Mapping, type Value } from './tree.js'
 
-/** Fills in valueless variables and build arguments, and variable-based secrets and configs, from `environment`. */
+/**
+ * Looks up values in `environment` for: environment variables and build arguments that are declared without a value,
+ * and secrets and configs whose content comes from a variable.
+ */
 export function resolveVariables(tree: Mapping, environment: Environment): Mapping {
   const lookup = lookupIn(environment)
   const known = (variables: Mapping) => mapValues(variables, (value, name) => value ?? lookup(name) ?? null)

@@ -22,7 +22,7 @@ export interface ApplyOptions {
   /** A duration in Go's syntax, such as `10m`. */
   readonly timeout: string
   readonly format: 'text' | 'json'
-  /** Notes about mounts. The plan shows them before the daemon's own notes. */
+  /** Notes for the user about mounts. The printed deployment plan lists them before the daemon's notes. */
   readonly notes?: readonly string[]
 }
 
@@ -76,7 +76,7 @@ export async function applyStack(
     if (outcome === 'converged' && options.prune) await removeLeftNetworks(api, changes)
     return exitCodes[outcome]
   } catch (error) {
-    // Rethrows only if nothing was stored, because a thrown error gives exit code 1, which means "nothing has changed".
+    // Rethrow only if the stack was not stored: an exception gives exit code 1, which means "nothing has changed".
     if (changes === undefined && !(error instanceof OutOfTime)) throw error
     const stored = changes === undefined ? 'may have been stored' : 'was stored'
     console.error(`stack ${name} ${stored}, but its state is unknown: ${errorText(error)}`)

@@ -41,7 +41,10 @@ export async function deployedServices(
   }))
 }
 
-/** Provides the facts for placing bind mounts: this machine's files, and whether the manager has the same files. */
+/**
+ * Returns what `skep deploy` needs to handle bind mounts: access to this machine's files, and a way to check whether
+ * the manager has the same files.
+ */
 export function bindFacts(api: DaemonClient, services: readonly DeployedService[]): BindFacts {
   return {
     read: readPath,
@@ -50,8 +53,8 @@ export function bindFacts(api: DaemonClient, services: readonly DeployedService[
       const query = new URLSearchParams({ path, identity: (await fileIdentity(path)) ?? '' })
       return (await api.json('GET', `/skep/v1/path?${query.toString()}`)) as Awaited<ReturnType<ComparePath>>
     },
-    // Skips services that never started and that Skep did not deploy, because `docker stack deploy` accepts mounts that
-    // no node has.
+    // Leave out services that Skep did not deploy and that never started. Their mounts prove nothing, because `docker
+    // stack deploy` accepts paths that exist on no node.
     deployed: services.filter(
       ({ spec, nodeId }) => nodeId !== undefined || spec.Labels?.[directoryLabel] !== undefined,
     ),

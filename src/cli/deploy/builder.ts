@@ -29,7 +29,7 @@ export class Builder {
 
   /**
    * Pulls images instead of building them where `pull_policy` allows it, and returns the builds that are still needed.
-   * @param running the images of deployed services that came from the manager's engine instead of a registry.
+   * @param running the local (non-registry) images that deployed services use. They count as already built.
    */
   async withoutPulled(
     builds: readonly ImageBuild[],

@@ -8,7 +8,7 @@ export interface RegistryPlatform {
   readonly os: string
 }
 
-/** The facts that decide which image a tag resolves to. */
+/** What the registry and the manager's engine know about an image tag. */
 export interface ImageFacts {
   /** The registry's response. `isRefusal` is true if the registry was reachable, but lacks the tag or denies access. */
   readonly registry:
@@ -52,8 +52,8 @@ export function chooseImage(
   const former = deployed !== undefined && isSameTag(imageOf(deployed), tag) ? deployed : undefined
   const wasLocal = usesLocalImage(former?.Labels)
   const isOwn = local !== undefined && !wasPulled(tag, local)
-  // An image that was deployed with a registry digest is not swapped for a local one, because an unreachable registry
-  // or an expired login must not restart tasks.
+  // If the service was deployed with a registry digest, do not fall back to a local image. Otherwise a registry outage
+  // or an expired login would restart its tasks.
   const hasNoRegistry = registry.isRefusal && !imageOf(former).includes('@')
   if (wasLocal ? local !== undefined : isOwn && (former === undefined || hasNoRegistry)) {
     const warning = `${spec.Name} uses ${tag} from the manager's engine: ${registry.failure}`
@@ -119,7 +119,7 @@ function withImage(spec: ServiceSpec, Image: string, Platforms: readonly Platfor
   return { ...spec, TaskTemplate: { ...task, ...placement, ContainerSpec: { ...task.ContainerSpec, Image } } }
 }
 
-/** Labels the service so that nodes get its image from the manager's engine. */
+/** Adds the label that makes nodes get the service's image from the manager's engine instead of a registry. */
 export function asLocal(spec: ServiceSpec): ServiceSpec {
   return { ...spec, Labels: { ...spec.Labels, [imageSourceLabel]: 'local' } }
 }

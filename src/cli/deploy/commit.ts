@@ -15,7 +15,7 @@ export interface StackCalls {
 const attempts = 3
 
 /**
- * Applies a plan. If the response is lost, it requests a new plan to find out whether the swarm has stored the stack.
+ * Applies a deployment plan. If the response is lost, requests a new plan to find out whether the stack was stored.
  * @returns the changes, or undefined if the stack now matches neither its previous state nor the plan.
  * @throws {OutOfTime} if the outcome is still unknown at the timeout. After any other error, nothing has changed.
  */
@@ -28,8 +28,8 @@ export async function commit(
     try {
       return (await calls.apply(plan.basis)).changes
     } catch (error) {
-      // A retry can fail with a conflict because an earlier attempt arrived late. So only the first attempt's refusal
-      // is final.
+      // Only a rejection of the first attempt proves that nothing changed. A retry may be rejected just because an
+      // earlier attempt was applied late.
       if (attempt === 1 && !isInterruption(error)) throw error
       console.error(`! ${errorText(error)}; checking whether the stack was stored`)
       const now = await timeout.ask(calls.plan).catch(undefinedIfRefused)

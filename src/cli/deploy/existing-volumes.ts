@@ -15,7 +15,7 @@ type Texts = Readonly<Record<string, string>>
 /** One node's copy of a volume. Options and labels are known only for the manager that receives the deployment. */
 export interface VolumeCopy {
   readonly driver: string
-  /** True if the volume is known to be an ordinary folder of the engine. */
+  /** True if the volume is known to be a plain directory: it uses the `local` driver without mount options. */
   readonly isPlain: boolean
   readonly options?: Texts
   readonly labels?: Texts
@@ -45,7 +45,7 @@ export async function checkExistingVolumes(
         warnings.push(`volume ${name} keeps its labels on the nodes that have it. ${fixHint(name)}`)
       continue
     }
-    // Listing volumes makes all nodes measure them, so fetch the list only if the stack has a new volume.
+    // Listing the swarm's volumes makes every node compute their sizes, so do it only if the stack has a new volume.
     found ??= await findCopies(api, nodeId)
     if (desired.DriverConfig !== undefined && found.unasked.length > 0)
       warnings.push(`volume ${name} may exist with other driver_opts: ${found.unasked.join('; ')}`)
@@ -72,8 +72,8 @@ function fixHint(name: string): string {
 }
 
 /**
- * How an existing volume compares with the Compose file. The values other than `conflict` and `same` name the settings
- * that may differ.
+ * How an existing volume compares with its declaration in the Compose file. `conflict` fails the deployment.
+ * `driver and driver_opts` and `labels` name the settings that may differ, for use in a warning.
  */
 type Verdict = 'conflict' | 'driver and driver_opts' | 'labels' | 'same'
 
@@ -97,7 +97,7 @@ function hasSameSettings(desired: { Driver: string; Options: Texts }, copy: Volu
   // Ignore the upper-case options that Podman adds.
   const options = Object.entries(copy.options).filter(([key]) => key in desired.Options || /[a-z]/.test(key))
   if (isDeepStrictEqual(Object.fromEntries(options), { ...desired.Options })) return true
-  // An engine does not know the options of a plugin's volume that another node has created.
+  // Empty options prove nothing for a plugin volume: if another node created it, this engine does not know them.
   return desired.Driver === 'local' || options.length > 0 ? false : undefined
 }
 
@@ -125,7 +125,7 @@ async function findCopies(api: Pick<DaemonClient, 'json'>, managerId: string) {
     .filter(({ status }) => !/missing|node removed/.test(status))
     .map(({ name, hostname, nodeId, driver, sizeBytes }) => {
       const own = nodeId === managerId ? Volumes?.find(({ Name }) => Name === name) : undefined
-      // Nodes measure only plain local volumes, so a volume that has a size must be an ordinary folder.
+      // Nodes report a size only for plain local volumes, so a volume that has a size must be one.
       const copy: VolumeCopy =
         own === undefined
           ? { driver, isPlain: sizeBytes !== undefined }

@@ -20,7 +20,7 @@ const checks = {
       ? undefined
       : `network ${name} belongs to one host; remove it, and create it again with ${create}`
   },
-  /** Without this check, a node would silently create an empty volume. */
+  /** Checks that an external volume exists. Otherwise a node would silently create an empty one. */
   async volumes(api, name) {
     if (name.includes('{{') || (await find(api, 'volumes', name)) !== undefined) return undefined
     const { volumes, warnings } = (await api.json('GET', '/skep/v1/volumes')) as NodeVolumeList

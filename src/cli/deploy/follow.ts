@@ -41,7 +41,7 @@ async function servicesOf(api: Pick<DaemonClient, 'json'>, stack: string): Promi
     const { hasLeader, services } = (await api.json('GET', path, undefined, {}, signal)) as SwarmState & {
       readonly hasLeader: boolean
     }
-    // Without a leader, the manager reports the last state that it knows.
+    // Without a leader, the response holds only the manager's last known state, which may be stale.
     if (!hasLeader) throw new Error('the swarm has no leader')
     return services
   } catch (error) {

@@ -35,8 +35,8 @@ export async function readImageVolumes(
 }
 
 /**
- * Changes a spec so that the service's anonymous volumes survive updates.
- * @param isUnchanged checks whether the deployment would otherwise leave the service's tasks running.
+ * Converts a service's anonymous volumes to named ones, so that their data survives updates.
+ * @param isUnchanged checks whether the service's tasks would keep running if this conversion were skipped.
  */
 export async function keepVolumes(
   spec: ServiceSpec,
@@ -51,7 +51,7 @@ export async function keepVolumes(
   const kept = withKeptVolumes(spec, 'paths' in found ? found.paths : keptBefore)
   const targets = keptTargets(kept)
   if (before !== undefined && keptBefore.length === 0 && targets.length > 0 && (await isUnchanged(name))) {
-    // Leaves the spec unchanged, because naming its anonymous volumes now would replace the tasks and lose their data.
+    // Do not convert the anonymous volumes to named ones yet: that would replace the tasks and lose their data.
     const note = `${name}: its next update loses the data in ${targets.join(', ')}. Copy it to a named volume first`
     return { spec, notes: [note] }
   }
@@ -68,8 +68,8 @@ export async function keepVolumes(
 }
 
 /**
- * Returns the name by which the engine knows the image. For an image without a registry, it strips the digest: that is
- * the digest of the image's config, which engines and registries cannot look up.
+ * Returns the reference under which the engine can look up the image. Strips the digest if the service has
+ * `skep.image=local`, because it is then a config digest, which neither engines nor registries accept in a reference.
  */
 function referenceOf(spec: ServiceSpec): string {
   return usesLocalImage(spec.Labels) ? imageOf(spec).replace(/@.*/, '') : imageOf(spec)

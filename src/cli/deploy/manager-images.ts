@@ -46,7 +46,7 @@ export class ManagerImages {
     }
   }
 
-  /** Points a tag at the image with this ID. If no such image exists, removes the tag but keeps the build cache. */
+  /** Tags image `id` as `name`. If that image does not exist, removes the tag but keeps the build cache. */
   async setTag(name: string, id: string | undefined): Promise<void> {
     if ((await this.find(name))?.Id === id) return
     if (id === undefined || (await this.find(id)) === undefined)

@@ -37,8 +37,8 @@ export function onOneHost(
 
   const hasReader = hostBound.some((spec) => readsSocket(spec) && isMovable(spec))
   const members = free.filter((spec) => hostBound.includes(spec) || (hasReader && isDiscoverable(spec)))
-  // Do not pin services that already run unpinned, for example from `docker stack deploy`. They may have data on their
-  // nodes.
+  // Only warn if these services already run without a node constraint, for example after `docker stack deploy`. Pinning
+  // them now could move them away from their data.
   if (known === undefined && deployedOf(hostBound.filter(isMovable)).length > 0) {
     const notes = members.map(
       (spec) => `${spec.Name}: may need a placement constraint, because ${reasonOf(spec)}`,
@@ -60,7 +60,7 @@ export function onOneHost(
   }
 }
 
-/** Returns the reason why a service must run on the shared host, or undefined if it can run anywhere. */
+/** Returns why a service must be pinned to the stack's common node, or undefined if it can run anywhere. */
 function hostReasonOf(spec: ServiceSpec, services: readonly ServiceSpec[]): string | undefined {
   const { Mode, TaskTemplate: task } = spec
   const inMemory = mountsOf(spec).filter(
@@ -75,8 +75,8 @@ function hostReasonOf(spec: ServiceSpec, services: readonly ServiceSpec[]): stri
 }
 
 /**
- * True if one of the `deployed` services holds data that this service needs: its own data, or that of a service with
- * which it shares volumes. A constraint to another node would then keep its tasks from starting.
+ * True if one of the `deployed` services holds data that this service needs, either because it is the same service or
+ * because they share volumes. Pinning this service away from that data would keep its tasks from starting.
  */
 function hasDataIn(
   spec: ServiceSpec,

@@ -72,7 +72,7 @@ async function askRegistry(api: DaemonClient, tag: string): Promise<ImageFacts['
     return { digest: Descriptor.digest, platforms: Platforms ?? [] }
   } catch (error) {
     const failure = signal.aborted ? 'no answer in time' : errorText(error).replace(/\s+/g, ' ').trim()
-    // Match the text, because engines report some refusals of a registry with status 500.
+    // Check the message instead of the status, because engines report some registry rejections as HTTP 500.
     return { failure, isRefusal: /denied|unauthorized|manifest unknown|no basic auth/i.test(failure) }
   }
 }

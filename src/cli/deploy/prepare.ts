@@ -129,7 +129,7 @@ function withImageLabel(spec: ServiceSpec, local: readonly string[]): ServiceSpe
 
 function keepsTasks({ changes }: DeployPlan, service: string): boolean {
   const own = changes.filter(({ kind, name }) => kind === 'service' && name === service)
-  // Placement and platform changes do not count, because they leave tasks running on nodes that still qualify.
+  // Ignores changes to `Placement` and its platforms, because they do not restart tasks on nodes that still match.
   return own
     .flatMap((change) => change.changes)
     .every(({ path }) => !/^TaskTemplate\.(?!Placement$|Placement\.Platforms)/.test(path))

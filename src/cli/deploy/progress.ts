@@ -102,7 +102,7 @@ function describe(service: ServiceState | undefined, verdict: Verdict): string {
     [word.padEnd(longestState), `${count} of ${desired}`, text].join('   ').trimEnd()
   if (verdict === 'good') return row(state === 'failing' ? 'converged' : state, desired)
   if (state === 'converged') return row(stability === 'monitoring' ? 'monitoring' : 'running', running)
-  // Shows the desired count: all replicas are running again, but `running` omits those that failed recently.
+  // Show the desired count: all replicas are up again, but the `running` count omits those that failed recently.
   if (state === 'failing' && (stability === 'monitoring' || stability === 'stable'))
     return row(stability === 'monitoring' ? 'monitoring' : 'running', desired, `restarted after ${reason}`)
   return row(state, running, reason)

@@ -4,7 +4,7 @@ import type { PathContent } from '../compose/files/binds.js'
 import { errorText } from '../../model/errors.js'
 import { shippingLimits, type ShippedEntry } from '../../model/shipped-files.js'
 
-/** Reads a file or a folder of the project, as a bind mount would show it. Stops as soon as it is too large to ship. */
+/** Reads a project file or folder that a service bind-mounts. Stops as soon as it is too large to send to the nodes. */
 export function readPath(root: string): PathContent {
   try {
     const stats = statSync(root, { throwIfNoEntry: false })
@@ -43,8 +43,8 @@ function readEntries(root: string, rootStats: Stats): PathContent {
 }
 
 /**
- * Returns the mode and owner that a shipped file gets. The owner is root, so that a deployment by a different user does
- * not update the service. The real owner is kept only if other users lack a needed permission.
+ * Returns the mode and owner for a project file that is copied to the nodes. The owner is root, so that deploying as a
+ * different user does not update the service. The real owner is kept only if other users lack a needed permission.
  * @param needed the permission bits that other users need to use the file.
  */
 function accessOf({ mode, uid, gid }: Stats, needed: number): Pick<ShippedEntry, 'mode' | 'uid' | 'gid'> {

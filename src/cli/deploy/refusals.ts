@@ -6,8 +6,8 @@ import type { ServiceSpec } from '../../model/spec/index.js'
 import { DaemonError } from '../daemon-client.js'
 
 /**
- * Adds the position in the Compose file to an error in which the swarm refuses a service, or a label that stands for a
- * Compose key. Returns other errors unchanged.
+ * If the swarm rejected a service, or a label generated from a Compose key, adds the position in the Compose file to
+ * the error. Returns other errors unchanged.
  */
 export function withPosition(error: unknown, { model, positions }: Project): unknown {
   if (!(error instanceof DaemonError)) return error
@@ -28,7 +28,7 @@ export function withPosition(error: unknown, { model, positions }: Project): unk
 }
 
 /**
- * Compose's `--remove-orphans` spares the services of inactive profiles, but the swarm would prune them.
+ * Prevents pruning from removing a service whose profile is inactive. Compose's `--remove-orphans` keeps these too.
  * @throws {ComposeError} if such a service is deployed.
  */
 export function checkPrune({ model, inactive, positions }: Project, deployed: readonly ServiceSpec[]): void {

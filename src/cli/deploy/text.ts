@@ -50,7 +50,7 @@ export function planText({ changes, volumeNotes = [], warnings = [], unplaced }:
 /** Returns table rows with the columns sign, kind, name and change. An object with several changes gets several rows. */
 export function changeRows(changes: readonly PlannedChange[]): readonly (readonly string[])[] {
   return changes.flatMap(({ kind, name, action, changes: details, note }) => {
-    // Hide the stack's image label, because it only repeats the change of the image.
+    // Hide the label that holds the image name, because the image change is already listed.
     const texts = details.filter(({ path }) => path !== `Labels[${stackImageLabel}]`).map(changeText)
     const remark = note ?? (action === 'leave' ? 'not removed: use --prune' : [])
     const [first = '', ...more] = texts.concat(remark)

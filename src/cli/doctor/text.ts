@@ -18,7 +18,7 @@ export function resultOf({ nodes }: Examination): Finding['result'] {
   return (['fail', 'warn'] as const).find((result) => results.has(result)) ?? 'ok'
 }
 
-/** Formats the findings as one paragraph per node. With several nodes, it shows only the faults. */
+/** Formats the results of `skep doctor`, one paragraph per node. With several nodes, passed checks are only counted. */
 export function examinationText({ nodes }: Examination): string {
   const isLong = nodes.length === 1
   const width = Math.max(...nodes.flatMap(({ findings }) => findings.map(({ check }) => check.length)))

@@ -47,7 +47,7 @@ terminal, the same command shows the progress again.`,
     const request = { goal, skip }
     const print = (text: string) => format === 'text' && console.log(text)
     const { progress } = await unlocked(keyFile)
-    // A completed migration to Skep is not started again: running the command again just shows its result.
+    // Attach to the same operation if it is still running. If the switch to Skep is done, just show its result.
     const continues = progress?.goal === goal && (goal === 'switch' || !progress.isDone)
     let report: MigrationReport | undefined
     if (!continues || (check && goal !== 'switch')) {

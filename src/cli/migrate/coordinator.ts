@@ -249,7 +249,7 @@ export class Coordinator {
     }
   }
 
-  /** Reads Skep's swarm. Returns undefined if this host is not in that swarm, or the swarm has no leader. */
+  /** Reads the state of the new Skep swarm. Returns undefined if this host has not joined it, or it has no leader. */
   async #readSkep({ homes }: MigrationPlan): Promise<SkepSwarm | undefined> {
     const { env, folders, skepd } = this.#host
     if (!folders.skep.holdsCertificate) return undefined
@@ -266,8 +266,8 @@ export class Coordinator {
     const inventories = new Map<string, Inventory>()
     const failures = new Map<string, string>()
     const ask = async (host: PlannedHost) => {
-      // An undo needs the unlock key of Docker's saved swarm. Send the known keys along, because other managers no
-      // longer have that key if it was rotated and they have rebooted since.
+      // An undo needs the unlock key of the original Docker swarm. Send along the keys that this host knows: a manager
+      // no longer has that key if the key was rotated and the manager has since rebooted.
       const unlockKeys = isManager(host) && goal === 'undo' ? this.#host.keys.unlockKeys : []
       try {
         inventories.set(host.nodeId, await (await this.#peers.callsOf(host)).inventory({ goal, unlockKeys }))

@@ -67,8 +67,8 @@ const skipWarnings: Readonly<Record<Goal, (host: PlannedHost) => string>> = {
 }
 
 /**
- * A running migration operation (switch to Skep, undo or finish). It retries each action until it succeeds, and never
- * repeats an action that it has saved as done.
+ * A migration operation in progress (migrate to Skep, undo or finish). It retries each action until it succeeds, and
+ * records completed actions on disk so that they are never repeated.
  */
 export class Order {
   readonly #env: Env

@@ -17,21 +17,21 @@ import {
   setAvailability,
 } from './swarm-objects.js'
 
-/** The daemons of the coordinator's own host. */
+/** API clients for dockerd and skepd on the host that coordinates the migration. */
 export interface OwnDaemons {
   readonly env: Env
   readonly dockerd: DockerApi
   readonly skepd: DockerApi
 }
 
-/** Timeouts for Docker to place and to run tasks after an undo, because a task may be stuck for an unrelated reason. */
+/** How long an undo waits for Docker to schedule tasks and to start them. A task may be stuck for unrelated reasons. */
 const placeTimeoutMs = 30_000
 const runTimeoutMs = 120_000
 
 /**
- * Migrates all hosts from Docker's swarm mode to Skep.
- * @returns the changes that were made to the swarm since the migration was planned. If there are any, it has aborted
- * before stopping any task.
+ * Migrates all hosts from Docker's swarm mode to Skep. Aborts before stopping any task if the swarm has changed since
+ * the migration was planned.
+ * @returns descriptions of those changes, or an empty list on success.
  */
 export async function runSwitch(order: Order, { dockerd, skepd }: OwnDaemons): Promise<readonly string[]> {
   const { plan } = order
@@ -99,7 +99,7 @@ export async function runUndo(order: Order, { env, dockerd }: OwnDaemons): Promi
   const haveConverged = async () => {
     const [services, tasks] = await Promise.all([readServices(dockerd), readTasks(dockerd)])
     const waiting = unconverged(order.plan.homes, services, tasks)
-    // If no host had stopped its tasks, the migration did not affect their placement, so skip the placement warnings.
+    // An undo before any host stopped its tasks (`isEarly`) has moved no task, so do not warn about misplaced ones.
     order.warn([...waiting, ...(order.saved.isEarly ? [] : misplaced(order.plan, tasks))])
     return waiting.length === 0
   }
@@ -124,8 +124,8 @@ export async function runClean(order: Order): Promise<void> {
 }
 
 /**
- * The name under which an undo records that it has scaled a multi-node service to zero. It later scales only these
- * services up again.
+ * The progress key that records that an undo scaled down a service with data on several nodes. Only services with this
+ * record are scaled back up.
  */
 const emptyingOf = ({ serviceId }: ServiceHome) => `empty ${serviceId}`
 
@@ -142,8 +142,8 @@ async function changesDuring({ plan, saved }: Order, dockerd: DockerApi): Promis
   const objects = await readSwarmObjects(dockerd)
   const known = new Set(saved.taskIds)
   const newcomers = objects.tasks.filter((task) => isRunning(task) && !known.has(task.ID))
-  // Finds services with local data whose tasks have been replaced since the planning. New tasks of other services are
-  // harmless, because Skep just starts the tasks that they replaced.
+  // Find services with local data that got a new task after the migration was planned. For other services a new task is
+  // harmless: Skep simply starts the earlier task again.
   const moved = plan.homes.filter(
     ({ serviceId, nodeIds, volumes }) =>
       nodeIds.length > 0 &&
@@ -196,7 +196,8 @@ class DockerServices {
   }
 
   /**
-   * Adds the placement constraints while all nodes are paused. Services with data on several nodes are scaled to zero.
+   * Pins Docker's services to the nodes that hold their data, while all nodes are paused. A service with data on
+   * several nodes is scaled to zero.
    */
   async pin(): Promise<true> {
     const [services, waiting] = await Promise.all([readServices(this.#dockerd), this.#waitingTasks()])
@@ -204,8 +205,9 @@ class DockerServices {
       // A user may have removed the service since the switch was planned.
       const service = services.find(({ ID }) => ID === home.serviceId)
       if (service === undefined) continue
-      // If no host has stopped its tasks, only services with a crashed task need constraints. A pending task means a
-      // crash, unless the service was scaled up: new replicas are pending too, but have no data.
+      // If the undo began before any host stopped its tasks (`isEarly`), pin only services with a crashed task. A
+      // pending task indicates a crash, unless the service was scaled up: new replicas are pending too, but have no
+      // data yet.
       const hasCrashed =
         waiting.some(({ ServiceID }) => ServiceID === home.serviceId) &&
         (service.Spec.Mode?.Replicated?.Replicas ?? 0) <= home.replicas

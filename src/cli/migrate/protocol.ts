@@ -72,7 +72,7 @@ export const PlanSchema = Type.Object({
   hosts: Type.Array(HostSchema),
   /** The stop grace period of each service, by ID. */
   graceSeconds: Type.Record(text, Type.Integer()),
-  /** `digests` and `homes` are sent only to managers. Workers get empty lists. */
+  /** `digests` (hashes of specs) and `homes` (locations of tasks and data) are empty unless sent to a manager. */
   digests: Type.Array(DigestSchema),
   homes: Type.Array(HomeSchema),
 })

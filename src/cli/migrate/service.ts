@@ -69,7 +69,7 @@ export class MigrationService {
     return { isLocked: this.#credentials === 'locked', ...(progress !== undefined && { progress }) }
   }
 
-  /** Opens this manager's keys, and unlocks its daemon. @throws {SwarmError} Unauthenticated for a wrong key. */
+  /** Decrypts this manager's keys and unlocks its daemon. @throws {SwarmError} Unauthenticated for a wrong key. */
   async unlock(key: string): Promise<void> {
     const { env, keys, folders, dockerd, skepd } = this.#host
     await keys.unlock(key)
@@ -87,7 +87,8 @@ export class MigrationService {
     return this.#refreshes.run(async () => {
       const before = this.#credentials
       const credentials = await this.#host.keys.credentials()
-      // Keeps the old credentials if they are gone from disk, so that the host can still report its last step's result.
+      // If the credentials are gone from disk, keep the old ones, so that this host can still report the result of its
+      // last migration step.
       this.#credentials = typeof credentials !== 'object' && typeof before === 'object' ? before : credentials
       if (typeof credentials !== 'object') return
       if (this.#server === undefined) await this.#listen(credentials)
@@ -129,14 +130,14 @@ export class MigrationService {
     })
   }
 
-  /** Returns the managers' IDs from the daemon that runs this host's swarm, or mid-migration from the journal. */
+  /** Returns the managers' node IDs. Asks dockerd or skepd, and falls back to the list in the migration journal. */
   async #managerIds(): Promise<readonly string[]> {
     const { env, dockerd, skepd } = this.#host
     const journal = this.#journal
     const ownId = await this.#ownNodeId()
     const ofDocker = journal === undefined ? await readInfo(dockerd) : undefined
-    // Falls back to skepd. After `--finish`, a host has no journal and runs Skep, but a coordinator may still repeat
-    // its last step.
+    // Ask skepd if dockerd is not in a swarm. After `skep migrate --finish`, the host runs Skep and has no migration
+    // journal, but the coordinator may still retry its last request.
     const info =
       ofDocker !== undefined && ofDocker.Swarm.LocalNodeState !== 'inactive'
         ? ofDocker

@@ -117,7 +117,7 @@ export interface SwarmObjects {
   readonly configs: readonly Spec<typeof ConfigSchema>[]
 }
 
-/** The node that has the volumes of a replica. */
+/** Records which node holds the local volumes of a service's replica. */
 export interface ReplicaData {
   readonly service: string
   readonly slot: number
@@ -186,7 +186,10 @@ export async function readSwarmObjects(api: DockerApi): Promise<SwarmObjects> {
   return { swarm, unlockKey, nodes, services, tasks, networks, predefinedNetworks, secrets, configs }
 }
 
-/** Reads Skep's records of local data. This can take many seconds, because the nodes measure their volumes. */
+/**
+ * Asks skepd which node holds each replica's volumes. This can take many seconds, because the nodes also measure the
+ * volumes.
+ */
 export async function readReplicaData(skepd: DockerApi): Promise<readonly ReplicaData[]> {
   const { volumes = [] } = await skepd.get('/skep/v1/volumes', shapes.nodeVolumes)
   const nodeIds = new Map(volumes.flatMap(({ nodeId, users }) => users.map((user) => [user, nodeId])))

@@ -26,7 +26,7 @@ interface JobTask {
 const exitCodes = { timedOut: 124, failed: 125 } as const
 /** How long to keep retrying an unreachable manager. This covers an election or a restart of the daemon. */
 const reconnectTimeoutMs = 60_000
-/** How long to wait for the last output of a run after its timeout. The tasks of a lost node never report their end. */
+/** How long to wait for the tasks of a timed-out job run to stop. Tasks on a lost node never report that they did. */
 const stopTimeoutMs = 30_000
 const onNode = ['assigned', 'accepted', 'preparing', 'ready', 'starting', 'running']
 const env = systemEnv(silentLog)
@@ -71,8 +71,8 @@ does not stop the run.`,
   })
 
 /**
- * Polls until the run has ended, and prints why it waits.
- * @param onContainer called repeatedly with the ID of each task of the run that has a container.
+ * Polls until the job run has ended, and prints what it is waiting for.
+ * @param onContainer called on every poll with the ID of each of the run's tasks that has a container.
  */
 async function watch(
   api: DaemonClient,

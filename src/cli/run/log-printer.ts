@@ -45,7 +45,8 @@ export class LogPrinter {
     for await (const frames of isTerminal ? asFrames(response) : readFrames(response)) {
       for (const { stream, data } of frames) {
         if (stream === 3) throw new Error(data.toString().trim())
-        // The next request lacks this notice, so it must not count as a part of the log.
+        // The manager's "node cannot be reached" line is not task output, and will be missing when the log is fetched
+        // again. Print it, but do not count its bytes.
         if (stream === 2 && data.includes(absenceText)) {
           await this.#write(this.#stderr, data)
           continue
@@ -60,7 +61,9 @@ export class LogPrinter {
     }
   }
 
-  /** Waits while `out` is full. Skips it after an error, so that a closed stdout does not end the log on stderr. */
+  /**
+   * Writes with backpressure. Ignores a stream once it has failed, so that stderr keeps working if stdout is closed.
+   */
   async #write(out: Writable, data: Uint8Array): Promise<void> {
     if (this.#failed.has(out)) return
     await new Promise<void>((resolve) => {

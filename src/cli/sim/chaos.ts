@@ -8,7 +8,7 @@ const chaosFields = {
    * its containers if it had crashed.
    */
   action: Type.Union([Type.Literal('crash'), Type.Literal('disconnect'), Type.Literal('return')]),
-  /** A number of nodes to choose with the seed, or a list of node names. */
+  /** How many nodes to pick at random (using the simulation's seed), or a list of node names. */
   nodes: Type.Union([Type.Integer({ minimum: 1 }), Type.Array(Type.String(), { minItems: 1 })]),
 }
 const ChaosSchema = Type.Object(chaosFields, { additionalProperties: false })
@@ -47,7 +47,7 @@ export function parseChaos(text: string, names: readonly string[]): readonly Cha
 }
 
 /**
- * Parses one line of `--chaos -`: an action that runs at once.
+ * Parses a chaos action that was read from stdin (`--chaos -`), to be run immediately.
  * @throws {Error} if the line is invalid or names unknown nodes.
  */
 export function parseChaosLine(text: string, names: readonly string[]): Chaos {

@@ -1,7 +1,7 @@
 import type { StoredTask, TaskStorage } from '../../worker/agent/index.js'
 import type { NetworkTables } from '../../model/data-path.js'
 
-/** Keeps an agent's tasks and network tables in memory, for agents that need not survive their process. */
+/** In-memory storage for a simulated agent's tasks and network state. Everything is lost when the process exits. */
 export class MemoryTasks implements TaskStorage {
   readonly #tasks = new Map<string, StoredTask>()
   #tables: NetworkTables | undefined

@@ -20,7 +20,7 @@ export interface SimNodeShape {
   /** Engine labels, `key=value`. */
   readonly labels: readonly string[]
   /**
-   * Returns a data path address for the node, so that real nodes program it into their kernel as a peer. Used by
+   * Returns an overlay (data path) address for a simulated node, so that real nodes configure it as a peer. Used by
    * benchmarks.
    */
   readonly dataPathAddrOf?: (name: string) => string
@@ -33,7 +33,9 @@ interface Process {
   readonly worker: WorkerRole
 }
 
-/** A worker with a simulated engine, and a network that can be cut. Its membership and its agent are real. */
+/**
+ * A worker with a simulated engine and a network that can be disconnected. It runs the real membership and agent code.
+ */
 export class SimNode {
   readonly name: string
   readonly #env: IoEnv

@@ -72,8 +72,8 @@ async function restoreUnits(): Promise<readonly string[]> {
 }
 
 /**
- * Waits until a request passes through skepd to the engine. skepd refuses requests while the restarted engine is still
- * slow.
+ * Waits until skepd can proxy a request to the engine. skepd refuses requests until the restarted engine responds
+ * quickly enough.
  */
 async function untilServed(socketPath: string): Promise<void> {
   const env = systemEnv(silentLog)

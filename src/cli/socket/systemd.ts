@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process'
 import { readFile } from 'node:fs/promises'
 
-/** Commands need a timeout, because the units of skepd and dockerd have no time limit for their start. */
+/** Timeout for commands such as `systemctl start`. The skepd and dockerd units have no start timeout of their own. */
 const timeoutMs = 300_000
 
 /**

@@ -104,7 +104,7 @@ function join(
 
 function agentFor({ createConnection }: RequestOptions): Agent {
   if (createConnection === undefined) return new Agent({ keepAlive: true })
-  // Override the agent's keep-alive hooks, because the pipes of an SSH command have no socket timeouts.
+  // Override the HTTP agent's keep-alive hooks. They set socket timeouts, which the pipes to an `ssh` process lack.
   const agent = new Agent({ keepAlive: true, maxSockets: 4 })
   return Object.assign(agent, {
     createConnection,

@@ -7,7 +7,7 @@ import type { Collector } from './collector.js'
 
 const nodeStates: readonly NodeState[] = ['unknown', 'down', 'ready', 'disconnected']
 const never = new AbortController().signal
-/** Tasks are counted in batches, because reading the clock after each task would cost more than counting it. */
+/** Number of tasks to count between checks for whether to yield. Reading the clock costs more than counting a task. */
 const tasksAtOnce = 1000
 
 /**

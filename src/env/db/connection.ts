@@ -45,7 +45,7 @@ export class DatabaseConnection {
 
   /**
    * Commits the writes in one transaction, with one fsync. Each write is atomic: a failed write stores nothing and does
-   * not affect the others, except later writes of its chain.
+   * not affect the others, except that later writes with the same `chain` name fail too.
    * @returns the failures, keyed by the index in `writes`.
    */
   commit(writes: readonly Write[]): Map<number, SqlFailure> {

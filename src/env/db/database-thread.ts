@@ -238,7 +238,7 @@ export class DatabaseThread implements Database {
   }
 }
 
-/** Takes the writes of the next group from the front of the queue; at least one. */
+/** Dequeues the writes for the next group commit. Takes at least one, even if it exceeds the size limits. */
 function takeGroup(queue: PendingWrite[]): PendingWrite[] {
   let count = 0
   let opCount = 0

@@ -3,11 +3,11 @@ import type { Sealer } from './seal.js'
 import { blobColumn, textColumn, type SqlOp, type Database } from './sql.js'
 
 /**
- * An encrypted summary of some tables, updated in the same transaction as they are. Encryption authenticates only
- * single rows. The manifest proves that no row is missing, and that the unencrypted columns are correct.
+ * An encrypted summary of a group of database tables, updated in the same transaction as the tables. Row encryption
+ * authenticates each row on its own; the manifest also detects missing rows and altered plaintext columns.
  */
 export interface Manifest {
-  /** Identifies the tables in error messages. */
+  /** The name of the group of tables, as shown in error messages. */
   readonly name: string
   /** Plain JSON, such as counts and a digest. */
   readonly summary: object

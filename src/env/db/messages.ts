@@ -8,7 +8,7 @@ export interface EncodedGroup {
   readonly statements: readonly string[]
   /** Number of operations of each write, in order. */
   readonly writes: readonly number[]
-  /** The chain name of each write (see `Write.chain`), or undefined if it has none. */
+  /** For each write, the name of its series of dependent writes (`Write.chain`), or undefined if it has none. */
   readonly chains: readonly (string | undefined)[]
   /** Per operation: index into `statements`, then the number of parameters. */
   readonly ops: readonly number[]

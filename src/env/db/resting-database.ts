@@ -14,7 +14,7 @@ export class RestingDatabase {
   readonly #open: () => Promise<Awake>
   readonly #path: string
   #awake: Promise<Awake> | undefined
-  /** Resolves when the previous thread has closed the file. */
+  /** Resolves when the worker thread that was last stopped for being idle has closed the database file. */
   #resting: Promise<void> = Promise.resolve()
   #calls = 0
   #cancelRest: () => void = () => undefined

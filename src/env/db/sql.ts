@@ -47,9 +47,9 @@ export function blobColumn(row: SqlRow, column: string): Uint8Array {
 export interface Database {
   readonly path: string
   /**
-   * Runs `ops` atomically, and resolves when they are synced. The arrays and blobs must not change until then. Writes
-   * are stored in the order of their calls. A failed write stores nothing, and affects no other unless the disk failed.
-   * @param options.chain after a write of the chain has failed, all later ones fail too, until the file is opened again.
+   * Runs `ops` atomically, and resolves when they are synced to disk. Do not modify their arrays or blobs until then.
+   * Writes are applied in call order. A failed write stores nothing, and does not affect others unless the disk failed.
+   * @param options.chain names a series of writes. Once one fails, all later ones fail too, until the file is reopened.
    */
   write(ops: readonly SqlOp[], options?: { readonly chain?: string }): Promise<void>
   /** Sees every write that resolved before the call. Reads delay writes, so fetch large tables in pages. */

@@ -73,7 +73,7 @@ function heldIn(view: AddressView, network: Network): readonly string[] {
   return [...virtualIps, ...ofTasks]
 }
 
-/** Services join the ingress network by publishing ports, so the `network` index does not list them. */
+/** Returns the services that may use a network. For ingress, that is all of them, because specs never name it. */
 function servicesIn(view: AddressView, { id, spec }: Network) {
   return spec.Ingress === true ? view.services.list() : view.services.by('network', id)
 }

@@ -216,7 +216,9 @@ export class Allocation {
     this.#virtualIps.set(serviceId, virtualIps)
   }
 
-  /** Frees the VIPs of a failed allocation. Unlike `#free`, it triggers no retries, as nothing was waiting for them. */
+  /**
+   * Frees the VIPs of a failed allocation. Unlike `#free`, it does not cause other failed allocations to be retried.
+   */
   #giveBack(virtualIps: readonly VirtualIP[]): void {
     for (const { networkId, addr } of virtualIps) this.#networks.freeAddress(networkId, addr)
   }

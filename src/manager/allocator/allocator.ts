@@ -34,8 +34,8 @@ type Kind = 'networks' | 'services' | 'tasks' | 'nodes'
 const kinds: readonly Kind[] = ['networks', 'services', 'tasks', 'nodes']
 
 /**
- * Allocates addresses and ports to networks, services and tasks, and indexes to nodes. Moves a task to PENDING once it
- * has all its addresses. See DESIGN.md.
+ * Allocates subnets, addresses and ports to networks, services and tasks, and a unique number to each node. Moves a
+ * task to PENDING once it has all its addresses. See DESIGN.md.
  * Behaviour: moby/swarmkit manager/allocator.
  */
 export class Allocator implements Loop {
@@ -66,7 +66,10 @@ export class Allocator implements Loop {
     this.#store = store
   }
 
-  /** Only lists the objects. The first tick restores them, because 100,000 tasks would block the event loop here. */
+  /**
+   * Resets the allocator and lists the stored objects. Loading their allocations is deferred to the first tick, because
+   * doing it here would block the event loop with 100,000 tasks.
+   */
   start(view: View): void {
     this.#allocation = new Allocation()
     for (const kind of kinds) {
@@ -118,7 +121,8 @@ export class Allocator implements Loop {
 
   async tick(signal: AbortSignal): Promise<void> {
     if (this.#mustRestart) {
-      // An empty write waits for all earlier writes to commit. Otherwise the rebuild would miss the addresses in them.
+      // This empty transaction waits for all earlier writes to commit, so that the restart sees the addresses they
+      // allocated.
       await this.#store.update(() => undefined)
       this.start(this.#store.view)
       this.#mustRestart = false
@@ -220,7 +224,7 @@ export class Allocator implements Loop {
     if (id === this.#allocation.ingressId) this.#markServices(this.#store.view)
     this.#allocation.removeNetwork(id)
     this.#forget('networks', id)
-    // Objects that waited for the removed network continue without it.
+    // Retry the objects that were waiting for this network, now that it is gone.
     this.#onAllocated(id)
     this.#retry('networks')
   }
@@ -353,8 +357,8 @@ export class Allocator implements Loop {
   }
 
   /**
-   * Frees the old ports of a service whose allocation failed, if other services request them. Otherwise, two services
-   * that swap ports would deadlock.
+   * When allocation fails for an updated service, frees the ports that it no longer publishes and that other services
+   * want. Otherwise, two services that swap ports would deadlock.
    */
   #freeFormerPorts(tx: Tx, service: Service | undefined): void {
     if (service?.endpoint === undefined) return
@@ -382,7 +386,8 @@ export class Allocator implements Loop {
     const endpoint = this.#allocation.allocateService(tx, service)
     if (endpoint !== before) {
       tx.update('services', service.id, { endpoint })
-      // Ports may have become free, and tasks may wait for networks that they no longer need.
+      // The endpoint changed. Other services may be waiting for a port that this one released, and its tasks may be
+      // waiting for a network that they no longer need.
       if (before !== undefined) {
         this.#retry('services')
         this.#retryTasks(tx, service.id)
@@ -414,7 +419,8 @@ export class Allocator implements Loop {
   }
 
   /**
-   * Whether a new service or task can be allocated as it is created. Not while others wait, because they come first.
+   * Whether a new service or task can be allocated in the transaction that creates it. False while others are on the
+   * waiting list, because they have priority.
    */
   #canAllocate(kind: 'services' | 'tasks'): boolean {
     return !this.#mustRestart && this.#unread === undefined && this.#waiting[kind].size === 0
@@ -438,7 +444,7 @@ export class Allocator implements Loop {
     const reason = this.#waiting.networks.reasonOf(error.causeId ?? '') ?? error.message
     const isFirst = this.#waiting[kind].size === 0
     this.#waiting[kind].add(id, reason, error.causeId === undefined ? [] : [error.causeId])
-    // Retries the service's waiting tasks, so that they report the new reason.
+    // Retry the tasks that wait for this service, so that their status shows why it could not be allocated.
     if (kind === 'services') this.#onAllocated(id)
     if (isFirst) this.#env.log.warn({ kind, id, reason }, 'cannot allocate; retrying when something is freed')
     const task = kind === 'tasks' ? tx.tasks.get(id) : undefined
@@ -452,7 +458,7 @@ function needsGrant({ status, desiredState }: NewObject<Task>): boolean {
   return status.state === TaskState.New && desiredState <= TaskState.Complete
 }
 
-/** Returns the object unchanged if allocation fails. The next tick then retries and records the reason. */
+/** Runs `complete`, or returns `object` unchanged if allocation fails. The next tick retries and records the error. */
 function tryComplete<T>(object: T, complete: () => T): T {
   try {
     return complete()
@@ -467,7 +473,10 @@ function portsOf({ services, tasks }: View, id: string): number {
   return services.get(tasks.get(id)?.serviceId ?? id)?.spec.EndpointSpec?.Ports?.length ?? 0
 }
 
-/** The container of a network attachment already exists, so its task skips the scheduler and the agent. */
+/**
+ * Returns a task's status after allocation. A network attachment task goes straight to RUNNING, because its standalone
+ * container already exists.
+ */
 function nextStatus({ spec, migrated }: NewObject<Task>) {
   // A task migrated from Docker already has a node. It skips the scheduler, which would reject a paused node.
   if (migrated !== undefined) return { state: TaskState.Assigned, message: 'moves from Docker to Skep' }

@@ -29,7 +29,9 @@ export class NumberSpace {
     return true
   }
 
-  /** Reserves a number from before a restart, and continues after it, so that freed numbers are reused late. */
+  /**
+   * Reserves a number that was allocated before a restart. Allocation resumes after it, to delay reusing freed numbers.
+   */
   restore(number: number): void {
     if (this.take(number) && number >= this.#cursor && number <= this.#last)
       this.#cursor = number === this.#last ? this.#first : number + 1

@@ -138,7 +138,7 @@ const maxBytesPerNode = 1024 * 1024
 const bytesOf = (names: readonly string[]) => names.reduce((sum, name) => sum + name.length + 16, 256)
 
 /**
- * Drops names that no DNS query can contain, because they would appear in DNS responses on other nodes.
+ * Drops names with whitespace or control characters, which would otherwise appear in DNS responses on other nodes.
  * @throws {SwarmError} FailedPrecondition if the node's attachments would exceed `maxBytesPerNode`.
  */
 function checkedNames(view: View, nodeId: string, id: string, names: readonly string[]): readonly string[] {

@@ -33,7 +33,7 @@ export function checkVersion(object: Meta, version: number): void {
   if (!isSameSpec) throw clusterError('Unknown', 'update out of sequence')
 }
 
-/** Treats every manager in the store as a reachable Raft member. */
+/** A default `RaftMembers` that needs no Raft: it treats every manager in the store as a reachable member. */
 export function membersInStore({ view }: Store): RaftMembers {
   const isMember = (node: Node | undefined) => node?.role === 'manager'
   return {

@@ -24,8 +24,8 @@ import { createVolume, removeVolume, updateVolume } from './volumes.js'
 
 /**
  * Implements `Control` on a store. Writes succeed only on the leader's store.
- * @param options without `findLocalNetwork`, networks of this host's engine are not found. Without `members`, all
- * managers in the store count as Raft members. Without `credentials`, external CAs are unreachable.
+ * @param options if `findLocalNetwork` is omitted, lookups ignore the local engine's networks. If `members` is omitted,
+ * every manager in the store counts as a Raft member. If `credentials` is omitted, external CAs cannot be used.
  */
 export function createControl(
   env: Env,

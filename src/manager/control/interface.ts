@@ -68,7 +68,7 @@ export interface Control {
     readonly spec: ServiceSpec
     /** The `X-Registry-Auth` header, which nodes use to pull the image. */
     readonly registryAuth?: string
-    /** Local images that the spec uses. Filled in by `pinningControl`, as for `updateService` and `deployStack`. */
+    /** The spec's locally built images (`skep.image=local`). `pinningControl` fills this in, not the client. */
     readonly images?: readonly FoundImage[]
   }): Promise<{ readonly id: string }>
   /**
@@ -81,7 +81,7 @@ export interface Control {
   updateService(args: {
     readonly id: string
     readonly version: number
-    /** A rollback validates this spec, but does not use it. */
+    /** The new spec. In a rollback, it is validated but otherwise ignored. */
     readonly spec: ServiceSpec
     readonly registryAuth?: string
     /** Selects the stored credentials to keep if `registryAuth` is absent or empty. */
@@ -237,9 +237,9 @@ export interface Control {
     readonly author?: string
     /** Runs all checks and returns the plan, but changes nothing. */
     readonly dryRun: boolean
-    /** The `basis` of an earlier plan. The call fails if the plan has changed since then. */
+    /** The fingerprint (`StackPlan.basis`) from an earlier dry run. The call fails if the changes would now differ. */
     readonly basis?: string
-    /** Volumes found on a node that the swarm has no record of. Services that mount them start on that node. */
+    /** Existing volumes that the swarm has no record of, each with its node. Services that mount one start there. */
     readonly foundVolumes?: readonly { readonly name: string; readonly nodeId: string }[]
   }): Promise<StackPlan>
   /**

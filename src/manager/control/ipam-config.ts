@@ -41,7 +41,7 @@ function faultsOf({
   return inSubnet.flatMap(([what, fault]) => (fault === undefined ? [] : [`invalid ${what}: ${fault}`]))
 }
 
-/** Returns an error text unless the CIDR text uses the subnet's first address. */
+/** Returns an error message if the CIDR has host bits set, as in `10.0.0.5/24`. */
 function boundaryFault(text: string, subnet: IpSubnet): string | undefined {
   const [address = ''] = text.split('/')
   return parseIp(address)?.value === subnet.base ? undefined : `it should be ${formatIpSubnet(subnet)}`

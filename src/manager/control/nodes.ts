@@ -106,7 +106,7 @@ function checkDemotion(tx: Tx, members: RaftMembers, node: Node): void {
   if (others.length === 0) {
     throw clusterError('FailedPrecondition', 'attempting to demote the last manager of the swarm')
   }
-  // A node that has not joined Raft yet is not part of the quorum, and simply stays a worker.
+  // A node that has not joined Raft yet always passes this quorum check, and simply stays a worker.
   if (!members.canRemove(node.id)) throw removalRefused()
 }
 

@@ -151,7 +151,7 @@ async function checkExternalCa(
   )
 }
 
-/** Cross-signs the next root with the current root, even if another rotation is in progress. */
+/** Cross-signs the new root CA certificate with the current one, even if another rotation is in progress. */
 async function crossSigned(
   context: ControlContext,
   rootCa: RootCa,

@@ -19,7 +19,7 @@ export type StackState = Omit<Deployment, 'id' | 'version' | 'createdAtMs' | 'up
 
 /**
  * Returns the deployments of a stack, oldest first. If its services changed after the last deployment, the current
- * state is appended, under the number that it will have once it is saved to the history.
+ * state is appended as an extra entry with the next deployment number.
  */
 export function stackHistory(view: View, stack: string): readonly StackState[] {
   const kept = deploymentsOf(view, stack)

@@ -110,7 +110,7 @@ export function forgetVolume(
       const task = tasksUsing(tx, copy, copy.nodeId).find(
         ({ desiredState }) => desiredState < TaskState.Shutdown,
       )
-      // Only named volumes are refused while in use. Users forget a bind path to signal that they copied it by hand.
+      // A bind path may be forgotten while it is in use: that is how users report that they copied its data by hand.
       if (task !== undefined && copy.type === 'volume' && keepsTasks(tx, copy)) {
         throw refusal(
           `volume ${name} is in use by ${task.serviceAnnotations.name} on ${copy.hostname}: stop the service first, or name another copy with --node`,
@@ -141,7 +141,7 @@ function takesTasks(view: View, { nodeId }: LocalVolume): boolean {
   return node?.status.state === 'ready' && isActive(node)
 }
 
-/** Whether tasks keep running on the node that holds this volume copy: it is not removed, down or drained. */
+/** Whether the node that holds this copy of a volume still runs tasks: it is not removed, down or drained. */
 function keepsTasks(view: View, { nodeId }: LocalVolume): boolean {
   const node = view.nodes.get(nodeId)
   return node !== undefined && node.status.state !== 'down' && node.spec.Availability !== 'drain'
@@ -217,7 +217,7 @@ function specOfUser(view: View, user: string): Service['spec'] | undefined {
   return view.services.by('name', serviceOfUser(user).toLowerCase())[0]?.spec
 }
 
-/** False if the replica's service no longer mounts the volume. True for a removed service, which may be re-created. */
+/** Whether the service of slot `user` may still mount the volume. True if it was removed, as it may be re-created. */
 function mayMount(view: View, user: string, volume: VolumeName): boolean {
   const spec = specOfUser(view, user)
   if (spec === undefined) return true

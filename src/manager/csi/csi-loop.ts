@@ -120,8 +120,9 @@ class CsiLoop implements Loop {
   }
 
   /**
-   * Writes the outcome of a CSI call, unless the volume's publish status for that node was replaced meanwhile. Compares
-   * by identity, not by value, because a task may have mounted the volume again and ended since the call.
+   * Stores the outcome of a CSI call, unless the volume's publish status on that node changed during the call. The
+   * status is compared by identity, because it has the same value again if a task mounted the volume and exited
+   * meanwhile.
    */
   async #record(
     volume: Volume,

@@ -13,7 +13,7 @@ export interface CsiAccess {
   readonly openTunnel: (nodeId: string, purpose: string) => Promise<Duplex>
 }
 
-/** Writes the outcome of a step. @param current the volume as it is in `tx`. */
+/** Writes the result of a CSI plugin call to the store. @param current the volume as read in `tx`. */
 export type RecordOutcome = (tx: Tx, current: Volume) => void
 
 /**
@@ -47,7 +47,8 @@ export async function runStep(
       return advance(status, { state: 'published', publishContext })
     }
     case 'unmount':
-      // An unreachable node may still write to the volume, so the unmount is skipped only once a user removes the node.
+      // Skip the unmount only if the node was removed from the swarm. An unreachable node may still write to the
+      // volume.
       if (view.nodes.get(status.nodeId) !== undefined)
         await invoke({ peer: calleeOf(status.nodeId), call: csiCalls.unmount, args: volume }, signal)
       return advance(status, { state: 'pending-controller-unpublish' })

@@ -18,13 +18,13 @@ export interface AbsenceFacts {
   readonly graceMs: number
   /** How long the node was already disconnected under earlier leaders. */
   readonly elapsedMs?: number
-  /** Delay before the node is probed or marked as disconnected, as it is probably just switching to another manager. */
+  /** Delay before the node is probed or marked as disconnected, in case it is only switching to another manager. */
   readonly quietMs?: number
 }
 
 export interface AbsenceHost {
   readonly probe: HostProbe | undefined
-  /** How long a successful probe extends the deadline. */
+  /** After a successful probe, how long to wait for the next one before the node is marked as down. */
   readonly timeoutMs: number
   /** Called when the node is considered disconnected, and again when its host first responds to a probe. */
   onDisconnected(evidence: Evidence | undefined): void
@@ -37,8 +37,8 @@ export class Absence {
   readonly #env: Env
   readonly #host: AbsenceHost
   /**
-   * The earliest and latest monotonic time at which the node is marked as down. Signs that its containers still run
-   * push the deadline towards the latest.
+   * Bounds on the deadline for marking the node as down, in monotonic time. The deadline moves towards the upper bound
+   * while there are signs that the node's containers are still running.
    */
   readonly #earliestMs: number
   readonly #latestMs: number
@@ -55,8 +55,8 @@ export class Absence {
     this.#evidence = evidence
     this.#earliestMs = env.monotonicMs() + graceMs
     this.#latestMs = env.monotonicMs() + restartGraceMs - elapsedMs
-    // If skepd announced its own stop, the node gets the longest grace period, because a firewall may block probes.
-    // Once the host responds to a probe, only probes extend the deadline.
+    // If skepd announced its shutdown, start with the longest grace period, because a firewall may block our probes. If
+    // the host does respond to a probe, the deadline depends on the probes from then on.
     this.#expireAt(evidence === 'daemon-stopped' ? this.#latestMs : this.#earliestMs)
     if (quietMs === 0) this.#begin()
     else this.#cancelProbe = env.after(quietMs, () => this.#begin())

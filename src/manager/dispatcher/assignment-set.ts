@@ -33,7 +33,7 @@ export class AssignmentSet {
   readonly #touched = new Set<string>()
   readonly #isHeld: (task: Task) => boolean
 
-  /** @param isHeld whether to delay the task's stop request to the node. */
+  /** @param isHeld returns true for a task whose node must not be told to stop it yet. */
   constructor(view: View, nodeId: string, isHeld: (task: Task) => boolean = () => false) {
     this.#view = view
     this.#nodeId = nodeId
@@ -144,7 +144,7 @@ function isAssigned({ status }: Task): boolean {
   return status.state >= TaskState.Assigned
 }
 
-/** A task that has ended never reads its secrets again. */
+/** Whether the task still needs its secrets and configs, which it does until it has ended. */
 function needsFiles(task: Task): boolean {
   return task.status.state <= TaskState.Running
 }

@@ -18,7 +18,7 @@ export class Brake {
   #untilMs: number | undefined
   #cancelTimer: () => void = () => undefined
 
-  /** @param onRelease called when the delay ends and the tasks may move. */
+  /** @param onRelease called when the delay ends, so that the tasks of the lost nodes can be rescheduled. */
   constructor(env: Env, store: Pick<Store, 'view' | 'clock'>, onRelease: () => void) {
     this.#env = env
     this.#store = store
@@ -26,11 +26,11 @@ export class Brake {
   }
 
   /**
-   * Records a lost node, and engages the brake if many were lost at once.
+   * Records a lost node, and starts delaying rescheduling if many nodes were lost at once.
    * @param suspects nodes that are silent but have not timed out yet.
    * @param present number of healthy nodes.
    * @param periodMs the window in which losses count as simultaneous.
-   * @returns the cluster time until which the node's tasks stay in place; undefined if they may move now.
+   * @returns the cluster time until which the node's tasks are not rescheduled; undefined if there is no delay.
    */
   vanished(
     nodeId: string,
@@ -59,7 +59,7 @@ export class Brake {
     this.#vanished.delete(nodeId)
   }
 
-  /** Keeps tasks in place until `untilMs` (cluster time). Also resumes a delay that a previous leader started. */
+  /** Delays rescheduling until `untilMs` (cluster time). Also used to resume a delay that a previous leader started. */
   hold(untilMs: number): void {
     this.#untilMs = Math.max(untilMs, this.#untilMs ?? 0)
     this.#cancelTimer()

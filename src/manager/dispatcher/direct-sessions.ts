@@ -7,12 +7,13 @@ const checkEveryMs = 1000
  * Each periodic check redirects only one in this many eligible sessions, so that agents do not all reconnect at once.
  */
 const redirectOneIn = 10
-/** Minimum interval between redirects of one node, which may reconnect to the leader by chance. */
+/** Minimum interval between redirects of the same node, because a redirected node may land on the leader again. */
 const redirectAgainMs = 10_000
 
 /**
- * Redirects agents that are connected directly to the leader to followers, which relay their sessions. If a node dies
- * together with the leader, only a relay can notice that and tell the next leader, so that its tasks move sooner.
+ * Moves agents that are connected directly to the leader over to followers, which relay their sessions. If a node and
+ * the leader die together, only a relaying follower can notice and tell the next leader, which then reschedules the
+ * node's tasks sooner.
  */
 export class DirectSessions {
   readonly #env: Env

@@ -45,11 +45,11 @@ export interface DispatcherOptions {
   readonly managerId: string
   /** Opens a connection to the leader's `acceptRelay`. Without it, only the leader serves sessions. */
   readonly dialLeader?: () => Promise<Connection>
-  /** Whether other managers can relay sessions. Default: false. */
+  /** Whether there are other managers, to which the leader can redirect agents. Default: false. */
   readonly hasRelays?: () => boolean
-  /** Whether this manager's own agent, in the same process, is running even without a session. Default: false. */
+  /** Whether the agent in this manager's process is running. If so, its node counts as alive even without a session. */
   readonly isOwnAgentAlive?: () => boolean
-  /** Returns undefined if the node's host cannot be probed, which is the default. */
+  /** Returns a probe that checks whether a node's host is up, or undefined if that host cannot be probed. */
   readonly probeOf?: (nodeId: string) => HostProbe | undefined
 }
 
@@ -339,7 +339,8 @@ class Term implements SessionHost {
     } else if (!this.#rateLimit.take(nodeId)) {
       session.close(CloseCode.RateLimit, `node ${nodeId} exceeded rate limit count of registrations`)
     } else {
-      // Stores the node's skepd version first, so that the scheduler never sees the node as ready with a stale version.
+      // Store the node's skepd version before registering it, so the scheduler never sees it ready with a stale
+      // version.
       this.#logged(session, 'build', this.#noteBuild(nodeId, hello))
       this.#logged(session, 'registration', this.#register(session, hello))
     }
@@ -426,7 +427,7 @@ class Term implements SessionHost {
   #onCommit(commit: Commit): void {
     if (this.#facts.onCommit(commit))
       for (const session of this.#sessions.values()) this.#pushSessionIfOpen(session)
-    // Runs before tasks are pushed, because the network feed may delay a task's stop request.
+    // Update the networks before sending task changes, because they decide whether a task's stop request is held back.
     this.networks.onCommit(commit)
     for (const change of commit.changes) {
       if (change.table === 'tasks') {

@@ -17,13 +17,13 @@ import { verdictTimer } from './verdict-timer.js'
 
 /** Time that a healthy agent needs to connect to another manager. */
 const reconnectMs = 3000
-/** Time to reconnect for an agent whose manager died. It may notice that only at its next heartbeat. */
+/** How long an agent has to reconnect after its manager dies. It may not notice until its next heartbeat. */
 const relayGoneGraceMs = 12_000
 /** Heartbeats that a silent node may miss. Behaviour: moby/swarmkit manager/dispatcher/dispatcher.go. */
 const missedHeartbeats = 3
 /**
- * After this many silent heartbeat periods, a node is counted as possibly lost when detecting a mass outage. The value
- * exceeds 1 because periods have 10% jitter.
+ * A node that has been silent for this many heartbeat periods counts towards a suspected mass outage. The value is
+ * above 1 because the periods have 10% jitter.
  */
 const missedBeats = 1.3
 /** Number of heartbeat periods that a new leader gives nodes to reconnect. */
@@ -47,7 +47,9 @@ interface Watched {
 }
 
 export interface NodeLivenessHost {
-  /** Whether a node is known to be alive without heartbeats. Such a node keeps its tasks during a slow start. */
+  /**
+   * Whether the node is known to be alive (it is the leader's own). If so, it keeps its tasks even without heartbeats.
+   */
   isAlive(nodeId: string): boolean
   /** The heartbeat period in the cluster's spec. */
   configuredPeriodMs(): number
@@ -154,7 +156,7 @@ export class NodeLiveness {
     if (periodMs === undefined) return
     watched.periodMs = periodMs
     watched.allowedSilenceMs = missedHeartbeats * periodMs
-    // Restarts the timer only if the period has become much shorter.
+    // Restarts the heartbeat timer only if the new period is so much shorter that it would fire over a period late.
     const lateMs = watched.timerDueMs - (watched.lastHeardMs + watched.allowedSilenceMs)
     if (lateMs <= periodMs) return
     watched.cancelTimer()
@@ -167,7 +169,7 @@ export class NodeLiveness {
     const node = this.#view.nodes.get(nodeId)
     const lost = { cause: 'lost', graceMs: this.#timeoutMs } as const
     if (closeCode === CloseCode.GoingAway) {
-      // An older skepd (cluster version 1) signals its stop by closing the session instead of sending `stopping`. A
+      // An older skepd (cluster version 1) closes the session when it stops, instead of sending a `stopping` message. A
       // witness is marked as down at once, because it has no tasks to keep.
       if (node?.witness === true) this.left(nodeId, 'the witness has stopped')
       else this.stopping(nodeId, 'daemon')
@@ -176,7 +178,7 @@ export class NodeLiveness {
     } else if (closeCode !== CloseCode.RelayGone) {
       this.#awaitReturn(nodeId, { ...lost, quietMs: Math.min(reconnectMs, lost.graceMs / 2) })
     } else if (node?.managerAddr !== undefined && node.witness !== true) {
-      // A manager relays its own agent's session, so if that relay is gone, the node itself is gone.
+      // A manager's agent connects through that same manager, so if the relaying manager is gone, so is this node.
       this.#awaitReturn(nodeId, lost)
     } else {
       const graceMs = Math.max(relayGoneGraceMs, lost.graceMs)
@@ -184,7 +186,7 @@ export class NodeLiveness {
     }
   }
 
-  /** Handles connection losses that relays saw before this leader took over. Skips nodes that have reconnected since. */
+  /** Handles disconnects that followers saw before this leader took over. Skips nodes that have since reconnected. */
   lostBefore(nodes: readonly LostNode[]): void {
     for (const { nodeId, agoMs } of nodes) {
       const absence = this.#absences.get(nodeId)
@@ -223,19 +225,21 @@ export class NodeLiveness {
     })
   }
 
-  /** Builds the patch for a node's reported facts. An undefined `dataPath` clears the stored one. */
+  /** Builds the node update for a reported description. An undefined `dataPath` clears the stored one. */
   #patchOf(node: Node, { description, dataPath }: NodeFacts) {
     const addr = dataPathAddress({ ...node, ...(dataPath !== undefined && { dataPath }) })
     const claims = dataPath === undefined || addr === undefined ? [] : claimsOf({ ...dataPath, addr })
-    // Records the log index at which the node first claimed each address or key. In a conflict, this favours the node
-    // that claimed it first.
+    // Records the log index at which the node first reported each data path address or WireGuard key. If two nodes
+    // report the same one, the earlier claim is preferred.
     const since = claims.map(
       (claim) => [claim, node.claimedSince?.[claim] ?? this.#store.appliedIndex] as const,
     )
     return { description, dataPath, claimedSince: since.length > 0 ? Object.fromEntries(since) : undefined }
   }
 
-  /** Starts the node's heartbeat timer. If a heartbeat arrived meanwhile, the timer rearms instead of expiring. */
+  /**
+   * Starts the node's heartbeat timer. When it fires, it restarts itself if a heartbeat has arrived in the meantime.
+   */
   #guard(nodeId: string, watched: Watched, delayMs: number): void {
     watched.timerDueMs = this.#env.monotonicMs() + delayMs
     watched.cancelTimer = verdictTimer(this.#env, delayMs, () => {
@@ -244,7 +248,7 @@ export class NodeLiveness {
         this.#guard(nodeId, watched, watched.allowedSilenceMs - silentMs)
         return
       }
-      // The daemon may hang while its host is up, so allow time for two probes.
+      // The host may be up even though its daemon hangs, so wait for two probes of the host before marking it as down.
       if (this.#host.probeOf(nodeId) === undefined) this.#vanished(nodeId, 'lost')
       else this.#awaitReturn(nodeId, { cause: 'lost', graceMs: 1.5 * probeIntervalMs, elapsedMs: silentMs })
       this.#host.onSilent(nodeId)
@@ -272,7 +276,7 @@ export class NodeLiveness {
     this.#absences.set(nodeId, absence)
   }
 
-  /** Marks a node as down after its timeout. If many nodes vanished together, `Brake` delays rescheduling its tasks. */
+  /** Marks a node as down after its timeout. In a mass outage, `Brake` delays the rescheduling of the node's tasks. */
   #vanished(nodeId: string, cause: Absence['cause'], evidence?: Evidence): void {
     if (this.#host.isAlive(nodeId) || this.#view.tasks.by('node', nodeId).some(awaitsMigration)) {
       this.#awaitReturn(nodeId, { cause, graceMs: reconnectMs })
@@ -289,9 +293,9 @@ export class NodeLiveness {
   }
 
   /**
-   * Returns the other nodes that may be part of the same outage: those with an overdue heartbeat, and those without a
-   * session that have the same `evidence`. Nodes that have not yet connected to this leader are included only if the
-   * vanished node had not connected either.
+   * Returns the other nodes that may be part of the same outage: those with an overdue heartbeat, and those that are
+   * disconnected in the same way (see `Evidence`). Nodes that have never connected to this leader are included only if
+   * the vanished node has not either.
    */
   #suspects(cause: Absence['cause'], evidence: Evidence | undefined): readonly string[] {
     const nowMs = this.#env.monotonicMs()
@@ -335,7 +339,7 @@ export class NodeLiveness {
     this.#writer
       .write((tx) => {
         const before = tx.nodes.get(nodeId)?.status
-        // Skips the write if the node has reconnected meanwhile. Only a new session ends the state `down`.
+        // Skips the write if the node has reconnected, or if it is down: it stays down until it opens a new session.
         if (before === undefined || before.state === 'down' || this.#watched.has(nodeId)) return
         if (before.state === state && before.evidence === status.evidence) return
         const sinceMs = before.state === state ? (before.sinceMs ?? tx.clusterMs) : tx.clusterMs

@@ -27,7 +27,7 @@ export class PushQueue {
   /** Sessions that need a `session` message before their other changes. */
   readonly #needSession = new Set<Session>()
   #isScheduled = false
-  /** Monotonic time before which the next round does not start. */
+  /** The earliest monotonic time at which the next round of messages may be sent. */
   #restUntilMs = 0
 
   constructor(env: Env, source: PushSource) {

@@ -5,8 +5,8 @@ import type { SessionMessage } from '../../wire/index.js'
 /** Docker's default. Behaviour: moby/swarmkit manager/dispatcher/dispatcher.go. */
 const defaultHeartbeatMs = 5000
 /**
- * Cluster-wide limit on the heartbeat rate, which lengthens the period above 2,000 nodes. Heartbeats only detect hung
- * agents; TCP keepalive detects dead machines (`keepAlive`).
+ * Maximum total heartbeat rate of all nodes. Above 2,000 nodes, the heartbeat period grows to stay within it. That is
+ * acceptable because heartbeats only detect hung agents; TCP keepalive detects dead machines (`keepAlive`).
  */
 const heartbeatsPerMs = 0.4
 const managerWeight = 10
@@ -14,7 +14,7 @@ const managerWeight = 10
 const leaderWeight = 1
 /** The rate at which a manager can accept new sessions. */
 const sessionsPerMs = 1
-/** Limit of the random reconnect delay. It must be shorter than the timeout after which a node is marked as down. */
+/** Maximum random delay before an agent reconnects. Must be less than the timeout for marking a node as down. */
 const maxReconnectSpreadMs = 1500
 
 /** The part of the `session` message that is the same for all nodes, updated incrementally from commits. */

@@ -45,7 +45,7 @@ export class Session {
   isOpen = false
   /** The `CloseCode` with which the connection ended. */
   closeCode: number | undefined
-  /** Limits description updates, because each is a Raft write and may reconfigure the network on all other nodes. */
+  /** Rate-limits node description updates: each is a Raft write and may reconfigure the network on every node. */
   readonly descriptions: Throttle
   readonly #resyncs: Throttle
   readonly #env: Env
@@ -59,7 +59,7 @@ export class Session {
   /** Sequence number of the last assignment set sent. The next incremental set applies to it. */
   #position = 0
   #wantsComplete = true
-  /** Revision of the network tables that were sent last. */
+  /** Revision of the overlay network state that was last sent to the node. */
   #tablesRevision = 0
 
   constructor(

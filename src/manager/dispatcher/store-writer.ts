@@ -41,7 +41,7 @@ export class StoreWriter {
     })
   }
 
-  /** Resolves when the earlier writes of this turn are committed. Rejects like `write`. */
+  /** Resolves when all writes queued so far are committed. Rejects like `write`. */
   committed(): Promise<void> {
     return this.write(() => undefined, 0)
   }

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Task, TaskStatus } from '../../model/objects.js'
 
-/** Limits the ports in a task status, to protect the Raft log. The engine may report each port per IP family. */
+/** Maximum number of ports in a task status, to bound the Raft log. A port may be listed once for each IP family. */
 const mostPorts = ({ endpoint }: Task) => 64 + 2 * (endpoint?.ports.length ?? 0)
 
 /**

@@ -12,7 +12,7 @@ export class Throttle {
     this.#budget = new Budget(env, { perSecond: 1, burst: 3 })
   }
 
-  /** Runs `work` now or later. It replaces work that still waits. */
+  /** Runs `work` as soon as the rate limit allows. Cancels any earlier work that is still waiting. */
   run(work: () => void): void {
     this.cancel()
     const { waitMs } = this.#budget

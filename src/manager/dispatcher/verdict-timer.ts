@@ -5,8 +5,8 @@ const lateMs = 1000
 const resumeGraceMs = 2000
 
 /**
- * Like `Env.after`, for timers that declare a node dead. If this process was suspended, `fn` is postponed, so that the
- * messages that nodes sent meanwhile are read first.
+ * Like `Env.after`, for timers that declare a node dead. If the timer fires late because this process was suspended,
+ * `fn` is postponed so that queued messages from nodes are read first.
  */
 export function verdictTimer(env: Env, delayMs: number, fn: () => void): () => void {
   const dueMs = env.monotonicMs() + delayMs

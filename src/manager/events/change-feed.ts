@@ -1,6 +1,6 @@
 import type { Store, View } from '../../store/store.js'
 
-/** The tables whose objects clients can list. */
+/** The store tables that API clients can list and watch. */
 const watchedTables = ['nodes', 'services', 'tasks', 'networks', 'secrets', 'configs', 'volumes'] as const
 export type WatchedTable = (typeof watchedTables)[number]
 
@@ -66,7 +66,7 @@ export class ChangeFeed {
     return [...written, ...removed].sort((a, b) => a.version - b.version)
   }
 
-  /** Calls `listener` with every change from now on, in order, once the view has it. */
+  /** Calls `listener` for every future change, in order, after the change is visible in the store. */
   listen(listener: (changed: Changed) => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)

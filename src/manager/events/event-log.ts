@@ -174,8 +174,8 @@ export class EventLog implements Companion {
     })
     const outdated = kinds.map((kind) => ({ kind, seqs: this.#outdated(kind, countOf(rows, kind)) }))
     const done = () => {
-      // Removes the written events from a copy of `#pending`, because `range` may be reading the array. Searches for
-      // the last written event, because older ones may have been dropped meanwhile.
+      // Drop the written events without mutating `#pending`, because `range` may be reading it. Search for the last
+      // written event instead of counting, because older events may have been dropped in the meantime.
       const last = taken[takenCount - 1]
       this.#pending = this.#pending.slice(this.#pending.findLastIndex((event) => event === last) + 1)
       for (const { kind, seqs } of outdated) this.#kept[kind].splice(0, seqs.length)

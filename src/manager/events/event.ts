@@ -17,8 +17,8 @@ export interface SwarmEvent {
 }
 
 /**
- * The event for a change, or undefined for changes that users cannot see. Tasks have an event for each state, which
- * Docker does not have. For the rest, see moby daemon/cluster/events in daemon/events.go.
+ * Returns the event for a change, or undefined if users cannot see the change. Unlike Docker, Skep also emits an event
+ * for each task state. For the other events, see moby daemon/cluster/events in daemon/events.go.
  */
 export function toEvent(change: Change, nowMs: number): SwarmEvent | undefined {
   const object = change.after ?? change.before

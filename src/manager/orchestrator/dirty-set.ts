@@ -15,7 +15,7 @@ export interface SlotRef {
 
 /** Collects the services, slots and rollouts that the service loop must reconcile after commits. */
 export class DirtySet {
-  /** IDs of the services that need a full plan. */
+  /** IDs of the services to reconcile as a whole, rather than slot by slot. */
   readonly services = new Set<string>()
   /** Slots to reconcile, by `placeKey`. */
   readonly slots = new Map<string, SlotRef>()
@@ -29,7 +29,7 @@ export class DirtySet {
 
   /**
    * @param view the committed state.
-   * @param underWay the running updates, by service ID.
+   * @param underWay the rolling updates in progress, by service ID.
    */
   constructor(view: View, underWay: ReadonlyMap<string, Rollout>) {
     this.#view = view
@@ -88,7 +88,7 @@ export class DirtySet {
     const specChanged = before?.spec !== after.spec || before.specVersion !== after.specVersion
     const begun = isUpdating(after) && this.#underWay.get(id)?.matches(after) !== true
     const cleared = after.updateStatus === undefined && before?.updateStatus !== undefined
-    // Pausing an update replans the service, because node drains and task moves must continue during the pause.
+    // When an update is paused, reconcile the whole service, because node drains and task moves must still continue.
     const paused = isPaused(after) && before !== undefined && !isPaused(before)
     const unblocked = before?.waitsFor !== undefined && after.waitsFor === undefined
     if (specChanged || begun || cleared || paused || unblocked) this.services.add(id)
@@ -108,8 +108,8 @@ export class DirtySet {
       }
       if (this.#concernsSlot(before, after, serviceId)) this.#markSlotOf(after)
       if (after.status.isolated !== before.status.isolated) this.services.add(serviceId)
-      // A new move replans the whole service, because it counts against the update parallelism. A cancelled move
-      // affects only its slot.
+      // When a task starts moving to another node, reconcile the whole service, because moves count against the update
+      // parallelism. A cancelled move affects only its slot.
       if (before.moveTo !== after.moveTo) {
         if (after.moveTo === undefined) this.#markSlotOf(after)
         else this.services.add(serviceId)
@@ -120,7 +120,7 @@ export class DirtySet {
   #noteRemoved(task: Task, serviceId: string): void {
     this.forgetRun(task.id)
     if (isLive(task)) this.services.add(serviceId)
-    // The next task in the slot no longer has to wait for the deleted one.
+    // The deleted task was still stopping, so reconcile its slot: the next task may have been waiting for it.
     else if (!isDead(task)) this.#markSlotOf(task)
   }
 

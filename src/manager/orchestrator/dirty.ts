@@ -22,14 +22,14 @@ type DirtyService = Pick<Service, 'spec' | 'specVersion' | 'registryAuth'>
 /**
  * Whether a task must be replaced to match its service's spec. `node` is the task's node, or undefined if it has none.
  *
- * Docker misses an endpoint change if the same update changes the placement and the node still qualifies.
- * This function detects it.
+ * Unlike Docker, this detects an endpoint change even if the same update also changes the placement constraints and the
+ * node still meets them.
  * Behaviour: moby/swarmkit manager/orchestrator/task.go.
  */
 export function isTaskDirty(service: DirtyService, task: DirtyTask, node: Node | undefined): boolean {
   if (task.specVersion === service.specVersion) return false
   if (task.endpoint !== undefined && !sameEndpoint(service.spec.EndpointSpec, task.endpoint.spec)) return true
-  // Of the service's labels, only those that affect the container require a new task.
+  // A change to a service label requires a new task only if the label affects the container.
   if (usesDiscovery(service.spec.Labels) !== usesDiscovery(task.serviceAnnotations.labels)) return true
   if (!sameContainerOptions(service.spec.Labels, task.serviceAnnotations.labels)) return true
   const desired: TaskSpec = service.spec.TaskTemplate ?? {}
@@ -41,7 +41,7 @@ export function isTaskDirty(service: DirtyService, task: DirtyTask, node: Node |
   return true
 }
 
-/** Whether changed registry credentials require a new task. They do not if the task has already pulled its image. */
+/** Whether the task must be replaced because the registry credentials changed. False if it has pulled its image. */
 function authDiffers(service: DirtyService, task: DirtyTask): boolean {
   if (service.registryAuth === task.registryAuth) return false
   const { state } = task.status

@@ -6,8 +6,8 @@ import { isDead } from './spec.js'
 export type FitsInsteadOf = (task: Task, old: Task) => boolean
 
 /**
- * Whether the old task is all that keeps its replacement off the node, for example because both need the same port.
- * With start-first, such a slot would otherwise wait forever, as it does in Docker.
+ * Whether the replacement task would fit on the node if the old task were gone, for example because both need the same
+ * port. A start-first update would otherwise wait forever in this case, as it does in Docker.
  */
 export function isInTheWay(old: Task, desired: Task, fitsInsteadOf: FitsInsteadOf): boolean {
   return isRefused(desired) && !isDead(old) && fitsInsteadOf(desired, old)

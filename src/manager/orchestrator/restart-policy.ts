@@ -32,7 +32,7 @@ export const stableMs = 60_000
  * Upper limit of the restart backoff. It is low, so that an app that crashes until its database is up recovers soon.
  */
 const maxBackOffMs = 20_000
-/** The backoff limit is higher for rejected tasks, which usually lack their image. Registries rate-limit pulls. */
+/** Backoff limit for rejected tasks. It is higher because they usually failed to pull, and registries limit pulls. */
 const maxRejectedBackOffMs = 300_000
 /** Number of quick failures that use the policy's own delay, before the backoff starts. */
 const failuresBeforeBackOff = 3
@@ -77,7 +77,7 @@ export function nextRestart(
       attempts: (before?.attempts ?? 0) + 1,
       quickFailures,
       ...(counted ? { timesMs } : {}),
-      // The flag is dropped when the spec changes, so that a slot that failed the update can also fail the rollback.
+      // Clear `failedUpdate` when the spec changes, so that a failure in this slot can count against the rollback too.
       ...(sameSpec && (failedUpdate || before?.failedUpdate === true) ? { failedUpdate: true } : {}),
     },
   }

@@ -102,7 +102,9 @@ class ServiceLoop implements Loop {
     await work.end()
   }
 
-  /** Scans one slice of tasks for those of removed services, which a previous leader may have left behind. */
+  /**
+   * Scans the next batch of tasks for leftovers of removed services, which a previous leader may not have cleaned up.
+   */
   #scanSome(): number {
     for (const { serviceId } of this.#unscanned.slice(0, tasksPerSlice)) {
       if (serviceId === undefined || this.#store.view.services.get(serviceId) !== undefined) continue
@@ -127,7 +129,7 @@ class ServiceLoop implements Loop {
         if (this.#marks.services.delete(serviceId)) planned = this.#planService(tx, serviceId)
       }
       const cost = this.#store.view.tasks.countBy('service', serviceId) + 1
-      // Grouping the tasks of a large service is slow, so it gets its own event-loop turn.
+      // Grouping a large service's tasks by slot is slow, so do it in a separate event-loop turn.
       if (cost > costPerTransaction) yield { owner: serviceId, step: { cost, run: group } }
       yield { owner: serviceId, step: { cost, run: plan } }
       for (const step of planned) yield { owner: serviceId, step }
@@ -204,7 +206,8 @@ class ServiceLoop implements Loop {
     const known = this.#rollouts.get(id)
     const rollout = known?.matches(planned) === true ? known : new Rollout(planned)
     rollout.beginScan()
-    // Steps are skipped if the service has changed meanwhile, because that change triggers a new plan.
+    // Returns undefined if the service has changed since planning. The steps then do nothing, as a new plan will
+    // follow.
     const current = (tx: Tx) => {
       const service = tx.services.get(id)
       return service !== undefined && rollout.matches(service) ? service : undefined
@@ -233,7 +236,7 @@ class ServiceLoop implements Loop {
   #scanSlots(tx: Tx, service: Service, rollout: Rollout, places: readonly Place[]): void {
     const slots = places.map((place) => ({ place, tasks: tx.tasks.by('slot', placeKey(service.id, place)) }))
     for (const { place, tasks } of slots) {
-      // Marks only replicated slots, because `#planGlobal` has already marked all global ones.
+      // Mark only replicated slots as dirty, because `#planGlobal` has already marked all slots of a global service.
       if ('slot' in place && needsAttention(fillingTasks(service, tasks), tx))
         this.#marks.markSlot({ serviceId: service.id, place })
     }

@@ -37,8 +37,8 @@ function isNewer(a: Task, b: Task): boolean {
 }
 
 /**
- * Returns the tasks that make a slot count as filled: those meant to run, or else the last task if the restart policy
- * does not replace it. An empty result means that the slot needs a new task.
+ * Returns the tasks that occupy a slot: those meant to run or, if there are none, an ended task that the restart policy
+ * does not replace. An empty result means that the slot needs a new task.
  */
 export function fillingTasks(service: Service, tasks: readonly Task[]): readonly Task[] {
   // Most slots have only one task, so avoid allocating a new list.
@@ -49,8 +49,8 @@ export function fillingTasks(service: Service, tasks: readonly Task[]): readonly
 }
 
 /**
- * Whether the last task of a slot ended and is not replaced. A task that the cluster stopped (drain, lost node) is
- * always replaced; Docker does not replace it if the restart condition is `none`.
+ * Whether the slot's last task has ended and must not be replaced. Unlike in Docker, a task that the cluster stopped
+ * (drain, lost node) is replaced even if the restart condition is `none`.
  */
 function isHeld(service: Service, last: Task): boolean {
   if (last.desiredState >= TaskState.Remove) return false
@@ -73,15 +73,15 @@ export function isStopping(task: Task, nodeOf: (id: string) => Node | undefined)
 }
 
 /**
- * Whether a serving task must move to another node, or restart in place. It keeps running until the rollout reaches
- * its slot. False for a task that is not serving yet, because nothing is lost by stopping it.
+ * Whether a running task must move to another node, or restart on the same one. It keeps running until the rollout
+ * reaches its slot. False for a task that is not running yet, because it can be stopped without downtime.
  */
 export function isLeaving(task: Task, nodeOf: (id: string) => Node | undefined): boolean {
   const isMoving = task.moveTo !== undefined && isServing(task)
   return isMoving || isDrained(task, nodeOf) || isReconnecting(task, nodeOf)
 }
 
-/** Whether the task runs without its overlay networks although its node now supports them, so it must be restarted. */
+/** Whether the task must restart to join its overlay networks, which its node did not support when the task started. */
 export function isReconnecting(task: Task, nodeOf: (id: string) => Node | undefined): boolean {
   return task.status.isolated === true && isServing(task) && canConnect(nodeOf(task.nodeId ?? ''))
 }

@@ -92,7 +92,8 @@ export function isDead(task: Pick<Task, 'status'>): boolean {
 }
 
 /**
- * Whether the task runs and accepts connections. If it replaces one that never listened on a port, running is enough.
+ * Whether the task is running and accepts connections. If its predecessor never listened on a port, it only has to be
+ * running.
  */
 export function isServing({ status, replacesPortless }: Pick<Task, 'status' | 'replacesPortless'>): boolean {
   return status.state === TaskState.Running && (status.serving !== false || replacesPortless === true)

@@ -6,9 +6,12 @@ import { TaskWriter } from './write.js'
 /** A transaction accepts no more steps once their total cost reaches this value. */
 export const costPerTransaction = 1000
 
-/** A part of a plan. It must check that it is still needed, because it may run in a later turn. */
+/**
+ * One write of an orchestrator's plan. It may run after the state has changed, so it must check that it is still
+ * needed.
+ */
 export interface PlanStep {
-  /** About the number of tasks that the step reads. */
+  /** The approximate number of tasks that the step reads. */
   readonly cost: number
   readonly run: (tx: Tx, write: TaskWriter) => void
 }

@@ -15,7 +15,7 @@ const updateBytes = 150
 
 const sizes = new WeakMap<ServiceSpec, number>()
 
-/** Estimates a new task's size in the log. It copies the service's labels and endpoint, but shares the spec. */
+/** Estimates a new task's size in the Raft log. A task copies its service's labels and endpoint, but not the spec. */
 function newTaskBytes({ spec, registryAuth }: Service): number {
   let size = sizes.get(spec)
   if (size === undefined) {

@@ -28,7 +28,7 @@ export class ClusterFacts {
   readonly #selections = new Map<string, Selection>()
   /** IDs of the services that have a required anti-affinity. */
   #excluding: Set<string> | undefined
-  /** Tracks cluster volumes. The caller must report the tasks that use them. */
+  /** Tracks where cluster volumes are in use. The caller must register the tasks that use them with this set. */
   readonly volumes: VolumeSet
 
   constructor(view: View) {

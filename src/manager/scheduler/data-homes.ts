@@ -17,13 +17,13 @@ import { copiesOf, tasksUsing } from '../../store/local-volumes.js'
 import type { View } from '../../store/schema.js'
 import { copyUsedBy, hostnameOfCopy, isNonLocal, inheritsData } from '../../store/stickiness.js'
 
-/** The copies of one volume that a task could use. */
+/** Where a task can find one volume's data. Each node that has the local volume holds a separate copy. */
 export interface Home {
   /** The volume's `volumeKey`. */
   readonly key: string
   /** The copy that the task's slot has used before. */
   readonly own: LocalVolume | undefined
-  /** Whether the task should use the same copy as other replicas that mount the volume. */
+  /** Whether the task should use the same node's copy of the volume as the other replicas that mount it. */
   readonly shares: boolean
   /** The copies that other replicas use and that this task could share. */
   readonly shared: readonly LocalVolume[]
@@ -42,7 +42,7 @@ export function homesOf(view: View, task: Task): readonly Home[] {
     const shared = (shares ? copiesOf(view, mount) : []).filter(
       (copy) => copy !== own && isCurrent(copy) && (hasOneCopy || suitsSpreadTask(view, copy, task)),
     )
-    // A job prefers the volume copy that service replicas use. Otherwise, a backup job could read a stale or empty one.
+    // A job prefers the volume copy that service replicas use, so that a backup job does not read a stale or empty one.
     const followsServices = own === undefined || (task.jobIteration !== undefined && !hasReplicas(own))
     if (followsServices && shared.some(hasReplicas))
       return { key, own: undefined, shares, shared: shared.filter(hasReplicas) }
@@ -55,8 +55,8 @@ function hasReplicas({ users }: LocalVolume): boolean {
 }
 
 /**
- * Finds the slot's record of a parent or child directory of a bind mount. If the mount changes from `/srv/db` to
- * `/srv/db/16`, the data is still on the same node.
+ * Finds a parent or child directory of a bind mount that the task's slot has used before. If the mount changes from
+ * `/srv/db` to `/srv/db/16`, the data is still on the same node.
  */
 function formerPathOf(view: View, task: Task, mount: DataMount): LocalVolume | undefined {
   if (mount.type !== 'bind' || isNonLocal(view, volumeKey(mount))) return undefined
@@ -92,7 +92,10 @@ export interface VolumeGroup {
   readonly constraints: readonly Constraint[]
 }
 
-/** Returns the volume group of a task's service. Empty unless it has `skep.volume-copies=one` and shares a volume. */
+/**
+ * Returns the services that must run on the same node as the task's service, because they share volumes. Empty unless
+ * the service has the label `skep.volume-copies=one`.
+ */
 export function volumeGroupOf(view: View, task: Task): VolumeGroup {
   const isMember = ({ spec }: Service) => wantsOneCopy(spec.Labels)
   const first = view.services.get(task.serviceId ?? '')
@@ -118,8 +121,8 @@ function wantsOneCopy(labels: Service['spec']['Labels']): boolean {
 }
 
 /**
- * Whether the task is placed, by default, where other services already have this volume. Replicas that mount the same
- * volume name spread as in Docker, so this applies only to the first. It never applies to bind mounts, because
+ * Whether the task goes by default to the node where other services already have this volume. If all replicas mount the
+ * same volume name, only the first one does, and the rest spread out as in Docker. Bind mounts are excluded, because
  * unrelated services often mount the same path.
  */
 function sharesByDefault(task: Task, { type, source, index }: DataMount): boolean {
@@ -127,7 +130,10 @@ function sharesByDefault(task: Task, { type, source, index }: DataMount): boolea
   return type === 'volume' && (task.slot === 1 || task.jobIteration !== undefined || isNamedAfterSlot)
 }
 
-/** Whether the task can share this volume copy. False if a sibling replica uses it, or constraints exclude its node. */
+/**
+ * Whether the task can use this node's copy of a volume. False if another replica of its service uses the copy, or if
+ * its constraints exclude the node.
+ */
 function suitsSpreadTask(view: View, copy: LocalVolume, task: Task): boolean {
   const node = view.nodes.get(copy.nodeId)
   const constraints = tryParseConstraints(task.spec.Placement?.Constraints) ?? []

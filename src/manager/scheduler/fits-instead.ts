@@ -14,7 +14,8 @@ import { requirementsOf } from './requirements.js'
 export function fitsInsteadOf(view: View, task: Task, old: Task): boolean {
   const { nodeId = '' } = old
   if (!hasDataMounts(task)) return fitsWithout(view, task, nodeId, [old])
-  // A task with local data may be waiting for its data or for another task to stop. Stopping `old` would not help then.
+  // Stopping `old` does not help if the task's data is on another node, or if the task will fit anyway once the tasks
+  // that are already stopping have exited.
   const stopping = stoppingOn(view, nodeId)
   if (belongsElsewhere(view, task, nodeId) || fitsWithout(view, task, nodeId, stopping)) return false
   return fitsWithout(view, task, nodeId, [old, ...stopping])
@@ -36,7 +37,8 @@ export function fitsWithout(view: View, task: Task, nodeId: string, others: read
   const stays = ({ id }: Task) => !gone.has(id)
   const isActive = (other: Task) => stays(other) && loadOf(other)?.active === true
 
-  // Affinity only checks whether a service runs anywhere, so one task per service is enough.
+  // Load only one active task for each service that the affinity rules name, because it only matters here whether that
+  // service runs anywhere.
   const partners = requirements.affinity
     .flatMap(({ services }) => [...services])
     .flatMap((serviceId) => view.tasks.by('service', serviceId).find(isActive) ?? [])

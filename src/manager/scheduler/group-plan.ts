@@ -49,7 +49,7 @@ export class GroupPlan {
     this.#version = nodes.version
   }
 
-  /** False once something else has changed the nodes. A new plan is then needed. */
+  /** False once the nodes have changed other than through this object's placements. Create a new `GroupPlan` then. */
   get isCurrent(): boolean {
     return this.#version === this.#nodes.version
   }

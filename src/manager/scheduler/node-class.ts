@@ -5,7 +5,7 @@ import { ordersByShare, type Requirements } from './requirements.js'
 import type { Node } from '../../model/objects.js'
 import { spreadValue } from '../../model/placement.js'
 
-/** Number of buckets for a node's reserved share. Finer differences do not affect the ranking. */
+/** The reserved fraction of a node's resources is rounded to this many steps before nodes are ranked by it. */
 const shareSteps = 1000
 
 /**
@@ -14,7 +14,7 @@ const shareSteps = 1000
  */
 export class Leaf {
   readonly path: readonly string[]
-  /** Nodes indexed by their number of active tasks, or by thousandths of resources reserved. The array is sparse. */
+  /** Nodes grouped by load. The index is the active task count, or the reserved resources in thousandths. Sparse. */
   readonly buckets: (Set<NodeInfo> | undefined)[] = []
   size = 0
 
@@ -64,17 +64,17 @@ export class NodeClass {
     this.#byShare = ordersByShare(requirements.strategy)
   }
 
-  /** All leaves, sorted by path. */
+  /** The leaves of the spread tree, sorted by their label values. */
   leaves(): readonly Leaf[] {
     return [...this.#leaves.entries()].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, leaf]) => leaf)
   }
 
-  /** Returns a node's leaf, or undefined if the node does not pass this class's filters. */
+  /** Returns the spread tree leaf that contains the node, or undefined if the node fails this class's filters. */
   leafOf(state: NodeInfo): Leaf | undefined {
     return this.#entries.get(state)?.leaf
   }
 
-  /** Returns the node's values of the spread labels. A missing label yields an empty string. */
+  /** Returns the node's value for each spread label, or an empty string if it lacks the label. */
   pathOf(state: NodeInfo): readonly string[] {
     return branchPath(this.#requirements, state.node)
   }
@@ -123,7 +123,7 @@ export class NodeClass {
   }
 }
 
-/** A least-recently-used cache of node classes. */
+/** An LRU cache of `NodeClass`es: the eligible nodes for each set of placement requirements. */
 export class NodeClasses {
   readonly #nodes: NodeSet
   readonly #classes = new Map<string, NodeClass>()
@@ -151,7 +151,7 @@ export class NodeClasses {
 
 const maxClasses = 64
 
-/** Returns the node's values of the spread labels. A missing label yields an empty string. */
+/** Returns the node's value for each spread label, or an empty string if it lacks the label. */
 export function branchPath({ spreadOver }: Pick<Requirements, 'spreadOver'>, node: Node): readonly string[] {
   return spreadOver.map((descriptor) => spreadValue(descriptor, node))
 }

@@ -47,7 +47,7 @@ export function loadOn(task: Task, nodeId: string, generics: readonly GenericRes
   }
 }
 
-/** Whether two loads of the same task are equivalent. It skips the reservations, because a task's spec never changes. */
+/** Whether a task's load on its node is unchanged. Ignores CPU and memory reservations, because they never change. */
 export function sameLoad(a: Load, b: Load): boolean {
   return (
     a.nodeId === b.nodeId &&
@@ -67,7 +67,7 @@ export interface ResourceUse extends Reserved {
   readonly free: number
 }
 
-/** Facts about other nodes that a node's filters need. */
+/** Information about the rest of the cluster that the scheduler's filters need to evaluate a node. */
 export interface Neighbours {
   /** Returns the number of active tasks of a service on each node that has any. */
   activeByNode(serviceId: string): ReadonlyMap<NodeInfo, number>

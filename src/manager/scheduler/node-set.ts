@@ -11,7 +11,7 @@ export class NodeSet implements Neighbours {
   version = 0
   /** Incremented whenever a task that did not fit before may fit now. */
   improvements = 0
-  /** A log of the nodes whose eligibility or load changed, oldest first. `NodeClass` reads it. */
+  /** The nodes whose eligibility or load changed, oldest first. `NodeClass` replays this log to update its cache. */
   readonly journal: NodeInfo[] = []
   /** Number of entries dropped from the front of the journal. */
   journalStart = 0
@@ -72,7 +72,7 @@ export class NodeSet implements Neighbours {
     state.removed = true
     state.eligibility++
     this.#changed(state)
-    // Retries waiting tasks, because the node counts in their error messages have changed.
+    // Retry pending tasks, so that the node counts in their "no suitable node" messages are updated.
     this.improvements++
   }
 
@@ -92,7 +92,10 @@ export class NodeSet implements Neighbours {
     this.improvements++
   }
 
-  /** Registers services that waiting tasks have an affinity to. Their first task on a node then triggers a retry. */
+  /**
+   * Registers services that pending tasks have an affinity to. When such a service gets its first task on a node, the
+   * pending tasks are retried.
+   */
   watchServices(services: Iterable<string>): void {
     for (const id of services) this.#watched.add(id)
   }
@@ -102,8 +105,8 @@ export class NodeSet implements Neighbours {
   }
 
   /**
-   * Counts the nodes that can carry overlay networks. When the count reaches or leaves zero, the network filter's
-   * result can change for every node.
+   * Updates the count of nodes that support overlay networks. The scheduler requires that support only if some node has
+   * it, so all nodes are re-evaluated when the count reaches or leaves zero.
    */
   #countDataPath(before: Node | undefined, after: Node | undefined): void {
     const wasInUse = this.isDataPathInUse

@@ -35,7 +35,9 @@ export type Decision =
 /** A task whose node is already chosen, and that waits for the scheduler to confirm that it fits. */
 interface Preassigned {
   readonly task: Task
-  /** The value of the `NodeSet.improvements` counter at the last failed attempt. Undefined if an attempt is due. */
+  /**
+   * `NodeSet.improvements` when the task last failed to fit. It is retried once that counter changes, or if undefined.
+   */
   triedAt: number | undefined
   reason: string | undefined
 }
@@ -44,7 +46,7 @@ interface Preassigned {
 const decisionsPerStep = 200
 /** Number of tasks placed from one group before the next group gets its turn. */
 const tasksPerTurn = 1000
-/** Minimum interval between writes of a group's changing error message. */
+/** Minimum interval between updates of the scheduling error on a group of pending tasks. */
 const quietMs = 1000
 
 /**
@@ -59,16 +61,18 @@ export class Planner {
   readonly #preassigned = new Map<string, Preassigned>()
   readonly #dataTasks = new DataTasks()
   readonly #toShutDown = new Set<string>()
-  /** Blocked tasks whose error must still be written: the reason, by task ID. */
+  /** The reason why each blocked task must wait, by task ID, until it has been written to the task's status. */
   readonly #held = new Map<string, string>()
   readonly #facts: ClusterFacts
   /** Caches why no node fits, by `filterKey`. Valid until `nodes.improvements` changes. */
   readonly #infeasible = new Map<string, string>()
   #infeasibleAt = 0
-  /** The value of the `NodeSet.improvements` counter when all waiting groups were last tried. */
+  /**
+   * `NodeSet.improvements` when all waiting task groups were last tried. They are retried once that counter changes.
+   */
   #triedAllAt: number | undefined
   #turn: { readonly group: Group; readonly plan: GroupPlan; left: number } | undefined
-  /** Caches the latest plan, because the new tasks of a service are created one after another. */
+  /** The most recently used `GroupPlan`. It is worth caching, because a service's new tasks are created in a row. */
   #newest: { readonly key: string; readonly requirements: Requirements; readonly plan: GroupPlan } | undefined
 
   constructor(facts: ClusterFacts) {
@@ -106,7 +110,7 @@ export class Planner {
     else this.#toShutDown.delete(task.id)
   }
 
-  /** Keeps a task from being placed, and reports `reason` as its error. */
+  /** Holds a task back from scheduling, and reports `reason` as its error. */
   holdTask(task: Task, reason: string): void {
     this.removeTask(task.id)
     if (task.status.err !== reason) this.#held.set(task.id, reason)
@@ -144,8 +148,8 @@ export class Planner {
   }
 
   /**
-   * Decides about a task while it is being created. Returns undefined if tasks with the same requirements are waiting,
-   * or if it has volumes, because its placement then depends on other tasks.
+   * Tries to schedule a task in the transaction that creates it. Returns undefined if its placement depends on other
+   * tasks: if it has volumes, or if tasks with the same requirements are already waiting.
    */
   decideAtOnce(task: Task, nowMs: number): Decision | undefined {
     if (this.#queue.hasLike(task) || clusterMountsOf(task).length > 0 || hasDataMounts(task)) return undefined
@@ -189,7 +193,8 @@ export class Planner {
   }
 
   /**
-   * Queues a task whose node is already chosen. Retries it if its status lacks the last error, as after a lost write.
+   * Queues a task whose node is already chosen. If its last scheduling error is missing from its status, for example
+   * because the write was lost, it is checked again.
    */
   #setPreassigned(task: Task): void {
     const { triedAt, reason } = this.#preassigned.get(task.id) ?? {}
@@ -221,7 +226,7 @@ export class Planner {
         continue
       decisions.push(decision)
       if (decision.kind === 'assign') this.#dataTasks.assume(task, decision.nodeId)
-      // The caller adds the task again with `setTask` after the write.
+      // The caller passes the task to `setTask` after writing the decision, which queues it again.
       else this.#dataTasks.delete(task.id)
     }
     return decisions.length === 0 ? undefined : decisions

@@ -11,7 +11,7 @@ import type { RankingView, Ranking } from './ranking-interface.js'
 export class RandomRanking implements Ranking {
   readonly #view: RankingView
   readonly #seed: Buffer
-  /** The remaining candidates: first the nodes without many failures, then the others. */
+  /** The remaining candidate nodes, in two pools: first those with few or no recent task failures, then the rest. */
   readonly #pools: NodeInfo[][]
   #draws = 0
 
@@ -39,7 +39,7 @@ export class RandomRanking implements Ranking {
   }
 
   used(): void {
-    // The node stays in its pool and may be drawn again.
+    // Nothing to do: a node that received a task remains a candidate for the next one.
   }
 
   /** Returns a pseudo-random integer below `bound` (SplitMix32 over the seed). */

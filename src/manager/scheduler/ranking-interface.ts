@@ -7,11 +7,11 @@ export interface RankingView {
   activeOf(state: NodeInfo): number
   /** The failure counts of nodes with many recent failures. */
   readonly failures: ReadonlyMap<NodeInfo, number>
-  /** Seed of the `random` strategy: the ID of the group's first task. */
+  /** Seed of the `random` placement strategy: the ID of the first task in the group being scheduled. */
   readonly seed: string
 }
 
-/** Returns the candidate nodes in one leaf of the spread tree, one at a time, best first. */
+/** Yields candidate nodes, best first, from one group of nodes with the same spread label values. */
 export interface Ranking {
   /** Returns the best node with room for one more task. Call `used` for it before calling `next` again. */
   next(): NodeInfo | undefined

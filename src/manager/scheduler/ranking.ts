@@ -31,11 +31,13 @@ interface Ranked {
 }
 
 /**
- * Ranks nodes by fewest failures, then by preferred affinities. To spread, it then prefers fewer tasks of the service,
- * and a lower load (tasks, or reservations with the `spread` strategy). To pack, it prefers more reservations.
+ * Ranks the nodes in one leaf of the spread tree: by fewest task failures, then by preferred affinities. When
+ * spreading, it then prefers nodes with fewer tasks of the service, and a lower load (task count, or reservations with
+ * the `spread` strategy). With `binpack`, it prefers nodes with more reservations.
  *
- * Fresh nodes (no failures, no task of the service) come straight from the leaf's buckets. A heap of the rest is built
- * only when those run out. All tasks of a group have the same requirements, so a node that does not fit is dropped.
+ * Nodes with no failures and no task of the service come first, straight from the leaf's buckets, which are ordered by
+ * load. The other nodes are put in a heap only when those run out. The tasks being placed all have the same
+ * requirements, so a node that cannot fit one of them is dropped.
  */
 class LeafRanking implements Ranking {
   readonly #view: RankingView

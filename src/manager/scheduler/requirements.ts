@@ -25,7 +25,7 @@ export interface HostModePort {
 export interface AffinityTarget {
   /** IDs of the selected services. */
   readonly services: ReadonlySet<string>
-  /** The term's text, for messages to users. */
+  /** The affinity rule as text, for messages to users. */
   readonly text: string
 }
 
@@ -41,7 +41,7 @@ export interface Requirements {
   readonly platforms: readonly Platform[]
   /** Features that the node's skepd must have. */
   readonly features: readonly Feature[]
-  /** The kind of overlay networks that the task joins, including the ingress network. */
+  /** Whether the task joins overlay networks (ingress included), and whether any of them is encrypted. */
   readonly overlay: 'none' | 'plain' | 'encrypted'
   readonly hostPorts: readonly HostModePort[]
   /** Maximum number of the service's tasks per node. 0 means no limit. */
@@ -51,14 +51,14 @@ export interface Requirements {
   readonly spreadOver: readonly string[]
   /** How the nodes that fit are ranked. Undefined means Swarm's ranking. */
   readonly strategy: Strategy | undefined
-  /** Each target must have a task on the node. A service that names itself can place its first task anywhere. */
+  /** The node must run a task of each of these targets. With self-affinity, the first task can run on any node. */
   readonly affinity: readonly AffinityTarget[]
-  /** No target may have a task on the node. */
+  /** The node must not run a task of any of these services. */
   readonly antiAffinity: readonly AffinityTarget[]
   /** Preferred terms do not exclude nodes. They only rank the nodes that pass the filters. */
   readonly preferredAffinity: readonly AffinityTarget[]
   readonly preferredAntiAffinity: readonly AffinityTarget[]
-  /** The task's cluster volume mounts, which are resolved against `volumes`. */
+  /** The task's cluster (CSI) volume mounts. The matching volumes are looked up in `volumes`. */
   readonly mounts: readonly ClusterMount[]
   readonly volumes: VolumeSet
 }
@@ -66,7 +66,7 @@ export interface Requirements {
 /** Skep handles networks with these drivers itself, so the engine needs no plugin for them. */
 const ownNetworkDrivers = new Set(['overlay', 'bridge', 'host'])
 
-/** Whether a strategy measures a node's load by its reserved share rather than by its number of tasks. */
+/** Whether a strategy ranks nodes by the fraction of their resources that is reserved, rather than by task count. */
 export function ordersByShare(strategy: Strategy | undefined): boolean {
   return strategy === 'spread' || strategy === 'binpack'
 }
@@ -140,7 +140,7 @@ function affinityOf(task: Task, facts: ClusterFacts): AffinityRequirements {
   return {
     strategy,
     affinity: targets(affinity, false),
-    // Removes duplicates: a service with an anti-affinity to itself appears in both lists.
+    // Adds the services that have an anti-affinity to this one, skipping those that it already avoids.
     antiAffinity: [...named, ...others.filter(({ services }) => !isNamed(named, services))],
     preferredAffinity: targets(affinity, true),
     preferredAntiAffinity: targets(antiAffinity, true),

@@ -37,7 +37,9 @@ export class Scheduler implements Loop {
     this.#planner = new Planner(new ClusterFacts(store.view))
   }
 
-  /** Only lists the objects. The first tick loads them, because 100,000 tasks would block the event loop here. */
+  /**
+   * Only lists the nodes and tasks. The first tick loads them, because loading 100,000 here would block the event loop.
+   */
   start(view: View): void {
     this.#unread = { nodes: view.nodes.unsorted(), tasks: view.tasks.unsorted() }
   }
@@ -155,7 +157,7 @@ export class Scheduler implements Loop {
     else this.#planner.holdTask(task, service.waitsFor)
   }
 
-  /** Reloads a service's tasks into the planner after its `waitsFor` has changed. */
+  /** Reloads a service's tasks into the planner after the dependency that it waits for (`waitsFor`) has changed. */
   #setTasksOf(serviceId: string): void {
     for (const task of this.#store.view.tasks.by('service', serviceId)) {
       if (!this.#inFlight.has(task.id)) this.#setTask(task.id, task)

@@ -8,7 +8,7 @@ export interface Branch {
   /** Number of the service's active tasks in this branch. */
   tasks: number
   readonly children: Map<string, Branch>
-  /** Absent on branches whose nodes all fail the filters. */
+  /** Places tasks on this branch's nodes. Absent if none of them passes the scheduler's filters. */
   leaf?: SpreadLeaf
 }
 

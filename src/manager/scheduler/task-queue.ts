@@ -5,18 +5,19 @@ export interface Group {
   readonly key: string
   readonly tasks: Map<string, Task>
   /**
-   * The value of the `NodeSet.improvements` counter when the group last found no node. Undefined if an attempt is due.
+   * The value of `NodeSet.improvements` when placement last failed. That counter grows whenever a task may newly fit.
+   * Undefined if a placement attempt is due.
    */
   triedAt: number | undefined
   /** The error that users see on the group's unplaced tasks. */
   reason: string
   /** IDs of the tasks whose `Status.Err` does not contain `reason` yet. */
   readonly unreported: Set<string>
-  /** Monotonic time before which a changed reason is not written. */
+  /** The earliest monotonic time at which a changed `reason` may be written to the tasks' status. */
   quietUntilMs: number
 }
 
-/** The unassigned tasks, in groups that take turns. */
+/** The tasks that await a node, grouped by service and spec version. The scheduler serves the groups in turn. */
 export class TaskQueue {
   readonly #groups = new Map<string, Group>()
   readonly #groupOf = new Map<string, Group>()
@@ -36,7 +37,7 @@ export class TaskQueue {
     return this.#groups.has(groupKey(task))
   }
 
-  /** Returns the groups flagged for a placement attempt or an error update, oldest first. Some may need neither now. */
+  /** Returns the groups that may need a placement attempt or an updated error message, oldest first. */
   awake(): Iterable<Group> {
     return this.#awake
   }
@@ -45,14 +46,14 @@ export class TaskQueue {
     this.#awake.add(group)
   }
 
-  /** Removes a group from the awake set, once it has been tried and its errors are written. */
+  /** Marks a group as idle. Call it once placement was attempted and any error is written to its tasks. */
   rest(group: Group): void {
     this.#awake.delete(group)
   }
 
   /**
-   * Adds or updates a task. A new task triggers a placement attempt for its group. If the task's status lacks the
-   * group's error because a write was lost, the error is written again.
+   * Adds or updates a task. A new task triggers a placement attempt for its group. If a lost write left the task
+   * without its group's placement error, the error is written again.
    */
   set(task: Task): void {
     const key = groupKey(task)

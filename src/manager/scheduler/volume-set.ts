@@ -32,7 +32,8 @@ export function clusterMountsOf({ spec }: Pick<Task, 'spec'>): readonly ClusterM
 }
 
 /**
- * Tracks which tasks use each cluster volume, and chooses volumes for new tasks. A choice counts before its commit.
+ * Tracks which tasks use each cluster volume, and chooses volumes for new tasks. A chosen volume counts as in use
+ * immediately, before the assignment is committed.
  * Behaviour: moby/swarmkit manager/scheduler/volumes.go. Unlike in swarmkit, every mount of a task must find a volume,
  * not just one.
  */
@@ -159,7 +160,7 @@ export class VolumeSet {
   }
 }
 
-/** Finds another node that must release the volume before this one gets it. Its tasks may still write there. */
+/** Finds another node that may still write to the volume, and so must release it before `nodeId` can use it. */
 function holderOf(
   volume: Volume,
   uses: readonly Use[],
@@ -169,7 +170,8 @@ function holderOf(
   const others = (volume.publishStatus ?? []).filter((status) => status.nodeId !== nodeId)
   if (isExclusive(volume)) return others[0]
   if (volume.spec.AccessMode?.Sharing !== 'onewriter' || mount.readOnly) return undefined
-  // A node whose tasks have all ended but that still holds the volume blocks it: any of them may have been the writer.
+  // Wait for any node that still has the volume attached after its tasks have ended, because one of those tasks may
+  // have been the single writer.
   return others.find((status) => !uses.some((use) => use.nodeId === status.nodeId))
 }
 

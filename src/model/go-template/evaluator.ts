@@ -35,7 +35,7 @@ export function expandTemplate(
   }
 }
 
-/** Limits the syntax nodes, calls and loop iterations of one expansion, so that a template cannot stall a manager. */
+/** Maximum steps (syntax nodes, calls, loop iterations) per expansion, so that a template cannot stall a manager. */
 const mostSteps = 100_000
 const charactersPerStep = 50
 
@@ -59,7 +59,7 @@ class Evaluator {
   readonly #functions: Readonly<Record<string, TemplateFunction>>
   /** The variables in scope, innermost last. */
   #variables: Variable[] = []
-  /** The node being evaluated, for error texts. */
+  /** The syntax node being evaluated, for error messages. */
   #node: Operand | TemplateCommand | TemplateCall | undefined
   #out = ''
   #steps = 0

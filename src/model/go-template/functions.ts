@@ -22,7 +22,7 @@ const anyMore = (count: number, call: Call): TemplateFunction => ({ ...any(count
 
 /** The built-in functions of Go templates. Behaviour: go text/template/funcs.go. */
 export const builtins: Readonly<Record<string, TemplateFunction>> = {
-  // The evaluator short-circuits `and` and `or`, so the last argument is always the result.
+  // The evaluator short-circuits `and` and `or`, so the last argument that they receive is always the result.
   and: anyMore(1, (...args) => args.at(-1)),
   or: anyMore(1, (...args) => args.at(-1)),
   not: any(1, (arg) => !isTrue(arg)),

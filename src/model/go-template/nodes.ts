@@ -1,6 +1,6 @@
 import { goQuote } from './quote.js'
 
-/** The syntax tree of a template. `at` is an offset in it, for error texts. */
+/** A node in a template's syntax tree. `at` fields are offsets into the template's text, for error messages. */
 export type TemplateNode =
   | { readonly kind: 'text'; readonly text: string }
   | { readonly kind: 'action'; readonly pipe: Pipe }

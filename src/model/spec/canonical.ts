@@ -20,7 +20,7 @@ export function canonical<S extends TSchema>(schema: S, value: Spec<S>): Spec<S>
 
 type Writer = (value: unknown) => unknown
 
-/** Compiles each schema to a writer once, because walking the schema takes longer than writing a spec. */
+/** Compiles a schema into a function that normalizes values. Cached, because compiling is slower than normalizing. */
 const writerOf = cached((schema: Node): Writer => {
   if (schema.properties !== undefined) return structWriter(schema.properties)
   if (schema.type === 'array') {
@@ -48,7 +48,7 @@ function structWriter(properties: Readonly<Record<string, Node>>): Writer {
   }))
   return (value) => {
     const given = (value ?? {}) as Readonly<Record<string, unknown>>
-    // Most fields are absent, and V8 detects that faster in a short list of keys than in the object.
+    // Most fields are absent, and searching a short list of keys is faster in V8 than looking up a missing property.
     const names = Object.keys(given)
     const out: Record<string, unknown> = {}
     for (const { name, write, isAlways, keepsZero } of fields) {

@@ -1,6 +1,6 @@
 /**
- * Specs that users write, in Docker's spelling: TypeBox schemas and the types that follow from them. schema.ts explains
- * the annotations.
+ * TypeBox schemas for the specs that users write, with Docker's field names, and the types derived from them. schema.ts
+ * explains the annotations.
  */
 export * from './container-spec.js'
 export * from './driver.js'

@@ -1,6 +1,6 @@
 import { example, flag, list, stringMap, struct, text, type Spec } from './schema.js'
 
-/** The fields that requests and responses have in common. */
+/** The IPAM configuration fields that API requests and responses share. */
 export const ipamConfigFields = {
   Subnet: example('10.30.0.0/24', text('Subnet in CIDR notation.')),
   IPRange: example(

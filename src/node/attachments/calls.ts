@@ -7,7 +7,7 @@ import { clusterError, hasCode } from '../../model/errors.js'
 import { Shape } from '../../model/shape.js'
 import { networkNameOf, ownerOf } from './memberships.js'
 
-/** Calls to the leader about standalone containers that users connect to swarm networks. */
+/** Names of the RPCs to the leader that attach standalone containers to swarm networks. */
 const findCall = 'find-network'
 const attachCall = 'attach-network'
 const nameAttachmentCall = 'name-attachment'

@@ -26,7 +26,7 @@ import { chosenSettings, localEndpoint } from './requests.js'
 /** Interval between full reconciliations ("sweeps"), which detect attachments that the managers have deleted. */
 const sweepMs = 60_000
 const retryMs = 2000
-/** How long a stopped container keeps its networks on this node, in case the engine is restarting it. */
+/** How long this node keeps a stopped container's networks set up, in case the engine is restarting the container. */
 const lingerMs = 5000
 /**
  * How long an API request waits for the managers to free addresses. The wait is limited, because users must be able to
@@ -57,7 +57,7 @@ export class ContainerAttachments {
   readonly #engine: EngineClient
   readonly #host: ReconcilerHost
   readonly #stopping = new AbortController()
-  /** The containers that keep a swarm network set up on this node, or have queued work, by container ID. */
+  /** The standalone containers that use a swarm network on this node or have pending operations, by container ID. */
   readonly #entries = new Map<string, Entry>()
   /** The names of the running image builds. A build's attachment has this name in place of a container ID. */
   readonly #builds = new Set<string>()
@@ -97,8 +97,8 @@ export class ContainerAttachments {
         return create(podmanBody(body, endpoints, prepared))
       })
     } finally {
-      // Release the temporary networks and namespace, because starting the container creates a namespace of the same
-      // name.
+      // The networks and namespace were needed only to create the container. Release them, because starting it sets up
+      // a new namespace with the same name.
       await this.#reconcile(noContainer, 'release')
     }
   }

@@ -27,7 +27,7 @@ export interface ContainerChange {
   readonly isStandaloneStart: boolean
 }
 
-/** The engine calls that attachments need, on real and simulated engines. All throw `SwarmError` with the engine's text. */
+/** Engine API calls for attaching containers to swarm networks. All throw a `SwarmError` with the engine's message. */
 export class EngineClient {
   readonly #engine: HostEngine
 

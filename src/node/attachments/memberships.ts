@@ -93,7 +93,10 @@ export const networkNameOf = ({ networks }: AssignedTask): string => networks[0]
 export const addressesOf = ({ networks }: AssignedTask): string[] =>
   networks.flatMap(({ addresses }) => addresses.map(withoutPrefix))
 
-/** Whether the attachment reserves the addresses that the container uses. Managers assign none in node-local networks. */
+/**
+ * Whether the attachment is for this network and reserves all of the container's addresses in it. In node-local
+ * networks, managers assign no addresses, so any address matches.
+ */
 export function covers(attachment: AssignedTask, { network, endpoint }: NetworkMembership): boolean {
   const reserved = addressesOf(attachment)
   const isReserved = (address: string) => reserved.length === 0 || reserved.includes(address)

@@ -47,8 +47,8 @@ export function podmanBody(
 }
 
 /**
- * Returns the task from which the executor builds the container's network namespace. Its ID is fixed, so that the
- * namespace has the same name at each start.
+ * Returns a pseudo-task that the executor uses to set up a standalone container's network namespace. Its ID is stable,
+ * so that the namespace has the same name each time the container starts.
  */
 export function namespaceTask(
   attachment: AssignedTask,

@@ -33,7 +33,7 @@ export interface ReconcilerHost {
 export class Reconciler {
   readonly #host: ReconcilerHost
   readonly #containerId: string
-  /** The tasks for which the executor keeps a network or a namespace on this node, by network name. */
+  /** The attachment tasks for which the executor keeps a network or a namespace on this node, by network name. */
   readonly #held = new Map<string, AssignedTask>()
 
   constructor(host: ReconcilerHost, containerId: string) {
@@ -46,7 +46,7 @@ export class Reconciler {
   }
 
   /**
-   * Reserves the addresses of a running container, updates its names, and frees all other addresses.
+   * Reserves the addresses that a running container uses, updates its DNS names, and releases its other reservations.
    * @param stopped whether a stopped container keeps its networks on this node, so that the engine can restart it.
    * @returns whether the container is active.
    */
@@ -57,8 +57,8 @@ export class Reconciler {
     const desired = isActive ? membershipsOf(container, await engine.networks()) : []
     const attachments = await managers.list(this.#containerId)
     const kept = desired.map((membership) => attachments.find((task) => covers(task, membership)))
-    // Keep the attachment of a Podman container from an older skepd. Such a container has no saved network settings,
-    // but its network namespace is named after the attachment.
+    // Keep the attachment of a Podman container that an older skepd created. Such a container has no saved network
+    // settings, so it is recognized by its network namespace, which is named after the attachment.
     const isInUse = ({ id }: AssignedTask) =>
       isActive && container.HostConfig?.NetworkMode?.endsWith(id) === true
     for (const task of attachments) if (!kept.includes(task) && !isInUse(task)) await managers.detach(task.id)
@@ -84,8 +84,8 @@ export class Reconciler {
     await this.reconcile('release')
     for (const membership of membershipsOf(container, await engine.networks())) {
       const isFound = await this.join(container, membership)
-      // A missing network is an error only if it is known to be a swarm network. Otherwise, its name may just be an ID
-      // prefix of one of the engine's own networks.
+      // If the swarm has no such network, fail only if it is known to be a swarm network. Otherwise, the name may just
+      // be an ID prefix of one of the engine's local networks.
       const isConfirmed = membership.networkId !== undefined || membership.endpoint === undefined
       if (!isFound && isConfirmed) throw new SwarmError('NotFound', `network ${membership.network} not found`)
     }
@@ -158,8 +158,8 @@ export class Reconciler {
   }
 
   /**
-   * Whether the container has an endpoint with the user's MAC address that the engine can still use. Docker 28 accepts a
-   * MAC address only when it creates a container, so a new endpoint would lack it.
+   * Whether to keep the container's existing endpoint, because it is still usable and has a user-defined MAC address.
+   * Docker 28 accepts a MAC address only at container creation, so a new endpoint would lose it.
    */
   async #keepsMac({ NetworkSettings }: ContainerInspect, name: string): Promise<boolean> {
     const endpoint = NetworkSettings.Networks?.[name]

@@ -10,7 +10,7 @@ import type { Spec } from '../../model/spec/schema.js'
 
 /** Driver option of an endpoint: an `EndpointRequest` as JSON. */
 const requestOption = 'skep.request'
-/** Label of a container on Podman, which stores no driver options: a `ContainerRequest` as JSON. */
+/** Container label that holds a `ContainerRequest` as JSON. Used on Podman, which does not store driver options. */
 export const requestLabel = 'skep.network.request'
 
 const endpointRequest = new Shape(
@@ -18,7 +18,7 @@ const endpointRequest = new Shape(
     network: Type.String(),
     networkId: Type.String(),
     settings: EndpointSchema,
-    /** The user's `NetworkMode`, if it names this network. */
+    /** The `NetworkMode` that the user originally passed, if it refers to this network. */
     mode: Type.Optional(Type.String()),
   }),
 )
@@ -26,7 +26,9 @@ const containerRequest = new Shape(
   Type.Object({
     /** The user's endpoint settings, by swarm network name. */
     endpoints: Type.Record(Type.String(), EndpointSchema),
-    /** ID of the network namespace in which the container starts. Absent if the container uses engine networks. */
+    /**
+     * ID of the network namespace that Skep prepared for the container. Absent if the engine sets up its networking.
+     */
     namespaceId: Type.Optional(Type.String({ pattern: '^[0-9a-z]+$' })),
     host: Type.Object({
       NetworkMode: Type.String(),

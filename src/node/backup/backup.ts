@@ -118,8 +118,8 @@ function certificateFiles(
 }
 
 /**
- * Encrypts a plaintext key file with `key`. Resets `kekVersion`, so that any unlock key of the cluster can replace
- * `key` after a restore.
+ * Encrypts a plaintext key file with `key`. Resets the unlock key version (`kekVersion`), so that after a restore the
+ * file is re-encrypted with the cluster's unlock key, whatever its version.
  */
 function relocked(keyText: string, key: Buffer | undefined): string {
   const file = parseKeyFile(keyText, undefined)

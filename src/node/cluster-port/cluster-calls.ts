@@ -158,7 +158,7 @@ export function decodeError(value: unknown): SwarmError {
   return new SwarmError(knownCode(value.code ?? ''), value.message ?? '')
 }
 
-/** @throws {SwarmError} InvalidArgument. */
+/** Parses the header that identifies a forwarded call's original caller. @throws {SwarmError} InvalidArgument. */
 export function decodeOrigin(text: string): Pick<Caller, 'identity' | 'remoteAddress'> {
   let value: unknown
   try {
@@ -216,7 +216,7 @@ const notTls = /wrong version number|packet length too long/
 const notTlsText = 'tls: first record does not look like a TLS handshake'
 
 /**
- * Words a connection error as gRPC does, because clients print this text.
+ * Formats a connection error with gRPC's wording, because clients print this text.
  * Behaviour: google.golang.org/grpc, as dockerd 28 shows it.
  */
 function unreachable(address: HostPort, error: Error): SwarmError {

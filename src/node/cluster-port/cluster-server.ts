@@ -25,7 +25,7 @@ import { FairShares, limitedSocketOptions, refusePings, type FairShare } from '.
 import { listen } from './listen.js'
 import { keepAliveMs } from './open-socket.js'
 
-/** Takes over an authenticated node's WebSocket. `share` is its rate limit, which managers do not have. */
+/** Takes over an authenticated node's WebSocket. `share` is the node's rate limiter, or undefined for a manager. */
 export type SocketHandler = (
   socket: WebSocket,
   identity: NodeIdentity,
@@ -75,17 +75,17 @@ interface OpenSocket {
 /** Body size limit for clients without a certificate. A certificate signing request is about 500 bytes. */
 const maxAnonymousBodyBytes = 16 * 1024
 const maxNodeBodyBytes = 256 * 1024
-/** Large, because managers forward the write requests of API clients. */
+/** Body size limit for calls from managers. It is large because they forward the write requests of API clients. */
 const maxManagerBodyBytes = 8 * 1024 * 1024
-/** Limits the JSON complexity of calls from non-managers. The largest valid call lists 256 DNS names of a container. */
+/** Limit on the `jsonWeight` of calls from non-managers. The largest valid call lists a container's 256 DNS names. */
 const maxBodyWeight = 1024
 /** A call is refused if its node's rate limit would delay it longer than this. Callers time out after 5 seconds. */
 const maxCallWaitMs = 4000
 const requestTimeoutMs = 30_000
-/** Timeout for the TLS handshake, and separately for the HTTP headers. Agents wait equally long for a busy manager. */
+/** Timeout for the TLS handshake, and again for the HTTP headers. It matches the agents' longest connect timeout. */
 const waitTimeoutMs = 20_000
 const timeoutCheckMs = 5000
-/** Delay before a demoted manager's connections are closed, because it learns of its demotion through them. */
+/** How long a demoted manager's connections stay open, so that it can still receive the news of its demotion. */
 const demotedGraceMs = 5000
 /** Time that a rejected node gets to read the reason before its connection is cut. */
 const closeGraceMs = 1000
@@ -260,8 +260,8 @@ export class ClusterServer {
       socket,
       head,
       (webSocket) => {
-        // Without an error listener, a malformed frame would crash the process. A route that rejects the node adds
-        // none.
+        // Without an error listener, a malformed frame would crash the process. Add one here, because a route does not
+        // add its own if it rejects the node.
         webSocket.on('error', (error) => this.#env.log.debug({ err: error.message }, 'a WebSocket failed'))
         if (share !== undefined) refusePings(webSocket)
         this.#opened.set(webSocket, { route, certificate })
@@ -341,7 +341,7 @@ export class ClusterServer {
         if (!(error instanceof SwarmError)) {
           this.#env.log.error({ err: errorText(error), call: url }, 'a cluster call failed')
         }
-        // Also close the connection if the body was not read, because the rate limit has not counted that call.
+        // Close the connection if the client is anonymous, or if the body was not read and so escaped the rate limit.
         respond(400, JSON.stringify(encodeError(error)), isAnonymous || !request.readableEnded)
       },
     )
@@ -378,7 +378,8 @@ export class ClusterServer {
     const header = request.headers[originHeader]
     if (typeof header !== 'string') return { identity: sender, sender, remoteAddress, isForwarded: false }
     const origin = decodeOrigin(header)
-    // A demoted manager may still forward calls on its own behalf, because it requests its worker certificate that way.
+    // Only managers may forward calls, but any node may forward its own: a demoted manager requests its worker
+    // certificate that way.
     const isOwn = sender !== undefined && origin.identity?.nodeId === sender.nodeId
     if (sender?.role !== 'manager' && !isOwn) {
       const wasManager = certificate !== undefined && certificateIdentity(certificate).role === 'manager'

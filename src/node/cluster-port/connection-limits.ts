@@ -63,7 +63,8 @@ export class ConnectionCounter {
   arrived(socket: Socket): void {
     const { remoteAddress = '', remotePort = 0 } = socket
     const sameAddress = this.#anonymous.get(remoteAddress) ?? new Map<number, Socket>()
-    // Keys can collide: one remote port can connect to several local addresses, and a reset connection has no port.
+    // Two connections can have the same key: a client can reuse its port for another local address, and a reset
+    // connection reports no port. The older one is closed.
     const twin = sameAddress.get(remotePort)
     if (twin === undefined) this.#anonymousCount++
     else twin.destroy()

@@ -6,26 +6,28 @@ import { jsonWeight, logFrameHeader, maxJsonWeight } from '../../wire/index.js'
  */
 
 const megabyte = 1024 * 1024
-/** Base cost of a message, which may cause a write and a response. */
+/** Rate-limit charge per message, in ms of the leader's time. A message may cause a write and a response. */
 const perMessage = 0.5
-/** Cost per byte, because the text may be written to the Raft log of every manager. */
+/** Rate-limit charge per byte, in ms. Message content may be written to the Raft log of every manager. */
 const perByte = 50 / megabyte
 const perJsonWeight = 0.002
 
-/** Base cost of a call, which may cause a certificate signature and several writes. */
+/** Rate-limit charge per call, in ms of the leader's time. A call may sign a certificate and cause several writes. */
 export const callCost = 2.5
 
 export const bytesCost = (bytes: number): number => bytes * perByte
 
 const weightCost = (text: string) => Math.min(jsonWeight(text), maxJsonWeight) * perJsonWeight
 
-/** Matches a node's acknowledgement of a network table update. It is charged less, because every update needs one. */
+/**
+ * Matches a node's ack of a network table update. Acks count less towards the rate limit, because nodes must send them.
+ */
 const networkAck = /^\{"type":"network-ack","revision":\d{1,16}\}$/
 const perNetworkAck = 0.04
 const perLogFrame = 0.02
 /** Log data is charged this many times less than other data, because the manager only relays it. */
 const logDiscount = 100
-/** The cost of the header of a log frame with lines from 400 tasks. `logDiscount` applies only up to this cost. */
+/** Rate-limit charge for the header of a log frame that covers 400 tasks. Any excess gets no `logDiscount`. */
 const usualHeaderCost = 10
 
 /**

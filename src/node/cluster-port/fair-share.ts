@@ -2,14 +2,14 @@ import type { WebSocket } from 'ws'
 import { Budget } from '../../env/budget.js'
 import type { Env } from '../../env/env.js'
 
-/** Each node may use 5% of a manager's time, in bursts of up to 500 ms, as `costs.ts` estimates it. */
+/** Each node may use 5% of a manager's processing time, in bursts of up to 500 ms. `costs.ts` estimates the usage. */
 const limits = { perSecond: 50, burst: 500 }
 const sweepEveryMs = 60_000
 
-/** Returns the cost of a message, in milliseconds. */
+/** Estimates how many ms a manager needs to process a message. This counts against the sender's rate limit. */
 export type MessageCost = (data: Buffer, isBinary: boolean) => number
 
-/** `ws` options against floods of pings and fragments, which cost time but are not charged as messages. */
+/** WebSocket options that limit floods of pings and fragments, which use CPU time but bypass the message rate limit. */
 export const limitedSocketOptions = { autoPong: false, maxFragments: 4 } as const
 
 /** Terminates the socket on a ping or pong frame, because real nodes never send them. */

@@ -18,7 +18,7 @@ export interface SocketOptions {
 }
 
 /**
- * Opens a WebSocket to another node's cluster port. Later errors of the socket are followed by its `close`.
+ * Opens a WebSocket to another node's cluster port. Once it is open, an error is always followed by a `close` event.
  * @throws {Error} if the node does not respond in time, or refuses.
  */
 export function openSocket(

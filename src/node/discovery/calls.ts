@@ -37,7 +37,7 @@ export interface DiscoveredChange<K extends keyof Discoverable = keyof Discovera
 export interface DiscoveryResponse {
   /** The version of the store. */
   readonly version: number
-  /** Absent if the requested changes are no longer known, or exceed one page. The node must then list all tables. */
+  /** Absent if the changes are too old or do not fit in one page. The node must then list all objects again. */
   readonly changes?: readonly DiscoveredChange[]
   /** The status of each manager. It is sent in every response, because it can change while `version` stays the same. */
   readonly managers: readonly {

@@ -12,7 +12,7 @@ import {
 } from './calls.js'
 import type { Discoverable } from './redact.js'
 
-/** The swarm as the discovery socket shows it. The tables that it does not show are empty. */
+/** The swarm state that the read-only discovery API exposes. Object types that it hides are empty in `view`. */
 export interface Discovered extends Pick<DiscoveryResponse, 'managers'> {
   readonly view: View
 }
@@ -21,7 +21,7 @@ export interface Discovered extends Pick<DiscoveryResponse, 'managers'> {
 const freshMs = 1000
 /** How long a read waits for a refresh before it returns the previous copy. */
 const patienceMs = 1000
-/** How long a read waits while there is no copy yet. It is long enough for all managers to restart. */
+/** How long a read waits while nothing is cached yet. This is long enough for all managers to restart. */
 const firstCopyMs = 20_000
 const pollMs = 100
 
@@ -30,7 +30,7 @@ export class DiscoveryCopy {
   readonly #env: Env
   readonly #managers: { call(name: string, args: unknown): Promise<unknown> }
   #copy: (Discovered & { readonly view: TableSet }) | undefined
-  /** The store's version that the copy has reached. -1 makes the next refresh list all tables. */
+  /** The store version that the cache reflects. -1 makes the next refresh fetch everything. */
   #version = -1
   /** Why the last refresh failed. */
   #failure: unknown
@@ -81,7 +81,7 @@ export class DiscoveryCopy {
           'could not refresh the discovery socket; it keeps its last data',
         )
       this.#failure = error
-      // List everything next time: the managers may be restored from a backup, and then reuse version numbers.
+      // Fetch everything next time, because managers that were restored from a backup reuse version numbers.
       this.#version = -1
     }
     this.#dueMs = this.#env.monotonicMs() + freshMs

@@ -2,11 +2,11 @@ import type { Endpoint, Meta, Network, Node, Service, Task } from '../../model/o
 import type { EndpointSpec, PortConfig, ServiceSpec, TaskSpec } from '../../model/spec/index.js'
 
 /**
- * The allow list of the discovery socket: every field that leaves a manager for it is named in this file. Never spread
- * a stored object here, so that a new field stays hidden until someone adds it.
+ * Lists every field that managers expose through the discovery socket, a restricted Docker API for proxies such as
+ * Traefik. Never copy a stored object with `...` here: new fields must stay hidden until someone adds them.
  */
 
-/** The tables that the discovery socket shows. */
+/** The object types that are visible through the discovery socket. */
 export interface Discoverable {
   readonly nodes: Node
   readonly networks: Network

@@ -13,7 +13,7 @@ import type { SavedNodeState, SwarmDirectory } from '../state-file.js'
 import { ManagerRole } from './manager.js'
 import { WorkerRole } from './worker.js'
 
-/** The parts of a daemon's node that exist only while it is in a swarm. */
+/** The components that run only while this node is in a swarm. */
 export interface Roles {
   readonly membership: Membership
   readonly worker: WorkerRole
@@ -70,7 +70,7 @@ export async function startRoles(
   await membership.save(state)
   try {
     await manager.start(bootstrap)
-    // Only creating a swarm fails if the container engine is down. Otherwise, the agent waits for it in the background.
+    // If the container engine is down, `swarm init` fails. In all other cases the agent waits for it in the background.
     await worker.agent.startInTime(bootstrap !== undefined, await host.isEngineQueued?.())
   } catch (error) {
     await membership.stop()

@@ -23,7 +23,7 @@ export interface ManagerRoleOptions extends Pick<
 /** Behaviour: moby/swarmkit node/node.go, and moby daemon/cluster/noderunner.go. */
 export const restartBackoff = { firstMs: 200, maxMs: 30_000 }
 /**
- * Delay before asking to join Raft. It lets an existing log load, which may show that this manager is a member already.
+ * Delay before asking to join Raft, so that an existing log can load and show whether this manager is a member already.
  */
 const logReadMs = 300
 /** The minimum interval at which a follower asks the leader which managers are reachable. */
@@ -74,7 +74,7 @@ export class ManagerRole {
    */
   async start(bootstrap?: Bootstrap): Promise<void> {
     if (this.#membership.identity.role === 'manager') await this.#startServer(bootstrap)
-    // A crash may have interrupted a demotion.
+    // Delete any leftover manager data, in case a crash interrupted a demotion.
     else await this.#becomeWorker()
   }
 
@@ -136,7 +136,7 @@ export class ManagerRole {
     this.#env.log.info({ node: nodeId }, 'this node is a worker now')
   }
 
-  /** Retries, because the cause (such as a port in use) may be temporary. */
+  /** Starts the manager, and retries on failure because the cause (such as a port in use) may be temporary. */
   async #keepStarting(): Promise<void> {
     const { stopping } = this.#membership
     for (let failures = 1; this.#server === undefined && !stopping.aborted; failures++) {

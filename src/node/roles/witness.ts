@@ -87,7 +87,7 @@ export class WitnessRole {
     })
   }
 
-  /** @throws {Error} if the port is taken, or the file with the vote is damaged. */
+  /** @throws {Error} if the port is in use, or the file that stores the Raft vote is corrupt. */
   async start(): Promise<void> {
     const { state } = await bind(this.#server, this.#membership.state)
     try {
@@ -101,7 +101,7 @@ export class WitnessRole {
     this.#membership.renewer.start()
   }
 
-  /** Also stops the membership, because a witness has no other role. */
+  /** Stops the witness and also the node's swarm membership, because a witness node has no other role. */
   async stop(): Promise<void> {
     await this.#membership.stop()
     await this.#session.stop()

@@ -20,8 +20,8 @@ const witnessTypes: ReadonlySet<Message['type']> = new Set([
   'heartbeatReply',
 ])
 /**
- * How far a witness's term may be ahead of the receiver's. Without a limit, a malicious witness could exhaust the term
- * numbers. A correct one stays below it, because this many elections never fail in a row.
+ * Maximum amount by which a witness's term may exceed the receiver's, so that a malicious witness cannot exhaust the
+ * term numbers. An honest witness never reaches it, because that would take this many failed elections in a row.
  */
 const maxWitnessTermLead = 1000
 

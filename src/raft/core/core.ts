@@ -297,9 +297,9 @@ export class RaftCore {
   }
 
   /**
-   * Whether the cluster has a witness, and the log holds this member's own uncommitted removal. It must not campaign
-   * then, because the other managers may have committed the removal and would refuse its entries. Only the witness
-   * would accept them, and could then never vote for another manager.
+   * Whether the cluster has a witness and this member's log contains its own uncommitted removal. If so, this member
+   * must not campaign: the other managers may have committed the removal and would reject its entries. The witness
+   * alone would accept them, and with its log then ahead, it could never vote for another manager.
    */
   #isLeavingBesideWitness(): boolean {
     if (findWitness(this.membership) === undefined) return false

@@ -26,7 +26,7 @@ const firstResponseTicks = 3
 
 const empty = new Uint8Array(0)
 
-/** The state and services of a member that its `Leader` needs. */
+/** What `Leader` needs from the Raft member that it runs on. */
 export interface LeaderContext {
   readonly id: MemberId
   readonly term: number
@@ -105,7 +105,7 @@ export class Leader {
     }
     checkChange(members.current, change)
     if (change.type === 'remove' && change.id === id && this.#witnessId !== undefined) {
-      // If only the witness acknowledged the removal, no remaining member would have a log that can win an election.
+      // Removing itself is unsafe: if only the witness acknowledged that entry, no other member could win an election.
       throw new MembershipError('a leader beside a witness cannot be removed before another one leads')
     }
     if (change.type !== 'promote') return

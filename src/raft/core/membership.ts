@@ -25,7 +25,7 @@ export function mayLead(member: Member): boolean {
   return member.kind === 'voter' && member.witness !== true
 }
 
-/** Returns the witness, if any. There is at most one, so at most one member of a quorum lacks the payloads. */
+/** Returns the witness, if any. Only one is allowed, so at most one member of any quorum lacks the log's data. */
 export function findWitness(membership: RaftMembership): Member | undefined {
   return membership.members.find((member) => member.witness === true)
 }

@@ -24,6 +24,6 @@ export interface CoreOptions {
   readonly maxInflightBytes?: number
   /** Limits the entries to apply per `ready()` (at least one), to keep the event loop responsive. Default 32 KiB. */
   readonly maxApplyBytes?: number
-  /** Only tests override Raft's safety rules, to break them on purpose. */
+  /** Overrides Raft's safety rules. Only for tests that break them on purpose. */
   readonly rules?: Rules
 }

@@ -42,7 +42,7 @@ export class Progress {
   /** If true, the leader sends an append even without new entries, to detect whether earlier ones were lost. */
   poke = false
 
-  /** @param silentTicks how long the follower counts as having been silent already. */
+  /** @param silentTicks the initial number of ticks since the follower's last reply. */
   constructor(next: number, limits: FlowLimits, silentTicks = 0) {
     this.#next = next
     this.#limits = limits

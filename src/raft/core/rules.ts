@@ -21,8 +21,8 @@ export interface Rules {
    */
   mayCommit(entryTerm: number, leaderTerm: number): boolean
   /**
-   * If true, the witness receives entries last. A witness that is ahead of the remaining manager would refuse to vote
-   * for it after the leader dies.
+   * If true, the leader sends entries to the witness only after the responsive managers have them. Otherwise, if the
+   * leader died, the witness could be ahead of the remaining manager and refuse to vote for it.
    */
   readonly witnessWaits: boolean
 }

@@ -100,11 +100,11 @@ export interface Ready {
   readonly messagesAfterPersist: readonly Message[]
   readonly committedEntries: readonly Entry[]
   readonly readStates: readonly ReadState[]
-  /** The log's epoch when this `Ready` was created. See `RaftLog.saved`. */
+  /** `RaftLog.epoch` when this `Ready` was created. It reveals whether entries were replaced during the disk write. */
   readonly logEpoch: number
 }
 
-/** The request was rejected without effect, because this member does not lead or is transferring leadership. */
+/** The request was rejected and had no effect, because this member is not the leader or is transferring leadership. */
 export class NotLeaderError extends Error {
   override readonly name = 'NotLeaderError'
   readonly leaderId: MemberId | undefined

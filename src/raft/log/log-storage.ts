@@ -13,7 +13,7 @@ export interface LogState {
 
 export interface RaftBatch {
   readonly hardState: HardState
-  /** Replaces the whole log and any staged snapshot. */
+  /** If set, the log is discarded and restarts at this snapshot. Any staged snapshot is cleared too. */
   readonly snapshot?: SnapshotMetadata | undefined
   /** The entries to write. They replace all stored entries from the first one's index on. */
   readonly entries: readonly Entry[]

@@ -39,9 +39,7 @@ const unstage: SqlOp = { sql: "DELETE FROM raft_snapshots WHERE slot = 'staged'"
 const compactStep = 1000
 const loadPage = 1000
 
-/**
- * Links all log writes, so that the database fails later ones after one has failed. Otherwise the log would have a gap.
- */
+/** Write option: once a log write fails, the database rejects all later ones, so that the log never has a gap. */
 const chain = { chain: 'raft log' }
 
 /** These numbers are stored on disk. Never reuse or reorder them. */
@@ -63,8 +61,8 @@ export class SqliteLog implements LogStorage {
   #stagedIndex = 0
   #hardState = emptyLogState.hardState
   /**
-   * The index and kind of each non-data entry. They go into the log's authenticated summary (`manifest`), because an
-   * entry's own authentication tag does not cover its kind.
+   * The index and kind of each membership and no-op entry. They are stored in the log's authenticated summary
+   * (`manifest`), because an entry's own authentication tag does not cover its kind.
    */
   #otherKinds: readonly IndexedKind[] = []
 

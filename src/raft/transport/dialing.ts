@@ -3,7 +3,7 @@ import { asError } from '../../env/as-error.js'
 import type { Member } from '../core/index.js'
 import { PeerClose, type PeerConnection } from './connection.js'
 
-/** Connects to the address in a member's context. Rejects unless the peer proves that it is the node in that context. */
+/** Connects to the address in `member.context`. Rejects unless the peer authenticates as the node named there. */
 export type Dial = (member: Member) => Promise<PeerConnection>
 
 /** Allows for a few round trips, even over a slow link. */

@@ -37,7 +37,9 @@ export class PeerTransport implements Transport {
   readonly #options: PeerTransportOptions
   readonly #peers = new Map<MemberId, Peer>()
   readonly #inbounds = new Set<Inbound>()
-  /** The contexts that members sent in their hello, if they differ from the membership or are missing from it. */
+  /**
+   * Each peer's context (node ID and address) from its `Hello` frame, if the Raft membership has none or another one.
+   */
   readonly #learned = new Map<MemberId, string>()
   readonly #inboundHost: InboundHost
   #membership: RaftMembership = { members: [], removedIds: [] }
@@ -73,7 +75,10 @@ export class PeerTransport implements Transport {
     this.#inbounds.add(new Inbound(this.#env, this.#inboundHost, connection, node))
   }
 
-  /** Returns a member's context from its last hello, or else from the membership. Undefined for an unknown member. */
+  /**
+   * Returns a member's node ID and address (its context), from its last `Hello` frame or else from the Raft membership.
+   * Undefined for an unknown member.
+   */
   contextOf(id: MemberId): string | undefined {
     return this.#learned.get(id) ?? findMember(this.#membership, id)?.context
   }
@@ -103,7 +108,7 @@ export class PeerTransport implements Transport {
     const before = this.#membership
     this.#membership = membership
     for (const { id, context } of membership.members) {
-      // The membership has a new address for this member, which replaces the one from its hello.
+      // If the Raft membership has a new address for this member, forget the one learned from its `Hello` frame.
       if (findMember(before, id)?.context !== context) this.#learned.delete(id)
     }
     for (const id of membership.removedIds) this.#learned.delete(id)

@@ -21,7 +21,7 @@ const maxBackoffMs = 1000
 
 export interface PeerHost {
   readonly id: string
-  /** Returns this member's own node and address. */
+  /** Returns this member's `Member.context`: the string that encodes its node ID and address. */
   readonly context: () => string
   readonly dial: Dial
   /** Called when messages to the member may have been lost. */

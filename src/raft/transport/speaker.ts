@@ -11,7 +11,9 @@ export interface PeerNode {
 /** The local member that accepts a connection. */
 export interface Listener {
   readonly id: MemberId
-  /** Returns the node ID in a member's context, or undefined if the context is malformed. */
+  /**
+   * Extracts the node ID from a member's context string (node ID and address). Undefined if the string is malformed.
+   */
   readonly nodeIdOf: (context: string) => string | undefined
 }
 
@@ -32,7 +34,7 @@ export function refusalOf(
   if (!isItself || (known !== undefined && nodeIdOf(known.context) !== nodeId)) {
     return { code: PeerClose.Refused, reason: `the certificate is not of ${from}` }
   }
-  // Refuse an unknown witness. A witness only sends replies, so it never contacts a member that does not know it.
+  // Refuse a witness that is not in our member list. A real one only replies to members that have contacted it first.
   if (isWitness && known?.witness !== true) {
     return { code: PeerClose.Refused, reason: `${from} is no witness that this member knows` }
   }

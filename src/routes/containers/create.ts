@@ -7,7 +7,7 @@ import { relay } from '../http/engine.js'
 import { createContainer, needsEmulation } from './old-engines.js'
 import { rewrite, type ContainerRewriter } from './rewriter.js'
 
-/** Handles `docker create`: applies the rewriters to the request body and sends it to the engine. */
+/** Handles `docker create`: passes the request body through each `ContainerRewriter`, then sends it to the engine. */
 export function createRoute(
   app: FastifyInstance,
   { env, backend: { engine, swarm } }: RouteContext,

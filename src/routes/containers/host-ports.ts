@@ -26,7 +26,7 @@ function isFirst(port: PortMapping, at: number, all: readonly PortMapping[]): bo
   return all.indexOf(port) === at
 }
 
-/** Docker publishes on all addresses of both families, unless the user chose one. */
+/** Returns a port's host addresses. Like Docker, defaults to all IPv4 and IPv6 addresses. */
 const addressesOf = ({ hostAddr }: PortMapping): readonly string[] =>
   hostAddr === undefined ? ['0.0.0.0', '::'] : [hostAddr]
 

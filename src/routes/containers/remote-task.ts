@@ -7,8 +7,8 @@ import { withBindings } from './host-ports.js'
 import type { InspectedContainer } from './rewriter.js'
 
 /**
- * Adds swarm networks and host ports to the container of a task on another node. It reads them from the store, because
- * that node's rewriters do not run for remote requests.
+ * Adds swarm networks and host ports to the inspect result of a task's container on another node. They come from the
+ * store, because that node does not apply its `ContainerRewriter`s to remote requests.
  */
 export function withTaskNetworking(
   container: InspectedContainer,

@@ -40,11 +40,11 @@ export interface InspectedContainer extends Pick<WithMounts, 'Mounts'> {
 }
 
 /**
- * Translates one aspect of containers between what users see and what the engine has. Each method returns its argument
- * if it has nothing to change, and keeps the fields that it does not know.
+ * Rewrites container requests and responses where what users should see differs from what the engine stores. Each
+ * method returns its argument if there is nothing to change, and preserves unknown fields.
  */
 export interface ContainerRewriter {
-  /** If no rewriter is active, responses pass through unchanged. `create` runs even if the rewriter is inactive. */
+  /** Whether responses need this rewriter. If none is active, they are proxied unchanged. `create` runs regardless. */
   isActive(): boolean
   create?(body: CreateBody): CreateBody | Promise<CreateBody>
   inspect(container: InspectedContainer): InspectedContainer | Promise<InspectedContainer>

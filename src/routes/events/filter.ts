@@ -1,7 +1,7 @@
 import { matchesLabels, type Filters } from '../http/filters.js'
 import type { SwarmEvent } from '../../manager/events/event.js'
 
-/** Filter keys that name an object type. Their values match a prefix of the object's ID or name. */
+/** Event filters such as `service=web`, whose value matches a prefix of the object's ID or name. */
 const objectKeys = [
   'daemon',
   'container',

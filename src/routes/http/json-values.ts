@@ -1,5 +1,5 @@
 const [quote, backslash, comma, bracket, brace] = Buffer.from('"\\,[{')
-/** The cost of parsing one escape sequence in a string, as a fraction of the cost of one JSON value. */
+/** Each escape sequence in a string counts as this fraction of a JSON value, because it also takes time to parse. */
 const escapeCost = 0.25
 
 /** Estimates the number of values in JSON text as it arrives. Parsing time depends on values, not on bytes. */

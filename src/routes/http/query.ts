@@ -83,7 +83,7 @@ export function volumeVersion(query: Query): number {
   }
 }
 
-/** Rounds values above 2^53, which is harmless because no object has such a version. Texts: Go's strconv.ParseUint. */
+/** Parses like Go's strconv.ParseUint, with the same errors. Rounds above 2^53, which no object version reaches. */
 function parseUint64(text: string): number {
   const quoted = JSON.stringify(text)
   if (!/^\d+$/.test(text)) throw new Error(`strconv.ParseUint: parsing ${quoted}: invalid syntax`)

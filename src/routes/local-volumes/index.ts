@@ -60,8 +60,8 @@ function required(query: Query, name: string): string {
 }
 
 /**
- * Asks the nodes which of them holds a volume that the store has no record of, because no task has used it. Returns
- * undefined if the store has a record or the name is invalid.
+ * Asks the nodes which of them has the volume. This is needed if no task has used it, because the store then has no
+ * record of it. Returns undefined if the store has a record or the name is invalid.
  */
 async function findUnrecorded(context: RouteContext, view: View, name: string): Promise<string | undefined> {
   if (!volumeNamePattern.test(name) || copiesOf(view, namedVolume(name)).length > 0) return undefined

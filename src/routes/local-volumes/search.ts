@@ -16,7 +16,7 @@ const nodeTimeoutMs = 10_000
 const nodesAtOnce = 100
 
 export interface VolumeSearch {
-  /** The volumes that were found on exactly one node, provided that the node's availability is `active`. */
+  /** The volumes that exist on exactly one node. Omits those on a paused or drained node. */
   readonly found: readonly { readonly name: string; readonly nodeId: string }[]
   /** Messages to show in the deployment plan. */
   readonly notes: readonly string[]
@@ -48,7 +48,10 @@ export async function searchVolumes(
   return { found, notes }
 }
 
-/** Returns the names of volumes that must stay on a single node, and that no task or store record mentions yet. */
+/**
+ * Returns the names of the services' single-copy volumes whose location is unknown, because no task or store record
+ * refers to them yet.
+ */
 function unknownVolumes(view: View, services: readonly ServiceSpec[]): string[] {
   const mounts = services
     .filter(({ Labels }) => placementOf(Labels).volumeCopies === 'one')

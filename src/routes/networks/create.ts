@@ -65,7 +65,7 @@ function belongsToSwarm({ Driver: driver, Scope: scope }: NetworkSpec): boolean 
   return driver === 'overlay' || scope === 'swarm'
 }
 
-/** Returns the network names in use, by owner. A worker knows only the cluster networks that exist on its engine. */
+/** Returns the network names in use in the swarm and on the engine. A worker knows only its engine's networks. */
 export function takenNames(
   local: readonly LocalNetwork[],
   view: View | undefined,

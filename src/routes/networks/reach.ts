@@ -3,8 +3,8 @@ import { isOnDataPath } from '../../model/data-path.js'
 import type { View } from '../../store/store.js'
 
 /**
- * Returns a warning if the cluster has several nodes but none supports overlay networks. The scheduler then ignores
- * networks when it places tasks. Returns undefined otherwise.
+ * Returns a warning if the cluster has several nodes but none supports overlay networks, or else undefined. In such a
+ * cluster, the scheduler may place tasks that share a network on nodes that cannot reach each other.
  */
 export function reachWarning({ nodes }: Pick<View, 'nodes'>): string | undefined {
   const all = nodes.list()

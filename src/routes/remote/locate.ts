@@ -9,7 +9,7 @@ export interface TaskContainer {
   readonly containerId: string
 }
 
-/** The shortest container ID prefix to accept, as `docker ps` shows it. A shorter one might match a local container. */
+/** Minimum length of a container ID prefix (the length in `docker ps`). A shorter one might mean a local container. */
 const leastDigits = 12
 
 /** Finds a task's container by its name, or by an ID prefix of at least 12 digits. */

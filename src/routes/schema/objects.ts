@@ -40,7 +40,7 @@ export const ObjectVersionSchema = responseStruct(
   'Version of an object. An update names the version that it is based on.',
 )
 
-/** A counter that Docker encodes like a version. The object is empty if the counter is 0. */
+/** Schema of a counter that Docker encodes like `Version`: `{"Index": 3}`, or `{}` for 0. */
 export const CounterSchema = responseStruct(
   'Counter',
   { Index: optional(uint64('Value of the counter. Absent if it is 0.')) },

@@ -66,7 +66,7 @@ const errorTexts: Readonly<Record<number, string>> = {
   503: 'This node is not in the required state. For most operations, it must be a manager of a running swarm.',
 }
 
-/** Describes status 500 for updates that have a `version` parameter. */
+/** The OpenAPI description of status 500 for updates that take a `version` parameter. */
 const staleText =
   'The operation failed. With the message `update out of sequence`, the object has changed since it was read: read it again and repeat the update.'
 
@@ -101,7 +101,7 @@ function responseOf(given: ResponseSpec): unknown {
   return { description, content: Object.fromEntries(content) }
 }
 
-/** Parameters that are required in every operation that has them. */
+/** These parameters are never optional, whichever operation takes them. */
 const required: ReadonlySet<string> = new Set(['version', 'revision'])
 
 function argumentsOf(fields: Readonly<Record<string, TSchema>>, more: readonly string[] = []): TSchema {

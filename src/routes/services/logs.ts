@@ -55,7 +55,7 @@ export async function streamLogs(
   try {
     for await (const { messages, absent = [] } of manager.logs(selectorOf(target), options, stream.signal)) {
       if (stream.signal.aborted) break
-      // Notices go to stderr. A terminal's raw stream gets none, because they would look like the task's output.
+      // Report unavailable nodes on stderr, but not in a raw TTY stream, where it would look like the task's output.
       const notices = framed && stderr ? absent.map((place) => absenceNotice(env, manager.view, place)) : []
       await stream.write(encoder.encode([...notices, ...messages]))
     }

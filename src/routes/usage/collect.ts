@@ -69,7 +69,7 @@ async function ask(
   const name = hostnameOf(node)
   if (node.status.state !== 'ready') return { warning: `${name} is ${node.status.state}` }
   if (!nodeHasFeature(node, 'usage')) return { warning: `${name} needs a newer skepd` }
-  // Nodes do not log connections with an empty `purpose`. Otherwise an open dashboard would flood their logs.
+  // Pass an empty `purpose` so that the node does not log the connection. An open dashboard would flood its log.
   const peer = { name, openTunnel: () => swarm.connectToEngine(node.id, '') }
   const invocation = { peer, call: usageCall, args: serviceIds === undefined ? {} : { serviceIds } }
   const ended = new AbortController()

@@ -68,8 +68,8 @@ export function handle<Args extends TSchema, Result extends TSchema>(
 }
 
 /**
- * Accepts the upgrade and serves the call. An error of the handler goes to the manager.
- * @param framed a `tunnelStream`.
+ * Accepts the HTTP upgrade and serves the call. If the handler throws, the error is sent to the manager.
+ * @param framed the tunnel to the manager, as returned by `tunnelStream`.
  */
 export async function serveCall(handler: Handler, framed: Duplex): Promise<void> {
   const tunnel = withoutFrames(framed)

@@ -6,7 +6,7 @@ import { defineCall } from './calls.js'
 const Digest = Type.String({ pattern: '^sha256:[0-9a-f]{64}$' })
 const Image = Type.Object({ digest: Digest })
 
-/** Calls from the leader to nodes about local images. `NodeImages` describes each call. All are safe to retry. */
+/** The leader's calls to nodes for distributing locally built images (see `NodeImages`). All are safe to retry. */
 export const imageCalls = {
   check: defineCall('check-image', Image, Type.Boolean()),
   send: defineCall('send-image', Image, Type.Null()),
@@ -14,7 +14,7 @@ export const imageCalls = {
   sweep: defineCall('sweep-images', Type.Object({ used: Type.Array(Digest) }), Type.Array(Digest)),
 }
 
-/** The images in a manager's own engine, which it reads directly instead of through a tunnel. */
+/** Reads images directly from a manager's own engine, without a tunnel. */
 export interface ImageSource {
   find(reference: string, keep: boolean): Promise<Pick<FoundImage, 'digest' | 'platform'> | undefined>
   save(digest: string, signal: AbortSignal): Promise<Readable>

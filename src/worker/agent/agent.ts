@@ -67,7 +67,10 @@ const describeEveryMs = 20_000
 const applyRetryMs = 1000
 /** Limits how long the agent waits for the engine when it starts or describes the node. */
 const engineTimeoutMs = 3000
-/** How long startup waits for the agent if the engine cannot be up yet. Long enough to detect a damaged database. */
+/**
+ * How long skepd waits for the agent to start if the engine starts only after skepd. Long enough to detect a damaged
+ * database.
+ */
 const openMs = 300
 const untriedDriver = "the container engine has not tried skepd's network driver yet"
 /** Limits how long `stop` and `leave` wait for a start that is still running. */
@@ -101,7 +104,7 @@ export class Agent {
   #cancelRetry: () => void = () => undefined
   #cancelDescribe: () => void = () => undefined
   #facts: NodeFacts = { description: {} }
-  /** The data path's most recent description of itself. */
+  /** The latest overlay networking status (addresses, keys and problems) from this node's data path. */
   #networkFacts: DataPathDescription | undefined
   /** Why the engine cannot use skepd's network driver, if it cannot: the last result of `Executor.dataPathProblem`. */
   #driverProblem: string | undefined = untriedDriver
@@ -210,7 +213,7 @@ export class Agent {
         // A leaving leader has just transferred leadership, so it must first connect to the new leader.
         await withDeadline(this.#env, lastSessionMs, (signal) => session.opened(signal))
         session.send({ type: 'leave' })
-        // Also sends a stop notice, because `leave` can get lost and the leader would then wait for a restart.
+        // Also reports that the host is stopping. If `leave` got lost, the leader would otherwise wait for a restart.
         if (session.isOpen) this.#stopNotice = new StopNotice(session, 'host')
         await Promise.all([
           this.#stopNotice?.deliver(this.#env),
@@ -234,8 +237,8 @@ export class Agent {
     if (this.#isAbandoned) return
     const db = await openStorage()
     if (network && this.#driverProblem === untriedDriver && (await db.loadTables())?.nodes.has(nodeId)) {
-      // Assumes that the network driver still works, as it did before the restart. Reporting a problem now would cut
-      // the running containers off from the network.
+      // The node carried overlay traffic before the restart, so assume that the network driver still works. Reporting
+      // it as untested would cut the running containers off from the network.
       this.#driverProblem = undefined
       this.#facts = { ...this.#facts, dataPath: boundedDescription(network.description) }
     }
@@ -419,7 +422,7 @@ export class Agent {
       try {
         return await executor.dataPathProblem?.(signal)
       } catch (error) {
-        // Keeps the last result on a timeout, because reporting a problem takes the node off the data path.
+        // Keeps the previous result on a timeout, because reporting a problem would cut off the node's overlay traffic.
         if (signal.aborted) return this.#driverProblem
         throw error
       }

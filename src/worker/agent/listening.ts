@@ -2,7 +2,7 @@ import type { Env } from '../../env/env.js'
 import { listenTimeoutMs, type Controller } from '../executor/interface.js'
 import { errorText } from '../../model/errors.js'
 
-/** `portless` means that the container did not listen on a port within the timeout. `listening` may still follow. */
+/** `portless` means that the container opened no port before the timeout. A `listening` result may still follow. */
 export type ListeningResult = 'listening' | 'portless'
 
 /** Watches a running container until it accepts connections. */

@@ -118,7 +118,7 @@ export class LogFeed {
 
   /** Resolves when flow control allows the next message. */
   async #credited(): Promise<void> {
-    // Flushes first, because the reader grants credit only for messages that it has received.
+    // Flush first, because the reader extends the flow control window only for messages that it has received.
     this.#flush()
     while (this.#creditBytes <= 0 && !this.#signal.aborted) {
       await new Promise<void>((resolve) => this.#waiters.push(resolve))
@@ -186,8 +186,8 @@ class TaskLogReader {
 }
 
 /**
- * Returns a function that labels each message with its source (node, service, task and stream). It reuses source
- * objects, because a frame encodes each distinct object once.
+ * Returns a function that labels each message with its source (node, service, task and stream). Messages share the same
+ * source object where possible, so that it is encoded only once per frame.
  */
 function sourceLabeler({ nodeId, serviceId, taskId }: TaskLocation): (message: LogMessage) => TaskLogMessage {
   const sources: Partial<Record<LogMessage['stream'], LogSource>> = {}

@@ -9,7 +9,7 @@ import {
 
 export type ReadLog = Controller['logs']
 
-/** Size of the log tail that is searched first when a reader resumes. A reader has rarely missed more messages. */
+/** When a reader resumes, this many of the latest messages are searched first. It has rarely missed more than that. */
 const nearMessages = 10_000
 /** A request for more messages than this reads the whole log. */
 const maxTail = 100_000_000
@@ -17,8 +17,8 @@ const maxTail = 100_000_000
 const firstMargin = 100
 
 /**
- * Finds the position at which the last `tail` messages of a followed log begin, without buffering the log. Like
- * dockerd, it counts the messages of both streams, even if the reader wants only one.
+ * Finds where the last `tail` messages of a log begin, without buffering it, so that following can start there. Like
+ * dockerd, it counts both stdout and stderr messages, even if the reader wants only one stream.
  */
 export async function findTail(
   read: ReadLog,
@@ -31,7 +31,9 @@ export async function findTail(
   for (let margin = firstMargin; ; margin *= 10) {
     const asked = tail + margin
     let firstNs: bigint | undefined
-    /** The earliest timestamp for which the engine returned all messages. */
+    /**
+     * The second distinct timestamp read. The first is no safe start, because the tail may omit some of its messages.
+     */
     let markNs: bigint | undefined
     /**
      * Message counts, for all streams (`count`) and for the requested ones (`selected`). `before` covers the messages
@@ -66,8 +68,8 @@ export async function findTail(
 }
 
 /**
- * Yields the last `tail` messages of a log, as the engine counts them, without following it. Reading from a position
- * instead would include newer messages, and a busy container writes faster than its log can be searched.
+ * Yields the last `tail` messages of a log, without following it. Uses the engine's own `tail` option, because
+ * searching for the start position would also return newer messages, and may never catch up with a busy container.
  * @param onBegin receives the start position. A reader that resumes there may see messages with the same timestamp
  * again.
  */

@@ -67,7 +67,7 @@ export class LogPublisher {
       this.#subscriptions.delete(subscriptionId)
       this.#channel.send({ type: 'log-end', subscriptionId, errors })
     }
-    // The reader waits for the end of the stream, also after an error.
+    // Send `log-end` even after an error, because the reader is waiting for it.
     feed.merge(reads).then(end, (error: unknown) => end([errorText(error)]))
   }
 

@@ -26,9 +26,12 @@ export const simulatedNetwork: NetworkConsumer = {
   setTables: () => Promise.resolve(),
 }
 
-/** After saving the tables, pause for this multiple of the time that it took, so that frequent changes are batched. */
+/** After saving the network tables, wait this many times as long as the save took, to batch frequent changes. */
 const restPerWrite = 10
-/** How long a start waits for fresh tables before it applies the stored ones. Covers an election and a new session. */
+/**
+ * How long to wait at startup for network tables from the managers before applying the saved ones. Long enough for an
+ * election and a reconnect.
+ */
 const awaitManagersMs = 5000
 const applyBackoff = { firstMs: 1000, maxMs: 30_000 }
 
@@ -36,7 +39,7 @@ export interface NetworkTablesOptions {
   readonly nodeId: string
   readonly consumer: NetworkConsumer
   readonly storage: TableStorage
-  /** Called when the kernel matches the tables of this revision. */
+  /** Called once this revision of the network tables has been applied to the kernel. */
   readonly onApplied: (revision: number) => void
 }
 
@@ -49,7 +52,7 @@ export class NetworkTablesKeeper {
   readonly #options: NetworkTablesOptions
   readonly #closing = new AbortController()
   #tables: NetworkTables
-  /** Revision of the tables in this session. Undefined while waiting for a complete set. */
+  /** Revision of the network tables last received in this session. Undefined while waiting for a complete set. */
   #revision: number | undefined
   #isApplying = false
   #isNew = false
@@ -90,7 +93,7 @@ export class NetworkTablesKeeper {
    */
   take(message: NetworkTablesMessage): boolean {
     if (message.kind === 'incremental' && message.appliesTo !== this.#revision) {
-      // Requests the complete set only once, and ignores increments until it arrives.
+      // An update was missed. Ask for the complete tables only once, and ignore further updates until they arrive.
       const isAsked = this.#revision === undefined
       this.#revision = undefined
       return isAsked
@@ -141,8 +144,8 @@ export class NetworkTablesKeeper {
   }
 
   /**
-   * Waits before retrying a failed apply. New tables end the wait, because they may succeed and other nodes wait for
-   * them.
+   * Waits before retrying network tables that could not be applied. New tables end the wait early, because they may
+   * apply cleanly and other nodes are waiting for this one to apply them.
    */
   async #pause(delayMs: number): Promise<void> {
     const pause = new AbortController()
@@ -153,8 +156,8 @@ export class NetworkTablesKeeper {
   }
 
   /**
-   * Saves the tables until the disk is up to date. The first write is not delayed, because the host may crash and then
-   * restart with no manager available.
+   * Saves the network tables until the copy on disk is current. The first write is not delayed, because the host may
+   * crash and then restart with no manager available.
    */
   async #saveAll(): Promise<void> {
     const { signal } = this.#closing

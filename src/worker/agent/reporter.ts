@@ -86,7 +86,7 @@ export class Reporter {
     for (const [taskId, status] of this.#inFlight.get(report) ?? []) {
       if (this.#pending.get(taskId) !== status) continue
       this.#pending.delete(taskId)
-      // The same status may have been queued again since it was sent.
+      // The status may have been queued for resending. Now that it is acknowledged, that is unnecessary.
       this.#unsent.delete(taskId)
     }
     this.#inFlight.delete(report)
@@ -111,7 +111,7 @@ export class Reporter {
     this.#schedule()
   }
 
-  /** Uses one timer for all held statuses, because most are replaced before it fires. */
+  /** Schedules the sending of delayed statuses. They share one timer, because most are superseded before it fires. */
   #releaseLater(delayMs: number): void {
     if (this.#isTimerSet) return
     this.#isTimerSet = true

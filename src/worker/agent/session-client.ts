@@ -57,7 +57,10 @@ interface Live {
    * The ID that the leader gave this session. It changes when the manager that relays the session finds a new leader.
    */
   sessionId: string
-  /** The `resultsIn` of the last assignment message, to detect gaps. Undefined while waiting for a complete set. */
+  /**
+   * The sequence number (`resultsIn`) of the last assignment message, to detect missed ones. Undefined while waiting
+   * for the complete set of assignments.
+   */
   position: number | undefined
   cancelTimer: () => void
   /** Closes the session from the agent's side. */
@@ -84,7 +87,7 @@ export class SessionClient {
   /** Cancels the current connection attempt or session. */
   #cancelConnect: (() => void) | undefined
   #running: Promise<void> | undefined
-  /** The period over which nodes spread their reconnects after they lose their manager. */
+  /** The window over which nodes spread their reconnects after losing their manager. The manager sets it. */
   #reconnectSpreadMs = 0
   #connectTimeoutMs = responseTimeoutMs
   #whenOpen: () => void = () => undefined

@@ -3,7 +3,7 @@ import type { Env } from '../../env/env.js'
 import type { StopScope } from '../../model/node-absence.js'
 import type { SessionClient } from './session-client.js'
 
-/** How long a stop waits for the leader's acknowledgement. Long enough for an election. */
+/** How long shutdown waits for the leader's acknowledgement. Long enough for an election. */
 const timeoutMs = 2000
 
 /** Notifies the leader that this daemon is stopping, and repeats the notice until a leader has committed it. */
@@ -17,7 +17,7 @@ export class StopNotice {
     this.#scope = scope
   }
 
-  /** Sends the notice. Resolves on the acknowledgement or after a timeout. */
+  /** Tells the leader that this daemon is stopping. Resolves when the leader acknowledges, or after a timeout. */
   async deliver(env: Env): Promise<void> {
     const acknowledged = new Promise<true>((resolve) => (this.#onAcknowledged = () => resolve(true)))
     this.send()
@@ -25,7 +25,7 @@ export class StopNotice {
       env.log.info({}, 'no leader has confirmed that this node stops')
   }
 
-  /** Sends the notice. Call it again for each new session. */
+  /** Sends the `stopping` message. Call it again for each new session. */
   send(): void {
     this.#session.send({ type: 'stopping', scope: this.#scope })
   }

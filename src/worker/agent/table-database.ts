@@ -13,7 +13,7 @@ export interface TableStorage {
   putTables(tables: NetworkTables): Promise<void>
 }
 
-/** Has one row per network. The row with an empty ID holds the node ID, the port and the list of nodes. */
+/** One row per overlay network, plus a header row with an empty ID for this node's ID, the port and the node list. */
 export const tableSchema = `CREATE TABLE IF NOT EXISTS networks (
     id TEXT PRIMARY KEY, data TEXT NOT NULL
   ) WITHOUT ROWID`
@@ -36,7 +36,7 @@ const byId = <T extends { readonly id: string }>(items: readonly T[]): ReadonlyM
 /** Stores network tables in the agent's SQLite file. */
 export class TableDatabase implements TableStorage {
   readonly #db: RestingDatabase
-  /** The tables on disk. Unchanged networks and nodes are the same objects, and are not written again. */
+  /** The network state as last read or written. Writes skip the networks and nodes that are still identical (`===`). */
   #stored: NetworkTables | undefined
 
   constructor(db: RestingDatabase) {
@@ -62,7 +62,7 @@ export class TableDatabase implements TableStorage {
     return this.#stored
   }
 
-  /** Call after the tables were deleted from the file, so that the next write stores everything. */
+  /** Call this after deleting the saved network state from the database, so that the next write saves all of it. */
   cleared(): void {
     this.#stored = undefined
   }

@@ -20,7 +20,7 @@ export interface TaskManagerHost {
    * @throws any error of the executor. The task is then rejected.
    */
   controller(task: AssignedTask): Controller
-  /** Stores and reports the status. A transient one is normally replaced by the next one soon. */
+  /** Stores and reports the task's status. `isTransient` means that another status normally follows shortly. */
   onStatus(taskId: string, status: TaskStatus, isTransient: boolean): void
   /**
    * Resolves when the task's dependencies are available to `prepare` and `start`. Rejects if the signal aborts.
@@ -102,7 +102,7 @@ export class TaskManager {
     this.#task = { ...task, desiredState }
     if (isSameTask(known, this.#task)) return
     this.#isUpdated = true
-    // Always aborts a `wait` step, which can safely restart. Other steps continue if they are still the next step.
+    // Always abort a `wait` step, because it can safely restart. Abort other steps only if the update affects them.
     const isWaiting = this.#step.kind === 'act' && this.#step.action === 'wait'
     const waitedForVolumes =
       this.#status.state < TaskState.Running && !isDeepStrictEqual(known.clusterVolumes, task.clusterVolumes)
@@ -199,7 +199,7 @@ export class TaskManager {
   async #act(step: Act): Promise<void> {
     const { signal } = this.#abort
     try {
-      // After an agent restart, the watch for listening sockets must be started again.
+      // Resume checking whether the container listens on its ports, because an agent restart interrupts that check.
       const mayListenLater = this.#status.serving === false || this.#status.portless === true
       if (step.action === 'wait' && mayListenLater) this.#awaitListening()
       if (step.action === 'wait' && this.#isAdopted) this.#reportIsolation()
@@ -217,7 +217,7 @@ export class TaskManager {
     await this.#reach(step)
   }
 
-  /** Records the task's new state. Before STARTING it does so synchronously, which saves a promise for most steps. */
+  /** Records the task's new state. States before STARTING are recorded synchronously, to avoid allocating a promise. */
   #reach({ state, message }: Pick<Act, 'state' | 'message'>): Promise<void> | undefined {
     if (state >= TaskState.Starting) return this.#enter(state, message)
     this.#record({ state, message })
@@ -258,21 +258,27 @@ export class TaskManager {
     this.#amend({ localMounts }, this.#status.timestampMs)
   }
 
-  /** Waits for the container to listen, unless it is in no network and so gets no connections from other nodes. */
+  /**
+   * Starts watching for the container to listen on a port. If it is in no swarm network, reports it as serving at once,
+   * because it gets no connections from other nodes.
+   */
   #awaitListening(): void {
     const isInNetwork = this.#task.networks.some(({ addresses }) => addresses.length > 0)
     if (isInNetwork && this.#controller !== undefined) this.#listening.start(this.#controller)
     else this.#reportServing('listening')
   }
 
-  /** Reports the container as isolated if it started before this node had a data path. */
+  /** Sets `isolated` in the task's status if its container started before this node had overlay networking. */
   #reportIsolation(): void {
     this.#isAdopted = false
     if (this.#status.isolated === true || this.resolve()?.isIsolated?.() !== true) return
     this.#amend({ isolated: true }, this.#status.timestampMs)
   }
 
-  /** Reports that the container accepts connections. Keeps the timestamp, which rolling updates measure from. */
+  /**
+   * Reports that the container accepts connections. Leaves the status timestamp unchanged, because rolling updates use
+   * it as the task's start time.
+   */
   #reportServing(result: ListeningResult): void {
     const { serving, portless = false, timestampMs, ...status } = this.#status
     const isPortless = result === 'portless'

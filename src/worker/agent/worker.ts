@@ -20,7 +20,7 @@ import { TaskManager, type TaskManagerHost } from './task-manager.js'
 const removeBackoff = { firstMs: 1000, maxMs: 60_000 }
 
 export interface WorkerListener {
-  /** Called with a status to report. A transient one is normally replaced by the next one soon. */
+  /** Called with a task status to report. `isTransient` means that another status normally follows shortly. */
   onStatus(taskId: string, status: TaskStatus, isTransient: boolean): void
   /** Called when the managers have assigned a new task. */
   onTaskStarted(manager: TaskManager): void
@@ -297,7 +297,7 @@ export class Worker implements TaskManagerHost {
   }
 }
 
-/** Whether the managers already have the node's status, or one with a later state. */
+/** Whether the managers' copy of a task's status (`theirs`) equals this node's (`own`), or has a later state. */
 function isKnown(own: TaskStatus, theirs: TaskStatus): boolean {
   if (own.state !== theirs.state) return own.state < theirs.state
   const { appliedAtMs: _at, appliedBy: _by, ...status } = theirs

@@ -17,14 +17,14 @@ const infoTimeoutMs = 10_000
 
 type PluginInfo = NonNullable<NodeDescription['CSIInfo']>[number]
 
-/** Resolves if no task of this node uses the volume, and rejects with the reason otherwise. */
+/** Resolves if no task on this node uses the volume. Otherwise rejects with an error that explains why it is in use. */
 type RequireUnused = (volumeId: string, signal: AbortSignal) => Promise<void>
 
 /** This node's CSI plugins, and the cluster volumes that they mount. */
 export class NodeCsi {
   readonly #env: Env
   readonly #listPlugins: ListCsiPlugins
-  /** The volumes that may be mounted, by ID. */
+  /** The volumes that might currently be mounted on this node, by ID. */
   readonly #volumes = new Map<string, CsiVolume>()
   readonly #hostPaths = new Map<string, string>()
   /** Keeps the mounts and unmounts of each volume in order. */
@@ -122,8 +122,8 @@ export class NodeCsi {
   }
 
   /**
-   * Runs `work` after all earlier operations on the volume. Once it has started, `signal` stops only the caller's wait
-   * and not the work, because a plugin might finish a cancelled mount after the unmount that follows it.
+   * Runs `work` after all earlier operations on the volume. Once `work` has started, `signal` only stops the caller
+   * from waiting and does not cancel it, because a plugin might complete a cancelled mount after the next unmount.
    */
   #inTurn(
     volume: CsiVolume,
@@ -160,7 +160,9 @@ export class NodeCsi {
     )
   }
 
-  /** Returns nothing for a plugin that fails, so that the node gets no new tasks that need it. */
+  /**
+   * Queries a plugin's node info. Returns an empty list on failure, so that tasks that need it are not scheduled here.
+   */
   async #infoOf(plugin: CsiPlugin): Promise<readonly PluginInfo[]> {
     try {
       const { nodeId, maxVolumesPerNode, topology } = await withDeadline(this.#env, infoTimeoutMs, (signal) =>

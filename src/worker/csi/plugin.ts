@@ -24,7 +24,9 @@ interface Stage extends Use {
 
 type Capabilities = { readonly capabilities: readonly { readonly kind: { readonly type: number } | null }[] }
 
-/** The calls of CSI that Skep makes, each as `[request, response]`. `messages.ts` has the same fields. */
+/**
+ * The CSI calls that Skep makes, each as `[request, response]`. The fields mirror the protobuf schema in `messages.ts`.
+ */
 export interface CsiMethods {
   'Identity/GetPluginCapabilities': [Empty, Capabilities]
   'Controller/ControllerGetCapabilities': [Empty, Capabilities]
@@ -66,7 +68,10 @@ export interface CsiPlugin {
   /** The name with its tag, such as `ceph:latest`. */
   readonly name: string
   readonly roles: readonly ('controller' | 'node')[]
-  /** @throws {SwarmError} with the plugin's name, the method and the plugin's error. NotFound keeps its code. */
+  /**
+   * @throws {SwarmError} that names the plugin and method, and quotes the plugin's error. Its code is NotFound if the
+   * plugin reported that.
+   */
   call<M extends CsiMethod>(
     method: M,
     request: CsiMethods[M][0],

@@ -16,8 +16,8 @@ const modes = {
 } as const
 
 /**
- * The calls of one plugin for one volume. Each method is idempotent, skips the calls that the plugin does not support,
- * and throws as `CsiPlugin.call` does.
+ * Makes the CSI calls for one volume. Each method is idempotent, skips calls that the plugin does not support, and
+ * throws the same errors as `CsiPlugin.call`.
  * Behaviour: moby/swarmkit manager/csi/plugin.go, agent/csi/plugin/plugin.go.
  */
 export class VolumeCalls {

@@ -22,7 +22,7 @@ export class Coalescer<T> {
     return this.#next
   }
 
-  /** Runs another task in the same queue, so that it never overlaps with `work`. */
+  /** Runs `task` in the same queue as the coalesced `work` function, so that the two never overlap. */
   alone<R>(task: () => Promise<R>): Promise<R> {
     return this.#queue.run(task)
   }

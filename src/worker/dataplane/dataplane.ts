@@ -148,8 +148,8 @@ export class KernelDataPath implements DataPath {
   }
 
   /**
-   * Returns the nodes that can be peers. The result is cached, because a new Map object would invalidate every
-   * network's cached plan.
+   * Returns the nodes that can be peers. The result is cached, because returning a new Map each time would force every
+   * network's desired state to be recomputed.
    */
   #usableNodes(sent: NetworkTables): NetworkTables['nodes'] {
     if (this.#usable?.of === sent.nodes) return this.#usable.nodes
@@ -197,7 +197,7 @@ export class KernelDataPath implements DataPath {
       await Promise.all([this.#parts.apply([network.id, ...this.#hostIf(!isSame)]), isSame || this.#save()])
       this.#failedOpens.delete(network.id)
     } catch (error) {
-      // Cleans up, because the engine never closes a network that failed to open. `failures` reports any error.
+      // Close the half-created network here, because the engine will not. Errors in doing so appear in `failures`.
       if (!wasOpen) await Promise.allSettled([this.closeNetwork(network.id)])
       const reason = `network ${network.name}: ${firstError(error)}`
       if (!wasOpen && !this.#parts.failures.has(hostPart)) this.#reportFailedOpen(network.id, reason)
@@ -212,7 +212,7 @@ export class KernelDataPath implements DataPath {
     })
   }
 
-  /** Sets up the tunnel before an encrypted network is created, so that its packets never leave unencrypted. */
+  /** Sets up WireGuard before an encrypted network is created, so that its packets never leave unencrypted. */
   async #openTunnel(): Promise<void> {
     await this.#parts.apply([hostPart])
     if (this.#tunnel.problem !== undefined) throw new Error(this.#tunnel.problem)
@@ -275,7 +275,7 @@ export class KernelDataPath implements DataPath {
     await this.#save()
   }
 
-  /** Returns the parts (namespaces) whose plans depend on the endpoint. */
+  /** Returns the network namespaces whose desired state depends on the endpoint. */
   #partsWith({ networkId, sandbox }: LocalEndpoint): readonly string[] {
     if (networkId === gatewayNetworkId) return [hostPart]
     const hasGatewayEndpoint = this.endpoints().some(
@@ -285,8 +285,8 @@ export class KernelDataPath implements DataPath {
   }
 
   /**
-   * Returns `[hostPart]` if the host's namespace must be updated: its plan has changed, or its last update failed. No
-   * container may start without the host's firewall rules.
+   * Returns `[hostPart]` if the host's namespace must be updated, and `[]` otherwise. A failed update is retried even
+   * if nothing has changed, because no container may start without the host's firewall rules.
    */
   #hostIf(isChanged: boolean): readonly string[] {
     return isChanged || this.#parts.failures.has(hostPart) ? [hostPart] : []
@@ -294,7 +294,7 @@ export class KernelDataPath implements DataPath {
 
   async announce(taskId: string): Promise<void> {
     this.#announced.add(taskId)
-    // Waits for the DNS data of endpoints that are already attached, which is the case with Podman.
+    // With Podman, the task's endpoints are already attached at this point, so wait for their networks' DNS data.
     for (const endpoint of this.endpoints()) if (endpoint.taskId === taskId) await this.#awaitTable(endpoint)
     await this.#updateDns()
   }
@@ -418,7 +418,7 @@ export class KernelDataPath implements DataPath {
 
   #hostQuery(tables: NetworkTables | undefined): HostQuery {
     const { nodes, nodeId } = tables ?? { nodes: new Map<string, never>(), nodeId: '' }
-    // Uses the oldest peer, so that a new node with an unusual address cannot change this node's source address.
+    // The route to this peer can decide our source address. Pick the oldest, so that a new node cannot change it.
     const [peer] = [...nodes.values()]
       .filter(({ id, simulated }) => id !== nodeId && simulated !== true)
       .sort((a, b) => a.index - b.index)
@@ -458,7 +458,7 @@ export class KernelDataPath implements DataPath {
   }
 
   async #updateProxy(input: MeshInput): Promise<readonly ProxiedPort[]> {
-    // Until the managers send network tables, leaves the IPv6 proxy as the previous skepd process configured it.
+    // Until the managers send network tables, keep the IPv6 proxy configuration from before skepd restarted.
     if (input.tables === undefined && !this.#isUnused) return []
     return this.#proxy.update(await this.#listeners.ipv4Only(proxyCandidates(input)))
   }
@@ -467,7 +467,7 @@ export class KernelDataPath implements DataPath {
     return this.#file.write({ networks: [...this.#networks.values()], endpoints: this.endpoints() })
   }
 
-  /** Returns the desired state of a part (a network namespace), or undefined if it should not exist. */
+  /** Returns the desired state of the network namespace `part`, or undefined if it should not exist. */
   async #plan(part: string): Promise<DesiredNamespace | undefined> {
     const { ipv6, hostIpv6, idleTimeouts } = this.#facts
     const { underlay } = this.#addresses

@@ -45,9 +45,9 @@ export interface DataPath {
    * DNS afterwards.
    */
   detach(endpointId: string, deleteDevice?: () => Promise<void>): Promise<void>
-  /** Lists a task under `tasks.NAME` on this node as soon as it is attached, before the managers know that it runs. */
+  /** Adds a task to this node's DNS answers for `tasks.NAME` once it is attached, without waiting for the managers. */
   announce(taskId: string): Promise<void>
-  /** Undoes `announce` after the task has ended. */
+  /** Removes an ended task from the DNS answers that `announce` added it to. */
   withdraw(taskId: string): void
   endpoints(): readonly LocalEndpoint[]
   /** Returns the networks that have containers on this node. */

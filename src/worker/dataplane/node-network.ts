@@ -19,7 +19,7 @@ export class NodeNetwork {
   readonly dataPath: DataPath
   readonly #plugin: NetworkPlugin | undefined
   readonly #probes: PeerProbes
-  /** Undefined on a host without a data path. */
+  /** Makes this host respond to liveness probes. Undefined on a host without overlay networking. */
   readonly #responder: ProbeResponder | undefined
   #tables: NetworkTables | undefined
 
@@ -64,7 +64,7 @@ export class NodeNetwork {
     return this.dataPath.description
   }
 
-  /** The nodes to whose containers this node sends connections, and whether each has stopped responding to probes. */
+  /** The nodes that this node sends connections to. `isSilent` is true if a node has stopped responding to probes. */
   get peers(): readonly { readonly addr: string; readonly isSilent: boolean }[] {
     return [...this.#probes.probed].map((id) => ({
       addr: this.#tables?.nodes.get(id)?.addr ?? '',
@@ -72,17 +72,17 @@ export class NodeNetwork {
     }))
   }
 
-  /** The latest network tables. Undefined until the managers have sent some. */
+  /** The latest network state from the managers. Undefined until it first arrives. */
   get tables(): NetworkTables | undefined {
     return this.#tables
   }
 
-  /** The UDP port of the data path. Undefined until the managers have sent tables. */
+  /** The UDP port of the data path. Undefined until the managers have sent the network state. */
   get port(): number | undefined {
     return this.#tables?.port
   }
 
-  /** Applies the managers' tables. Resolves when they are in effect. */
+  /** Applies the network state that the managers sent. Resolves when it is in effect. */
   async setTables(tables: NetworkTables): Promise<void> {
     this.#tables = tables
     // Probes use the ingress network, so without it they are disabled: all peers would appear to be down.

@@ -21,7 +21,7 @@ export type PartPlan = (id: string) => Promise<DesiredNamespace | undefined>
 
 /** Is notified of each change to a part (a network namespace). Its methods must not throw. */
 export interface PartObserver {
-  /** Called before and after each change to a part. Before the first change, its namespace may not exist. */
+  /** Called before and after each change to a network namespace. On the first call, it may not exist yet. */
   observe(id: string, desired: DesiredNamespace, applied: Applied): void
   /** Called just before the part's namespace is removed. */
   forget(id: string): void
@@ -43,7 +43,7 @@ export class Parts {
   readonly #doubted = new Set<string>()
   /** IDs of the parts (network namespaces) that have been removed. */
   readonly #removed = new Set<string>()
-  /** The error of each network namespace whose last update failed, by part ID. */
+  /** The error of each network namespace whose last update failed, by network ID or `hostPart`. */
   readonly #failures = new Map<string, string>()
   #repaired = 0
   #isClosed = false
@@ -60,7 +60,7 @@ export class Parts {
     return this.#repaired
   }
 
-  /** A one-line error for each network namespace whose last update failed, by part ID. */
+  /** A one-line error for each network namespace whose last update failed, by network ID or `hostPart`. */
   get failures(): ReadonlyMap<string, string> {
     return this.#failures
   }
@@ -95,7 +95,7 @@ export class Parts {
     return this.apply(ids)
   }
 
-  /** Returns the current differences between the kernel and the plans. */
+  /** Returns how the given network namespaces differ from their desired state. */
   async differences(ids: readonly string[]): Promise<readonly Drift[]> {
     const found = await Promise.all(
       ids.map((id) => {
@@ -125,7 +125,7 @@ export class Parts {
     return drifts
   }
 
-  /** Deletes a container's interface between updates of its namespace. Later plans must not include the interface. */
+  /** Deletes a container's interface between namespace updates. The desired state must no longer include it. */
   deleteDevice(id: string, { device, addresses }: LocalEndpoint, remove: () => Promise<void>): Promise<void> {
     const part = this.#parts.get(id)
     if (part === undefined) return remove()

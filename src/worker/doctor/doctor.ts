@@ -8,7 +8,7 @@ import type { Finding } from './finding.js'
 /** The function that measures each fact. */
 export type Gauges = { readonly [K in keyof Facts]: () => Promise<Facts[K]> }
 
-/** Timeout for measuring one fact. Exceeding it is itself reported as a fault. */
+/** Timeout for each measurement that the checks use. A timeout is itself reported as a problem. */
 const measureMs = 8000
 
 /** Runs all health checks on this node, for `skep doctor`. */

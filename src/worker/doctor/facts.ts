@@ -46,7 +46,7 @@ export interface NetworkState {
   readonly missingPackages: readonly string[]
   /** The reason why overlay networks do not work on this node. Absent if they work. */
   readonly problem?: string
-  /** One line for each network plan that could not be applied on this host. */
+  /** One line for each failure to set up networking on this host. */
   readonly failures: readonly string[]
   /** Other firewalls' chains that drop forwarded packets, such as `inet firewalld filter_FORWARD`. */
   readonly firewalls: readonly string[]
@@ -63,7 +63,7 @@ export interface IptablesState {
     readonly published: number
     readonly target: number
   }[]
-  /** True if none of the host's networks uses the usual addresses of Docker's `docker_gwbridge`. */
+  /** True if the default subnet of Docker's `docker_gwbridge` is not in use on this host. */
   readonly isDockerGatewayFree: boolean
 }
 

@@ -28,7 +28,8 @@ export interface OpenEngineOptions {
 }
 
 /**
- * Finds this host's container engine. An engine that the user named, or that runs this node's tasks, may start later.
+ * Finds this host's container engine. The engine need not be running yet if the user specified it, or if this node has
+ * used it before.
  * @throws {SwarmError} if the requested engine cannot be used, or a detected engine is in Docker's swarm mode.
  */
 export async function openEngine(env: Env, options: OpenEngineOptions): Promise<HostEngine> {
@@ -53,7 +54,8 @@ export async function openEngine(env: Env, options: OpenEngineOptions): Promise<
 
 /** Opens a specific engine, and tolerates that it is not running yet, which is common during boot. */
 async function openNamed(env: Env, known: KnownEngine, awaitsMigration: boolean): Promise<HostEngine> {
-  // Do not connect yet: systemd accepts connections for dockerd, but starts it only once skepd is ready.
+  // Do not connect yet, as that would hang: systemd holds dockerd's socket, but starts dockerd only once skepd is
+  // ready.
   const isDocker = isDockerSocket(known.socketPath) || known.socketPath === movedDockerSocket
   if (isDocker && (await startingEngine()) === dockerSocket) return DockerEngine.expect(env, known)
   try {

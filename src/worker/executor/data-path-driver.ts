@@ -41,9 +41,9 @@ export const dataPathDriver: OverlayDriver = {
 }
 
 /**
- * Like `dataPathDriver`, for a node that has just gained a data path while containers still use the old fallback
- * bridge. The engine rejects a second network with the same subnet, so this driver hides the subnet and sets the
- * address itself.
+ * Like `dataPathDriver`, for a node that has just gained overlay support while older containers still use the local
+ * bridge that stood in for the overlay. The engine rejects a second network with the same subnet, so this driver hides
+ * the subnet from the engine and assigns the address itself.
  */
 export const successorDriver: OverlayDriver = {
   ...dataPathDriver,

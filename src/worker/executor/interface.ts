@@ -5,7 +5,7 @@ import type { NodeDescription, PortConfig } from '../../model/spec/index.js'
 import type { ContainerCreateBody, HostConfig } from '../engine/types.js'
 import type { Meter } from './meter.js'
 
-/** A container that does not listen within this time gets connections anyway. */
+/** A container that is not listening on its ports after this long is sent connections anyway. */
 export const listenTimeoutMs = 10_000
 
 /** The container engine, as the agent uses it. `dockerd/` and `sim/` both pass the same contract tests. */
@@ -55,7 +55,7 @@ export interface Executor {
   close(): Promise<void>
 }
 
-/** The secrets, configs and node facts that a task may read. Other secrets and configs are not accessible. */
+/** The secrets, configs, and node and service details that one task may read. Other secrets and configs are hidden. */
 export interface Dependencies {
   secret(
     id: string,
@@ -94,8 +94,8 @@ export interface Controller {
    */
   listening?(signal: AbortSignal): Promise<void>
   /**
-   * True if the container is not connected to its overlay networks because it started before the node had a data path.
-   * Without this method, containers are never isolated.
+   * True if the container is cut off from its overlay networks because it started before the node had set up overlay
+   * networking. If this method is absent, the answer is false.
    */
   isIsolated?(): boolean
   /** Resolves when the container exits with 0. Rejects with a fatal `TaskError` if it fails. */
@@ -104,7 +104,7 @@ export interface Controller {
   shutdown(signal: AbortSignal): Promise<void>
   /** Removes the task's container and everything else that the task left on the node. */
   remove(signal: AbortSignal): Promise<void>
-  /** Returns the container's ID, pid and exit code. The values may date from the end of the last step. */
+  /** Returns the container's ID, PID and exit code. They may be cached from the last life cycle call. */
   containerStatus(): Promise<ContainerStatus | undefined>
   /**
    * Returns the indexes of the mounts that store data on this node (`TaskStatus.localMounts`). Call it after `prepare`.

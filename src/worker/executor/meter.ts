@@ -28,7 +28,7 @@ export interface Reading {
 }
 
 export interface Counters {
-  /** CPU time so far. */
+  /** Cumulative CPU time. */
   readonly cpuSeconds: number
   /** Memory in use, without the file cache that the kernel can easily drop. */
   readonly memoryBytes: number

@@ -14,7 +14,7 @@ export interface OverlayDriver {
   readonly name: string
   /** True if the driver uses the host's routing table, so its subnets must not overlap with the host's. */
   readonly sharesRoutes: boolean
-  /** Set if the engine is not told the network's subnets or the containers' addresses. */
+  /** If set, the engine network uses the `null` IPAM driver, so the engine knows neither subnets nor addresses. */
   readonly hidesSubnets?: true
   /** The engine network for containers that publish ports but are in no overlay network. */
   readonly gatewayNetwork?: string
@@ -22,7 +22,7 @@ export interface OverlayDriver {
   endpoint(task: AssignedTask, attachment?: AssignedNetwork): EndpointSettings
 }
 
-/** The fallback for a node without a data path: an overlay network becomes a bridge for this node's containers. */
+/** Emulates an overlay network with a node-local bridge, on nodes that cannot carry traffic between hosts. */
 export const bridgeDriver: OverlayDriver = {
   name: 'bridge',
   sharesRoutes: true,

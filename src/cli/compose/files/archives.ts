@@ -38,7 +38,7 @@ export function nameFor(prefix: string, text: string, identity: string): string 
   return `${prefix}_${readable}-${hash}`
 }
 
-/** The paths in the container at which single files are mounted. */
+/** Returns the container paths at which the service mounts single files: secrets, configs and file bind mounts. */
 function fileTargets(service: ServiceSpec, others: readonly ProjectBind[]): readonly string[] {
   const { Secrets = [], Configs = [] } = service.TaskTemplate?.ContainerSpec ?? {}
   const isFile = ({ content }: ProjectBind) =>

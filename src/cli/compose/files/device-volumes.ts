@@ -15,8 +15,8 @@ export interface DeviceVolume {
 }
 
 /**
- * Finds the node for each volume whose `driver_opts` bind a project folder. The folder must exist, because no engine
- * creates it.
+ * Finds the node for each volume whose `driver_opts` bind-mount a project folder. The folder must already exist there,
+ * because container engines do not create it.
  * @throws {ComposeError} if the manager does not have the folder.
  */
 export async function locateDeviceVolumes(

@@ -9,7 +9,7 @@ export interface DeployedService {
   readonly nodeId: string | undefined
 }
 
-/** Asks the manager that receives the deployment whether `path` there is the same file as on this machine. */
+/** Asks the target manager whether `path` refers to the same file on its host as on this machine. */
 export type ComparePath = (
   path: string,
 ) => Promise<{ readonly nodeId: string; readonly hostname: string; readonly same: boolean }>
@@ -24,7 +24,9 @@ export interface NodeBind extends ProjectBind {
 
 /** The location of the files of a group of bind mounts. */
 export interface BindLocation {
-  /** The node to constrain the services to. Undefined if the scheduler already keeps tasks with the data. */
+  /**
+   * The node to pin the services to. Undefined if the scheduler already keeps their tasks on the node with the files.
+   */
   readonly nodeId: string | undefined
   /** Describes the location to the user. Messages show this text after the path: "./data stays on the node …". */
   readonly text: string
@@ -117,8 +119,8 @@ export function keepsData({ mount }: Bind): boolean {
 
 /**
  * Builds a bind mount of `source`, a path on the node.
- * @param mayCreate whether `create_host_path` applies. An already deployed mount keeps its setting, so that no task
- * restarts.
+ * @param mayCreate whether to honour Compose's `create_host_path`. Ignored for a mount that is already deployed,
+ * because changing its setting would restart the tasks.
  */
 export function nodeMount(
   { service, mount, written }: Bind,

@@ -26,7 +26,10 @@ export interface BindFacts {
   readonly read: (path: string) => PathContent
   readonly exists: (path: string) => boolean
   readonly compare: ComparePath
-  /** The stack's deployed services, except those that never started and that Skep did not deploy. */
+  /**
+   * The stack's current services. Omits those that another tool deployed and that never started, because their mounts
+   * may not exist on any node.
+   */
   readonly deployed: readonly DeployedService[]
 }
 
@@ -50,8 +53,8 @@ interface Decision {
 }
 
 /**
- * Makes the bind mounts of a project work in a swarm. See "Files of the project" in DESIGN.md.
- * @throws {ComposeError} for a mount whose files no node can get.
+ * Makes a Compose project's bind mounts work in a swarm. See "Files of the project" in DESIGN.md.
+ * @throws {ComposeError} if a mount's files cannot be made available on any node.
  */
 export async function placeBinds(
   project: Project,
@@ -81,7 +84,8 @@ export async function placeBinds(
   if (missing !== undefined)
     throw missing.refusal(`cannot find ${missing.name}: create it, or set bind.create_host_path`)
 
-  // Files that deployed tasks can write to also count as written, because they may have changed on their node.
+  // Find the mounts that containers write to. This includes mounts that are already deployed as writable, because their
+  // files may have changed on the node.
   const writers = own.filter(
     (bind) =>
       isWritten(bind) ||
@@ -97,8 +101,8 @@ export async function placeBinds(
     }
   }
   for (const bind of binds.filter(({ written }) => written['x-origin'] === undefined)) {
-    // The node may create a missing path only if it is missing here too. A path that exists here could be a file, and
-    // the node would create a folder.
+    // Let the node create a missing source path only if the path does not exist on this machine either. Otherwise it
+    // could be a file, and the node would create a folder in its place.
     const mount = nodeMount(bind, bind.source, keepsData(bind) && !facts.exists(bind.source), facts.deployed)
     const created = mount.BindOptions?.CreateMountpoint === true ? ', and is created if it is missing' : ''
     decisions.push({ bind, text: `is a path of the node that runs the task${created}`, mount })
@@ -147,7 +151,9 @@ async function directoryOnNode({ directory }: Project, { deployed, compare }: Bi
   return before === directory || (await compare(directory)).same ? directory : before
 }
 
-/** Packs the mounts that can be shipped, and returns the others with the reason why they cannot. */
+/**
+ * Packs bind mounts into archives to send to the nodes. Returns those that cannot be sent separately, with a reason.
+ */
 function ship(stack: string, binds: readonly ProjectBind[], writers: readonly ProjectBind[]) {
   const shipped: Decision[] = []
   const others: Omit<NodeBind, 'nodePath'>[] = []

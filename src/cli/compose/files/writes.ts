@@ -32,7 +32,7 @@ const certificateWrites: readonly Write[] = [
   { path: '/usr/share/nginx/html' },
 ]
 
-/** Paths that certain images write to although they look like configuration, by the last part of the image name. */
+/** Paths that look like read-only configuration, but that certain images write to. Keyed by the image's base name. */
 const imageWrites: ReadonlyMap<string, readonly Write[]> = new Map([
   ['acme-companion', certificateWrites],
   ['certbot', certificateWrites],

@@ -22,7 +22,10 @@ import { mustComplete } from './dependencies.js'
 import { containerOptionLabels } from './labels.js'
 import { filled, present } from './present.js'
 
-/** Returns the service spec that `docker stack deploy` would create, plus labels for the keys that it would drop. */
+/**
+ * Converts a Compose service to a service spec, as `docker stack deploy` does. Container options that Docker would drop
+ * are stored in labels.
+ */
 export function toServiceSpec(key: string, service: ServiceModel, model: ComposeModel): ServiceSpec {
   const { deploy = {}, logging } = service
   const taskTemplate = present<TaskSpec>({

@@ -25,9 +25,9 @@ const entryRecord = 2
 const normalEntry = 0
 
 /**
- * Reads the Raft data in a manager's swarm folder, which dockerd may be using. It includes entries that are not known to
- * be committed, because the saved commit index lags behind.
- * @param keys the manager's data keys.
+ * Reads the Raft data in a Docker manager's swarm folder, even while dockerd runs. Also reads the entries after the
+ * saved commit index, because that index lags behind the real one.
+ * @param keys the keys that encrypt the Raft data.
  * @throws {SwarmError} FailedPrecondition for an unknown format.
  * Behaviour: moby/swarmkit manager/state/raft/storage.
  */

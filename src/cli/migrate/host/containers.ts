@@ -135,8 +135,8 @@ export async function holdVolumes(engine: DockerApi, planId: string): Promise<vo
 }
 
 /**
- * Removes the placeholder containers that `holdVolumes` created. Their volumes survive, because they are mounted by
- * name.
+ * Removes the placeholder containers that `holdVolumes` created. Their volumes survive, because the placeholders mount
+ * them by name, and the engine deletes only anonymous mounts with a container.
  */
 export async function releaseVolumes(engine: DockerApi): Promise<void> {
   for (const { Id } of await list(engine, { label: [holderLabel] }))

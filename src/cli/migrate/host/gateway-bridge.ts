@@ -32,8 +32,8 @@ export async function readGatewayBridge(engine: DockerApi): Promise<GatewayBridg
 }
 
 /**
- * Creates the bridge again, unless it exists.
- * @throws {DaemonError} if the engine refuses it, such as when another network has taken its subnet.
+ * Recreates `docker_gwbridge` with its saved settings, unless it exists.
+ * @throws {DaemonError} if the engine refuses, for example because another network has taken the subnet.
  */
 export async function restoreGatewayBridge(engine: DockerApi, bridge: GatewayBridge): Promise<void> {
   const body = { ...bridge, Name: gatewayNetworkName, CheckDuplicate: true }

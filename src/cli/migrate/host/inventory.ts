@@ -14,7 +14,7 @@ import { readJournal } from './journal.js'
 
 type Findings = Pick<Inventory, 'obstacles' | 'warnings'>
 
-/** Collects the facts about this host that the coordinator needs to plan `goal`. Changes nothing. */
+/** Collects what the migration's coordinator must know about this host to plan `goal`. Changes nothing. */
 export async function takeInventory(host: HostContext, goal: Goal): Promise<Inventory> {
   const { settings, keys } = host
   const phase = phaseOf(host)
@@ -51,7 +51,7 @@ async function containersFor({ dockerd }: HostContext, goal: Goal, phase: Invent
   if (goal === 'finish') return none
   try {
     const [data, { lost }] = await Promise.all([taskData(dockerd), standaloneContainers(dockerd)])
-    // An undo restarts the engine only on hosts that have migrated to Skep, so other hosts lose no containers.
+    // Undoing a migration restarts the engine only on hosts that already run Skep, so other hosts lose no containers.
     return { ...data, lostContainers: goal === 'undo' && phase !== 'skep' ? [] : lost }
   } catch (error) {
     // dockerd may be stopped in the middle of a migration. It then has no running containers to report.

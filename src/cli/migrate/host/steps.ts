@@ -50,7 +50,7 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
     await begin(host, plan)
     const node = await dockerNodeOf(host)
     const { nodeId } = certificateIdentity(parseCertificate(node.keys.credentials.certificatePem))
-    // The coordinator has already staged its own state folder, before it started the migration.
+    // Prepare Skep's state folder, except on the coordinator, which did so before it started the migration.
     if (nodeId !== plan.coordinatorId) await stageNode(host.env, host.folders.staged, node, plan)
   },
 
@@ -73,7 +73,7 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
 
   async 'start-skep'(host) {
     if (host.folders.staged.holdsCertificate) {
-      // Stop the daemons again, because a reboot since the previous step would have started them.
+      // Stop the daemons again, in case a reboot since the previous step has restarted them.
       await stopDaemons()
       await installUnits(journalOf(host).socketAccess)
       await host.folders.activate()
@@ -116,7 +116,8 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
     await removeTasks(dockerd, plan.graceSeconds)
     if (await isActive('skepd.service')) await tolerating([503], skepd.send('POST', '/swarm/leave?force=1'))
     else {
-      // A skepd that cannot start must not block the undo, so clean up for it. Its nftables table may not exist.
+      // skepd is not running, so delete its state and its nftables table (if any) here. A broken skepd must not block
+      // the undo.
       await env.files.remove(folders.skep.path)
       await tryEach(() => execute('nft', ['delete', 'table', 'inet', 'skep']))
     }
@@ -147,8 +148,8 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
   async clean({ env, settings, folders, dockerd }, { goal }) {
     await releaseVolumes(dockerd)
     if (goal === 'finish') await env.files.remove(folders.saved)
-    // Delete the journal first. After a crash here, the coordinator's saved progress in the same folder reruns this
-    // step.
+    // Delete this host's migration journal before the rest of the folder. The folder also holds the coordinator's saved
+    // progress, which makes this step run again after a crash in between.
     await env.files.remove(journalPath(settings.folder))
     await env.files.remove(settings.folder)
   },

@@ -6,7 +6,7 @@ import type { ApiNetwork, ApiService, ApiTask, SwarmObjects } from '../swarm-obj
 import { anonymousVolumesIn, runningTasksIn } from './homes.js'
 import { hasIpv6 } from './networks.js'
 
-/** The facts about a service that the `rules` below test. */
+/** The properties of a service that `rules` checks to predict whether it will behave differently under Skep. */
 interface ServiceFacts extends Pick<ApiService, 'Spec'> {
   readonly networks: readonly ApiNetwork[]
   readonly usesMesh: boolean

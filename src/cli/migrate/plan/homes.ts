@@ -14,7 +14,9 @@ import {
 
 const bySlot = (a: ApiTask, b: ApiTask) => (a.Slot ?? 0) - (b.Slot ?? 0)
 const isWanted = ({ DesiredState }: ApiTask) => ['ready', 'running'].includes(DesiredState)
-/** True for an ended task that had a container. A task that is still waiting to start has one too, but no data yet. */
+/**
+ * True if the task has ended and had a container. Excludes tasks waiting to start, whose containers have no data yet.
+ */
 const hadContainer = (task: ApiTask) => !isWanted(task) && Boolean(task.Status.ContainerStatus?.ContainerID)
 
 /**
@@ -46,8 +48,8 @@ export function runningTasksIn({ tasks }: SwarmObjects): (service: ApiService) =
 }
 
 /**
- * Returns a function that lists the running tasks of a service, lowest slot first. If a replica with local data is
- * waiting for a restart, the list has its previous task instead, because that task's node has the data.
+ * Returns a function that lists a service's running tasks, lowest slot first. A replica with local data that is waiting
+ * to restart is represented by its previous task, because that task's node has the data.
  */
 export function placedTasksIn(objects: SwarmObjects): (service: ApiService) => readonly ApiTask[] {
   const runningOf = runningTasksIn(objects)
@@ -88,8 +90,9 @@ export function findHomes(
 }
 
 /**
- * Updates the data locations recorded at migration time with the current ones from Skep's swarm. Replicas that are not
- * running use Skep's volume records, because their volumes may have moved. Replica counts remain those in Docker's specs.
+ * Updates the record of which nodes hold each service's data, because the data may have moved since the migration to
+ * Skep. Uses the running tasks, or Skep's volume records if some replicas are not running. Keeps the replica counts
+ * from Docker's specs.
  */
 export function moveHomes(
   atSwitch: readonly ServiceHome[],
@@ -109,13 +112,16 @@ export function moveHomes(
       ...home,
       nodeIds: recorded.map(({ nodeId }) => nodeId),
       slots: slots.length > 0 ? recorded.map(({ slot }) => slot) : [],
-      // Anonymous volumes do not move.
+      // Drop the anonymous volumes if the replica is now on another node, because they do not move with it.
       volumes: recorded[0]?.nodeId === nodeIds[0] ? home.volumes : [],
     }
   })
 }
 
-/** Whether fewer replicas of a service with data run now than at the switch. Then `moveHomes` needs Skep's records. */
+/**
+ * Whether any service with local data runs fewer replicas than it did before the migration. If so, `moveHomes` needs
+ * Skep's volume records to locate the data.
+ */
 export function lacksReplicas(atSwitch: readonly ServiceHome[], { tasks }: SwarmObjects): boolean {
   const running = groupBy(tasks.filter(isRunning), ({ ServiceID }) => ServiceID)
   return atSwitch.some(({ serviceId, nodeIds }) => nodeIds.length > (running.get(serviceId)?.length ?? 0))
@@ -126,11 +132,11 @@ export const isSpread = ({ nodeIds, replicas }: ServiceHome): boolean =>
   new Set(nodeIds.slice(0, replicas)).size > 1
 
 /**
- * Changes a Docker service spec so that its tasks restart only on the nodes that have their data.
- * @param replicas the replica count to set, if the service spans several nodes. Raising it by one at a time leaves only
- * one best node for each new replica.
- * @param allNodeIds all nodes of the swarm. Constraints have no "or", so allowing several nodes means excluding the
- * rest.
+ * Constrains a Docker service spec so that its tasks restart only on the nodes that have their data.
+ * @param replicas the replica count to set, if the service spans several nodes. Scaling up one replica at a time makes
+ * Docker's scheduler place each new replica on the intended node.
+ * @param allNodeIds all nodes of the swarm. Constraints have no "or", so the only way to allow several nodes is to
+ * exclude the rest.
  */
 export function specAtHome(
   spec: ServiceSpec,
@@ -160,7 +166,9 @@ export function specAtHome(
 
 const defaultRestartDelayNs = 5e9
 
-/** Forces an update if the restart policy may not replace a task that the migration stopped, or may do so late. */
+/**
+ * Increments `ForceUpdate` unless the restart policy is sure to promptly replace the tasks that the migration stopped.
+ */
 export function specForRestart(spec: ServiceSpec): ServiceSpec {
   const { RestartPolicy: policy, ForceUpdate = 0 } = spec.TaskTemplate ?? {}
   const { Condition = 'any', MaxAttempts = 0, Delay = 0 } = policy ?? {}
@@ -168,7 +176,7 @@ export function specForRestart(spec: ServiceSpec): ServiceSpec {
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: ForceUpdate + 1 } }
 }
 
-/** Returns a warning for each service that ran before, and does not run all its tasks now. */
+/** Returns a warning for each service that was running before the migration and has not converged yet. */
 export function unconverged(
   homes: readonly ServiceHome[],
   services: readonly ApiService[],
@@ -185,8 +193,8 @@ export function unconverged(
 }
 
 /**
- * Returns a warning for each replica that is not on the node with its slot's volumes. This can happen after an undo,
- * because Docker assigns the slots and nodes.
+ * Returns a warning for each replica that runs on a different node than its volumes. This can happen after a migration
+ * is undone, because Docker then decides which slot runs where.
  */
 export function misplaced({ homes, hosts }: MigrationPlan, tasks: readonly ApiTask[]): readonly string[] {
   const nameOf = (id = '') => hosts.find(({ nodeId }) => nodeId === id)?.hostname ?? id

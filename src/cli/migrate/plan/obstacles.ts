@@ -46,7 +46,7 @@ export function obstaclesOf(swarm: DockerSwarm, nowMs: number): Found {
   ]
 }
 
-/** Turns the error of one of Skep's own checks into an obstacle. */
+/** Runs one of Skep's validation functions. If it throws, returns the error as an obstacle to the migration. */
 function refusal(what: string, cure: string, check: () => unknown): Found {
   try {
     check()

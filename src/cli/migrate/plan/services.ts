@@ -14,8 +14,8 @@ import { containersIn } from './homes.js'
 import { hasIpv6 } from './networks.js'
 
 /**
- * The versions given to imported specs, because Docker's API hides the real ones. Later updates use Raft log indexes,
- * which are always higher.
+ * Spec version numbers for imported services, because Docker's API does not expose the real ones. Later updates use the
+ * Raft log index as the version, which is always higher.
  */
 const specVersions = { previous: 0, current: 1 }
 

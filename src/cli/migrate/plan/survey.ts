@@ -185,9 +185,7 @@ function reportHosts(goal: Goal, { hosts, inventories, failures }: HostResponses
   }
 }
 
-/**
- * Warns about nodes that run tasks now, but are paused or drained in Docker's swarm, which will start no tasks there.
- */
+/** Warns about nodes that run tasks now but were paused or drained under Docker, which will not start tasks on them. */
 function inactiveHosts(hosts: readonly PlannedHost[], now: SwarmObjects | undefined): readonly string[] {
   const busyIds = new Set(now?.tasks.filter(isRunning).map(({ NodeID }) => NodeID))
   return hosts

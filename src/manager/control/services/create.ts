@@ -43,7 +43,7 @@ export async function createService(
 
 /**
  * Creates a service inside an existing transaction. The spec must be normalised and valid, with networks given by ID.
- * @param checkPorts a caller that changes several services can postpone this check.
+ * @param checkPorts checks for port conflicts. A caller that changes several services can override it to check later.
  * @throws like `createService`.
  */
 export function addService(

@@ -12,14 +12,14 @@ import { hostnameOf } from '../../../store/local-images.js'
 import type { View } from '../../../store/store.js'
 import type { Control } from '../interface.js'
 
-/** The manager that has received a request. */
+/** The manager that received the client's request, and on whose engine local images are looked up. */
 interface ImageFinder {
   readonly view: View
   readonly nodeId: string
   readonly images: {
     /**
      * Looks up an image on this manager's engine.
-     * @param keep adds Skep's own tag, so that the image survives if its original tag is removed or moved.
+     * @param keep if true, also gives the image a Skep tag, so that it survives if the user's tag is removed or moved.
      */
     find(reference: string, keep: boolean): Promise<Pick<FoundImage, 'digest' | 'platform'> | undefined>
   }
@@ -34,10 +34,10 @@ interface Pinned {
 const imageId = /^(sha256:[0-9a-f]{12,64}|[0-9a-f]{64})$/
 
 /**
- * Pins the images of services with `skep.image=local` before `control` sees their specs. This runs on the manager that
- * the client talks to, because only its engine has the image.
+ * Wraps `control` so that services with `skep.image=local` have their image pinned to a digest first. This runs on the
+ * manager that the client talks to, because only its engine has the image.
  *
- * The writes also throw InvalidArgument for a missing image, and Unavailable without an engine.
+ * The wrapped methods also throw InvalidArgument if the image is missing, and Unavailable if there is no engine.
  */
 export function pinningControl(control: Control, finder: ImageFinder): Control {
   async function pinOne<Args extends { readonly spec: ServiceSpec }>(args: Args): Promise<Args> {
@@ -66,7 +66,7 @@ async function pinAll(finder: ImageFinder, sent: readonly ServiceSpec[], keep: b
     const known = finder.view.localImages.get(digest ?? '')
     if (!usesLocalImage(spec.Labels)) {
       const [existing] = finder.view.services.by('name', (spec.Name ?? '').toLowerCase())
-      // Removing the label also removes the pinned digest, because no registry knows the digest of a local image.
+      // If the update removes `skep.image=local`, drop the pinned digest too, because no registry knows that digest.
       const losesLabel = digest !== undefined && digest === localDigestOf(existing?.spec)
       specs.push(losesLabel ? withImage(spec, name, []) : spec)
     } else if (known !== undefined) {
@@ -77,7 +77,7 @@ async function pinAll(finder: ImageFinder, sent: readonly ServiceSpec[], keep: b
       const shown = imageId.test(name) ? `${ownRegistry}/image` : name
       specs.push(withImage(spec, `${shown}@${image.digest}`, [image.platform]))
     } else {
-      // The leader refuses the invalid image reference with Docker's error text.
+      // The image reference is invalid. Pass it on unchanged, so that the leader rejects it with Docker's error text.
       specs.push(spec)
     }
   }
@@ -90,7 +90,8 @@ async function find(
   { name, digest }: { readonly name: string; readonly digest: string | undefined },
   keep: boolean,
 ): Promise<FoundImage> {
-  // Docker's CLI appends the registry's digest for the tag. That may be an unrelated image, so fall back to the tag.
+  // Docker's CLI appends the digest that the tag has in the registry, which may differ from the local image. So if no
+  // local image has that digest, look it up by tag.
   const hasTag = parseImageReference(name)?.tag !== undefined
   const references = digest === undefined ? [name] : [digest, hasTag ? name : `${name}@${digest}`]
   for (const reference of references) {

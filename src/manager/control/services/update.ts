@@ -39,8 +39,8 @@ export async function updateService(context: ControlContext, args: Args): Promis
 /**
  * Updates a service inside an existing transaction.
  * @param args `id` is a full ID. `spec` is normalised and valid, with networks given by ID.
- * @param checkPorts see `addService`.
- * @throws like `updateService`.
+ * @param checkPorts checks for port conflicts. A caller that changes several services can postpone this check.
+ * @throws the same errors as `updateService`.
  */
 export function changeService(tx: Tx, args: Args, checkPorts = checkPortConflicts): void {
   const { id, spec } = args
@@ -172,7 +172,7 @@ function rolledBack(tx: Tx, service: Service, message: string): Patch<Service> {
   }
 }
 
-/** Each update makes a job without a schedule run again. */
+/** Starts a job's next iteration. Updating a job runs it again, unless it is a cron job. */
 function nextIteration(tx: Tx, { spec, jobStatus, cron }: Service): Patch<Service> {
   if (!isJob(spec)) return {}
   const next = { iteration: (jobStatus?.iteration ?? 0) + 1, lastExecutionMs: tx.nowMs }

@@ -5,9 +5,9 @@ import type { View } from '../../../store/store.js'
 import { isJob } from '../services/validate-spec.js'
 
 /**
- * Sets the restart policy `on-failure` if a service has none. Compose never restarts such a container, and Swarm always
- * does. With `on-failure`, a one-shot service runs once, and a server survives a crash or a reboot. A service that
- * publishes a port is a server, so it keeps Swarm's default.
+ * Defaults a service's restart policy to `on-failure`, a compromise between Compose (never) and Swarm (always): a
+ * one-shot service runs once, and a server survives a crash or a reboot. A service that publishes a port is assumed to
+ * be a server, and keeps Swarm's default.
  */
 export function withDefaultRestart(spec: ServiceSpec): ServiceSpec {
   const { TaskTemplate: task = {}, EndpointSpec: endpoint } = spec

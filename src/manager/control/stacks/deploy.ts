@@ -57,7 +57,7 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
   const { name, stack } = args
   checkLabelled(name, stack)
   checkVolumes(tx, name, stack.services)
-  // Records changes made since the last deployment, so that users can roll back to that state.
+  // If the stack has changed since its last deployment, save that state to the history, so users can roll back to it.
   keepState(tx, name)
   recordFoundVolumes(tx, args)
   recordImages(tx, args.images)

@@ -86,7 +86,7 @@ function checkNameIsFree(
   )
 }
 
-/** Removes a stack's configs or secrets with hashed names if no service and no rollback target uses them. */
+/** Removes a stack's hash-suffixed configs or secrets that no service uses, either now or after a rollback. */
 export function* dropUnusedFiles(
   tx: Tx,
   kind: 'config' | 'secret',

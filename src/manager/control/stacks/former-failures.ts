@@ -8,7 +8,7 @@ import type { Tx } from '../../../store/store.js'
 export function mustRunAgain(tx: Tx, service: Service): boolean {
   if (service.cron !== undefined) return false
   const { state, rollout: { slots = 1, idle = 0 } = {} } = service.updateStatus ?? {}
-  // A paused update is safe to retry if no task was serving when it began, because the retry stops nothing that works.
+  // A paused update is safe to retry if no task was serving when it began, because there are no working tasks to stop.
   const isPausedOneShot = state === 'paused' && idle >= slots && !isFailureOver(tx, service)
   return isPausedOneShot || hasGivenUp(tx, service)
 }
@@ -27,8 +27,8 @@ function hasGivenUp(tx: Tx, service: Service): boolean {
 }
 
 /**
- * Whether redeploying an unchanged spec clears the status of a failed update. A paused update resumes only after its
- * new tasks have recovered, because it would otherwise stop even more healthy tasks.
+ * Whether redeploying an unchanged spec should clear a failed update's status. For a paused update, the new tasks must
+ * have recovered first, because resuming it would otherwise stop even more healthy tasks.
  */
 export function isFailureOver(tx: Tx, service: Service): boolean {
   const state = service.updateStatus?.state

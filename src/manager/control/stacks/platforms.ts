@@ -11,8 +11,8 @@ export function withoutPlatforms({ TaskTemplate: task }: ServiceSpec): TaskSpec 
 }
 
 /**
- * Whether the new platforms in `next` exclude a node that runs one of the service's tasks. A normal update would not
- * move that task.
+ * Whether one of the service's tasks runs on a node whose platform the new spec (`next`) no longer allows. A normal
+ * update would not move that task.
  */
 export function isOnWrongPlatform(view: View, service: Service, next: ServiceSpec): boolean {
   const platforms = next.TaskTemplate?.Placement?.Platforms ?? []

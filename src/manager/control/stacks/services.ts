@@ -179,9 +179,9 @@ function asBefore(spec: ServiceSpec, { spec: before }: Service): ServiceSpec {
   const container = spec.TaskTemplate?.ContainerSpec
   const former = before.TaskTemplate?.ContainerSpec?.Image ?? ''
   const sent = container?.Image ?? ''
-  // Keeps the old digest while the tag is the same, unless it belongs to a local image, which no registry could serve.
+  // If the tag is unchanged, keep the deployed digest, unless it is that of a local image, which no registry has.
   const keepsDigest = !sent.includes('@') && isSameTag(sent, former) && !usesLocalImage(before.Labels)
-  // Without a digest, the old platforms came from the Compose file and not from a registry, so they are not kept.
+  // Keep the deployed platforms only if a registry supplied them along with a digest, not if the Compose file did.
   const Platforms =
     keepsDigest && former.includes('@') ? before.TaskTemplate?.Placement?.Platforms : undefined
   return {

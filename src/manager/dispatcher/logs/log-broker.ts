@@ -125,7 +125,9 @@ export class LogBroker {
     return subscription?.isCurrent(nodeId, name) === true ? subscription : undefined
   }
 
-  /** Whether the node may send logs for this task, which must be its own. The task may have just been removed. */
+  /**
+   * Whether the node may send logs for this task: only if the task is assigned to it. Allows for just-removed tasks.
+   */
   #isOf(nodeId: string, place: TaskLocation, subscription: LogSubscription): boolean {
     if (place.nodeId !== nodeId) return false
     const task = this.#view.tasks.get(place.taskId)

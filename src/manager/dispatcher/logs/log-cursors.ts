@@ -8,7 +8,7 @@ import {
   type LogStarts,
 } from '../../../model/logs.js'
 
-/** Number of new tasks after which the cursors of removed tasks are deleted. */
+/** The log cursors of removed tasks are cleaned up each time this many new tasks have been seen. */
 const forgetEvery = 100
 
 interface Mark {
@@ -34,12 +34,12 @@ class LogCursor {
   }
 
   passed(timestampNs: bigint): void {
-    // An engine with one-second precision also returns earlier messages from the requested second.
+    // Move the position back, because an engine with one-second precision returns the whole requested second.
     if (this.#mark.skip === 0 && timestampNs < this.#mark.sinceNs)
       this.#mark = { sinceNs: timestampNs, skip: 0 }
     if (timestampNs >= this.#mark.sinceNs) this.#mark.skip++
     if (this.#next !== undefined && timestampNs >= this.#next.sinceNs) this.#next.skip++
-    // Starts from the first message received, because the messages skipped before it may be just as recent.
+    // Initialize from the first message received, not from `sinceNs`: the skipped messages may be just as recent.
     this.#newestNs ??= timestampNs
     if (timestampNs <= this.#newestNs + logDisorderNs) return
     // This message is newer than all earlier ones, so its timestamp is a safe point to resume from later.

@@ -83,8 +83,8 @@ export class LogSubscription {
   }
 
   /**
-   * Whether `name` is the ID of the latest request to the node. Frames and end markers of earlier requests, which a
-   * relay may deliver late, must be ignored.
+   * Whether `name` is the subscription ID of the latest log request to the node. Responses to earlier requests can
+   * arrive late through a relaying manager, and must be ignored.
    */
   isCurrent(nodeId: string, name: string): boolean {
     return this.#nodes.get(nodeId)?.name === name
@@ -145,7 +145,7 @@ export class LogSubscription {
     this.#wakeUp()
   }
 
-  /** Returns flow-control credit to the node for discarded messages. */
+  /** Grants the node flow-control credit for messages that were discarded, as if the reader had consumed them. */
   dropped(nodeId: string, bytes: number): void {
     const stream = this.#nodes.get(nodeId)
     if (stream !== undefined) this.#giveCredit(stream, bytes)
@@ -241,14 +241,14 @@ export class LogSubscription {
     stream.takenBytes = 0
   }
 
-  /** Asks the node to send its logs from the last position. Does nothing if the node has no session. */
+  /** Asks the node to send its logs, resuming after the last message received. Does nothing if it has no session. */
   #ask(stream: NodeStream): void {
     const session = this.#host.session(stream.nodeId)
     if (session === undefined) return
     stream.cancelTimer()
     stream.state = 'open'
     stream.name = `${this.id}.${++this.#asked}`
-    // The node gets a full new window, so messages that are already queued must not earn credit.
+    // The new request resets the node's flow-control window, so grant no credit for messages that are already queued.
     stream.takenBytes = -stream.queuedBytes
     const { selector, options } = this.request
     const own = new Set(this.#host.tasks(stream.nodeId).map(({ id }) => id))
@@ -263,7 +263,7 @@ export class LogSubscription {
     })
   }
 
-  /** Waits for a node without a session. On timeout, notifies a `follow` reader, or else skips the node. */
+  /** Waits for a node to reconnect. On timeout, skips the node's logs or, with `follow`, notifies the reader. */
   #await(stream: NodeStream, how: string): void {
     const { nodeId } = stream
     stream.cancelTimer = this.#env.after(this.#host.isUnavailable(nodeId) ? 0 : waitTimeoutMs, () => {

@@ -79,7 +79,7 @@ export function claimsOf({
 /** Whether node `a` has a better right to the claim than node `b`. */
 function precedes(a: Node, b: Node, claim: string): boolean {
   const ranks = [
-    // Nodes that are down rank last, because a reinstalled host joins as a new node with the same address.
+    // A node that is down loses to any other, so that a reinstalled host can rejoin as a new node with its old address.
     (node: Node) => (node.status.state === 'down' ? 1 : 0),
     (node: Node) => (seenAddress(node) === claim ? 0 : 1),
     (node: Node) => node.claimedSince?.[claim] ?? 0,

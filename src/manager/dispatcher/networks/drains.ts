@@ -6,7 +6,7 @@ import type { Env } from '../../../env/env.js'
  */
 const acknowledgeMs = 5000
 
-/** A batch of containers that were told to stop in the same commit, and are drained together. */
+/** A batch of containers that were told to stop in the same commit, and whose connections are drained together. */
 interface Wave {
   readonly revision: number
   readonly tasks: readonly DrainingTask[]
@@ -27,7 +27,7 @@ export class Drains {
   readonly #onDrained: (taskId: string) => void
   readonly #waves = new Set<Wave>()
   readonly #held = new Set<string>()
-  /** Timers of containers that no longer get new connections. */
+  /** Cancel functions for the drain delay timers. Each timer starts once its container gets no new connections. */
   readonly #delays = new Set<() => void>()
 
   constructor(env: Env, onDrained: (taskId: string) => void) {
@@ -39,7 +39,11 @@ export class Drains {
     return this.#held.has(taskId)
   }
 
-  /** Starts draining `tasks`. @param waitsFor nodes that must first acknowledge `revision` of the network tables. */
+  /**
+   * Starts draining the connections of `tasks`.
+   * @param waitsFor the nodes that must first acknowledge `revision` of the network state, which removes these tasks
+   * from load balancing.
+   */
   begin(revision: number, tasks: readonly DrainingTask[], waitsFor: ReadonlySet<string>): void {
     for (const { id } of tasks) this.#held.add(id)
     const wave: Wave = {
@@ -77,7 +81,7 @@ export class Drains {
     this.#delays.clear()
   }
 
-  /** Releases tasks after their drain delay. Called once no node sends them connections, or on timeout. */
+  /** Lets each task stop after its drain delay. Called once no node load-balances to the tasks, or on timeout. */
   #unbalanced(wave: Wave): void {
     wave.cancelTimer()
     this.#waves.delete(wave)

@@ -8,8 +8,8 @@ import { isStopping, NetworkIndex } from './network-index.js'
 import { NetworkSet } from './network-set.js'
 
 /**
- * Table changes are batched for this long per affected node. Each message costs the leader about 30 µs, and a change to
- * published ports affects all nodes.
+ * Network table updates are batched for this long, times the number of affected nodes. Each message takes the leader
+ * about 30 µs, and a change to published ports affects all nodes.
  */
 const gatherMsPerNode = 0.1
 const maxGatherMs = 250
@@ -34,7 +34,7 @@ export class NetworkFeed {
   readonly #stopping = new AbortController()
   readonly #affected = new Set<string>()
   #cancelGathering: (() => void) | undefined
-  /** Tasks that were told to stop before the tables were built. */
+  /** IDs of the tasks that were told to stop while this leader was still building the initial network tables. */
   readonly #early = new Set<string>()
 
   constructor(env: Env, store: Store, listener: NetworkListener) {
@@ -46,7 +46,7 @@ export class NetworkFeed {
     void this.#build()
   }
 
-  /** Creates the tracker of the tables that one session has sent to its node. */
+  /** Creates the per-session record of which network tables have been sent to a node. */
   newSet(nodeId: string): NetworkSet {
     return new NetworkSet(this.#index, nodeId)
   }
@@ -92,7 +92,7 @@ export class NetworkFeed {
     this.#drains.stop()
   }
 
-  /** Builds the tables in slices, from the latest version of each object. `onCommit` handles later changes. */
+  /** Builds the initial network tables, yielding to the event loop regularly. `onCommit` handles later changes. */
   async #build(): Promise<void> {
     const { signal } = this.#stopping
     const { services, nodes, tasks } = this.#view
@@ -116,7 +116,7 @@ export class NetworkFeed {
     if (task.networks.length > 0 && isStopping(task)) this.#early.add(id)
   }
 
-  /** Starts draining tasks that the current revision of the tables marks as no longer serving. */
+  /** Starts draining tasks that the network tables have just taken out of load balancing. */
   #drain(tasks: readonly Task[]): void {
     if (tasks.length === 0) return
     const waitsFor = new Set<string>()
@@ -128,7 +128,7 @@ export class NetworkFeed {
     this.#beginDrain(tasks, waitsFor)
   }
 
-  /** When a down node returns, drains its tasks that were replaced meanwhile: its stale tables still route to them. */
+  /** When a down node returns, drains the tasks that were replaced in its absence, because it still routes to them. */
   #drainReturned(nodeId: string): void {
     const tasks = [...this.#view.tasks.by('node', nodeId)]
     const left = tasks.filter((task) => task.networks.length > 0 && isStopping(task))

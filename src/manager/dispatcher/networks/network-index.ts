@@ -12,30 +12,33 @@ import { Claims, type Dispute } from './claims.js'
 import { endpointRow, networkRow, networksOfService, nodeRow, serviceRow, usesAddresses } from './rows.js'
 import { TrackedTable } from './tracked-table.js'
 
-/** The effect of a commit on the nodes' network tables. */
+/** How a commit affects the overlay network state that is sent to nodes. */
 export interface Effect {
-  /** Nodes whose tables have changed. */
+  /** IDs of the nodes that must be sent a network update. */
   readonly nodeIds: Set<string>
   /** Tasks that were serving and must now stop. */
   readonly draining: Task[]
-  /** New conflicts over an address or key. */
+  /** New cases of two nodes claiming the same overlay address or WireGuard key. */
   readonly disputes: Dispute[]
 }
 
 const noEffect = (): Effect => ({ nodeIds: new Set(), draining: [], disputes: [] })
 
-/** The network tables of the whole cluster, updated incrementally from commits. The setters are idempotent. */
+/**
+ * The endpoints and services of every overlay network, in one table per network. It is updated incrementally from
+ * commits. The setters are idempotent.
+ */
 export class NetworkIndex {
-  /** True once the tables contain the store's initial state. Until then, they must not be sent to nodes. */
+  /** True once the index has been populated from the store. Until then, nothing from it may be sent to nodes. */
   isBuilt = false
   readonly #view: View
-  /** Index of the last log entry that is in the tables. */
+  /** The Raft index of the last commit applied here. */
   #revision: number
   readonly #tables = new Map<string, TrackedTable>()
   #ingressId: string | undefined
   readonly #nodes = new Map<string, DataPathNode>()
   readonly #nodeLog: ChangeLog
-  /** IDs of the networks in which a task or service has a row, by task or service ID. */
+  /** Maps a task or service ID to the IDs of the networks that it is in. */
   readonly #networksOf = new Map<string, readonly string[]>()
   /** The networks in which a node has endpoints. */
   readonly #networksOfNode = new Map<string, Set<string>>()
@@ -69,7 +72,10 @@ export class NetworkIndex {
     return this.#nodes
   }
 
-  /** Whether peers must ignore this node, because it has a loopback address or another node's address or key. */
+  /**
+   * Whether peers must ignore this node, because it reports a loopback address, or an address or key that belongs to
+   * another node.
+   */
   isCutOff(nodeId: string): boolean {
     return this.#disputes.has(nodeId) || this.#onLoopback.has(nodeId)
   }
@@ -79,8 +85,8 @@ export class NetworkIndex {
   }
 
   /**
-   * Returns the networks whose tables a node needs. Nodes probe each other through the ingress network, so a node with
-   * any network needs that one too, even if no port is published.
+   * Returns the IDs of the networks whose state a node needs. A node in any overlay network also needs ingress, even if
+   * no port is published, because nodes probe each other through it.
    */
   tablesOf(nodeId: string): ReadonlySet<string> {
     const own = this.#networksOfNode.get(nodeId) ?? new Set<string>()
@@ -88,7 +94,7 @@ export class NetworkIndex {
     return own.size > 0 || this.#isPublishing ? new Set([...own, this.#ingressId]) : own
   }
 
-  /** Whether a node must know all other nodes, because any of them may connect to its published containers. */
+  /** Whether a node needs the full node list: it runs tasks in the ingress network, so any node may send it traffic. */
   needsAllNodes(nodeId: string): boolean {
     return this.#ingress?.members.has(nodeId) === true
   }
@@ -103,7 +109,7 @@ export class NetworkIndex {
     return this.#nodeLog.since(revision)
   }
 
-  /** Returns the nodes whose network tables include this task. */
+  /** Returns the nodes that are sent this task's network endpoints. */
   nodesThatKnow(taskId: string): ReadonlySet<string> {
     const nodeIds = new Set<string>()
     for (const networkId of this.#networksOf.get(taskId) ?? []) this.#addAudience(networkId, nodeIds)
@@ -149,7 +155,7 @@ export class NetworkIndex {
     if (row === undefined) return
     this.#addTable(row)
     this.#markAffected(id)
-    // Service specs never name the ingress network, so it needs a scan of all services. That network rarely changes.
+    // Specs never name the ingress network, so finding its services takes a full scan. That is fine: it rarely changes.
     const { services } = this.#view
     const users = row.ingress ? services.unsorted() : services.by('network', id)
     for (const service of users) this.setService(service.id, service)
@@ -262,7 +268,7 @@ export class NetworkIndex {
 
   /** Marks all nodes that have this network's table as needing an update. */
   #markAffected(networkId: string): void {
-    // Skipped during the initial build, after which all nodes are updated anyway.
+    // During the initial build there is no need to track this, because all nodes are updated afterwards.
     if (this.isBuilt) this.#addAudience(networkId, this.#effect.nodeIds)
   }
 

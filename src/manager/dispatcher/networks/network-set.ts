@@ -8,13 +8,13 @@ export type TableChanges = Pick<
 >
 
 /**
- * Tracks which network tables one node has received. It stores only a revision, and the tables supply the changes since
- * then. So changes coalesce, and a set needs almost no memory.
+ * Tracks which overlay network state has been sent to one node. It stores the last revision sent instead of a queue,
+ * and asks `NetworkIndex` for the changes since then. This coalesces changes and needs almost no memory.
  */
 export class NetworkSet {
   readonly #index: NetworkIndex
   readonly #nodeId: string
-  /** IDs of the networks whose tables the node has. */
+  /** IDs of the networks whose state has been sent to the node. */
   #sent = new Set<string>()
   /** The revision last sent. Undefined if the node needs a complete set. */
   #revision: number | undefined
@@ -32,7 +32,7 @@ export class NetworkSet {
     this.#revision = undefined
   }
 
-  /** Returns the changes since the last call. Undefined if there are none, or if the node is not on the data path. */
+  /** Returns the changes since the last call. Undefined if there are none, or the node cannot carry overlay traffic. */
   takeChanges(): TableChanges | undefined {
     const self = this.#index.nodes.get(this.#nodeId)
     if (self === undefined || !this.#index.isBuilt) {

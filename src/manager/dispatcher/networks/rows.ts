@@ -24,7 +24,7 @@ import type { PortConfig } from '../../../model/spec/index.js'
 import { TaskState } from '../../../model/task-state.js'
 import { expandContainerSpec, taskTemplateContext, TemplateError } from '../../../model/template.js'
 
-/** Pure functions that convert the store's objects into rows of the network tables. */
+/** Pure functions that convert store objects into rows of the network tables: the overlay state sent to agents. */
 
 /** Accepts only a hex container ID. Otherwise a node could register any DNS name, such as `example.com`. */
 const shortId = /^[0-9a-f]{12}/
@@ -37,7 +37,7 @@ export function networkRow(network: Network): DataPathNetwork | undefined {
   return driverState?.name !== 'overlay' || isPredefined || !(row.vxlanId > 0) ? undefined : row
 }
 
-/** Returns undefined if the node cannot carry traffic, or has no index yet. */
+/** Returns the node's row in the network tables. Undefined if it cannot carry overlay traffic or has no index yet. */
 export function nodeRow(node: Node): DataPathNode | undefined {
   const { id, index, dataPath, witness } = node
   if (index === undefined || dataPath === undefined || dataPath.problem !== undefined) return undefined
@@ -45,7 +45,7 @@ export function nodeRow(node: Node): DataPathNode | undefined {
   if (witness === true) return undefined
   const addr = dataPathAddress(node)
   if (addr === undefined) return undefined
-  // An older leader may have stored the description unchecked.
+  // Validate again, because a leader running an older version may have stored the node's report without validation.
   const { otherAddrs, publicKeys, simulated } = checkedDataPath(dataPath).dataPath
   return {
     id,
@@ -68,7 +68,7 @@ export function seenAddress(node: Node): string | undefined {
   return hostAddress(statusAddress(node.managerAddr, node.status.addr))
 }
 
-/** Returns undefined if the task does not use its addresses yet, or no longer does. */
+/** Returns the task's row in a network's table. Undefined unless the task is currently using its addresses. */
 export function endpointRow(
   task: Task,
   { addresses, aliases }: TaskNetwork,
@@ -95,7 +95,10 @@ export function usesAddresses({ status }: Pick<Task, 'status'>): boolean {
   return status.state >= TaskState.Assigned && status.state <= TaskState.Running
 }
 
-/** Behaviour: moby daemon/container_operations.go, buildEndpointDNSNames. */
+/**
+ * Returns the DNS names of a task: its name, short container ID and hostname.
+ * Behaviour: moby daemon/container_operations.go, buildEndpointDNSNames.
+ */
 function endpointNames(task: Task, node: Node | undefined): readonly string[] {
   const containerId = task.status.container?.containerId ?? ''
   const names = [taskName(task), shortId.exec(containerId)?.[0] ?? '', hostnameOf(task, node)]
@@ -110,13 +113,13 @@ function hostnameOf(task: Task, node: Node | undefined): string {
     const context = taskTemplateContext(task, { id: node.id, hostname, platform })
     return expandContainerSpec({ Hostname }, context).Hostname ?? ''
   } catch (error) {
-    // The node rejects a task with an invalid template and reports the error.
+    // Ignore an invalid template here, because the node will reject the task and report the error.
     if (error instanceof TemplateError) return ''
     throw error
   }
 }
 
-/** The networks in which a service may have a row. */
+/** Returns the IDs of the networks that a service is attached to or has a virtual IP in. */
 export function networksOfService({ spec, endpoint }: Service): ReadonlySet<string> {
   return new Set([
     ...(endpoint?.virtualIPs ?? []).map(({ networkId }) => networkId),
@@ -124,7 +127,10 @@ export function networksOfService({ spec, endpoint }: Service): ReadonlySet<stri
   ])
 }
 
-/** Returns undefined until the allocator has processed the service. */
+/**
+ * Returns the service's row in a network's table. Undefined if the service is not allocated yet, or if this is the
+ * ingress network and the service has no ports on it.
+ */
 export function serviceRow(
   { id, spec, endpoint }: Service,
   { id: networkId, ingress }: DataPathNetwork,

@@ -3,7 +3,7 @@ import type { DataPathEndpoint, DataPathNetwork, DataPathService } from '../../.
 import type { NetworkChange } from '../../../wire/index.js'
 import { ChangeLog } from './change-log.js'
 
-/** The table of one network, with a log of its recent changes. */
+/** The endpoints, services and nodes of one overlay network, with a log of recent changes for incremental updates. */
 export class TrackedTable {
   readonly network: DataPathNetwork
   readonly #endpoints = new Map<string, DataPathEndpoint>()
@@ -12,7 +12,7 @@ export class TrackedTable {
   readonly #members = new Map<string, number>()
   readonly #rowLog: ChangeLog
   readonly #memberLog: ChangeLog
-  /** Caches the last result of `changeSince`, because many nodes need the same change. */
+  /** Caches the last result of `changeSince`, because many nodes request the changes since the same revision. */
   #cached: { readonly since: number; readonly change: NetworkChange } | undefined
 
   constructor(network: DataPathNetwork, revision: number) {
@@ -55,7 +55,7 @@ export class TrackedTable {
     return true
   }
 
-  /** Records that a member node's row has changed, for example its address. */
+  /** Records that a node in this network has changed, for example its address. */
   noteMember(revision: number, nodeId: string): void {
     this.#memberLog.note(revision, nodeId)
   }

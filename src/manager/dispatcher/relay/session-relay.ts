@@ -42,7 +42,7 @@ interface RelayedAgent {
   readonly peer: RelayedPeer
   /** The agent's `hello` message, which is resent to each new leader. */
   greeting: string | undefined
-  /** The session's channel on the link. Undefined while the session is not open on the leader. */
+  /** The session's channel on the shared connection to the leader. Undefined until the session is open there. */
   channel: number | undefined
   cancelTimer: () => void
 }
@@ -132,7 +132,7 @@ export class SessionRelay {
 
   #start(): void {
     if (this.#running !== undefined || this.#stopping.signal.aborted || !this.#isNeeded()) return
-    // Restarts the timeout, because the relay does not look for a leader while it has no sessions.
+    // Reset the no-leader timeout: the relay was idle until now, and has not been trying to reach a leader.
     this.#leaderlessMs = this.#env.monotonicMs()
     this.#running = this.#run().finally(() => {
       this.#running = undefined
@@ -255,7 +255,10 @@ export class SessionRelay {
     if (agent.connection.bufferedAmount > slowBytes) this.#watchDrain(agent)
   }
 
-  /** Reports a slow worker's send buffer to the leader until it is empty. The leader sends it no changes meanwhile. */
+  /**
+   * Periodically tells the leader how many bytes are queued for a slow agent, until the queue is empty. The leader
+   * holds back updates for that agent meanwhile.
+   */
   #watchDrain(agent: RelayedAgent): void {
     const { channel } = agent
     if (channel === undefined) return

@@ -32,7 +32,7 @@ function isMet(
   const wasUndone = state === 'paused' || state === 'rolled-back'
   if (state === 'stopped' || state === 'complete') return true
   if (!required && (state === 'failing' || wasUndone)) return true
-  // A deployment starts no run of a cron job.
+  // Deploying a cron job does not run it, so only the `completed` condition waits, for any successful run.
   if (other.cron !== undefined) return condition !== 'completed' || other.cron.lastSuccessMs !== undefined
   if (state === 'updating' || condition === 'completed') return false
   if (wasUndone && hasChangedSince(other, currentRevision(view, service).setAtMs)) return false
@@ -42,7 +42,7 @@ function isMet(
   return view.tasks.by('service', other.id).some((task) => isLive(task) && isReady(task))
 }
 
-/** Whether the service's last update began with or after the deployment. An earlier failed update is irrelevant. */
+/** Whether the service's last update began at or after `deployedAtMs`. An older failed update does not block. */
 function hasChangedSince({ updateStatus }: Service, deployedAtMs: number): boolean {
   return (updateStatus?.startedAtMs ?? 0) >= deployedAtMs
 }

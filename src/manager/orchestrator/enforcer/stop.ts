@@ -3,7 +3,7 @@ import type { Tx } from '../../../store/transaction.js'
 
 /**
  * Tells a task to stop, and records the reason so that later status reports do not overwrite it.
- * @param enforcer its name for the status message, such as `constraint enforcer`.
+ * @param enforcer the caller's name in the task's status message, such as `constraint enforcer`.
  */
 export function stopTask(tx: Tx, taskId: string, enforcer: string, reason: string): void {
   const task = tx.tasks.get(taskId)

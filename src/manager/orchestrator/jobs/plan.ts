@@ -181,10 +181,12 @@ function planSlot(tasks: readonly Task[], view: JobView, jobIteration: number): 
   return { state: 'running', shutdown: desired, replacement: options }
 }
 
-/** An update starts no new run of a cron job, so it must replace a task that still waits for a node. */
+/**
+ * Whether an update must replace a cron job task that still waits for a node. Updating a cron job does not rerun it.
+ */
 function needsNewSpec(task: Task, service: Service): boolean {
   if (service.cron === undefined || task.specVersion === service.specVersion) return false
-  // Labels can prevent a placement too, although they make no task dirty.
+  // Replaces an unschedulable task even if it is not dirty, because the update may have fixed a label that blocked it.
   return (
     hasPlacementError(task) ||
     (task.status.state < TaskState.Assigned && isTaskDirty(service, task, undefined))
@@ -202,7 +204,7 @@ function recheck({ notBeforeMs }: Task, nowMs: number): { readonly recheckAtMs?:
   return notBeforeMs === undefined ? {} : { recheckAtMs: Math.max(notBeforeMs, nowMs + 1) }
 }
 
-/** Returns the ended tasks beyond their slot's history limit, except those that record the slot's outcome. */
+/** Returns the finished tasks that exceed the history limit, except those that show whether their slot succeeded. */
 function surplusHistory({ service, tasks, historyLimit }: JobView, iteration: number): readonly string[] {
   if (historyLimit < 0) return []
   const groups = modeOf(service.spec) === 'global-job' ? groupByNode(tasks) : groupBySlot(tasks)

@@ -2,8 +2,8 @@ import { nextRunMs, type TimeSpan } from '../../../model/cron.js'
 import type { Timetable } from '../../../model/timetable.js'
 
 /**
- * Limits the time spans that record which scheduled runs are handled, because each outage or clock jump can add one.
- * The limit for the past is higher, because a clock that is far ahead makes future spans look like past ones.
+ * Maximum number of past and future spans in `CronStatus.handled`. Each outage or clock jump can add a span. The limit
+ * for the past is higher, because a clock that is far ahead makes future spans look like past ones.
  */
 const maxSpans = { past: 20, future: 10 }
 
@@ -11,15 +11,15 @@ export interface DueRun {
   readonly scheduledMs: number
   /** True if the catch-up window has passed, so the run must not start. */
   readonly isMissed: boolean
-  /** The time spans that need no further run, including this one. To be stored as `CronStatus.handled`. */
+  /** The periods in which the job needs no further run, including this run's. Store them in `CronStatus.handled`. */
   readonly handled: readonly TimeSpan[]
 }
 
 /**
- * Returns the latest scheduled time up to `nowMs`, unless it is already handled. Earlier missed times are skipped.
+ * Returns a cron job's latest scheduled run up to `nowMs`, unless it is already handled. Older runs are skipped.
  *
- * Skipped times are not marked as handled. So if the wall clock jumps months ahead and is then corrected, the job still
- * runs in those months. A clock that is set back repeats no run.
+ * Skipped runs are not marked as handled, so if the wall clock jumps months ahead and is then corrected, the job still
+ * runs in those months. Setting the clock back never repeats a run.
  */
 export function dueRun(
   timetable: Timetable,

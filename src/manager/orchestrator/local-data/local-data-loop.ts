@@ -9,14 +9,14 @@ import { stopTask } from '../enforcer/stop.js'
 import { isLostNode } from '../node.js'
 import { isUnused, recordTask, surplusRecords } from './records.js'
 
-/** Kept small, because each task rewrites the `users` lists of its volume records, which can be long. */
+/** Batches are small, because recording a task rewrites the potentially long `users` list of each of its volumes. */
 const tasksPerBatch = 10
 
-/** Keeps the `localVolumes` table up to date, and stops tasks that use a volume that is on hold for a move. */
+/** Tracks which nodes hold which local volumes (`localVolumes`), and stops tasks whose volume is being moved. */
 class LocalDataLoop implements Loop {
   readonly name = 'local data'
   readonly #store: Store
-  /** The last known version of each task, because the reaper may delete it before the next tick. */
+  /** Tasks to process, by ID. Keeps the task itself, because the task reaper may delete it from the store first. */
   readonly #dirty = new Map<string, Task>()
   /** IDs of the volume records that may no longer be used by any task. */
   readonly #released = new Set<string>()
@@ -51,7 +51,7 @@ class LocalDataLoop implements Loop {
     if (this.#released.size > 0) await this.#prune(signal)
   }
 
-  /** @returns the number of tasks in the batch. */
+  /** Records the local volumes of the next batch of changed tasks. Returns the size of the batch. */
   #writeBatch(work: Work): number {
     const batch: Task[] = []
     for (const task of this.#dirty.values()) {
@@ -106,7 +106,10 @@ class LocalDataLoop implements Loop {
     }
   }
 
-  /** Deletes the least recently used records beyond the limit. A record's version shows when it became unused. */
+  /**
+   * Deletes the least recently used volume records if there are too many. A record is rewritten when it becomes unused,
+   * so that its version tells when that happened.
+   */
   async #prune(signal: AbortSignal): Promise<void> {
     const work = new Work(this.#store, signal)
     const ifUnused = (write: (tx: Tx, id: string) => void) => (tx: Tx, id: string) => {

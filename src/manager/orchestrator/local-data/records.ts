@@ -23,13 +23,14 @@ import { newestTask, placeKey } from '../slot.js'
 
 /** Maximum number of records kept for volumes that no service or task mounts. */
 export const maxUnusedRecords = 10_000
-/** Maximum number of replicas of removed services that one volume record still lists. */
+/** Maximum number of slots that a volume record keeps listing as users after their services were removed. */
 export const maxRemovedUsers = 100
 
 /** Records which node holds a task's local data, as soon as that is known. The task may already be deleted. */
 export function recordTask(tx: Tx, task: Task): void {
   const { nodeId = '' } = task
-  // Deletes records of mounts that the node reports as not local: the record was a guess, or the path has moved to NFS.
+  // If the node reports that a mount is not local, delete its volume record. Either the record was made before the node
+  // reported, or the path has since moved to NFS.
   for (const mount of isSuperseded(tx, task) ? [] : nonLocalMounts(task)) {
     const copy = copyOn(tx, mount, nodeId)
     if (copy !== undefined && copy.hold === undefined) tx.remove('localVolumes', copy.id)
@@ -45,7 +46,7 @@ function volumesToRecord(view: View, task: Task): readonly VolumeName[] {
   const mounts = dataMountsOf(task)
   const { localMounts } = task.status
   if (localMounts !== undefined) return mounts.filter(({ index }) => localMounts.includes(index))
-  // A lost node may have started the task without reporting it. Only `skep.sticky=require` assumes that it did.
+  // A node that went down may have started the task without reporting it. Assume so only with `skep.sticky=require`.
   if (!hasStarted(task) && stickinessOf(view, task) !== 'require') return []
   return mounts.filter((mount) => !isNonLocal(view, volumeKey(mount)))
 }
@@ -57,7 +58,7 @@ function isSuperseded(view: View, task: Task): boolean {
   return newestTask([task, ...started]) !== task
 }
 
-/** Records that the task's slot uses the volume's copy on this node, and has left any previous copy behind. */
+/** Records that the task's slot now uses the volume on this node, and no longer the one on its previous node. */
 function bind(tx: Tx, task: Task, volume: VolumeName, nodeId: string): void {
   const user = userOf(task)
   const former = copyUsedBy(tx, user, volumeKey(volume))
@@ -71,7 +72,7 @@ function bind(tx: Tx, task: Task, volume: VolumeName, nodeId: string): void {
   tx.update('localVolumes', copy.id, { users: including(others), leftBy: without(copy.leftBy) })
 }
 
-/** Drops the oldest replicas of removed services from a list, beyond `maxRemovedUsers`. */
+/** Trims a volume's list of slots so that at most `maxRemovedUsers` belong to removed services. Drops the oldest. */
 function trimmed(view: View, users: readonly string[]): readonly string[] {
   const removed = users.filter(
     (user) => view.services.countBy('name', serviceOfUser(user).toLowerCase()) === 0,

@@ -26,7 +26,7 @@ export function isOver(task: Task): boolean {
 
 export interface HistoryPlan {
   readonly removeTaskIds: readonly string[]
-  /** True if more tasks may become deletable once the stopping ones have stopped. */
+  /** True if some of the slot's tasks are still stopping, so more may become deletable later. */
   readonly waits: boolean
 }
 

@@ -8,7 +8,7 @@ import { isDead, isJob, isLive } from '../spec.js'
 import { Work } from '../../../store/work.js'
 import { defaultHistoryLimit, historyLimit, isOver, isRemovable, planHistory } from './plan.js'
 
-/** The reaper works in batches: this long after the first item is queued, or as soon as `maxBatch` is exceeded. */
+/** How long the reaper collects work before it processes a batch. It starts early if `maxBatch` is exceeded. */
 const batchDelayMs = 250
 const maxBatch = 1000
 const keysPerTransaction = 50
@@ -96,7 +96,7 @@ class TaskReaper implements Loop {
   }
 
   #scanSome(): number {
-    // Only slots with an ended task can have anything to delete.
+    // Skip tasks that have not ended, because they cannot be deleted.
     for (const task of this.#unscanned.slice(0, tasksPerSlice))
       if (isOver(task)) this.#noteTask(undefined, task)
     this.#unscanned = this.#unscanned.slice(tasksPerSlice)
@@ -146,7 +146,7 @@ function removeTask(tx: Tx, id: string): void {
   if (task !== undefined && isRemovable(task)) tx.remove('tasks', id)
 }
 
-/** Like `Work.updateEach`, but many keys share a transaction. */
+/** Calls `fn` for each key in `dirty`, like `Work.updateEach`, but with many keys per transaction. */
 function updateInChunks(work: Work, dirty: Set<string>, fn: (tx: Tx, key: string) => void): Promise<void> {
   const keys = [...dirty]
   const updateChunk = () => {

@@ -21,11 +21,13 @@ export interface ReplicatedPlan {
   readonly slots: readonly Slot[]
 }
 
-/** The placement facts that decide which replicas to remove when scaling down. */
+/** The inputs for choosing which replicas to remove when scaling down. */
 export interface ReplicatedView {
   readonly nodeOf: (id: string) => Node | undefined
   readonly strategy: Strategy | undefined
-  /** True if the slots have local data. Scaling down then keeps the lowest ones, as a new deployment would. */
+  /**
+   * True if replicas have local data. Scaling down then keeps the lowest slot numbers, as a new deployment would use.
+   */
   readonly hasLocalData?: boolean
 }
 
@@ -122,7 +124,8 @@ interface PlacedSlot {
 }
 
 /**
- * Interleaves slots round-robin by the first of `levels` (a spread label or the node), then recursively by the rest.
+ * Groups slots by the first of `levels` (a spread label or the node), and takes one from each group in turn. Each group
+ * is ordered in the same way by the remaining levels.
  */
 function inTurns(
   slots: readonly PlacedSlot[],

@@ -24,13 +24,13 @@ export interface SlotView {
 export interface SlotPlan {
   readonly shutdownTaskIds: readonly string[]
   readonly promoteTaskIds: readonly string[]
-  /** Options for a new task with the service's current spec. */
+  /** Set if the slot needs a replacement task, which is created from the service's current spec. */
   readonly replacement?: NewTaskOptions
   /** Cluster time at which to plan the slot again, even if nothing changes. */
   readonly recheckAtMs?: number
-  /** The tasks in `shutdownTaskIds` that must stop early because their replacement does not fit beside them. */
+  /** The tasks in `shutdownTaskIds` that must stop early to make room for their replacement. */
   readonly inTheWay: readonly Task[]
-  /** Tasks that were waiting to leave a node that is no longer being drained. */
+  /** Tasks whose "waits to be moved" status message must be reset, because they no longer have to leave their node. */
   readonly stayingTaskIds: readonly string[]
   /** The slot has no task. Whether it needs one is decided for the whole service. */
   readonly empty: boolean
@@ -55,7 +55,8 @@ export function planSlot(view: SlotView): SlotPlan {
   const ended: Task[] = []
   for (const task of live) {
     if (!isDead(task) && (!isOnInvalidNode(task, view) || isLeaving(task, view.nodeOf))) continue
-    // A task that failed before its restart delay ended is replaced only after that delay. This prevents tight loops.
+    // If a task failed before its own restart delay was over, wait out that delay before replacing it, to avoid a tight
+    // restart loop.
     const waitsMs = isDead(task) ? remainingMs(task.notBeforeMs, nowMs) : 0
     if (waitsMs > 0) due.push(nowMs + waitsMs)
     else ended.push(task)
@@ -83,7 +84,7 @@ export function planSlot(view: SlotView): SlotPlan {
   }
 }
 
-/** Whether the slot still counts as filled after the ended tasks get the desired state SHUTDOWN. */
+/** Whether the slot needs no new task even after the `ended` tasks get the desired state SHUTDOWN. */
 function staysFilled(ended: readonly Task[], { service, tasks }: SlotView): boolean {
   const after = tasks.map((task) =>
     ended.includes(task) ? { ...task, desiredState: TaskState.Shutdown } : task,
@@ -101,14 +102,16 @@ function isSettled(task: Task, view: SlotView): boolean {
   return !isLeaving(task, view.nodeOf) && !isDirtyTask(task, view)
 }
 
-/** Status message of a running task on a draining node, until its slot is moved. */
+/** Status message of a task that keeps running on a draining node until its turn to be moved. */
 export const waitsToLeave = 'waits to be moved off its node, which is being drained'
 
 function isStaying(task: Task, { nodeOf }: SlotView): boolean {
   return task.status.message === waitsToLeave && !isDead(task) && !isLeaving(task, nodeOf)
 }
 
-/** Returns the old tasks that block their start-first replacement, which fits only in their place. */
+/**
+ * Returns the old tasks that must stop despite start-first, because their replacement cannot be scheduled otherwise.
+ */
 function tasksInTheWay(left: readonly Task[], view: SlotView): readonly Task[] {
   const { service, nodeOf, fitsInsteadOf } = view
   const isReplacing = isUpdating(service) || left.some((task) => isReconnecting(task, nodeOf))

@@ -58,7 +58,7 @@ interface Known {
 const known = new WeakMap<readonly Task[], Known>()
 
 /**
- * Computes a service's state from the tasks that are meant to run. Earlier tasks only supply the reason for a wait.
+ * Computes a service's state from the tasks that should be running. Older tasks only help to explain a delay.
  * @param view the store of any manager.
  * @param nowMs cluster time.
  */

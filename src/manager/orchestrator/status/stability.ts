@@ -12,11 +12,11 @@ import { hasPlacementError, isSeenRunning, isDesired, slotState, type SlotFacts 
 export const stabilityNames = ['stable', 'monitoring', 'starting', 'restarting', 'given-up'] as const
 
 /**
- * Whether a service's replicas stay up with the current spec. The worst replica decides:
- * - `stable`: it has completed, or has run for the monitor period. After a failure, it must also outlast the failed
- * task.
- * - `monitoring`: it runs, but not yet for that long, or its node has no session.
- * - `starting`: it does not run with the current spec yet.
+ * Whether a service's replicas stay up with the current spec. The service gets the level of its worst replica:
+ * - `stable`: the replica has completed, or has run for the update's monitor period. After a quick failure, that period
+ * is extended by how long the failed task lasted.
+ * - `monitoring`: it is running, but not yet for that long, or its node has no session.
+ * - `starting`: it is not running with the current spec yet.
  * - `restarting`: its task has ended, and the next one has not started.
  * - `given-up`: its task has failed, and the restart policy does not start it again.
  */
@@ -34,13 +34,13 @@ export function stabilityOf(view: View, service: Service, state: ServiceState, n
 function slotStability(tasks: readonly Task[], facts: SlotFacts): Stability | undefined {
   const slot = slotState(tasks, facts)
   if (slot === undefined) return undefined
-  // Judges the newest task, because a start-first update runs the old and the new task together.
+  // Use the newest task, because a start-first update runs the old and the new task at the same time.
   const task = newestTask(tasks.filter(isDesired))
   if (slot.isOutdated && task?.specVersion !== facts.service.specVersion) return 'starting'
   if (slot.state === 'done') return 'stable'
   if (task === undefined) return 'given-up'
   if (isSeenRunning(task, facts.nodeOf)) {
-    // A node without a session cannot report that the task has ended.
+    // If the node is not connected, the task may have ended unnoticed, so it cannot count as stable.
     if (facts.nodeOf(task.nodeId ?? '')?.status.state !== 'ready') return 'monitoring'
     const neededMs = monitorPeriodMs(facts.service.spec.UpdateConfig) + failedRunMs(tasks, task, facts.nowMs)
     return facts.nowMs - statusTimeMs(task) >= neededMs ? 'stable' : 'monitoring'
@@ -49,7 +49,7 @@ function slotStability(tasks: readonly Task[], facts: SlotFacts): Stability | un
   return isRestart && task.status.state < TaskState.Starting ? 'restarting' : 'starting'
 }
 
-/** How long the predecessor of a task lasted, if it failed soon after its start. Otherwise 0. */
+/** If the task replaced one that failed soon after starting, returns how long that one lasted. Otherwise 0. */
 function failedRunMs(tasks: readonly Task[], task: Task, nowMs: number): number {
   const last = newestTask(tasks.filter((other) => !isDesired(other)))
   if (last === undefined || !endedByItself(last) || !isUnstable(task, nowMs)) return 0

@@ -10,8 +10,8 @@ import { stopUpdate } from './failure.js'
 import type { Rollout } from './rollout.js'
 
 /**
- * Applies the failure action if a service's update has made no progress for `skep.update.deadline`. With `continue`,
- * the rollout leaves the waiting task behind, and goes on with the next slot.
+ * Applies the update's failure action if it has made no progress for `skep.update.deadline`. If the action is
+ * `continue`, the rollout stops waiting for the stalled task and moves on to the next slot.
  * @returns when to advance the rollout and check again, in cluster time; Infinity if no deadline is running.
  */
 export function enforceDeadline(tx: Tx, serviceId: string, rollout: Rollout): number {
@@ -37,7 +37,7 @@ export function enforceDeadline(tx: Tx, serviceId: string, rollout: Rollout): nu
   return Infinity
 }
 
-/** Returns what a rollout waits for, unless that is only a delay. `skip` lets the rollout go on without it. */
+/** Returns what is blocking a rollout (an image or a task), if anything. Calling `skip` on it ends the wait. */
 function waitOf(tx: Tx, service: Service, rollout: Rollout) {
   const { stalledSlot, awaitsImageSinceMs } = rollout
   if (awaitsImageSinceMs !== undefined) {

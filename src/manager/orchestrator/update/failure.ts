@@ -34,8 +34,8 @@ export function afterUpdateFailure(service: Service, task: Task): Patch<Service>
 
 /**
  * Applies the failure action `pause` or `rollback`. A rollback that fails is always paused.
- * @param reason ends the status message, such as `due to failure of task x`.
- * @param kept stays in the status of a rollback, whose message changes when it completes.
+ * @param reason the end of the status message, such as `due to failure of task x`.
+ * @param kept extra fields for the rollback's status. Unlike the message, they remain after the rollback completes.
  */
 export function stopUpdate(
   service: Service,

@@ -5,9 +5,10 @@ import { shouldRestart, stableMs } from '../restart-policy.js'
 import { newestTask } from '../slot.js'
 
 /**
- * Whether a task that exited with 0 during an update is a success, like a database migration. Docker treats every early
- * exit as a failure. Skep does so only if the task replaces one that was serving, because the service is then down.
- * @param slotTasks all tasks of its slot.
+ * Whether to count a task that exited with 0 during an update as a success, as for a database migration. Docker treats
+ * every early exit as a failure. Skep does so only if the task replaces one that was serving, because the service is
+ * then down.
+ * @param slotTasks all tasks in the same slot.
  */
 export function hasDoneItsWork(
   view: View,

@@ -29,7 +29,7 @@ export interface RolloutView extends SlotContext {
 
 export interface RolloutStep {
   readonly updates: readonly SlotUpdate[]
-  /** Tasks that have just started waiting for their turn to leave a draining node. */
+  /** Tasks on draining nodes whose status message must now be set to "waits to be moved". */
   readonly waitingTaskIds: readonly string[]
   /** The service's new update status, if it changed. */
   readonly updateStatus?: UpdateStatus
@@ -44,7 +44,10 @@ interface Found {
   /** Slots without a running task. They are updated first. */
   readonly idle: RolloutSlot[]
   readonly running: RolloutSlot[]
-  /** Number of slots that need an update. `needs` also counts those that only move. Both include slots in progress. */
+  /**
+   * `updates` counts the slots that need an update. `needs` adds those that only have to move to another node. Both
+   * include slots in progress.
+   */
   updates: number
   needs: number
   /** Number of slots examined. */
@@ -68,7 +71,10 @@ const maxUpdates = 80
 /** How often a rollout checks whether the nodes have the new image. */
 const imageRecheckMs = 250
 
-/** If a service's drain makes no progress for this long, its remaining tasks stop. Docker stops them at once. */
+/**
+ * If moving a service off draining nodes makes no progress for this long, its remaining tasks there are stopped. Docker
+ * stops them immediately.
+ */
 export const drainTimeoutMs = 300_000
 
 /**
@@ -87,19 +93,19 @@ export class Rollout {
   /** Number of slots that had no running task when the rollout began. */
   #idle = 0
   #queue: RolloutSlot[] = []
-  /** Keys of queued slots in which nothing ran when they were queued. */
+  /** Keys of the queued slots that had no running task when they were queued. */
   #idleInQueue = new Set<string>()
-  /** The slots in progress, in the order in which they began. */
+  /** The slots that are being updated or moved, by slot key, oldest first. */
   readonly #active = new Map<string, { readonly place: Place; readonly begunAtMs: number }>()
-  /** Keys of active slots that may have made progress. */
+  /** Keys of the slots in progress that must be checked again, for example because their tasks changed. */
   readonly #touched = new Set<string>()
-  /** For each active slot that is waiting out the update delay, the time when it is done. */
+  /** When the update delay ends, for each slot that is only waiting for that delay. */
   readonly #doneAtMs = new Map<string, number>()
-  /** When a new task first failed, by slot key. The rollout then continues with another slot. */
+  /** When each slot's new task first failed. After a failure, the rollout moves on to another slot. */
   readonly #failedAtMs = new Map<string, number>()
   /** Slots on nodes that are being drained. */
   readonly #leaving = new Map<string, Place>()
-  /** IDs of the tasks whose status already says that they wait to leave. */
+  /** IDs of the tasks on draining nodes that already have the status message "waits to be moved". */
   readonly #notified = new Set<string>()
   /** When the drain last made progress. `drainTimeoutMs` counts from here. */
   #progressAtMs = 0
@@ -112,7 +118,7 @@ export class Rollout {
   #isNew = true
   /** Slots that `scan` has found since `beginScan`. */
   #found = nothingFound()
-  /** An extra limit on the number of slots in progress, regardless of the update settings. */
+  /** Caps the number of slots in progress, in addition to the service's update parallelism. */
   #mostActive = Infinity
 
   constructor(service: Service) {
@@ -121,7 +127,7 @@ export class Rollout {
     this.#paused = isPaused(service)
   }
 
-  /** Whether this rollout still applies to the service: same spec, same direction, same paused state. */
+  /** Whether this rollout is still valid: the service's spec, rollback state and paused state are unchanged. */
   matches(service: Service): boolean {
     const isSameWay = isRollingBack(service) === this.#rollback || !isUpdating(service)
     return service.spec === this.#spec && isSameWay && isPaused(service) === this.#paused
@@ -167,7 +173,7 @@ export class Rollout {
     }
   }
 
-  /** Whether the scan found a slot that needs an update or a move. */
+  /** Whether the last `scan` found a slot that must be updated or moved to another node. */
   get isNeeded(): boolean {
     return this.#found.needs > 0
   }
@@ -176,7 +182,8 @@ export class Rollout {
   enqueue(service: Service): void {
     const { idle, running, updates, slots, isReconnecting } = this.#found
     this.beginScan()
-    // Restarts that only reconnect tasks to overlay networks are automatic, so at most half the slots restart at once.
+    // Skep restarts tasks on its own initiative to reconnect them to overlay networks. Limit this to half of the slots
+    // at a time.
     this.#mostActive = isReconnecting && !isUpdating(service) ? Math.max(1, Math.floor(slots / 2)) : Infinity
     this.#isNew = false
     if (!isUpdating(service) || this.#total === 0) {
@@ -194,8 +201,9 @@ export class Rollout {
   }
 
   /**
-   * The first slot whose new task does not serve yet. Undefined if the rollout only waits for a delay or an image.
-   * `sinceMs` is when that slot began or another new task last started, whichever is later.
+   * The oldest slot in progress whose new task is not serving yet. Undefined if the rollout is only waiting for the
+   * update delay or an image. `sinceMs` is when that slot's update began or another new task last started, whichever is
+   * later.
    */
   get stalledSlot(): { readonly key: string; readonly sinceMs: number } | undefined {
     for (const [key, { begunAtMs }] of this.#active) {
@@ -204,12 +212,12 @@ export class Rollout {
     return undefined
   }
 
-  /** Since when the rollout has waited only for nodes to receive its image. A new leader counts from its own start. */
+  /** When the rollout became blocked solely on nodes receiving the new image. A leader change resets this time. */
   get awaitsImageSinceMs(): number | undefined {
     return this.#awaitsImageSinceMs
   }
 
-  /** Lets slots start although some nodes lack the image. */
+  /** Lets the rollout proceed even though some nodes do not have the new image yet. */
   skipImageWait(): void {
     this.#skipsImageWait = true
   }
@@ -241,7 +249,7 @@ export class Rollout {
       updates.push(planSlotUpdate(now, view, false))
       this.#activate(key, slot.place, nowMs)
     }
-    // A slot that only needed old tasks stopped may already be finished, so the rollout must advance again.
+    // An update that creates no task only stops old ones. Its slot may already be finished, so request another step.
     const tidied = updates.some(({ create }) => create === undefined)
     const isFull = updates.length >= most && this.#queue.length > 0
     const more = tidied || overdue.length > 0 || isFull
@@ -271,8 +279,9 @@ export class Rollout {
   }
 
   /**
-   * Dequeues the next slot, if the update parallelism allows it. Exception: an unschedulable slot that was not running
-   * before reduces no capacity, so it does not hold back a queued slot whose update would make room for it.
+   * Dequeues the next slot, if the update parallelism allows it. As an exception, a slot does not count against the
+   * limit if it was down before the update, its new task is unschedulable, and updating a queued slot would make room
+   * for that task.
    */
   #takeNext(view: RolloutView, limit: number): RolloutSlot | undefined {
     if (this.#active.size < limit) return this.#queue.shift()
@@ -282,7 +291,8 @@ export class Rollout {
       view.tasksOf(key).filter((task) => isLive(task) && isRefused(task)),
     )
     if (refused.length === 0) return undefined
-    // Queued slots without a running task have no new task yet, so they cannot be among the unschedulable ones.
+    // Estimate how many unschedulable slots were already down before the update. Slots that are down but still queued
+    // do not count, because they have no new task yet.
     const queuedIdle = [...this.#idleInQueue].filter((key) => !view.tasksOf(key).some(isRunning)).length
     const refusedIdle = Math.min(refused.length, Math.max(1, idle - queuedIdle))
     if (this.#active.size - refusedIdle >= limit) return undefined
@@ -292,7 +302,7 @@ export class Rollout {
     return at < 0 ? undefined : this.#queue.splice(at, 1)[0]
   }
 
-  /** Learns from the tasks about a failure that was counted before this rollout ran, such as under another leader. */
+  /** Reconstructs a slot's failure time from its tasks, for failures recorded earlier, such as by a previous leader. */
   #recallFailure(key: string, slot: RolloutSlot, context: SlotContext): void {
     const failedAtMs = this.#failedAtMs.get(key) ?? firstFailureMs(slot, context)
     if (failedAtMs !== undefined) this.#failedAtMs.set(key, failedAtMs)
@@ -327,7 +337,7 @@ export class Rollout {
     return overdue
   }
 
-  /** Returns the queued tasks on draining nodes whose status does not yet say that they wait to leave. */
+  /** Returns the tasks that are queued to leave a draining node but lack the status message "waits to be moved". */
   #newlyWaiting(view: RolloutView, most: number): readonly string[] {
     const ids: string[] = []
     if (this.#leaving.size === 0) return ids
@@ -409,7 +419,7 @@ function makesRoom(old: readonly Task[], refused: readonly Task[], { fitsInstead
   return old.some((task) => refused.some((desired) => isInTheWay(task, desired, fitsInsteadOf)))
 }
 
-/** A global service does not update its tasks on paused nodes. */
+/** Whether this is a global service's slot on a paused node. Rollouts skip such slots. */
 function isPausedNode(place: Place, { nodeOf }: RolloutView): boolean {
   return 'nodeId' in place && nodeOf(place.nodeId)?.spec.Availability === 'pause'
 }

@@ -53,9 +53,11 @@ export function leavingTasks({ place, tasks }: RolloutSlot, { nodeOf }: SlotCont
 }
 
 /**
- * Returns why a slot needs work, if it does. `update`: it has an outdated task, or several tasks that are meant to run.
- * `move`: its task is up to date, but must leave its node or restart to join its overlay networks. While the update is
- * paused or waits for other services, all slots that need not move are skipped.
+ * Returns the work that a slot needs, if any:
+ * - `update`: it has an outdated task, or several tasks that are meant to run.
+ * - `move`: its task is up to date, but must leave its node or restart to join its overlay networks.
+ *
+ * While the update is paused or waiting for other services, only slots whose task must move or restart get any work.
  */
 export function needOf(slot: RolloutSlot, context: SlotContext): 'update' | 'move' | undefined {
   const { service } = context
@@ -83,7 +85,7 @@ export function wasBegun(slot: RolloutSlot, context: TimedContext, failedAtMs: n
   return progress.kind === 'busy' || (progress.kind === 'settling' && progress.untilMs > nowMs)
 }
 
-/** Returns when the slot counted as a failure of the update, if its current task follows such a failure. */
+/** If the slot has already failed the current update, returns when its first replacement task was created. */
 export function firstFailureMs({ tasks }: RolloutSlot, { service }: SlotContext): number | undefined {
   const successors = tasks.filter(
     ({ specVersion, restart }) => specVersion === service.specVersion && restart?.failedUpdate === true,
@@ -118,7 +120,7 @@ export function progressOf(
 
 /**
  * Plans the first step of one slot's update or move.
- * @param atOnce stops the leaving task first, regardless of the update order.
+ * @param atOnce forces stop-first, whatever the update order. A rebalancing move still uses start-first.
  */
 export function planSlotUpdate(
   { place, tasks }: RolloutSlot,
@@ -139,7 +141,8 @@ export function planSlotUpdate(
     const others = order === 'stop-first' || isRunning(updated) ? live.filter((task) => task !== updated) : []
     return { place, shutdownTaskIds: others.map(({ id }) => id) }
   }
-  // A service that publishes ports is expected to listen, even if its node gave up waiting for a slow task to do so.
+  // If the old tasks never listened on a port, the update does not wait for the new one to listen. A service with
+  // published ports is the exception: its tasks were probably just slow to start listening.
   const isServer = (service.spec.EndpointSpec?.Ports ?? []).length > 0
   const isPortless = !isServer && live.length > 0 && live.every(({ status }) => status.portless === true)
   const past: Omit<NewTaskOptions, 'desiredState'> = {
@@ -149,7 +152,7 @@ export function planSlotUpdate(
   }
   const serving = order === 'start-first' ? live.filter(isRunning) : []
   if (serving.length > 0) {
-    // Tasks that do not serve, such as the new task of an earlier update, can stop immediately.
+    // Tasks that are not accepting connections, such as one still starting from an earlier update, can stop now.
     const idle = live.filter((task) => !serving.includes(task))
     return {
       place,

@@ -13,7 +13,7 @@ export interface Filter {
   /** Whether the filter applies to these requirements at all. Most tasks have no ports, volumes or affinities. */
   concerns(requirements: Requirements): boolean
   passes(state: NodeInfo, requirements: Requirements): boolean
-  /** Returns the requirements that the filter reads, as JSON. Tasks with equal keys pass on the same nodes. */
+  /** Returns a JSON cache key made of the requirements that this filter reads. Equal keys pass on the same nodes. */
   key(requirements: Requirements): unknown
   /** Returns the text for a task's `Status.Err`, such as `insufficient resources on 2 nodes`. */
   summary(nodes: string): string

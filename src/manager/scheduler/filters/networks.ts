@@ -13,8 +13,8 @@ export const networks: Filter = {
 }
 
 /**
- * Returns why the node cannot carry a task's overlay networks. If no node in the cluster can, every node passes, and
- * the networks stay local to each node.
+ * Returns why the node cannot run a task with overlay networks, or undefined if it can. If no node in the cluster
+ * supports overlay networks, all nodes are accepted, and each network stays local to its node.
  */
 function networkProblem(state: NodeInfo, overlay: Requirements['overlay']): string | undefined {
   if (!state.isDataPathInUse) return undefined

@@ -71,7 +71,7 @@ function choosePreferred(task: Task, homes: readonly Home[], context: ChoiceCont
   return firstUsable(task, copies, context)
 }
 
-/** Services that share volumes choose a new node together: the first task chooses, and the others follow it. */
+/** Chooses a new node for a task's volumes. If services share volumes, the first task chooses and the others follow. */
 function chooseNewHome(task: Task, homes: readonly Home[], context: ChoiceContext): Choice {
   const { view, placed } = context
   const [hold] = homes.flatMap(({ key }) => holdsOf(view, key))
@@ -90,15 +90,15 @@ function holdsOf(view: View, key: string): readonly string[] {
 }
 
 /**
- * Makes a task wait until the other tasks that share its volume have their copy recorded. Being assigned is not enough,
- * because the node may still reject such a task or find that the volume is not local.
+ * Makes a task wait until the tasks that share its volume have reported which node holds it. Their assignment to a node
+ * is not enough, because that node may still reject the task or find that the volume is not local.
  */
 function awaitRecords(view: View, tasks: readonly Task[]): Choice | undefined {
   const other = tasks.find((task) => isUnrecorded(view, task))
   return other && wait(`shares a volume with ${taskName(other)}, which has not started yet`)
 }
 
-/** Returns the choice for the first copy whose node can run the task, now or soon. */
+/** Picks the first node that has a copy of the volume and can run the task, now or soon. */
 function firstUsable(task: Task, copies: readonly LocalVolume[], context: ChoiceContext): Choice | undefined {
   for (const copy of copies) {
     const choice = tryCopy(task, copy, context)
@@ -119,7 +119,7 @@ function tryCopy(task: Task, copy: LocalVolume, context: ChoiceContext): Choice 
   const hold = holdOn(view, task, nodeId)
   if (hold !== undefined) return wait(hold)
 
-  // Tasks of removed services count as predecessors, because this service may be the same one under a new name.
+  // Also wait for tasks of removed services that use the volume, because this service may be one of them, renamed.
   const removed = placed(volumeKey(copy)).filter(
     ({ serviceId = '' }) => view.services.get(serviceId) === undefined,
   )
@@ -146,12 +146,13 @@ function objections(nodeId: string, { view, nodes, requirements }: ChoiceContext
 /** Whether the new task must wait for `old` to stop, to avoid two writers. Start-first allows the overlap. */
 function mustStopFirst(view: View, old: Task, task: Task): boolean {
   if (old.serviceId !== task.serviceId) return true
-  // The orchestrator already makes a READY task wait for `old`, with a timeout. Assigning it now starts the image pull.
+  // With `skep.sticky=prefer`, a READY task can be assigned now, which starts its image pull. The orchestrator already
+  // delays its start until `old` has stopped or a timeout expires.
   const isHeldBack = task.desiredState === TaskState.Ready && stickinessOf(view, task) === 'prefer'
   return old.desiredState > TaskState.Complete && !isHeldBack
 }
 
-/** Explains why a copy is unusable and what the user can do: `volume db_data is on node-2, which is down: …`. */
+/** Explains why a volume's node cannot be used, and what to do: `volume db_data is on node-2, which is down: …`. */
 function unusableText(copy: LocalVolume, context: ChoiceContext): string {
   const { view } = context
   const location = locationText(view, copy)
@@ -189,7 +190,7 @@ function forgetCommand(view: View, copy: LocalVolume): string {
   return `skep volume forget ${copy.source}${nodeFlag(view, copy, '--node')}`
 }
 
-/** Returns the command-line flag that selects this copy. Empty if the volume has only one copy. */
+/** Returns ` FLAG HOSTNAME` to select this copy of a volume in a suggested command. Empty if it is the only copy. */
 function nodeFlag(view: View, copy: LocalVolume, flag: string): string {
   return view.localVolumes.countBy('volume', volumeKey(copy)) > 1
     ? ` ${flag} ${hostnameOfCopy(view, copy)}`

@@ -8,7 +8,8 @@ export class DataTasks {
   /** IDs of the waiting tasks that the current round has not tried yet. */
   readonly #due = new Set<string>()
   /**
-   * The value of the `NodeSet.improvements` counter when this round of attempts began. Undefined forces a new round.
+   * The value of `NodeSet.improvements` when this round of placement attempts began. That counter increases whenever a
+   * waiting task may now fit. Undefined forces a new round.
    */
   #triedAt: number | undefined
   readonly #placed = new Map<string, Map<string, Task>>()
@@ -19,7 +20,7 @@ export class DataTasks {
     return this.#waiting.size
   }
 
-  /** Returns the assigned tasks for a `volumeKey` or `userOf` key. */
+  /** Returns the assigned tasks for a volume (such as `volume db_data`) or a replica (such as `db.1`). */
   placed(key: string): readonly Task[] {
     return [...(this.#placed.get(key)?.values() ?? [])]
   }
@@ -33,7 +34,7 @@ export class DataTasks {
     }
   }
 
-  /** Counts a task on the node that was just chosen for it, before the commit. */
+  /** Records the task as assigned to the chosen node, before the assignment is committed. */
   assume(task: Task, nodeId: string): void {
     this.set({ ...task, nodeId, status: { ...task.status, state: TaskState.Assigned } })
   }

@@ -43,7 +43,10 @@ export function obstacleOf(
   return undefined
 }
 
-/** Describes the first mount that keeps data on the node. Reports from running tasks take precedence over the spec. */
+/**
+ * Describes the service's first mount that stores data on the node. If tasks are running, their reports decide which
+ * mounts are local; otherwise the spec does.
+ */
 function keptOnNode(spec: TaskSpec | undefined, tasks: readonly Task[]): string | undefined {
   const running = tasks.filter(({ status }) => status.state === TaskState.Running)
   const isLocal = ({ index }: DataMount) =>

@@ -28,10 +28,10 @@ export interface MoveRules {
   readonly settleMs: number
 }
 
-/** For a move, two nodes' task counts must differ by at least this number, and by `leastPart` of the larger count. */
+/** To balance node load, task counts must differ by at least this many, and by `leastPart` of the larger count. */
 const leastTasks = 2
 const leastPart = 0.1
-/** For a move, two nodes' reserved shares must differ by at least this fraction. */
+/** To balance reservations, the reserved fractions of two nodes must differ by at least this much. */
 const leastShare = 0.05
 
 /**
@@ -68,7 +68,7 @@ export class MovePlanner {
     const targets = new BestOf(view, (a, b) => view.isFuller(b, a))
     for (const state of this.#nodes.nodes()) {
       if (state.activeOf(service.id) === 0 && !this.#isSettled(state)) continue
-      // An unreachable node cannot be told to stop its task.
+      // Move tasks only off ready nodes, because an unreachable node cannot be told to stop its task.
       if (taskOn.has(state.node.id) && state.node.status.state === 'ready') sources.offer(state)
       if (suits(state, requirements) && hasRoom(state, requirements)) targets.offer(state)
     }
@@ -110,7 +110,7 @@ function isRunning({ status, desiredState }: Task): boolean {
 }
 
 interface Gain {
-  /** The level that the move balances, most important first: each spread label, tasks per node, node load. */
+  /** Index of the criterion that the move improves. Lower ranks first: spread labels, tasks per node, node load. */
   readonly level: number
   readonly amount: number
   readonly reason: string
@@ -124,7 +124,7 @@ function isBetter(a: Gain, b: Gain): boolean {
 class ServiceView {
   readonly #service: Service
   readonly #requirements: Requirements
-  /** Number of the service's tasks in each spread branch, by `branchKey`. */
+  /** Number of the service's tasks for each combination of spread label values (such as zone, rack), by `branchKey`. */
   readonly #branches = new Map<string, number>()
 
   constructor(nodes: NodeSet, service: Service, requirements: Requirements) {
@@ -166,7 +166,8 @@ class ServiceView {
           amount: a - b,
           reason: `${inFrom} runs ${count(a)} of the service, ${inTo} runs ${b}`,
         }
-      // If the counts differ by 1, a move only swaps them and the next criterion decides. Below 1, it adds skew.
+      // If the source has just one task more, a move only swaps the counts, so the next criterion decides. If it has no
+      // more than the target, a move makes the balance worse.
       if (a - b < 1) return undefined
     }
     const [a, b] = [from.activeOf(this.#service.id), to.activeOf(this.#service.id)]
@@ -188,7 +189,7 @@ class ServiceView {
       return { level, amount: a - b, reason: `${nameOf(from)} runs ${count(a)}, ${nameOf(to)} runs ${b}` }
     }
     const [a, b] = [from.reservedShare, to.reservedShare]
-    // The move must not leave the source node emptier than the target.
+    // Skip the move if the difference is small, or if the source would end up less reserved than the target.
     if (a - b < leastShare || a - this.#shareOn(from) < b + this.#shareOn(to)) return undefined
     const percent = (share: number) => `${Math.round(share * 100)} %`
     return {

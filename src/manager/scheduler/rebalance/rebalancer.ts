@@ -14,7 +14,7 @@ import { NodeSet } from '../node-set.js'
 import { obstacleOf } from './obstacle.js'
 import { MovePlanner, type Move } from './plan.js'
 
-/** How long tasks must run, and nodes stay ready, before `skep.rebalance=auto` considers them. */
+/** With `skep.rebalance=auto`, how long a task must have run, and its target node been ready, before the task moves. */
 export const settleMs = 30_000
 /** Maximum number of concurrent moves in the cluster. Each service moves one task at a time. */
 const maxMovesAtOnce = 4
@@ -83,7 +83,7 @@ class Rebalancer implements Loop {
       await this.#followMoves()
       await this.#beginMoves(signal)
     } catch (error) {
-      // Reschedules all services to rebalance, because the failed pass has already removed them from `#due`.
+      // The failed pass may have removed services from `#due`, so schedule a retry for all that need rebalancing.
       for (const service of this.#store.view.services.list()) {
         if (this.#isDesired(service)) this.#mark(service.id, retryMs)
       }
@@ -163,7 +163,8 @@ class Rebalancer implements Loop {
     const failed: string[] = []
     for (const [taskId, serviceId] of this.#moving) {
       const task = view.tasks.get(taskId)
-      // A move ends when it is cancelled or the old task is told to stop, which also happens after that task exits.
+      // The move is over if it was cancelled or the old task's desired state is past RUNNING, as it also is after an
+      // exit.
       if (task?.moveTo === undefined || task.desiredState > TaskState.Running) {
         this.#moving.delete(taskId)
         this.#mark(serviceId, 0)
@@ -204,7 +205,7 @@ class Rebalancer implements Loop {
     const done: string[] = []
     for (const id of this.#takeDue(nowMs)) {
       const service = view.services.get(id)
-      // A service with a move in progress is marked again when that move ends.
+      // It is safe to drop a service with a move in progress, because it is queued again when that move ends.
       if (service === undefined || !this.#isDesired(service) || busy.has(id)) continue
       const recheckAtMs = this.#obstructedUntilMs(service, facts)
       if (recheckAtMs === undefined) ready.push(service)
@@ -262,7 +263,7 @@ class Rebalancer implements Loop {
       const tasks = this.#store.view.tasks.by('service', service.id)
       const move = moves.length < room ? planner.next(service, tasks) : undefined
       if (move !== undefined) moves.push(move)
-      // A service with a planned move is rechecked too, because the write skips a move that has become outdated.
+      // Recheck the service even if a move was planned, because the move is dropped if it is stale when it is written.
       if (move !== undefined || moves.length >= room) this.#due.set(service.id, retryAtMs)
       else if (!isAsked && !planner.hasSettled(tasks)) this.#due.set(service.id, retryAtMs)
       else done.push(service.id)
@@ -294,7 +295,7 @@ class Rebalancer implements Loop {
 
 export const rebalancerLoop: LoopFactory = (env, store, wake) => new Rebalancer(env, store, wake)
 
-/** Builds a node set with all tasks except those that are being moved. */
+/** Builds the scheduler's view of the nodes, leaving out the tasks that are being moved off them. */
 export async function nodesAsTheyWillBe(env: Env, view: View, signal: AbortSignal): Promise<NodeSet> {
   const nodes = new NodeSet()
   const all = view.nodes.list()

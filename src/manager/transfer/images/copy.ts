@@ -25,7 +25,10 @@ export const callTimeoutMs = 120_000
 /** A copy is aborted after this long without data. Engines send nothing while they prepare an export or unpack. */
 const stallTimeoutMs = 10 * 60_000
 
-/** Returns a node as the target of transfer calls. @param purpose text for the node's log; empty for routine calls. */
+/**
+ * Returns a handle for making transfer calls to a node.
+ * @param purpose the reason that the node logs for the connection. If empty, it logs nothing.
+ */
 export function calleeOf({ openTunnel }: ImageContext, node: Node, purpose = ''): Callee {
   return { name: hostnameOf(node), openTunnel: () => openTunnel(node.id, purpose) }
 }

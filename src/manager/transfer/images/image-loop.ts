@@ -12,12 +12,15 @@ import { SharedExports } from './shared-exports.js'
 import { Sweeper } from './sweeper.js'
 
 /**
- * Limits concurrent image copies by reason, because all pass through the leader. Copies made only for redundancy
- * (`spare`) have a lower limit, to leave room for urgent ones.
+ * Limits on concurrent image transfers, which all pass through the leader. Transfers made only for redundancy (`spare`)
+ * have a lower limit, to leave room for those that a task or an update needs.
  */
 const maxCopies = { task: 4, update: 4, spare: 2 } as const
 const copyBackoff = { firstMs: 2000, maxMs: 60_000 }
-/** Waiting tasks are rejected after this many failed copies. Nodes need a few seconds to reconnect after an election. */
+/**
+ * Tasks that wait for an image are rejected after this many failed attempts to copy it. The retries give nodes time to
+ * reconnect after an election.
+ */
 const failuresUntilRejection = 3
 /** If a task is still preparing this long after a successful copy, the leader checks its node for the image again. */
 const confirmedForMs = 5000
@@ -31,7 +34,7 @@ interface Outcome {
   readonly nextAtMs: number
 }
 
-/** Copies local images to the nodes that need them. Copies are slow, so ticks only start and abort them. */
+/** Copies local images to the nodes that need them. The transfers are slow, so they run in the background. */
 class ImageLoop implements Loop {
   readonly name = 'local images'
   hasWork = false
@@ -71,7 +74,7 @@ class ImageLoop implements Loop {
     const { env, store } = this.#context
     const { view } = store
     for (const copy of this.#copies.values()) {
-      // Aborts copies with an unavailable node, because a tunnel to a frozen or unplugged node does not fail by itself.
+      // Aborts transfers to or from an unavailable node, because a tunnel to a frozen or unplugged node just hangs.
       const nodes = copy.nodeIds.map((id) => view.nodes.get(id))
       if (nodes.some((node) => node === undefined || !acceptsImageCalls(node))) copy.abort()
     }
@@ -92,7 +95,7 @@ class ImageLoop implements Loop {
   #startCopies(use: ImageUse): void {
     const { env, store } = this.#context
     const nowMs = env.monotonicMs()
-    // Keeps failures well beyond their retry delay, so that the backoff does not reset.
+    // Forgets an attempt's result only long after its retry was due, so that the backoff does not reset too early.
     for (const [key, { nextAtMs }] of this.#outcomes)
       if (nowMs > nextAtMs + 10 * copyBackoff.maxMs) this.#outcomes.delete(key)
     const failuresOf = (digest: string, nodeId: string) =>

@@ -37,7 +37,7 @@ export function imageUse(view: View): ImageUse {
   }
 }
 
-/** The digest of the local image that a task waits for on its node, if any. */
+/** If the task is being prepared and its image is copied between nodes instead of pulled, returns the digest. */
 export function awaitedDigest(task: Task): string | undefined {
   const { state } = task.status
   const isPreparing = state >= TaskState.Assigned && state <= TaskState.Preparing
@@ -45,9 +45,9 @@ export function awaitedDigest(task: Task): string | undefined {
 }
 
 /**
- * Returns the copies to make, urgent ones first. A node with a waiting task is listed even if it is recorded as having
- * the image, because a user may have removed it.
- * @param failuresOf returns the number of consecutive failures of a copy. Spare copies then try other nodes.
+ * Returns which images to copy to which nodes, urgent ones first. A node with a waiting task is included even if the
+ * store says that it has the image, because a user may have removed the image.
+ * @param failuresOf counts consecutive failed copies to a node. Redundant copies avoid nodes with failures.
  */
 export function desiredCopies(
   view: View,
@@ -83,7 +83,10 @@ export function desiredCopies(
   return [...urgent, ...spare]
 }
 
-/** Chooses the node for a spare copy. Prefers few failures, a matching platform, no drain, then a manager. */
+/**
+ * Chooses the node for a redundant copy of an image. Prefers, in this order: nodes with fewer failed copies, nodes with
+ * the image's platform, nodes that are not drained, and managers.
+ */
 function chooseKeeper(
   image: LocalImage,
   nodes: readonly Node[],

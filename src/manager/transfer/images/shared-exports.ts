@@ -47,11 +47,11 @@ export class SharedExports {
 }
 
 class SharedExport {
-  /** Whether new readers may join. False once a reader has closed, because it may have given up on a hanging export. */
+  /** Whether new readers may join. False once any reader has closed, because that may mean the export is stuck. */
   isJoinable = true
   readonly #env: Pick<Env, 'after'>
   readonly #unread = new AbortController()
-  /** The readers, each with the number of checks at which it held up the others. */
+  /** The readers, each with a count of how often the periodic check found it blocking the others. */
   readonly #readers = new Map<Readable, number>()
   #archive: Readable | undefined
   #cancelCheck: () => void = () => undefined

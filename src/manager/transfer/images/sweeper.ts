@@ -8,7 +8,7 @@ import { calleeOf, callTimeoutMs, type ImageContext } from './copy.js'
 import { imageCalls } from '../../../wire/transfer/image-calls.js'
 
 export const sweepEveryMs = 60_000
-/** The shorter sweep interval for a node that has an unused image. */
+/** How often to run image cleanup on a node that has an unused image, instead of `sweepEveryMs`. */
 const cleanUpEveryMs = 10_000
 const maxSweeps = 4
 
@@ -70,7 +70,7 @@ export class Sweeper {
     if (wrong.length === 0 || this.#stopped.signal.aborted) return
     await store.update((tx) => {
       for (const { id, holders } of wrong) {
-        // Skips a record that changed for this node during the call, because it is newer than the response.
+        // If the store's entry for this image and node changed during the call, keep it: it is newer than the response.
         const isSame = tx.localImages.get(id)?.holders.includes(node.id) === holders.includes(node.id)
         if (isSame) setHolder(tx, id, node.id, held.has(id))
       }

@@ -44,8 +44,8 @@ export class MoveStep {
   }
 
   /**
-   * Runs the step and stores the next state. The move fails if a node refuses the step.
-   * @throws {Error} if the step must be retried. The move's `error` shows the reason meanwhile.
+   * Runs the current step of the volume move, and stores the next state. The move fails if a node refuses the step.
+   * @throws {Error} if the step must be retried. Until then, the move's `error` field shows the reason.
    */
   async run(): Promise<void> {
     const move = this.#move
@@ -78,7 +78,10 @@ export class MoveStep {
     await this.#write((tx) => holdVolumes(tx, tx.update('volumeMoves', moveId, { totalBytes })))
   }
 
-  /** Checks that the volume's tasks fit on the target. Otherwise they would wait, or start without their data. */
+  /**
+   * Checks that the tasks that use the volume can run on the target node. Otherwise, after the move, they would stay
+   * pending or start elsewhere without their data.
+   */
   async #checkUsersFit(name: string): Promise<void> {
     const { env, store, obstaclesOn } = this.#context
     const { from, to } = this.#move

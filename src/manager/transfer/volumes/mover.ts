@@ -7,12 +7,12 @@ import { MoveStep, type MoverContext } from './move-step.js'
 
 const retryDelayMs = 2000
 
-/** Runs the current step of each move. A step can take hours, so ticks only start and abort steps. */
+/** Control loop that moves volumes between nodes. A step of a move can take hours, so steps run in the background. */
 class VolumeMover implements Loop {
   readonly name = 'volume mover'
   hasWork = false
   readonly #context: MoverContext
-  /** The running steps, by move ID. */
+  /** The step that is currently running for each volume move, by move ID. */
   readonly #runs = new Map<string, { readonly basis: string; readonly abort: AbortController }>()
 
   constructor(context: MoverContext) {
@@ -54,8 +54,8 @@ class VolumeMover implements Loop {
   }
 
   /**
-   * Returns a key of the move's state and its nodes' states. A step restarts when the key changes, because a tunnel to
-   * a frozen or unplugged node does not fail by itself.
+   * Returns a fingerprint of the move's state and the states of its source and target nodes. The running step restarts
+   * when this changes, because a tunnel to a frozen or unplugged node would otherwise hang.
    */
   #basisOf({ state, from, to }: VolumeMove): string {
     const { nodes } = this.#context.store.view

@@ -124,7 +124,7 @@ const task = {
 }
 
 const runningTasks = '{"service":["web"],"desired-state":["running"]}'
-/** Task examples look up an ID, because a task's name is not known in advance. */
+/** The task that the API examples use. They look up its ID first, because task names are not known in advance. */
 export const aTask = { id: ids.task, reads: { id: idOf('/tasks', runningTasks) } }
 
 export const taskExamples: Examples = {

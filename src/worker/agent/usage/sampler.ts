@@ -44,7 +44,7 @@ export class UsageSampler {
     return handle(usageCall, async ({ serviceIds }) => ({ result: await this.report(serviceIds) }))
   }
 
-  /** Starts to record the history. */
+  /** Starts sampling usage periodically for the history. */
   start(): void {
     this.#cancelStep = this.#env.after(usageStepMs, () => this.start())
     this.#record().catch((error: unknown) => {
@@ -57,7 +57,7 @@ export class UsageSampler {
     this.#cancelStep()
   }
 
-  /** Returns the current counters. @throws as `Meter.measure`. */
+  /** Returns the current usage counters. @throws {Error} if this host has none. */
   sample(): Promise<Sample> {
     return this.#samples.run(async () => {
       const latest = this.#latest
@@ -83,7 +83,7 @@ export class UsageSampler {
     })
   }
 
-  /** Returns the result of `usageCall`. @throws as `Meter.measure`. */
+  /** Builds the usage report that managers request. @throws {Error} if this host has no usage counters. */
   async report(serviceIds?: readonly string[]): Promise<UsageReport> {
     const disk = await this.diskSpace()
     const { reading } = await this.sample()
@@ -117,7 +117,7 @@ function useBetween(
 ): { node: Use; tasks: ReadonlyMap<string, Use> } {
   const seconds = (now.atMs - (before?.atMs ?? 0)) / 1000
   const useOf = (first: Counters | undefined, { cpuSeconds, memoryBytes }: Counters): Use => {
-    // A counter starts again if someone restarts the container.
+    // The CPU counter resets to zero when the container is restarted, so it can go backwards.
     if (first === undefined || cpuSeconds < first.cpuSeconds || seconds <= 0) return { memoryBytes }
     return { nanoCpus: Math.round(((cpuSeconds - first.cpuSeconds) / seconds) * 1e9), memoryBytes }
   }

@@ -78,7 +78,7 @@ export function changesBetween(before: Entries, desired: Entries): Changes {
   }
 }
 
-/** Returns the changes without removals. It keeps only the deletion of links that must be recreated. */
+/** Returns only the changes that add or replace something. Links are deleted only if they must be recreated. */
 export const additionsOf = (changes: Changes): Changes => ({
   ...changes,
   deletedLinks: changes.newLinks.map(([name]) => name).filter((name) => changes.deletedLinks.includes(name)),

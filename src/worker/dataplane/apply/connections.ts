@@ -2,7 +2,9 @@ import { isIpv6 } from '../addresses.js'
 import { enter } from './kernel.js'
 import { ProgramError, type Programs } from './programs.js'
 
-/** With more addresses than this, it is cheaper to list the connections first and skip addresses that have none. */
+/**
+ * Above this many addresses, it is faster to list the conntrack entries first and skip the addresses that have none.
+ */
 const few = 4
 
 /** Options of `conntrack` that select the entries to delete. */
@@ -18,8 +20,8 @@ const unaccepted: readonly Kind[] = [
 ]
 
 /**
- * Deletes the conntrack entries of connections that containers on an unreachable peer have not accepted. Otherwise the
- * client's retries, and later connections from the same port, would go to that peer again.
+ * Deletes the conntrack entries of pending TCP handshakes and UDP flows to containers on an unreachable node. Otherwise
+ * the client's retries, and later connections from the same port, would go to that node again.
  */
 export function forgetUnaccepted(
   programs: Programs,

@@ -7,7 +7,7 @@ export interface HostAddresses {
   readonly underlay: Underlay
   /** The host's other addresses that may be the source of connections to other hosts. */
   readonly others: readonly string[]
-  /** True if no route except the default one covers the address `dockerGateway`, so it is not in a host network. */
+  /** True if none of the host's networks contains `dockerGateway`, the usual address of Docker's `docker_gwbridge`. */
   readonly isDockerGatewayFree: boolean
 }
 

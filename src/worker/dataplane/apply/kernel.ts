@@ -153,7 +153,7 @@ function addressesOf(link: JsonRecord): readonly (readonly [string, string])[] {
 
 /** Returns the entry for a route, or an empty list if the kernel added the route automatically. */
 function routeOf(route: JsonRecord, isHost: boolean): readonly (readonly [string, string])[] {
-  // The host's routes are already filtered by protocol, and `ip` then omits that field.
+  // Skip automatic routes. The host's list needs no such check, because `ip` has already filtered it by protocol.
   if (!isHost && (route['protocol'] === 'kernel' || route['protocol'] === 'ra')) return []
   if (route['type'] !== 'unicast') return []
   const destination = text(route, 'dst')

@@ -6,11 +6,11 @@ type Kind = keyof Entries
 
 /**
  * Remembers the routes, addresses and other entries that skepd has applied to a network namespace, and computes the
- * changes that the next plan requires. Skips the `DesiredNamespace.groups` that have not changed.
+ * changes needed to reach a new desired state. Groups of entries that have not changed are not compared.
  */
 export class KnownEntries {
   readonly #entries: Record<Kind, Map<string, string>>
-  /** The plan that produced the entries. Undefined if the next plan must be compared in full. */
+  /** The desired state that was applied last. If undefined, the next one is compared in full. */
   #plan: DesiredNamespace | undefined
 
   constructor(entries: Entries) {
@@ -22,7 +22,7 @@ export class KnownEntries {
     return this.#entries
   }
 
-  /** Makes the next `advance` compare all entries, including those in groups that the plan has not changed. */
+  /** Makes the next `advance` compare all entries, instead of skipping the groups of entries that have not changed. */
   doubtGroups(): void {
     this.#plan = undefined
   }
@@ -38,9 +38,9 @@ export class KnownEntries {
   }
 
   /**
-   * Updates the entries to match a plan.
+   * Updates the remembered entries to match `desired`.
    * @param absent devices whose entries are skipped.
-   * @returns the changes that make the kernel match too.
+   * @returns the changes to apply to the kernel.
    */
   advance(desired: DesiredNamespace, absent: ReadonlySet<string>): Changes {
     const last = this.#plan
@@ -60,8 +60,8 @@ export class KnownEntries {
   }
 
   /**
-   * Returns the applied entries that a plan change replaces: those in `old`, and those that `next` overwrites. Skips an
-   * entry of `old` if a different value has been applied for its key since.
+   * Returns the applied entries that an update replaces: those in `old`, and those that `next` overwrites. Skips an
+   * entry in `old` if its key has since been given a different value.
    */
   #replacedBy(next: Entries, old: Entries): Entries {
     return byKind((kind) => {

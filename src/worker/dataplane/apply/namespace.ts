@@ -30,7 +30,10 @@ type AddPeers = (lines: readonly string[]) => Promise<void>
 
 /** The state that skepd has applied to a namespace. `watch/` uses it to recognize skepd's own changes. */
 export interface Applied {
-  /** The applied entries. Undefined after a failure, and before the first complete plan. */
+  /**
+   * The addresses, routes and other entries that were applied. Undefined after a failure, and until a complete desired
+   * state has been applied.
+   */
   readonly entries: Entries | undefined
   /** Number of nftables transactions on Skep's tables so far. */
   readonly transactions: number
@@ -58,12 +61,12 @@ export class Namespace {
   #absent = new Set<string>()
   /** True if a missing device has reappeared. Its entries must then be added even if the plan is unchanged. */
   #isDeviceBack = false
-  /** The `bridge` commands for peers' forwarding entries that failed in the last repair, with their errors. */
+  /** The `bridge fdb` commands that failed in the last `repair`, each with its error. */
   #refused: ReadonlyMap<string, string> = new Map()
 
   /**
    * @param name undefined for the host's namespace.
-   * @param inUse returns the namespace names of all open networks.
+   * @param inUse returns the namespace names of all overlay networks that are in use on this node.
    */
   constructor(
     name: string | undefined,
@@ -90,7 +93,7 @@ export class Namespace {
     }
   }
 
-  /** Makes the next change reload the nftables tables completely. */
+  /** Marks the nftables state as unknown, so that the next change reloads the tables completely. */
   doubtRules(): void {
     this.#ruleset.doubt()
     this.#broadcast.doubt()
@@ -112,7 +115,7 @@ export class Namespace {
     if (this.#absent.delete(device)) this.#isDeviceBack = true
   }
 
-  /** Records that skepd has deleted a container's interface. Later plans must not include it. */
+  /** Records that skepd has deleted a container's interface. The desired state must no longer include it. */
   dropDevice(device: string, addresses: readonly string[]): void {
     this.#known?.dropDevice(device)
     this.#stale.addGone(addresses)
@@ -125,7 +128,7 @@ export class Namespace {
   }
 
   async apply(desired: DesiredNamespace): Promise<void> {
-    // Checks that the namespace's file still exists, because containers' interfaces are created through that name.
+    // Check that the namespace's file in /run/netns still exists, because creating container interfaces depends on it.
     if (this.#known !== undefined && (await this.#file?.exists()) !== false) {
       try {
         await this.#change(this.#known, desired, (lines) => this.#batch('bridge', [], lines))
@@ -154,7 +157,7 @@ export class Namespace {
       file === 'created'
         ? [this.#startEmpty(), []]
         : await Promise.all([readKernel(this.#programs, this.#name, [...sysctls]), this.#ruleDifferences()])
-    // The previous skepd's NAT rules are unknown, so assumes that any routed address may have conntrack entries.
+    // The NAT rules from before skepd restarted are unknown, so assume any routed address may have conntrack entries.
     if (before === undefined) this.#stale.addTargets([...actual.routes.keys()].flatMap(addressOfHostRoute))
     this.#absent = new Set(
       [...devicesOf(planned)].filter((device) => !devices.has(device) && !planned.links.has(device)),

@@ -1,6 +1,6 @@
 /**
- * The objects of an nftables table, as a map from header (`chain sk_svc-web`) to full text. Plans and the output of
- * `nft list` both parse to this form, but their wording differs.
+ * The objects of an nftables table, as a map from header (`chain sk_svc-web`) to full text. Both Skep's generated rules
+ * and the output of `nft list` parse to this form, but `nft` may spell the same rule differently.
  */
 export type Objects = ReadonlyMap<string, string>
 
@@ -34,7 +34,7 @@ export function nftObjects(body: string): Objects {
   return objects
 }
 
-/** Splits successive plans into nftables objects. Parses only the objects that the previous plan did not have. */
+/** Splits generated nftables text into sets, maps and chains. Reparses only those that changed since the last call. */
 export class PlanParser {
   #known: ReadonlyMap<string, Objects> = new Map()
 

@@ -23,7 +23,7 @@ export class Ruleset {
   readonly #log: Logger
   readonly #table: NftTable
   readonly #parser = new PlanParser()
-  /** The body of the last `load` that succeeded, and its objects. */
+  /** The nftables text that was last loaded successfully, and the objects (such as chains and sets) parsed from it. */
   #loaded: { readonly body: string; readonly objects: Objects } | undefined
   /** True if the kernel's table may differ from `#loaded`. */
   #isDoubted = false
@@ -39,7 +39,7 @@ export class Ruleset {
     this.#log = log
   }
 
-  /** Number of successful transactions. If the kernel reports more, another program has changed the table. */
+  /** Number of nftables transactions committed here. If the kernel reports more, another program changed the table. */
   get transactions(): number {
     return this.#transactions
   }

@@ -17,7 +17,7 @@ export class StaleConnections {
     this.#programs = programs
   }
 
-  /** Records addresses that rules send connections to, or may have done so. */
+  /** Records addresses to which the nftables rules forward, or may have forwarded, connections. */
   addTargets(addresses: Iterable<string>): void {
     for (const address of addresses) this.#targets.add(address)
   }
@@ -27,7 +27,7 @@ export class StaleConnections {
     for (const address of addresses) if (this.#targets.delete(address)) this.#gone.add(address)
   }
 
-  /** Deletes the entries of the removed containers. Call it after the rules that pointed to them are gone. */
+  /** Deletes the conntrack entries of removed containers. Call it after the rules that pointed to them are gone. */
   async forget(): Promise<void> {
     await forgetConnections(this.#programs, this.#name, [...this.#gone])
     this.#gone.clear()

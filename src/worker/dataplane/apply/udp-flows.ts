@@ -13,7 +13,7 @@ import type { Programs } from './programs.js'
 export class UdpFlows {
   readonly #name: string | undefined
   readonly #programs: Programs
-  /** The NAT destinations whose older UDP flows have already been deleted from conntrack. */
+  /** The NAT destinations as of the last `update`. Their stale conntrack entries have already been deleted. */
   #known: Pick<DesiredNamespace, 'udpDestinations' | 'proxied'> = {}
 
   /** @param name the namespace's name, or undefined for the host's namespace. */
@@ -22,7 +22,7 @@ export class UdpFlows {
     this.#programs = programs
   }
 
-  /** Makes the next `update` check all destinations. Call it if the rules were missing or wrong for a while. */
+  /** Makes the next `update` recheck the flows to all destinations. Call it if the NAT rules were missing or wrong. */
   doubt(): void {
     this.#known = { ...this.#known, udpDestinations: [] }
   }

@@ -108,7 +108,10 @@ export class NetworkDriver {
     return {}
   }
 
-  /** Opens a network while the engine creates its first container. If that fails, `Join` retries and reports why. */
+  /**
+   * Starts setting up an overlay network in the background, while the engine creates its first container. On failure,
+   * the driver's `Join` handler retries and reports the error.
+   */
   #openAhead(network: DataPathNetwork): void {
     if (this.#openings.has(network.id)) return
     const forget = () => this.#openings.delete(network.id)

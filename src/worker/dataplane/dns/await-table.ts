@@ -19,7 +19,7 @@ export async function awaitTable(env: Env, endpoint: Joining, known: () => Known
 }
 
 function isExpected({ networkId, taskId = '' }: Joining, { tables, announced }: Known): boolean {
-  // Does not wait if this node has no network tables at all, because a manager that awaits its unlock key gets none.
+  // Do not wait if no network state has arrived at all. A manager that is waiting to be unlocked receives none.
   if (tables === undefined || networkId === gatewayNetworkId) return false
   const table = tables.networks.get(networkId)
   return table === undefined || (announced.has(taskId) && !table.endpoints.has(taskId))

@@ -9,7 +9,7 @@ const endOfLine = '\t'
 const slackBytes = 64 * 1024
 
 /**
- * Saves the DNS configuration for the next skepd, which may start without tables. The file contains a full
+ * Saves the DNS configuration, because skepd may restart without the managers' network state. The file contains a full
  * configuration, followed by one line per change. Calls must not overlap.
  */
 export class DnsConfigFile {
@@ -50,8 +50,8 @@ export class DnsConfigFile {
   }
 
   /**
-   * Rewrites the file as one full configuration, because an older skepd cannot read appended changes.
-   * @param config the configuration of the last `write`.
+   * Rewrites the file as a single full configuration. Older versions of skepd cannot read the appended changes.
+   * @param config the configuration that was last passed to `write`.
    */
   async compact(config: DnsConfig): Promise<void> {
     if (!this.#needsRewrite) return

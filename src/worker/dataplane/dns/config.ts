@@ -47,19 +47,21 @@ export interface DnsSandbox {
 export interface DnsInput {
   /** The managers' network tables. Undefined while skepd starts, and while this manager awaits its unlock key. */
   readonly tables: NetworkTables | undefined
-  /** Networks that are open on this node, by ID. */
+  /** The overlay networks that are set up on this node, by ID. */
   readonly networks: ReadonlyMap<string, DataPathNetwork>
   readonly endpoints: readonly LocalEndpoint[]
-  /** IDs of the local tasks to list in DNS before the managers know that they run. See `DataPath.announce`. */
+  /**
+   * IDs of local tasks to add to DNS right away, before the managers learn that they started. See `DataPath.announce`.
+   */
   readonly announced: ReadonlySet<string>
 }
 
 export const emptyDnsConfig: DnsConfig = { zones: [], sandboxes: [] }
 
 /**
- * Computes the DNS configuration. Returns the same zone and sandbox objects for unchanged input, so that a comparison
- * can skip them.
- * @param previous supplies the zone of a network that has local containers but no table.
+ * Computes the DNS configuration. Reuses the zone and sandbox objects whose input is unchanged, so that callers can
+ * detect changes by identity.
+ * @param previous supplies the zone of a network that has local containers but is missing from `input.tables`.
  */
 export function planDns(input: DnsInput, previous: DnsConfig): DnsConfig {
   const sandboxes = [...groupBy(input.endpoints, ({ sandbox }) => sandbox)]
@@ -111,7 +113,7 @@ function bySearchOrder(a: DataPathNetwork, b: DataPathNetwork): number {
   return a.name < b.name ? -1 : 1
 }
 
-/** Returns the zone as the managers see it, and the IDs of its tasks that are still starting. */
+/** Builds a network's DNS zone from the managers' data alone. Also returns the IDs of its tasks that are starting. */
 const managersZone = remember(({ network, endpoints: byId, services }: NetworkTable) => {
   const endpoints = [...byId.values()]
   const zone: Zone = {

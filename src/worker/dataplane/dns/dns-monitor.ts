@@ -11,8 +11,8 @@ import { DnsMonitor } from './monitor/monitor.js'
 import { nodeFlags, type MonitorRequest } from './protocol.js'
 
 /**
- * The program `skep-dns`, the privileged half of the DNS server. Its argument is the path of `dns.json`, which lets a
- * later skepd find this process.
+ * The `skep-dns` program, also called the monitor: the privileged half of the DNS server. Its argument is the path of
+ * `dns.json`, by which skepd finds this process after a restart.
  */
 
 /** How long the process keeps serving after SIGTERM. It matches the usual timeout of DNS clients. */
@@ -32,7 +32,7 @@ const monitor = new DnsMonitor(env, libc, server)
 try {
   setPriority(constants.priority.PRIORITY_HIGH)
 } catch {
-  // Raising the priority fails inside a container. That is harmless, because it only speeds up DNS setup.
+  // This fails inside a container. That is harmless, because the higher priority only speeds up DNS setup.
 }
 
 void new Channel(process, async ({ body }) => {
@@ -52,7 +52,7 @@ process.on('SIGTERM', () => {
 async function sweep(): Promise<void> {
   await monitor.reconcile()
   trimMalloc()
-  // Exits when idle and skepd is gone, because no new container can arrive.
+  // Exit if there are no containers to serve and skepd is gone, because only skepd can add new ones.
   if (monitor.isIdle && !process.connected) process.exit(0)
   env.after(sweepEveryMs, () => void sweep())
 }

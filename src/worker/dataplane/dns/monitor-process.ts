@@ -24,7 +24,7 @@ const killAfterMs = 60_000
 
 /** A DNS monitor process that this skepd has started. */
 export class MonitorProcess {
-  /** The problems that the monitor reported last, by sandbox path. */
+  /** The problems that the DNS monitor last reported, by the path of the container's network namespace. */
   problems: MonitorStatus['problems'] = {}
   readonly #env: Env
   readonly #child: ChildProcess
@@ -54,7 +54,7 @@ export class MonitorProcess {
   }
 
   /**
-   * Starts a monitor, lets it take over from all earlier ones, and stops those.
+   * Starts a DNS monitor process, lets it take over from any earlier ones, and then stops those.
    * @param onFailure called once if the monitor later exits or hangs.
    * @throws if the monitor does not start. The earlier ones then keep serving.
    */
@@ -64,7 +64,7 @@ export class MonitorProcess {
     config: DnsConfig,
     onFailure: (reason: string) => void,
   ): Promise<MonitorProcess> {
-    // Puts earlier monitors on standby, because only one at a time may change the rules in the containers.
+    // Put earlier DNS monitors on standby, because only one may change the containers' redirect rules at a time.
     const earlier = await findMonitors(configPath)
     for (const pid of earlier) signal(pid, configPath, 'SIGHUP')
     const monitor = new MonitorProcess(env, configPath)
@@ -84,7 +84,7 @@ export class MonitorProcess {
     return this.#request({ type: 'change', change })
   }
 
-  /** Disconnects from the monitor and leaves it running. */
+  /** Disconnects from the DNS monitor process and leaves it running. */
   release(): void {
     this.#failure ??= 'released'
     this.#cancelPing()
@@ -122,7 +122,7 @@ export class MonitorProcess {
   }
 }
 
-/** Asks a monitor to finish its queries and exit, even if it is suspended. */
+/** Asks a DNS monitor process to finish its pending queries and exit. Resumes it if it is suspended. */
 export function retireMonitor(pid: number, configPath: string): void {
   signal(pid, configPath, 'SIGTERM')
   signal(pid, configPath, 'SIGCONT')
@@ -143,7 +143,7 @@ function isMonitor(commandLine: string, configPath: string): boolean {
   return commandLine.endsWith(`/${basename(program)}\0${configPath}\0`)
 }
 
-/** Signals a monitor after checking its command line again, because its PID may have been reused meanwhile. */
+/** Signals a DNS monitor process. Rechecks its command line first, because the PID may have been reused. */
 function signal(pid: number, configPath: string, name: NodeJS.Signals): void {
   try {
     if (isMonitor(readFileSync(`/proc/${pid}/cmdline`, 'utf8'), configPath)) process.kill(pid, name)

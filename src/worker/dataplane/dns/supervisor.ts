@@ -68,7 +68,10 @@ export class DnsSupervisor {
     })
   }
 
-  /** Only logs a failed write. The file is just for the next skepd, so a full disk must not block DNS updates. */
+  /**
+   * Waits for a write of the DNS configuration file, and only logs a failure. The file is needed only after skepd
+   * restarts, so a full disk must not block DNS updates.
+   */
   async #store(written: Promise<void>): Promise<void> {
     await written.catch((error: unknown) => {
       this.#env.log.warn(

@@ -7,16 +7,16 @@ export type KeySlot = 0 | 1
 
 export const slots: readonly KeySlot[] = [0, 1]
 export const deviceOf = (slot: KeySlot): string => `skwg${slot}`
-/** The UDP port on which a slot's WireGuard device listens. */
+/** The UDP port of each of the two WireGuard devices. */
 export const portOf = (slot: KeySlot): number => 51820 + slot
 
 const hourMs = 3_600_000
 /** How long one slot carries the traffic before the nodes switch to the other. */
 export const periodMs = 12 * hourMs
-/** Keys do not change within this time of a switch between slots, which allows for clock skew. */
+/** No key is rotated this close to a switch between the two WireGuard devices, to allow for clock skew. */
 const quietMs = hourMs
 
-/** Returns the slot that carries the traffic, except to peers that do not respond on it. */
+/** Returns which of the two WireGuard devices carries traffic now. Peers that do not respond on it use the other. */
 export const preferredSlot = (nowMs: number): KeySlot => (periodOf(nowMs) % 2 === 0 ? 0 : 1)
 
 /** Returns the index of the current key rotation period, counted from the Unix epoch. */

@@ -7,14 +7,14 @@ import { deviceOf, slots, type KeySlot } from './slots.js'
 export interface TunnelRouting {
   /** Which of the node's two WireGuard devices currently carries the traffic. */
   readonly preferred: KeySlot
-  /** Nodes that are reachable only through the other WireGuard device. */
+  /** Nodes that are reachable only through the standby WireGuard device, not the preferred one. */
   readonly strays: readonly DataPathNode[]
 }
 
 /**
- * Extends the host's plan so that encrypted networks use the WireGuard tunnel and can take no other path.
- * @param index this node's index, or undefined if there is no tunnel yet. In that case, the plan only drops the packets
- * of encrypted networks.
+ * Extends the host's desired network state so that encrypted networks can use only the WireGuard tunnel.
+ * @param index this node's number in the cluster, or undefined if there is no tunnel yet. In that case, the packets of
+ * encrypted networks are dropped.
  */
 export function withTunnel(
   host: DesiredNamespace,

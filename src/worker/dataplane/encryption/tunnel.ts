@@ -18,7 +18,7 @@ export interface TunnelOptions {
 }
 
 export interface TunnelInput {
-  /** Undefined until the managers have sent the first tables. */
+  /** The network state from the managers. Undefined until it first arrives. */
   readonly tables: NetworkTables | undefined
   /** Networks that are open on this node, by ID. */
   readonly networks: ReadonlyMap<string, DataPathNetwork>
@@ -26,7 +26,7 @@ export interface TunnelInput {
   readonly mtu: number
 }
 
-/** A WireGuard device's key pair and the rotation period that created it (undefined if a previous skepd did). */
+/** A WireGuard device's key pair, and the rotation period in which it was generated (undefined after a restart). */
 interface SlotKey extends KeyPair {
   readonly period: number | undefined
 }
@@ -100,9 +100,9 @@ export class Tunnel {
   }
 
   /**
-   * Creates and repairs the devices, sets their peers, and rotates a key when that is due. Call it every few seconds
-   * and after each change of the tables, followed by `plan`. It logs failures and reports them in `problem` instead of
-   * throwing, so that other networks keep working.
+   * Creates and repairs the WireGuard devices, sets their peers, and rotates a key when due. Call it every few seconds
+   * and whenever the managers' network state changes, then call `plan`. It logs failures and reports them in `problem`
+   * instead of throwing, so that unencrypted networks keep working.
    */
   async update(input: TunnelInput): Promise<void> {
     const { tables, networks } = input
@@ -118,7 +118,7 @@ export class Tunnel {
     }
   }
 
-  /** Adds the tunnel's addresses and routes to the host's plan, or at least the rule that drops unencrypted packets. */
+  /** Adds the tunnel's addresses and routes, and a rule that drops unencrypted packets, to the host's desired state. */
   plan(host: DesiredNamespace): DesiredNamespace {
     const index = this.#kind === undefined ? undefined : this.#index
     return this.#isNeeded ? withTunnel(host, index, this.#routing) : host
@@ -154,7 +154,7 @@ export class Tunnel {
         await this.#programs.run('ip', ['link', 'set', name, 'mtu', String(mtu), 'up'])
       }
       await this.#setKey(slot, device)
-      // Until the first tables arrive, keeps the peers that the previous skepd configured.
+      // After a restart of skepd, keep the existing peers until the managers' network state arrives.
       if (tables !== undefined) refused.push(...(await this.#setPeers(slot, device, nodes, nowMs)))
       this.#created.add(name)
     }

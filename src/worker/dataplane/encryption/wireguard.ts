@@ -44,7 +44,10 @@ export function peerChanges(
   }
 }
 
-/** Returns the input for `wg addconf`. Keepalives keep both slots' sessions ready, and stateful firewalls open. */
+/**
+ * Returns the input for `wg addconf`. Keepalives hold stateful firewalls open, and keep sessions established on both of
+ * the node's WireGuard devices, including the idle one.
+ */
 export function peerConfig(peers: readonly TunnelPeer[]): string {
   return peers
     .map(

@@ -19,7 +19,7 @@ import {
 } from './constants.js'
 import { encodeAttribute as attribute, type NetlinkRequest } from './messages.js'
 
-/** Translates the commands of `ip` and `bridge` that skepd runs often into the requests that those programs send. */
+/** Translates the `ip` and `bridge` commands that skepd uses most into the equivalent netlink requests. */
 
 const types = {
   addr: { replace: 20, del: 21 },

@@ -70,7 +70,7 @@ function bindAll(koffi: typeof Koffi) {
      */
     inNamespace<T>(path: string | undefined, work: () => T): T {
       if (path === undefined) return work()
-      // Saves the current namespace, which may not be the host's: the DNS monitor also enters those of containers.
+      // Saves the current namespace. It may not be the host's, because a DNS process also enters container namespaces.
       const previous = openSync('/proc/thread-self/ns/net', 'r')
       try {
         enter(path)

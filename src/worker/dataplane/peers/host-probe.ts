@@ -20,7 +20,7 @@ export interface ProbedNode {
   readonly port: number
 }
 
-/** The probe rule has its own table, because a node without networks does not have Skep's main table. */
+/** The rule that answers probes has its own nftables table, because a node without networks lacks Skep's main one. */
 const table = 'inet skep_probe'
 const deleteTable = `add table ${table}\ndelete table ${table}\n`
 /** How often the table is reloaded if kernel notifications are unavailable, because a firewall reload may delete it. */
@@ -56,7 +56,7 @@ export class ProbeResponder {
   #script: string | undefined
   readonly #check: Paced
   readonly #watch: TableWatch | undefined
-  /** Number of this object's own nftables transactions since the last check. */
+  /** Number of nftables transactions that skepd itself has made on the probe table since it was last checked. */
   #transactions = 0
   #cancelReload: () => void = () => undefined
 

@@ -7,7 +7,7 @@ export type ProbeState = 'pending' | 'responded' | 'failed'
 export type Probe = (nodeIndex: number) => { state(): ProbeState; close(): void }
 
 const intervalMs = 500
-/** Number of intervals after which a probe times out. */
+/** A probe times out after this many ticks of `intervalMs`. */
 const timeoutTicks = 2
 /** Number of consecutive failed probes after which a peer is considered unreachable ("silent"). */
 const misses = 3
@@ -49,7 +49,7 @@ export class PeerProbes {
     this.#onChange = onChange
   }
 
-  /** Starts probing the nodes in these tables. Undefined stops all probing. */
+  /** Probes the other nodes that have serving containers in this node's networks. Pass undefined to stop probing. */
   update(tables: NetworkTables | undefined): void {
     const before = this.#peers
     this.#peers = new Map()

@@ -9,8 +9,8 @@ export interface Peers {
 
 /**
  * Returns the endpoints of a service that should get new connections, sorted by ID so that all nodes agree. Skips
- * simulated containers. Uses containers on silent peers only if there are no others, because this node itself may be at
- * fault.
+ * simulated containers. Containers on unresponsive nodes are used only as a last resort, in case the fault is on this
+ * node.
  */
 export function targetsOf(
   endpoints: readonly DataPathEndpoint[],
@@ -21,7 +21,7 @@ export function targetsOf(
     return node !== undefined && node.simulated !== true
   })
   const serving = real.filter((endpoint) => endpoint.serving)
-  // If no container is serving yet, uses the started ones, which may already listen on some of their ports.
+  // If no container is ready yet, fall back to those that have started, as they may already listen on some ports.
   const ready = serving.length > 0 ? serving : real.filter(({ phase }) => phase === 'started')
   const responsive = ready.filter(({ nodeId }) => !silent.has(nodeId))
   return (responsive.length > 0 ? responsive : ready).toSorted(byId)

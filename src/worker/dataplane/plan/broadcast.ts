@@ -15,14 +15,14 @@ export function broadcastRules(local: readonly Pick<LocalEndpoint, 'device' | 'a
   )
   return (
     nftChain('sk_broadcast', [
-      // Runs before the kernel reassembles fragments, because it would not fragment a copy again.
+      // Runs before the kernel reassembles fragments, because a duplicate of a reassembled packet is not refragmented.
       'type filter hook prerouting priority -450; policy accept;',
       'meta pkttype != { broadcast, multicast } accept',
       ...copies,
     ]) +
     nftChain('sk_broadcast_ttl', [
       'type filter hook output priority -450; policy accept;',
-      // Restores the TTL that copying decremented, because VRRP accepts only 255, which proves a local sender.
+      // Undoes the TTL decrement of `dup`, because VRRP accepts only a TTL of 255, as proof that the sender is on-link.
       'ip ttl 254 ip ttl set 255',
     ])
   )

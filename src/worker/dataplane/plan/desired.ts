@@ -6,15 +6,15 @@ export interface DesiredNamespace extends DesiredEntries {
   /** The namespace's name in `/run/netns`, or undefined for the host's namespace. */
   readonly name: string | undefined
   /**
-   * True until the managers send network tables. Until then nothing is removed, so that the state that the previous
-   * skepd process set up keeps working.
+   * True until the managers have sent the overlay network state. Nothing is removed in the meantime, so that whatever
+   * the previous skepd process set up keeps working.
    */
   readonly isIncomplete?: boolean
   /** The network's own devices, without containers' veth pairs, which are created when a container is attached. */
   readonly links: readonly DesiredLink[]
   /**
-   * Additional entries, in groups. `apply` skips a group that is the same object as in the last plan. If two groups
-   * have an entry for the same destination, the newer one wins.
+   * More addresses, routes and other entries, in groups. `apply` skips a group that is identical (`===`) to one that it
+   * applied last time. If two groups have an entry for the same destination, the newer one wins.
    */
   readonly groups?: readonly Partial<DesiredEntries>[]
   /**
@@ -24,15 +24,15 @@ export interface DesiredNamespace extends DesiredEntries {
   readonly targets?: readonly string[]
   /** Body of `table inet skep`: sets, maps and chains in the syntax of `nft`. */
   readonly nftables: string
-  /** The UDP destinations that `nftables` translates to containers. Flows that predate these rules must be reset. */
+  /** The UDP destinations that `nftables` DNATs to containers. Flows that predate these rules must be reset. */
   readonly udpDestinations?: readonly UdpDestination[]
   /** The ports that `nftables` sends through the IPv6 proxy. UDP flows that predate these rules must be reset. */
   readonly proxied?: readonly ProxiedPort[]
   /** Body of `table ip skep`. Only for overlay networks. */
   readonly broadcast?: string
   /**
-   * iptables rules, only for the host's namespace, which engines and firewalls share. If IP forwarding is still off
-   * there, the FORWARD chain gets the policy DROP before Skep enables it.
+   * iptables rules. Only for the host's namespace, which Skep shares with container engines and firewalls. If IP
+   * forwarding is still off there, Skep sets the FORWARD policy to DROP before turning forwarding on.
    */
   readonly iptables?: readonly DesiredIptablesRule[]
 }
@@ -59,7 +59,7 @@ export const emptyNamespace: DesiredNamespace = {
   nftables: '',
 }
 
-/** Merges a plan's own entries with those of its groups. */
+/** Merges the top-level addresses, routes and other entries of `desired` with those in `desired.groups`. */
 export function allEntries(desired: DesiredNamespace): DesiredEntries {
   const all = [desired, ...(desired.groups ?? [])]
   return {

@@ -61,7 +61,7 @@ export function firewallRules(
       ...acceptTargets.map((rule) => `iifname "skmesh" ct status dnat ${rule}`),
       'iifname "skmesh" drop',
       'ct status dnat accept',
-      // Docker's user-defined bridges cannot be listed by name here, so `firewallIptables` protects them.
+      // Docker's user-defined bridges cannot be matched by name here, so `firewallIptables` blocks traffic to them.
       'oifname != { "skg*", "skmesh", "docker0", "podman*", "cni-podman*" } accept',
       'drop',
     ]),
@@ -77,15 +77,15 @@ export function firewallRules(
       'iifname "skg*" iifname != @sk_internal accept',
       'drop',
     ]),
-    // Filters the host's own traffic to containers. Connections to published ports pass the first rule, because this
-    // hook sees the output interface from before DNAT.
+    // Filters traffic from the host itself to containers. The first rule accepts connections to published ports,
+    // because this hook still sees the output interface that was chosen before DNAT.
     nftChain('sk_guard-out', [
       'type filter hook output priority 0; policy accept;',
       `oifname != ${toContainers} accept`,
       'ct state established,related accept',
       `${neighbourDiscovery} accept`,
       ...families.map(({ ip, nodeSubnet }) => `${ip} daddr ${nodeSubnet} accept`),
-      // Lets the IPv6 proxy, and the sockets that forward clients of ::1, reach the containers' published ports.
+      // Lets Skep's userspace proxies (for IPv6 clients and for ::1) reach the target ports of published ports.
       ...acceptTargets,
       'reject',
     ]),
@@ -104,8 +104,9 @@ const targetsOf = remember(({ gatewayEndpoint, ports }: PublishedContainer) =>
 export const dropForgedSource = 'fib saddr . iif oif missing drop'
 
 /**
- * Keeps containers out of Docker's bridge networks by reusing Docker's isolation chain. The rule is added to two
- * chains, because Docker 20.10 inserts each new network above it in FORWARD, and flushes its own chain when it starts.
+ * Keeps containers out of Docker's bridge networks by jumping to Docker's isolation chain. The rule goes in two chains,
+ * because neither is reliable alone: Docker 20.10 inserts each new network's rules above it in FORWARD, and flushes
+ * DOCKER-ISOLATION-STAGE-1 when it starts.
  */
 export const firewallIptables = (family: 4 | 6): readonly DesiredIptablesRule[] =>
   (['FORWARD', 'DOCKER-ISOLATION-STAGE-1'] as const).map((chain) => ({

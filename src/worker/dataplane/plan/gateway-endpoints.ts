@@ -19,9 +19,9 @@ export interface GatewayEndpoint {
 }
 
 /**
- * Returns the gateway endpoints of this node's containers.
- * @param endpoints all local endpoints. The overlay ones show which networks each container is in.
- * @param networks the networks that are open on this node.
+ * Returns the interfaces that connect this node's containers to the host's namespace.
+ * @param endpoints all container interfaces on this node. The overlay ones show which networks each container is in.
+ * @param networks the networks that are in use on this node.
  */
 export function gatewayEndpointsOf(
   endpoints: readonly LocalEndpoint[],

@@ -1,8 +1,8 @@
 import type { NetworkTable, NetworkTables } from '../../../model/data-path.js'
 
 /**
- * Whether new tables can change the plan of the host's namespace or the tunnel. For an ordinary overlay network, only
- * its properties and the set of nodes with containers in it matter.
+ * Whether a network update from the managers can affect the host's namespace or the WireGuard tunnel. For an overlay
+ * network other than ingress, only its settings and the set of nodes with containers in it matter.
  */
 export function concernsHost(before: NetworkTables | undefined, after: NetworkTables): boolean {
   if (!haveSameNodes(before, after) || before?.networks.size !== after.networks.size) return true
@@ -13,7 +13,9 @@ export function concernsHost(before: NetworkTables | undefined, after: NetworkTa
   })
 }
 
-/** Whether the nodes, the port and this node's ID are unchanged. The plans of all networks depend on these. */
+/**
+ * Whether the node list, data path port and own node ID are unchanged. Every network's configuration depends on them.
+ */
 export const haveSameNodes = (before: NetworkTables | undefined, after: NetworkTables): boolean =>
   before?.nodes === after.nodes && before.port === after.port && before.nodeId === after.nodeId
 

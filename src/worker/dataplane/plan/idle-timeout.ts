@@ -9,7 +9,7 @@ export interface IdleTimeout {
   readonly statement: string
 }
 
-/** The conntrack states in which a connection can be idle for a long time. nftables supports no timeouts for SCTP. */
+/** By protocol, the conntrack states that an idle timeout applies to. nftables has no timeouts for SCTP. */
 const silentStates = new Map([
   ['tcp', ['established']],
   ['udp', ['unreplied', 'replied']],

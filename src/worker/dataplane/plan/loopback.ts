@@ -11,13 +11,19 @@ import { nftChain } from './nft.js'
 
 const borrowAddress = `ip saddr set ${gatewayAddress}`
 
-/** Replaces the loopback source address of a connection's first packet. It must come right before the DNAT rule. */
+/**
+ * An nftables rule that replaces the loopback source address in a connection's first packet with the gateway's address.
+ * It must come right before the DNAT rule.
+ */
 export const leaveLoopback = `ip saddr ${loopbackSubnet} ${borrowAddress}`
 
 const isTranslated = 'ct status dnat'
 const isReply = `ct direction reply ${isTranslated} ct original ip saddr ${loopbackSubnet}`
 
-/** The chains that swap the loopback address in a connection's later packets, and block it from outside. */
+/**
+ * The nftables chains that rewrite the loopback address in the remaining packets of a connection from the host, and
+ * that keep outside packets from using a loopback address.
+ */
 export const loopbackRules: readonly string[] = [
   // Skips DNAT for incoming packets with a loopback address, so that the kernel drops them when it routes them.
   nftChain(

@@ -136,7 +136,7 @@ const entriesMap = remember((peers: readonly MeshPeer[]) =>
 
 const hex = (value: number) => `0x${value.toString(16)}`
 
-/** Returns the map elements that translate a task's mesh addresses to those of its gateway endpoint. */
+/** Returns the DNAT map elements from a task's routing mesh addresses to those of its host-facing interface. */
 const localTranslations = remember(({ addresses, gatewayEndpoint }: MeshTask) =>
   byFamily(
     addresses.flatMap((address) => {

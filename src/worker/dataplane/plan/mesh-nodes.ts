@@ -52,7 +52,7 @@ export interface MeshTask {
 
 export const isLocalTask = (task: MeshTask): boolean => task.gatewayEndpoint !== undefined
 
-/** Returns this node's view of the routing mesh. Undefined if the tables lack the ingress network or this node. */
+/** Returns this node's view of the routing mesh. Undefined if the ingress network or this node is not known yet. */
 export function meshOf(
   tables: NetworkTables,
   ingress: NetworkTable | undefined,
@@ -90,7 +90,10 @@ export function meshOf(
   }
 }
 
-/** @param contacts the IDs of the nodes to include, as `nodesOf` returns them, or undefined for all nodes. */
+/**
+ * Returns this node's peers in the routing mesh.
+ * @param contacts space-separated IDs of the nodes to include, or undefined for all nodes.
+ */
 const peersOf = remember(
   (
     nodes: NetworkTables['nodes'],

@@ -4,8 +4,8 @@ import { remember } from './remember.js'
 import type { DesiredEntries, DesiredRule } from './desired.js'
 
 /**
- * Routes containers' replies back to the node at which the client entered. The connection mark identifies that node,
- * and the routing table with the same number leads to it.
+ * Returns the connection mark for an entry node: the node at which a client entered the routing mesh. Replies must go
+ * back through that node, so the mark selects a routing table, with the same number, that leads to it.
  *
  * The kernel checks routing rules one by one, at about 20 ns each. So the rules form a 16-way tree that only marked
  * packets enter. The tree comes after all other programs' rules, so that jumping past it skips none of theirs.
@@ -13,15 +13,15 @@ import type { DesiredEntries, DesiredRule } from './desired.js'
 export const entryMark = (index: number): number => entryPrefix + index
 const entryPrefix = 0x5b000000
 const prefixMask = 0xff000000
-/** The nftables condition that matches a mark that identifies an entry node. */
+/** The nftables condition that matches any `entryMark`, the mark of a connection that came through another node. */
 export const isEntryMark = '& 0xff000000 == 0x5b000000'
 
-/** Priority of the routing rule that sends marked packets into the rule tree: after `local`, before `main`. */
+/** Priority of the `ip rule` that sends marked replies to the per-node rules: after `local`, before `main`. */
 const entrance = 500
 const beforeTree = 39_999
 /**
- * The first routing rule priority of each level in the rule tree. The key is the number of low bits of the node index
- * that are still to be matched at that level.
+ * The routing rules form a tree that resolves a node index a few bits at a time. This maps the number of bits still
+ * unresolved at each level to that level's first rule priority.
  */
 const groups = new Map([
   [16, 40_000],
@@ -33,7 +33,10 @@ const afterTree = 50_000
 /** Number of node index bits that one level of the rule tree resolves. */
 const levelBits = 4
 
-/** Returns the routes and rules that send replies to each entry node. Only nodes with published containers need them. */
+/**
+ * Returns the routes and rules that send replies back through the node that the client connected to. Only nodes that
+ * run containers with published ports need them.
+ */
 export const replyRoutes = remember((peers: readonly MeshPeer[], ipv6: boolean): Partial<DesiredEntries> => {
   const families = ipv6 ? ([4, 6] as const) : ([4] as const)
   const indexes = peers.map(({ index }) => index)
@@ -73,7 +76,7 @@ function ruleTree(indexes: readonly number[]): readonly Rule[] {
         action: { goto: groupPriority(first, bits) },
       })),
     ),
-    // Unmarked packets that no earlier rule has routed skip the tree.
+    // Unmarked packets that get this far jump over the tree of per-node rules.
     { priority: beforeTree, ...marked, not: true, action: { goto: afterTree } },
     { priority: entrance, ...marked, action: { goto: groupPriority(0, 16) } },
   ]

@@ -24,9 +24,9 @@ import type { ProxiedPort, DesiredEntries, DesiredIptablesRule, DesiredNamespace
 const gatewayDevice = 'skhost'
 
 export interface MeshInput {
-  /** Undefined until the managers have sent the first tables. */
+  /** The network tables from the managers. Undefined until they first arrive. */
   readonly tables: NetworkTables | undefined
-  /** Networks that are open on this node, by ID. */
+  /** The overlay networks that are set up on this node, by ID. */
   readonly networks: ReadonlyMap<string, DataPathNetwork>
   /** All local endpoints, both overlay and gateway endpoints. */
   readonly endpoints: readonly LocalEndpoint[]
@@ -36,7 +36,7 @@ export interface MeshInput {
   readonly ipv6: boolean
   /** Whether the kernel supports per-connection idle timeouts. */
   readonly idleTimeouts: boolean
-  /** True if none of the host's networks contains the address `dockerGateway`. */
+  /** True if no host network contains `dockerGateway`, the usual address of `docker_gwbridge`, so Skep can use it. */
   readonly isDockerGatewayFree?: boolean
 }
 
@@ -190,8 +190,8 @@ function deviceSysctls(device: string, ipv6: boolean, hasTables: boolean): Desir
   return {
     // Uses a loose reverse path filter, because clients' packets arrive on a device that has no route back to them.
     [`net.ipv4.conf.${device}.rp_filter`]: '2',
-    // Older versions of skepd enabled `route_localnet`, and their rules depend on it. So it is turned off only once the
-    // managers' tables have arrived and those rules are replaced.
+    // Turn off `route_localnet`, which older versions of skepd enabled. Their rules depend on it, so wait until the
+    // managers' network tables have arrived and those rules are replaced.
     ...(hasTables && { [`net.ipv4.conf.${device}.route_localnet`]: '0' }),
     // Ignores router advertisements, with which a container that has NET_RAW could become the host's router.
     ...(ipv6 && { [`net.ipv6.conf.${device}.accept_ra`]: '0' }),
@@ -199,8 +199,8 @@ function deviceSysctls(device: string, ipv6: boolean, hasTables: boolean): Desir
 }
 
 /**
- * Returns the iptables rules that accept Skep's traffic, which engines and firewalls would drop by default. Their
- * explicit deny rules still apply.
+ * Returns the iptables rules that accept Skep's traffic, which container engines and firewalls would drop by default.
+ * Explicit deny rules in the firewall still apply.
  */
 function iptablesRules(ipv6: boolean): readonly DesiredIptablesRule[] {
   const forward = [`skg+`, meshDevice].flatMap((device) => [

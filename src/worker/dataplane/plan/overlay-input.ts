@@ -7,10 +7,10 @@ import type {
 import type { LocalEndpoint } from '../local-endpoint.js'
 import type { Underlay } from './underlay.js'
 
-/** The input from which the plan of one overlay network is computed. */
+/** The input for computing the desired kernel state of one overlay network. */
 export interface OverlayInput {
   readonly network: DataPathNetwork
-  /** The network's containers on all nodes, by ID. Empty until the first table arrives. */
+  /** The network's containers on all nodes, by ID. Empty until the managers have sent the network's state. */
   readonly endpoints: ReadonlyMap<string, DataPathEndpoint>
   readonly services: ReadonlyMap<string, DataPathService>
   readonly nodes: ReadonlyMap<string, DataPathNode>
@@ -19,12 +19,12 @@ export interface OverlayInput {
   readonly port: number
   /** This node's containers in this network. */
   readonly local: readonly LocalEndpoint[]
-  /** IDs of the nodes that do not respond on the data path. */
+  /** IDs of the nodes that do not respond over the overlay network. */
   readonly silent: ReadonlySet<string>
   readonly underlay: Underlay
   readonly ipv6: boolean
   /** Whether the kernel supports per-service idle timeouts for connections. */
   readonly idleTimeouts: boolean
-  /** Whether the kernel can copy broadcast and multicast packets. */
+  /** Whether nftables can duplicate packets, which broadcast and multicast need. */
   readonly broadcast?: boolean
 }

@@ -19,7 +19,7 @@ export function overlayRules(
   usable: (address: string) => boolean,
 ): Required<Pick<DesiredNamespace, 'nftables' | 'udpDestinations' | 'targets'>> {
   const here = new Set(input.local.flatMap(({ addresses }) => addresses).filter(usable))
-  // Skips local containers that the managers list, but that have not started yet or have already exited.
+  // Skip local containers that the managers list but that are not attached here: not started yet, or already exited.
   const reachable = [...input.endpoints.values()].filter(
     ({ nodeId, addresses }) => nodeId !== input.nodeId || addresses.some((address) => here.has(address)),
   )

@@ -80,7 +80,7 @@ function betweenNodes(
 } {
   const { network, nodes, nodeId, port, underlay } = input
   const self = nodes.get(nodeId)
-  // There is no VXLAN device until the managers' tables arrive, because its MAC address derives from the node's index.
+  // The VXLAN device's MAC address is derived from this node's index, so wait until the managers have sent that.
   if (self === undefined) return { peers: [], links: [], routes: [], neighbours: [], forwarding: [] }
   const local = network.encrypted ? underlayOf(network, self) : underlay.address
   const remote = remoteEndpoints(input)

@@ -4,7 +4,10 @@ import type { Mesh } from './mesh-nodes.js'
 import { nftChain } from './nft.js'
 import type { ProxiedPort, DesiredIptablesRule } from './desired.js'
 
-/** Returns the rules that send IPv6 clients from other entry nodes to the IPv6 proxy, and route its responses back. */
+/**
+ * Returns the rules that redirect IPv6 connections from the routing mesh to the proxy for IPv4-only containers, and
+ * route its replies back to the node where the client connected.
+ */
 export function proxyRules(proxied: readonly ProxiedPort[], mesh: Mesh | undefined): readonly string[] {
   if (proxied.length === 0) return []
   const tasks = new Map(
@@ -17,11 +20,11 @@ export function proxyRules(proxied: readonly ProxiedPort[], mesh: Mesh | undefin
       : `iifname "skmesh" ip6 daddr ${task} ${protocol} dport ${port} dnat ip6 to [${gatewayAddress6}]:${proxyPort}`
   })
   return [
-    // Runs before `sk_pre`, which would send the connection directly to the container.
+    // Runs before the main prerouting chain, `sk_pre`, which would bypass the proxy and go straight to the container.
     nftChain('sk_proxy-pre', ['type nat hook prerouting priority -106; policy accept;', ...fromMesh]),
     nftChain('sk_proxy-in', [
       'type nat hook input priority 95; policy accept;',
-      // Replaces the client's address, to which this host may have no route, with the unused address of node index 0.
+      // This host may have no route to the client, so SNAT to a mesh address that no node uses (node index 0).
       `iifname "skmesh" ip6 daddr ${gatewayAddress6} snat ip6 to ${nodeAddress6(0)}`,
     ]),
     nftChain('sk_proxy-out', [
@@ -31,7 +34,7 @@ export function proxyRules(proxied: readonly ProxiedPort[], mesh: Mesh | undefin
   ]
 }
 
-/** Returns the input rules that let only clients of published ports reach the IPv6 proxy. */
+/** Returns input rules that block direct access to the IPv6 proxy, so it is only reachable through published ports. */
 export function proxyFilter(proxied: readonly ProxiedPort[]): readonly string[] {
   if (proxied.length === 0) return []
   const ports = proxied.map(({ protocol, proxyPort }) => `${protocol} . ${proxyPort}`)

@@ -10,13 +10,16 @@ import { claimKey, type HeldAddresses, type HeldPorts, type PublishedPort } from
 import { remember } from './remember.js'
 import type { ProxiedPort, UdpDestination } from './desired.js'
 
-/** The mark of connections whose client address must be hidden from the containers. */
+/**
+ * The conntrack mark of connections that need SNAT, so that the container sees this node's address and not the
+ * client's.
+ */
 export const hiddenClientMark = '0x5c000000'
 
 /**
- * Returns two maps and their chains: `sk_published` translates connections to a container, and `sk_refused` rejects
+ * Returns two nftables maps and their chains: `sk_published` DNATs connections to a container, and `sk_refused` rejects
  * them if the port has no container.
- * @param held the reserved ports. Other ports get no rules.
+ * @param held the host ports that skepd has reserved. Other ports get no rules.
  */
 export function publishedRules(
   ports: readonly PublishedPort[],
@@ -63,7 +66,10 @@ const chainsOf = remember((first: PortRules, ...others: readonly PortRules[]) =>
   return { translate: chainOf('to', 'translate'), refuse: chainOf('no', 'refuse') }
 })
 
-/** Returns the nftables condition for a port's reserved addresses, or undefined if it has none in this family. */
+/**
+ * Returns the nftables match for the host addresses on which a port is reserved. Undefined if none is in this IP
+ * family.
+ */
 function reaches({ ip, nfproto, is }: Family, held: HeldAddresses): string | undefined {
   if (held === 'all' || held.filter(is).some(isWildcard)) return `meta nfproto ${nfproto}`
   const addresses = held.filter(is)
@@ -128,7 +134,7 @@ export function publishedTimeouts(ports: readonly PublishedPort[]): readonly str
     .filter((object) => object !== undefined)
 }
 
-/** The UDP ports that `publishedRules` translates. */
+/** Returns the published UDP ports for which `publishedRules` generates DNAT rules. */
 export function publishedUdp(ports: readonly PublishedPort[], held: HeldPorts): readonly UdpDestination[] {
   return ports
     .filter(({ protocol }) => protocol === 'udp')

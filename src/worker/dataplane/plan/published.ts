@@ -35,7 +35,7 @@ export interface PublishedPort extends HostPortClaim {
   readonly hidesClient: boolean
 }
 
-/** The addresses on which Skep has reserved a port, so that no other program uses it there. They can be wildcards. */
+/** The host addresses, possibly wildcards, on which Skep has reserved a port to keep other programs from using it. */
 export type HeldAddresses = 'all' | readonly string[]
 
 /** The reserved ports, by `claimKey`. A claimed port that is missing here is in use by another program. */
@@ -66,7 +66,7 @@ export const claimOf = ({ protocol, hostPort, hostAddr }: PortMapping): HostPort
 /** The host's side of a port mapping. */
 export type HostSocket = Omit<PortMapping, 'containerPort'>
 
-/** Whether two host ports conflict, so that different containers cannot have them. */
+/** Whether two host port bindings conflict: same protocol and port, and overlapping addresses. */
 export function collide(a: HostSocket, b: HostSocket): boolean {
   return a.protocol === b.protocol && a.hostPort === b.hostPort && overlap(a.hostAddr, b.hostAddr)
 }
@@ -106,7 +106,7 @@ function ingressPorts(input: PublishedInput): readonly PublishedPort[] {
   })
 }
 
-/** @param joined the target addresses, joined by spaces so that `remember` can compare them. */
+/** @param joined the target addresses as one space-separated string, so that it works as a memoization key. */
 const servicePorts = remember((service: DataPathService, joined: string): readonly PublishedPort[] => {
   const targets = joined === '' ? [] : joined.split(' ')
   const { balancing, idleMs, publishAddr, ingress: mode } = service.options
@@ -129,7 +129,10 @@ const servicePorts = remember((service: DataPathService, joined: string): readon
   )
 })
 
-/** Returns a service's targets: the gateway endpoints of local containers, and the mesh addresses of remote ones. */
+/**
+ * Returns the addresses to forward a service's published ports to: the host-facing addresses of local containers,
+ * and the routing mesh addresses of remote ones.
+ */
 function serviceTargets(
   input: PublishedInput,
   localByTask: ReadonlyMap<string | undefined, GatewayEndpoint>,

@@ -1,6 +1,6 @@
 /**
  * Memoizes a pure function: caches the last result per first argument, and reuses it if the other arguments are
- * identical too. This works because tables and endpoints are immutable and remain the same object until they change.
+ * identical too. Comparing by identity works because network state is immutable, and unchanged objects are reused.
  */
 export function remember<Key extends object, Rest extends readonly unknown[], Result>(
   compute: (key: Key, ...rest: Rest) => Result,

@@ -24,8 +24,8 @@ import type { Underlay } from './underlay.js'
 export const overlayDevice = 'vx0'
 
 /**
- * The TTL cap for packets to the VXLAN port that Skep's devices did not send. Receivers trust only a higher TTL. It is
- * half the kernel's default, so both kinds of packets can cross about this many routers.
+ * Packets to the VXLAN port that do not come from Skep's devices get at most this TTL, and receivers trust only a
+ * higher one. It is half the kernel's default, so trusted and untrusted packets can both cross about this many routers.
  */
 const foreignTtl = 32
 
@@ -33,12 +33,12 @@ const tagOf = (index: number, isInTunnel: boolean) => `${isInTunnel ? '5b02' : '
 const strangerTag = '5b00:1'
 
 /**
- * Matches packets that Skep's VXLAN devices did not send. In the postrouting hook, their packets have the device as
- * input interface, and a socket's packets have none.
+ * Matches packets that were not sent by Skep's VXLAN devices. In the postrouting hook, a packet from a VXLAN device has
+ * that device as its input interface, whereas a packet from a socket has none.
  */
 const isNotOurDevice = `iifname != { "${overlayDevice}", "${meshDevice}" }`
 
-/** Returns the host's rules that lower the TTL of foreign VXLAN packets and tag incoming ones (steps 1 and 2 above). */
+/** Returns the host rules that cap the TTL of other programs' VXLAN packets, and tag incoming ones by sender. */
 export function vxlanSenderRules(tables: NetworkTables, underlay: Underlay): readonly string[] {
   const { port, nodes, nodeId } = tables
   const networks = [...tables.networks.values()].map(({ network }) => network)
@@ -88,7 +88,7 @@ export function vxlanSenderRules(tables: NetworkTables, underlay: Underlay): rea
 const tagMaps = remember((nodes: NetworkTables['nodes'], nodeId: string, hasTunnel: boolean) => {
   const peers = [...nodes.values()].filter(({ id, simulated }) => id !== nodeId && simulated !== true)
   const inTunnel = hasTunnel ? peers : []
-  // Removes duplicate addresses, because `nft` refuses two tags for one address.
+  // The `Map` removes duplicate addresses, because `nft` rejects a map with two values for one key.
   const tags = new Map([
     ...peers.filter(({ addr }) => addr !== '').map(({ addr, index }) => [addr, tagOf(index, false)] as const),
     ...inTunnel.map(({ index }) => [tunnelAddress(index), tagOf(index, true)] as const),
@@ -100,8 +100,9 @@ const tagMaps = remember((nodes: NetworkTables['nodes'], nodeId: string, hasTunn
 })
 
 /**
- * Returns a network's rules that accept only its own nodes' tags (step 3 above). While the host's rules are missing,
- * packets have no tag: an unencrypted network then accepts them, and an encrypted one drops them.
+ * Returns the rules that make a network accept packets only from its own nodes, based on the sender tag that
+ * `vxlanSenderRules` sets. If those host rules are missing, packets have no tag: an unencrypted network then accepts
+ * them, and an encrypted one drops them.
  * @param peers the other nodes that may send to the network.
  */
 export function vxlanReceiverRules(

@@ -132,10 +132,9 @@ export class PortHolder {
   }
 
   /**
-   * Reserves a port on one address. nftables translates connections before they reach the socket, except those to
-   * `::1`. The socket forwards these to the claim's container, or else to `target`, another host address that nftables
-   * does translate. Other clients arrive only while the rules are missing. They are refused, because forwarding would
-   * loop back to this socket.
+   * Reserves a port on one address by binding a socket. Normally only connections to `::1` reach it, because nftables
+   * DNATs all others. It forwards them to the container, or else to `target`, a host address that nftables does DNAT.
+   * Other connections arrive only while the rules are missing, and are refused, because forwarding them would loop.
    * @returns the reason if it fails.
    */
   async #open(holding: Holding, address: string, target: string): Promise<string | undefined> {
@@ -166,8 +165,8 @@ const any6 = '::'
 const any4 = '0.0.0.0'
 
 /**
- * Returns the host addresses to bind. An address that was given for a single container's port is used unchecked,
- * because `interfaces` omits valid ones such as 127.0.0.2 and that of an idle `docker0`.
+ * Returns the host addresses to bind. For a single container's port, the requested addresses are not checked against
+ * `interfaces`, which omits valid ones such as 127.0.0.2 and the address of an idle `docker0`.
  */
 const addressesOf = ({ at, container }: HostPortClaim, interfaces: () => Interfaces): readonly string[] =>
   container === undefined ? localAddresses(interfaces(), at) : at

@@ -22,7 +22,10 @@ const keyOf = ({ protocol, address, port, proxyPort }: ProxiedPort) =>
 export class Ipv6Proxy {
   readonly #env: Env
   readonly #folder: string
-  /** The ports that the proxy serves. Undefined before the first update, when an earlier skepd's proxy may still run. */
+  /**
+   * The ports that the proxy serves. Undefined until the first update: a proxy from skepd's previous run may still be
+   * up.
+   */
   #proxied: readonly ProxiedPort[] | undefined
   #problem: string | undefined
 
@@ -69,7 +72,9 @@ export class Ipv6Proxy {
     return this.#proxied ?? []
   }
 
-  /** False if an `update` is needed, because the last one failed or the proxy has died. May overlap other calls. */
+  /**
+   * False if an `update` is needed, because the last one failed or the proxy has died. Safe to call during an `update`.
+   */
   async isIntact(): Promise<boolean> {
     if (this.#problem !== undefined) return false
     return (this.#proxied?.length ?? 0) === 0 || isListening(join(this.#folder, controlSocket))

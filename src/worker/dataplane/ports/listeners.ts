@@ -129,7 +129,10 @@ export class ContainerListeners {
   }
 }
 
-/** @param before the previous result. Its ports stay in the set, so that a restarting server keeps its proxy. */
+/**
+ * Returns the ports on which a container listens only on IPv4.
+ * @param before the previous result. Its closed ports are kept, so that a restarting server keeps its IPv6 proxy.
+ */
 function ipv4OnlyPorts(
   sockets: readonly ListeningSocket[],
   [own4, own6]: readonly string[],

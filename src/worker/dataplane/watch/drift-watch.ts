@@ -18,8 +18,8 @@ const legacyIptablesMs = 400
 /** Interval at which one part (namespace) is compared in full, in case a notification was missed. */
 const fullComparisonMs = 300_000
 /**
- * Maximum number of namespaces that one sweep polls because they have failed, or lack notifications or tables. If there
- * are more, they take turns.
+ * Maximum number of namespaces that one sweep polls, in rotation. A namespace needs polling if its update failed,
+ * kernel notifications are unavailable, or the managers have not sent its configuration yet.
  */
 const partsAtOnce = 20
 
@@ -35,11 +35,11 @@ const readingHost: Pace = { delayMs: 100, burst: 5, perSecond: 1000 / sweepMs }
 /** The operations that `DriftWatch` triggers. `DriftWatch` logs their failures. */
 export interface DriftTarget {
   parts(): Pick<Parts, 'apply' | 'between' | 'noteRepairs' | 'repair' | 'failures' | 'refused'>
-  /** IDs of the parts (network namespaces) that should exist. */
+  /** IDs of the network namespaces that should exist: the host's, and one per network. */
   partIds(): readonly string[]
-  /** Reads the host's addresses and firewalls again, and applies the plans that depend on them. */
+  /** Rereads the host's addresses and firewalls, and reapplies the configuration that depends on them. */
   refreshHost(): Promise<void>
-  /** Runs the data plane's periodic work other than repairs. */
+  /** Runs the data plane's other periodic maintenance, such as checking that the IPv6 proxy is still running. */
   tend(): Promise<void>
 }
 
@@ -54,7 +54,7 @@ interface WatchedPart {
   readonly watch: NamespaceWatch
   readonly judge: Paced
   readonly repairs: Readonly<Record<Damage, Paced>>
-  /** These fields come from the latest plan. */
+  /** The fields of the namespace's latest desired state that the drift checks need. */
   desired: Pick<DesiredNamespace, 'iptables' | 'isIncomplete'>
 }
 
@@ -113,8 +113,9 @@ export class DriftWatch implements PartObserver {
     const part = this.#watched.get(id)
     if (part === undefined) return
     part.desired = { ...(iptables && { iptables }), isIncomplete: isIncomplete === true }
-    // Checks even without a notification, to resync the nftables transaction counts. Otherwise a no-op transaction by
-    // skepd, which the kernel does not report, would hide a later one by another program.
+    // Check now, even without a notification, to resync the count of skepd's nftables transactions with the kernel's.
+    // The kernel does not report no-op transactions, so one of ours could otherwise mask a later change by another
+    // program.
     part.judge.request()
   }
 
@@ -162,7 +163,7 @@ export class DriftWatch implements PartObserver {
 
   /**
    * Checks a network namespace for drift, and requests the necessary repairs.
-   * @param changes `silent` also checks for changes that the kernel does not report.
+   * @param changes pass `silent` to also check for changes that trigger no kernel notification.
    */
   async #judge(id: string, changes: 'notified' | 'silent'): Promise<void> {
     await this.#target.parts().between(id, ({ applied }) => {
@@ -211,7 +212,8 @@ export class DriftWatch implements PartObserver {
     const desired = this.#watched.get(id)?.desired.iptables
     if (desired === undefined) return []
     const found = await this.#iptables.repair(desired)
-    // Discards the saved hash of the iptables-legacy rules, or a repeat of the same change would go unnoticed.
+    // Discard the cached hash of the iptables-legacy rules. Otherwise the same change would go unnoticed if it
+    // recurred.
     this.#legacy?.doubt()
     return found
   }
@@ -245,7 +247,7 @@ export class DriftWatch implements PartObserver {
     const parts = this.#target.parts()
     const ids = this.#target.partIds()
     const refusing = new Set(parts.refused.map(({ networkId }) => networkId))
-    // Includes all namespaces whose last update failed, because `ids` omits those that could not be removed.
+    // Add the namespaces whose last update failed, because one that could not be deleted is no longer in `ids`.
     const polled = [...new Set([...ids, ...parts.failures.keys()])].filter(
       (id) =>
         this.#watched.get(id)?.desired.isIncomplete !== false || parts.failures.has(id) || refusing.has(id),
@@ -260,7 +262,9 @@ export class DriftWatch implements PartObserver {
     await Promise.all([parts.repair(due), this.#target.tend()])
   }
 
-  /** Fully compares one namespace with its desired state. Alternates between the host's and the next network's. */
+  /**
+   * Runs a full drift check on one namespace. Every other call checks the host; the rest cycle through the networks.
+   */
   async #compareNext(): Promise<void> {
     const ids = this.#target.partIds()
     if (ids.length === 0) return

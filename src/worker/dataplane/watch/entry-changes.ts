@@ -13,9 +13,8 @@ interface Change {
 }
 
 /**
- * Collects the latest state of each entry that the kernel has reported as changed. A change is harmless if that state
- * equals the one that skepd has applied. Checking only these entries keeps the cost independent of the namespace's
- * size.
+ * Collects the latest state of each address, route or other entry that the kernel reports as changed. A change is
+ * harmless if the result matches what skepd applied. Checking only these entries is fast even in a large namespace.
  */
 export class EntryChanges {
   readonly #isHost: boolean

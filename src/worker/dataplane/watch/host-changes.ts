@@ -2,7 +2,7 @@ import { isOurHostDevice } from '../apply/kernel.js'
 import type { NftEvent } from './nft-events.js'
 import type { EntryEvent, LinkEvent } from './route-events.js'
 
-/** Finds changes that other programs make to their own objects on the host, but that Skep's plans depend on. */
+/** Detects when other programs change host settings that Skep depends on: links, addresses, routes and firewalls. */
 
 /** Whether a device is Skep's own or a container's veth end. Such devices appear and disappear with each container. */
 const isOfContainer = (device: string) => /^(veth|skc)/.test(device) || isOurHostDevice(device)
@@ -39,7 +39,10 @@ export function changesIptables(event: NftEvent): boolean {
   return event.kind === 'table' || /^(INPUT$|FORWARD$|DOCKER-ISOLATION-)/.test(event.chain)
 }
 
-/** Whether a change may alter the result of `foreignFirewalls`. Ignores iptables' chains, which are upper-case. */
+/**
+ * Whether an nftables event may affect a third-party firewall (see `foreignFirewalls`). Ignores the chains that
+ * iptables manages, which have upper-case names.
+ */
 export function changesFirewall(event: NftEvent): boolean {
   if (event.kind === 'commit' || event.kind === 'other' || / skep(_probe)?$/.test(event.table)) return false
   return !(/^ip6? (filter|nat|raw|mangle)$/.test(event.table) && /^[A-Z]/.test(event.chain))

@@ -10,12 +10,12 @@ import { nftEventOf, nftGroups, notificationBytes, TransactionCounter } from './
 import { routeEventOf, routeGroups, type LinkEvent } from './route-events.js'
 import { deviceOfSysctl, isNotified, Sysctls } from './sysctls.js'
 
-/** The subject of a notification: `own` for Skep's objects, or else a kind of foreign object on the host. */
+/** What a kernel notification is about: Skep's own objects, or another program's rules or routes on the host. */
 export type ChangeTopic = 'own' | 'iptables' | 'firewall' | 'routing'
 
 /**
- * Collects the kernel's notifications about one network namespace. Call the methods that take `Applied` only while skepd
- * does not change the namespace. Methods throw errors of system calls.
+ * Collects the kernel's notifications about one network namespace. Do not call the methods that take `Applied` while
+ * skepd is changing the namespace. Methods throw if a system call fails.
  */
 export class NamespaceWatch {
   readonly #libc: Libc
@@ -75,8 +75,8 @@ export class NamespaceWatch {
   }
 
   /**
-   * Checks the link and entry changes since the last call against the applied state.
-   * @returns the reason why the namespace needs a full comparison, if it does.
+   * Compares the link, address, route and similar changes reported since the last call with what skepd has applied.
+   * @returns why the namespace must be reread in full, or undefined if there is no need.
    */
   findDrift({ entries: applied }: Applied): string | undefined {
     this.#readAll()

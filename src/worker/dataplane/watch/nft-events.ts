@@ -48,7 +48,7 @@ export function nftEventOf({ type, payload }: NetlinkMessage): NftEvent {
   }
 }
 
-/** Counts the transactions that change certain tables. */
+/** Counts the nftables transactions that change any of the given tables. */
 export class TransactionCounter {
   readonly #tables: readonly string[]
   #isTouched = false

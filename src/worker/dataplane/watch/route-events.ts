@@ -31,7 +31,7 @@ export interface LinkEvent {
   /** True if the link is up and has a carrier. */
   readonly isRunning: boolean
   readonly mtu: string
-  /** The link's settings in the format of `linkWords`. Undefined unless it is a bridge or a VXLAN device. */
+  /** The link's settings as `ip link add` arguments (`linkWords`). Set only for bridges and VXLAN devices. */
   readonly words: string | undefined
 }
 
@@ -67,7 +67,7 @@ const decoders: Readonly<Record<number, Decoder>> = {
   80: settingOf,
 }
 
-/** Decodes a notification. Returns undefined if it cannot affect any plan. */
+/** Decodes an rtnetlink notification. Returns undefined if it is irrelevant to the state that Skep manages. */
 export function routeEventOf({ type, payload }: NetlinkMessage, nameOf: NameOf): RouteEvent | undefined {
   return decoders[type & ~1]?.(payload, type % 2 === 1, nameOf)
 }

@@ -14,7 +14,7 @@ export class Sysctls {
   readonly #inNamespace: (open: () => number) => number
   readonly #files = new Map<string, number>()
 
-  /** @param inNamespace runs its argument in the namespace. */
+  /** @param inNamespace runs the given function inside the network namespace, and returns its result. */
   constructor(inNamespace: (open: () => number) => number) {
     this.#inNamespace = inNamespace
   }
@@ -27,7 +27,7 @@ export class Sysctls {
     for (const key of this.#files.keys()) if (!applied.has(key)) this.#close(key)
     const settings: string[] = []
     for (const [key, value] of applied) {
-      // Reads again after a failure, because the cached file becomes invalid when its device is recreated.
+      // Retry a failed read once, because the cached file descriptor becomes invalid when its device is recreated.
       if (isChecked(key) && (this.#read(key) ?? this.#read(key)) !== value) settings.push(`${key}=${value}`)
     }
     return settings

@@ -2,7 +2,7 @@ import { errorText } from '../../../model/errors.js'
 import type { Facts } from '../facts.js'
 import { fail, type Finding, type Verdict } from '../finding.js'
 
-/** A promise for each fact, which resolves when the fact has been measured. */
+/** The inputs of the diagnostic checks, each as a promise that resolves once it has been measured. */
 export type Measurements = { readonly [K in keyof Facts]: Promise<Facts[K]> }
 
 export interface Check {
@@ -12,7 +12,7 @@ export interface Check {
 }
 
 /**
- * Defines a check of one fact.
+ * Defines a diagnostic check that evaluates one measurement, a field of `Facts`.
  * @param judge a pure function. If several objects can be at fault, it returns a verdict for each.
  */
 export function check<K extends keyof Facts>(

@@ -3,7 +3,7 @@ import { check } from './check.js'
 
 /** Disk latency that causes a warning. Every change to the swarm waits for the disks of a majority of managers. */
 const syncWarnMs = 100
-/** Disk latency that fails the check. It equals the time that Raft followers wait for their leader. */
+/** The disk latency at which the check fails. It equals Raft's election timeout. */
 const syncFailMs = 1000
 const megabyte = 2 ** 20
 const spaceWarnBytes = 1024 * megabyte

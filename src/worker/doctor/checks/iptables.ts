@@ -38,7 +38,8 @@ interface Mistake {
   /** A rule that does what the user meant. */
   readonly corrected: string
   /**
-   * Set if the corrected rule replaces the user's rule. Otherwise both are needed, the original for other containers.
+   * Set if `corrected` replaces the user's rule. Otherwise the original must stay too, because it still applies to
+   * other containers.
    */
   readonly replaces?: true
 }
@@ -99,8 +100,8 @@ function portMistakes({ text }: FilterRule, ports: IptablesState['ports']): read
 }
 
 /**
- * Finds rules that refer to Docker's `docker_gwbridge`.
- * @param isFree true if no other network of the host uses that bridge's usual addresses.
+ * Finds rules that refer to Docker's `docker_gwbridge`, by name or by address.
+ * @param isFree true if no other network on the host uses that bridge's default subnet.
  */
 function gatewayMistakes({ text }: FilterRule, isFree: boolean): readonly Mistake[] {
   const hasBridge = text.includes(' docker_gwbridge')

@@ -7,7 +7,7 @@ const second = 1000
 const day = 24 * 3600 * second
 /** Clock offset above which logs and events of different nodes appear out of order. It is measured to about 1 s. */
 const clockWarnMs = 5 * second
-/** Managers backdate certificates by an hour. A node that is further behind rejects new ones as not yet valid. */
+/** Certificates are backdated by an hour, so a node whose clock lags by more rejects new ones as not yet valid. */
 const clockFailMs = 3600 * second
 /** Fraction of a certificate's lifetime after which its renewal is overdue. Nodes normally renew before 80 %. */
 const lateRenewal = 0.85

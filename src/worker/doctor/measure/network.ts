@@ -26,7 +26,7 @@ export async function portHolder(
   return undefined
 }
 
-/** @param tables undefined if this node carries no overlay networks. */
+/** Collects the host's iptables state. @param tables the network tables; undefined without overlay networks. */
 export async function iptablesState(
   programs: Programs,
   tables: NetworkTables | undefined,

@@ -9,7 +9,9 @@ export interface EngineStream {
   readonly body: IncomingMessage
 }
 
-/** Asks the engine not to close the connection first, which could make Skep's final, empty write fail. */
+/**
+ * Keeps the engine from closing the connection right after responding, which could fail the write that ends a request.
+ */
 export const keepOpen = { Connection: 'keep-alive' } as const
 
 /** Sends requests to the engine's Unix socket. */

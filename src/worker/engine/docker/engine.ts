@@ -40,7 +40,9 @@ export class DockerEngine implements HostEngine {
   #asking: Promise<void> | undefined
   /** True until the engine has responded for the first time in this process. */
   #isExpected = true
-  /** The `GET /info` response from skepd's previous run. It is used while `#resume` waits for a new one. */
+  /**
+   * The `GET /info` response saved by skepd's previous run. It is served at startup until the engine sends a new one.
+   */
   #resumedInfo: EngineResponse | undefined
   #onIdentified: () => void = () => undefined
 
@@ -87,7 +89,7 @@ export class DockerEngine implements HostEngine {
     return new DockerEngine(env, known)
   }
 
-  /** The facts about this engine that skepd saves for its next start. */
+  /** The engine's socket, versions and last `/info` response, which skepd saves for its next start. */
   get known(): KnownEngine {
     const info = this.#latest.last('/info')
     return {
@@ -103,8 +105,8 @@ export class DockerEngine implements HostEngine {
    */
   async isInSwarmMode(): Promise<boolean> {
     try {
-      // Sends its own `/info` request, because the cached facts are treated as fresh while another call is refreshing
-      // them.
+      // Ask the engine directly instead of relying on `#refresh`, which can return before a concurrent refresh has
+      // checked `/info`.
       const { body } = await this.call({ method: 'GET', path: '/info' })
       refuseSwarm(readResponse(infoShape, 'GET /info', body), this.description)
       return false
@@ -114,7 +116,7 @@ export class DockerEngine implements HostEngine {
     }
   }
 
-  /** Calls `listener` each time that `known` has been read from the engine again. */
+  /** Calls `listener` whenever the engine's versions and `/info` have been reloaded. */
   onIdentified(listener: () => void): void {
     this.#onIdentified = listener
   }
@@ -199,7 +201,8 @@ export class DockerEngine implements HostEngine {
     try {
       const response = await send()
       this.#onResponse(response.headers)
-      // A 400 from an engine that has changed means an unsupported API version. The request had no effect, so retry it.
+      // If the engine was just replaced or upgraded, a 400 means that it does not support the API version we used. The
+      // request had no effect, so it is safe to retry.
       if (!this.#isStale || response.status !== 400 || request.archive !== undefined) return response
       response.body.resume()
       await this.#refresh()
@@ -236,8 +239,8 @@ export class DockerEngine implements HostEngine {
   }
 
   /**
-   * Marks the cached engine facts as stale if the `Api-Version` has changed, or the engine was unreachable (no
-   * headers).
+   * Marks the cached engine details as stale if the `Api-Version` header has changed, or if `headers` is undefined
+   * because the engine was unreachable.
    */
   #onResponse(headers: IncomingHttpHeaders | undefined): void {
     const { headerVersion } = this.#facts
@@ -246,7 +249,7 @@ export class DockerEngine implements HostEngine {
     }
   }
 
-  /** Reloads the engine's facts if they are stale. @throws {SwarmError} Unavailable if it is down or unusable. */
+  /** Reloads the engine's versions and `/info` if stale. @throws {SwarmError} Unavailable if it is down or unusable. */
   #refresh(): Promise<void> {
     if (!this.#isStale) return Promise.resolve()
     this.#asking ??= this.#askAgain().finally(() => {
@@ -274,8 +277,8 @@ export class DockerEngine implements HostEngine {
   }
 
   /**
-   * Identifies the engine at startup. For a known Podman, waits only for a ping: its `/version` and `/info` run the
-   * package manager, which can take longer than managers wait for a restarting node.
+   * Identifies the engine at startup. If it is the same Podman as in the previous run, waits only for a ping. Podman's
+   * `/version` and `/info` run the package manager, which can take longer than managers wait for a restarting node.
    */
   async #resume(): Promise<void> {
     const info = this.#latest.last('/info')
@@ -290,7 +293,7 @@ export class DockerEngine implements HostEngine {
     this.#isStale = false
     this.#resumedInfo = info
     void this.#ask()
-      // Mark the facts as stale, so that the next request retries and reports the error.
+      // Mark the cached engine details as stale, so that the next request reloads them and reports the error.
       .catch(() => (this.#isStale = true))
       .finally(() => (this.#resumedInfo = undefined))
   }

@@ -29,7 +29,7 @@ export const EngineFactsSchema = Type.Object({
 })
 export type EngineFacts = Readonly<Static<typeof EngineFactsSchema>>
 
-/** An engine's socket, and its facts from the last time that it responded. */
+/** An engine's socket, with the versions and settings that the engine last reported. */
 export const KnownEngineSchema = Type.Object({
   socketPath: Type.String(),
   facts: EngineFactsSchema,
@@ -53,7 +53,7 @@ export function unknownEngine(socketPath: string): KnownEngine {
 }
 
 /**
- * Asks an engine for its versions. Does not need `/info`, which can take long.
+ * Queries an engine's versions. Avoids `/info`, which can be slow.
  * @throws {SwarmError} Unavailable when it cannot be reached; FailedPrecondition when Skep cannot work with it.
  */
 export async function askVersions(
@@ -123,7 +123,7 @@ export class SwarmModeError extends SwarmError {}
 export const isSwarmModeError = (error: unknown): boolean =>
   error instanceof SwarmModeError || (error instanceof SwarmError && error.cause instanceof SwarmModeError)
 
-/** @throws {SwarmModeError} FailedPrecondition. */
+/** @throws {SwarmModeError} FailedPrecondition if the engine is in Docker's own swarm mode. */
 export function refuseSwarm(info: EngineInfo, description: string): void {
   const state = info.Swarm?.LocalNodeState ?? ''
   if (state === '' || state === 'inactive') return

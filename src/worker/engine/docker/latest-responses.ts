@@ -3,7 +3,7 @@ import type { Env } from '../../../env/env.js'
 import { SwarmError } from '../../../model/errors.js'
 import type { EngineResponse, LatestResponse } from '../interface.js'
 
-/** How long to wait before a cached response is used. An engine under load needs about a second for a list. */
+/** How long to wait for the engine before using a cached response. A busy engine needs about a second for a list. */
 const waitTimeoutMs = 2000
 /** Limits the cache, because paths contain object names and so are unbounded. */
 const maxRemembered = 32

@@ -61,7 +61,7 @@ function headOf(
   for (let index = 0; index + 1 < request.rawHeaders.length; index += 2) {
     const name = request.rawHeaders[index] ?? ''
     if (without.includes(name.toLowerCase())) continue
-    // Node.js has already decoded the chunks.
+    // Node.js has already decoded the chunked body, so send its length instead of `Transfer-Encoding`.
     if (parsed.length > 0 && name.toLowerCase() === 'transfer-encoding')
       lines.push(`Content-Length: ${parsed.length}`)
     else lines.push(`${name}: ${request.rawHeaders[index + 1] ?? ''}`)

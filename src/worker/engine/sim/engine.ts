@@ -33,7 +33,7 @@ export class SimulatedEngine implements HostEngine {
   readonly #journal: SimJournal | undefined
   readonly #closed = new AbortController()
 
-  /** @param journal persists the world. It is closed with the engine. */
+  /** @param journal persists the simulation's state. It is closed with the engine. */
   constructor(env: Env, world: SimWorld, journal?: SimJournal) {
     this.#env = env
     this.world = world
@@ -124,7 +124,7 @@ export class SimulatedEngine implements HostEngine {
       signal,
     })
       .then(({ status, body = Buffer.alloc(0) }) => {
-        // The simulated engine supports no upgrades. Respond with the plain request's error, or else with 501.
+        // The simulated engine does not support HTTP upgrades. Respond with the request's own error if any, else 501.
         const refusal =
           status < 400
             ? json({ message: 'the simulated engine has no streams to take over' }, 501)

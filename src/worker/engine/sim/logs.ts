@@ -97,7 +97,7 @@ function changeOrTime(env: Env, container: SimContainer, ms: number, signal: Abo
   return changeUntil(env, container, ms, signal, () => true)
 }
 
-/** Resolves on abort, after `ms`, or at a change of the container for which `done` holds. */
+/** Resolves when the container changes and `done` returns true, after `ms`, or on abort, whichever comes first. */
 function changeUntil(
   env: Env,
   container: SimContainer,

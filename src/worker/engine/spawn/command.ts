@@ -17,7 +17,7 @@ export interface SpawnSettings {
   readonly servesMetrics: boolean
 }
 
-/** The command that runs the engine. A running engine can be reused if its command is equal. */
+/** The command that starts the engine. An engine that is already running with the same command is reused. */
 export interface EngineCommand {
   readonly binary: string
   readonly args: readonly string[]
@@ -55,7 +55,7 @@ export function engineCommand(binary: string, settings: SpawnSettings): EngineCo
   }
 }
 
-/** Returns a data root's own runtime folder below `base`, which is `/run` or a user's runtime folder. */
+/** Returns a runtime folder that is unique to `dataRoot`, below `base` (`/run` or a user's runtime folder). */
 export function runtimeFolderOf(dataRoot: string, base: string): string {
   return join(base, 'skep', createHash('sha256').update(dataRoot).digest('hex').slice(0, 12))
 }

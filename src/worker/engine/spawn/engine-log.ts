@@ -30,7 +30,7 @@ export class EngineLog {
     return this.#fd
   }
 
-  /** Clears the remembered lines before a new engine starts. */
+  /** Clears the recent lines kept for `logTail`. Call it before starting a new engine. */
   reset(): void {
     this.read()
     this.#last.length = 0

@@ -35,8 +35,8 @@ export class SystemEngineHost implements EngineHost {
   readonly #freePort: number | undefined
 
   /**
-   * @param freePort the metrics port for a newly started engine. It is not part of `EngineCommand`, because a new port
-   * would make every start of skepd replace the running engine.
+   * @param freePort the metrics port for a newly started engine. It is kept out of `EngineCommand`, because a changed
+   * command restarts the engine, and the port differs each time skepd starts.
    * @throws {Error} if the folders cannot be created.
    */
   constructor(env: Env, settings: SpawnSettings, socketPath: string, freePort: number | undefined) {

@@ -5,11 +5,11 @@ import type { EngineCommand } from './command.js'
 
 /** The process and file operations that the supervisor needs. */
 export interface EngineHost {
-  /** The engine of this data root that an earlier daemon has left running. */
+  /** Returns the engine process that a previous skepd with this data root left running, if any. */
   running(): { readonly pid: number; readonly command: EngineCommand } | undefined
   /** Starts the engine, records it for `running`, and returns its PID. @throws if the program is missing. */
   start(command: EngineCommand): number
-  /** Rewrites the running engine's configuration file, and updates its record. */
+  /** Rewrites the running engine's configuration file, and records the new `command` so that `running` returns it. */
   reconfigure(pid: number, command: EngineCommand): void
   /** Whether the process exists and is the engine. */
   isAlive(pid: number): boolean

@@ -11,7 +11,7 @@ import type { HealthRunner } from './health-runner.js'
 
 /** How often to inspect the container without an event, in case an event was lost. */
 const pollIntervalMs = 60_000
-/** Maximum number of consecutive polls to skip while dockerd sends no events. It drops events only during bursts. */
+/** Maximum number of polls in a row to skip while dockerd is quiet. This is safe, as it loses events only in bursts. */
 const maxSkippedPolls = 9
 const engineRetryMs = 500
 const inBetweenMs = 1000

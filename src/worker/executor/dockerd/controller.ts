@@ -256,8 +256,9 @@ export class DockerController implements Controller {
   }
 
   /**
-   * True if a reboot or an engine restart stopped the container. Many servers then exit with 0, so the `on-failure`
-   * policy would leave them down. If the engine still has the container's `die` event, it has not restarted.
+   * True if a reboot or an engine restart stopped the container. Many servers exit with 0 in that case, so the
+   * `on-failure` policy would not restart them. An engine restart is detected by the container's `die` event missing
+   * from the engine's event history.
    */
   async #wasInterrupted({ Id }: ContainerInspect, signal: AbortSignal): Promise<boolean> {
     if (this.#task.spec.RestartPolicy?.Condition !== 'on-failure' || !this.#watch.hasMissedEnd) return false

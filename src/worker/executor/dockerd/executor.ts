@@ -145,7 +145,8 @@ export class DockerExecutor implements Executor {
       await this.#host.api.ping(signal)
       return await this.#host.networks.problem(signal)
     } catch (error) {
-      // The engine did not respond in time, but it already has containers on the data path, so report no problem.
+      // The engine timed out, but it already has containers on Skep's overlay networks, so assume that it supports
+      // them.
       if (signal.aborted && (this.#options.dataPath?.endpoints().length ?? 0) > 0) return undefined
       throw error
     }

@@ -29,7 +29,7 @@ export class FileStore {
   readonly #candidates: readonly string[]
   #root: Promise<string> | undefined
 
-  /** @param dataRoot distinguishes daemons on the same host, and holds the files if there is no tmpfs. */
+  /** @param dataRoot identifies this daemon among others on the host. The files go there if there is no tmpfs. */
   constructor(env: Env, dataRoot: string, candidates: readonly string[] = ['/dev/shm', '/run']) {
     this.#env = env
     this.#dataRoot = dataRoot

@@ -17,8 +17,8 @@ export class GatewayNetwork {
   readonly #api: EngineApi
   readonly #isLocal: () => Promise<boolean>
   /**
-   * True once this process has created or adopted the network. One that a previous skepd created may be outdated, or
-   * unknown to Skep's network driver.
+   * True once this process has created or adopted `docker_gwbridge`. A network left by a previous skepd process may be
+   * outdated, or unknown to Skep's network driver.
    */
   #isOurs = false
   #refusal: { readonly problem: string; readonly untilMs: number } | undefined
@@ -59,8 +59,9 @@ export class GatewayNetwork {
       } catch (error) {
         if (isUnavailable(error)) throw error
         if (made.Driver === driverName) {
-          // The network is in use, so adopt it if the driver knows it. Replacing it later is risky: if a
-          // container started in between, the engine would create its own bridge with this name.
+          // The network is still in use, so adopt it if Skep's driver knows it. Replacing it later is risky: if a
+          // container started between the removal and the creation, the engine would create its own bridge with this
+          // name.
           this.#isOurs = isKnown
           return undefined
         }
@@ -75,7 +76,7 @@ export class GatewayNetwork {
     } catch (error) {
       if (isUnavailable(error)) throw error
       const problem = `the container engine cannot use skepd's network driver: ${errorText(error)}`
-      // The engine has just created its own bridge, which the next call replaces if it is unused.
+      // The engine has just created its own `docker_gwbridge`. Do not cache this error: the next call can replace it.
       if (hasCode(error, 'AlreadyExists')) return problem
       this.#refusal = { problem, untilMs: this.#env.monotonicMs() + refusalMs }
       return problem

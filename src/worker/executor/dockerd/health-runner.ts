@@ -23,9 +23,9 @@ export interface CheckPlan {
 }
 
 /**
- * Computes when a container's health check is next due. Adds `timerSlackMs` so that the engine's timer can go first,
- * unless we ran the latest check, which shows that there is no timer. Returns undefined if there is no health check.
- * @param ownEnd the engine's timestamp for the end of our latest run.
+ * Computes when a container's health check is next due, or returns undefined if it has none. Adds `timerSlackMs` to let
+ * the engine run the check first, unless skepd had to run the previous one, which shows that the engine will not.
+ * @param ownEnd when the last check that skepd ran ended, as recorded by the engine.
  */
 export function planCheck(container: ContainerInspect, ownEnd: string | undefined): CheckPlan | undefined {
   const { Healthcheck: check } = container.Config

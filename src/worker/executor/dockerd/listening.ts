@@ -7,10 +7,10 @@ import { errorText } from '../../../model/errors.js'
 import type { PortConfig } from '../../../model/spec/index.js'
 import { listenTimeoutMs } from '../interface.js'
 
-/** Bounds of the poll interval before `listenTimeoutMs` has passed. The interval grows with the container's age. */
+/** Bounds of the interval for polling a container's sockets, until `listenTimeoutMs`. The interval grows over time. */
 const minPauseMs = 20
 const maxPauseMs = 500
-/** Maximum poll interval after `listenTimeoutMs`, when the interval is a quarter of the container's age. */
+/** Upper limit of the poll interval after `listenTimeoutMs`. The interval then grows with the time already waited. */
 const maxLatePauseMs = 3600_000
 /** Start of Linux's default ephemeral port range. A UDP socket in this range is probably a client, not a server. */
 const firstEphemeralPort = 32_768

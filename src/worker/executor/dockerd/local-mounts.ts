@@ -35,7 +35,7 @@ async function isLocalPath(path: string, mountInfo: string): Promise<boolean> {
     const file = await stat(target)
     return file.isDirectory() || file.isFile()
   } catch {
-    // The engine may see paths that skepd cannot. In that case, decide from the mount table alone.
+    // The path may be visible to the engine but not to skepd, so decide from the mount table alone.
     return keepsLocalData(fileSystemOf(path, mountInfo))
   }
 }

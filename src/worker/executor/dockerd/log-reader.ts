@@ -102,14 +102,14 @@ async function* terminalMessages(
 }
 
 interface MessageHead extends Pick<LogMessage, 'timestampNs' | 'attrs'> {
-  /** The length of the message's prefix in bytes. */
+  /** The length in bytes of the timestamp and attributes that precede the log text. */
   readonly bytes: number
 }
 
 const secondChars = 19
 const noAttrs: LogMessage['attrs'] = {}
 
-/** Parses the prefix of each log message: its timestamp, then its details. Caches both from the previous message. */
+/** Parses the timestamp and attributes that precede each log message. Caches what repeats between messages. */
 class HeadReader {
   readonly #withDetails: boolean
   #second = ''

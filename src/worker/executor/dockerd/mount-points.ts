@@ -1,7 +1,7 @@
 import { stat } from 'node:fs/promises'
 import type { Mount } from '../../../model/spec/index.js'
 
-/** The container paths at which the engine mounts a folder or a file. Only the task's node can tell which is which. */
+/** A container's mount targets, split into folders and files. Only the task's node can tell which is which. */
 export interface MountPoints {
   readonly folders: readonly string[]
   readonly files: readonly string[]

@@ -39,12 +39,12 @@ interface Carrier {
   readonly driver: OverlayDriver
 }
 
-/** The engine networks that implement all swarm networks of one task. */
+/** The engine networks that back a task's swarm networks. */
 interface TaskCarriers {
   /** One engine network for each of the task's networks, in the same order. */
   readonly carriers: readonly Carrier[]
   readonly driver: OverlayDriver
-  /** Names of the fallback bridge networks that were created before this node had a data path. */
+  /** Names of the node-local bridges that stood in for these networks before this node had overlay networking. */
   readonly earlier: readonly string[]
 }
 
@@ -64,15 +64,20 @@ export class EngineNetworks implements Attacher {
   readonly #api: EngineApi
   readonly #dataPath: DataPath | undefined
   readonly #gateway: GatewayNetwork
-  /** True if the data path restored endpoints at startup, so the driver still knows the existing `docker_gwbridge`. */
+  /**
+   * True if the data path restored endpoints at startup. Skep's network driver then already knows `docker_gwbridge`.
+   */
   readonly #hadEndpoints: boolean
   readonly #hostSubnets: () => readonly SubnetHolder[]
   #problem: string | undefined
   /** The IDs of the swarm networks that each task has requested. */
   readonly #planned = new NetworkUsers()
-  /** The network names of each task's container at the last `tidy`, including tasks from before a restart of skepd. */
+  /**
+   * The names of the networks that each task's container was in at the last cleanup (`tidy`). Includes tasks from
+   * before a restart of skepd.
+   */
   readonly #seen = new NetworkUsers()
-  /** True if the engine may have a network that no task uses. Then every task that ends triggers a `tidy`. */
+  /** True if the engine may have a network that no task uses. If so, `tidy` runs whenever any task ends. */
   #hasStrays = true
   readonly #listing: SharedCall<readonly NetworkSummary[]>
   #lastListed: readonly NetworkSummary[] = []
@@ -97,7 +102,7 @@ export class EngineNetworks implements Attacher {
   async plan(task: AssignedTask, signal: AbortSignal): Promise<NetworkPlan> {
     const { endpoints } = await this.#endpoints(task, signal)
     const [first] = endpoints
-    // If the task uses a predefined network such as `host`, the container is created in that network instead.
+    // True if the task also uses a predefined network such as `host`. The container is then created in that network.
     const begins = task.networks.filter(isNotIngress).length > carriedNetworks(task).length
     if (first === undefined || begins) return {}
     const takesAll = compareVersions(this.#api.engine.apiVersion, severalEndpointsApi) >= 0
@@ -110,7 +115,8 @@ export class EngineNetworks implements Attacher {
   async join(task: AssignedTask, container: ContainerInspect, signal: AbortSignal): Promise<void> {
     const joined = container.NetworkSettings.Networks ?? {}
     const { endpoints, earlier } = await this.#endpoints(task, signal)
-    // Skip a container that is on an old fallback bridge, because it would get the same subnet twice.
+    // A container created before this node had overlay networking is on a local bridge with the overlay's subnet. Do
+    // not connect it to the overlay as well, because it would have two interfaces in one subnet.
     if (earlier.some((name) => Object.hasOwn(joined, name))) return
     if (!hasHealthCheck(container)) await this.#dataPath?.announce(task.id)
     for (const [name, endpoint] of endpoints) {
@@ -138,11 +144,11 @@ export class EngineNetworks implements Attacher {
     return this.#problem
   }
 
-  /** Releases the networks that were recorded for the task, because `task` itself may no longer list them. */
+  /** Releases the task's networks. Looks them up by task ID, because `task.networks` may no longer list them. */
   async release(task: AssignedTask, signal: AbortSignal): Promise<void> {
     const wasLast = [this.#planned.delete(task.id), this.#seen.delete(task.id)].includes(true)
     this.#dataPath?.withdraw(task.id)
-    // Tidy again if a `tidy` is in progress, because it may have seen this container still running.
+    // If a cleanup (`tidy`) is in progress, run another, because it may have seen this container still running.
     if (wasLast || this.#hasStrays || this.#isTidying) await abortable(signal, this.tidy())
   }
 
@@ -222,14 +228,14 @@ export class EngineNetworks implements Attacher {
 
   /** Creates any missing networks. A task whose networks exist does not wait while other networks are created. */
   async #ensure(networks: readonly AssignedNetwork[], signal: AbortSignal): Promise<TaskCarriers> {
-    // Wait for a removal that began before this task was planned. Later removals skip the task's networks.
+    // Wait for any network removal in progress. Later ones spare these networks, which are now marked as in use.
     await this.#removal
     const known = this.#areOccupied(networks) ? this.#find(networks, this.#lastListed) : undefined
     const found = known ?? this.#find(networks, await this.#listing.run(signal))
     return found ?? (await this.#changes.run(() => this.#beginCreation(networks, signal))).outcome
   }
 
-  /** True if these networks and the gateway network all have running containers, which proves that they still exist. */
+  /** True if these networks and `docker_gwbridge` all have running containers, which proves that they still exist. */
   #areOccupied(networks: readonly AssignedNetwork[]): boolean {
     const occupied = new Set(this.#dataPath?.endpoints().map(({ networkId }) => networkId))
     return occupied.has(gatewayNetworkId) && networks.every(({ network }) => occupied.has(network.id))
@@ -245,7 +251,10 @@ export class EngineNetworks implements Attacher {
     return { carriers, driver, earlier: found.flatMap(({ earlier }) => earlier) }
   }
 
-  /** Starts creating the missing networks. The queue does not wait for `outcome`, so creations run in parallel. */
+  /**
+   * Starts creating the missing networks. The promise is wrapped in `outcome` so that the `#changes` queue does not
+   * wait for it, which lets creations run in parallel.
+   */
   async #beginCreation(
     networks: readonly AssignedNetwork[],
     signal: AbortSignal,
@@ -376,7 +385,7 @@ export class EngineNetworks implements Attacher {
     const idOf = ({ Labels }: NetworkSummary) => Labels?.[swarmNetworkIdLabel] ?? ''
     const onDataPath = new Set(networks.filter(({ Driver }) => Driver === dataPathDriver.name).map(idOf))
     for (const network of networks) {
-      // A fallback bridge is obsolete once its network exists on the data path, because new tasks use that one.
+      // True for a local bridge that stood in for an overlay network which now exists. New tasks use the overlay.
       const isSucceeded = network.Driver !== dataPathDriver.name && onDataPath.has(idOf(network))
       if ((this.#planned.isUsed(idOf(network)) && !isSucceeded) || this.#seen.isUsed(network.Name)) continue
       if (standalone.has(network.Name)) this.#hasStrays = true
@@ -399,7 +408,8 @@ export class EngineNetworks implements Attacher {
 }
 
 /**
- * Finds the current engine network for a swarm network, and any old fallback bridges.
+ * Finds the engine network that backs a swarm network, and any local bridges that stood in for it before this node had
+ * overlay networking.
  * @param driver the driver that this node uses for overlay networks.
  */
 function carrierOf(

@@ -28,7 +28,7 @@ export class TaskNamespaces implements Attacher {
   readonly #api: EngineApi
   readonly #dataPath: DataPath
   readonly #namespaces: NamedNamespaces
-  /** The fallback for rootless Podman, and for containers created before this node had a data path. */
+  /** Uses engine networks instead: under rootless Podman, or if a container predates overlay networking here. */
   readonly #onNode: EngineNetworks
   /** Tasks whose namespace `tidy` must keep, because their container may not exist yet. */
   readonly #planned = new Set<string>()
@@ -75,8 +75,8 @@ export class TaskNamespaces implements Attacher {
   }
 
   /**
-   * Makes the container's short ID, its default host name, resolvable. It cannot go in `/etc/hosts`, because `plan`
-   * does not know the ID yet, and the managers' tables may get it only after the container has started.
+   * Adds the container's short ID, its default hostname, to DNS. It cannot go in `/etc/hosts`, which is specified
+   * before the ID exists, and the managers may distribute it only after the container has started.
    */
   async #linkShortId(task: AssignedTask, { Id }: ContainerInspect): Promise<void> {
     const [endpoint] = this.endpoints(task.id)

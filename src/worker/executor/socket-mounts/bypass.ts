@@ -27,8 +27,8 @@ export async function findBypass(
 }
 
 /**
- * Returns an identifier for the file at `path` and for each folder above it. Uses device and inode numbers for files
- * that exist, because a bind mount gives a folder a second path.
+ * Returns an identifier for the file at `path` and for each folder above it. Existing files are identified by device
+ * and inode number, because bind mounts can make the same folder appear under several paths.
  */
 async function lineageOf(path: string): Promise<readonly [string, ...string[]]> {
   const real = await resolveLinks(path)

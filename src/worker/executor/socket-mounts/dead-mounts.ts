@@ -6,9 +6,9 @@ import { taskIdLabel } from '../container-config.js'
 import { mountsRelay, relaySocket } from './sources.js'
 
 /**
- * Restarts containers that still mount the socket of a dead relay, because only a restart refreshes a mount. This
- * happens if a relay is killed, or if the engine starts before skepd after a reboot. For a container without a restart
- * policy, which may not be safe to run twice, it only logs a warning.
+ * Restarts containers whose bind-mounted Docker API socket is dead, because only a restart refreshes a mount. This
+ * happens if the relay behind the socket is killed, or if the engine starts before skepd after a reboot. A standalone
+ * container without a restart policy may not be safe to run twice, so it only gets a warning in the log.
  * @throws {SwarmError} if the engine is down, or a container is removed meanwhile.
  */
 export async function renewDeadMounts(env: Env, engine: HostEngine): Promise<void> {
@@ -25,7 +25,7 @@ export async function renewDeadMounts(env: Env, engine: HostEngine): Promise<voi
       continue
     }
     env.log.warn(fields, 'a container has lost its API socket; restarting it')
-    // A task never restarts. Kill it instead, so that a new task replaces it.
+    // A task's container must not be restarted in place. Kill it instead, so that a new task replaces it.
     const { status, body } = await engine.call({
       method: 'POST',
       path: `${path}/${isTask ? 'kill' : 'restart'}`,

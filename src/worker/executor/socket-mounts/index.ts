@@ -75,7 +75,7 @@ export class SocketMounts {
     return mounts
   }
 
-  /** The socket on which skepd must serve its API for the relays. The path is valid only in this process. */
+  /** The path on which skepd must listen for API connections from the relay processes. Valid only in this process. */
   get upstreamPath(): string {
     return pathThrough(this.#dataRootFd, join(mountsFolder, upstreamSocket))
   }
@@ -87,7 +87,7 @@ export class SocketMounts {
     return pathThrough(this.#dataRootFd, join(discoveryFolder, upstreamSocket))
   }
 
-  /** Whether a container of this node has ever mounted a relay. */
+  /** Whether any container on this node has ever had an API socket mount redirected to a relay. */
   get isUsed(): boolean {
     return this.#relays.size > 0
   }
@@ -142,7 +142,7 @@ export class SocketMounts {
     if (sources.length === 0) return body
     const relayOf = (source: string) => relaySource(this.#dataRoot, source, folder)
     for (const source of sources) await this.#ensureRelay(relayOf(source))
-    // With `--userns-remap`, the container's root must reach the socket.
+    // With `--userns-remap`, the container's root user needs group access to the folder to reach the socket.
     await chownIfAllowed(join(this.#dataRoot, folder), { uid: -1, gid: engine.containerRoot.gid })
     const HostConfig = mapBindSources(body.HostConfig ?? {}, (source) =>
       sources.includes(source) ? relayOf(source) : source,

@@ -1,6 +1,6 @@
-// The relay: a program that listens on a socket in its working directory, and pipes each connection to skepd. It
-// survives restarts and upgrades of skepd, so it must stay compatible: it knows only two file names, and parses
-// nothing. Its argument limits the number of clients.
+// A helper process that listens on a socket in its working directory, and relays each connection to skepd. It keeps
+// running across restarts and upgrades of skepd, so it must stay compatible with later versions: it relies on only two
+// file names, and parses no traffic. Its argument is the maximum number of clients.
 import { once } from 'node:events'
 import { lstatSync, renameSync, rmSync } from 'node:fs'
 import { connect, createServer, type Socket } from 'node:net'

@@ -1,16 +1,19 @@
 import { join } from 'node:path'
 import { unescape } from 'node:querystring'
 
-// The folder for relay sockets. Each path encodes the path that the user mounted, so any node can recover it without
-// extra state: DATA_ROOT/socket-mounts/%2Fvar%2Frun%2Fdocker.sock/api.sock.
+// A container that mounts skepd's API socket gets the socket of a relay, a proxy process that outlives skepd restarts.
+// This folder holds the relays' sockets. Each path encodes the path that the user mounted, so any node can recover it
+// without extra state: DATA_ROOT/socket-mounts/%2Fvar%2Frun%2Fdocker.sock/api.sock.
 
 export const mountsFolder = 'socket-mounts'
 /** Like `mountsFolder`, for tasks with `skep.api=discover`. Its sockets offer only the service discovery API. */
 export const discoveryFolder = 'discovery-mounts'
 export const relayFolders: readonly string[] = [mountsFolder, discoveryFolder]
-/** The file name of the socket in each relay's folder. Containers mount this socket. */
+/** The file name of the socket that containers mount. A relay process listens on it, and proxies to skepd. */
 export const relaySocket = 'api.sock'
-/** The file name of the socket in each of `relayFolders` on which skepd listens for the relays. */
+/**
+ * The file name of the socket on which skepd accepts connections from the relay processes, in each of `relayFolders`.
+ */
 export const upstreamSocket = 'skepd.sock'
 
 /** Returns the path of the relay socket that the engine mounts instead of `source`. */
@@ -18,7 +21,7 @@ export function relaySource(dataRoot: string, source: string, folder = mountsFol
   return join(dataRoot, folder, encodeURIComponent(source), relaySocket)
 }
 
-/** The reverse of `relaySource`. Returns other paths unchanged. */
+/** Recovers the path that the user mounted from a `relaySource` path. Returns other paths unchanged. */
 export function userSource(source: string): string {
   const [folder = '', name = '', file] = source.split('/').slice(-3)
   return relayFolders.includes(folder) && file === relaySocket ? unescape(name) : source
@@ -43,7 +46,7 @@ export function bindSources({ Binds, Mounts }: WithMounts): readonly string[] {
   ]
 }
 
-/** Whether `holder` mounts the socket of a relay. */
+/** Whether a container or `HostConfig` mounts a relay socket, which proxies to skepd's API. */
 export const mountsRelay = (holder: WithMounts): boolean =>
   bindSources(holder).some((source) => userSource(source) !== source)
 

@@ -20,7 +20,7 @@ function printSizes(): void {
     try {
       size = String(measure(path))
     } catch {
-      // An empty line tells skepd that this size is unknown.
+      // Leave `size` empty, which tells skepd that it is unknown.
     }
     writeFully(stdout, Buffer.from(`${size}\n`))
   }

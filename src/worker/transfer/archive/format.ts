@@ -16,7 +16,7 @@ const Count = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER })
 const position = {
   /** The entry's depth in the tree, 0 for the root. Its parent is the most recent directory one level up. */
   depth: Count,
-  /** The file name: Latin-1 without `/` and NUL, and not `.` or `..`. A wider character could be cut to a `/`. */
+  /** The file name: not `.` or `..`, no `/` or NUL. Only Latin-1, because a wider character could truncate to `/`. */
   name: Type.String({ pattern: String.raw`^(?!\.\.?$)[\x01-\x2e\x30-\xff]+$` }),
 }
 

@@ -43,7 +43,7 @@ export function scan(root: string, emit: Emit = () => undefined): string {
       continue
     }
     const entry = entryOf(visit)
-    // The checksum leaves out `linkId`, because a file's other names may be outside the tree.
+    // The checksum omits `linkId`, because the file's other hard links may be outside the tree.
     checksum.add(entry)
     emit(inode === undefined ? entry : { ...entry, linkId: count })
     if (inode !== undefined) linkIds.set(inode, count)

@@ -8,7 +8,7 @@ import { temporaryFailure } from './limits.js'
 
 const program = fileURLToPath(new URL('./archive-main.js', import.meta.url))
 
-/** Starts the archive process. When it exits, `failure` resolves to its error, or to undefined on success. */
+/** Spawns the helper that packs, unpacks or measures folders. On exit, `failure` resolves to its error, if any. */
 function start(args: readonly string[], signal: AbortSignal) {
   const child = spawn(process.execPath, [program, ...args], { argv0: 'skep-archive', env: {}, signal })
   let message = ''

@@ -39,8 +39,8 @@ const syncFileRange = bind('int', 'sync_file_range', 'int, long, long, uint32_t'
 export const syncFileSystem: (fd: number) => void = bind('int', 'syncfs', 'int')
 
 /**
- * Converts a path to its bytes. Paths in this folder are Latin-1 strings, one character per byte, because file names
- * need not be UTF-8.
+ * Converts a path to its bytes. The archive code holds paths as Latin-1 strings, one character per byte, because file
+ * names need not be UTF-8.
  */
 export const bytesOf = (path: string): Buffer => Buffer.from(path, 'latin1')
 

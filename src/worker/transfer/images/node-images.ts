@@ -52,7 +52,7 @@ export class NodeImages {
 
   /**
    * Looks up an image by tag or ID.
-   * @param keep adds Skep's tag, so that other nodes can copy the image from this one.
+   * @param keep tags the image as managed by Skep, which allows other nodes to copy it from this one.
    * @throws {SwarmError} see `EngineImages`.
    */
   async find(reference: string, keep: boolean): Promise<Pick<FoundImage, 'digest' | 'platform'> | undefined> {
@@ -85,7 +85,9 @@ export class NodeImages {
     return digest
   }
 
-  /** Whether this node has the image. Adds Skep's tag if needed, because a user may have loaded it by hand. */
+  /**
+   * Whether this node has the image. Tags it as managed by Skep if needed, because a user may have loaded it by hand.
+   */
   #check(digest: string): Promise<boolean> {
     this.#noteUse(digest)
     return this.#tagging.run(async () => {
@@ -112,14 +114,14 @@ export class NodeImages {
       archive.destroy()
     }
     this.#noteUse(digest)
-    // Adds the tag that tasks wait for only after the load has finished. It cannot be in the archive, because the
+    // Tasks wait for this tag, so it is added only once the load has finished. It cannot be in the archive, because the
     // containerd image store shows an archive's tags too early.
     await this.#tagging.run(() => this.#images.tag(copyTag, tag))
   }
 
   /**
    * Removes the images that the swarm no longer needs.
-   * @returns the digests of the remaining images that have Skep's tag.
+   * @returns the digests of the remaining images that are tagged as managed by Skep.
    */
   async #sweep(used: ReadonlySet<string>): Promise<string[]> {
     const nowMs = this.#env.monotonicMs()

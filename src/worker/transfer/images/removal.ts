@@ -1,17 +1,20 @@
 import { builtImageLabel, localImageTag, ownRegistry } from '../../../model/local-images.js'
 import type { ListedImage } from './engine-images.js'
 
-/** How long an unused build is kept, because the next build may find it in the cache and deploy it again. */
+/** How long to keep an unused image that Skep built, because the next build may hit the cache and deploy it again. */
 const latestBuildGraceMs = 5 * 60_000
-/** How long a built but undeployed image is kept. It may be waiting for the builds of the stack's other services. */
+/** How long to keep an image that was built but not deployed. The stack's other images may still be building. */
 const undeployedGraceMs = 60 * 60_000
 
 export interface Removal {
   /** How long the image must have been unused and not tagged again before it is removed. */
   readonly graceMs: number
-  /** A tag to add before the removal, so that the image itself is kept. */
+  /** A placeholder tag to add first, so that removing the other tags does not delete the image. */
   readonly addTag?: string
-  /** The tags or ID to remove, in order. Skep's tags come last, so that a sweep can resume an interrupted removal. */
+  /**
+   * The tags or image ID to remove, in order. Skep's own tags come last, so that the next cleanup still finds the image
+   * if this one is interrupted.
+   */
   readonly remove: readonly string[]
 }
 
@@ -29,14 +32,15 @@ export function planRemoval(image: ListedImage): Removal | undefined {
   const isBuilt = image.labels[builtImageLabel] === 'true'
   const digest = taggedDigest(image)
   if (digest === undefined) {
-    // Removes only untagged builds. A tagged image may be the user's own, which inherited Skep's label through `FROM`.
+    // Remove the image only if it is untagged. A tagged one may be the user's own, which inherited Skep's label through
+    // `FROM`.
     return isBuilt && image.tags.length === 0 ? { graceMs: undeployedGraceMs, remove: [image.id] } : undefined
   }
   const copyTag = localImageTag(digest, 'copy')
   const ours = [localImageTag(digest), copyTag].filter((tag) => image.tags.includes(tag))
   const others = image.tags.filter((tag) => !tag.startsWith(`${ownRegistry}/`))
   if (ours.includes(copyTag)) return { graceMs: 0, remove: ours }
-  // A build by Skep leaves exactly one ordinary tag. More tags mean that a user wants to keep the image.
+  // An image that Skep built has exactly one tag besides Skep's internal ones. More mean that a user wants to keep it.
   if (isBuilt && others.length === 1) return { graceMs: latestBuildGraceMs, remove: [...others, ...ours] }
   if (isBuilt || others.length > 0) return { graceMs: 0, remove: ours }
   // Adds a placeholder tag, because engines delete an image when its last tag is removed.

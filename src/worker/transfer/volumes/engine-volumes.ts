@@ -17,7 +17,7 @@ export interface VolumeUser {
   readonly volumes: readonly string[]
 }
 
-/** Whether a volume is an ordinary folder: it has the `local` driver and no options except Podman's owner. */
+/** Whether a volume is a plain folder: the `local` driver, and no options except the UID/GID ones used with Podman. */
 export function isPlain({ Driver, Options }: Pick<EngineVolume, 'Driver' | 'Options'>): boolean {
   const isOwner = ([key, value]: [string, string]) =>
     key === 'UID' || key === 'GID' || (key === 'o' && /^([ug]id=\d+,?)+$/.test(value))

@@ -24,7 +24,7 @@ export class NodeVolumes {
   readonly #env: Env
   readonly #volumes: EngineVolumes
   readonly #files: VolumeFiles
-  /** The latest call for each staging volume. */
+  /** The most recent RPC for each staging volume (the temporary copy made during a move), by volume name. */
   readonly #calls = new Map<string, { readonly abort: AbortController; readonly done: Promise<unknown> }>()
 
   readonly handlers: readonly Handler[] = [
@@ -73,7 +73,7 @@ export class NodeVolumes {
     })
   }
 
-  /** Returns those of the names that are plain local volumes on this node. Unlike `#list`, it does not measure sizes. */
+  /** Filters `names` down to the plain local volumes on this node. Unlike `#list`, it does not compute their sizes. */
   async #find(names: readonly string[]): Promise<string[]> {
     const volumes = (await this.#volumes.list()).filter(isPlain)
     return names.filter((name) => volumes.some(({ Name }) => Name === name))
@@ -163,7 +163,9 @@ export class NodeVolumes {
     throw refusal(`volume ${name} has another driver than local, or driver options, so Skep cannot copy it`)
   }
 
-  /** Returns this node's existing volume of that name if it has files. Throws instead unless `replace` is set. */
+  /**
+   * Returns the non-empty local volume that the move would overwrite, if any. Throws if there is one without `replace`.
+   */
   async #volumeToReplace({ name, replace }: ArgsOf<'install'>): Promise<EngineVolume | undefined> {
     const volume = await this.#findPlain(name)
     if (volume === undefined || (await this.#files.isEmpty(volume.Mountpoint))) return undefined
@@ -185,8 +187,8 @@ export class NodeVolumes {
   }
 
   /**
-   * Runs `work` after aborting any earlier call for the same volume copy, because a call from a dead leader can still
-   * appear to be open.
+   * Aborts any earlier RPC for the same staging volume, then runs `work`. An RPC from a leader that has died can
+   * otherwise stay open.
    */
   async #alone<T>(
     copy: Copy,

@@ -17,7 +17,7 @@ export interface VolumeFiles {
   stateOf(staging: string): Promise<'incomplete' | 'verified' | 'installed'>
   /** Moves the verified copy into an empty volume, in one atomic step. */
   install(staging: string, path: string): Promise<void>
-  /** Moves all files of a volume into an empty one, in one atomic step. `install` must follow. */
+  /** Atomically moves a volume's files into the empty volume `backup`. `path` is missing until `install` is called. */
   setAside(path: string, backup: string): Promise<void>
 }
 

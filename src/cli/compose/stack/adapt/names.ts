@@ -88,8 +88,8 @@ function withHostname(service: ServiceModel, key: string, report: KeyReport): Se
 }
 
 /**
- * Uses the service's name as its host name if its settings contain `NAME:PORT`. A program that listens at `kafka:9092`
- * cannot bind the service's virtual IP, but its host name resolves to its own address.
+ * Sets the hostname to the service's name if its command or environment contains `NAME:PORT`. A program that listens on
+ * `kafka:9092` cannot bind the service's virtual IP, but the container's hostname resolves to its own address.
  */
 function ownAddress(service: ServiceModel, key: string): Pick<ServiceModel, 'hostname'> {
   const { hostname, container_name: name = key, command, environment, scale, deploy = {} } = service

@@ -3,7 +3,7 @@ import { mapServices, type Adaptation, type KeyReport } from '../report.js'
 
 export const bridgeOptionPrefix = 'com.docker.network.bridge.'
 
-/** Bridge options that isolate containers when they are off, each with the alternative that the error suggests. */
+/** Bridge options that isolate containers when set to false. Skep refuses that, and suggests these alternatives. */
 const isolatingOptions: Readonly<Record<string, string>> = {
   enable_icc: 'put the services into different networks',
   enable_ip_masquerade: 'use `internal: true`',

@@ -43,8 +43,8 @@ export const adaptPorts: Adaptation = (model, report) => {
 
 function whyUnpublished({ network_mode: mode, networks = {} }: ServiceModel, model: ComposeModel) {
   if (mode !== undefined) return ['host', 'none'].includes(mode) ? `network_mode is ${mode}` : undefined
-  // Ports stay unpublished only if all networks are internal bridges. A file with `driver: overlay` was written for a
-  // swarm, which does publish them.
+  // Compose does not publish the ports of a service whose networks are all internal bridges. Internal overlay networks
+  // do not count: such a file was written for a swarm, which publishes the ports anyway.
   const isClosed = Object.keys(networks)
     .flatMap((key) => model.networks[key] ?? [])
     .every((network) => network.internal === true && isBridge(network))
@@ -114,8 +114,8 @@ function withAddresses(service: ServiceModel, ports: readonly PortModel[], refus
   const own = service.deploy?.labels?.[publishAddrLabel]
   const lists = new Set(places.map(({ addresses }) => addresses.join()))
   if (own === undefined && lists.size === 1) return withLabel(merged, publishAddrLabel, [...lists].join())
-  // In the label, an entry for a container port (`:80/tcp`) also restricts each published port that maps to it, unless
-  // that port has its own entry. So unrestricted ports may need explicit entries.
+  // In the `publishAddrLabel` label, an entry for a container port (`:80/tcp`) restricts the host addresses of every
+  // published port that maps to it, unless that port has its own entry. So unrestricted ports may need an entry too.
   const limited = new Set(places.flatMap(({ name, addresses }) => (addresses.length > 0 ? [name] : [])))
   const entries = places.flatMap(({ name, same, addresses }) => {
     const isCovered = same.some(({ target, protocol }) => limited.has(`:${target}/${protocol}`))

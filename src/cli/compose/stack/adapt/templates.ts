@@ -1,7 +1,10 @@
 import { dummyTemplateContext, expandContainerSpec, TemplateError } from '../../../../model/template.js'
 import { mapServices, type Adaptation } from '../report.js'
 
-/** Matches the start of a template action that uses `.Service`, `.Node` or `.Task`, or that already escapes `{{`. */
+/**
+ * Matches the start of a Go template action that must not be escaped: one that uses `.Service`, `.Node` or `.Task`, or
+ * one that is itself an escaped `{{`.
+ */
 const swarmAction = String.raw`\{\{(?:(?:(?!\}\}).)*?(?<![\w)])\.(?:Service|Node|Task)\b|\s*["\x60]\{\{)`
 const anySwarmAction = new RegExp(swarmAction, 's')
 const actionStart = new RegExp(`(${swarmAction})|\\{\\{`, 'gs')

@@ -1,7 +1,7 @@
 import type { MountModel, VolumeModel } from '../../model.js'
 import { mapServices, type Adaptation } from '../report.js'
 
-/** Replaces `volumes_from` with the other service's mounts. Names anonymous volumes, so they can be shared. */
+/** Replaces `volumes_from` with the other service's mounts. Anonymous volumes get a name so that they can be shared. */
 export const adaptVolumesFrom: Adaptation = (model, report) => {
   const lenders = new Set(
     Object.values(model.services).flatMap(({ volumes_from: from = [] }) =>

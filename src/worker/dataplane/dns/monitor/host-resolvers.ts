@@ -23,7 +23,7 @@ export class HostResolvers {
     this.#path = path
   }
 
-  /** Returns the servers. Rereads the file after `checkEveryMs`, because DHCP clients and VPNs replace it. */
+  /** Returns the host's DNS servers. Rereads `resolv.conf` periodically, because DHCP clients and VPNs replace it. */
   current(): readonly string[] {
     const nowMs = this.#env.monotonicMs()
     if (nowMs >= this.#checkAtMs) {

@@ -14,7 +14,7 @@ import { ServedSandbox, type SandboxTools } from './sandbox.js'
 import { addressesIn, bindUdp, connectTcp, hostNamespace } from './sockets.js'
 import { upstreamsOf } from './upstreams.js'
 
-/** Number of containers that are updated concurrently. Uses batches, because `standBy` could not cancel a queue. */
+/** Number of containers to update at a time. Batches avoid queuing rule changes, which `standBy` could not cancel. */
 const batchSize = 8
 
 /** Does all privileged work on behalf of the DNS server. It never reads a DNS message. */
@@ -22,7 +22,7 @@ export class DnsMonitor {
   readonly #tools: SandboxTools
   readonly #hostResolvers: HostResolvers
   readonly #sandboxes = new Map<string, ServedSandbox>()
-  /** The sandboxes that are not yet in their desired state. */
+  /** The containers whose DNS setup has not reached its desired state yet. */
   readonly #unsettled = new Set<ServedSandbox>()
   #isStandingBy = false
 
@@ -31,7 +31,7 @@ export class DnsMonitor {
     this.#tools = {
       env,
       libc,
-      // The unchecked cast is safe: a request's fields only select entries from the monitor's own lists.
+      // The unchecked cast is safe, because the request's fields are only used to look up entries in our own lists.
       server: new Channel(server, ({ body }) => this.#dial(body as DialRequest)),
       mayChangeRules: () => !this.#isStandingBy,
     }
@@ -59,7 +59,7 @@ export class DnsMonitor {
     await this.#reconcile([...this.#unsettled])
   }
 
-  /** Retries failed sandboxes, and closes the sockets of containers that have exited. */
+  /** Retries the DNS setup of containers where it failed, and closes the sockets of containers that have exited. */
   reconcile(): Promise<void> {
     return this.#reconcile([...this.#sandboxes.values()])
   }
@@ -87,7 +87,9 @@ export class DnsMonitor {
     await this.#tools.server.request({ type: 'ping' })
   }
 
-  /** Keeps serving queries, but stops changing rules in the containers, which a newer monitor now does. */
+  /**
+   * Hands over to a newer monitor process: keeps serving queries, but stops changing the containers' netfilter rules.
+   */
   standBy(): void {
     this.#isStandingBy = true
   }

@@ -6,8 +6,9 @@ import { commands, statements } from './nftables.js'
 export const dnsPort = 53
 
 /**
- * The source address of queries that Skep forwards. They bypass the redirect and reach the engine's resolver, unlike
- * the container's own queries from 127.0.0.1. A firewall in the container might block any other address.
+ * The source address of the DNS queries that Skep forwards to the engine's resolver. It exempts them from the redirect
+ * that captures the container's own queries, which come from 127.0.0.1. A firewall in the container might block any
+ * other address.
  */
 export const forwarderAddress = resolverAddress
 
@@ -55,7 +56,7 @@ export function redirectRules(
   ]
 }
 
-/** Sample input for `nft` that tests for the kernel features that `redirectRules` needs. */
+/** A sample ruleset. Loading it with `nft` tests whether the kernel has the features that `redirectRules` needs. */
 export const redirectSample = `table ip ${table} {
   chain sk_zone {
     type filter hook output priority -300;

@@ -30,13 +30,15 @@ export interface SandboxTools {
   readonly env: Env
   readonly libc: Libc
   readonly server: Channel<DnsServerRequest, unknown>
-  /** Returns false once a newer monitor has started. */
+  /** Returns false once a newer `DnsMonitor` has taken over the nftables rules in the containers. */
   readonly mayChangeRules: () => boolean
 }
 
-/** Maintains the DNS server's sockets and the redirect rules in one container's network namespace. */
+/**
+ * Sets up DNS in one container's network namespace: the server's sockets, and the rules that redirect queries to them.
+ */
 export class ServedSandbox {
-  /** Undefined once the container has left its last overlay network. */
+  /** The container's desired DNS configuration. Undefined once it has left its last overlay network. */
   desired: DnsSandbox | undefined
   /** The error of the last `reconcile`, if it failed. */
   problem: string | undefined
@@ -55,12 +57,12 @@ export class ServedSandbox {
     this.#appearByMs = tools.env.monotonicMs() + appearWithinMs
   }
 
-  /** True if the namespace has DNS, or is expected to appear soon. */
+  /** True if DNS is being served in the namespace, or the namespace is expected to appear soon. */
   get isActive(): boolean {
     return this.#served !== undefined || this.#isExpected
   }
 
-  /** True if the namespace has DNS and needs no further change. */
+  /** True if DNS is being served in the namespace, and there is nothing left to reconcile. */
   get isSettled(): boolean {
     return this.#served !== undefined && this.desired !== undefined && this.problem === undefined
   }

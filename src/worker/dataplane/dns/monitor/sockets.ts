@@ -57,7 +57,7 @@ export async function addressesIn(namespace: string): Promise<readonly string[]>
     .map(({ address }) => address)
 }
 
-/** Whether the loopback device is up. A socket that is bound before then sends from the wrong source address. */
+/** Whether the namespace's loopback device is up. A socket bound while it is down uses the wrong source address. */
 export async function isLoopbackUp(namespace: string): Promise<boolean> {
   return 'lo' in (await inNamespace(namespace, networkInterfaces))
 }
@@ -74,7 +74,10 @@ export function bindUdp(namespace: string, address: string): Promise<UdpSocket> 
   })
 }
 
-/** Listens on a free TCP port in the namespace. Closes all connections until another process takes over the socket. */
+/**
+ * Listens on a free TCP port in the namespace. Drops incoming connections until the socket is handed to another
+ * process.
+ */
 export function listenTcp(namespace: string, address: string): Promise<Server> {
   return inNamespace(namespace, async () => {
     const server = createServer((socket) => socket.destroy()).listen(0, address)

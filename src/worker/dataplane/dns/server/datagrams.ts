@@ -83,7 +83,7 @@ export function takeDatagrams(socket: UdpSocket, listener: DatagramListener): Da
   }
 }
 
-/** Returns the socket's file descriptor, which Node.js keeps private. Returns -1 if a later version moves it. */
+/** Returns the socket's file descriptor from Node.js internals, or -1 if a future Node.js stores it elsewhere. */
 function descriptorOf(socket: UdpSocket): number {
   const states = Object.getOwnPropertySymbols(socket).map(
     (key) => Reflect.get(socket, key) as { readonly handle?: { readonly fd?: number } } | null | undefined,
@@ -93,7 +93,7 @@ function descriptorOf(socket: UdpSocket): number {
 
 function throughNode(socket: UdpSocket, listener: DatagramListener): Datagrams {
   let isOpen = true
-  // Never queues datagrams, so that a container that throttles its loopback device cannot fill the server's memory.
+  // Drop datagrams rather than queue them, or a container could exhaust our memory by throttling its loopback device.
   const maySend = () => isOpen && socket.getSendQueueCount() === 0
   socket.on('error', () => listener.error())
   socket.on('message', (message, { address, port }) => {

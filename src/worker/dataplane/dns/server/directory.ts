@@ -14,8 +14,8 @@ export interface Directory {
    */
   readonly peerNames: ReadonlyMap<string, ReadonlySet<string>>
   /**
-   * By task ID, the service names that resolve to the querying task itself while its service has no healthy task. This
-   * lets a health check connect to its own service by name, as in Compose.
+   * For each starting task whose service has no healthy task yet, the service names that resolve to the task itself.
+   * Keyed by task ID. This lets a health check connect to its own service by name, as in Compose.
    */
   readonly ownNames: ReadonlyMap<string, OwnNames>
 }

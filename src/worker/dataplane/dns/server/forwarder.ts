@@ -8,7 +8,7 @@ import { SharedUpstream } from './shared-upstream.js'
 import { UpstreamSocket } from './upstream-socket.js'
 
 /**
- * Requests a socket to an upstream server from the monitor.
+ * Asks the DNS monitor process for a socket to an upstream DNS server.
  * @throws if there is no such upstream server.
  */
 export type DialUpstream = (request: DialRequest) => Promise<ChannelMessage<DialResponse>>

@@ -130,7 +130,7 @@ function encodeResponse(head: Buffer, flags: number, records: readonly Buffer[] 
   return response
 }
 
-/** Encodes a name. Returns undefined if it is invalid in DNS, because engines allow longer container names. */
+/** Encodes a DNS name. Returns undefined if it is invalid, as when a container name is too long for DNS. */
 function encodeName(name: string): Buffer | undefined {
   const labels = name.split('.').map((label) => Buffer.from(label))
   if (labels.some(({ length }) => length === 0 || length > maxLabelLength)) return undefined

@@ -10,7 +10,7 @@ export interface DnsClient {
   readonly taskId?: string | undefined
   /** The container's links, each as `name:alias`. */
   readonly links?: readonly string[] | undefined
-  /** True if the container is in a network whose table this node has not received since it booted. */
+  /** True if, since booting, this node has not received the DNS data for one of the container's networks. */
   readonly lacksZones?: boolean
 }
 
@@ -34,7 +34,7 @@ export function resolve(
 ): Resolution {
   if (type === 'PTR') return pointer(client.zones, name)
   const looksLikeService = /^(tasks\.)?[^.]+$/.test(name)
-  // Forwards other record types, because an alias can be a public domain whose TXT records an ACME client needs.
+  // Forward other record types upstream: an alias can be a public domain, whose TXT records an ACME client may need.
   if (type === 'other' && !looksLikeService) return 'unknown'
 
   const linked = client.links?.find((link) => link.endsWith(`:${name}`))?.split(':')[0]

@@ -8,7 +8,7 @@ import { serveTcp, serveUdp, type DnsHandler } from './listener.js'
 import { errorResponse, maxTcpLength, rcode, readQuery, recordsResponse } from './messages.js'
 import { resolve, type DnsClient } from './resolve.js'
 
-/** Responds to the DNS queries of this node's containers. Each container is identified by its own sockets. */
+/** Answers the DNS queries of this node's containers. The socket on which a query arrives identifies the container. */
 export class DnsServer {
   readonly #env: Env
   readonly #dial: DialUpstream

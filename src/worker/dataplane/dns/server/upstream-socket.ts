@@ -6,7 +6,7 @@ import type { DialResponse } from '../protocol.js'
 import { isResponseTo, maxTcpLength } from './messages.js'
 import { readFrames, writeFrame } from './tcp-frames.js'
 
-/** A socket that the monitor has opened to an upstream server. It carries one query. */
+/** A socket to an upstream DNS server, opened by the privileged monitor process. It carries one query. */
 export class UpstreamSocket {
   readonly isLast: boolean
   readonly #isReusable: boolean
@@ -51,7 +51,9 @@ export class UpstreamSocket {
     })
   }
 
-  /** Transfers the connected socket to the caller if it may be reused for more queries. */
+  /**
+   * Hands the connected socket over to the caller if it can be reused for more queries. Otherwise returns undefined.
+   */
   takeReusable(): UdpSocket | undefined {
     return this.#isReusable && this.#socket instanceof UdpSocket
       ? this.#socket.removeAllListeners()

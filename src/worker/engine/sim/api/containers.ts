@@ -129,7 +129,7 @@ export async function start(world: SimWorld, { params }: SimRequest): Promise<Si
   return noContent
 }
 
-/** @throws {SwarmError} NotFound for a missing network. A real engine also checks this only at the start. */
+/** @throws {SwarmError} NotFound for a missing network. Like a real engine, checks only when the container starts. */
 function checkNetworks({ networks }: SimWorld, { spec }: SimContainer): void {
   const missing = spec.networks.find((name) => !name.startsWith('container:') && !networks.find(name))
   if (missing !== undefined) throw new SwarmError('NotFound', `network ${missing} not found`)
@@ -256,7 +256,7 @@ function logFrame(
   options: { timestamps: boolean; details: boolean; framed: boolean },
 ): Buffer {
   const time = options.timestamps ? `${rfc3339Nano(message.timestampNs)} ` : ''
-  // Simulated messages have no details, but Docker still writes the space that follows them.
+  // Simulated messages have no log attributes, but with `details`, Docker writes the separating space anyway.
   const payload = Buffer.concat([Buffer.from(time + (options.details ? ' ' : '')), message.data])
   if (!options.framed) return payload
   const head = Buffer.alloc(8)

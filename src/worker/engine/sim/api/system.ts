@@ -144,7 +144,7 @@ export function events(world: SimWorld, { query, signal }: SimRequest): SimRespo
   const onAbort = () => wake()
   signal.addEventListener('abort', onAbort, { once: true })
   async function* chunks(): AsyncGenerator<Buffer> {
-    // Uses a flag instead of the clock, because a timer may fire slightly early.
+    // The timer for `until` sets this flag. Checking the clock would not work, because a timer may fire early.
     let isOver = false
     const cancelUntil =
       untilMs === undefined
