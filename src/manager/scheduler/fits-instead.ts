@@ -10,8 +10,21 @@ import { loadOf } from './node-info.js'
 import { NodeSet } from './node-set.js'
 import { requirementsOf } from './requirements.js'
 
-/** Whether stopping `old` would let the waiting `task` run on the node of `old`. */
+/** Whether stopping `old` would let the waiting `task` run: on the node of `old`, or with its cluster volume. */
 export function fitsInsteadOf(view: View, task: Task, old: Task): boolean {
+  return fitsOnNodeOf(view, task, old) || fitsWithVolumeOf(view, task, old)
+}
+
+/** A cluster volume is the only thing with which a task can keep its successor from another node. */
+function fitsWithVolumeOf(view: View, task: Task, old: Task): boolean {
+  if (old.volumes === undefined || task.nodeId !== undefined) return false
+  const [fitsNow, fitsThen] = [fitTest(view, task, []), fitTest(view, task, [old])]
+  const mayGoTo = (id: string) =>
+    id !== old.nodeId && !(hasDataMounts(task) && belongsElsewhere(view, task, id))
+  return view.nodes.list().some(({ id }) => fitsThen(id) && !fitsNow(id) && mayGoTo(id))
+}
+
+function fitsOnNodeOf(view: View, task: Task, old: Task): boolean {
   const { nodeId = '' } = old
   if (!hasDataMounts(task)) return fitsWithout(view, task, nodeId, [old])
   // Stopping `old` does not help if the task's data is on another node, or if the task will fit anyway once the tasks
@@ -31,6 +44,11 @@ export function stoppingOn(view: View, nodeId: string): readonly Task[] {
  * the result, so it is fast enough for a transaction.
  */
 export function fitsWithout(view: View, task: Task, nodeId: string, others: readonly Task[]): boolean {
+  return fitTest(view, task, others)(nodeId)
+}
+
+/** Like `fitsWithout`, for several nodes. */
+function fitTest(view: View, task: Task, others: readonly Task[]): (nodeId: string) => boolean {
   const facts = new ClusterFacts(view)
   const requirements = requirementsOf(task, facts)
   const gone = new Set(others.map(({ id }) => id))
@@ -45,17 +63,22 @@ export function fitsWithout(view: View, task: Task, nodeId: string, others: read
   const volumeUsers = view.volumes.list().flatMap(({ id }) => view.tasks.by('volume', id))
   const nodes = new NodeSet()
   for (const node of [
-    view.nodes.get(nodeId),
     view.nodes.list().find(isOnDataPath),
     ...partners.map((partner) => view.nodes.get(partner.nodeId ?? '')),
   ]) {
     if (node !== undefined) nodes.setNode(node)
   }
-  for (const other of [...view.tasks.by('node', nodeId).filter(stays), ...partners]) nodes.setTask(other)
+  for (const partner of partners) nodes.setTask(partner)
   for (const other of volumeUsers.filter(stays)) facts.volumes.setTask(other)
+  for (const other of others) facts.volumes.assumeReleased(other)
 
-  const state = nodes.get(nodeId)
-  return state !== undefined && failingFilter(state, requirements) === undefined
+  return (nodeId) => {
+    const node = view.nodes.get(nodeId)
+    if (node !== undefined) nodes.setNode(node)
+    for (const other of view.tasks.by('node', nodeId).filter(stays)) nodes.setTask(other)
+    const state = nodes.get(nodeId)
+    return state !== undefined && failingFilter(state, requirements) === undefined
+  }
 }
 
 function belongsElsewhere(view: View, task: Task, nodeId: string): boolean {

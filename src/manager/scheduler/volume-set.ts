@@ -42,6 +42,8 @@ export class VolumeSet {
   /** Uses of volumes, by volume ID and then task ID. */
   readonly #uses = new Map<string, Map<string, Use>>()
   readonly #volumesOfTask = new Map<string, readonly string[]>()
+  /** The results of `assumeReleased`, each as `VOLUME_ID NODE_ID`. */
+  readonly #released = new Set<string>()
 
   constructor(view: Pick<View, 'volumes' | 'nodes'>) {
     this.#view = view
@@ -60,6 +62,12 @@ export class VolumeSet {
     if (this.#volumesOfTask.size === 0) return
     for (const volumeId of this.#volumesOfTask.get(taskId) ?? []) this.#uses.get(volumeId)?.delete(taskId)
     this.#volumesOfTask.delete(taskId)
+  }
+
+  /** Treats a task's volumes as released from its node, except those that a recorded task uses there. */
+  assumeReleased({ volumes = [], nodeId }: Task): void {
+    for (const { id } of volumes)
+      if (!this.#usesOf(id).some((use) => use.nodeId === nodeId)) this.#released.add(`${id} ${nodeId}`)
   }
 
   /** Whether every mount finds a volume that can be used on the node. */
@@ -83,6 +91,10 @@ export class VolumeSet {
       if (reasons.includes(undefined)) return []
       return candidates.map(({ spec }, at) => `cluster volume ${spec.Name} ${reasons[at] ?? ''}`)
     })
+  }
+
+  #usesOf(volumeId: string): readonly Use[] {
+    return [...(this.#uses.get(volumeId) ?? nobody).values()]
   }
 
   #use({ id, spec }: Pick<Task, 'id' | 'spec'>, volumes: readonly TaskVolume[], nodeId: string): void {
@@ -138,8 +150,11 @@ export class VolumeSet {
     if (own === undefined) return `needs the CSI plugin ${spec.Driver.Name} on the node`
     if (!isReachable(own.AccessibleTopology, info.accessibleTopology))
       return 'cannot be reached from the node'
-    const uses = [...(this.#uses.get(volume.id) ?? nobody).values()]
-    const holder = holderOf(volume, uses, mount, node.id)
+    const uses = this.#usesOf(volume.id)
+    const others = (volume.publishStatus ?? []).filter(
+      ({ nodeId }) => nodeId !== node.id && !this.#released.has(`${volume.id} ${nodeId}`),
+    )
+    const holder = holderOf(volume, uses, mount, others)
     if (holder !== undefined) return this.#holderText(holder)
     const { Scope, Sharing } = spec.AccessMode ?? {}
     if (Scope !== 'multi' && uses.some(({ nodeId }) => nodeId !== node.id)) return 'is in use on another node'
@@ -156,18 +171,19 @@ export class VolumeSet {
   #holderText(status: VolumePublishStatus): string {
     const node = this.#view.nodes.get(status.nodeId)
     const name = node === undefined ? status.nodeId : hostnameOf(node)
+    if (node?.status.state === 'down' && status.state !== 'pending-controller-unpublish')
+      return `is held by ${name}, which is down: if it will not return, switch it off and remove the node`
     return withError(`is ${isReleasing(status) ? 'being released from' : 'in use on'} ${name}`, status.error)
   }
 }
 
-/** Finds another node that may still write to the volume, and so must release it before `nodeId` can use it. */
+/** Finds another node that may still write to the volume, and so must release it before `mount` can use it. */
 function holderOf(
   volume: Volume,
   uses: readonly Use[],
   mount: ClusterMount,
-  nodeId: string,
+  others: readonly VolumePublishStatus[],
 ): VolumePublishStatus | undefined {
-  const others = (volume.publishStatus ?? []).filter((status) => status.nodeId !== nodeId)
   if (isExclusive(volume)) return others[0]
   if (volume.spec.AccessMode?.Sharing !== 'onewriter' || mount.readOnly) return undefined
   // Wait for any node that still has the volume attached after its tasks have ended, because one of those tasks may

@@ -2,7 +2,15 @@ import { nanosPerMs } from '../../../model/duration.js'
 import { madeAtMs, type Node, type Service, type Task } from '../../../model/objects.js'
 import { TaskState } from '../../../model/task-state.js'
 import { isInvalidNode } from '../node.js'
-import { endedByItself, fillingTasks, isLeaving, isReconnecting, isStopping, newestTask } from '../slot.js'
+import {
+  endedByItself,
+  fillingTasks,
+  isDrained,
+  isLeaving,
+  isReconnecting,
+  isStopping,
+  newestTask,
+} from '../slot.js'
 import { isDead, isLive, isPaused, isServing, isUpdating } from '../spec.js'
 import type { NewTaskOptions } from '../task.js'
 import { isTaskDirty } from '../dirty.js'
@@ -114,7 +122,8 @@ function isStaying(task: Task, { nodeOf }: SlotView): boolean {
  */
 function tasksInTheWay(left: readonly Task[], view: SlotView): readonly Task[] {
   const { service, nodeOf, fitsInsteadOf } = view
-  const isReplacing = isUpdating(service) || left.some((task) => isReconnecting(task, nodeOf))
+  const isReplacing =
+    isUpdating(service) || left.some((task) => isReconnecting(task, nodeOf) || isDrained(task, nodeOf))
   if (left.length < 2 || !isReplacing) return []
   const desired = left.find((task) => task.status.state === TaskState.Pending && !isDirtyTask(task, view))
   if (desired === undefined) return []

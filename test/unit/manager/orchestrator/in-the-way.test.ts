@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { allocatorLoop } from '../../../../src/manager/allocator/index.js'
 import { orchestratorLoops } from '../../../../src/manager/orchestrator-loops.js'
+import { latestClusterVersion } from '../../../../src/model/cluster-version.js'
 import type { Node, Task } from '../../../../src/model/objects.js'
 import type { Mount, Resources, ServiceSpec, TaskSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/task-state.js'
@@ -9,6 +10,7 @@ import { isInTheWay } from '../../../../src/manager/orchestrator/in-the-way.js'
 import { fitsInsteadOf, schedulerLoop } from '../../../../src/manager/scheduler/index.js'
 import { emptyTables } from '../../../../src/store/schema.js'
 import { Harness, replicated, withImage } from '../../../sim/orchestrator/harness.js'
+import { csiVolume } from '../../../lib/fake-csi-plugin.js'
 import { aNode, aService, aTask } from './builders.js'
 
 /** Updates a start-first service with one replica on one node, using the real allocator and scheduler. */
@@ -189,4 +191,67 @@ test('6.13 two tasks conflict only over the same host port and protocol', () => 
   assert.equal(isFree({ Protocol: 'udp' }), true)
   assert.equal(isFree({ PublishedPort: 81 }), true)
   assert.equal(isFree({ PublishMode: 'ingress' }), true)
+})
+
+/** Runs a start-first service with a cluster volume on one of two nodes. No plugin runs, so the volume never moves. */
+async function withClusterVolume(AccessMode: { Scope: string; Sharing: string }) {
+  const h = new Harness({ loops: [...orchestratorLoops, allocatorLoop, schedulerLoop], placement: false })
+  await h.write((tx) => {
+    const spec = { ...csiVolume.spec, AccessMode, Availability: 'active' }
+    tx.create('volumes', { id: 'v', spec, info: csiVolume.info })
+  })
+  const description = { CSIInfo: [{ PluginName: 'csi' }] }
+  const build = { release: '0.1.0', clusterVersion: latestClusterVersion }
+  const nodes = await h.addNodes(2)
+  await h.write((tx) => {
+    for (const id of nodes) tx.update('nodes', id, { description, build })
+  })
+  const Mounts = [{ Type: 'cluster', Source: 'data', Target: '/data' }]
+  const TaskTemplate = { ContainerSpec: { Image: 'app:1', Mounts } }
+  const UpdateConfig = { Parallelism: 1, Order: 'start-first' }
+  const id = await h.createService(replicated('web', 1, { UpdateConfig, TaskTemplate }))
+  await h.until('running', () => h.running(id).length === 1)
+  const [old] = h.running(id)
+  const nodeId = old?.nodeId ?? ''
+  const constrain = (...Constraints: string[]) =>
+    h.updateService(id, (spec) => ({
+      ...spec,
+      TaskTemplate: { ...TaskTemplate, Placement: { Constraints } },
+    }))
+  const isStopped = async () => {
+    await h.run(3000)
+    await h.stop()
+    return !h.live(id).some((task) => task.id === old?.id)
+  }
+  return { h, nodeId, constrain, isStopped }
+}
+
+test('a start-first update or drain stops the old task first if its cluster volume must go to another node', async () => {
+  for (const [Scope, Sharing] of [
+    ['single', 'none'],
+    ['single', 'all'],
+    ['multi', 'onewriter'],
+  ] as const) {
+    const moved = await withClusterVolume({ Scope, Sharing })
+    await moved.constrain(`node.id!=${moved.nodeId}`)
+    assert.equal(await moved.isStopped(), true, `update with ${Sharing}`)
+    const drained = await withClusterVolume({ Scope, Sharing })
+    await drained.h.setAvailability(drained.nodeId, 'drain')
+    assert.equal(await drained.isStopped(), true, `drain with ${Sharing}`)
+  }
+})
+
+test('the old task keeps its cluster volume if the new one could not use it anyway', async () => {
+  const nowhere = await withClusterVolume({ Scope: 'single', Sharing: 'none' })
+  await nowhere.constrain('node.labels.zone==nowhere')
+  assert.equal(await nowhere.isStopped(), false)
+
+  const shared = await withClusterVolume({ Scope: 'single', Sharing: 'all' })
+  const Mounts = [{ Type: 'cluster', Source: 'data', Target: '/data' }]
+  const other = await shared.h.createService(
+    replicated('other', 1, { TaskTemplate: { ContainerSpec: { Image: 'a', Mounts } } }),
+  )
+  await shared.h.until('running', () => shared.h.running(other).length === 1)
+  await shared.constrain(`node.id!=${shared.nodeId}`)
+  assert.equal(await shared.isStopped(), false)
 })

@@ -169,3 +169,12 @@ test('9.16 tasks get volumes with their node, and wait with a reason until one i
   assert.equal(new Set(placed.map(({ nodeId }) => nodeId)).size, 1, 'one node may use it')
   assert.deepEqual(placed[0]?.volumes, [{ id: 'v', source: 'v', target: '/data' }])
 })
+
+test('the reason names the way out if a node that is down has the volume', () => {
+  const publishStatus = [{ nodeId: 'a', state: 'published', publishContext: {} }] as const
+  const { set, tables } = setOf(aVolume('v', {}, { publishStatus }))
+  tables.nodes.set('a', aNode({ id: 'a', status: { state: 'down', message: '', addr: '' } }))
+  assert.deepEqual(set.explain([mount('v')], aNode({ id: 'b' })), [
+    'cluster volume v is held by a, which is down: if it will not return, switch it off and remove the node',
+  ])
+})
