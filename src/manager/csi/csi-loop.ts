@@ -15,6 +15,8 @@ import { stepKey, stepsOf, type CsiStep } from './steps.js'
 const callTimeoutMs = 15_000
 /** How long a new leader waits before it resumes work on a volume: the old leader may have a CSI call in flight. */
 const takeOverMs = callTimeoutMs + 5000
+/** A connected node that is removed needs this long to end its containers and unmount (`Agent.leave`). */
+const removalMs = 30_000
 const retryBackoff = { firstMs: 1000, maxMs: 30_000 }
 
 /** The state of a volume that still needs CSI calls. Times are monotonic. */
@@ -35,6 +37,8 @@ class CsiLoop implements Loop {
   readonly #access: CsiAccess
   /** The volumes that may need CSI calls, by volume ID. */
   readonly #pending = new Map<string, Progress>()
+  /** Until when each node that was removed while it was not down may still write. */
+  readonly #leavingUntilMs = new Map<string, number>()
   #cancelTimer: () => void = () => undefined
 
   constructor(env: Env, store: Store, wake: () => void, access: CsiAccess) {
@@ -50,7 +54,10 @@ class CsiLoop implements Loop {
   }
 
   onCommit({ changes }: Commit): void {
-    for (const { table, id } of changes) {
+    for (const change of changes) {
+      const { table, id } = change
+      if (table === 'nodes' && change.after === undefined && change.before?.status.state !== 'down')
+        this.#noteLeaving(id)
       if (table === 'volumes') this.#note(id, 0)
       // Pending volumes wait until the cluster version supports cluster volumes, so recheck when it may have changed.
       if (table === 'clusters') this.hasWork ||= this.#pending.size > 0
@@ -77,10 +84,20 @@ class CsiLoop implements Loop {
     if (!this.#pending.has(id)) this.#pending.set(id, { isRunning: false, notBeforeMs, retries: new Map() })
   }
 
+  #noteLeaving(nodeId: string): void {
+    const nowMs = this.#env.monotonicMs()
+    for (const [id, untilMs] of this.#leavingUntilMs) if (untilMs <= nowMs) this.#leavingUntilMs.delete(id)
+    this.#leavingUntilMs.set(nodeId, nowMs + removalMs)
+  }
+
   /** Starts the volume's next step if it is due. @returns when to try again, or Infinity if no timer is needed. */
   #startDue(id: string, progress: Progress, signal: AbortSignal): number {
     const volume = this.#store.view.volumes.get(id)
-    const dueMs = (step: CsiStep) => progress.retries.get(stepKey(step))?.atMs ?? progress.notBeforeMs
+    const dueMs = (step: CsiStep) =>
+      Math.max(
+        progress.retries.get(stepKey(step))?.atMs ?? progress.notBeforeMs,
+        this.#leavingUntilMs.get(step.status?.nodeId ?? '') ?? 0,
+      )
     const [step] = volume === undefined ? [] : stepsOf(volume).toSorted((a, b) => dueMs(a) - dueMs(b))
     if (volume === undefined || step === undefined) this.#pending.delete(id)
     else if (dueMs(step) > this.#env.monotonicMs()) return dueMs(step)

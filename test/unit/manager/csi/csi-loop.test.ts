@@ -157,3 +157,19 @@ test('a plugin that hangs causes an error', async (t) => {
   await until(() => volume()?.error !== undefined)
   assert.equal(volume()?.error, 'plugin csi did not create it in 15 s')
 })
+
+for (const state of ['ready', 'down'] as const) {
+  test(`a removed node keeps the volume while it ends its containers, unless it was down: ${state}`, async (t) => {
+    const { env, store, leader, change, until, states } = await setUp(t)
+    leader.start()
+    await store.update(
+      (tx) => void tx.update('nodes', 'silent', { status: { state, message: '', addr: '' } }),
+    )
+    await store.update((tx) => tx.remove('nodes', 'silent'))
+    await change({ publishStatus: [on('silent', 'pending-node-unpublish')] })
+    await env.advanceAsync(state === 'ready' ? 25_000 : 1000)
+    assert.equal(states() === 'silent pending-node-unpublish', state === 'ready')
+    await env.advanceAsync(5000)
+    await until(() => states() === '')
+  })
+}
