@@ -1,5 +1,5 @@
 import type { AttachedVolume, CsiVolume } from '../../model/cluster-volumes.js'
-import { hasCode, SwarmError } from '../../model/errors.js'
+import { errorText, hasCode, SwarmError } from '../../model/errors.js'
 import type { VolumeInfo } from '../../model/objects.js'
 import type { CsiMethods, CsiPlugin, VolumeCapability } from './plugin.js'
 
@@ -117,8 +117,26 @@ export class VolumeCalls {
   }
 
   #call<M extends keyof CsiMethods>(method: M, request: CsiMethods[M][0]): Promise<CsiMethods[M][1]> {
-    return this.#plugin.call(method, request, this.#signal)
+    return this.#plugin.call(method, request, this.#signal).catch((error: unknown) => {
+      throw withoutSecrets(error, this.#volume)
+    })
   }
+}
+
+/** Plugins quote their request or their mount command in errors, which end up in tasks, events and logs. */
+function withoutSecrets(error: unknown, { secrets }: CsiVolume): unknown {
+  const original = errorText(error)
+  // Single lines are found even if the plugin trims the secret, or escapes its line breaks.
+  const lines = Object.values(secrets).flatMap((secret) => secret.split('\n').map((line) => line.trim()))
+  const text = lines
+    .filter((line) => line !== '')
+    .flatMap((line) => [JSON.stringify(line).slice(1, -1), line])
+    .toSorted((a, b) => b.length - a.length)
+    .reduce((rest, line) => rest.replaceAll(line, '***'), original)
+  // The new error has no cause, because the cause has the secret.
+  return text === original
+    ? error
+    : new SwarmError(error instanceof SwarmError ? error.code : 'Unknown', text)
 }
 
 function capabilityOf({ spec }: CsiVolume): VolumeCapability {

@@ -37,3 +37,12 @@ test('scope and sharing give the access mode, and empty requirements are left ou
     }
   }
 })
+
+test("a plugin's error never shows a secret, even trimmed or quoted", async () => {
+  const plugin = new FakeCsiPlugin()
+  const secrets = { user: 'adm', password: 'admin"pw\n', key: 'line one\nline two', none: '' }
+  const calls = new VolumeCalls(plugin, { ...csiVolume, secrets }, new AbortController().signal)
+  plugin.faults.set('NodeStageVolume', `mount -o user=adm,password=admin"pw: ${JSON.stringify(secrets)}`)
+  const message = String.raw`mount -o user=***,password=***: {"user":"***","password":"***\n","key":"***\n***","none":""}`
+  await assert.rejects(calls.mount({}), { message })
+})
