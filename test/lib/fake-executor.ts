@@ -20,6 +20,7 @@ export interface Behaviour {
   /** Time from the start of the container until it accepts connections. */
   readonly listenMs?: number
   readonly stopMs?: number
+  readonly removeMs?: number
   /** Whether the container runs without overlay networks. */
   readonly isIsolated?: boolean
   /** Makes the container exit by itself. */
@@ -222,7 +223,7 @@ class FakeController implements Controller {
 
   async remove(signal: AbortSignal): Promise<void> {
     this.#called('remove')
-    await sleep(this.#env, 0, signal)
+    await sleep(this.#env, this.#executor.behaviour(this.#task).removeMs ?? 0, signal)
     if (this.#removeFailures++ < (this.#executor.behaviour(this.#task).removeFailures ?? 0))
       throw new TaskError('the engine is busy', { temporary: true })
     this.#executor.containers.delete(this.#task.id)

@@ -12,6 +12,13 @@ export function attachedVolumesOf({ clusterVolumes }: AssignedTask): readonly At
   return clusterVolumes !== undefined && 'attached' in clusterVolumes ? clusterVolumes.attached : []
 }
 
+/** Whether `other` uses a cluster volume of `task` that allows only one writer. */
+export function competeForVolume(task: AssignedTask, other: AssignedTask): boolean {
+  return attachedVolumesOf(task).some(
+    ({ id, spec }) => usesVolume(other, id) && !['all', 'readonly'].includes(spec.AccessMode?.Sharing ?? ''),
+  )
+}
+
 /**
  * Mounts a task's cluster volumes. If they are not attached to the node yet, it waits until `signal` aborts. The
  * `TaskManager` aborts and retries this step when the volumes change.

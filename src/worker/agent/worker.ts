@@ -13,7 +13,7 @@ import { TaskState } from '../../model/task-state.js'
 import type { AssignmentsMessage } from '../../wire/index.js'
 import { DependencyStore } from './dependency-store.js'
 import type { TaskStorage } from './task-database.js'
-import { attachedVolumesOf, mountVolumes, usesVolume } from './task-volumes.js'
+import { attachedVolumesOf, competeForVolume, mountVolumes, usesVolume } from './task-volumes.js'
 import { TaskManager, type TaskManagerHost } from './task-manager.js'
 
 /** Delay before a failed container removal is retried. It doubles each time, up to the limit. */
@@ -132,8 +132,9 @@ export class Worker implements TaskManagerHost {
     )
     this.#closing.abort(new Error('the node leaves'))
     await Promise.allSettled(Array.from(this.#removals.values(), ({ done }) => done))
-    await abortable(signal, this.#removeLeftovers()).catch(() => undefined)
-    await this.#csi.unmountAll(signal)
+    const removed = this.#removeLeftovers()
+    await abortable(signal, removed).catch(() => undefined)
+    await this.#csi.unmountAll(removed)
     // A node must be able to leave even if its disk is full. Leaving deletes the whole database.
     await this.#db.clear().catch((error: unknown) => {
       this.#env.log.warn({ err: errorText(error) }, 'could not delete the task records')
@@ -181,9 +182,11 @@ export class Worker implements TaskManagerHost {
       await abortable(signal, this.#synced)
     if (task.volumes !== undefined) await mountVolumes(this.#csi, task, signal)
     // Waits until the task's predecessors are removed: after a long partition, one may still write to the same volume.
-    if (!hasDataMounts(task)) return
+    if (!hasDataMounts(task) && task.volumes === undefined) return
     await this.#sets.idle()
-    const predecessors = [...this.#removals.values()].filter((other) => userOf(other.task) === userOf(task))
+    const predecessors = [...this.#removals.values()].filter(
+      (other) => userOf(other.task) === userOf(task) || competeForVolume(task, other.task),
+    )
     await abortable(signal, Promise.all(predecessors.map(({ done }) => done)))
   }
 

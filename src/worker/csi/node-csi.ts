@@ -13,6 +13,8 @@ import { VolumeCalls } from './volume-calls.js'
 
 /** Timeout for a mount or unmount. It is long, because the first mount may have to format a large disk. */
 const mountTimeoutMs = 120_000
+/** How long a leaving node waits for its unmounts. */
+const leaveTimeoutMs = 10_000
 const infoTimeoutMs = 10_000
 
 type PluginInfo = NonNullable<NodeDescription['CSIInfo']>[number]
@@ -100,14 +102,20 @@ export class NodeCsi {
     for (const volume of volumes) this.#volumes.set(volume.id, volume)
   }
 
-  /** Unmounts all volumes when the node leaves, after its containers are gone. Only logs failures. */
-  async unmountAll(signal: AbortSignal): Promise<void> {
-    await Promise.all(
-      [...this.#volumes.values()].map((volume) =>
-        this.#unmount(volume, () => Promise.resolve(), signal).catch((error: unknown) => {
-          const fields = { volume: volume.spec.Name, err: errorText(error) }
-          this.#env.log.warn(fields, 'could not unmount a cluster volume')
-        }),
+  /**
+   * Unmounts all volumes when the node leaves. Only logs failures. It has its own time limit, because a slow container
+   * can use up the limit for removing containers.
+   * @param removed resolves when the containers are gone.
+   */
+  async unmountAll(removed: Promise<void>): Promise<void> {
+    await withDeadline(this.#env, leaveTimeoutMs, (signal) =>
+      Promise.all(
+        [...this.#volumes.values()].map((volume) =>
+          this.#unmount(volume, () => removed, signal).catch((error: unknown) => {
+            const fields = { volume: volume.spec.Name, err: errorText(error) }
+            this.#env.log.warn(fields, 'could not unmount a cluster volume')
+          }),
+        ),
       ),
     )
   }

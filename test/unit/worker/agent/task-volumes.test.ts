@@ -83,3 +83,29 @@ test('a node that leaves unmounts its volumes, even if an earlier process has mo
   await left
   assert.deepEqual(plugin.calls, unmountCalls)
 })
+
+test("a task waits until another service's task with its volume is removed, as after a long partition", async () => {
+  const { f, manager, assign } = await setUp()
+  f.engine.behaviours.set('stubborn', { removeFailures: 2 })
+  await assign({ ...attached, spec: { ContainerSpec: { Image: 'stubborn' } } })
+  const volumes = [{ id: 'v', source: 'data', target: '/data' }]
+  const serviceAnnotations = { name: 'other', labels: {} }
+  manager.assign('complete', 0, 9, [assignment('next', { volumes, serviceAnnotations, ...attached })])
+  const states = () => ['t', 'next'].map((id) => f.engine.stateOf(id))
+  await f.run(500)
+  assert.deepEqual(states(), ['running', undefined])
+  await f.run(10_000)
+  assert.deepEqual(states(), [undefined, 'running'])
+})
+
+test('a node that leaves unmounts its volumes, even if it must remove a container by force', async () => {
+  const { plugin, f, assign } = await setUp()
+  f.engine.behaviours.set('slow', { stopMs: 60_000, removeMs: 60_000 })
+  await assign({ ...attached, spec: { ContainerSpec: { Image: 'slow' } } })
+  plugin.calls.length = 0
+  const left = f.agent.leave()
+  await f.run(30_000)
+  await left
+  assert.equal(f.engine.containers.size, 0)
+  assert.deepEqual(plugin.calls, unmountCalls)
+})
