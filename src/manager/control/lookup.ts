@@ -64,8 +64,11 @@ export function findNetwork(view: View, ref: string): Network {
   return find('network', view.networks, ref, named)
 }
 
-/** @throws like `findService`. */
+/**
+ * Accepts no ID prefix, because `docker volume rm db` would delete the data of a volume whose ID starts with `db`.
+ * @throws {SwarmError} NotFound.
+ */
 export function findVolume(view: View, ref: string): Volume {
   const named = view.volumes.by('name', ref.toLowerCase()).filter(({ spec }) => spec.Name === ref)
-  return find('volume', view.volumes, ref, named)
+  return find('volume', { get: (id) => view.volumes.get(id), byIdPrefix: () => [] }, ref, named)
 }

@@ -31,14 +31,14 @@ export async function createVolume(
   checkValues(spec)
   const id = newId(env)
   await store.update((tx) => {
-    checkSecretsExist(tx, spec)
+    const secrets = spec.Secrets && { Secrets: withSecretIds(tx, spec.Secrets) }
     if (tx.volumes.by('name', Name.toLowerCase()).length > 0) {
       throw clusterError(
         'AlreadyExists',
         `name conflicts with an existing object: volume ${Name} already exists`,
       )
     }
-    tx.create('volumes', { id, spec })
+    tx.create('volumes', { id, spec: { ...spec, ...secrets } })
   })
   return { id }
 }
@@ -57,7 +57,16 @@ function withDefaults(sent: ClusterVolumeSpec): ClusterVolumeSpec {
 const availabilities = ['active', 'pause', 'drain']
 
 /** Refuses a volume that no plugin could create. Only the availability can be changed later. */
-function checkValues({ Driver, AccessMode: mode = {}, Availability, CapacityRange }: Volume['spec']): void {
+function checkValues({
+  Name,
+  Driver,
+  AccessMode: mode = {},
+  Availability,
+  CapacityRange,
+}: Volume['spec']): void {
+  // No mount could name the first kind, and no URL the second.
+  if (Name.startsWith('group:') || Name.split('/').some((part) => ['.', '..'].includes(part)))
+    throw invalid(`invalid name "${Name}": use a name such as pgdata, without "group:", "." or ".."`)
   checkWord('scope', mode.Scope, ['single', 'multi'])
   checkWord('sharing', mode.Sharing, ['none', 'readonly', 'onewriter', 'all'])
   checkWord('availability', Availability, availabilities)
@@ -79,11 +88,11 @@ function invalid(text: string): SwarmError {
   return new SwarmError('InvalidArgument', text)
 }
 
-function checkSecretsExist(tx: Tx, { Secrets }: ClusterVolumeSpec): void {
-  const missing = (Secrets ?? [])
-    .map(({ Secret = '' }) => Secret)
-    .filter((id) => tx.secrets.get(id) === undefined)
-  if (missing.length === 0) return
+/** Docker's API describes `Secret` as a name or an ID. @throws {SwarmError} NotFound. */
+function withSecretIds(tx: Tx, secrets: NonNullable<ClusterVolumeSpec['Secrets']>): typeof secrets {
+  const idOf = (ref = '') => (tx.secrets.get(ref) ?? tx.secrets.by('name', ref.toLowerCase())[0])?.id
+  const missing = secrets.flatMap(({ Secret = '' }) => (idOf(Secret) === undefined ? Secret : []))
+  if (missing.length === 0) return secrets.map((one) => ({ ...one, Secret: idOf(one.Secret) ?? '' }))
   const what = missing.length === 1 ? 'secret' : 'secrets'
   throw clusterError('NotFound', `${what} not found: [${missing.join(' ')}]`)
 }

@@ -33,7 +33,7 @@ export const VolumeSecretSchema = struct(
   'Secret',
   {
     Key: text('Name under which the plugin expects the secret.'),
-    Secret: text('ID of the secret.'),
+    Secret: text('Name or ID of the secret. Responses have the ID.'),
   },
   { componentName: 'ClusterVolumeSecret', description: 'A secret that the CSI plugin needs for a volume.' },
 )

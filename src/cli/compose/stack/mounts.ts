@@ -20,7 +20,8 @@ function toMount(mount: MountModel, model: ComposeModel): Mount {
     ReadOnly: readOnly,
     Consistency: consistency,
     BindOptions: type === 'bind' ? filled(bindOptions(bind ?? {})) : undefined,
-    VolumeOptions: type === 'volume' && source !== undefined ? volumeOptions(mount, model) : undefined,
+    VolumeOptions:
+      type === 'volume' && source !== undefined ? volumeOptions(mount, model) : clusterOptions(mount),
     TmpfsOptions: filled(
       present<NonNullable<Mount['TmpfsOptions']>>({
         SizeBytes: tmpfs?.size === undefined ? undefined : Number(tmpfs.size),
@@ -29,6 +30,11 @@ function toMount(mount: MountModel, model: ComposeModel): Mount {
     ),
     ImageOptions: image?.subpath === undefined ? undefined : { Subpath: image.subpath },
   })
+}
+
+/** Keeps a subpath, so that the swarm refuses it. Otherwise the task would get the whole volume. */
+function clusterOptions({ type, volume }: MountModel): Mount['VolumeOptions'] {
+  return type === 'cluster' && volume?.subpath !== undefined ? { Subpath: volume.subpath } : undefined
 }
 
 function bindOptions({

@@ -42,6 +42,13 @@ function validateMounts({ Mounts: mounts = [] }: ContainerSpec): void {
     if (seen.has(target)) throw invalid(`ContainerSpec: duplicate mount point: ${target}`)
     seen.add(target)
   }
+  for (const { Type, Source, Target, VolumeOptions } of mounts) {
+    if (Type !== 'cluster') continue
+    if (!Source)
+      throw invalid(`ContainerSpec: cluster mount ${Target} needs a source, such as pgdata or group:logs`)
+    if (VolumeOptions?.Subpath)
+      throw invalid(`ContainerSpec: cluster mount ${Target} cannot have a subpath: mount the whole volume`)
+  }
 }
 
 function validateHealthCheck(check: HealthConfig): void {

@@ -18,3 +18,12 @@ volumes:
     { Type: 'cluster', Source: 'group:logs', Target: '/logs' },
   ])
 })
+
+test('the subpath of a cluster volume reaches the swarm, which refuses it', () => {
+  const stack = stackOfText(
+    `services: { db: { image: a, volumes: [{ type: cluster, source: 'group:a', target: /a, volume: { subpath: b } }] } }`,
+  )
+  assert.deepEqual(stack.services[0]?.TaskTemplate?.ContainerSpec?.Mounts?.[0]?.VolumeOptions, {
+    Subpath: 'b',
+  })
+})

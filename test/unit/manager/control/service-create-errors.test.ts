@@ -188,6 +188,17 @@ const clusterCases: readonly Case[] = [
     spec: aSpec({}, { Mounts: [{ Target: '/a' }, { Target: '/a' }] }),
     text: 'ContainerSpec: duplicate mount point: /a',
   },
+  {
+    spec: aSpec({}, { Mounts: [{ Type: 'cluster', Target: '/a' }] }),
+    text: 'ContainerSpec: cluster mount /a needs a source, such as pgdata or group:logs',
+  },
+  {
+    spec: aSpec(
+      {},
+      { Mounts: [{ Type: 'cluster', Source: 'v', Target: '/a', VolumeOptions: { Subpath: 'b' } }] },
+    ),
+    text: 'ContainerSpec: cluster mount /a cannot have a subpath: mount the whole volume',
+  },
   ...(['Interval', 'Timeout', 'StartPeriod', 'StartInterval'] as const).map((name) => ({
     spec: aSpec({}, { Healthcheck: { [name]: 5 } }),
     text: `ContainerSpec: ${name} in HealthConfig cannot be less than 1ms`,

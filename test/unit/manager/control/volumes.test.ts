@@ -132,3 +132,30 @@ test('a secret cannot be removed while a cluster volume needs it', async () => {
   await f.control.removeVolume({ id: 'v', force: false })
   await f.control.removeSecret({ id })
 })
+
+test('a secret can be given by its name, and the volume stores its ID', async () => {
+  const f = new Fixture()
+  const secret = await f.control.createSecret({ spec: { Name: 'token', Data: 'YQ==' } })
+  const ClusterVolumeSpec = { ...block, Secrets: [{ Key: 'k', Secret: 'token' }] }
+  const { id } = await f.control.createVolume({ options: { Name: 'v', Driver: 'csi', ClusterVolumeSpec } })
+  assert.deepEqual(f.get('volumes', id).spec.Secrets, [{ Key: 'k', Secret: secret.id }])
+})
+
+test('a name that no mount or URL could name is refused', async () => {
+  const f = new Fixture()
+  for (const Name of ['group:a', '../a', 'a/./b']) {
+    const created = f.control.createVolume({ options: { Name, Driver: 'csi', ClusterVolumeSpec: block } })
+    await assert.rejects(created, { code: 'InvalidArgument', message: /use a name such as pgdata/ })
+  }
+})
+
+test('a short name does not remove the volume whose ID starts with it', async () => {
+  const f = new Fixture()
+  const { id } = await f.control.createVolume({
+    options: { Name: 'v', Driver: 'csi', ClusterVolumeSpec: block },
+  })
+  await f.control.removeVolume({ id: id.slice(0, 2), force: true })
+  assert.equal(f.store.view.volumes.size, 1)
+  await f.control.removeVolume({ id, force: true })
+  assert.equal(f.store.view.volumes.size, 0)
+})
