@@ -21,8 +21,14 @@ const checks = {
       : `network ${name} belongs to one host; remove it, and create it again with ${create}`
   },
   /** Checks that an external volume exists. Otherwise a node would silently create an empty one. */
-  async volumes(api, name) {
-    if (name.includes('{{') || (await find(api, 'volumes', name)) !== undefined) return undefined
+  async volumes(api, name, mountTypes) {
+    if (name.includes('{{')) return undefined
+    const found = (await find(api, 'volumes', name)) as { readonly ClusterVolume?: object } | undefined
+    if (found?.ClusterVolume !== undefined && mountTypes.includes('volume'))
+      return `volume ${name} is a cluster volume; mount it with 'type: cluster', or the task gets an empty local volume`
+    if (found !== undefined) return undefined
+    if (mountTypes.includes('cluster'))
+      return `cluster volume ${name} does not exist; create it with 'docker volume create --driver PLUGIN --type mount ${name}'`
     const { volumes, warnings } = (await api.json('GET', '/skep/v1/volumes')) as NodeVolumeList
     if (volumes.some((volume) => volume.name === name)) return undefined
     const unasked = warnings.length === 0 ? '' : ` (${warnings.join('; ')})`
@@ -30,13 +36,18 @@ const checks = {
   },
   secrets: (api, name) => whyMissing(api, 'secret', name),
   configs: (api, name) => whyMissing(api, 'config', name),
-} satisfies Record<string, (api: Api, name: string) => Promise<string | undefined>>
+} satisfies Record<
+  string,
+  (api: Api, name: string, mountTypes: readonly string[]) => Promise<string | undefined>
+>
 
 /** @throws {ComposeError} for the first `external` object that the swarm lacks. */
 export async function checkExternals(api: Api, { model, positions }: Project): Promise<void> {
+  const mounts = Object.values(model.services).flatMap(({ volumes = [] }) => volumes)
   for (const kind of ['networks', 'volumes', 'secrets', 'configs'] as const) {
     for (const [key, { name, external }] of Object.entries(model[kind])) {
-      const problem = external === true ? await checks[kind](api, name) : undefined
+      const mountTypes = mounts.flatMap(({ type, source }) => (source === key ? type : []))
+      const problem = external === true ? await checks[kind](api, name, mountTypes) : undefined
       if (problem !== undefined) throw new ComposeError(problem, [kind, key], positions.at([kind, key]))
     }
   }

@@ -96,6 +96,25 @@ ${kind}: { xx: { external: true, name: ${name} } }`),
   await assert.rejects(check('configs', 'gone'), /:2: configs.xx: .* 'docker config create gone FILE'/)
 })
 
+test('an external cluster volume needs a mount of its type', async () => {
+  const json = (_: string, path: string) =>
+    path === '/volumes/there'
+      ? Promise.resolve({ ClusterVolume: {} })
+      : Promise.reject(new DaemonError(404, 'not found'))
+  const check = (type: string, name: string) =>
+    checkExternals(
+      { json },
+      projectOfText(`services: { a: { image: a, volumes: [{ type: ${type}, source: xx, target: /x }] } }
+volumes: { xx: { external: true, name: ${name} } }`),
+    )
+  await check('cluster', 'there')
+  await assert.rejects(
+    check('volume', 'there'),
+    /volume there is a cluster volume; mount it with 'type: cluster'/,
+  )
+  await assert.rejects(check('cluster', 'gone'), /'docker volume create --driver PLUGIN --type mount gone'/)
+})
+
 test('a refused label is reported with the line of its key', () => {
   const project = projectOfText('services:\n  a: { image: a }\n  b:\n    image: a\n    privileged: true')
   const refusal = new DaemonError(403, 'label skep.privileged=true is not allowed in this swarm')
