@@ -1,5 +1,6 @@
 import type { Endpoint, Meta, Network, Node, Service, Task } from '../../model/objects.js'
 import type { EndpointSpec, PortConfig, ServiceSpec, TaskSpec } from '../../model/spec/index.js'
+import { TaskState } from '../../model/task-state.js'
 
 /**
  * Lists every field that managers expose through the discovery socket, a restricted Docker API for proxies such as
@@ -66,7 +67,8 @@ export const redact: {
       : {
           ...meta(task),
           ...pick(task, 'serviceId', 'slot', 'nodeId', 'desiredState'),
-          spec: taskSpec(task.spec),
+          // Hide the container labels of ended tasks, which may have been replaced long ago.
+          spec: taskSpec(task.spec, status.state <= TaskState.Running),
           // Hide the task's copy of the service labels: it may be outdated, and hold a password hash that was since
           // replaced.
           serviceAnnotations: { name: task.serviceAnnotations.name, labels: {} },
@@ -96,8 +98,8 @@ const meta = (object: Meta): Meta => pick(object, 'id', 'version', 'createdAtMs'
 const port = (config: PortConfig): PortConfig =>
   pick(config, 'Name', 'Protocol', 'TargetPort', 'PublishedPort', 'PublishMode')
 
-function taskSpec({ ContainerSpec = {} }: TaskSpec): TaskSpec {
-  return { ContainerSpec: pick(ContainerSpec, 'Image', 'Labels', 'Hostname') }
+function taskSpec({ ContainerSpec: spec = {} }: TaskSpec, hasLabels = true): TaskSpec {
+  return { ContainerSpec: { ...pick(spec, 'Image', 'Hostname'), ...(hasLabels && pick(spec, 'Labels')) } }
 }
 
 function mode({ Replicated, Global, ReplicatedJob, GlobalJob }: ServiceSpec['Mode'] = {}) {

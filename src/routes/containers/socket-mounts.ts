@@ -1,3 +1,5 @@
+import { apiLabel, usesDiscovery } from '../../model/discovery.js'
+import { SwarmError } from '../../model/errors.js'
 import { mapBindSources, mountsRelay, userSource } from '../../worker/executor/socket-mounts/sources.js'
 import type { RouteContext } from '../context.js'
 import type { ContainerRewriter, InspectedContainer } from './rewriter.js'
@@ -6,7 +8,14 @@ import type { ContainerRewriter, InspectedContainer } from './rewriter.js'
 export function socketMountRewriter({ backend: { socketMounts } }: RouteContext): ContainerRewriter {
   return {
     isActive: () => socketMounts?.isUsed ?? false,
-    create: (body) => socketMounts?.redirect(body) ?? body,
+    create(body) {
+      // Ignoring the label would give the full API to a container whose user believes that it is limited.
+      if (usesDiscovery(body.Labels ?? undefined)) {
+        const text = `${apiLabel} is a label of services, and would not limit this container: use docker service create, or deploy.labels in a stack`
+        throw new SwarmError('InvalidArgument', text)
+      }
+      return socketMounts?.redirect(body) ?? body
+    },
     inspect: withUserSources,
     list: (containers) =>
       containers.some(mountsRelay)

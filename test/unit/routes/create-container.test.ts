@@ -46,3 +46,18 @@ test('a container gets all its networks and its MAC address even on an older eng
   assert.deepEqual((await create()).changes, [])
   assert.equal(engine.passed.length, 1)
 })
+
+test('a standalone container with the label skep.api is refused, because it would get the full API', async (t) => {
+  const { app, engine } = testApp()
+  t.after(() => app.close())
+  const payload = JSON.stringify({ Image: 'traefik', Labels: { 'skep.api': 'discover' } })
+  const { statusCode, body } = await app.inject({
+    method: 'POST',
+    url: '/containers/create',
+    headers,
+    payload,
+  })
+  assert.equal(statusCode, 400)
+  assert.match(body, /skep.api is a label of services/)
+  assert.equal(engine.passed.length, 0)
+})

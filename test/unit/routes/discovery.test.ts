@@ -349,3 +349,15 @@ test('without managers, a read waits for the first copy, and later gets the last
     assert.deepEqual(await old, ['web'])
   }
 })
+
+test('a task that has ended shows no labels, because they may be those of a previous spec', async () => {
+  const { store, send } = await setUp()
+  const spec = { ContainerSpec: { Image: 'nginx', Labels: { hash: hidden } } }
+  const status = { ...running, state: TaskState.Shutdown }
+  await store.update(
+    (tx) => void tx.create('tasks', newObject(aTask({ id: 'old', serviceId: 'web', spec, status }))),
+  )
+  const { text } = await send('GET /tasks')
+  assert.match(text, /"ID":"old".*"tier":"front"/)
+  assert.doesNotMatch(text, new RegExp(hidden))
+})
