@@ -22,6 +22,7 @@ const stack = `services:
     command: sleep 1d
     stop_signal: SIGKILL
     volumes: [{ type: cluster, source: late, target: /data }]
+    deploy: { labels: [skep.api=discover], update_config: { order: start-first } }
 volumes:
   late: { external: true }
 `
@@ -68,7 +69,10 @@ async function lifeCycle(t: TestContext, swarm: 'docker' | 'skep'): Promise<Reco
   await hosts.startEngines()
   await installPlugin(one, storage)
   const daemons = await Promise.all(
-    (swarm === 'skep' ? hosts.all : []).map(({ wrap }) => Skepd.start({ engine: 'auto', wrap })),
+    // The data root contains that of the engine, as it does if skepd runs the engine.
+    (swarm === 'skep' ? hosts.all : []).map(({ wrap, dir }) =>
+      Skepd.start({ engine: 'auto', wrap, dataRoot: dir }),
+    ),
   )
   const clients = daemons.map(({ host }) => new DockerCli(host))
   t.after(() => Promise.all(daemons.map((daemon) => daemon.stop())))

@@ -128,7 +128,10 @@ export class DockerController implements Controller {
         if (!isNotFound(error)) throw error
       }
     }
-    return socketMounts.restrict(config, { binds: sourcesOf('bind'), volumes })
+    // The plugins of an engine that skepd runs mount cluster volumes within skepd's data root.
+    const mounted = (this.#task.volumes ?? []).map(({ id }) => this.#dependencies.volumePath?.(id))
+    const binds = sourcesOf('bind').filter((path) => !mounted.includes(path))
+    return socketMounts.restrict(config, { binds, volumes })
   }
 
   async #writeFiles(files: readonly PlannedFile[], signal: AbortSignal): Promise<readonly FileMount[]> {
