@@ -62,7 +62,10 @@ export interface Certificate {
   /** True if the BasicConstraints extension has CA:TRUE. */
   readonly isCa: boolean
   readonly maxPathLength: number | undefined
-  /** The bit numbers that are set in the KeyUsage extension. Undefined if it is absent, which allows any use. */
+  /**
+   * The numbers of the bits set in the KeyUsage extension. Undefined if there is no such extension, which allows any
+   * use.
+   */
   readonly keyUsage: ReadonlySet<number> | undefined
   readonly extendedKeyUsage: readonly string[] | undefined
   readonly dnsNames: readonly string[]

@@ -27,11 +27,13 @@ const maxChainLength = 8
 export interface ChainOptions {
   readonly roots: readonly Certificate[]
   readonly intermediates?: readonly Certificate[]
-  /** Unix ms at which every certificate of the chain must be valid. */
+  /** The time to check validity against, in Unix milliseconds. It applies to every certificate in the chain. */
   readonly nowMs: number
-  /** By default, any purpose is accepted. */
+  /** What the leaf certificate must be valid for. By default, any purpose is accepted. */
   readonly purpose?: CertificatePurpose
-  /** Skips the date check of the leaf. Used for recovery, and to distinguish expired from untrusted. */
+  /**
+   * Skips the leaf's date check, so that a caller can recognize a certificate that has expired but is otherwise valid.
+   */
   readonly allowExpiredLeaf?: boolean
 }
 

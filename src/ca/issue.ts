@@ -44,7 +44,9 @@ export interface Signer {
   readonly certificate: Certificate
   readonly key: KeyObject
   readonly algorithm: SignatureAlgorithm
-  /** PEM that is appended to each issued certificate. During a rotation: the new root, cross-signed by the old one. */
+  /**
+   * PEM appended to each issued certificate. During a root rotation, it is the new root, cross-signed by the old one.
+   */
   readonly intermediatesPem: string
 }
 
@@ -153,7 +155,7 @@ export function crossSign(signer: Signer, certificate: Certificate): string {
   return formatPem('CERTIFICATE', der)
 }
 
-/** An X.501 name, one attribute per level, in Go's order: O, OU, CN. */
+/** Encodes an X.501 distinguished name with one attribute per RDN, in the order that Go uses: O, OU, CN. */
 export function distinguishedName(fields: {
   readonly organization?: string
   readonly organizationalUnit?: string
@@ -194,7 +196,10 @@ function serial(env: Env): Asn1 {
   return unsignedInteger(bytes)
 }
 
-/** Encodes the validity period in whole seconds. It starts after that of `previous`, but never in the future. */
+/**
+ * Encodes a certificate's validity period, in whole seconds. The start time is later than that of the `previous`
+ * certificate, unless that would put it in the future.
+ */
 function validity(nowMs: number, expiryMs: number, previous?: Pick<Certificate, 'notBeforeMs'>): Asn1 {
   const afterPreviousMs = Math.min((previous?.notBeforeMs ?? 0) + 1000, nowMs)
   return sequence(time(Math.max(nowMs - backdateMs, afterPreviousMs)), time(nowMs + expiryMs))

@@ -5,7 +5,10 @@ import { unlockKeyBytes } from './unlock-key.js'
 
 /** A key that encrypts Raft entries and objects on this manager's disk. */
 export interface DataKey {
-  /** 1 to 255. Each encrypted payload stores this ID, so that the old and the new key can coexist. */
+  /**
+   * A number from 1 to 255 that is stored with everything this key encrypts, so that two keys can coexist during a
+   * rotation.
+   */
   readonly id: number
   /** The AES-256 key, 32 bytes. */
   readonly key: Buffer
@@ -18,7 +21,10 @@ export interface KeyFile {
   readonly dataKey?: DataKey
   /** Set during a key rotation. Encrypts new payloads, and replaces `dataKey` once nothing uses the old key. */
   readonly pendingDataKey?: DataKey
-  /** True if a rotation was requested while another one was running. */
+  /**
+   * True if the data key is due to be rotated, for example because it was stored unencrypted until autolock was
+   * enabled.
+   */
   readonly dataKeyNeedsRotation: boolean
   /** The version of the cluster object whose unlock key encrypts this file. */
   readonly kekVersion: number
@@ -62,7 +68,10 @@ export function formatKeyFile(file: KeyFile, unlockKey: Buffer | undefined): str
   return formatPem(lockedLabel, der, headers)
 }
 
-/** Parses a key file. Ignores `unlockKey` if it is not locked. @throws {Error} if the file is corrupt. */
+/**
+ * Parses a key file. `unlockKey` is ignored if the file is not encrypted.
+ * @throws {Error} if the file is corrupt.
+ */
 export function parseKeyFile(text: string, unlockKey: Buffer | undefined): KeyFile | Locked {
   const block = parsePem(text).find(({ label }) => label === clearLabel || label === lockedLabel)
   if (block === undefined) throw new Error('no private key in the file')

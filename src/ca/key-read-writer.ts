@@ -192,8 +192,8 @@ export class KeyReadWriter {
   }
 
   /**
-   * Calls `listener` when the key file changes from unencrypted to encrypted. Its keys should then be replaced, because
-   * someone may have read them before.
+   * Calls `listener` when the key file goes from unencrypted to encrypted. The keys in the file should then be rotated,
+   * because someone may have read them while they were in plain text.
    * @returns a function that removes the listener.
    */
   onLocked(listener: () => void): () => void {
@@ -232,7 +232,10 @@ export class KeyReadWriter {
     })
   }
 
-  /** Completes a rotation once no data uses the old key. Returns whether another rotation is needed. */
+  /**
+   * Completes a data key rotation by making the pending key the current one. Call it once no data is encrypted with the
+   * old key. Returns whether another rotation is needed.
+   */
   promoteDataKey(): Promise<boolean> {
     return this.#writes.run(async () => {
       const { pendingDataKey, ...rest } = this.#file
@@ -245,7 +248,7 @@ export class KeyReadWriter {
   /** Deletes the data keys and unlocks the key file. Call it after a demoted node has deleted its Raft data. */
   dropDataKeys(): Promise<void> {
     return this.#writes.run(async () => {
-      // Reset `kekVersion`, so that the same unlock key can lock the file again if this node is promoted later.
+      // Reset the unlock key's version (`kekVersion`), so that the same key is accepted again if this node is promoted.
       await this.#writeKey({ key: this.#file.key, kekVersion: 0, dataKeyNeedsRotation: false }, undefined)
     })
   }

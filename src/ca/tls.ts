@@ -59,7 +59,8 @@ export function lenientTlsOptions(options: ConnectionOptions): ConnectionOptions
 
 /**
  * TLS options for a joining node, which has no certificate yet.
- * @param rootPem undefined for the call that fetches the root. The caller checks that response against its token.
+ * @param rootPem undefined while the node is still downloading the root certificate. The server is not verified then,
+ * so the caller must check the download against the join token.
  */
 export function joinTlsOptions(rootPem?: string): ConnectionOptions {
   return {
@@ -81,8 +82,8 @@ export function peerIdentity(
 }
 
 /**
- * Returns the verified certificate of the peer, or undefined if the peer presented none.
- * @param lenient also accepts an expired certificate, if it is otherwise valid under `rootPem`.
+ * Returns the peer's verified certificate, or undefined if the peer presented none.
+ * @param lenient if given, an expired certificate is accepted as long as it is otherwise valid under `rootPem`.
  * @throws {SwarmError} Unauthenticated if the certificate is untrusted or has expired.
  */
 export function peerCertificate(
@@ -95,7 +96,7 @@ export function peerCertificate(
     if (lenient === undefined || reason(socket) !== expiredReason) {
       throw new SwarmError('Unauthenticated', `the client's certificate is not valid: ${reason(socket)}`)
     }
-    // OpenSSL reports only one error, so the expiry may hide others. Verify the chain again.
+    // OpenSSL reports only one error, so "expired" may hide other problems. Verify the chain again, allowing expiry.
     const roots = parseCertificates(lenient.rootPem)
     const [, ...intermediates] = shownCertificates(socket)
     verifyChain(leaf, { roots, intermediates, nowMs: lenient.nowMs, allowExpiredLeaf: true })

@@ -33,7 +33,7 @@ export function historyText({ revisions }: History): string {
 
 /** Formats the change of one field, such as `Image: nginx:1.27 -> nginx:1.28`. */
 export function changeText({ path, before, after }: FieldChange): string {
-  // Shorten the path. Container labels keep their prefix, because a spec has labels in several places.
+  // Shorten the path, but keep `ContainerSpec.` on container labels to tell them apart from service labels.
   const field = path.replace(/^TaskTemplate\.(?:ContainerSpec\.(?!Labels))?/, '')
   const textOf = (value: unknown) => valueText(value, /^(?:Args|Command)$/.test(field) ? ' ' : ', ')
   if (before === undefined) return `${field}: + ${textOf(after)}`
@@ -42,7 +42,9 @@ export function changeText({ path, before, after }: FieldChange): string {
   return `${field}: ${textOf(before)} -> ${textOf(after)}`
 }
 
-/** Formats a change of the image. Shortened digests appear only if the tag is unchanged. */
+/**
+ * Formats an image change as `old -> new`. If the tag is the same, it adds shortened digests to show the difference.
+ */
 function imageChangeText(before: string, after: string): string {
   const [oldTag, newTag] = [before, after].map((image) => image.split('@')[0])
   const short = (image: string) => image.replace(/(@\w+:\w{12})\w+$/, '$1')

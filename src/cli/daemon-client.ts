@@ -6,7 +6,7 @@ import { findEndpoint, type DaemonEndpoint } from './endpoint.js'
 /** The body of a request: JSON, or a stream with its media type. */
 export type Body = { readonly json: unknown } | { readonly stream: Readable; readonly mediaType: string }
 
-/** An error response of the daemon, with its HTTP status. */
+/** An error response from the daemon, including its HTTP status code. */
 export class DaemonError extends Error {
   override readonly name = 'DaemonError'
   readonly status: number
@@ -17,7 +17,7 @@ export class DaemonError extends Error {
   }
 }
 
-/** An HTTP client for one daemon. It finds the daemon in the same way as the docker CLI. */
+/** An HTTP client for a daemon's API. It resolves the daemon's address the same way the docker CLI does. */
 export class DaemonClient {
   readonly #endpoint: DaemonEndpoint
 

@@ -1,4 +1,7 @@
-/** Docker runs each plugin with this argument before it lists it. Source: docker/cli cli-plugins/metadata/metadata.go. */
+/**
+ * The argument that Docker passes to a CLI plugin to ask for its metadata.
+ * Source: docker/cli cli-plugins/metadata/metadata.go.
+ */
 export const metadataCommand = 'docker-cli-plugin-metadata'
 
 export function pluginMetadata(version: string): string {
@@ -18,8 +21,8 @@ export interface PluginCall {
 }
 
 /**
- * Docker's global flags that take a value, each with its environment variable. An empty name means that the flag is
- * ignored.
+ * Maps Docker's global flags that take a value to their equivalent environment variables. Flags that map to an empty
+ * string are ignored.
  */
 const valueFlags: Readonly<Record<string, string>> = {
   '-H': 'DOCKER_HOST',
@@ -35,8 +38,8 @@ const valueFlags: Readonly<Record<string, string>> = {
 }
 
 /**
- * Parses the command line of a plugin. Docker passes its own arguments exactly as the user typed them.
- * @param args such as `--context prod skep status web`, or `__complete skep status ""` for completion.
+ * Parses the arguments that Docker passes to a CLI plugin: the user's whole command line, including global flags.
+ * @param args for example `--context prod skep status web`, or `__complete skep status ""` for shell completion.
  */
 export function readPluginCall(args: readonly string[]): PluginCall {
   const environment: Record<string, string> = {}

@@ -122,8 +122,8 @@ function readTls(folder: string): TlsFiles {
 }
 
 /**
- * Returns the socket of this machine's daemon: the user's own skepd, root's skepd, or a skepd that serves dockerd's
- * socket.
+ * Returns the default socket of the local skepd. Tries the current user's skepd first, then the system-wide one, which
+ * may also be listening on Docker's socket path.
  */
 export function usualSocket(
   environment: Environment,
@@ -134,8 +134,8 @@ export function usualSocket(
   const dataHome = environment['XDG_DATA_HOME'] ?? join(homedir(), '.local/share')
   const socketOfRoot = '/var/lib/skep/skepd.sock'
   const own = isRoot ? socketOfRoot : join(dataHome, 'skep/skepd.sock')
-  // After `skep socket on`, prefer Docker's socket, because a user in the group `docker` may not be in the group
-  // `skep`.
+  // After `skep socket on`, skepd also listens on Docker's socket path. Prefer that path to the system-wide skepd
+  // socket, because the user may be in the `docker` group but not in the `skep` group.
   const takenOver = exists(movedDockerSocket) && mayUse(dockerSocket) ? [dockerSocket] : []
   return [own, ...takenOver, socketOfRoot, dockerSocket].find(exists) ?? own
 }

@@ -8,7 +8,7 @@ export function hostOption() {
   )
 }
 
-/** Creates `--format`. Its description says what the command prints in each format. */
+/** Creates the `--format` option. `description` is its help text, and should say what each format prints. */
 export function formatOption(description: string) {
   return new Option('--format <text|json>', description).choices(['text', 'json']).default('text')
 }

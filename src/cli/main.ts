@@ -29,7 +29,7 @@ async function main(line: readonly string[]): Promise<void> {
   }
 }
 
-/** Runs `docker skep …`. Docker starts this program under the name of its plugin. */
+/** Entry point for `docker skep …`, where Docker runs this program as a CLI plugin. */
 async function mainOfPlugin(args: readonly string[]): Promise<void> {
   if (args[0] === metadataCommand) return console.log(pluginMetadata(packageVersion()))
   const call = readPluginCall(args)

@@ -3,7 +3,7 @@ import { packageVersion } from '../env/package-version.js'
 import { nonEmpty, refuseFlagsAsValues } from './flags.js'
 import { fullName, helpStyle } from './help.js'
 
-/** Loaders of the subcommands by name, in the order of the help. */
+/** Maps each subcommand to a function that loads it. The help lists the subcommands in this order. */
 const loaders = new Map<string, () => Promise<CommandUnknownOpts>>([
   ['backup', async () => (await import('./recovery/backup.js')).backupCommand],
   ['completion', async () => (await import('./completion/command.js')).completionCommand],

@@ -23,7 +23,7 @@ export interface DaemonConfig {
   readonly pidfile: string | undefined
   /** The address that serves `/metrics`, if any. */
   readonly metrics: TcpAddress | undefined
-  /** `auto`, `simulated`, `unix:///path`, or `spawn` if the `spawn` field is set. */
+  /** The container engine to use: `auto`, `simulated`, `unix:///path`, or `spawn` (if the `spawn` field is set). */
   readonly engine: string
   readonly spawn: SpawnConfig | undefined
   readonly hostname: string

@@ -190,7 +190,8 @@ async function createNode(
     awaitsMigration: isSystemService() && spawned === undefined,
   })
   cleanup.add('the connection to the engine', () => engine.close())
-  // A simulated engine does not use the network. With `--engine auto`, the kind of engine is not known until now.
+  // A simulated engine needs no host networking. The network was opened anyway, because with `--engine auto` we only
+  // learn here which kind of engine we have.
   const network = engine.kind === 'simulated' ? undefined : opened
   cleanup.add('the record of the engine', await trackEngineOfTasks(env, config.dataRoot, engine))
   if (engine instanceof DockerEngine) socketMounts?.useEngine(engine)
@@ -336,7 +337,7 @@ async function stop(env: Env, config: DaemonConfig, cleanup: Cleanup, base: Clea
   })
   const ended = await Promise.race([cleanup.run().then(() => 'done' as const), timeout])
   if (ended === 'timeout') env.log.error({ timeoutMs }, 'stopping took too long; exiting now')
-  // No timeout here: a spawned engine applies its own shutdown timeout to its containers.
+  // These last steps need no timeout: an engine that skepd spawned has its own timeout for stopping containers.
   await base.run()
   if (ended === 'timeout') process.exit(1)
   env.log.info({}, 'stopped')

@@ -24,12 +24,13 @@ export async function claimDataFormat(dataRoot: string, version: string): Promis
   if (found?.format === dataFormat) return
   const problem = found && formatProblem(found.format)
   if (problem !== undefined) {
-    // Name the release that wrote the data only if it differs from ours. Development builds can share a version number
-    // and still differ in data format.
+    // Mention the skepd version that wrote the data, unless it equals ours and would only confuse. That can happen with
+    // development builds, which may share a version number but use different data formats.
     const release = (found?.release ?? version) === version ? '' : ` (${found?.release})`
     throw new OptionError(`cannot use the data in ${dataRoot}: ${problem}${release}`)
   }
-  // `since` exists for older skepd versions (data format 2), which print the error "install skepd <since> or newer".
+  // `since` is only for older skepd versions (data format 2). When they find newer data, they insert it into the error
+  // "install skepd <since> or newer".
   const mark = { format: dataFormat, since: `with data format ${dataFormat}`, release: version }
   await replaceFile(systemFiles, path, `${JSON.stringify(mark)}\n`, 0o600)
 }

@@ -9,7 +9,7 @@ import { discoveryApi } from '../routes/discovery.js'
 
 /** Creates the read-only API server for this node's tasks that have the label `skep.api=discover`. */
 export function discoveryServer(env: Env, node: Node, version: string): Server {
-  // Keep one cache per swarm membership, so that a node that joins another swarm never serves the old one's data.
+  // Start a new cache each time the node joins a swarm, so that it never serves data from its previous swarm.
   const copyOf = cached((managers: ManagerClient) => new DiscoveryCopy(env, managers))
   return discoveryApi(env, version, () => {
     const managers = node.membership?.managers

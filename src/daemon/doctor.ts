@@ -27,7 +27,7 @@ const leaderTimeoutMs = 3000
 export interface DoctorTarget {
   readonly config: Pick<DaemonConfig, 'dataRoot' | 'listeners' | 'tls'>
   readonly engine: HostEngine
-  /** Undefined with the simulated engine. */
+  /** This node's networking. Undefined if the daemon runs with the simulated engine. */
   readonly network: NodeNetwork | undefined
   readonly node: Node
 }

@@ -25,7 +25,10 @@ type EngineOfTasks = KnownEngine | typeof simulated
 
 const pathIn = (dataRoot: string): string => join(dataRoot, 'host-engine.json')
 
-/** Reads the record of which engine runs this node's tasks. After a reboot, that engine may start later than skepd. */
+/**
+ * Reads from disk which engine runs this node's tasks. It is saved because after a reboot, skepd may start before that
+ * engine is up.
+ */
 export async function readEngineOfTasks(env: Env, dataRoot: string): Promise<EngineOfTasks | undefined> {
   const path = pathIn(dataRoot)
   const text = systemFiles.read(path)
@@ -34,7 +37,7 @@ export async function readEngineOfTasks(env: Env, dataRoot: string): Promise<Eng
     const known: unknown = JSON.parse(text)
     if (Value.Check(EngineOfTasksSchema, known)) return known
   } catch {
-    // Invalid JSON causes the warning below.
+    // Invalid JSON: fall through to the warning below.
   }
   env.log.warn({ path }, "ignoring this file: it does not say which engine runs this node's tasks")
   return undefined
@@ -47,8 +50,8 @@ export function writeEngineOfTasks(dataRoot: string, engine: HostEngine): Promis
 }
 
 /**
- * Records which engine runs this node's tasks, and updates the record whenever the engine identifies itself. A slow
- * engine does so only after skepd has started.
+ * Saves to disk which engine runs this node's tasks, and saves it again whenever the engine reports its identity. If
+ * the engine is slow to start, that happens only after skepd is up.
  * @returns a function that waits for the last write.
  */
 export async function trackEngineOfTasks(
@@ -72,8 +75,8 @@ export interface EngineChoice {
 }
 
 /**
- * Updates the engine's socket path, because `skep socket on` moves dockerd's socket and `skep socket off` moves it
- * back.
+ * Points the engine choice at dockerd's current socket path. `skep socket on` moves dockerd's socket aside so that
+ * skepd can listen on the usual path, and `skep socket off` moves it back.
  */
 export function followDockerSocket({ engine, known }: EngineChoice, isMoved: boolean): EngineChoice {
   const follow = (path: string) => {
@@ -89,8 +92,8 @@ export function followDockerSocket({ engine, known }: EngineChoice, isMoved: boo
 }
 
 /**
- * Chooses the engine to open. `auto` never moves a node's tasks from the simulated engine to a real one.
- * @param asked value of `--engine`
+ * Chooses the engine to open. With `--engine auto`, a node that has used the simulated engine keeps using it.
+ * @param asked the value of `--engine`.
  */
 export function engineToOpen(
   env: Env,

@@ -12,7 +12,7 @@ import { OptionError } from './options.js'
 
 /** Applies only to the TLS handshake. After that, the HTTP server's own timeouts apply. */
 const handshakeTimeoutMs = 20_000
-/** Behaviour: Go net/http, as dockerd serves it. */
+/** The reply to a client that sends plain HTTP to a TLS port. Behaviour: Go net/http, as dockerd serves it. */
 const plainHttpResponse = 'HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n'
 
 /** Listens on all API addresses, and passes their connections to one shared HTTP server. */
@@ -25,7 +25,7 @@ export class Listeners {
   readonly #sockets = new Set<Socket>()
   readonly #handshakes = anonymousCounter(systemFiles)
 
-  /** @param socketGroup group ID of unix sockets. */
+  /** @param socketGroup ID of the group that should own the unix socket files. */
   constructor(http: HttpServer, guard: BrowserGuard, tls: TlsFiles | undefined, socketGroup?: number) {
     this.#http = http
     this.#guard = guard
@@ -54,7 +54,7 @@ export class Listeners {
     await bind(server, address)
     this.#servers.push(server)
     const bound = server.address()
-    // `address()` returns the path of a unix socket, or null if systemd opened it.
+    // For a unix socket, `address()` returns its path, or null if the socket was passed in by systemd.
     isUnix = bound === null || typeof bound === 'string'
     if (address.kind === 'unix') {
       chmodSync(address.path, 0o660)

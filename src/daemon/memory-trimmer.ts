@@ -27,7 +27,7 @@ export interface ProcessMemory {
  * Returns memory to the kernel after a burst of work. Otherwise V8 and `malloc` keep their peak size, which is twice
  * what a small idle node needs. A low heap limit would also save memory, but would slow down every burst.
  *
- * Runs one step per check, and only while the process is idle.
+ * It wakes up every `checkEveryMs` and, if the process is idle, does one step of the trimming.
  * @returns a function that stops the trimming.
  */
 export function trimAtRest(env: Env, memory: ProcessMemory): () => void {

@@ -16,7 +16,7 @@ interface Page {
 
 /**
  * Serves `GET /metrics` over plain HTTP, as dockerd does.
- * @param guard prevents web pages from reading the names of services and nodes.
+ * @param guard blocks requests from web pages, which could otherwise read service and node names from the metrics.
  * @returns the bound port, and a function that closes the server.
  * @throws {OptionError} if the address cannot be bound.
  */

@@ -17,9 +17,9 @@ interface DaemonParts {
 }
 
 /**
- * Starts the service behind `skep migrate` if the engine is in Docker's swarm mode, or if a migration is not finished.
- * On other hosts, skepd never loads that code.
- * @returns a function that stops waiting for the engine to come up.
+ * Starts the service behind `skep migrate`, but only if the engine is in Docker's swarm mode or a migration is
+ * unfinished. That way, other hosts never load the migration code.
+ * @returns a function that cancels the wait for the engine to come up.
  */
 export function offerMigration(
   env: Env,

@@ -7,7 +7,7 @@ import { SwarmError } from '../model/errors.js'
 import type { HostNetwork } from '../node/host.js'
 import type { NetworkBackend } from '../routes/backend.js'
 
-/** @returns undefined for the simulated engine, which needs no network. */
+/** Opens this node's data plane. Returns undefined for the simulated engine, which does not need one. */
 export async function openNetwork(
   env: Env,
   engine: string,
@@ -52,8 +52,8 @@ export function networkBackend(network: NodeNetwork | undefined): NetworkBackend
 }
 
 /**
- * Maps every address of a container to its published host ports. Only the container's `docker_gwbridge` endpoint lists
- * these ports, so the other endpoints are matched by sandbox.
+ * Maps each IP address of a container to the container's published host ports. Only its `docker_gwbridge` endpoint
+ * lists these ports, so its other endpoints are found through their shared network namespace (`sandbox`).
  */
 function hostPortsIn(endpoints: readonly LocalEndpoint[]): ReturnType<NetworkBackend['hostPorts']> {
   const published = endpoints.filter(({ hostPorts = [] }) => hostPorts.length > 0)

@@ -6,7 +6,7 @@ export interface OptionSpec {
   readonly configKey: string
   readonly type: 'string' | 'boolean' | 'list' | 'number'
   readonly value?: string
-  /** The smallest allowed value of a number. The default is 0. */
+  /** For a numeric option, the smallest allowed value. If omitted, the minimum is 0. */
   readonly minimum?: number
   readonly help: string
 }

@@ -10,8 +10,8 @@ const moderatePressure = 1
 async function bindCalls() {
   const { default: koffi } = await import('koffi')
   const program = koffi.load(null)
-  // From JavaScript, we can only trigger a garbage collection that blocks the event loop throughout. So we call two
-  // public functions of `v8::Isolate`, which Node.js exports for addons.
+  // A garbage collection triggered from JavaScript blocks the event loop until it is done. To avoid that, signal memory
+  // pressure through V8's C++ API (`v8::Isolate`), which Node.js exports for addons.
   const isolate: unknown = program.func('void *_ZN2v87Isolate10GetCurrentEv()')()
   const notify = program.func(
     'void _ZN2v87Isolate26MemoryPressureNotificationENS_19MemoryPressureLevelE(void *, int)',
@@ -24,7 +24,7 @@ async function bindCalls() {
 
 let calls: ReturnType<typeof bindCalls> | undefined
 
-/** Measures and frees this process's memory. Freeing requires the koffi FFI library, and `trimMalloc` also glibc. */
+/** Measures and frees this process's memory. Freeing needs the koffi FFI library, and `trimMalloc` also needs glibc. */
 export const ownMemory: ProcessMemory = {
   workMs: () => performance.eventLoopUtilization().active,
   residentBytes: () => process.memoryUsage.rss(),

@@ -35,7 +35,7 @@ export interface Defaults {
   readonly group: string | undefined
   /** Directory that contains `ca.pem`, `cert.pem` and `key.pem`. */
   readonly certificates: string | undefined
-  /** True if `--tls=false` or `--tlsverify=false` is enough to allow an unauthenticated TCP listener. */
+  /** Whether an explicit `--tls=false` or `--tlsverify=false` implies `--allow-insecure-tcp`. */
   readonly noTlsAllowsOpenTcp: boolean
 }
 

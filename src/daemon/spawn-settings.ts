@@ -10,7 +10,8 @@ export interface SpawnConfig extends SpawnSettings {
 }
 
 /**
- * Selects the options for a spawned engine: all engine flags and directives, and the Skep options that apply to both.
+ * Builds the configuration of the engine that skepd spawns. It consists of all engine options, plus the options that
+ * skepd shares with the engine, such as `--debug`.
  * @returns undefined unless `engine` is `spawn`.
  * @throws {OptionError} if engine options are set but skepd does not spawn the engine.
  */
@@ -50,7 +51,7 @@ function engineArgs(options: RawOptions): string[] {
   const level = options['log-level']
   const timeout = options['shutdown-timeout']
   return [
-    // The engine's private socket gets no group. `--group` applies only to skepd's public socket.
+    // Give no group access to the engine's private socket. The user's `--group` is for skepd's public socket.
     '--group=',
     ...(debug === true ? ['--debug'] : []),
     ...(level === undefined ? [] : [`--log-level=${level}`]),

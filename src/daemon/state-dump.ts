@@ -20,7 +20,9 @@ export class StateDump {
     process.on('SIGUSR1', () => this.#dump())
   }
 
-  /** Sets the callback that supplies the dump. Each entry that it returns is logged as one line, so omit secrets. */
+  /**
+   * Sets the callback that returns the state to dump. Each entry is logged as one line, so it must not hold secrets.
+   */
   of(parts: () => Readonly<Record<string, object>>): void {
     this.#parts = parts
   }

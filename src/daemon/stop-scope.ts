@@ -2,7 +2,7 @@ import type { SpawnedEngine } from '../worker/engine/index.js'
 import type { StopScope } from '../model/node-absence.js'
 import { isSystemStopping } from './systemd.js'
 
-/** Determines what stops together with this daemon: the whole host, the engine, or nothing else. */
+/** Returns how much is shutting down: the whole host, skepd and its container engine, or only skepd. */
 export async function stopScope(
   spawned: Pick<SpawnedEngine, 'hasLiveRestore'> | undefined,
 ): Promise<StopScope> {

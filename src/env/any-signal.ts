@@ -5,7 +5,10 @@ export interface AnySignal {
   readonly release: () => void
 }
 
-/** Signals derived from one source share a single listener, because `EventTarget` is slow and warns if it has many. */
+/**
+ * The listeners of each source signal. They all run from one real `abort` listener, because `EventTarget` gets slow and
+ * prints a warning when it has many.
+ */
 const followersBySource = new WeakMap<AbortSignal, Set<(reason: unknown) => void>>()
 
 /**

@@ -4,7 +4,10 @@ export interface Backoff {
   readonly maxMs: number
 }
 
-/** Returns the delay before a retry. It doubles with each failure. @param failures the count so far, from 1. */
+/**
+ * Returns the delay before a retry, which doubles with each failure.
+ * @param failures the number of failures so far, at least 1.
+ */
 export function backoffMs({ firstMs, maxMs }: Backoff, failures: number): number {
   return Math.min(firstMs * 2 ** (failures - 1), maxMs)
 }

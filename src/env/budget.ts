@@ -16,7 +16,7 @@ export class Budget {
     this.#sinceMs = env.monotonicMs()
   }
 
-  /** The time until the budget is no longer overdrawn. */
+  /** How long the caller must wait until the token balance is no longer negative. */
   get waitMs(): number {
     return Math.max(0, Math.ceil((this.#refill() - this.#burst) / this.#perMs))
   }
@@ -29,7 +29,7 @@ export class Budget {
     this.#spent = this.#refill() + cost
   }
 
-  /** Refills the bucket for the elapsed time. Returns how many tokens it still lacks to be full. */
+  /** Adds the tokens earned since the last call. Returns how many more it would take to fill the bucket. */
   #refill(): number {
     const nowMs = this.#env.monotonicMs()
     this.#spent = Math.max(0, this.#spent - (nowMs - this.#sinceMs) * this.#perMs)

@@ -8,11 +8,10 @@ let uncollectedBytes = 0
 let collect: ((options: { type: 'minor' }) => void) | undefined
 
 /**
- * Frees the buffers of a bulk stream early. Call it for each chunk.
+ * Triggers a minor garbage collection now and then while streaming bulk data. Call it for each chunk.
  *
- * A stream allocates many buffers but few objects, so V8 does not trigger a cheap minor collection. It reacts to the
- * growing memory with full collections, which took half of the CPU time of an image copy. Their cost grows with the
- * heap.
+ * A stream allocates large buffers but few objects, so V8 never starts a cheap minor collection by itself. It runs full
+ * collections instead, which cost more as the heap grows. They once took half the CPU time of an image copy.
  */
 export function collectBuffers(streamedBytes: number): void {
   uncollectedBytes += streamedBytes

@@ -8,7 +8,7 @@ export async function withDeadline<T>(
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   const abort = new AbortController()
-  // All tasks of a node may wait on one deadline, so many listeners do not indicate a leak.
+  // Disable Node's listener leak warning, because every task on this node may be listening to the same signal.
   setMaxListeners(0, abort.signal)
   const cancel = env.after(delayMs, () => abort.abort(new Error(`it took longer than ${delayMs} ms`)))
   try {

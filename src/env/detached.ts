@@ -54,7 +54,7 @@ export function ownScope(
   return ['systemd-run', '--scope', '--quiet', '--collect', ...unit]
 }
 
-/** Returns a short path to a file in an open folder, because a socket address is limited to 107 bytes. */
+/** Returns a short alias for a file in an open directory, because Unix socket paths are limited to 107 bytes. */
 export const pathThrough = (folderFd: number, name: string): string => `/proc/self/fd/${folderFd}/${name}`
 
 /** Whether a program listens on the socket at `path`, even if it is busy or suspended. */

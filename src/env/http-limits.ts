@@ -8,9 +8,9 @@ const tinyChunkBytes = 16
 const maxTinyChunksPerTurn = 2048
 
 /**
- * Closes connections that are cheap for a client but expensive for the server. Node.js parses megabytes from one
- * connection in a single event loop turn, starts all requests in them at once, and keeps them in memory. Call this
- * after adding the server's handlers.
+ * Protects the server from request floods, by closing connections that pipeline too many requests or send too many tiny
+ * body chunks. Node.js would otherwise parse megabytes from one connection in a single event loop turn, start all those
+ * requests at once, and keep them in memory. Call this after adding the server's handlers.
  */
 export function limitRequests(server: Server, maxPipelined = defaultMaxPipelined): void {
   const pending = new WeakMap<Duplex, Set<ServerResponse>>()
@@ -34,15 +34,16 @@ export function limitRequests(server: Server, maxPipelined = defaultMaxPipelined
   const refuse = (response: ServerResponse, status: number) =>
     response.writeHead(status, { Connection: 'close' }).end()
 
-  // Reject a missing Host or an unknown Expect header ourselves. If Node.js did, these requests would bypass the limit
-  // on pipelined requests.
+  // Reject requests with no Host header or an unknown Expect header ourselves. If we left that to Node.js, they would
+  // not count towards our limit on pipelined requests.
   Object.assign(server, { requireHostHeader: false })
   server.on('checkExpectation', (request, response) => admit(request, response) && refuse(response, 417))
   const handle = takeListeners(server, 'request')
   server.on('request', (request, response) => {
     if (!admit(request, response)) return
     const { host, trailer, 'transfer-encoding': encoding } = request.headers
-    // Only a chunked body can have a trailer. Node.js throws if a proxy forwards a request that breaks this rule.
+    // A `Trailer` header is only valid with a chunked body. Reject it otherwise, because Node.js would throw when we
+    // proxy the request.
     const hasStrayTrailer = trailer !== undefined && encoding === undefined
     if (hasStrayTrailer || (request.httpVersion === '1.1' && host === undefined)) refuse(response, 400)
     else handle(request, response)
@@ -51,7 +52,8 @@ export function limitRequests(server: Server, maxPipelined = defaultMaxPipelined
   if (server.listenerCount('upgrade') === 0) return
   const upgrade = takeListeners(server, 'upgrade')
   server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
-    // Node.js removes its socket listeners on an upgrade, so add ours. `off` avoids duplicates on repeated upgrades.
+    // On an upgrade, Node.js removes its own socket listeners, so we add ours. Calling `off` first avoids duplicates if
+    // the same socket is upgraded again.
     socket.off('error', ignoreError).on('error', ignoreError)
     socket.off('finish', skipUnread).on('finish', skipUnread)
     const last = [...(pending.get(socket) ?? [])].at(-1)
@@ -59,8 +61,8 @@ export function limitRequests(server: Server, maxPipelined = defaultMaxPipelined
       upgrade(request, socket, head)
       return
     }
-    // Delay the upgrade until the earlier response on this connection has ended. Limit the wait, because a client's
-    // disconnect goes unnoticed in the meantime.
+    // Delay the upgrade until the previous response on this connection has ended. The wait needs a timeout, because we
+    // would not notice if the client disconnected in the meantime.
     const timer = setTimeout(() => socket.destroy(), maxUpgradeDelayMs).unref()
     last.once('close', () => {
       clearTimeout(timer)
@@ -69,12 +71,12 @@ export function limitRequests(server: Server, maxPipelined = defaultMaxPipelined
   })
 }
 
-/** Drains the socket of a rejected request. Otherwise unread bytes would keep us from ever seeing it close. */
+/** Drains the socket after a rejected upgrade. With unread bytes in its buffer, we would never see it close. */
 function skipUnread(this: Duplex): void {
   if (this.listenerCount('data') === 0) this.resume()
 }
 
-/** Socket errors can be ignored, because the socket then closes, which its users notice. */
+/** Socket errors are safe to ignore: the socket closes afterwards, and the code that uses it handles that. */
 const ignoreError = () => undefined
 
 /** Destroys the socket and stops its HTTP parser, which would otherwise process thousands of buffered requests. */
@@ -97,7 +99,8 @@ function limitTinyChunks(request: IncomingMessage, response: ServerResponse): vo
     socket.destroy()
     return false
   }
-  // Drain an unread body here. Node.js would discard it without calling `push`, bypassing the limit on tiny chunks.
+  // If nobody read the body, drain it ourselves. Node.js would discard it without calling `request.push`, so the chunk
+  // counter above would not see it.
   response.prependListener('finish', () => {
     if (request.readableFlowing === null) request.resume().read()
   })

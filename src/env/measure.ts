@@ -1,6 +1,6 @@
 /**
- * The durations that a manager records for its metrics. `scheduling`: from the creation of a task until it runs.
- * `transaction`: until a write is committed and applied on this manager.
+ * The latencies that a manager records as metrics. `scheduling` is the time from a task's creation until it runs.
+ * `transaction` is the time it takes for a store write to be committed and applied on this manager.
  */
 export type Duration = 'scheduling' | 'transaction'
 

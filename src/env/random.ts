@@ -2,7 +2,7 @@ import type * as Crypto from 'node:crypto'
 
 let loaded: typeof Crypto | undefined
 
-/** Loads `node:crypto` on first use. It takes 1 MB, and most helper processes and threads need no randomness. */
+/** Loads `node:crypto` on first use. It needs 1 MB of memory, and most helper processes and threads never use it. */
 const crypto = () => (loaded ??= process.getBuiltinModule('node:crypto'))
 
 /** Returns a random integer from 0 to `bound - 1`. */

@@ -18,7 +18,7 @@ export const systemFiles: Files = {
   async write(path, content, mode) {
     const file = await open(path, 'w', mode)
     try {
-      // `open` sets the mode only for a new file.
+      // `open` applies `mode` only when it creates the file, and the file may already exist.
       await file.chmod(mode)
       await writeFile(file, content)
       await file.sync()

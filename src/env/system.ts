@@ -6,7 +6,10 @@ import { pooledRandomBytes, systemRandomInt } from './random.js'
 /** The longest delay that a Node.js timer supports (24 days). A longer timer would fire immediately. */
 const maxTimerMs = 2 ** 31 - 1
 
-/** The real clock, timers and randomness of this process. @param measure by default, durations are discarded. */
+/**
+ * Returns an `Env` that uses the real clock, timers and random numbers.
+ * @param measure receives timings, such as how long a transaction took. By default, they are discarded.
+ */
 export function systemEnv(log: Logger, measure: Measure = () => undefined): Env {
   return {
     nowMs: () => Date.now(),

@@ -6,8 +6,8 @@ type Turns = Pick<Env, 'defer'>
 const queues = new WeakMap<Env['defer'], (() => void)[]>()
 
 /**
- * Resolves in a later turn of the event loop, and wakes only one caller per turn. This lets elections and client
- * requests run even when many parts of a manager are busy.
+ * Waits for a later event loop iteration. Only one waiting caller resumes per iteration, so Raft elections and client
+ * requests still get to run when a manager has a lot of background work.
  */
 export function ownTurn({ defer }: Turns): Promise<void> {
   const waiting = queues.get(defer) ?? []

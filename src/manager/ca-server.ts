@@ -38,7 +38,7 @@ export const CertificateRequestSchema = Type.Object({
   witness: Type.Optional(Type.Literal(true)),
   /** The highest cluster version that the node supports. */
   clusterVersion: Type.Optional(Type.Integer()),
-  /** The error that keeps the new node from listening on the cluster port. Such a node cannot join as a manager. */
+  /** The error, if the new node cannot listen on the cluster port. The node then cannot join as a manager. */
   cannotListen: Type.Optional(Type.String({ maxLength: 512 })),
 })
 export type CertificateRequest = Static<typeof CertificateRequestSchema>
@@ -139,8 +139,8 @@ export class CaServer {
   }
 
   /**
-   * Returns a client for the external CAs of the current issuer, if any. They take precedence over a key in the store.
-   * During a root rotation, they may present a certificate from either root.
+   * Returns a client for the external CAs that should sign node certificates, or undefined if none is configured.
+   * External CAs are used even if the store has the CA key. During a root rotation, the client trusts both roots.
    */
   #externalCa({ rootCa, spec }: Cluster): ExternalCa | undefined {
     const { certPem, rotation } = rootCa
@@ -217,10 +217,11 @@ function requesterIn(
     throw clusterError('InvalidArgument', 'A valid join token is necessary to join this cluster')
   }
   const isWitness = request.witness === true
-  // A known CSR means that the node repeats a request whose response was lost.
+  // If a node with this CSR already exists, this is a retry of a request whose response was lost.
   const [asked] = view.nodes.by('csr', request.csrPem)
   if (asked?.role === role) return { id: asked.id, role, isWitness: asked.witness === true, isNew: false }
-  // Reject a manager that cannot open its cluster port now, or it would stay in the node list without ever starting.
+  // Reject a joining manager that cannot listen on its cluster port. Otherwise it would appear in the node list but
+  // never start.
   if (role === 'manager' && request.cannotListen !== undefined) {
     throw new SwarmError('Unknown', request.cannotListen)
   }

@@ -40,7 +40,10 @@ const names: Readonly<Record<keyof Control, true | Feature>> = {
 export interface ForwardedWrite {
   readonly name: keyof Control
   readonly args: unknown
-  /** The networks named in the write that exist only on the follower's engine, which the leader cannot query. */
+  /**
+   * The networks that the call refers to and that exist only on the follower's container engine. They are sent along
+   * because the leader cannot look them up.
+   */
   readonly localNetworks: Readonly<Record<string, string>>
 }
 
@@ -73,7 +76,8 @@ export function featuresOfWrite(name: keyof Control, args: unknown): readonly Fe
   const labels = specs.flatMap(({ Labels, TaskTemplate }) =>
     Object.keys({ ...Labels, ...TaskTemplate?.ContainerSpec?.Labels }),
   )
-  // Listing addresses per port needs a newer leader. An older one would publish the ports on all addresses.
+  // A `=` in this label sets the publish address of an individual port. An older leader does not understand that
+  // syntax, and would publish the ports on all addresses.
   const namesPorts = specs.some(({ Labels }) => String(Labels?.[publishAddrLabel]).includes('='))
   return [
     ...(own === true ? [] : [own]),

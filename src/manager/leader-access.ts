@@ -41,9 +41,9 @@ export class LeaderAccess {
   }
 
   /**
-   * Runs `attempt`, and retries it while `hasNotHappened` shows that it failed without any effect.
+   * Runs `attempt`, and retries it on errors for which `hasNotHappened` returns true, meaning that it had no effect.
    * @throws {SwarmError} Unknown if there is no leader; DeadlineExceeded after `requestTimeoutMs`; Unavailable once
-   * this manager stops; any other error of `attempt`.
+   * this manager stops; any other error from `attempt`.
    */
   async persist<T>(attempt: () => Promise<T>, hasNotHappened: (error: unknown) => boolean): Promise<T> {
     const endMs = this.#env.monotonicMs() + requestTimeoutMs
@@ -96,7 +96,7 @@ function stoppedError(): SwarmError {
 
 const unreachedCodes: readonly string[] = ['ECONNREFUSED', 'EHOSTUNREACH', 'ENETUNREACH']
 
-/** Whether a call certainly did not reach the leader. After a timeout or a broken connection, it may have. */
+/** True only if the error proves that the call never reached the leader. A timeout or a broken connection does not. */
 export function hasNotReachedLeader(error: unknown): boolean {
   if (!hasCode(error, 'Unavailable')) return false
   if (error.message.includes(noLeaderText) || error.message.includes('more than one redirect to leader'))
@@ -105,7 +105,7 @@ export function hasNotReachedLeader(error: unknown): boolean {
   return unreachedCodes.includes(code)
 }
 
-/** Wraps an idempotent call, so that a loss of leadership makes the caller retry on the next leader. */
+/** Runs an idempotent call. If leadership is lost meanwhile, throws a "no leader" error so that the caller retries. */
 export async function repeatable<T>(call: () => Promise<T>): Promise<T> {
   try {
     return await call()

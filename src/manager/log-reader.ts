@@ -15,7 +15,7 @@ import {
 import { TaskState } from '../model/task-state.js'
 import type { View } from '../store/store.js'
 
-/** The parts of the serving manager that `readLogs` uses. */
+/** What `readLogs` needs from the manager that is handling the request. */
 export interface LogReaderHost {
   readonly view: View
   /**
@@ -34,10 +34,10 @@ const reconnectBackoff = { firstMs: 20, maxMs: 500 }
 const waitTimeoutMs = 20_000
 
 /**
- * Streams logs, and survives leader changes by telling the new leader where to resume each task's log. The stream ends
- * under the same conditions as `Dispatcher.logs`.
- * @throws {SwarmError} like `Dispatcher.logs`, but Unavailable only if this manager stops. Without `follow`, also
- * reports incomplete logs if there is no leader.
+ * Streams logs across leader changes, by telling each new leader where to resume each task's log. The stream ends under
+ * the same conditions as `Dispatcher.logs`.
+ * @throws {SwarmError} like `Dispatcher.logs`, except that Unavailable errors are retried until this manager stops.
+ * Without `follow`, throws an "incomplete logs" error if no leader appears in time.
  */
 export async function* readLogs(
   env: Env,
@@ -88,7 +88,7 @@ function startsOf(view: View, selector: LogSelector, tail: number, follow: boole
   return new Map(tasks.map(({ id }) => [id, { tail }]))
 }
 
-/** Deduplicates "node unreachable" notices in a log stream, which each new leader repeats for the same outage. */
+/** Reports an unreachable node only once per outage in a log stream, even though each new leader reports it again. */
 class Absences {
   readonly #nodeIds = new Set<string>()
 

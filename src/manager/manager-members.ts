@@ -29,7 +29,7 @@ export type MemberLog = Pick<
   | 'transferLeadership'
 >
 
-/** A Raft member, with the node ID and address from its context. */
+/** A Raft member's status, plus the node ID and address of the manager that it represents. */
 export interface ManagerMember extends MemberStatus {
   readonly nodeId: string
   readonly addr: string
@@ -46,7 +46,7 @@ export const JoinRaftSchema = Type.Object({
   clusterVersion: Type.Optional(Type.Integer()),
 })
 
-/** Lists, adds and removes the managers' Raft members, and reports their reachability. */
+/** Manages Raft membership: lists, adds and removes managers, and reports whether they are reachable. */
 export class ManagerMembers implements RaftMembers {
   readonly #raft: MemberLog
   readonly #store: Store
@@ -228,7 +228,10 @@ export class ManagerMembers implements RaftMembers {
     return this.#reported.get(member.nodeId) ?? 'unknown'
   }
 
-  /** Awaits a membership change. Raft allows one at a time, so a refusal becomes the retryable Unavailable. */
+  /**
+   * Awaits a membership change. Raft allows only one at a time, so a rejected change is reported as Unavailable, which
+   * tells the caller to retry.
+   */
   async #changing(change: Promise<void>): Promise<void> {
     try {
       await change

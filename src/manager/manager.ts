@@ -51,7 +51,7 @@ export type RaftMember = MemberLog & Pick<RaftDriver, 'canReadNow' | 'readIndex'
 /** The calls that a follower makes to the leader on behalf of agents and log readers. */
 export interface LeaderRelay {
   /**
-   * Opens the connection that relays sessions.
+   * Opens the connection over which this follower relays its agents' sessions to the leader.
    * @throws {SwarmError} Unavailable if there is no leader, or it is unreachable.
    */
   readonly dialSessions: () => Promise<Connection>
@@ -74,7 +74,10 @@ export class Manager {
   readonly control: Control
   /** Writes directly to this manager's store, which works only on the leader. */
   readonly leaderControl: Control
-  /** Like `leaderControl`, but looks up local networks with the given function. Used for forwarded writes. */
+  /**
+   * Like `leaderControl`, but for a write that a follower forwarded. `findLocalNetwork` lets it see the engine networks
+   * on the follower's host instead of this one.
+   */
   readonly controlFor: (findLocalNetwork: ControlContext['findLocalNetwork']) => Control
   /** Network attachments of standalone containers. Works only on the leader. */
   readonly attachments: Attachments
@@ -88,7 +91,9 @@ export class Manager {
   readonly #raft: RaftMember
   readonly #node: LeaderNode
   readonly #newCluster: NewCluster | undefined
-  /** Serialises starting and stopping the leader's components, because leadership can change faster than they do. */
+  /**
+   * Queues starting and stopping the leader's components, because leadership can change again before either is done.
+   */
   readonly #transitions = new SerialQueue()
   #loops: LoopRunner | undefined
   #roleManager: RoleManager | undefined
@@ -100,7 +105,7 @@ export class Manager {
   #hadLeader = false
   /** Node ID of the most recent leader other than this manager. */
   #formerLeaderId: string | undefined
-  /** Raft member ID of the current or most recent leader. `#leaderChange` aborts when it changes. */
+  /** Raft member ID of the current or most recent leader, kept to detect when the leader changes. */
   #leaderId: string | undefined
   #leaderChange = new AbortController()
   readonly #stopped = new AbortController()
@@ -114,7 +119,7 @@ export class Manager {
       readonly newCluster: NewCluster | undefined
       /** Forwards a write to the leader. */
       readonly forward: Forward
-      /** Returns the name of the matching network on this host's engine, if any. */
+      /** Looks up a host-local network on the engine by name or ID, and returns its name if it exists. */
       readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
       readonly images: ImageSource
       readonly leader: LeaderRelay
@@ -190,9 +195,10 @@ export class Manager {
     return this.#ready && this.members.leads
   }
 
-  /** Returns a node's effective role, which differs from its certificate after a demotion or removal. */
+  /** Returns a node's current role. After a demotion or removal, its certificate still names the old one. */
   roleOf(identity: NodeIdentity, certificate?: Certificate): NodeRole | undefined {
-    // A follower's store may lag, so it trusts a certificate that is newer than its own record. The leader never lags.
+    // A follower may not have heard of a recent join or promotion yet, so it trusts a certificate that is newer than
+    // the one in its store. The leader's store is always up to date.
     const mayBeNewer = certificate !== undefined && !this.isLeading
     return presentRole(
       this.view,
@@ -249,7 +255,7 @@ export class Manager {
 
   /**
    * Demotes a manager that is leaving the swarm, and removes it from Raft.
-   * @throws {SwarmError} like the function `resign`.
+   * @throws {SwarmError} see `resign` in resign.ts.
    */
   resign(nodeId: string): Promise<void> {
     return resign(this.#env, this.#store, this.members, { nodeId, ownId: this.#node.id })
@@ -322,7 +328,8 @@ export class Manager {
     if (!leads) {
       this.#store.leadershipLost()
       const leaderNodeId = this.#leaderNodeId()
-      // Raft can name this manager as the leader while `leads` is still false. Do not record it as the former leader.
+      // Remember who leads, in case we take over from it. Skip our own ID, which Raft can report before `leads` is
+      // true.
       if (leaderNodeId !== this.#node.id) this.#formerLeaderId = leaderNodeId ?? this.#formerLeaderId
       this.dispatcher.leaderChanged()
     }
@@ -336,7 +343,10 @@ export class Manager {
     await this.dispatcher.close()
   }
 
-  /** Rejects a write that needs `feature` if the leader's skepd is too old to know it, and so would not reject it. */
+  /**
+   * Rejects a write that needs `feature` if the leader runs an older skepd that lacks it. The check has to happen here,
+   * because that leader does not know the feature and would accept the write.
+   */
   #requireOfLeader(feature: Feature): void {
     const leader = this.view.nodes.get(this.#leaderNodeId() ?? '')
     if (leader !== undefined && !hasFeature(this.view, feature)) requireNodeFeature(leader, feature)
@@ -347,7 +357,10 @@ export class Manager {
     return this.members.list().find(({ id }) => id === leaderId)?.nodeId
   }
 
-  /** A leader serves once its components have started. A follower serves once it has the cluster object and a leader. */
+  /**
+   * Whether this manager can serve requests. A leader can once its components have started. A follower can once it
+   * knows the leader and has the cluster object in its store.
+   */
   #isServing(): boolean {
     const { isLeader, leaderId } = this.#raft.leadership
     return isLeader ? this.#ready : leaderId !== undefined && this.#store.view.clusters.size > 0

@@ -3,10 +3,11 @@ import type { Node } from '../model/objects.js'
 import type { Commit, View } from '../store/store.js'
 
 /**
- * Returns the role in which a node may act now. It checks the store too, because a certificate stays valid after its
- * node is demoted or removed.
- * @param shown the node's certificate. Pass it if this store may lag and miss a new node or a promotion.
- * @returns undefined if the node has no rights, because it was removed or is unknown.
+ * Returns a node's effective role. The role in its certificate is checked against the store, because a certificate
+ * stays valid after the node is demoted or removed.
+ * @param shown the certificate that the node presented. Pass it if the store may be behind, so that a node that has
+ * just joined or been promoted is still recognized.
+ * @returns undefined if the node was removed or is unknown.
  */
 export function presentRole(
   { clusters, nodes }: Pick<View, 'clusters' | 'nodes'>,
@@ -27,7 +28,8 @@ export function presentRole(
 }
 
 /**
- * Whether the certificate is newer than the stored one. A tie counts as newer, because external CAs may round times.
+ * Whether a certificate is newer than the one stored for the node. A different certificate with the same start time
+ * counts as newer, because external CAs may round timestamps.
  */
 function isNewer({ notBeforeMs, der }: Certificate, { certificate }: Node): boolean {
   if (certificate?.certificatePem === undefined) return false

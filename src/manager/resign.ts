@@ -3,7 +3,9 @@ import type { Env } from '../env/env.js'
 import { clusterError } from '../model/errors.js'
 import type { Store } from '../store/store.js'
 
-/** How long the leader waits for a resignation to complete before it responds. The leaving manager can then retry. */
+/**
+ * How long the leader waits for a leaving manager's demotion before it replies with an error. The manager can retry.
+ */
 const responseTimeoutMs = 3000
 
 /**

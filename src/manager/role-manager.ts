@@ -64,7 +64,7 @@ export class RoleManager {
     if (!isDone && !this.#isStopped) this.#cancelTimer = this.#env.after(retryMs, () => this.kick())
   }
 
-  /** @returns whether nothing is left to do. */
+  /** Runs one reconciliation pass. Returns false if a step failed and must be retried. */
   async #reconcile(): Promise<boolean> {
     let isDone = true
     for (const node of this.#store.view.nodes.list()) {
@@ -98,7 +98,7 @@ export class RoleManager {
   async #demote(node: Node): Promise<void> {
     if (this.#members.has(node.id)) {
       if (node.id === this.#nodeId) {
-        // The next leader sees the same desired role, and removes this node from Raft.
+        // The leader is being demoted, so it hands over first. The next leader will then remove this node from Raft.
         await this.#members.transferLeadership()
         return
       }
@@ -125,7 +125,10 @@ export class RoleManager {
   }
 }
 
-/** Whether a change affects a node's role. Ignores newly created managers, which `onJoined` reports later. */
+/**
+ * Whether a store change calls for reconciling node roles. A newly created manager node does not: it triggers a
+ * reconciliation later, when it joins Raft.
+ */
 function concernsRoles(change: Change): boolean {
   if (change.table !== 'nodes') return false
   const { before, after } = change

@@ -9,14 +9,14 @@ import type { Change, Store, View } from '../store/store.js'
 
 /** Number of nodes that renew their certificates at a time. Behaviour: moby/swarmkit ca/reconciler.go. */
 const nodesAtOnce = 30
-/** Changes within this period are handled in one pass. */
+/** How long to wait after a store change before checking the nodes, so that a burst of changes needs only one check. */
 const settleMs = 100
 /** Delay before asking a node to renew again if it still reports the wrong issuer. */
 const askAgainMs = 5000
 
 /**
- * Moves all nodes to certificates from the cluster's current issuer, on the leader. It asks nodes with another issuer
- * to renew, a few at a time. Once all nodes use the rotation's new root, it completes the rotation.
+ * Runs on the leader and drives root CA rotation. It asks the nodes whose certificates come from the wrong issuer to
+ * renew them, a few at a time. Once all nodes have a certificate from the new root, it completes the rotation.
  * Behaviour: moby/swarmkit ca/reconciler.go, without its pauses.
  */
 export class RootRotator {
@@ -27,7 +27,7 @@ export class RootRotator {
   /** Certificate of the issuer that the nodes were last asked to switch to. */
   #desiredPem = ''
   #cancelTimer: (() => void) | undefined
-  /** Monotonic time of the next scheduled pass. */
+  /** The monotonic time at which the nodes' certificates will next be checked. */
   #dueAtMs = Infinity
   readonly #passes = new SerialQueue()
   #waitsFor = ''
@@ -50,8 +50,8 @@ export class RootRotator {
   }
 
   /**
-   * Whether a store change requires checking the nodes again. Outside a rotation, a node change matters only if it
-   * affects the description, which holds the certificate's issuer.
+   * Whether a store change means that the nodes' certificates must be checked again. When no rotation is running, a
+   * node update only matters if it changes the node's `description`, which includes its certificate's issuer.
    */
   #concerns(change: Change): boolean {
     if (change.table !== 'nodes') return change.table === 'clusters'
@@ -99,8 +99,8 @@ export class RootRotator {
     const underWay = there.filter(({ certificate }) => certificate?.status === 'rotate').length
     const idle = there.filter(({ id, certificate }) => {
       const askedAtMs = this.#askedAtMs.get(id)
-      // If no rotation is running, the wrong issuer is left over from a cancelled rotation. In that case, asks the node
-      // to renew only once, because the issuer never matches if an external CA signs with an intermediate certificate.
+      // Repeat the request only during a rotation. At other times, a wrong issuer is either left over from a cancelled
+      // rotation, or will never match because an external CA signs with an intermediate certificate.
       const isDue = askedAtMs === undefined || (isRotating && nowMs - askedAtMs >= askAgainMs)
       return certificate?.status !== 'rotate' && isDue
     })
@@ -175,5 +175,8 @@ export function clusterTlsInfo({ rootCa }: Pick<Cluster, 'rootCa'>): ReturnType<
   return made
 }
 
-/** A cache, because parsing a certificate takes longer than checking a thousand nodes. */
+/**
+ * Caches `clusterTlsInfo`, because parsing the root certificate is slower than comparing the issuers of a thousand
+ * nodes.
+ */
 const tlsInfos = new WeakMap<RootCa, ReturnType<typeof tlsInfo>>()

@@ -26,9 +26,9 @@ export const versionLoop: LoopFactory = (env, store) => {
 }
 
 /**
- * Raises the cluster version if all managers support a higher one. A manager that is down is included with the version
- * that it last reported, because it must apply the log when it returns. It cannot return with an older skepd, because
- * skepd refuses a data directory in a newer format.
+ * Raises the cluster version if all managers support a higher one. Managers that are down count too, with the version
+ * that they last reported, because they must apply the log when they return. They cannot come back with an older skepd,
+ * because skepd refuses a data directory in a newer format.
  * @returns the new version; undefined if it is unchanged.
  */
 function raiseVersion(tx: Tx): number | undefined {

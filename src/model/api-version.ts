@@ -2,7 +2,7 @@ import { memoize } from '../env/memoize.js'
 
 const numbersOf = memoize((version) => version.split('.').map(Number))
 
-/** Returns the API version nearest to `desired` that an engine supports, or its newest one if `desired` is empty. */
+/** Clamps an API version to the range that an engine supports. Returns `max` if `desired` is empty. */
 export function clampApiVersion(desired: string, min: string, max: string): string {
   if (desired === '' || compareVersions(desired, max) > 0) return max
   return compareVersions(desired, min) < 0 ? min : desired

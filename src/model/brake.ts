@@ -40,8 +40,8 @@ function readDelayMs(labels: Readonly<Record<string, string>>): number | undefin
 
 /** Returns the time (Unix ms) until which the tasks of a down node are not rescheduled. Undefined if they may move. */
 export function heldUntil({ status, updatedAtMs }: Node): number | undefined {
-  // `sinceMs` and `tasksHeldUntilMs` are in cluster time. To convert to Unix time, add their difference to
-  // `updatedAtMs`: the node object was last written at `sinceMs`, when the node went down.
+  // `sinceMs` and `tasksHeldUntilMs` use the cluster's clock, but we need Unix time. `sinceMs` (when the node went
+  // down) is the same moment as `updatedAtMs` (Unix time), so add the length of the delay to `updatedAtMs`.
   const { sinceMs = updatedAtMs, tasksHeldUntilMs } = status
   return tasksHeldUntilMs === undefined ? undefined : updatedAtMs + tasksHeldUntilMs - sinceMs
 }

@@ -28,7 +28,7 @@ export function initialSwarmSpec(desired: SwarmSpec | undefined, autoLock: boole
 }
 
 /**
- * Overrides `spec` with the fields of `desired` that are not Go zero values. It can turn autolock on, but not off.
+ * Merges `desired` into `spec`, ignoring fields that have Go's zero value. This can turn autolock on, but not off.
  * Behaviour: moby daemon/cluster/convert/swarm.go, MergeSwarmSpecToGRPC.
  */
 export function mergedSwarmSpec(

@@ -3,9 +3,9 @@ import { clusterError } from './errors.js'
 import type { Node, TableName } from './objects.js'
 
 /**
- * The cluster version defines what the Raft log and the messages between nodes may contain. The leader raises it when
- * all managers support a higher one, and never lowers it. Until then, newer builds use no newer feature. See "Versions"
- * in ARCHITECTURE.md.
+ * The cluster version defines what the Raft log and the messages between nodes may contain. The leader raises it once
+ * all managers support a higher one, and never lowers it. An upgraded node does not use its new features until the
+ * cluster version allows them. See "Versions" in ARCHITECTURE.md.
  * Behaviour: etcd's cluster version; Nomad's ServersMeetMinimumVersion.
  */
 
@@ -33,7 +33,10 @@ export const features = {
 
 export type Feature = keyof typeof features
 
-/** The tables added after cluster version 1. A transaction cannot write them before the cluster has the feature. */
+/**
+ * The store tables added after cluster version 1, with the feature that each requires. Transactions cannot write to
+ * such a table until the cluster version supports its feature.
+ */
 export const tableFeatures: Readonly<Partial<Record<TableName, Feature>>> = {
   localVolumes: 'localData',
   volumeMoves: 'volumeMoves',
@@ -75,19 +78,28 @@ export function nodeHasFeature(node: Pick<Node, 'build'>, feature: Feature): boo
   return nodeVersion(node) >= features[feature].since
 }
 
-/** Whether the node applies the Raft log, or soon will. A witness only votes, so its version does not matter. */
+/**
+ * Whether the node applies the Raft log, or will once its promotion completes. False for a witness, which only votes
+ * and so can run any version.
+ */
 export function appliesLog({ role, spec, witness }: Node): boolean {
   return (role === 'manager' || spec.Role === 'manager') && witness !== true
 }
 
-/** @throws {SwarmError} FailedPrecondition, naming the managers to upgrade. */
+/**
+ * Checks that the cluster version is high enough for the feature.
+ * @throws {SwarmError} FailedPrecondition if it is not. The message lists the managers to upgrade.
+ */
 export function requireFeature(view: VersionView, feature: Feature): void {
   if (hasFeature(view, feature)) return
   const outdated = view.nodes.list().filter((node) => appliesLog(node) && !nodeHasFeature(node, feature))
   throw featureRefusal(feature, outdated)
 }
 
-/** @throws {SwarmError} FailedPrecondition, naming the node. */
+/**
+ * Checks that the node's skepd supports the feature.
+ * @throws {SwarmError} FailedPrecondition if it does not. The message names the node.
+ */
 export function requireNodeFeature(node: Node, feature: Feature): void {
   if (!nodeHasFeature(node, feature)) throw featureRefusal(feature, [node])
 }

@@ -23,8 +23,8 @@ export function isReleasing({ state }: VolumePublishStatus): boolean {
 }
 
 /**
- * Returns a volume's publish status after the last task that uses it on the node has ended. A pending attach is also
- * undone, because it may already have succeeded.
+ * Returns a volume's new publish status once no task on the node uses it. A volume whose attach is still pending gets
+ * detached too, because the attach may already have succeeded.
  */
 export function released(status: VolumePublishStatus): VolumePublishStatus {
   if (isReleasing(status)) return status
@@ -33,8 +33,8 @@ export function released(status: VolumePublishStatus): VolumePublishStatus {
 }
 
 /**
- * Returns a volume's publish status when a new task needs it on a node that is releasing it. The volume must be
- * attached again only if the detach may have begun.
+ * Returns a volume's new publish status when a task needs it on a node that was about to give it up. If the detach may
+ * already have begun, the volume is attached again. Otherwise it simply goes back to `published`.
  */
 export function reclaimed(status: VolumePublishStatus): VolumePublishStatus {
   if (!isReleasing(status)) return status
@@ -42,7 +42,7 @@ export function reclaimed(status: VolumePublishStatus): VolumePublishStatus {
   return { ...rest, state: state === 'pending-node-unpublish' ? 'published' : 'pending-publish' }
 }
 
-/** Whether a plugin's name, such as `ceph:latest`, is the volume's driver. Users may leave out `:latest`. */
+/** Whether the plugin `name`, such as `ceph:latest`, is the volume's driver. The spec may omit `:latest`. */
 export function isPluginOf({ spec }: Pick<Volume, 'spec'>, name: string | undefined): boolean {
   return name === spec.Driver.Name || name === `${spec.Driver.Name}:latest`
 }

@@ -39,7 +39,7 @@ export interface TimeSpan {
 
 /** What the managers remember about a cron job. */
 export interface CronStatus {
-  /** Time spans whose scheduled runs were already started or skipped. Sorted; each span ends at a scheduled time. */
+  /** The periods whose scheduled runs have been started or skipped, in order. Each ends at a scheduled run time. */
   readonly handled: readonly TimeSpan[]
   /** The run in progress. Tasks are created for the job only while this is set. */
   readonly run?: CronRun
@@ -60,7 +60,7 @@ export const runResults = ['succeeded', 'failed', 'timed-out', 'replaced'] as co
 
 export interface RunOutcome {
   readonly result: (typeof runResults)[number]
-  /** The exit code of the container that decided the run's result, if one did. */
+  /** The exit code of the run: 0 on success, or that of the container that made it fail, if there is one. */
   readonly exitCode?: number
   /** Why the run did not succeed. */
   readonly error?: string
@@ -100,7 +100,10 @@ export function cronRulesOf(labels: Readonly<Record<string, string>> = {}): Cron
   }
 }
 
-/** Returns the time of the next scheduled run. Returns `nowMs` if the leader has yet to check whether a run is due. */
+/**
+ * Returns the time of the next scheduled run. If the leader has not checked the schedule for the current time yet,
+ * returns `nowMs`.
+ */
 export function nextRunMs(handled: readonly TimeSpan[], nowMs: number): number {
   return handled.find(({ fromMs, untilMs }) => fromMs <= nowMs && nowMs < untilMs)?.untilMs ?? nowMs
 }

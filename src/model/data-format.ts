@@ -1,8 +1,8 @@
 import { latestClusterVersion } from './cluster-version.js'
 
 /**
- * The format version of the files in a data root or a backup. It increases with the cluster version. This prevents a
- * downgrade to a skepd that lacks a cluster version which the node has already reported as supported.
+ * The format version of the files in a data root or a backup. It increases with every cluster version, which blocks
+ * downgrades: once a node has reported that it supports a cluster version, it must not run a skepd that does not.
  */
 export const dataFormat = latestClusterVersion + 1
 

@@ -1,10 +1,11 @@
 import type { PortConfig } from './spec/index.js'
 
 /**
- * Messages between nodes and managers about the traffic between containers.
+ * The overlay networking data that nodes and managers exchange.
  *
- * Managers send each network's table to the nodes that have containers in that network. They send the ingress network's
- * table to every node that can carry traffic. Addresses have no prefix length: `10.0.1.5`, `fd00::5`.
+ * A `NetworkTable` lists the containers and services in one network. Managers send it to the nodes that have containers
+ * in that network. The ingress network's table goes to every node that supports overlay networks. Addresses have no
+ * prefix length: `10.0.1.5`, `fd00::5`.
  */
 
 /** A node's own report of its overlay networking: its addresses, keys and problems. */
@@ -12,9 +13,9 @@ export interface DataPathDescription {
   /** The address to which other nodes send VXLAN packets. If empty, they use the address that managers see. */
   readonly addr: string
   /**
-   * The host's other source addresses, IPv4 and IPv6. A node that receives a connection to a published port uses them
-   * to detect that the client is another node. Otherwise a container on that other node would reply to the client
-   * directly, bypassing the node that received the connection.
+   * The host's other source addresses, IPv4 and IPv6. Other nodes use them to recognize when this host is the client of
+   * a published port. Without that, if such a connection were forwarded back to a container on this host, the container
+   * would reply to the client directly, bypassing the node that forwarded it.
    */
   readonly otherAddrs?: readonly string[]
   /** Why the node cannot carry overlay networks. Absent if it can. */
@@ -27,7 +28,7 @@ export interface DataPathDescription {
   readonly warnings?: readonly string[]
 }
 
-/** Whether a node can carry overlay networks at all. */
+/** Whether the node is able to take part in overlay networks. */
 export function isOnDataPath({ dataPath }: { readonly dataPath?: DataPathDescription }): boolean {
   return dataPath !== undefined && (dataPath.simulated === true || dataPath.problem === undefined)
 }
@@ -49,7 +50,7 @@ export interface DataPathNetwork {
   readonly vxlanId: number
   /** IPv4 subnets come first. */
   readonly subnets: readonly { readonly subnet: string; readonly gateway: string }[]
-  /** True for the network of the routing mesh. Its addresses are not assigned to any interface. */
+  /** True for the ingress network (routing mesh). Addresses in its subnet are never configured on an interface. */
   readonly ingress: boolean
   readonly internal: boolean
   readonly encrypted: boolean
@@ -66,10 +67,14 @@ export interface DataPathEndpoint {
   readonly addresses: readonly string[]
   /** Names that resolve to this container alone: its name, short ID, hostname and own aliases. */
   readonly names: readonly string[]
-  /** Whether the container gets new connections. If it is starting, unhealthy or draining, it only stays routable. */
+  /**
+   * Whether the container should get new connections. False while it is starting, unhealthy or draining, although it
+   * can still be reached at its own address.
+   */
   readonly serving: boolean
   /**
-   * The startup phase, absent once the container is `serving`. `started` means running and healthy, but not listening.
+   * The startup progress of a container that is not `serving` yet. `started` means that it is running and healthy, but
+   * not yet listening for connections. Absent once it is `serving`.
    */
   readonly phase?: 'starting' | 'started'
 }
@@ -90,7 +95,10 @@ export interface ServiceNetworkOptions {
   readonly balancing: 'roundrobin' | 'sourcehash'
   /** The connection tracking timeout for idle connections. If absent, the host's default applies. */
   readonly idleMs?: number
-  /** `preserve` keeps the client's address, `snat` hides it, `local` uses only containers on the receiving node. */
+  /**
+   * How the routing mesh forwards connections: `preserve` keeps the client's source address, `snat` replaces it, and
+   * `local` forwards only to containers on the node that received the connection.
+   */
   readonly ingress: 'preserve' | 'snat' | 'local'
   /** The addresses, subnets or interfaces on which ports are published (see `publishAddrsOfPorts`). Empty means all. */
   readonly publishAddr: readonly string[]

@@ -1,14 +1,16 @@
 export const dependencyConditions = ['started', 'healthy', 'completed'] as const
 
-/** A `depends_on` rule: when a stack deployment changes the service, it waits for another service first. */
+/**
+ * A `depends_on` rule. When a deployment creates or changes `serviceName`, that service first waits for `dependsOn`.
+ */
 export interface Dependency {
   readonly serviceName: string
   /** The name of the service to wait for. */
   readonly dependsOn: string
   readonly condition: (typeof dependencyConditions)[number]
-  /** If false, the service stops waiting once the dependency has failed. */
+  /** If false, the dependency is optional: when it fails, the dependent service stops waiting and goes ahead. */
   readonly required: boolean
-  /** If true, the service's tasks are replaced whenever a deployment replaces those of the dependency. */
+  /** If true, a deployment that replaces the dependency's tasks also replaces the tasks of this service. */
   readonly restart: boolean
 }
 

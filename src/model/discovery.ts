@@ -11,7 +11,10 @@ export const apiLabel = 'skep.api'
 
 type Labels = Readonly<Record<string, string>> | undefined
 
-/** True for any value of `skep.api`, so that a value from a newer release never gives a task the full API. */
+/**
+ * Whether the service's tasks get only the restricted, read-only Docker API. Any value of `skep.api` counts, so that a
+ * value added by a newer release cannot accidentally grant full access.
+ */
 export const usesDiscovery = (serviceLabels: Labels): boolean => serviceLabels?.[apiLabel] !== undefined
 
 /** Well-known host directories that, if mounted, let a container control the engine or skepd. */
@@ -26,8 +29,8 @@ export const bypassText = (what: string): string =>
   `${what} would let the task bypass ${apiLabel}=discover: remove it, and reach the API only through a mount of ${dockerSocket}`
 
 /**
- * Validates the `skep.api` label, and rejects a spec whose tasks could reach the full API despite it. The node checks
- * again, because only the node knows its own paths, symlinks and volumes.
+ * Validates the `skep.api` label, which limits tasks to a read-only Docker API. Rejects a spec that would let them get
+ * around this limit. Each node repeats the check, because only it knows its own paths, symlinks and volumes.
  * @throws {SwarmError} InvalidArgument.
  */
 export function checkDiscovery({ Labels: labels = {}, TaskTemplate: task }: ServiceSpec): void {
@@ -36,7 +39,8 @@ export function checkDiscovery({ Labels: labels = {}, TaskTemplate: task }: Serv
   if (value !== 'discover')
     throw new SwarmError('InvalidArgument', `invalid label ${apiLabel}=${value}: want ${apiLabel}=discover`)
   const mounts = task?.ContainerSpec?.Mounts ?? []
-  // A task could replace a path below a writable mount with a symlink, which the next task's mount would follow.
+  // A mount nested in a writable mount is unsafe: a task could swap its source for a symlink, and the next task would
+  // then mount the symlink's target.
   const writable = mounts.filter(({ ReadOnly }) => ReadOnly !== true).flatMap(hostPathOf)
   const [bypass] = [
     ...['skep.privileged=true', 'skep.pid=host']

@@ -7,6 +7,8 @@ export const movedDockerSocket = '/run/skep-engine.sock'
 /** The file descriptor name under which systemd passes Docker's socket to skepd after `skep socket on`. */
 export const dockerSocketFdName = 'docker.sock'
 
-/** Accepts both spellings of the path, because `/var/run` is a link to `/run`. */
+/**
+ * Whether `path` is Docker's default socket, under either `/var/run` or `/run` (the first is a symlink to the second).
+ */
 export const isDockerSocket = (path: string): boolean =>
   path === dockerSocket || `/var${path}` === dockerSocket

@@ -2,10 +2,10 @@ import { parseDurationMs } from './duration.js'
 import { SwarmError } from './errors.js'
 
 /**
- * Reads a label whose value is a Go duration.
- * @param least the shortest valid duration, such as `1s`.
- * @returns milliseconds; undefined without the label.
- * @throws {SwarmError} InvalidArgument for a malformed or shorter value.
+ * Parses a label whose value is a Go duration, such as `10m`.
+ * @param least the minimum allowed duration, such as `1s`.
+ * @returns the duration in milliseconds, or undefined if the label is not set.
+ * @throws {SwarmError} InvalidArgument if the value is malformed or below the minimum.
  */
 export function durationLabelMs(
   labels: Readonly<Record<string, string>> | undefined,
@@ -18,7 +18,7 @@ export function durationLabelMs(
     const ms = parseDurationMs(text)
     if (ms >= parseDurationMs(least)) return ms
   } catch {
-    // The error below explains the valid format.
+    // Fall through to the error below, which explains the valid format.
   }
   throw new SwarmError(
     'InvalidArgument',

@@ -20,7 +20,7 @@ const digestLengths: Readonly<Record<string, number>> = { sha256: 64, sha384: 96
 
 /**
  * Parses an image reference such as `busybox` or `localhost:5000/a/b:1.2@sha256:…`.
- * @returns undefined if it is invalid. There is no reason, because Docker's error message has none either.
+ * @returns undefined if it is invalid. Callers need no details, because Docker's error message gives none either.
  * Behaviour: distribution/reference ParseNormalizedNamed.
  */
 export const parseImageReference = memoize((text): ImageReference | undefined => {

@@ -15,7 +15,10 @@ export interface IpSubnet {
   readonly prefixLength: number
 }
 
-/** Parses `10.0.1.2` or `fd00::2`. Returns undefined if invalid, which includes zones and leading zeros in IPv4. */
+/**
+ * Parses `10.0.1.2` or `fd00::2`. Returns undefined for invalid input, including IPv6 zones (`%eth0`) and IPv4 octets
+ * with leading zeros.
+ */
 export function parseIp(text: string): IpAddress | undefined {
   const family = text.includes('%') ? 0 : isIP(text)
   if (family === 4) return { family, value: joinParts(text.split('.').map(BigInt), 8n) }

@@ -46,10 +46,11 @@ function pinnedDigest(labels: Labels, task: TaskSpec | undefined): string | unde
 }
 
 /**
- * Returns the tag of a local image, which is the same on all nodes. Containers use it, because image IDs differ between
- * engines.
- * @param role `image`: the tag on every node that has the image. `copy`: Skep copied the image to this node. `unused`:
- * keeps the engine from deleting a user's image that has no other tag left.
+ * Returns Skep's tag for an image that is copied between nodes rather than pulled from a registry. Containers refer to
+ * the image by tag, because the tag is the same on all nodes, while image IDs differ between engines.
+ * @param role which tag to return. `image` is the normal tag, on every node that has the image. `copy` marks an image
+ * that Skep copied to this node. `unused` is a placeholder that keeps the engine from deleting a user's image when Skep
+ * removes its other tags.
  */
 export function localImageTag(digest: string, role: 'image' | 'copy' | 'unused' = 'image'): string {
   return `${ownRegistry}/${role}:${digest.replace('sha256:', '')}`

@@ -6,7 +6,7 @@ import { expandContainerSpec, taskTemplateContext, TemplateError } from './templ
 /** A named volume, or the host path of a bind mount. */
 export type VolumeName = Pick<LocalVolume, 'type' | 'source'>
 
-/** A mount that may keep data on the task's node. Only the node can confirm that: see `TaskStatus.localMounts`. */
+/** A mount that may store data on the node's own disk. The node reports if it does, in `TaskStatus.localMounts`. */
 export interface DataMount extends VolumeName {
   /** The mount's index in the spec's `Mounts`. */
   readonly index: number
@@ -46,7 +46,7 @@ export function isTemplate({ source }: VolumeName): boolean {
   return source.includes('{{')
 }
 
-/** False for a stale copy of a volume: all tasks that used it have moved to other nodes. */
+/** Whether a node's copy of a volume is up to date. It is stale once all its tasks have moved to other nodes. */
 export function isCurrent({ users, leftBy }: LocalVolume): boolean {
   return users.length > 0 || leftBy.length === 0
 }

@@ -2,7 +2,7 @@ interface Timed {
   readonly timestampNs: bigint
 }
 
-/** Queues the messages of one log or one node, in time order, until they are merged with others. */
+/** Buffers log messages from one source (a log or a node) in time order, until they are merged with other sources. */
 export class LogQueue<T extends Timed> {
   #messages: (T | undefined)[] = []
   #at = 0

@@ -16,7 +16,7 @@ export function sinceNs({ sinceMs = 0 }: Pick<LogOptions, 'sinceMs'>): bigint {
   return BigInt(Math.ceil(sinceMs * 1000)) * 1000n
 }
 
-/** The end of the message (`skep: node NAME…`) that a manager inserts into a followed log if a node is unreachable. */
+/** The end of the `skep: node NAME…` line that a manager adds to `logs --follow` output when a node is unreachable. */
 export const absenceText = ' cannot be reached; logs of its tasks follow when it is back\n'
 
 export interface LogMessage {
@@ -63,18 +63,18 @@ export interface LogPosition {
 }
 
 /**
- * How far out of order log timestamps may be. Two threads write stdout and stderr to a log, and some engines record
- * only whole seconds.
+ * How far out of order the timestamps in a container's log can be. Separate threads write stdout and stderr, and some
+ * engines record only whole seconds.
  */
 export const logDisorderNs = 1_000_000_000n
 
 /** Where to start reading a log: at a position, or `tail` messages before its current end. */
 export type LogStart = LogPosition | { readonly tail: number }
 
-/** The start of each log, by task ID. Logs without an entry start at `LogOptions.sinceMs`. */
+/** Where to start reading each task's log, by task ID. Tasks that are not listed start at `LogOptions.sinceMs`. */
 export type LogStarts = ReadonlyMap<string, LogStart>
 
-/** A request for task logs, which this manager or another one serves. */
+/** A request for task logs. It may be served by this manager or forwarded to another one. */
 export interface LogRequest {
   readonly selector: LogSelector
   readonly options: Omit<LogOptions, 'tail'>
@@ -84,9 +84,12 @@ export interface LogRequest {
 /** A batch of messages from several logs, delivered to the reader at once. */
 export interface LogBatch {
   readonly messages: readonly TaskLogMessage[]
-  /** The resolved start positions of logs requested with `tail`, by task ID. Process them before the messages. */
+  /**
+   * For logs requested with `tail`: the position where each tail turned out to begin, by task ID. Handle these before
+   * `messages`.
+   */
   readonly positions?: ReadonlyMap<string, LogPosition>
-  /** Nodes that have been unavailable for a while, each with one task whose log is still outstanding. */
+  /** Nodes that have been unavailable for a while. Each entry also names one requested task on that node. */
   readonly absent?: readonly TaskLocation[]
 }
 

@@ -4,9 +4,9 @@ import type { ServiceNetworkOptions } from './data-path.js'
 import { parseDurationMs } from './duration.js'
 import { SwarmError } from './errors.js'
 
-/** Settings of a service's traffic, from its `skep.*` labels. */
+/** A service's networking options, parsed from its `skep.*` labels. */
 export interface NetworkLabels extends ServiceNetworkOptions {
-  /** How long a container keeps running after its last new connection, before it is stopped. */
+  /** How long a container keeps running after it is taken out of load balancing, so that open requests can finish. */
   readonly drainDelayMs: number
 }
 
@@ -101,7 +101,10 @@ export function networkLabelsOf(labels: Labels | undefined): NetworkLabels {
   return options
 }
 
-/** Splits an entry of `skep.publish-addr` such as `53/udp=eth0`. `80=eth0` has the port `80/tcp`; `eth0` has ''. */
+/**
+ * Splits a `skep.publish-addr` entry, such as `53/udp=eth0`, into port and address. The protocol defaults to `tcp`. If
+ * the entry has no port, `port` is empty.
+ */
 function splitEntry(entry: string): { readonly port: string; readonly addr: string } {
   const [, number, protocol = 'tcp', addr = entry] =
     /^(:?[1-9]\d{0,4})(?:\/(tcp|udp|sctp))?=(.*)$/.exec(entry) ?? []
@@ -136,7 +139,10 @@ function readDurationMs(value: string, minMs: number, maxMs: number): number | u
   }
 }
 
-/** Stricter than Linux, which also allows exotic names. A name of only digits and dots is a mistyped address. */
+/**
+ * Accepts ordinary interface names, though not every odd name that Linux allows. Text with only digits and dots is
+ * rejected, because it is probably a mistyped IP address.
+ */
 export const isInterfaceName = (text: string): boolean => /^(?![\d.]+$)[a-zA-Z0-9][\w.@-]{0,14}$/.test(text)
 
 function isPublishAddr(text: string): boolean {

@@ -1,10 +1,13 @@
 import type { Node, Task } from './objects.js'
 import { TaskState } from './task-state.js'
 
-/** The extent of a graceful shutdown: only the daemon, also the engine with its containers, or the whole host. */
+/** What a graceful shutdown stops: just the daemon, the container engine and its containers too, or the whole host. */
 export type StopScope = 'daemon' | 'engine' | 'host'
 
-/** How long a disconnected node keeps its tasks if there is evidence that its containers still run. */
+/**
+ * The longest that a disconnected node keeps its tasks while its containers are probably still running: the daemon
+ * announced that it was stopping, or the host still answers probes.
+ */
 export const restartGraceMs = 120_000
 
 /**
@@ -15,8 +18,9 @@ export function isOutOfService(node: Node | undefined): boolean {
 }
 
 /**
- * Whether the task is waiting for its host to be migrated from Docker's swarm mode. Its node is then never marked as
- * down, because the task would start elsewhere without its data, while its old container may still run.
+ * Whether the task was imported from Docker's swarm mode and is waiting for its host to be migrated to Skep. Such a
+ * host is never marked as down: the task would restart elsewhere without its data, while its old container might still
+ * be running.
  */
 export function awaitsMigration({ migrated, status, desiredState }: Task): boolean {
   return migrated !== undefined && status.state < TaskState.Running && desiredState <= TaskState.Complete

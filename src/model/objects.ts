@@ -34,8 +34,9 @@ export interface Meta {
   /** Index of the log entry that wrote this version. Users see it as `Version.Index`. */
   readonly version: number
   /**
-   * Recent earlier versions in which the spec was the same as now. Set on nodes, services and the cluster. An update
-   * based on any of them is still accepted, so that the managers' own writes do not make a user's update stale.
+   * Recent values of `version` since the spec last changed. Set on nodes, services and the cluster. We still accept a
+   * user's update that names one of them, so that the managers' own writes, such as status changes, do not cause a
+   * version conflict.
    */
   readonly sameSpecVersions?: readonly number[]
   readonly createdAtMs: number
@@ -69,7 +70,7 @@ export interface Service extends Meta {
 
 export interface Endpoint {
   readonly spec: EndpointSpec
-  /** Includes the published ports that the allocator chose where the spec names none. */
+  /** The service's ports. If the spec leaves a published port unset, this has the one that the allocator chose. */
   readonly ports: readonly PortConfig[]
   readonly virtualIPs: readonly VirtualIP[]
 }
@@ -88,11 +89,12 @@ export interface UpdateStatus {
   readonly startedAtMs?: number
   readonly completedAtMs?: number
   readonly message: string
-  /** Progress counters: slots to update, slots that had no running task at the start, and failures. Not in the API. */
-  readonly rollout?: { readonly slots: number; readonly idle?: number; readonly failures: number }
   /**
-   * Set if the update was rolled back for missing its deadline. Says how long it waited, and for what. Not in the API.
+   * Counters for the rolling update. Not in the API. `slots` is the number of slots to update, `idle` is how many slots
+   * had no running task when it began, and `failures` is how many have failed.
    */
+  readonly rollout?: { readonly slots: number; readonly idle?: number; readonly failures: number }
+  /** Set if the update timed out and was rolled back. Describes what it waited for, and how long. Not in the API. */
   readonly stall?: string
 }
 
@@ -120,8 +122,8 @@ export interface Task extends Meta {
   /** Set if the task replaces one that ended. Not in the API. */
   readonly restart?: TaskRestart
   /**
-   * Set if this task's predecessor never listened on a port. A rolling update then does not wait for this task to
-   * listen either. Not in the API.
+   * Set if the task that this one replaces never listened on a port. In that case, the rolling update does not wait for
+   * this task to start listening. Not in the API.
    */
   readonly replacesPortless?: true
   /** The creation time in cluster time (see `ClusterClock`). Absent for standalone containers. Not in the API. */
@@ -133,23 +135,23 @@ export interface Task extends Meta {
   readonly volumes?: readonly TaskVolume[]
   readonly registryAuth?: string
   /**
-   * The node to which the rebalancer is moving this slot, and since when (cluster time). A replacement starts there,
-   * and then this task stops. Not in the API.
+   * Set while the rebalancer is moving this task: the target node, and when the move began (cluster time). This task
+   * stops once its replacement is running on that node. Not in the API.
    */
   readonly moveTo?: { readonly nodeId: string; readonly sinceMs: number }
   /** Tells users why the managers stopped the task. Later status reports from the node do not overwrite it. */
   readonly stopReason?: string
   /** Set once the task's local data is recorded in `localVolumes`, so that this happens only once. Not in the API. */
   readonly volumesRecorded?: true
-  /** Set if the task was imported by `skep migrate` and already had a node in Docker's swarm. Not in the API. */
+  /** Set on tasks that `skep migrate` imported from a Docker swarm, if they were assigned to a node. Not in the API. */
   readonly migrated?: FormerContainer
 }
 
-/** The details of a task's old container in Docker's swarm that its new container inherits after `skep migrate`. */
+/** What a task's new container inherits from the one that Docker Swarm ran before `skep migrate`. */
 export interface FormerContainer {
-  /** The old container's image ID. Set only if the image name in the spec now refers to a different image. */
+  /** The image ID of the container before `skep migrate`. Set only if the spec's image name now points elsewhere. */
   readonly imageId?: string
-  /** The old container's anonymous volumes, with their mount paths. */
+  /** The anonymous volumes that the task's container had before `skep migrate`, with their mount paths. */
   readonly volumes: readonly { readonly name: string; readonly target: string }[]
 }
 
@@ -159,7 +161,7 @@ export interface TaskRestart {
   readonly attempts: number
   /** The times of the restarts within the restart window, in cluster time, oldest first. Absent without a window. */
   readonly timesMs?: readonly number[]
-  /** The number of consecutive tasks that ended soon after their start. */
+  /** How many tasks in a row ended shortly after starting. */
   readonly quickFailures: number
   /** True if an earlier task of this slot already counted as a failure of the current update. */
   readonly failedUpdate?: boolean
@@ -175,7 +177,7 @@ export interface TaskStatus {
   readonly ports?: readonly PortConfig[]
   /** False if the container is running but not yet accepting connections, otherwise absent. Not in the API. */
   readonly serving?: false
-  /** Set if the container has not listened on any port, and its node has stopped waiting for that. Not in the API. */
+  /** Set if the agent timed out waiting for the container to listen on a port. Not in the API. */
   readonly portless?: true
   /** The indexes of the `Mounts` that keep data on the node's disks. Set from STARTING on. Not in the API. */
   readonly localMounts?: readonly number[]
@@ -224,9 +226,9 @@ export interface Node extends Meta {
     readonly addr: string
     /** When the node entered this state, in cluster time. */
     readonly sinceMs?: number
-    /** Set if many nodes went down at once. The node's tasks are not rescheduled before this cluster time. */
+    /** Set if this node went down along with many others. Its tasks are not rescheduled until then (cluster time). */
     readonly tasksHeldUntilMs?: number
-    /** Set only in the state `disconnected`. */
+    /** What we know about whether the node's containers are still running. Set only while it is `disconnected`. */
     readonly evidence?: Evidence
   }
   readonly certificate?: NodeCertificate
@@ -234,7 +236,7 @@ export interface Node extends Meta {
   readonly managerAddr?: string
   /** Set for a manager that only votes in Raft. It has no cluster state, serves no requests and runs no tasks. */
   readonly witness?: true
-  /** The skepd version that the node last reported. Absent if that skepd supports only cluster version 1. */
+  /** The skepd version that the node last reported. Absent for old builds that support only cluster version 1. */
   readonly build?: Build
   /** The node's own report of its overlay networking. Not in the API. */
   readonly dataPath?: DataPathDescription
@@ -249,7 +251,7 @@ export interface Node extends Meta {
 
 /** The version of skepd that a node runs. */
 export interface Build {
-  /** The release, such as `0.1.0`. For display only, because builds between two releases share it. */
+  /** The release, such as `0.1.0`. For display only, because different development builds can have the same number. */
   readonly release: string
   /** The highest cluster version that this build supports. */
   readonly clusterVersion: number
@@ -265,7 +267,7 @@ export interface NodeCertificate {
 
 export interface Network extends Meta {
   readonly spec: NetworkSpec
-  /** Set by the allocator. `options` holds the VXLAN IDs under Docker's key, as users see them. */
+  /** Set by the allocator. As in Docker, `options` lists the network's VXLAN IDs (see `vxlanIdsOption`). */
   readonly driverState?: { readonly name: string; readonly options: Readonly<Record<string, string>> }
   readonly ipam?: NetworkIpam
 }
@@ -290,7 +292,7 @@ export interface Volume extends Meta {
     readonly Labels: Readonly<Record<string, string>>
     readonly Driver: { readonly Name: string; readonly Options: Readonly<Record<string, string>> }
   }
-  /** The plugin's response. Absent until the plugin has created the volume; no task can use it before that. */
+  /** The volume's details from the CSI plugin. Absent until the volume is created; tasks cannot use it until then. */
   readonly info?: VolumeInfo
   /** The nodes that need the volume, and the publish state on each. */
   readonly publishStatus?: readonly VolumePublishStatus[]
@@ -327,23 +329,28 @@ export interface TaskVolume {
 }
 
 /**
- * One node's copy of a named local volume, or of the source of a writable bind mount. The record outlives the services
- * that use the data, and the node.
+ * Records that a node holds data in a named local volume or a writable bind mount. The record is kept even after the
+ * node, or the services that use the data, have been removed.
  */
 export interface LocalVolume extends Meta {
   readonly type: 'volume' | 'bind'
-  /** The volume's name, or the path on the host. See `dataMountsOf` for templates. */
+  /** The volume's name, or the path on the host. `dataMountsOf` explains how templates in it are expanded. */
   readonly source: string
   readonly nodeId: string
   /** Kept so that messages can still name the node after its removal. */
   readonly hostname: string
-  /** The service slots that use this node's copy of the volume, such as `db.1` (see `userOf`). A slot uses only one. */
+  /**
+   * The replicas that use the volume on this node, such as `db.1` (see `userOf`). For a given volume, a replica is
+   * listed on only one node.
+   */
   readonly users: readonly string[]
-  /** The slots that used this copy, but then started on another node without its data. */
+  /**
+   * The replicas, such as `db.1`, that used the volume here but then moved to another node and left the data behind.
+   */
   readonly leftBy: readonly string[]
   /**
-   * If set, tasks may not use this copy of the volume. Running tasks are stopped, and their replacements wait and show
-   * this text as the reason.
+   * If set, tasks may not use the volume on this node, and this text explains why. Running tasks are stopped, and their
+   * replacements wait and show the text to the user.
    */
   readonly hold?: string
 }
@@ -361,11 +368,11 @@ export interface VolumeMove extends Meta {
   /** Why the move failed, or why its current step is being retried. */
   readonly error?: string
   /**
-   * IDs of the `localVolumes` records that were created only to keep tasks off the volumes during the move (see
-   * `hold`).
+   * IDs of temporary `LocalVolume` records. They exist only so that their `hold` field can stop tasks from using the
+   * volumes during the move.
    */
   readonly placeholders: readonly string[]
-  /** Backup volumes on the target node, with the files that the move overwrote. */
+  /** The names of the backup volumes on the target node. They hold the files that this volume move overwrote. */
   readonly backups: readonly string[]
   /** True once the move has ended and the target node has removed the temporary volumes that it used for the copy. */
   readonly isCleanedUp: boolean
@@ -374,8 +381,9 @@ export interface VolumeMove extends Meta {
 export type MoveEnd = Pick<LocalVolume, 'nodeId' | 'hostname'>
 
 /**
- * An image of services with `skep.image=local`. Its ID is the digest of the image's config. The record is deleted when
- * no revision uses the image and no node has it. See `src/worker/transfer/DESIGN.md`.
+ * An image that Skep copies between nodes without a registry, for services labelled `skep.image=local`. Its ID is the
+ * digest of the image's config. The record is deleted when no service revision uses the image and no node has it. See
+ * `src/worker/transfer/DESIGN.md`.
  */
 export interface LocalImage extends Meta {
   readonly platform: Platform
@@ -394,11 +402,11 @@ export interface Cluster extends Meta {
   readonly joinTokens: { readonly worker: string; readonly manager: string }
   /** The 32-byte key that encrypts the managers' keys at rest, in base64. Absent without autolock. */
   readonly unlockKey?: string
-  /** Null if the user explicitly passed an empty list. */
+  /** Null if `swarm init` sent an empty list, as the Docker CLI does by default. The built-in pool is then used. */
   readonly defaultAddressPools: readonly string[] | null
   readonly subnetSize: number
   readonly dataPathPort: number
-  /** The IDs of removed nodes, each with the time (Unix ms) at which its certificate expires. */
+  /** Removed nodes, whose certificates are no longer accepted. Maps node ID to certificate expiry time (Unix ms). */
   readonly blacklistedCertificates: Readonly<Record<string, number>>
   /** When a complete backup was last taken from a manager. */
   readonly lastBackupMs?: number
@@ -413,12 +421,12 @@ export interface RootCa {
   readonly rotation?: RootRotation
 }
 
-/** The new root CA of a rotation that is in progress. */
+/** The state of a root CA rotation in progress: the new CA's certificate and key. */
 export interface RootRotation {
   readonly certPem: string
   /** Absent if an external CA holds the key. */
   readonly keyPem?: string
-  /** The new root, cross-signed by the current one, so that its certificates are valid under both roots. */
+  /** The new root certificate, signed by the current root. Certificates issued by the new CA then chain to both. */
   readonly crossSignedPem: string
 }
 
@@ -438,14 +446,14 @@ export interface Revision extends Meta {
   readonly replacedBy: RevisionCause
 }
 
-/** Contents of a stack after one of its deployments. */
+/** An entry in a stack's history: a snapshot of what the stack contained after a deployment. */
 export interface Deployment extends Meta {
   readonly stack: string
   /** Numbers the stack's deployments, starting at 1. */
   readonly number: number
-  /** When this deployment took effect. */
+  /** When this version of the stack took effect. */
   readonly setAtMs: number
-  /** The user who deployed the stack. Absent if its services were changed one by one. */
+  /** The user who deployed the stack. Absent if this entry records changes made directly to individual services. */
   readonly author?: string
   readonly networks: readonly NetworkSpec[]
   /** The stack's service specs. They refer to networks, configs and secrets by name instead of ID. */
@@ -494,7 +502,7 @@ export const predefinedNetworkLabel = 'com.docker.swarm.predefined'
 /** The driver option that holds a network's VXLAN IDs, separated by commas. Users can set and read it. */
 export const vxlanIdsOption = 'com.docker.network.driver.overlay.vxlanid_list'
 
-/** Returns the task's creation time in cluster time. */
+/** Returns when the task was created, according to the cluster's clock (see `ClusterClock`). */
 export function madeAtMs(task: Pick<Task, 'madeAtMs' | 'createdAtMs'>): number {
   return task.madeAtMs ?? task.createdAtMs
 }

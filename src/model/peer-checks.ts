@@ -13,8 +13,9 @@ const nonHostRanges = subnets('0.0.0.0/8', '224.0.0.0/4', '::/96', 'fe80::/10', 
 const isIn = (ranges: typeof mapped, address: IpAddress) => ranges.some((range) => isInSubnet(range, address))
 
 /**
- * Normalizes a host address: `::ffff:10.0.0.1` → `10.0.0.1`, `FD00:0::1` → `fd00::1`.
- * @returns undefined if no host can have it. Accepts loopback addresses, because a single-node swarm may use them.
+ * Normalizes a host address: `::ffff:10.0.0.1` → `10.0.0.1`, `FD00:0::1` → `fd00::1`. Loopback addresses are accepted,
+ * because a single-node swarm may use them.
+ * @returns undefined if `text` is not a valid address for a host.
  */
 export function hostAddress(text: string): string | undefined {
   const parsed = parseIp(text)
@@ -39,7 +40,7 @@ export function peerAddresses(texts: readonly string[]): readonly string[] {
 
 /** The prime of Curve25519. A key at or above it is a non-canonical encoding of a smaller one. */
 const prime = 2n ** 255n - 19n
-/** Points of low order: each shared secret with them is zero (RFC 7748, section 6.1). */
+/** Low-order Curve25519 points. As public keys, they always yield an all-zero shared secret (RFC 7748, section 6.1). */
 const lowOrder = [
   0n,
   1n,
@@ -57,9 +58,9 @@ export function isPublicKey(text: string): boolean {
 }
 
 /**
- * Sanitizes a node's description before it is stored. A node with an unusable address carries no overlay networks, and
- * one with unusable keys carries no encrypted networks.
- * @returns the description, and in those two cases a `fault` that explains the problem.
+ * Sanitizes the data path address and WireGuard keys that a node reports, before they are stored. With an invalid
+ * address, the node cannot use overlay networks. With invalid keys, it cannot use encrypted ones.
+ * @returns the sanitized description and, in those two cases, an error message in `fault`.
  */
 export function checkedDataPath(reported: DataPathDescription): {
   readonly dataPath: DataPathDescription

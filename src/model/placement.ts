@@ -8,7 +8,7 @@ export type Strategy = (typeof strategies)[number]
 
 export type RebalanceMode = 'auto' | 'off'
 
-/** Whether a task moves (`prefer`) or waits (`require`) if the node with its data cannot run it. */
+/** What a task does if the node that holds its data cannot run it: move elsewhere (`prefer`) or wait (`require`). */
 export type Stickiness = 'prefer' | 'require' | 'off'
 
 /** Selects services by their exact name or by a label. */
@@ -156,7 +156,7 @@ export function spreadDescriptors(
     .filter((descriptor) => /^(node|engine)\.labels\../i.test(descriptor))
 }
 
-/** Returns the node's value of a spread label. All nodes without the label share the value ''. */
+/** Returns the node's value for the label in a spread preference, such as `node.labels.dc`, or '' if it is not set. */
 export function spreadValue(descriptor: string, node: Node): string {
   const [owner = '', , ...name] = descriptor.split('.')
   const labels = owner.toLowerCase() === 'node' ? node.spec.Labels : node.description?.Engine?.Labels

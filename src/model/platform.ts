@@ -1,7 +1,7 @@
 import type { Node } from './objects.js'
 import type { Platform } from './spec/index.js'
 
-/** Whether the node has one of the platforms. An empty field of a platform matches everything. */
+/** Whether the node's OS and architecture match one of `platforms`. An empty OS or architecture is a wildcard. */
 export function hasPlatform(node: Node, platforms: readonly Platform[]): boolean {
   const own = node.description?.Platform
   if (own === undefined) return false

@@ -16,7 +16,7 @@ export function checkRemoteAccessLabel(labels: Readonly<Record<string, string>>)
   throw new SwarmError('InvalidArgument', `invalid label ${remoteAccessLabel}=${value}: must be on or off`)
 }
 
-/** @throws {SwarmError} PermissionDenied if the swarm's label turns remote access off. */
+/** @throws {SwarmError} PermissionDenied if the swarm has the label `skep.remote-access=off`. */
 export function mustAllowRemoteAccess(view: { readonly clusters: { list(): readonly Cluster[] } }): void {
   if (clusterOf(view)?.spec.Labels?.[remoteAccessLabel] !== 'off') return
   throw new SwarmError(

@@ -15,8 +15,8 @@ export function reservedSubnetIn(subnet: IpSubnet): IpSubnet | undefined {
 }
 
 /**
- * The first automatically assigned VXLAN ID. Docker's swarm mode counts up from 4096, so by using the upper half, Skep
- * can share a network segment with it.
+ * The first automatically assigned VXLAN ID. Docker's swarm mode counts up from 4096, so Skep uses the upper half of
+ * the ID range. This lets both run on the same network segment.
  */
 export const firstVxlanId = 2 ** 23
 /** The highest VXLAN ID that a network may use. The 16 above it are reserved for Skep's own traffic between nodes. */

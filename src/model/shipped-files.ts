@@ -12,7 +12,7 @@ import { Shape } from './shape.js'
  */
 export const shippedFilesLabel = 'skep.files'
 
-/** Limits of one archive after unpacking. Nodes keep the files in memory, once for each task. */
+/** Limits on the unpacked contents of one archive. A node keeps a separate copy in memory for each task. */
 export const shippingLimits = { bytes: 8 * 1024 * 1024, entries: 2000 } as const
 
 const Id = Type.Integer({ minimum: 0, maximum: 2 ** 32 - 2 })
@@ -32,7 +32,7 @@ const targetsShape = new Shape(Type.Array(Type.String()))
 const innerPath = /^\.(\/(?!\.\.?(\/|$))[^/]+)+$/
 
 export interface ShippedEntry extends Readonly<Omit<Static<typeof HeaderSchema>, 'size'>> {
-  /** The content of a file or of a symbolic link. */
+  /** The file's content, or the target of a symbolic link. */
   readonly data: Buffer
 }
 
@@ -90,8 +90,8 @@ export async function unpackFiles(archive: Buffer): Promise<readonly ShippedEntr
 }
 
 /**
- * Adds the mount points of nested mounts to a shipped folder, because the engine cannot create them in a read-only
- * mount. Adds nothing below a link or a file.
+ * Adds mount points to an archived folder, for other mounts nested inside it. The folder is mounted read-only, so the
+ * engine cannot create them itself. Skips mount points whose path leads through a symbolic link or a file.
  * @param target the folder's path in the container.
  * @param points the mount points in the container. Those outside `target` are ignored.
  * @param files additional mount points that must be files instead of folders.
@@ -111,8 +111,8 @@ export function withMountPoints(
       const path = `./${names.slice(0, depth).join('/')}`
       if (all.get(posix.dirname(path))?.kind !== 'folder') continue
       const kind = depth === names.length && files.includes(point) ? 'file' : 'folder'
-      // `skep deploy` cannot know that a mount source on the node is a file, so it may have shipped an empty folder as
-      // the mount point. Replace that folder with a file.
+      // `skep deploy` cannot tell whether a path on the node is a file or a folder, so it may have put an empty folder
+      // in the archive as the mount point. If a file is needed there, replace the folder.
       const isGuess =
         kind === 'file' &&
         all.get(path)?.kind === 'folder' &&

@@ -2,8 +2,8 @@ import { SwarmError } from './errors.js'
 import { parseDurationMs } from './duration.js'
 
 /**
- * How a simulated container behaves. Pull, start and stop delays count from the start of that operation. Other times
- * count from the container's start.
+ * How a simulated container behaves. The pull, start and stop delays are the durations of those operations. All other
+ * times are measured from when the container starts.
  */
 export interface SimBehaviour {
   readonly pull: { readonly delayMs: number } | 'fail'
@@ -96,7 +96,7 @@ function readDurationMs(value: string): number | undefined {
     const ms = parseDurationMs(value)
     return ms < 0 ? undefined : ms
   } catch {
-    // The caller reports the valid format, which is more helpful than Go's error.
+    // Drop the parse error. The caller's message describes the expected format, which is more helpful.
     return undefined
   }
 }

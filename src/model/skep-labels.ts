@@ -16,7 +16,7 @@ import { updateDeadlineLabel, updateDeadlineMs } from './update-deadline.js'
 const prefix = 'skep.'
 const simPrefix = 'skep.sim.'
 
-/** Labels of services that Skep understands. */
+/** The service labels that Skep recognizes. */
 export const serviceLabelNames: readonly string[] = [
   ...placementLabelNames,
   ...containerOptionLabels,
@@ -27,7 +27,7 @@ export const serviceLabelNames: readonly string[] = [
   ...cronLabelNames,
 ]
 
-/** Labels of containers that Skep understands. */
+/** The container labels that Skep recognizes. */
 export const containerLabelNames: readonly string[] = [shippedFilesLabel, ...simLabelNames]
 
 /**
@@ -51,7 +51,7 @@ export function checkSkepLabels(
   )
 }
 
-/** Labels of the swarm that Skep understands. */
+/** The swarm-level labels that Skep recognizes. */
 export const swarmSettingLabels: readonly string[] = [
   allowLabel,
   brakeDelayLabel,

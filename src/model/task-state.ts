@@ -27,7 +27,7 @@ const names = new Map<TaskState, string>(
 )
 const byName = new Map([...names].map(([state, name]) => [name, state]))
 
-/** Docker's name of a state: `running`. */
+/** Returns Docker's name for a task state, such as `running`. */
 export function taskStateName(state: TaskState): string {
   return names.get(state) ?? 'unknown'
 }

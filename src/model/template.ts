@@ -8,7 +8,7 @@ import type { TemplateMap, TemplateStruct } from './go-template/values.js'
 
 export { TemplateError }
 
-/** Values that templates of a task can use. */
+/** The values available to Go templates in a task's spec, such as `{{.Service.Name}}`. */
 export interface TemplateContext {
   readonly service: {
     readonly id: string
@@ -25,7 +25,7 @@ export interface TemplateContext {
   readonly task: { readonly id: string; readonly name: string; readonly slot: string }
 }
 
-/** Values that the templates of `task` can use on that node. */
+/** Returns the values that Go templates in the task's spec can use when the task runs on `node`. */
 export function taskTemplateContext(
   task: Pick<Task, 'id' | 'slot' | 'nodeId' | 'serviceId' | 'serviceAnnotations'>,
   node: {
@@ -43,7 +43,7 @@ export function taskTemplateContext(
   }
 }
 
-/** Templates in secrets and configs can also read the secrets and configs of their task. */
+/** Extra data available to a templated secret or config: the task's secrets, configs and environment variables. */
 export interface PayloadSources {
   /** The content of each secret, keyed by its target file name. */
   readonly secrets: Readonly<Record<string, string>>

@@ -4,7 +4,7 @@ import { cronLabel, timezoneLabel, type CronRules } from './cron.js'
 import { SwarmError } from './errors.js'
 import { lastTimeMs } from './time.js'
 
-/** The times of a cron schedule, in Unix ms. */
+/** Looks up the times at which a cron schedule fires. All times are Unix timestamps in milliseconds. */
 export interface Timetable {
   /** Returns the first scheduled time after `ms`. */
   after(ms: number): number
@@ -13,8 +13,8 @@ export interface Timetable {
 }
 
 /**
- * With `no-wildcard`, `30 2,14 * * *` runs once for 02:30 even if a daylight saving change skips or repeats that hour,
- * as in Vixie cron.
+ * Options for the croner library. `no-wildcard` handles daylight saving time as Vixie cron does: a job with a fixed
+ * time, such as `30 2,14 * * *`, runs exactly once for 02:30 even if the clock change skips or repeats that hour.
  */
 const options = { mode: '5-part', fixedTimeRule: 'no-wildcard' } as const
 
@@ -23,7 +23,7 @@ const dateOf = (ms: number) => new Date(ms)
 
 const timetablesIn = memoize((timezone) =>
   memoize((schedule): Timetable => {
-    // Without a callback, croner starts no timer.
+    // This only parses the schedule: croner does not start a timer unless it is given a callback.
     const cron = new Cron(schedule, { ...options, timezone })
     return {
       after: (ms) => cron.nextRun(dateOf(ms))?.getTime() ?? lastTimeMs,
@@ -40,7 +40,7 @@ export function timetableOf({ schedule, timezone }: Pick<CronRules, 'schedule' |
 /** @throws {SwarmError} InvalidArgument for an unknown time zone, or a schedule that is malformed or never due. */
 export function checkTimetable({ schedule, timezone }: Pick<CronRules, 'schedule' | 'timezone'>): void {
   const invalid = (text: string) => new SwarmError('InvalidArgument', `invalid label ${text}`)
-  // Reject two inputs that croner accepts: an empty time zone (the host's own), and a schedule with a colon (a date).
+  // The croner library treats an empty time zone as the host's, and a schedule with a colon as a date. Reject both.
   if (timezone === '' || !Cron.validate('@daily', { timezone }).valid)
     throw invalid(`${timezoneLabel}=${timezone}: want an IANA time zone, such as Europe/Berlin`)
   if (schedule.includes(':') || !Cron.validate(schedule, options).valid)

@@ -31,8 +31,8 @@ export interface ResolvedAddresses {
 
 /**
  * Resolves the address flags of `docker swarm init` or `join`.
- * @param names DNS names that are accepted as the advertise address. Docker accepts none.
- * @throws {SwarmError} InvalidArgument with Docker's text.
+ * @param names the DNS names that may be used as the advertise address, with their IPs. Docker does not allow names.
+ * @throws {SwarmError} InvalidArgument with the same message as Docker.
  */
 export function resolveAddresses(
   desired: {
@@ -132,9 +132,9 @@ function localAddress(
 }
 
 /**
- * Updates a node's saved addresses at a restart, because the machine's addresses may have changed. An address that was
+ * Refreshes a node's saved addresses on restart, because the machine's addresses may have changed. An address that was
  * auto-detected, or given as an interface name, is resolved again.
- * @param state its `advertiseFrom` is the user's `--advertise-addr` at the time of the init or join.
+ * @param state the saved addresses. `advertiseFrom` is the `--advertise-addr` that the user passed to init or join.
  */
 export function currentAddresses<
   S extends {
@@ -181,7 +181,10 @@ function currentHost(
   }
 }
 
-/** Returns the only address of the interface `name`, or undefined if there is no such interface. */
+/**
+ * Returns an interface's address, preferring IPv4, or undefined if there is no such interface. Throws if the interface
+ * has no usable address, or if the choice is ambiguous.
+ */
 function interfaceAddress(name: string, interfaces: readonly NetworkInterface[]): string | undefined {
   const found = interfaces.find((candidate) => candidate.name === name)
   if (found === undefined) return undefined

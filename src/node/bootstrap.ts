@@ -24,7 +24,10 @@ export interface Bootstrap {
 
 const nsPerMs = 1_000_000
 
-/** Generates a new cluster's root CA, tokens and unlock key, and its first manager's certificate and data key. */
+/**
+ * Generates the secrets for a new cluster: the root CA, the join tokens and the unlock key, plus the first manager's
+ * certificate and data encryption key.
+ */
 export async function bootstrapCluster(
   env: IoEnv,
   directory: SwarmDirectory,

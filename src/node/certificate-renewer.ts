@@ -82,7 +82,7 @@ export class CertificateRenewer {
     if (this.#isStopped) return
     const wallMs = this.#env.nowMs() + clockCheckMs
     this.#cancelTimer = this.#env.after(Math.min(delayMs, clockCheckMs), () => {
-      // Certificates expire by the wall clock, so a forward jump shortens the delay. A backward jump is ignored.
+      // Certificates expire by wall-clock time, so renew sooner if the clock has jumped forward. Ignore backward jumps.
       const aheadMs = Math.max(0, this.#env.nowMs() - wallMs)
       const leftMs = delayMs - clockCheckMs - aheadMs
       if (leftMs > 0) this.#after(leftMs)

@@ -26,10 +26,10 @@ import type { SwarmDirectory } from './state-file.js'
 export const rootCaCall = 'root-ca'
 export const certificateCall = 'certificate'
 
-/** Long enough for the leader to ask an external CA, and a second one if the first does not respond. */
+/** Long enough for the leader to try two external CAs, in case the first does not respond. */
 export const certificateTimeoutMs = 15_000
 /**
- * Number of attempts of a joining node to reach a manager, and the delay between them.
+ * How many times a joining node tries to reach a manager, and how long it waits between attempts.
  * Behaviour: moby/swarmkit ca/certificates.go.
  */
 const attempts = 5
@@ -68,8 +68,8 @@ export async function joinCluster(
   const { address, token, availability, witness, state } = target
   const rootPem = target.rootPem ?? (await fetchRoot(env, target, signal))
   const key = generateKey(env)
-  // Send a listen error to the manager instead of failing here. Only a manager knows which role the token grants, and a
-  // worker does not need the port.
+  // If this node cannot listen on its port, tell the manager instead of failing here. Workers do not need the port, and
+  // only the manager knows whether the token is a worker token.
   const cannotListen = state && (await whyNotListen(env, state.listenAddr))
   const request = {
     csrPem: createCsr(key),
@@ -93,8 +93,8 @@ export async function joinCluster(
 }
 
 /**
- * Fetches the swarm's root CA certificate, and verifies it against the token.
- * @throws {SwarmError} the errors of `joinCluster`.
+ * Fetches the swarm's root CA certificate, and verifies it against the join token.
+ * @throws {SwarmError} see `joinCluster`.
  */
 export async function fetchRoot(
   env: IoEnv,

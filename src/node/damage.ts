@@ -20,7 +20,7 @@ export function damagedFiles(path: string, error: unknown): SwarmError {
   return new SwarmError('Internal', `${path} is damaged: ${errorText(error)}. ${joinAgain}`, { cause: error })
 }
 
-/** Returns the error for a damaged manager database. Disk errors pass unchanged, because they may be temporary. */
+/** Turns `error` into a "manager database is damaged" error. Disk errors may be temporary, so they are kept as is. */
 export function databaseFailure(path: string, error: unknown): Error {
   const known = asError(error)
   if (error instanceof SwarmError || (error instanceof DatabaseError && !isDamage(error))) return known

@@ -10,15 +10,15 @@ export interface SealedStore {
   reseal(signal: AbortSignal): Promise<void>
 }
 
-/** Returns the `Sealer` for a manager's data on disk. During a key rotation, it encrypts with the pending key. */
+/** Returns the `Sealer` that encrypts a manager's data on disk. During a key rotation, it writes with the new key. */
 export function dataSealer(dataKey: DataKey, pendingDataKey: DataKey | undefined): Sealer {
   const keys = [dataKey, ...(pendingDataKey === undefined ? [] : [pendingDataKey])]
   return new Sealer(new Map(keys.map(({ id, key }) => [id, key])), (pendingDataKey ?? dataKey).id)
 }
 
 /**
- * Replaces this manager's data encryption key when autolock first encrypts the key file, because the old key was stored
- * in plaintext. Re-encrypts all data, then discards the old key. An interrupted rotation continues after a restart.
+ * Rotates this manager's data encryption key when autolock is turned on, because until then the key was stored in
+ * plaintext. Re-encrypts all data, then discards the old key. An interrupted rotation continues after a restart.
  * Behaviour: moby/swarmkit manager/deks.go, which waits for a snapshot and deletes older data.
  */
 export class DataKeyRotation {

@@ -5,9 +5,10 @@ import { SwarmError } from '../model/errors.js'
 import { dataPathAddress } from './addresses.js'
 
 /**
- * Wraps the overlay data path, so that the description sent to managers includes the `--data-path-addr`. An interface
- * name is resolved each time, because its address may change. While it has no address, the last known one is used.
- * @param desired an IP address, an interface name, or empty.
+ * Wraps the overlay data path to add this node's `--data-path-addr` to what it reports to the managers. If the option
+ * names an interface, its address is looked up for every report, because it may change. If the interface has no
+ * address, the last known one is reported.
+ * @param desired the option's value: an IP address, an interface name, or empty.
  */
 export function addressedDataPath(
   dataPath: NetworkConsumer,

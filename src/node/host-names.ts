@@ -6,8 +6,9 @@ import type { NodeAddresses } from './recovery.js'
 const lookupTimeoutMs = 3000
 
 /**
- * Resolves the addresses that a user gave, which may be interfaces, DNS names or empty.
- * @throws {SwarmError} InvalidArgument with Docker's text.
+ * Resolves the listen, advertise and data path addresses that the user gave. Besides IP addresses, these can be
+ * interface names or empty, and the advertise address can be a DNS name.
+ * @throws {SwarmError} InvalidArgument, with the same message as Docker.
  */
 export async function nodeAddresses(
   env: IoEnv,

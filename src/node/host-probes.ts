@@ -4,8 +4,8 @@ import { isOnDataPath } from '../model/data-path.js'
 import type { View } from '../store/store.js'
 
 /**
- * Returns a function that checks whether a node's host is still up. Returns undefined if the node's overlay networking
- * is absent or simulated, because the probe is answered by the kernel rules that overlay networking installs.
+ * Returns a function that checks whether a node's host is still up. Returns undefined unless the node has real overlay
+ * networking, because the kernel rules that answer the probe are installed as part of it.
  */
 export function hostProbeOf(view: View, nodeId: string): HostProbe | undefined {
   const node = view.nodes.get(nodeId)

@@ -12,17 +12,17 @@ export interface Host {
   readonly hostname: string
   readonly executor: Executor
   readonly engine: HostEngine
-  /** Whether the init system will start the container engine only after skepd is ready, as systemd does at boot. */
+  /** Whether the init system is waiting for skepd to be ready before it starts the engine, as systemd does at boot. */
   readonly isEngineQueued?: () => Promise<boolean>
   readonly csiPlugins?: ListCsiPlugins
   /** Checks this host for faults, when a manager asks. */
   readonly examine: () => Promise<readonly Finding[]>
-  /** Returns the name of the engine's own network with this name or ID, if there is one. */
+  /** Looks up a node-local network in the engine by name or ID. Returns its name, or undefined if there is none. */
   readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
   readonly network: HostNetwork
 }
 
-/** Carries the traffic between the containers of the nodes. */
+/** The host's overlay networking, which connects its containers to those on other nodes. */
 export interface HostNetwork extends NetworkConsumer {
   /** Removes the swarm's networks from the kernel. */
   remove(): Promise<void>

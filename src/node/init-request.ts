@@ -26,7 +26,7 @@ const largestSubnetPrefix = 29
 
 /**
  * Validates the parts of `docker swarm init` that do not depend on this machine.
- * @throws {SwarmError} with Docker's text.
+ * @throws {SwarmError} with the same error message as Docker.
  * Behaviour: moby daemon/cluster/swarm.go, validateAndSanitizeInitRequest.
  */
 export function planInit(request: SwarmInitRequest): InitPlan {
@@ -82,7 +82,8 @@ function planPools(request: SwarmInitRequest): Pick<InitPlan, 'addressPools' | '
       )
     }
   }
-  // The Docker CLI sends an empty list by default. Like Docker, report that as null but still use the default pool.
+  // By default, the Docker CLI sends an empty list of address pools. Like Docker, report the pools as null in that
+  // case, but still allocate from the default pool.
   return {
     addressPools: pools === undefined ? defaultAddressPools : pools.length === 0 ? null : pools,
     subnetSize,

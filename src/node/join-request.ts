@@ -63,7 +63,8 @@ function joinState(
 ): SavedNodeState {
   const dataPathAddr = request.DataPathAddr ?? ''
   const advertiseFrom = request.AdvertiseAddr ?? ''
-  // A dummy advertise address makes this call check only the listen address and the data path address.
+  // Resolve the listen and data path addresses first. Pass a dummy advertise address, so that the call cannot fail on
+  // that one.
   const sure = resolveAddresses(
     { listenAddr, advertiseAddr: '127.0.0.1', dataPathAddr, defaultAdvertiseAddr: undefined },
     withLoopback(interfaces),

@@ -17,9 +17,9 @@ import { managersOnlyText, noManagerText } from './refusals.js'
 /** WebSocket path over which a follower relays agent sessions to the leader. */
 export const relayPath = '/relay'
 
-/** Timeout of a forwarded call. It matches the time that a client's request may take. */
+/** Timeout for a call that is forwarded to the leader. It equals the time limit for a client's request. */
 const forwardTimeoutMs = 20_000
-/** Shorter than the leader's keep-alive timeout, so that this side closes idle connections first. */
+/** Closes idle connections to the leader before the leader's own keep-alive timeout does. */
 const idleTimeoutMs = 15_000
 /** Timeout for connecting to the leader. It must not exceed the election timeout, after which the leader may change. */
 const relayHandshakeTimeoutMs = 2000
@@ -58,7 +58,7 @@ export class LeaderCalls implements LeaderRelay {
       })
       return result
     } catch (error) {
-      // The leader may refuse this node as a non-manager before this node has learned of its own demotion.
+      // If this node was just demoted, the leader may reject the call before we have heard of the demotion.
       const isDemoted = origin === undefined && errorText(error).includes(managersOnlyText)
       throw isDemoted
         ? new SwarmError('Unavailable', noManagerText('active', 'worker'), { cause: error })
@@ -78,7 +78,7 @@ export class LeaderCalls implements LeaderRelay {
     this.#agent.destroy()
   }
 
-  /** Returns the leader's address, and TLS options that reject any other node there, such as a former manager. */
+  /** Returns the leader's address, and TLS options that fail the connection if a different node answers there. */
   #leader(): { readonly address: HostPort; readonly tls: ConnectionOptions } {
     const { nodeId = '', addr = '' } = this.#leaderOf() ?? {}
     const address = parseHostPort(addr, defaultClusterPort)

@@ -16,9 +16,9 @@ import {
 import { decodeError, encodeError } from './cluster-port/cluster-calls.js'
 
 /**
- * WebSocket path for relaying service logs. A follower sends one request to the leader. The leader sends log frames,
- * then an error or `null`, and closes. Neither side waits for the close handshake, which can take 30 s if one side is
- * busy.
+ * The WebSocket path on which a follower fetches service logs from the leader. The follower sends one request. The
+ * leader replies with log frames, ends with an error or `null` for success, and closes the socket. Neither side waits
+ * for the close handshake, which can take 30 s if the other side is busy.
  */
 export const logsPath = '/logs'
 
@@ -85,7 +85,7 @@ export async function* readLogs(
   const socket = await dial().catch((error: unknown) => {
     throw clusterError('Unavailable', errorText(error), { cause: error })
   })
-  // The listener below would miss an abort that came during the dial.
+  // The signal may have aborted while we were connecting, and the listener added below would miss that.
   if (signal.aborted) {
     socket.terminate()
     return

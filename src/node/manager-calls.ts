@@ -112,7 +112,7 @@ function memberOf({ identity }: Caller): NodeIdentity {
   return identity
 }
 
-/** Returns the caller. Throws unless it may be a Raft member, which means a manager or a witness. */
+/** Returns the caller. Throws unless it is a manager or a witness, the only roles that can be Raft members. */
 function voterOf(caller: Caller): { readonly identity: NodeIdentity; readonly remoteAddress: string } {
   const { identity, remoteAddress } = caller
   return identity?.role === 'witness' ? { identity, remoteAddress } : managerOf(caller)

@@ -21,7 +21,9 @@ export interface OwnManager {
   /** The address at which this node connects to its own manager. */
   readonly address: HostPort
   readonly advertiseAddr: () => string
-  /** Issues this node's next certificate, even if the current one has expired. Undefined on a follower. */
+  /**
+   * Has the local manager renew this node's certificate, even if expired. Returns undefined unless it is the leader.
+   */
   readonly issue: (csrPem: string) => Promise<IssuedCertificate> | undefined
 }
 
@@ -52,7 +54,7 @@ export class ManagerClient {
   }
 
   /**
-   * Calls one manager after another until one responds. Each forwards the call to the leader.
+   * Sends a call to the leader through any manager, trying the managers in turn until one responds.
    * @throws {SwarmError} the error in the response, or Unavailable if no manager responded.
    */
   call(
@@ -70,8 +72,9 @@ export class ManagerClient {
   }
 
   /**
-   * Requests a new certificate. Also accepts a known manager whose own certificate has expired.
-   * @throws {SwarmError} the errors of `call`.
+   * Requests a new certificate. Unlike other calls, this one trusts a known manager even if that manager's certificate
+   * has expired.
+   * @throws {SwarmError} the same errors as `call`.
    */
   async requestCertificate(csrPem: string): Promise<IssuedCertificate> {
     const own = this.own?.issue(csrPem)
@@ -98,7 +101,7 @@ export class ManagerClient {
     try {
       const socket = await this.open(address, sessionPath, timeoutMs)
       this.remotes.succeeded(addr)
-      // Mark this manager as failed however the session ends, so that the next session prefers another manager.
+      // When the session ends, for any reason, mark this manager as failed so that the next session prefers another.
       socket.once('close', () => this.remotes.failed(addr))
       return webSocketConnection(socket)
     } catch (error) {
@@ -115,14 +118,17 @@ export class ManagerClient {
     return openSocket(this.#env, this.#reachable(address), path, { tls, timeoutMs })
   }
 
-  /** Picks a manager. A manager node prefers itself, because it knows the leader and is up whenever this node is. */
+  /**
+   * Picks a manager. If this node runs one, it is preferred, because it knows the leader and is up when the node is.
+   */
   #pick(): HostPort | undefined {
     const { own, remotes } = this
     return own === undefined ? remotes.pick(this.#nodeId) : remotes.pickOwnFirst(own.address, this.#nodeId)
   }
 
   /**
-   * Maps this node's own advertised address to its local address, because the node may be unable to reach the former.
+   * Returns the address to dial. If `address` is the one that this node advertises, returns its local address instead,
+   * because a node cannot always reach itself at its advertised address.
    */
   #reachable(address: HostPort): HostPort {
     const { own } = this

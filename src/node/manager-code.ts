@@ -1,6 +1,6 @@
 /**
- * Everything that only a manager runs. Load it with `import()`, so that a worker never parses or keeps it.
- * `test/unit/worker-code.test.ts` checks that no static import leads here.
+ * Exports all code that only managers need. Load it with `import()`, so that workers never parse it or hold it in
+ * memory. `test/unit/worker-code.test.ts` checks that it is never imported statically.
  */
 export { createBackup } from './backup/backup.js'
 export { unpackBackup } from './backup/restore.js'

@@ -80,7 +80,8 @@ async function checkStructure(db: Database): Promise<boolean> {
   if (result !== 'ok') throw new Error(result.split('\n').at(-1))
 
   const tables = await db.read("SELECT name, sql FROM sqlite_schema WHERE type = 'table'")
-  // Only data format 1 has this table. Check for it here, because a swarm folder copied by hand has no `format.json`.
+  // This table identifies a database in the obsolete data format 1. `format.json` normally tells us the format, but a
+  // swarm folder that was copied by hand lacks that file.
   if (tables.some(({ name }) => name === 'stored_objects')) {
     throw new SwarmError('FailedPrecondition', `cannot use ${db.path}: ${formatProblem(1)}`)
   }

@@ -26,7 +26,7 @@ export interface ManagerServerOptions {
   readonly bootstrap?: Bootstrap | undefined
   readonly images: Pick<NodeImages, 'find' | 'save'>
   readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
-  /** Saves the addresses once the port is open. They contain the assigned port if the user asked for port 0. */
+  /** Called once the cluster port is open, to save the node's addresses. Port 0 is replaced by the actual port. */
   readonly onBound: (state: SavedNodeState) => Promise<void>
   /** Called, possibly more than once, when this manager has been removed from Raft. */
   readonly onRemoved: () => void
@@ -35,7 +35,7 @@ export interface ManagerServerOptions {
   readonly isAgentAlive: () => boolean
 }
 
-/** The running parts of a manager: the cluster port, the replica of the swarm's state, and the `Manager` that works on it. */
+/** Runs a manager. Owns the server on the cluster port, the local replica of the swarm's state, and the `Manager`. */
 export class ManagerServer {
   readonly manager: Manager
   readonly replica: Replica
@@ -125,7 +125,7 @@ export class ManagerServer {
     return this.manager.members.list().some((member) => member.id === id && member.addr === addr)
   }
 
-  /** Asks the leader which managers it can reach. Does not go through another manager, which may be down. */
+  /** Asks the leader which managers it can reach. Calls the leader directly, because other managers may be down. */
   async learnReachabilities(): Promise<void> {
     this.manager.members.learnReachabilities(await this.#leader.call(reachabilityCall, {}))
   }
@@ -134,7 +134,7 @@ export class ManagerServer {
     return this.#stopped.signal
   }
 
-  /** Paths and calls that the cluster port serves. */
+  /** Lists the endpoints served on the manager's cluster port. */
   get paths(): readonly string[] {
     return this.#server.paths
   }

@@ -15,14 +15,14 @@ import { tunnelPath, type Tunnels } from './tunnels.js'
 
 const startingText = 'this manager is starting'
 /**
- * A node gets a higher rate limit for this long after the manager last requested log data from it. While logs are
- * streaming, the manager sends such requests many times per second.
+ * Streaming logs takes extra traffic, so a node's rate limit is raised for this long each time the manager asks it for
+ * log data. During a stream, the manager asks many times per second.
  */
 const wantsLogsMs = 5000
-/** Limits the data queued for a witness, because a witness that never reads from its socket would exhaust memory. */
+/** Caps the send buffer of a witness's socket. Otherwise a witness that stops reading would exhaust our memory. */
 const maxUnreadBytes = 64 * 1024
 
-/** Undefined until the manager has started. */
+/** Returns the running manager and its Raft replica, or undefined while the manager is still starting. */
 type FindServer = () => { readonly manager: Manager; readonly replica: Replica } | undefined
 
 /** WebSockets that other nodes can open on a manager's port, by path. */
@@ -60,7 +60,7 @@ function sessionRoute(env: Env, running: FindServer): SocketRoute {
   }
 }
 
-/** The route on which the leader accepts sessions that followers relay. */
+/** The WebSocket route over which followers relay their agents' sessions to the leader. */
 function relayRoute(running: FindServer): SocketRoute {
   return managersOnly(running, (socket, manager) =>
     manager.dispatcher.acceptRelay(webSocketConnection(socket)),

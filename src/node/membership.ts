@@ -31,8 +31,8 @@ export interface MembershipListener {
 }
 
 /**
- * Everything that makes a node a member of its swarm, in any role: its certificate, the root that it trusts, and the
- * managers that it knows. Keeps them current, and on disk.
+ * Holds what a node in any role needs to be a member of its swarm: its certificate, the trusted root CA, and the list
+ * of managers. Keeps them up to date, and saves them to disk.
  */
 export class Membership<State extends Pick<SavedNodeState, 'managers'> = SavedNodeState> {
   readonly nodeId: string
@@ -109,7 +109,7 @@ export class Membership<State extends Pick<SavedNodeState, 'managers'> = SavedNo
     return { ...description, TLSInfo: tlsInfo(rootPem, issuerOf(certificatePem, rootPem)) }
   }
 
-  /** Handles a session message. The worker or witness role owns the session, and calls this. */
+  /** Handles a `session` message from the manager. The worker or witness code that holds the session calls this. */
   onSession(session: SessionFacts): void {
     const { remotes } = this.managers
     if (remotes.learn(session.managers)) {

@@ -80,7 +80,7 @@ export class Node {
     return statusOf(this.#state, this.#error, this.#roles)
   }
 
-  /** Undefined outside of a swarm. */
+  /** This node's swarm membership, or undefined if it is not in a swarm. */
   get membership(): Roles['membership'] | undefined {
     return this.#roles?.membership
   }
@@ -106,8 +106,8 @@ export class Node {
   }
 
   /**
-   * The manager on this node, once its store shows everything that was committed before the call.
-   * @throws {SwarmError} Unavailable if this node is no manager; Unknown if the swarm has no leader.
+   * Returns the local manager, after waiting for its store to catch up with all writes committed before this call.
+   * @throws {SwarmError} Unavailable if this node is not a manager; Unknown if the swarm has no leader.
    */
   async manager(): Promise<Manager> {
     const { manager } = this.#server()
@@ -128,8 +128,8 @@ export class Node {
   }
 
   /**
-   * Waits briefly for a node that has just started to go from `pending` to `active`. dockerd does not serve its API
-   * during that phase, so scripts do not expect `pending` and take it to mean that the node has lost its swarm.
+   * Waits briefly for a node that has just started to go from `pending` to `active`. Scripts never see `pending` while
+   * dockerd starts, because its API is not up yet, so they would conclude that the node is no longer in a swarm.
    */
   async settled(): Promise<void> {
     const maySettle = () =>
@@ -137,7 +137,7 @@ export class Node {
     while (this.#state === 'pending' && maySettle()) await sleep(this.#env, pollMs)
   }
 
-  /** Resumes the membership that is on disk, if any. Never throws: a failure appears in `status`, and is retried. */
+  /** Rejoins the swarm saved on disk, if any. Never throws: a failure is shown in `status` and retried. */
   start(): Promise<void> {
     return this.#changes.run(() => this.#resume().catch((error: unknown) => this.#retryLater(error)))
   }
@@ -168,7 +168,7 @@ export class Node {
     })
   }
 
-  /** Resolves when this node is a ready member. After a timeout, it throws, but the attempt continues. */
+  /** Joins a swarm, and resolves once this node is ready. On timeout it rejects, but keeps trying in the background. */
   join(request: SwarmJoinRequest): Promise<void> {
     return this.#changes.run(async () => {
       this.#requireInactive()
@@ -230,7 +230,7 @@ export class Node {
   }
 
   /**
-   * Makes this manager the only one, after the others are lost. The CA, all IDs and all objects stay.
+   * Recovers from a loss of quorum by making this node the only manager. The CA, all IDs and all objects are kept.
    * @throws {SwarmError} FailedPrecondition while the swarm has a leader, unless forced.
    */
   recover({ force, listenAddr, advertiseAddr }: RecoverRequest): Promise<Recovered> {
@@ -349,14 +349,15 @@ export class Node {
       await this.#directory.wipe()
       throw error
     }
-    // Accept requests only now. After a crash before this point the new swarm is discarded, so writes would be lost.
+    // Only start accepting requests now. A crash before this point discards the new swarm, which would lose any writes
+    // already accepted.
     this.#roles = roles
     this.#enter('active')
     await this.#awaitSession()
     return roles
   }
 
-  /** Restarts this manager as the swarm's only manager. If that is interrupted, the next start continues it. */
+  /** Restarts this node as the swarm's only manager. If interrupted, the recovery resumes when skepd next starts. */
   async #leadAlone(keys: KeyReadWriter, addresses: NodeAddresses | undefined): Promise<Roles> {
     const saved = this.#savedState()
     const known: SavedNodeState | undefined = saved === undefined ? addresses : { ...saved, ...addresses }
@@ -455,13 +456,15 @@ export class Node {
     )
   }
 
-  /** Stops the manager if the swarm's data needs a newer skepd. Tasks keep running, and `docker info` shows why. */
+  /**
+   * Stops the manager when the swarm's data requires a newer skepd. Tasks keep running. `docker info` shows the error.
+   */
   #onUnsupported(error: Error): void {
     if (this.#error !== error.message) this.#fail(error)
     this.#changeLater('could not stop the manager', undefined, async () => this.#roles?.manager.stop())
   }
 
-  /** Retries, because the cause (port in use, address not yet assigned) may be temporary. */
+  /** Records a failed start and retries with backoff. The cause, such as a port in use, may be temporary. */
   #retryLater(error: unknown, unlockKey?: Buffer, failures = 1): void {
     this.#fail(error)
     this.#cancelRetry = this.#env.after(backoffMs(restartBackoff, failures), () => {
@@ -475,8 +478,8 @@ export class Node {
   }
 
   /**
-   * Queues a state change, and logs `failure` if it throws.
-   * @param roles if set, the change is skipped when these are no longer the node's current roles.
+   * Queues a change of the node's state. If the change throws, logs the error with the message `failure`.
+   * @param roles if given, the change only runs if `#roles` is still this same object when its turn comes.
    */
   #changeLater(failure: string, roles: Roles | undefined, change: () => Promise<void>): void {
     this.#changes
@@ -506,7 +509,7 @@ export class Node {
     return nodeAddresses(this.#env, requested, this.#options.defaultAdvertiseAddr)
   }
 
-  /** Returns this manager node's keys. Loads them from disk if the node could not start. */
+  /** Returns this manager's TLS certificate and key. Reads them from disk if the node failed to start. */
   async #managerKeys(): Promise<KeyReadWriter> {
     const { membership } = this
     if (membership === undefined && !this.#directory.holdsCertificate) throw this.#noManager()

@@ -31,7 +31,8 @@ export function dialMember(env: IoEnv, keys: KeyReadWriter): Dial {
         if (identity?.nodeId === context.nodeId && identity.role !== 'worker') return
         throw new SwarmError('Unauthenticated', `another node answers at ${context.addr}`)
       },
-      // Use strict limits: the peer may be a witness, and on this connection it only acknowledges pings and snapshots.
+      // Use strict limits, because the peer may be a witness (a vote-only member) rather than a full manager. They are
+      // sufficient, because on this connection the peer only sends acks for pings and snapshots.
       limits: { ...limitedSocketOptions, maxPayload: maxWitnessFrameBytes, allowSynchronousEvents: false },
     })
     refusePings(socket)

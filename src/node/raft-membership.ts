@@ -6,11 +6,11 @@ import { latestClusterVersion } from '../model/cluster-version.js'
 import { errorText, isTransient, hasCode } from '../model/errors.js'
 import { memberRemovedText } from '../raft/transport/connection.js'
 
-/** The call with which a manager joins Raft, or reports its new address. */
+/** The RPC that a manager calls to join Raft, or to report its new address. */
 export const joinRaftCall = 'join-raft'
-/** The call with which a leaving manager asks to be demoted and removed from Raft. */
+/** The RPC that a manager calls when it leaves the swarm, to be demoted and removed from Raft. */
 export const leaveRaftCall = 'leave-raft'
-/** The call that returns the ID of the node that listens at an address. */
+/** The RPC that returns the ID of the node listening at an address. */
 export const probeCall = 'probe'
 
 const ResponseSchema = Type.Object({ addr: Type.String() })
@@ -22,10 +22,10 @@ const leaveTimeoutMs = 12_000
 const leaveCallTimeoutMs = 4000
 
 /**
- * Asks the leader to add this manager to Raft under its current address. Retries until `signal` aborts.
- * @param options `isMember` returns whether the log already lists the manager under that address.
- * @returns the address under which the leader registered this manager; `removed` if its member ID was removed
- * permanently, and it needs a new one.
+ * Asks the leader to add this manager to Raft with its current address. Retries until `signal` aborts.
+ * @param options `isMember` returns whether the Raft log already lists this manager with that address.
+ * @returns the address that the leader registered, or `removed` if this manager's member ID was permanently removed and
+ * it needs a new one.
  */
 export async function joinRaft(
   env: Env,
@@ -33,7 +33,7 @@ export async function joinRaft(
     readonly memberId: string
     readonly addr: string
     readonly isMember: () => boolean
-    /** Delay before the first join request. Meanwhile an existing Raft log can load and show that no join is needed. */
+    /** Delay before the first join request. It gives an existing Raft log time to load, in case we already joined. */
     readonly firstDelayMs: number
     readonly callManagers: (name: string, args: unknown) => Promise<unknown>
   },
@@ -61,9 +61,9 @@ export async function joinRaft(
 }
 
 /**
- * Asks the managers to remove this one from Raft, so that it no longer counts towards the quorum. Retries across leader
- * changes, which always happen if this manager is the leader.
- * @param ready rejects if the swarm has no leader, and will not have one soon.
+ * Asks the managers to remove this node from Raft, so that it no longer counts towards the quorum. It retries if the
+ * leader changes, which is bound to happen if this node is the leader.
+ * @param ready called before each attempt. It rejects if the swarm has no leader and will not have one soon.
  * @throws {SwarmError} if the managers refuse, or do not finish within `leaveTimeoutMs`.
  */
 export async function leaveRaft(

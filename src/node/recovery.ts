@@ -29,13 +29,13 @@ export interface RecoverRequest {
 }
 
 export interface BackupRequest {
-  /** A key (`SWMKEY-1-…`) that encrypts the backup if the swarm has no unlock key. May be empty. */
+  /** The key (`SWMKEY-1-…`) to encrypt the backup with, used only if the swarm has no unlock key. May be empty. */
   readonly unlockKey: string
   /** Back up this manager's data as it is, without first catching up with the leader. */
   readonly stale: boolean
 }
 
-/** The addresses of the restored manager. An empty one defaults to the address in the backup. */
+/** The addresses for the restored manager. An address left empty is taken from the backup. */
 export type RestoreRequest = Pick<RecoverRequest, 'listenAddr' | 'advertiseAddr'>
 
 export interface Recovered {
@@ -51,10 +51,9 @@ export interface Recovered {
 }
 
 /**
- * Returns the addresses of a restored manager: those in the request, or else those in the backup if this machine has
- * them.
- * @throws {SwarmError} InvalidArgument if the request has no advertise address and this machine lacks the one in the
- * backup.
+ * Returns the addresses for a manager restored from a backup. Addresses in the request take precedence. Otherwise the
+ * ones in the backup are used, provided that they belong to this machine.
+ * @throws {SwarmError} InvalidArgument if no advertise address is given and the one in the backup is not local.
  */
 export function restoredAddresses(
   state: NodeAddresses,

@@ -20,7 +20,7 @@ export const joinTimeoutText =
   'Timeout was reached before node joined. The attempt to join the swarm will continue in the background. Use the "docker info" command to see the current swarm status of your node.'
 
 /**
- * Returns the error text for a manager request on a node that cannot serve it.
+ * Returns the error message for a manager-only request that reaches a node that is not a working manager.
  * @param role the role in the node's certificate. A joining node has none yet, and counts as a worker.
  */
 export function noManagerText(

@@ -14,7 +14,7 @@ export interface WeightedManager extends RemoteManager {
 }
 
 const defaultWeight = 10
-/** After a failure, a manager's weight is divided by this for `failedForMs`, so that other managers get the sessions. */
+/** A manager that fails has its weight divided by this for `failedForMs`, so that this node prefers the others. */
 const failedDivisor = 64
 const failedForMs = 30_000
 
@@ -26,7 +26,7 @@ export class Remotes {
   readonly #env: Env
   #managers: readonly RemoteManager[] = []
   #weights: ReadonlyMap<string, number> = new Map()
-  /** The monotonic time until which a manager counts as failed, by address. */
+  /** Maps the address of each recently failed manager to the monotonic time at which its failure expires. */
   readonly #failed = new Map<string, number>()
 
   constructor(env: Env, managers: readonly WeightedManager[]) {
@@ -61,9 +61,9 @@ export class Remotes {
   }
 
   /**
-   * Picks a manager for a node that is itself a manager. Prefers the local manager, unless it has failed more recently
-   * than the remote one that was picked.
-   * @param own the address at which the node reaches its own manager.
+   * Picks the manager to connect to when this node is itself a manager. Prefers the local one, unless it has failed
+   * more recently than a randomly picked remote one.
+   * @param own the address at which this node reaches its local manager.
    */
   pickOwnFirst(own: HostPort, nodeId: string): HostPort {
     if (!this.hasFailed(formatHostPort(own))) return own

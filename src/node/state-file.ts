@@ -30,7 +30,7 @@ export type SavedNodeState = Readonly<Static<typeof NodeStateSchema>>
 
 const copyPrefix = 'backup-'
 
-/** The files of a node's membership: `DATA_ROOT/swarm`. */
+/** The directory `DATA_ROOT/swarm`, which holds this node's certificates, state file and databases. */
 export class SwarmDirectory {
   readonly path: string
   readonly #files: Files
@@ -62,8 +62,8 @@ export class SwarmDirectory {
   }
 
   /**
-   * Begins an init, join or restore, and deletes the files of an earlier attempt. Until `complete` is called, a restart
-   * discards the new files.
+   * Prepares the directory for an init, join or restore, deleting anything left by an earlier attempt. If the daemon
+   * restarts before `complete` is called, it discards the new files.
    * @throws {SwarmError} FailedPrecondition if the directory holds the data of an existing swarm.
    */
   async begin(): Promise<void> {
@@ -120,7 +120,7 @@ export class SwarmDirectory {
   }
 
   /**
-   * Undefined if the key file is locked and no key was given.
+   * Loads the node's keys. Returns undefined if the key file is locked and no unlock key was given.
    * @throws {SwarmError} Unauthenticated for a wrong key; Internal if a file is missing or damaged.
    */
   async loadKeys(unlockKey?: Buffer): Promise<KeyReadWriter | undefined> {
@@ -140,7 +140,7 @@ export class SwarmDirectory {
     return replaceFile(this.#files, this.#statePath, JSON.stringify(state, undefined, 2), 0o600)
   }
 
-  /** Removes the database copies of backups that a crash has interrupted. */
+  /** Deletes temporary database copies that were left behind by a crash during a backup. */
   async removeLeftovers(): Promise<void> {
     const folder = dirname(this.managerDatabase)
     for (const name of this.#files.list(folder).filter((entry) => entry.startsWith(copyPrefix)))
@@ -154,7 +154,7 @@ export class SwarmDirectory {
 
   /** Empties the directory after this node has left its swarm. */
   async wipe(): Promise<void> {
-    // If a crash interrupts this, the next start removes the rest.
+    // Write the `incomplete` marker first, so that after a crash the next start finishes emptying the directory.
     await this.#mark()
     for (const entry of this.#files.list(this.path)) {
       const path = join(this.path, entry)

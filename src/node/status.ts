@@ -5,7 +5,7 @@ import type { Roles } from './roles/index.js'
 
 export type LocalNodeState = 'inactive' | 'pending' | 'active' | 'error' | 'locked'
 
-/** The facts for the field `Swarm` of `docker info`. */
+/** The data shown in the `Swarm` section of `docker info`. */
 export interface NodeStatus {
   readonly state: LocalNodeState
   readonly nodeId: string
@@ -36,7 +36,8 @@ export function statusOf(state: LocalNodeState, error: string, roles: Roles | un
     nodeId: membership.nodeId,
     nodeAddr: nodeAddr(membership),
     error: error || worker.agent.waitReason,
-    // Also true while the manager starts, because `docker stack deploy` gives up at once if this is false.
+    // Report a manager as available even while it is still starting (`pending`). Otherwise `docker stack deploy` would
+    // fail immediately.
     controlAvailable: (state === 'active' || state === 'pending') && manager.server?.replica.hasLog === true,
     remoteManagers: membership.managers.remotes.managers,
     warnings: [...(manager.server?.manager.warnings ?? []), ...worker.warnings],

@@ -13,7 +13,10 @@ import { CloseCode, tunnelStream, wholeBuffer } from '../wire/index.js'
 export const tunnelPath = '/tunnel'
 export const tunnelTimeoutMs = 5000
 
-/** Runs on the node: sends the tunnel's ID, then lets `gate` serve the requests that arrive through the tunnel. */
+/**
+ * Runs on the node that opens the tunnel. Sends the tunnel's ID, then hands the stream to `gate`, which answers the
+ * manager's requests.
+ */
 export function serveTunnel(
   socket: WebSocket,
   tunnelId: string,
@@ -26,7 +29,9 @@ export function serveTunnel(
 
 const greetingShape = new Shape(Type.Object({ tunnelId: Type.String() }))
 
-/** How long to retry while a node has no session. This is enough for a session to move to another manager or leader. */
+/**
+ * How long to keep retrying if the node has no session. Long enough for it to reconnect or for the leader to change.
+ */
 const waitTimeoutMs = 3000
 const askAgainMs = 100
 /** Timeout for a node to open a requested tunnel. It is only reached if the node's session has died unnoticed. */
@@ -52,7 +57,7 @@ export class Tunnels {
   readonly #ask: (request: TunnelRequest) => Promise<void>
   readonly #awaited = new Map<string, Awaited>()
 
-  /** @param ask makes the leader send the tunnel request to the node. */
+  /** @param ask asks the leader to tell a node to open a tunnel to this manager. */
   constructor(env: Env, ask: (request: TunnelRequest) => Promise<void>) {
     this.#env = env
     this.#ask = ask

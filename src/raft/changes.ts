@@ -15,7 +15,10 @@ export class PendingChanges {
     return new Promise((resolve, reject) => this.#changes.push({ index, term, resolve, reject }))
   }
 
-  /** Resolves the pending change at the index of `entry`, or rejects it if another leader's entry has replaced it. */
+  /**
+   * Resolves the promise for the membership change proposed at this entry's index. Rejects it instead if another leader
+   * has overwritten that index.
+   */
   onApplied(entry: Entry): void {
     const change = this.#changes.find(({ index }) => index === entry.index)
     if (change === undefined) return
@@ -24,7 +27,7 @@ export class PendingChanges {
     else change.reject(new NotLeaderError(undefined, 'another change took its place'))
   }
 
-  /** Fails pending changes, because a former leader does not learn their outcome in time. */
+  /** Rejects all pending changes, because a deposed leader may not find out soon whether they were committed. */
   onLeadershipLost(): void {
     this.fail(new NotLeaderError(undefined, 'leadership was lost; the change may or may not happen'))
   }

@@ -23,6 +23,6 @@ export interface RaftDriverOptions {
   /** Default 1 MiB. A single larger entry is still sent in one message. */
   readonly maxMessageBytes?: number
   readonly logEntriesForSlowFollowers?: number
-  /** Only tests override Raft's safety rules, to break them on purpose. */
+  /** Overrides Raft's safety rules. Only tests set this, to break the rules on purpose. */
   readonly rules?: Rules
 }

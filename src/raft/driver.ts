@@ -27,10 +27,10 @@ import { Saves } from './saves.js'
 import { Snapshots } from './snapshots.js'
 import { bestSuccessor, statusOf } from './status.js'
 
-/** A leader without other members ticks this many times more slowly, because it needs no heartbeats or elections. */
+/** A single-member cluster needs no heartbeats or elections, so its tick interval is multiplied by this factor. */
 const restingTicks = 50
 
-/** Upper bound for the randomly chosen first read request ID. It leaves room to count up without exceeding 53 bits. */
+/** Read request IDs count up from a random number below this limit, which keeps them within the safe integer range. */
 const maxFirstContext = 2 ** 47
 
 /** The minimum number of entries that makes a compaction worth a disk write. */
@@ -61,7 +61,7 @@ export class RaftDriver {
   #deferred = false
   #compacting: Promise<void> | undefined
   #cancelTick: (() => void) | undefined
-  /** True if the next tick was scheduled at the slow rate of a single-member cluster. */
+  /** True if the next tick uses the longer interval for single-member clusters (see `restingTicks`). */
   #isResting = false
   #stopped = false
 
@@ -119,10 +119,10 @@ export class RaftDriver {
   }
 
   /**
-   * Appends `data` to the log, and returns its index. All proposals of an event loop turn are written and sent
-   * together. Once committed, `apply` receives the same object at this index and term. If another object arrives at
-   * this index, the proposal was lost.
-   * @throws {NotLeaderError} without effect, unless this member leads and has applied its log.
+   * Appends `data` to the log and returns its index. Proposals from the same event loop turn are written and sent
+   * together. Once the entry is committed, `apply` is called with this very `data` object, at this index and term. If
+   * `apply` gets a different object at this index, the proposal was lost.
+   * @throws {NotLeaderError} unless this member is the leader and has applied its log. Nothing is appended then.
    */
   propose(data: Uint8Array): number {
     if (!this.#isLeader()) throw new NotLeaderError(this.#core.leaderId)
@@ -132,8 +132,8 @@ export class RaftDriver {
   }
 
   /**
-   * Resolves when the state machine holds every write that was acknowledged anywhere before this call.
-   * @throws {NoLeaderError} (as a rejection) after an election timeout without a leader.
+   * Resolves once the local state machine has applied every write that any member acknowledged before this call.
+   * @throws {NoLeaderError} (as a rejection) if there is no leader for a whole election timeout.
    */
   readIndex(): Promise<void> {
     if (this.#stopped) return Promise.reject(new Error('this raft member is stopped'))
@@ -143,7 +143,10 @@ export class RaftDriver {
     return read
   }
 
-  /** Whether a read is linearizable without `readIndex`: this is the only member, and it has applied all commits. */
+  /**
+   * Whether a linearizable read can skip `readIndex`. That is safe when this is the cluster's only member and it has
+   * applied all committed entries.
+   */
   get canReadNow(): boolean {
     return !this.#stopped && this.#isSoleLeader() && this.#appliedIndex === this.#core.log.committed
   }
@@ -158,7 +161,7 @@ export class RaftDriver {
     return statusOf(this.#core, { appliedIndex: this.#appliedIndex, isLeader: this.#isLeader() })
   }
 
-  /** Adds a member that receives the log but has no vote yet. Resolves once that is committed. */
+  /** Adds a member, by default as a learner (non-voter). Resolves once the membership change is committed. */
   addMember(id: MemberId, context: string, kind: MemberKind = 'learner'): Promise<void> {
     return this.#change({ type: 'add', member: { id, kind, context } })
   }
@@ -176,7 +179,7 @@ export class RaftDriver {
     return this.#change({ type: 'promote', id })
   }
 
-  /** Changes what the others know about a member, such as its address. */
+  /** Updates a member's metadata (`context`), such as its address, on all members. */
   updateMember(id: MemberId, context: string): Promise<void> {
     return this.#change({ type: 'update', id, context })
   }
@@ -217,8 +220,8 @@ export class RaftDriver {
   }
 
   /**
-   * Compacts the log, given that the state up to `index` is on disk. Keeps some entries, so that slow followers need no
-   * snapshot. Cheap to call often.
+   * Compacts the log. The state machine must already have saved its state up to `index`. Some entries are kept so that
+   * slow followers can catch up without a snapshot. Cheap enough to call often.
    */
   compactTo(index: number): Promise<void> {
     const keep = this.#options.logEntriesForSlowFollowers ?? defaultLogEntriesForSlowFollowers
@@ -244,8 +247,9 @@ export class RaftDriver {
   // ---- Calls from the transport
 
   /**
-   * Handles messages from another member, in any order. Snapshots go through `receiveSnapshot` instead.
-   * @throws {RefusedMessageError} if no correct member would send one of them. The remaining ones are dropped.
+   * Handles messages from another member, which may arrive out of order. Snapshots go through `receiveSnapshot`
+   * instead.
+   * @throws {RefusedMessageError} if a message violates the protocol. The messages after it are dropped.
    */
   receive(messages: readonly Message[]): void {
     if (this.#stopped) return
@@ -286,7 +290,7 @@ export class RaftDriver {
     this.#wake()
   }
 
-  /** Reports that the process of `id` has ended, according to its host. */
+  /** Reports that member `id` is no longer running, because its host refuses connections. */
   reportGone(id: MemberId): void {
     this.#core.reportGone(id)
     this.#wake()
@@ -308,8 +312,8 @@ export class RaftDriver {
   #scheduleTick(): void {
     this.#isResting = this.#isSoleLeader()
     this.#cancelTick = this.#env.after(this.#tickMs * (this.#isResting ? restingTicks : 1), () => {
-      // A late timer counts as one tick. Catching up could cause a false timeout while messages are still waiting
-      // unread.
+      // A timer that fires late still counts as one tick. Making up for the missed ticks could trigger a spurious
+      // timeout before the messages that arrived in the meantime have been read.
       this.#scheduleTick()
       this.#guard(() => this.#core.tick())
       this.#reads.onTick(this.#core)
@@ -353,7 +357,7 @@ export class RaftDriver {
     }
     this.#saves.add(ready)
     this.#afterSaves()
-    // A deposed leader notifies its listeners before it applies the new leader's entries.
+    // If this member has just lost leadership, tell the listeners before applying any entries from the new leader.
     if (this.#leadership.isLeader && !this.#isLeader()) this.#updateLeadership()
     this.#apply(ready)
     this.#updateLeadership()
@@ -365,7 +369,7 @@ export class RaftDriver {
     this.#process()
   }
 
-  /** Reports finished writes to the core in their order. */
+  /** Tells the Raft core which disk writes have finished, in the order they were started. */
   #afterSaves(): void {
     for (let ready = this.#takeSaved(); ready !== undefined; ready = this.#takeSaved()) {
       this.#send(ready.messagesAfterPersist)
@@ -465,7 +469,7 @@ export class RaftDriver {
     )
   }
 
-  /** Whether this leader is the only member, so that no other member can have acknowledged a write. */
+  /** Whether this member is the leader of a single-member cluster. */
   #isSoleLeader(): boolean {
     return this.#isLeader() && this.#core.membership.members.length === 1
   }
@@ -535,5 +539,5 @@ export class RaftDriver {
   }
 }
 
-/** The content of a snapshot for a witness is empty, because a witness needs only the snapshot's log position. */
+/** Empty snapshot data, for witnesses. A witness needs only a snapshot's log position, not the state in it. */
 async function* nothing(): AsyncGenerator<Uint8Array> {}

@@ -34,14 +34,15 @@ export const noTransport: Transport = {
 /** The state machine. The same entries in the same order give the same state on every member. */
 export interface StateMachine {
   /**
-   * The last index whose effect is on disk. Raft reads it once at startup, and applies the later entries again. It must
-   * not be ahead of the log: write the state after the log, to the same database.
+   * The index of the last entry whose changes are saved on disk. Raft reads it once at startup and replays all later
+   * entries. To keep it from getting ahead of the log, store the state in the log's database, and write the log first.
    */
   readonly appliedIndex: number
   /**
-   * Applies a committed entry. It must be synchronous, and must not use time, randomness or I/O. If this process
-   * proposed the entry, `data` is the same object. An exception stops the member, because members could otherwise
-   * diverge. The indexes have gaps, because Raft's own entries are not passed here.
+   * Applies a committed entry. Must be synchronous, and must not use time, randomness or I/O. If it throws, this member
+   * stops, because its state could otherwise diverge from the others.
+   * If this process proposed the entry, `data` is the very buffer that it proposed. `index` can skip numbers, because
+   * Raft's internal entries are not passed to the state machine.
    */
   apply(index: number, term: number, data: Uint8Array): void
   /** Streams the current state in chunks. Later changes must not appear in the stream. */

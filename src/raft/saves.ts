@@ -7,7 +7,7 @@ interface PendingSave {
 }
 
 export interface SavesHost {
-  /** Called when a write is on disk, so `takeDone` may return more. */
+  /** Called when a write has reached the disk. `takeDone` may then have another completed `Ready` to return. */
   readonly onSaved: () => void
   readonly onFailed: (error: unknown) => void
 }
@@ -24,7 +24,7 @@ export class Saves {
     this.#host = host
   }
 
-  /** Starts the write for `ready`. If it has nothing to write, it completes together with the earlier writes. */
+  /** Starts persisting `ready`. A `Ready` with nothing to persist is complete as soon as all earlier ones are. */
   add(ready: Ready): void {
     const save: PendingSave = { ready, saved: !ready.mustPersist }
     this.#saves.push(save)

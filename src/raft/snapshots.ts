@@ -2,7 +2,9 @@ import type { MessageOf, Ready, SnapshotMetadata } from './core/index.js'
 import type { StagedState, StateMachine } from './interfaces.js'
 import type { LogStorage } from './log/log-storage.js'
 
-/** Receives a leader's snapshot in two steps: it stages the whole content, and then replaces the state and the log. */
+/**
+ * Handles snapshots from the leader. `receive` stages the content, and `install` then replaces the state and the log.
+ */
 export class Snapshots {
   readonly #storage: LogStorage
   readonly #stateMachine: StateMachine
@@ -25,7 +27,7 @@ export class Snapshots {
     }
   }
 
-  /** Replaces the state with the received snapshot, and begins the log at its index. */
+  /** Replaces the state with the received snapshot, and restarts the log from the snapshot's index. */
   async install(ready: Ready, snapshot: SnapshotMetadata): Promise<void> {
     const staged = this.#staged
     this.#staged = undefined

@@ -25,7 +25,10 @@ export function statusOf(core: RaftCore, driver: Pick<RaftStatus, 'appliedIndex'
   }
 }
 
-/** Picks the best target for a leadership transfer: the active voter with the longest log, or else an inactive one. */
+/**
+ * Picks the target for a leadership transfer: the active voter with the most up-to-date log. If no voter is active,
+ * picks an inactive one.
+ */
 export function bestSuccessor(core: RaftCore): MemberId | undefined {
   const followers = new Map(core.followers)
   const candidates = core.membership.members.filter(mayLead).flatMap(({ id }) => {

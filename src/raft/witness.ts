@@ -3,7 +3,10 @@ import type { RaftDriverOptions } from './driver-options.js'
 import { RaftDriver } from './driver.js'
 import type { StagedState, StateMachine } from './interfaces.js'
 
-/** The witness compacts its log after this many entries. It keeps a few, so a leader can find where the logs match. */
+/**
+ * Number of entries between log compactions. The witness retains the last `keptEntries`, so that a leader can still
+ * find the point where their logs match.
+ */
 const compactEvery = 64
 const keptEntries = 16
 
@@ -49,7 +52,7 @@ export async function startWitness(
   let applied = 0
   const onApplied = (index: number) => {
     applied++
-    // No error handling is needed: a failed write stops the member and calls `onFatal`.
+    // Compaction errors need no handling here: a failed disk write stops the Raft member and calls `onFatal`.
     if (applied % compactEvery === 0) void running.driver?.compactTo(index)
   }
   running.driver = await RaftDriver.start(env, {

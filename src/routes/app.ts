@@ -33,8 +33,8 @@ const defaultBodyLimitBytes = 8 * 1024 * 1024
 const maxPathPartLength = 8192
 
 /**
- * Creates the HTTP app: all routes of Docker's API (with or without a version prefix), the OpenAPI document and its
- * page. The app opens no port. The caller passes connections to `app.server`.
+ * Creates the HTTP app, which serves Docker's API (with or without a version prefix), the OpenAPI document and the API
+ * reference page. The app does not listen on a port: the caller passes connections to `app.server`.
  */
 export function createApp(env: Env, backend: Backend, options: AppOptions = {}): FastifyInstance {
   const versions = new WeakMap<IncomingMessage, string>()

@@ -47,9 +47,9 @@ export interface NetworkDiff {
   readonly problem: string
   /** Warnings for the operator, one sentence each. */
   readonly warnings: readonly string[]
-  /** The number of differences repaired since the daemon started. */
+  /** How many deviations from the desired network state have been repaired since the daemon started. */
   readonly repaired: number
-  /** `network` is a network's name, or `host` for state that all networks share. */
+  /** The differences found. `network` is the name of the affected network, or `host` for host-wide state. */
   readonly differences: readonly { readonly network: string; readonly what: string }[]
 }
 
@@ -71,7 +71,8 @@ export interface SwarmBackend {
   recover(request: RecoverRequest): Promise<Recovered>
   /**
    * Creates a backup of the swarm.
-   * @throws {SwarmError} Unknown if there is no leader and `stale` is not set; InvalidArgument if a key is missing.
+   * @throws {SwarmError} Unknown if there is no leader and `request.stale` is false; InvalidArgument if there is no key
+   * to encrypt the backup with.
    */
   backup(request: BackupRequest): Promise<Backup>
   /**
@@ -80,14 +81,14 @@ export interface SwarmBackend {
    */
   restore(archive: AsyncIterable<Uint8Array>, request: RestoreRequest): Promise<BackupManifest>
   /**
-   * Returns this node's manager, once its `view` contains everything that was committed before the call.
+   * Returns this node's manager API, after waiting for its `view` to include all writes committed before this call.
    * @throws {SwarmError} Unavailable, with Docker's message, if this node is not a manager or is locked; Unknown if
    * there is no leader.
    */
   manager(): Promise<ManagerBackend>
   /**
-   * Returns this node's manager immediately, with possibly stale state, or undefined if the node is not a manager.
-   * Events and `/info` use it, because they must work without a leader.
+   * Returns this node's manager API without waiting, so its state may be stale. Undefined if the node is not a manager.
+   * `/events` and `/info` use this, because they must work without a leader.
    */
   localManager(): ManagerBackend | undefined
   /**

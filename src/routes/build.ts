@@ -2,7 +2,7 @@ import type { FastifyInstance, FastifyReply } from 'fastify'
 import type { Plain, RouteContext } from './context.js'
 import { handOver } from './engine.js'
 
-/** The `version` parameter of a BuildKit build. BuildKit rejects all user-defined networks. */
+/** The value of the `version` query parameter that selects BuildKit, which does not support user-defined networks. */
 const buildKit = '2'
 
 /** Passes `docker build` to the engine. If `--network` names a swarm network, the build gets an address in it. */

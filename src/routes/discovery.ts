@@ -31,11 +31,14 @@ const allowedUrl =
 
 /** Limits discovery requests to 100 ms of event loop time per second, because this process may also be a manager. */
 const timeShare = { perSecond: 100, burst: 1000 }
-/** Estimated ms of work that cannot be measured, per request and per listed object. It counts against `timeShare`. */
+/** Estimated overhead in ms, per request and per object returned. Added to the measured time for rate limiting. */
 const costs = { request: 0.2, object: 0.005 }
 /** Limits the filter values per request, because each value is compared with every object. */
 const maxFilterValues = 16
-/** Requests in flight per connection. Docker clients do not pipeline, but a request can overlap the last response. */
+/**
+ * Maximum requests in flight per connection. It is 2 because a request can arrive just before the previous response is
+ * finished, even though Docker clients do not pipeline.
+ */
 const maxPipelined = 2
 /** The maximum number of queued requests, including those whose clients have disconnected. */
 const maxWaiting = 128

@@ -6,10 +6,10 @@ import { sendJson } from './http/response.js'
 import { engineJson } from './http/engine.js'
 import { lenientBoolean } from './http/query.js'
 
-/** From this API version on, the engine computes the disk usage totals. Before it, clients did. */
+/** The first API version in which the engine computes the disk usage totals. In older versions, the client does. */
 const sumsSince = '1.52'
 
-/** The response of `GET /system/df` from an engine that computes no totals. */
+/** The response of `GET /system/df` from an older engine, which does not report totals. */
 interface Usage {
   readonly LayersSize?: number
   readonly Images?: readonly {

@@ -82,8 +82,8 @@ function removal({ id, role }: Node): string {
 }
 
 /**
- * Size limit for another node's response. Nodes are not trusted, so it is also validated and stripped of terminal
- * escapes.
+ * Size limit for another node's response. Nodes are not trusted, so responses are also validated and stripped of
+ * terminal escape sequences.
  */
 const maxResponseBytes = 256 * 1024
 const ResponseSchema = Type.Array(FindingSchema)

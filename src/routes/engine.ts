@@ -83,8 +83,8 @@ export function handOverWithBody(
 }
 
 /**
- * Handles requests with an `Upgrade` header. WebSocket routes and hijackable engine routes get the connection. All
- * others are served as ordinary requests, because some clients (Java's, for example) always offer an upgrade.
+ * Handles requests with an `Upgrade` header. WebSocket routes, and engine routes that hijack the connection, take over
+ * the socket. Other routes ignore the header, because some clients (Java's, for example) send it with every request.
  */
 export function acceptUpgrades(
   env: Env,
@@ -127,7 +127,7 @@ function isAcceptable(check: () => void): boolean {
     check()
     return true
   } catch {
-    // The request is then served without an upgrade. Its route repeats the check and responds with the error.
+    // If the check fails, serve this as an ordinary request. The route will check again and send the error response.
     return false
   }
 }

@@ -6,7 +6,7 @@ import type { EventSource, SwarmBackend } from './backend.js'
 /** How often to check whether this node has become a manager, while there are listeners. */
 const attachPeriodMs = 500
 
-/** Delivers cluster events to listeners, even as this node's manager starts and stops with role changes. */
+/** Delivers cluster events to listeners. Listeners stay subscribed when this node is promoted or demoted. */
 export class EventHub {
   readonly #env: Env
   readonly #swarm: SwarmBackend

@@ -8,7 +8,9 @@ export function visibleNetworks(view: View | undefined): readonly Network[] {
   return (view?.networks.list() ?? []).filter(isVisibleNetwork)
 }
 
-/** False for the cluster's internal copies of the engine's predefined networks, such as `host` and `bridge`. */
+/**
+ * Whether the API shows a network. It hides the swarm's placeholders for predefined ones such as `host` and `bridge`.
+ */
 export function isVisibleNetwork({ spec: { Labels: labels } }: Network): boolean {
   return labels === undefined || !Object.hasOwn(labels, predefinedNetworkLabel)
 }
@@ -85,8 +87,8 @@ function swarmNetwork(view: View | undefined, term: string, byName: boolean): Ne
 }
 
 /**
- * Combines the cluster's networks from the store with the engine's own networks. Cluster networks that exist only on
- * the engine are about to be removed, so they are omitted, except on a node that cannot read the store.
+ * Merges the swarm's networks (from the store) with the engine's. A swarm network that the engine has but the store
+ * does not is about to be removed, so it is left out. If this node cannot read the store, nothing is left out.
  */
 export function union(local: readonly LocalNetwork[], view: View | undefined): readonly Found[] {
   const carriers = new Map(local.map(({ network, engineId }) => [network.Id, engineId]))

@@ -34,7 +34,9 @@ import { usageRoute } from './usage/index.js'
 import { volumeRoutes } from './volumes.js'
 import { watchRoute } from './watch/index.js'
 
-/** From this size on, a request body takes milliseconds to decode, so the request yields before its handler runs. */
+/**
+ * Request bodies of this size or more take milliseconds to decode, so we yield to the event loop before handling them.
+ */
 const longBodyBytes = 64 * 1024
 
 /**
@@ -44,7 +46,7 @@ const longBodyBytes = 64 * 1024
 export function dockerRoutes(app: FastifyInstance, context: RouteContext): void {
   const { daemon } = context.backend
 
-  // Fastify turns an exception in a hook into an error response, as it does for a rejected promise.
+  // Hooks can simply throw: Fastify turns the exception into an error response.
   app.addHook('onRequest', (request, reply, done) => {
     // Like moby's router, do not match an empty path parameter, as in `/services/`.
     if (Object.values(request.params as Record<string, string>).includes('')) {

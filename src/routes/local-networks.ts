@@ -43,7 +43,10 @@ export async function localNetwork(
  */
 const overlayCarriers = new Set([driverName, 'bridge'])
 
-/** Presents an engine network that implements a cluster network with that cluster network's ID, name and settings. */
+/**
+ * Returns an engine network as API clients should see it. If it backs a swarm network, it takes on that network's ID,
+ * name and settings.
+ */
 function asSeen(network: NetworkInspect): LocalNetwork {
   const { [swarmNetworkIdLabel]: id, [swarmNetworkNameLabel]: name, ...labels } = network.Labels ?? {}
   if (id === undefined || name === undefined) return { network, engineId: network.Id }
@@ -59,7 +62,10 @@ function asSeen(network: NetworkInspect): LocalNetwork {
   return { network: carried, engineId: network.Id }
 }
 
-/** Reads an overlay network's real settings from the options of Skep's driver. The engine's own settings differ. */
+/**
+ * Returns an overlay network's subnets and other settings as the swarm defines them. They come from the options passed
+ * to Skep's network driver, because the engine's local network is configured differently.
+ */
 function overlaySettings({ Options }: NetworkInspect): object {
   const purpose = purposeOf(Options ?? {})
   if (purpose?.kind !== 'overlay') return {}
@@ -72,7 +78,7 @@ function overlaySettings({ Options }: NetworkInspect): object {
   }
 }
 
-/** Fills in `EnableIPv4`, which older engines omit because they always enable IPv4. */
+/** Adds the `EnableIPv4` field if it is missing. Older engines do not report it, and always have IPv4 on. */
 function asCurrent({
   Name,
   Id,

@@ -4,7 +4,7 @@ import type { ManagerBackend, ManagerStatus } from './backend.js'
 export interface ManagerCount {
   readonly total: number
   readonly reachable: number
-  /** How many more managers the swarm can lose and still accept changes. Negative if quorum is already lost. */
+  /** How many more managers can fail before the swarm loses quorum. Negative if quorum is already lost. */
   readonly spare: number
 }
 

@@ -40,7 +40,7 @@ const documentedOnly = '/documented-only'
 export interface Documentation {
   /** The OpenAPI document, as JSON. */
   readonly document: Buffer
-  /** Serves the files that `docs/page.ts` loads under `/docs`: Swagger UI, and the document with its examples. */
+  /** A Fastify instance that serves `/docs` (see `docs/page.ts`): Swagger UI and the OpenAPI document with examples. */
   readonly page: FastifyInstance
 }
 
@@ -67,7 +67,7 @@ export async function createDocumentation(context: RouteContext): Promise<Docume
         ...schema,
         ...(schema.operationId && { operationId: schema.operationId.replace('-head', '') }),
       },
-      // Document a wildcard, which exists for names with slashes, as an ordinary path parameter.
+      // Routes use `/*` where a name may contain slashes. Show it as an ordinary `:id` parameter in the docs.
       url: url.replace(documentedOnly, '').replace('/*', '/:id'),
     }),
     transformObject: (input) =>

@@ -37,7 +37,7 @@ export function placementRoutes(app: FastifyInstance, context: RouteContext): vo
     const { previewRebalance } = await import('../manager/scheduler/index.js')
     const preview = await previewRebalance(env, view, services, closing)
     if (!isDryRun) {
-      // If the user named a service, request a rebalance even if its tasks are temporarily unable to move.
+      // If the user named a service, request a rebalance even if a temporary obstacle keeps its tasks from moving now.
       const soon = ref === '' ? [] : preview.obstacles.filter(({ passes }) => passes)
       const ids = new Set([...preview.moves, ...soon].map(({ serviceId }) => serviceId))
       if (ids.size > 0) await control.requestRebalance({ ids: [...ids] })

@@ -28,7 +28,10 @@ interface LocalVolume {
  */
 export function pruneRoutes(app: FastifyInstance, { backend: { engine } }: RouteContext): void {
   const hidden = { schema: { hide: true } }
-  /** Whether the client's API version, and the version that we use with the engine, are each older than `since`. */
+  /**
+   * Compares two API versions with `since`: the one that the client requested, and the one that we use to talk to the
+   * engine. Returns, for each, whether it is older.
+   */
   const ages = ({ apiVersion }: FastifyRequest, since: string) => {
     const spoken = clampApiVersion(apiVersion, engine.minApiVersion, engine.apiVersion)
     return { client: isOlderThan(apiVersion, since), engine: isOlderThan(spoken, since) }

@@ -44,7 +44,7 @@ export function recoveryRoutes(
     async ({ body: { unlockKey = '', stale = false } }, reply) => {
       const { content } = await swarm.backup({ unlockKey, stale })
       reply.raw.setHeader('Content-Type', archiveType)
-      // A stale backup may lack recent changes, so it does not update the time of the last backup.
+      // With `stale`, the backup may miss recent changes, so do not record it as the swarm's latest backup.
       const sent = stale ? content : noted(content)
       return reply.send(Readable.from(sent, { objectMode: false }))
     },

@@ -114,7 +114,10 @@ function checkTemplating(kind: 'secret' | 'config', spec: SecretSpec | ConfigSpe
   )
 }
 
-/** Unlike in other lists, an object needs to match only one of the ID and name filters. It must match all labels. */
+/**
+ * Filters secrets or configs. Unlike in other list endpoints, the ID and name filters are ORed together. Label filters
+ * must all match.
+ */
 function selectByName<T extends Secret | Config>(objects: readonly T[], filters: Filters): readonly T[] {
   const isNamed = ['id', 'name', 'names'].some((key) => filters.has(key))
   const prefixes = filters.get('name').map((name) => name.toLowerCase())

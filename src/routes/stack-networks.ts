@@ -7,9 +7,9 @@ import { localNetworks } from './local-networks.js'
 import { isNetworkPlugin } from './networks/plugins.js'
 
 /**
- * Checks a stack's new networks against this manager's engine, as `docker network create` does.
- * @returns the network drivers that are plugins.
- * @throws {SwarmError} AlreadyExists if the engine has a network of the same name; the errors of `isNetworkPlugin`.
+ * Checks that this manager's engine allows a stack's new networks to be created, as `docker network create` does.
+ * @returns the names of the network drivers that are provided by plugins.
+ * @throws {SwarmError} AlreadyExists if the engine has a network of the same name, or any error from `isNetworkPlugin`.
  */
 export async function checkNewNetworks(
   { env, backend: { engine } }: RouteContext,

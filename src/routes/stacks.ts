@@ -195,8 +195,8 @@ async function findUnplaced(env: Env, view: View, changes: readonly StackChange[
 }
 
 /**
- * Builds a hypothetical task with the new spec, to test where it could be scheduled. It stands in for one of the
- * service's running tasks, if there is one, so that task's reservations count as free.
+ * Builds a hypothetical task with the new spec, to test where it could be scheduled. If the service has a running task,
+ * the new one takes its place, so the resources that it reserves count as available.
  */
 function nextTask(
   view: View,

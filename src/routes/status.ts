@@ -59,7 +59,10 @@ export function statusRoute(app: FastifyInstance, { backend: { swarm }, env }: R
   })
 }
 
-/** Returns the manager, with stale state if there is no leader. @throws {SwarmError} on a worker or a locked node. */
+/**
+ * Returns the manager backend, even if the swarm has no leader. In that case its state may be stale.
+ * @throws {SwarmError} on a worker or a locked node.
+ */
 async function lastKnown(swarm: SwarmBackend): Promise<{ manager: ManagerBackend; hasLeader: boolean }> {
   try {
     return { manager: await swarm.manager(), hasLeader: true }
@@ -125,7 +128,7 @@ interface SwarmFacts {
   readonly disconnectedNodes: NamedNodes
 }
 
-/** The summary names up to this many nodes. With more, it shows only their number. */
+/** The maximum number of nodes that the status summary lists by name. Beyond that, it shows only a count. */
 const namedNodes = 3
 
 function summarise(

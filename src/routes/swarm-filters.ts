@@ -50,7 +50,10 @@ export async function containerQuery(env: Env, engine: HostEngine, url: string):
   }
 }
 
-/** Returns all filters, with the engine's IDs for matching swarm networks added to the `network` filter. */
+/**
+ * Returns `filters`, adapted for the engine. The engine may know a swarm network under a different ID, so that ID is
+ * added for each swarm network that the `network` filter matches.
+ */
 export async function withEngineNetworks(
   env: Env,
   engine: HostEngine,

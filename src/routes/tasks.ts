@@ -26,7 +26,7 @@ export function taskRoutes(app: FastifyInstance, context: RouteContext): void {
     const { view } = await swarm.manager()
     const filters = Filters.parse(request.query, filterKeys)
     if (filters.isEmpty) {
-      // The cached response also depends on the networks, because a task's JSON embeds them.
+      // Task JSON embeds networks, so a change to either list must invalidate the cached response.
       const sources = [view.tasks.list(), view.networks.list()] as const
       return wholeLists.send(reply, sources, () => selectTasks(view, filters), encoder(view))
     }

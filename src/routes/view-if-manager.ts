@@ -2,7 +2,10 @@ import { SwarmError } from '../model/errors.js'
 import type { View } from '../store/store.js'
 import type { SwarmBackend } from './backend.js'
 
-/** Returns the cluster's state, or undefined if this node cannot read it. For lists that also show local objects. */
+/**
+ * Returns the cluster's state, or undefined if this node cannot read it (on a worker, for example). The network and
+ * volume routes use it, because they must still serve the engine's own objects in that case.
+ */
 export async function viewIfManager(swarm: SwarmBackend): Promise<View | undefined> {
   try {
     return (await swarm.manager()).view

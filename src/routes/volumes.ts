@@ -79,7 +79,8 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
   )
 
   /**
-   * Returns a hook that proxies the request to the engine before its body is read, unless it involves a cluster volume.
+   * Returns a hook that proxies a request straight to the engine, without reading its body. Requests that involve a
+   * cluster volume (as decided by `concerns`) continue to our own handler instead.
    */
   function unless(concerns: (view: View, request: FastifyRequest) => boolean) {
     return async (request: FastifyRequest, reply: FastifyReply) => {
@@ -88,7 +89,9 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
     }
   }
 
-  /** Returns the cluster's state, or undefined if the request cannot involve cluster volumes. */
+  /**
+   * Returns a view of the store, or undefined if cluster volumes are unavailable (old API version, or not a manager).
+   */
   async function viewFor({ apiVersion }: FastifyRequest): Promise<View | undefined> {
     const mayConcern = !isOlderThan(apiVersion, since) && swarm.status().controlAvailable
     return mayConcern ? viewIfManager(swarm) : undefined
@@ -106,7 +109,7 @@ function createRoute(app: FastifyInstance, { engine, swarm }: Backend): void {
       }
       const { control } = await swarm.manager()
       const { id } = await control.createVolume({ options: body })
-      // Call `manager()` again, so that the view includes the new volume.
+      // Fetch a fresh view of the store, so that it includes the volume we just created.
       const { view } = await swarm.manager()
       return sendJson(reply, toVolume(findVolume(view, id)), 201)
     },
@@ -137,7 +140,7 @@ function updateRoute(app: FastifyInstance, { swarm }: Backend): void {
   )
 }
 
-/** True if the request's path matches at least one cluster volume. */
+/** True if the volume name or ID in the URL matches at least one cluster volume. */
 function isShared(view: View, { params }: FastifyRequest): boolean {
   try {
     return findVolume(view, (params as WithPath['Params'])['*']) !== undefined

@@ -27,7 +27,10 @@ export interface CreateSharingTask {
   readonly object: Omit<NewObject<Task>, 'spec'>
 }
 
-/** Saves the service's current spec as a revision. The action omits the spec, so the Raft log does not repeat it. */
+/**
+ * Adds the service's current spec to its revision history. To keep the Raft log small, the action omits the spec, which
+ * is taken from the service instead.
+ */
 export interface CreateSharingRevision {
   readonly op: 'create-sharing'
   readonly table: 'revisions'
@@ -37,7 +40,7 @@ export interface CreateSharingRevision {
 /** An object that has no version yet, because the version is the index of the log entry that creates it. */
 export type NewObject<T> = Omit<T, 'version' | 'sameSpecVersions'>
 
-/** The fields that the store sets automatically. */
+/** The metadata fields that the store sets automatically on an object. */
 type Stamps = 'id' | 'version' | 'sameSpecVersions' | 'createdAtMs' | 'updatedAtMs'
 
 /** Fields to change; `undefined` removes an optional one. */

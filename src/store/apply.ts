@@ -4,8 +4,8 @@ import type { Action } from './action.js'
 import type { TableSet } from './schema.js'
 
 /**
- * Tables whose objects are updated both by users and by the managers themselves. These objects track
- * `sameSpecVersions`, so that a status write by a manager does not make a user's update fail with a version conflict.
+ * Object types that both users and managers write to. Each such object remembers its recent versions that had the same
+ * spec (`sameSpecVersions`), so a manager's status write does not fail a user's update with a version conflict.
  */
 const specIsVersioned: ReadonlySet<TableName> = new Set<TableName>(['clusters', 'nodes', 'services'])
 const keptVersions = 16
@@ -27,7 +27,8 @@ export interface TableChange<K extends TableName> {
  */
 export function evaluate(tables: TableSet, index: number, action: Action): Change {
   switch (action.op) {
-    // Below, added fields come before the object spread, because V8 needs about a microsecond per field after one.
+    // The literals below put the spread last, because V8 takes about a microsecond for each field that follows a
+    // spread.
     case 'create':
       return created(tables, action.table, { version: index, ...action.object })
     case 'create-sharing': {
@@ -79,8 +80,8 @@ export function singular(table: TableName): string {
 }
 
 /**
- * Appends the object's current version to its `sameSpecVersions`. Skips a version that was written by the same log
- * entry, because no client can have seen it.
+ * Returns the object's list of earlier versions with the same spec, with its current version added. The current version
+ * is left out if the log entry being applied (`index`) wrote it, because no client can have seen it.
  */
 function sameSpecVersions({ version, sameSpecVersions: earlier = [] }: Meta, index: number) {
   return version === index ? earlier : [...earlier, version].slice(-keptVersions)

@@ -10,7 +10,7 @@ export class ClusterClock {
   readonly #env: Env
   /** Cluster time minus the monotonic clock. */
   #aheadMs: number
-  /** The latest timestamp seen in a write, in cluster time and in the writer's wall clock time. */
+  /** The latest timestamp seen in any write, both as cluster time and as the wall clock time of the writer. */
   #learned: { readonly atMs: number; readonly wallMs: number } | undefined
 
   constructor(env: Env) {
@@ -31,9 +31,9 @@ export class ClusterClock {
   }
 
   /**
-   * Advances the clock by the time that the whole cluster may have been down. Call it when this member becomes leader
-   * without having seen another leader since it started. Only the wall clock can measure that gap, so it is trusted
-   * this once, but cluster time never moves backwards.
+   * Advances the clock to account for time during which the whole cluster may have been down. Call it when this member
+   * becomes leader without having seen another leader since it started. Only the wall clock can measure that downtime,
+   * so this is the one case where it is trusted. Cluster time still never moves backwards.
    */
   resume(): void {
     if (this.#learned === undefined) return

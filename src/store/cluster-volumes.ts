@@ -15,7 +15,7 @@ export function publishStatusOn(volume: Volume, nodeId: string | undefined): Vol
   return volume.publishStatus?.find((status) => status.nodeId === nodeId)
 }
 
-/** Replaces a volume's publish status on one node. Without a `status`, the node no longer has the volume. */
+/** Sets a volume's publish status for one node. Omit `status` to remove the node's entry. */
 export function setPublishStatus(tx: Tx, volume: Volume, nodeId: string, status?: VolumePublishStatus): void {
   const others = (volume.publishStatus ?? []).filter((other) => other.nodeId !== nodeId)
   tx.update('volumes', volume.id, { publishStatus: status === undefined ? others : [...others, status] })

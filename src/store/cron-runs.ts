@@ -3,8 +3,8 @@ import type { Service } from '../model/objects.js'
 import type { Tx } from './transaction.js'
 
 /**
- * Starts a run of a cron job, which replaces the run in progress. The job loop then creates its tasks.
- * @returns the run's iteration.
+ * Records a new run of a cron job, replacing any run in progress. The job orchestrator then creates its tasks.
+ * @returns the job iteration number of the new run.
  */
 export function startRun(tx: Tx, { id, jobStatus }: Service, cron: CronStatus): number {
   const iteration = (jobStatus?.iteration ?? 0) + 1
@@ -18,7 +18,7 @@ export function startRun(tx: Tx, { id, jobStatus }: Service, cron: CronStatus): 
   return iteration
 }
 
-/** Returns the status after the run in progress, if any, has ended at the Unix time `nowMs`. */
+/** Returns the cron status with its current run, if any, recorded as having ended at `nowMs` (Unix time). */
 export function withEndedRun({ run, ...rest }: CronStatus, outcome: RunOutcome, nowMs: number): CronStatus {
   if (run === undefined) return rest
   return {

@@ -25,7 +25,7 @@ export function setHolder(tx: Tx, digest: string, nodeId: string, holds: boolean
   tx.update('localImages', digest, { holders: holds ? [...others, nodeId] : others, failures })
 }
 
-/** Whether the node is ready and supports the leader's calls for distributing local images. */
+/** Whether the leader can ask this node to send or receive an image: it must be ready and support local images. */
 export function acceptsImageCalls(node: Node): boolean {
   return node.status.state === 'ready' && storesImages(node)
 }
@@ -41,8 +41,9 @@ interface AwaitedImage {
 }
 
 /**
- * Returns the nodes that must receive a service's new local image before its update may stop any old task. Every
- * eligible node needs the image, because the scheduler chooses a node only after the old task has stopped.
+ * Returns the nodes that still need a copy of a service's new image (`skep.image=local`) before the rolling update can
+ * stop old tasks. Every eligible node needs it, because the scheduler picks a node for the new task only after the old
+ * one has stopped.
  */
 export function awaitedImage(view: View, { id, spec }: Service): AwaitedImage | undefined {
   const digest = localDigestOf(spec)
@@ -62,7 +63,7 @@ export function awaitedImage(view: View, { id, spec }: Service): AwaitedImage | 
   const nodes = view.nodes
     .list()
     .filter((node) => !holders.has(node.id) && node.spec.Availability === 'active' && storesImages(node))
-    // After an election, the state of a node is unknown until it has reconnected.
+    // Include `unknown` nodes, because every node has that state after a leader election until it reconnects.
     .filter(({ status }) => status.state === 'ready' || status.state === 'unknown')
     .filter((node) => hasPlatform(node, [image.platform]) && nodeMatches(constraints, node))
   return nodes.length === 0 ? undefined : { image, nodes }

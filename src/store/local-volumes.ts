@@ -5,7 +5,7 @@ import { TaskState } from '../model/task-state.js'
 import type { View } from './schema.js'
 import type { Tx } from './transaction.js'
 
-/** The records of a volume, one for each node that has a copy. */
+/** Returns a local volume's records, one for each node that has a copy of the volume. */
 export function copiesOf(view: Pick<View, 'localVolumes'>, volume: VolumeName): readonly LocalVolume[] {
   return view.localVolumes.by('volume', volumeKey(volume))
 }
@@ -19,7 +19,7 @@ export function copyOn(
   return view.localVolumes.get(copyId(volume, nodeId))
 }
 
-/** Returns the record of a volume on one node. If it is missing, creates one that no task slot uses yet. */
+/** Returns a volume's record for one node. Creates the record if it is missing, with no task slot assigned. */
 export function ensureCopy(tx: Tx, { type, source }: VolumeName, nodeId: string): LocalVolume {
   const id = copyId({ type, source }, nodeId)
   const hostname = tx.nodes.get(nodeId)?.description?.Hostname || nodeId
@@ -36,9 +36,7 @@ export function tasksUsing(view: Pick<View, 'tasks'>, volume: VolumeName, nodeId
     .filter((task) => task.nodeId === nodeId && mayRun(task))
 }
 
-/**
- * Returns the reason why the task may not start, if one of its volumes on that node is blocked (`LocalVolume.hold`).
- */
+/** If the task is barred from using one of its volumes on this node, returns the reason (`LocalVolume.hold`). */
 export function holdOn(view: Pick<View, 'localVolumes'>, task: Task, nodeId: string): string | undefined {
   return dataMountsOf(task).flatMap((mount) => copyOn(view, mount, nodeId)?.hold ?? [])[0]
 }

@@ -5,21 +5,22 @@ import type { Commit, Store, View } from './store.js'
 import type { Completer } from './transaction.js'
 
 /**
- * A control loop on the leader: it watches the store, decides, and writes back to it. Loops are independent of each
- * other. A loop may also fill in fields of new objects (see `Completer`); these hooks run in the order of the loops.
+ * A control loop on the leader: it watches the store, decides what to change, and writes the changes back. Loops are
+ * independent of each other. A loop can also implement the `Completer` hooks to fill in fields of new objects. Those
+ * hooks run in the order in which the loops were registered.
  */
 export interface Loop extends Completer {
   /** The name in log messages, such as `replicated orchestrator`. */
   readonly name: string
-  /** Rebuilds the loop's state from the store. Called once, right before `onCommit` is subscribed. */
+  /** Rebuilds the loop's state from the store. Called once, before the first `onCommit`. */
   start(view: View): void
   /** Notes what the next tick must do because of this commit. Must not write to the store or block. */
   onCommit(commit: Commit): void
   /** Whether a tick would do anything now. Checked after each commit. If absent, every commit causes a tick. */
   readonly hasWork?: boolean
   /**
-   * Does all pending work once. Runs after `start`, after commits and when woken, but never concurrently. Must not
-   * write after `signal` has aborted.
+   * Does all pending work. Called after `start`, after commits and after `wake`; calls never overlap. Must not write to
+   * the store once `signal` has aborted.
    */
   tick(signal: AbortSignal): Promise<void>
   /** Cancels the loop's timers. */
@@ -37,7 +38,7 @@ const tickBackoff = { firstMs: 100, maxMs: 5000 }
  * Behaviour: the pauses between commits of moby/swarmkit manager/scheduler/scheduler.go.
  */
 const tickPeriodMs = 50
-/** The burst of ticks allowed without delay after an idle period. One change by a user needs a few ticks. */
+/** How many ticks may run back to back before rate limiting starts. A single user change takes a few ticks. */
 const ticksAtOnce = 4
 
 /** Runs loops while this member leads. */
@@ -75,7 +76,8 @@ class LoopRun {
   #desired = false
   #failures = 0
   /**
-   * Rate limiter state (monotonic ms). Each tick adds `tickPeriodMs`, and ticks wait while it is too far ahead of now.
+   * Rate-limits ticks like a leaky bucket. Each tick pushes this monotonic time forward by `tickPeriodMs`. Once it is
+   * too far in the future, the next tick is delayed.
    */
   #spentUntilMs = 0
 
@@ -110,8 +112,8 @@ class LoopRun {
   }
 
   /**
-   * Schedules one tick for all commits of this event loop turn. A pending timer is never reset, because under load it
-   * would then never fire, and because it may be the backoff after a failed tick.
+   * Schedules a tick, unless one is already scheduled. The existing timer is left alone: resetting it on every commit
+   * could postpone the tick forever under load, or cut short the backoff after a failed tick.
    */
   #wake(delayMs = 0): void {
     this.#desired = true

@@ -19,9 +19,15 @@ import { decodeSnapshot } from './snapshot.js'
 import type { StoredObject } from './spec-sharing.js'
 import type { Commit, Store } from './store.js'
 
-/** Delays the flush, so that short-lived states are never written. Until then, the Raft log holds the changes. */
+/**
+ * How long to wait before writing changed objects to the database, so that short-lived states are never written. The
+ * changes are safe in the Raft log meanwhile.
+ */
 const flushDelayMs = 5000
-/** Up to this many outdated object versions never trigger a full rewrite, so a small store is not rewritten often. */
+/**
+ * Extra outdated object versions to tolerate on disk before a full rewrite. This avoids constantly rewriting a small
+ * store.
+ */
 const toleratedEntries = 1000
 /** How many objects of an incoming snapshot are written at a time. */
 const snapshotChunk = 500
@@ -29,8 +35,9 @@ const snapshotChunk = 500
 /** Other data that is persisted together with the objects, such as the events of the same commits. */
 export interface Companion {
   /**
-   * Returns the pending writes, which are encoded lazily. They run in the transaction that commits the flush. `done` is
-   * called once they are on disk. If the flush fails, the next `take` must return them again.
+   * Returns the SQL statements for the data not yet written. They are generated lazily, and run in the same transaction
+   * that commits the objects. `done` is called once that is on disk. If it fails, the next `take` must return the same
+   * statements again.
    */
   take(): { readonly ops: Iterable<SqlOp>; readonly done: () => void }
   /** The database column that holds this data, encrypted with the manager's data key. */
@@ -72,7 +79,9 @@ export class ObjectPersistence {
   #state: SegmentState | undefined
   readonly #stop = new AbortController()
 
-  /** @param onPersisted receives the index up to which a restart no longer needs the log. */
+  /**
+   * @param onPersisted called with a Raft log index once the state up to it is on disk, so the log can be compacted.
+   */
   constructor(
     env: Env,
     db: ObjectDatabase,
@@ -111,9 +120,9 @@ export class ObjectPersistence {
   }
 
   /**
-   * Writes another member's snapshot at `index` to disk, without changing the state. Flushes wait until the snapshot is
-   * installed or discarded.
-   * @throws without effect if the content is incomplete or the disk fails.
+   * Saves a snapshot received from another member to disk, but does not install it yet. Flushes are blocked until the
+   * caller installs or discards it.
+   * @throws if the snapshot is incomplete or the disk fails. The current state is unaffected.
    */
   async stage(index: number, content: AsyncIterable<Uint8Array>): Promise<StagedObjects> {
     const release = await this.#acquire()
@@ -194,7 +203,10 @@ export class ObjectPersistence {
     })
   }
 
-  /** Returns the segment state, after deleting the stray segments that an interrupted flush or snapshot left. */
+  /**
+   * Deletes the rows that are not part of the current state, such as leftovers of an interrupted flush. Returns the
+   * record of which flushes are valid.
+   */
   async #cleanState(): Promise<SegmentState> {
     this.#state ??= await readSegmentState(this.#db, this.#sealer)
     await deleteStraySegments(this.#db, this.#state)
@@ -207,7 +219,8 @@ export class ObjectPersistence {
     if (index === state.appliedIndex) return
     const dirty = this.#dirty
     const isComplete = this.#isMostlyOutdated(state)
-    // Capture the objects at `index`. They are immutable, so later changes go into the next flush.
+    // Collect the objects now, while the store is at `index`. They are immutable, so commits cannot alter them
+    // mid-write.
     const changes = isComplete ? this.#allObjects() : this.#changesOf(dirty)
     this.#dirty = new Map()
     const companion = this.#companion?.take()
@@ -251,7 +264,7 @@ export class ObjectPersistence {
     })
   }
 
-  /** Deletes outdated segments. If this fails, the next flush retries. */
+  /** Deletes the rows that a full rewrite or a snapshot has superseded. If this fails, the next flush retries. */
   async #deleteOutdated(): Promise<void> {
     await this.#cleanState().catch((error: unknown) => {
       this.#env.log.warn({ err: errorText(error) }, 'could not delete outdated objects; retrying later')
@@ -292,7 +305,10 @@ export class ObjectPersistence {
     await this.#deleteOutdated()
   }
 
-  /** Writes the statements in small batches. Returns the last, partial batch unwritten, for the caller to commit. */
+  /**
+   * Writes the statements in small batches, except for the last, partial batch, which it returns for the caller to
+   * write.
+   */
   async #writeAllButLast(ops: Iterable<SqlOp>): Promise<readonly SqlOp[]> {
     const some: SqlOp[] = []
     for (const op of ops) {

@@ -24,7 +24,7 @@ const byName = <T extends { readonly spec: { readonly Name?: string } }>() =>
 const targets = (spec: ServiceSpec) =>
   [...(spec.TaskTemplate?.Networks ?? []), ...(spec.Networks ?? [])].flatMap(({ Target }) => Target ?? [])
 
-/** The ports that the spec requests or the allocator has assigned. */
+/** Returns a service's published ports, both those requested in its spec and those assigned by the allocator. */
 const publishedPorts = ({ spec, endpoint }: Service) =>
   [...(spec.EndpointSpec?.Ports ?? []), ...(endpoint?.ports ?? [])]
     .filter(({ PublishedPort: port }) => (port ?? 0) !== 0)
@@ -38,7 +38,7 @@ const indexes = {
   clusters: { name: byName<Cluster>() },
   nodes: {
     name: indexBy(({ description }: Node) => description?.Hostname, lowerCase),
-    /** Indexed by the node's certificate signing request. */
+    /** Finds a node by its certificate signing request. */
     csr: indexBy(({ certificate }: Node) => certificate?.csrPem, itself),
   },
   networks: { name: byName<Network>() },
@@ -46,7 +46,7 @@ const indexes = {
   configs: { name: byName<Config>() },
   volumes: { name: byName<Volume>() },
   localVolumes: {
-    /** Finds the copies of a volume on all nodes, by `volumeKey`, such as `volume db_data`. */
+    /** Finds every node's instance of a local volume. The key is a `volumeKey`, such as `volume db_data`. */
     volume: indexBy((copy: LocalVolume) => volumeKey(copy), itself),
     user: indexBy(
       ({ users }: LocalVolume) => users,
@@ -62,13 +62,13 @@ const indexes = {
   localImages: {},
   services: {
     name: byName<Service>(),
-    /** Indexed by the ID of each network that the service's tasks join. */
+    /** Finds the services that are attached to a network, by network ID. */
     network: indexBy(({ spec }: Service) => spec, targets),
     /** Finds the services that mount a local volume or host path, by `volumeKey`, such as `volume db_data`. */
     localVolume: indexBy(({ spec }: Service) => spec, commonVolumeKeys),
-    /** Indexed by each published port, such as `8080/tcp`. */
+    /** Finds the services that publish a port, such as `8080/tcp`. */
     publishedPort: indexBy((service: Service) => service, publishedPorts),
-    /** Indexed by the ID of each secret that the current spec refers to. */
+    /** Finds the services whose current spec uses a secret, by secret ID. */
     secret: indexBy(
       ({ spec }: Service) => spec.TaskTemplate?.ContainerSpec?.Secrets,
       (refs) => refs?.flatMap(({ SecretID }) => SecretID ?? []),
@@ -83,7 +83,7 @@ const indexes = {
   tasks: {
     service: indexBy(({ serviceId }: Task) => serviceId, itself),
     node: indexBy(({ nodeId }: Task) => nodeId, itself),
-    /** Indexed by replica: see `slotKey`. */
+    /** Finds the tasks of one replica, by `slotKey`. */
     slot: {
       hasSameKeys: (a: Task, b: Task) =>
         a.slot === b.slot && a.nodeId === b.nodeId && a.serviceId === b.serviceId,
@@ -101,7 +101,7 @@ const indexes = {
       hasSameKeys: (a: Task, b: Task) => a.spec === b.spec,
       keysOf: (task: Task) => dataMountsOf(task).map(volumeKey),
     },
-    /** Indexed by the ID of each cluster volume assigned to the task. */
+    /** Finds the tasks that a cluster volume is assigned to, by volume ID. */
     volume: indexBy(
       ({ volumes }: Task) => volumes,
       (volumes) => volumes?.map(({ id }) => id),
@@ -138,7 +138,10 @@ export function isUniquelyNamed(table: TableName): table is UniquelyNamed {
   )
 }
 
-/** Identifies a replica by service and slot, or by service and node if global. Undefined without a service. */
+/**
+ * Returns a key that identifies a task's replica: service and slot number, or service and node for a global service.
+ * Returns undefined if the task does not belong to a service.
+ */
 export function slotKey(
   task: Pick<Task, 'serviceId' | 'slot' | 'nodeId' | 'jobIteration'>,
 ): string | undefined {

@@ -66,16 +66,19 @@ interface Segment {
 }
 
 export interface StoredState {
-  /** The log index that the objects reflect. Later entries must be applied again. */
+  /** Index of the last Raft entry applied to these objects. Later entries must be replayed. */
   readonly appliedIndex: number
   readonly objects: readonly StoredObject[]
-  /** A summary of the data that was loaded. If it differs from the summary stored on disk, the database is corrupt. */
+  /**
+   * The manifest (a summary including a hash of the segments), recomputed from the loaded data. If it differs from the
+   * stored manifest, the database is corrupt.
+   */
   readonly manifest: Manifest
 }
 
 /** The target length of a segment's JSON. Encoding and encrypting that much takes less than a millisecond. */
 const segmentLength = 64 * 1024
-/** How many segments one transaction writes or deletes, and one query reads. */
+/** Batch size: the number of segments written or deleted per transaction, or read per query. */
 export const segmentsAtOnce = 8
 
 /** Builds the segments of one flush. */
@@ -174,7 +177,10 @@ class SegmentText {
   }
 }
 
-/** A task that is being loaded. Its spec is replaced in place, because field order matters when states are compared. */
+/**
+ * A task that is being loaded. `spec` is overwritten in place to preserve the task's field order, which matters when
+ * two copies of the state are compared.
+ */
 interface LoadedTask extends Meta {
   /** The task's spec. Until it is resolved, this is its index in the segment's `specs` list. */
   spec: TaskSpec | number | undefined
@@ -255,7 +261,10 @@ async function* readSegments(
   }
 }
 
-/** Reads the state from the authenticated manifest, so that a corrupt row never decides which segments are deleted. */
+/**
+ * Reads the range of valid segments from the encrypted manifest. The plain `segment_state` row is not used, because
+ * corruption in it would go unnoticed and could cause the wrong segments to be deleted.
+ */
 export async function readSegmentState(db: ObjectDatabase, sealer: Sealer): Promise<SegmentState> {
   return ((await readManifest(db, sealer, manifestName)) as SegmentState | undefined) ?? emptyState
 }
@@ -297,7 +306,7 @@ export async function deleteStraySegments(db: ObjectDatabase, { base, flush }: S
   }
 }
 
-/** Describes the encrypted column of the `segments` table for `reseal`. */
+/** Tells `reseal`, which re-encrypts the database, where the `segments` table keeps its encrypted data. */
 export const sealedObjects: SealedColumn = {
   table: 'segments',
   column: 'data',

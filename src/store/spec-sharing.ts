@@ -1,12 +1,13 @@
 import type { Service, TableName, Tables } from '../model/objects.js'
 import type { TaskSpec } from '../model/spec/index.js'
 
-/** One object of the store with its table. */
+/** An object from the store, paired with the name of its table. */
 export type StoredObject = { [K in TableName]: { readonly table: K; readonly object: Tables[K] } }[TableName]
 
 /**
- * Deduplicates loaded specs, so that a service and its tasks share one object again. This saves memory, and lets
- * callers compare specs by identity. Call `learn` for the services first.
+ * Deduplicates task specs as they are loaded from storage, so that a service and its tasks point to the same spec
+ * object. This saves memory, and lets callers compare specs with `===`. Pass each service to `learn` before loading its
+ * tasks.
  */
 export class SpecSharing {
   readonly #specs = new Map<string, TaskSpec>()
@@ -16,7 +17,7 @@ export class SpecSharing {
       if (template !== undefined) this.share(template)
   }
 
-  /** Returns the first spec seen that is equal to `spec`. */
+  /** Returns the shared instance of `spec`: an equal spec that was seen earlier, or else `spec` itself. */
   share(spec: TaskSpec): TaskSpec {
     const key = JSON.stringify(spec)
     const known = this.#specs.get(key)

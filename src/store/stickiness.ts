@@ -26,20 +26,23 @@ export function stickinessOf(view: View, task: Task): Stickiness {
     spec === undefined ? task.serviceAnnotations.labels : spec.Labels,
   )
   const stickiness = sticky ?? placementOf(clusterOf(view)?.spec.Labels).sticky ?? 'prefer'
-  // By default, a parallel job is not tied to its data: its slots are short-lived, and it should use all nodes.
+  // By default, the tasks of a parallel job are not scheduled back onto the node that has their volumes, because its
+  // slots are short-lived and the job should spread over all nodes.
   const spreads = (job?.MaxConcurrent ?? 1) > 1 && stickiness === 'prefer' && volumeCopies !== 'one'
   return spreads ? 'off' : stickiness
 }
 
 /**
- * Whether the node has reported that the task started. Nodes report `localMounts` once it has, but older ones (cluster
- * version 1) do not, so this also checks the task state.
+ * Whether the task's node has reported that it started. Nodes include `localMounts` in the status of a started task.
+ * Older nodes (cluster version 1) do not, so this checks the task state as well.
  */
 export function hasStarted({ status: { state, localMounts } }: Task): boolean {
   return localMounts !== undefined || state === TaskState.Running || state === TaskState.Complete
 }
 
-/** Whether the task may have written local data that is not yet recorded in `localVolumes`. */
+/**
+ * Whether the task may have written data to its node's disk that the store's `localVolumes` table does not list yet.
+ */
 export function isUnrecorded(view: View, task: Task): boolean {
   return (
     task.volumesRecorded !== true && (mayRun(task) || hasStarted(task)) && stickinessOf(view, task) !== 'off'
@@ -47,8 +50,8 @@ export function isUnrecorded(view: View, task: Task): boolean {
 }
 
 /**
- * Returns the task's mounts that hold no local data, as reported by its node: sockets, in-memory or network file
- * systems.
+ * Returns the task's mounts that, according to its node, store nothing on the local disk: sockets, in-memory file
+ * systems and network file systems.
  */
 export function nonLocalMounts(task: Task): readonly DataMount[] {
   const { localMounts } = task.status
@@ -68,15 +71,18 @@ export function isNonLocal(view: View, key: string): boolean {
     .some((task) => nonLocalMounts(task).some((mount) => volumeKey(mount) === key))
 }
 
-/** Returns the copy of a volume that a replica uses. @param user the replica's name, such as `db.1`. */
+/**
+ * Returns the node-local copy of a volume that a replica uses. Each node can have its own copy under the same name.
+ * @param user the replica's name, such as `db.1`.
+ */
 export function copyUsedBy(view: View, user: string, key: string): LocalVolume | undefined {
   return view.localVolumes.by('user', user).find((copy) => volumeKey(copy) === key)
 }
 
 /**
- * Whether `task`, which is in slot 1 and has no data, inherits the data of `user` (such as `db.3`), a replica that a
- * scale-down removed. Docker and older Skep (cluster version 1) may keep any slot when they scale down, but a
- * redeployed service starts at slot 1.
+ * Whether `task`, which has no data of its own, takes over the volumes of `user`, a replica (such as `db.3`) that was
+ * removed by a scale-down. Only slot 1 does this. When scaling down, Docker and older Skep (cluster version 1) may keep
+ * any slot, so the data can end up with `db.3`, while a redeployed service starts again at `db.1`.
  */
 export function inheritsData(view: View, task: Task, user: string): boolean {
   if (task.slot !== 1 || serviceOfUser(user) !== task.serviceAnnotations.name) return false
@@ -92,7 +98,7 @@ export function followsData(view: View, task: Task): boolean {
   return view.localVolumes.countBy('user', userOf(task)) > 0 && stickinessOf(view, task) !== 'off'
 }
 
-/** Returns the host name of the node that has this copy, or its last known name if the node was removed. */
+/** Returns the host name of the node that stores this local volume, or its last known name if the node was removed. */
 export function hostnameOfCopy(view: View, { nodeId, hostname }: LocalVolume): string {
   return view.nodes.get(nodeId)?.description?.Hostname || hostname
 }

@@ -42,10 +42,10 @@ export const maxEntryBytes = 1.5 * 1024 * 1024
 export class Store {
   /** Committed objects, as of `appliedIndex`. */
   readonly view: View
-  /** The cluster time, for stored delays and timeouts. */
+  /** The clock that all managers share, used for the delays and timeouts that are kept in the store. */
   readonly clock: ClusterClock
   readonly #committed: TableSet
-  /** The committed objects plus all entries in flight. Transactions read and write these tables. */
+  /** The committed objects with all uncommitted writes applied on top. Transactions read and write these tables. */
   readonly #head: TableSet
   readonly #pending: Pending[] = []
   readonly #listeners = new Set<CommitListener>()
@@ -96,7 +96,7 @@ export class Store {
       } finally {
         this.#isDrafting = false
       }
-      // A read-only transaction may have seen entries in flight, so it resolves only when those are committed.
+      // This transaction wrote nothing, but it may have read uncommitted writes, so wait until those are committed.
       const last = this.#pending.at(-1)
       if (last === undefined) resolve(result)
       else this.#pending[this.#pending.length - 1] = alsoSettle(last, () => resolve(result), reject)
@@ -158,7 +158,8 @@ export class Store {
   }
 
   /**
-   * Registers a hook that fills in new objects. Hooks run in registration order. Returns a function that removes it.
+   * Registers a hook that fills in fields of new objects, such as a task's addresses, in the transaction that creates
+   * them. Hooks run in registration order. Returns a function that unregisters the hook.
    */
   addCompleter(completer: Completer): () => void {
     this.#completers.add(completer)

@@ -10,7 +10,7 @@ export interface ReadTable<T extends Meta, I extends string = string> {
   readonly size: number
   /** Objects whose ID starts with `prefix`, sorted by ID. */
   byIdPrefix(prefix: string): readonly T[]
-  /** Objects under `key` of an index, sorted by ID. */
+  /** Looks up `key` in a secondary index, and returns the matching objects sorted by ID. */
   by(index: I, key: string): readonly T[]
   /** Counts the objects under `key` of an index, without building a list. */
   countBy(index: I, key: string): number
@@ -29,7 +29,10 @@ export interface IndexRule<T> {
 
 const none: readonly never[] = []
 
-/** Creates an index rule. `partOf` selects a part of the object, and `keys` derives the index keys from that part. */
+/**
+ * Defines a secondary index. `partOf` picks the field to index, such as a task's node ID, and `keys` turns its value
+ * into index keys. An update that leaves the field unchanged skips reindexing.
+ */
 export function indexBy<T, P>(
   partOf: (object: T) => P,
   keys: (part: P) => string | readonly string[] | undefined,
@@ -41,7 +44,9 @@ export function indexBy<T, P>(
   return { hasSameKeys: (a, b) => partOf(a) === partOf(b), keysOf }
 }
 
-/** Holds the current version of an object. Indexes point to rows, so most updates do not touch them. */
+/**
+ * A mutable wrapper around an object's current version. Indexes point to rows, so most updates leave them untouched.
+ */
 interface Row<T> {
   readonly id: string
   object: T
@@ -88,7 +93,8 @@ class SortedRows<T> {
   #noteChange(id: string): void {
     if (this.#list === undefined) return
     this.#changedIds.add(id)
-    // After this many changes, a full sort is just as cheap, and the old list would only keep deleted objects alive.
+    // With this many changes, sorting from scratch is as fast as merging them in. Drop the cached list, so that it does
+    // not keep deleted objects in memory.
     if (this.#changedIds.size > 16 + this.#list.length / 4) {
       this.#list = undefined
       this.#changedIds.clear()

@@ -140,7 +140,8 @@ export class Draft implements Tx {
   #complete(table: TableName, object: { readonly id: string }): object {
     if (table !== 'services' && table !== 'tasks' && table !== 'nodes') return object
     this.#mustBeOpen()
-    // Check for a duplicate ID or name first, so that no `Completer` allocates resources under an existing object's ID.
+    // Reject a duplicate ID or name before running the `Completer` hooks. Otherwise they could allocate resources, such
+    // as IP addresses, under the ID of an existing object.
     mustBeNew(this.#head, table, object.id)
     this.#checkName(table, object)
     this.#completedIds.push(object.id)

@@ -14,7 +14,8 @@ export function activeMoveOf(view: View, name: string): VolumeMove | undefined {
 }
 
 /**
- * Puts the volumes on hold on the source and target nodes, which stops their tasks and makes replacement tasks wait.
+ * Puts the volumes on hold on both the source and the target node. Tasks that use them are stopped, and their
+ * replacements wait until the hold is lifted.
  */
 export function holdVolumes(tx: Tx, { id, volumes, from, to }: VolumeMove): void {
   const placeholders: string[] = []
@@ -58,8 +59,8 @@ export function abandonMove(
     for (const { nodeId } of [from, to]) {
       const copy = copyOn(tx, volume, nodeId)
       if (copy?.hold === undefined) continue
-      // Delete the volume record if only this move needed it. Otherwise tasks would be scheduled on a node without the
-      // data.
+      // Delete the placeholder record that this move created, unless it is now in use. Otherwise the scheduler would
+      // think that the node has the volume's data.
       if (placeholders.includes(copy.id) && copy.users.length === 0) tx.remove('localVolumes', copy.id)
       else tx.update('localVolumes', copy.id, { hold: undefined })
     }

@@ -14,8 +14,8 @@ const maxInFlight = 64
 const maxCommitLagMs = 5
 
 /**
- * Manages the writes of one tick of a control loop. Transactions are pipelined as long as the log keeps up. The tick
- * ends when all of them are committed.
+ * Runs the store transactions for one iteration of a control loop. Transactions are pipelined as long as Raft keeps up.
+ * The iteration ends when all of them are committed.
  */
 export class Work {
   readonly #store: Store
@@ -36,8 +36,9 @@ export class Work {
   }
 
   /**
-   * Runs `fn` as a transaction, without waiting for its commit.
-   * @param redo called if `fn` or its commit fails. `end` then throws.
+   * Runs `fn` as a transaction, without waiting for it to commit.
+   * @param redo called if the transaction fails, so that the caller can schedule a retry. `end()` throws the error
+   * later.
    * @param done called once the transaction is committed.
    */
   update(fn: (tx: Tx) => void, redo?: () => void, done?: () => void): void {
@@ -56,9 +57,9 @@ export class Work {
   }
 
   /**
-   * Calls `batch` while `hasMore` and `canContinue` are true. Between batches, other work runs and commits catch up.
-   * Unlike `inSlices`, this yields after a number of objects, not a length of time, so it also yields in simulated
-   * time.
+   * Splits a long job into batches: calls `batch` until `hasMore` or `canContinue` is false. It pauses between batches
+   * to let other work run and pending commits finish. The pauses depend on the number of objects processed, not on
+   * elapsed time as in `inSlices`, so they also happen under a simulated clock.
    * @param batch returns how many objects it has read or changed.
    */
   async inBatches(hasMore: () => boolean, batch: () => number): Promise<void> {
@@ -66,9 +67,10 @@ export class Work {
   }
 
   /**
-   * Runs one transaction for each ID in `dirty`, in sorted order, and removes the ID. IDs added meanwhile are left.
+   * Takes each ID out of `dirty`, in sorted order, and runs `fn` for it in a separate transaction. IDs that are added
+   * in the meantime stay in the set for the next call.
    * @param fn returns how many objects it has read or changed.
-   * @param failed receives the IDs whose transaction fails.
+   * @param failed collects the IDs whose transaction failed. By default, they go back into `dirty`.
    */
   async updateEach(dirty: Set<string>, fn: (tx: Tx, id: string) => number, failed = dirty): Promise<void> {
     for (const id of [...dirty].sort()) {

@@ -2,8 +2,8 @@ import { Type, type TSchema } from 'typebox'
 import { lastTimeMs } from '../model/time.js'
 
 /**
- * Limits for the data that nodes send. Managers store that data and show it to all clients, and a single number that a
- * client cannot parse makes a whole list unreadable.
+ * Limits on the data that nodes send to managers. Managers store that data and return it to API clients, so a single
+ * out-of-range number from one node could stop a client from parsing a whole list response.
  */
 
 /** The maximum size of a message from a node. */
@@ -56,7 +56,8 @@ interface SchemaNode {
 }
 
 /**
- * Adds size and range limits to a schema from src/model/spec, which has none because user input is checked elsewhere.
+ * Adds size and range limits to a schema from src/model/spec. Those schemas have no limits of their own, because user
+ * input is validated elsewhere.
  * @param exceptions replacement schemas for fields that need other limits, by field name.
  */
 export function bounded(schema: TSchema, exceptions: Readonly<Record<string, TSchema>> = {}): TSchema {
@@ -98,14 +99,16 @@ const unprintable = /[\p{Cc}\p{Cs}\u2028-\u202e\u2066-\u2069]+/gu
 const unprintableButLineEnds = /[^\P{Cc}\t\n]|[\p{Cs}\u202a-\u202e\u2066-\u2069]/gu
 
 /**
- * Sanitizes a validated value by removing unknown fields and unprintable characters. Unknown fields must not be stored,
- * because Go clients would read `targetport` as `TargetPort`.
+ * Sanitizes a validated value by removing unknown fields and unprintable characters. Unknown fields are not harmless:
+ * Go ignores case when it decodes JSON, so a client would read a stray `targetport` as `TargetPort`.
  */
 export function plain(schema: TSchema, value: unknown): unknown {
   return plainValue(schema, value)
 }
 
-/** Copies only the parts that change, because nearly all messages are already clean. */
+/**
+ * Sanitizes a value recursively. It copies only what it has to change, because nearly all messages are already clean.
+ */
 function plainValue(schema: SchemaNode, value: unknown): unknown {
   if (typeof value === 'string') {
     const pattern = unprintableIn(schema.multiline)

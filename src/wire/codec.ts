@@ -19,7 +19,8 @@ export function encodeMessage(message: AgentMessage | ManagerMessage): string {
 }
 
 /**
- * Whether an encoded manager message asks a node for log data. `type` is the first field, so no JSON parsing is needed.
+ * Whether an encoded message from a manager asks the node for logs. Checking the start of the text is enough, because
+ * `type` is always the first JSON field.
  */
 export function asksForLogs(data: string | Uint8Array): boolean {
   return typeof data === 'string' && /^\{"type":"log-(subscribe|credit)"/.test(data.slice(0, 32))
@@ -28,7 +29,7 @@ export function asksForLogs(data: string | Uint8Array): boolean {
 /**
  * Decodes an agent's message, and removes unknown fields and unprintable characters.
  * @returns undefined for a message type that this version does not know.
- * @throws {SwarmError} InvalidArgument with the first validation error. It never quotes the content.
+ * @throws {SwarmError} InvalidArgument with the first validation error. The error never quotes the message's content.
  */
 export function decodeAgentMessage(text: string): AgentMessage | undefined {
   checkJsonWeight(text)
@@ -39,7 +40,10 @@ export function decodeAgentMessage(text: string): AgentMessage | undefined {
   return plain(decoded.schema, decoded.value) as AgentMessage
 }
 
-/** @throws {SwarmError} InvalidArgument if a node's description message is too long. */
+/**
+ * Checks the size of the encoded message in which a node describes itself.
+ * @throws {SwarmError} InvalidArgument if it is too long.
+ */
 export function checkDescription(message: string): void {
   if (Buffer.byteLength(message) > maxDescriptionBytes)
     throw new SwarmError(
@@ -75,7 +79,10 @@ function decode(
   )
 }
 
-/** Only small messages get a detailed error, because locating it takes a hundred times as long as validating. */
+/**
+ * Whether a message is small enough for a detailed validation error. Finding the invalid field takes about a hundred
+ * times as long as a pass/fail check.
+ */
 const isSmall = (text: string) => jsonWeight(text, 2000) !== Infinity
 
 function shapesOf(schemas: Readonly<Record<string, TSchema>>): ReadonlyMap<string, Shape> {

@@ -14,9 +14,12 @@ export interface Connection {
    * 123 bytes of UTF-8). May be called twice.
    */
   close(code: number, reason: string): void
-  /** Sets the only message listener, which also receives earlier messages. Text is a string, binary data a Buffer. */
+  /**
+   * Sets the connection's single message listener. It also receives any messages that arrived before this call. Text
+   * messages are passed as strings, binary ones as Buffers.
+   */
   onMessage(listener: (data: string | Buffer) => void): void
-  /** Calls `listener` once when the connection closes, or if it is already closed. */
+  /** Calls `listener` once the connection has closed, even if it closed before this call. */
   onClose(listener: (code: number, reason: string) => void): void
 }
 

@@ -5,8 +5,8 @@ export const IssuedCertificateSchema = Type.Object({
   certificatePem: Type.String(),
   rootPem: Type.String(),
   /**
-   * The unlock key in base64, and the version of the cluster object that holds it. It comes with the certificate, so
-   * that a manager's private key is never on disk unencrypted.
+   * The autolock unlock key in base64, and the version of the cluster object it came from. They are sent with the
+   * certificate so that a manager never has to write its private key to disk unencrypted.
    */
   unlockKey: Type.Optional(Type.String()),
   unlockKeyVersion: Type.Optional(Type.Integer()),

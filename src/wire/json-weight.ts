@@ -5,8 +5,8 @@ import { SwarmError } from '../model/errors.js'
 /** The limit for JSON nesting. Valid messages from nodes are fewer than ten levels deep. */
 const maxDepth = 32
 /**
- * The highest parsing cost (`jsonWeight`) allowed. The largest valid task status scores 82,000, and the longest valid
- * report 88,000.
+ * The highest `jsonWeight` that is accepted. For comparison, the largest valid task status weighs 82,000, and the
+ * longest valid report 88,000.
  */
 export const maxJsonWeight = 100_000
 /** A new field name weighs more than a value, because V8 builds a hidden class for each new sequence of names. */
@@ -16,13 +16,14 @@ const quote = 0x22
 const backslash = 0x5c
 
 /**
- * Returns roughly the number of values, escapes and control characters in `text`, plus `nameWeight` for each new
- * sequence of field names. Invalid JSON weighs at least as much as the part that a parser would read.
- * @returns `Infinity` as soon as the text is too deep, or heavier than `limit`.
+ * Estimates how much work it is to parse `text`. The weight is roughly the number of values, escapes and control
+ * characters, plus `nameWeight` for each new sequence of field names. For invalid JSON, it covers at least the part
+ * that a parser would read before failing.
+ * @returns `Infinity` as soon as the nesting is too deep or the weight exceeds `limit`.
  */
 export function jsonWeight(text: string, limit = maxJsonWeight): number {
   const root: Names = { name: '', next: new Map() }
-  /** One trie node for each JSON object being parsed. It represents the field names seen in that object so far. */
+  /** A stack with one entry per open object or array: the trie node for the field names seen in it so far. */
   const open: Names[] = []
   let weight = 0
   let stringAt = 0
@@ -58,7 +59,8 @@ export function jsonWeight(text: string, limit = maxJsonWeight): number {
         if (names === undefined || stringAt === stringEnd) return weight
         const name = text.slice(stringAt, stringEnd)
         stringAt = stringEnd
-        // Tries the previous match before the slower map lookup, because list items usually have the same field names.
+        // Try the cached child before the slower map lookup, because the objects in an array usually have the same
+        // keys.
         let next = names.last?.name === name ? names.last : names.next.get(name)
         if (next === undefined) {
           names.next.set(name, (next = { name, next: new Map() }))
@@ -79,11 +81,13 @@ export function jsonWeight(text: string, limit = maxJsonWeight): number {
 interface Names {
   readonly name: string
   readonly next: Map<string, Names>
-  /** Caches the most recently used entry of `next`. */
+  /** The child node that was last looked up in `next`, cached to skip the map lookup. */
   last?: Names
 }
 
-/** Matches unprintable characters that JSON allows unescaped. They add to the cost, because each must be stripped. */
+/**
+ * Matches unprintable characters that JSON allows unescaped. They add to the weight, because stripping them takes time.
+ */
 const mayBeUnprintable = (code: number) =>
   (code >= 0x7f && code <= 0x9f) || (code >= 0x2028 && code <= 0x2069)
 

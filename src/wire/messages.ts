@@ -25,9 +25,9 @@ export const maxUpdatesPerReport = 100
 /** The maximum number of read errors that a node reports for one log subscription. */
 export const maxLogErrors = 100
 
-/** An object whose content is not validated, because its sender has already done that. */
+/** A schema that accepts any object as a `T`. Used for data that the sender has already validated. */
 const opaque = <T>() => Type.Unsafe<T>({ type: 'object' })
-/** Gives `schema` the static type that the model has for it. */
+/** Attaches the TypeScript type `T` to `schema`, without changing what the schema validates. */
 const typed = <T>(schema: TSchema) => Type.Unsafe<T>(schema)
 
 const TaskStateSchema = Type.Unsafe<TaskState>({ enum: Object.values(TaskState) })
@@ -107,7 +107,7 @@ const AssignmentsSchema = Type.Object({
 })
 export type AssignmentsMessage = Static<typeof AssignmentsSchema>
 
-/** The node's own object, as a session sends it to the node. */
+/** The fields of a node's store object that the manager sends to that node's agent. */
 export type SessionNode = Pick<Node, 'id' | 'spec' | 'role'> & {
   readonly certificateStatus?: string
 }

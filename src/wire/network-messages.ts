@@ -14,7 +14,7 @@ import { Lines, WholeNumber } from './bounds.js'
 /** Casts `schema` so that its static type is `T`, the corresponding type in `src/model`. */
 const typed = <T>(schema: TSchema) => Type.Unsafe<T>(schema)
 
-/** The limits for texts and warnings in a `DataPathDescription`. Agents truncate theirs to fit. */
+/** Size limits for the strings and warnings in a `DataPathDescription`. Agents truncate their reports to fit. */
 export const maxDataPathTextLength = 1024
 export const maxDataPathWarnings = 20
 /** The maximum number of addresses that a host reports besides its data path address. */
@@ -104,7 +104,10 @@ export type NetworkChange = Static<typeof NetworkChangeSchema>
 
 const NetworkTablesSchema = Type.Object({
   type: Type.Literal('network-tables'),
-  /** `complete` replaces all of the node's tables. `incremental` applies only on top of the revision `appliesTo`. */
+  /**
+   * A `complete` message replaces all of the node's network state. An `incremental` one is a delta against the revision
+   * `appliesTo`.
+   */
   kind: Type.Union([Type.Literal('complete'), Type.Literal('incremental')]),
   appliesTo: Type.Integer(),
   /** The Raft log index that the tables reflect. */

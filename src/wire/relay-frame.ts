@@ -9,15 +9,15 @@ import { Shape } from '../model/shape.js'
  * A frame has one byte for its kind, the channel (4 bytes, big-endian), and a payload: a raw message, or JSON.
  */
 export type RelayFrame =
-  /** To the leader: a node has connected. Its hello is the channel's next frame. */
+  /** Sent to the leader when a node connects. The next frame on this channel carries the node's hello message. */
   | { readonly kind: 'open'; readonly channel: number; readonly peer: RelayedPeer }
-  /** In both directions: a message of the session. */
+  /** Sent in either direction: carries one message between the agent and the leader. */
   | { readonly kind: 'message'; readonly channel: number; readonly data: string | Buffer }
   /** In both directions: the session or its connection has ended. */
   | { readonly kind: 'close'; readonly channel: number; readonly code: number; readonly reason: string }
-  /** To the leader: the number of bytes that wait to be sent to the node. */
+  /** Sent to the leader: reports how many bytes the relaying manager still has buffered for the node. */
   | { readonly kind: 'buffered'; readonly channel: number; readonly bytes: number }
-  /** The first frame to the leader, on channel 0: the nodes whose connections broke recently. */
+  /** Sent to the leader as the first frame, on channel 0. Lists the nodes that recently lost their connection. */
   | { readonly kind: 'lost'; readonly channel: number; readonly nodes: readonly LostNode[] }
 
 const RelayedPeerSchema = Type.Object({
@@ -65,7 +65,7 @@ export function encodeRelayFrame(frame: RelayFrame): Buffer {
 }
 
 /**
- * @returns undefined for a kind that this version does not know.
+ * Decodes a relay frame. Returns undefined if this version of Skep does not know the frame's kind.
  * @throws {SwarmError} InvalidArgument if the frame is malformed.
  */
 export function decodeRelayFrame(data: Buffer): RelayFrame | undefined {

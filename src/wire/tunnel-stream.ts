@@ -2,7 +2,7 @@ import { Duplex } from 'node:stream'
 import type { WebSocket } from 'ws'
 import { wholeBuffer } from './web-socket-connection.js'
 
-/** The only text message. It half-closes the tunnel: the sender has no more data, but still reads. */
+/** The only WebSocket text message in a tunnel. It is a half-close: the sender is done writing, but still reads. */
 const endText = 'end'
 const closeNormal = 1000
 
@@ -36,7 +36,7 @@ export function tunnelStream(socket: WebSocket): Duplex {
   })
   socket.on('error', (error) => stream.destroy(error))
   socket.once('close', () => {
-    // If both directions have ended, the stream closes by itself once its data is read.
+    // After a clean shutdown of both directions, the stream closes by itself once its buffered data has been read.
     if (hasAll && stream.writableFinished) return
     stream.destroy(new Error('the connection between the nodes was interrupted'))
   })
@@ -45,12 +45,13 @@ export function tunnelStream(socket: WebSocket): Duplex {
 }
 
 /**
- * Returns the raw socket under a `tunnelStream`, to use in place of that stream. Without WebSocket framing, bulk data
- * needs about a third less CPU. Each end may call this only while no data is on its way to that end. Afterwards, a
- * broken connection can look like a normal end of stream.
+ * Returns the raw socket underneath a `tunnelStream`, to be used instead of that stream. Skipping WebSocket framing
+ * saves about a third of the CPU time in bulk transfers. Call this only when no incoming data is in flight. On the raw
+ * socket, a broken connection can look like a normal end of stream.
  */
 export function withoutFrames(tunnel: Duplex): Duplex {
-  // `ws` has no public API to detach its socket. It still handles `error` and `close`, and can terminate the socket.
+  // `ws` has no public API to detach its socket, so read the private field. `ws` keeps handling the socket's `error`
+  // and `close` events, and can still terminate it.
   const connection: unknown = Reflect.get(webSockets.get(tunnel) ?? {}, '_socket')
   if (!(connection instanceof Duplex)) throw new TypeError('the stream is not a tunnel')
   connection.allowHalfOpen = true

@@ -11,8 +11,8 @@ interface Completion {
 type NamesOf = (kind: Kind) => Promise<readonly Candidate[]>
 
 /**
- * Prints one line for each candidate, then a directive that says whether the shell also offers files. Docker's own
- * completion expects the same format from its plugins.
+ * Prints one completion per line, then a directive that tells the shell whether to offer file names too. This is the
+ * format that the Docker CLI expects from its plugins.
  * Source: spf13/cobra, ShellCompDirective.
  */
 export async function printCompletion(program: CommandUnknownOpts, words: readonly string[]): Promise<void> {

@@ -11,7 +11,7 @@ export interface Candidate {
   readonly summary?: string
 }
 
-/** Placeholders of arguments and option values whose names can be completed. */
+/** The placeholders in command usage strings, such as `SERVICE`, for which tab completion can suggest object names. */
 export const kinds = ['KEY', 'NETWORK', 'SERVICE', 'STACK', 'TASK'] as const
 export type Kind = (typeof kinds)[number]
 

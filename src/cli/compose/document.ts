@@ -16,7 +16,7 @@ import { isMapping, type Mapping, type Path, type Value } from './tree.js'
 export interface Layer {
   readonly tree: Mapping
   readonly positions: Positions
-  /** Keys that `!reset` and `!override` remove from earlier files. */
+  /** Paths of the keys tagged `!reset` or `!override`. Merging drops the values that earlier files gave them. */
   readonly resets: readonly Path[]
 }
 

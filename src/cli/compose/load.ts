@@ -33,7 +33,7 @@ export class FolderError extends Error {
 }
 
 /**
- * Whether a file exists at `path`. A folder does not count: Compose skips the `.env` folder of many Python projects.
+ * Whether `path` exists and is not a folder. Many Python projects have a folder named `.env`, which Compose ignores.
  */
 export function hasFile(path: string, readFile: ReadFile): boolean {
   try {
@@ -85,7 +85,9 @@ function documents(file: string, { readFile, environment, directory, warn }: Loa
   })
 }
 
-/** Warns about commands with an unquoted shell operator such as `&&`, where Compose silently cuts them off. */
+/**
+ * Warns about commands that contain an unquoted shell operator such as `&&`. Compose silently drops what follows it.
+ */
 function warnOfCutCommands({ tree, positions }: Layer, warn: LoadContext['warn']): void {
   const services = mappingAt(tree, 'services')
   for (const name of Object.keys(services)) {

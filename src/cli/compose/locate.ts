@@ -43,7 +43,7 @@ export function locateProject(invocation: ComposeInvocation): Omit<ProjectSource
   return { files, envFiles, environment, readFile, ...(directory !== undefined && { directory }) }
 }
 
-/** Merges `outer` over the variables of `envFiles`, which default to the `.env` in `directory`. */
+/** Loads the variables from `envFiles`, or from `.env` in `directory` by default. Those in `outer` take precedence. */
 export function projectEnvironment(
   directory: string,
   envFiles: readonly string[],

@@ -20,7 +20,10 @@ const replaced = new PathRules<true>({
   'services.*.ulimits.*': true,
 })
 
-/** Identifies the items of each list. A later item replaces an earlier one with the same identity, in place. */
+/**
+ * For each list, a function that returns an item's key, such as a volume's target path. If two items have the same key,
+ * the later one takes the place of the earlier one.
+ */
 const itemKeys = new PathRules<(item: Mapping) => Value | undefined>({
   'services.*.ports': ({ host_ip = '', published = '', target = 0, protocol = 'tcp' }) => [
     host_ip,
@@ -58,7 +61,7 @@ export function merge(earlier: Value, later: Value, path: Path = []): Value {
   return later
 }
 
-/** False if two `logging` keys name different drivers, whose options must not be merged. */
+/** False if both values are `logging` sections with different drivers. Their options must not be merged then. */
 function sameDriver(earlier: Value, later: Value, path: Path): boolean {
   if (path.length !== 3 || path[2] !== 'logging' || !isMapping(earlier) || !isMapping(later)) return true
   return (

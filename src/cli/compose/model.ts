@@ -45,7 +45,7 @@ export interface NetworkModel extends ResourceModel {
 export interface SourceModel extends ResourceModel {
   readonly file?: string
   readonly environment?: string
-  /** The inline content or, if `environment` names an environment variable, that variable's value. */
+  /** The data of the config or secret: either written inline, or read from the variable named in `environment`. */
   readonly content?: string
   readonly template_driver?: string
 }
@@ -68,7 +68,10 @@ export interface PortModel {
 }
 
 export interface MountModel {
-  /** Added by Skep: whether the source is in the project's folder or the user's home folder. Absent for other paths. */
+  /**
+   * Added by Skep: `project` if the source path is relative or inside the project's folder, and `home` if it starts
+   * with `~`. Absent for other absolute paths.
+   */
   readonly 'x-origin'?: 'project' | 'home'
   readonly type: string
   readonly source?: string
@@ -152,7 +155,7 @@ export interface HealthCheckModel {
 
 /** A service's `build` section, in Compose's long syntax. */
 export interface BuildModel {
-  /** Added by Skep: the base folder for relative paths. */
+  /** Added by Skep: the folder against which the build's relative paths are resolved. */
   readonly 'x-directory': string
   /** An absolute path or a URL. */
   readonly context?: string

@@ -15,7 +15,8 @@ export function absolutePaths(directory: string, home: string | undefined): Path
   const origin = (path: Value): Mapping => {
     if (typeof path !== 'string') return {}
     if (path.startsWith('~')) return { 'x-origin': 'home' }
-    // An absolute path inside the project, such as `${PWD}/nginx.conf`, also counts as a project file.
+    // A path belongs to the Compose project if it is relative, or if it is absolute but inside the project directory,
+    // such as `${PWD}/nginx.conf`.
     const isOwn = !posix.isAbsolute(path) || (directory !== '/' && isWithin(path, directory))
     return isOwn ? { 'x-origin': 'project' } : {}
   }

@@ -31,7 +31,7 @@ export class Positions {
     return new Positions(new Map([...this.#positions, ...later.#positions]))
   }
 
-  /** Returns the positions below the path `from`, re-keyed to be below `to`. */
+  /** Returns the positions of the subtree at path `from`, as if that subtree had been moved to path `to`. */
   moved(from: Path, to: Path): Positions {
     const start = Positions.key(from)
     const moved = [...this.#positions]

@@ -19,7 +19,7 @@ export interface Project {
   /** The variables that were available for interpolation, including those from `.env`. */
   readonly environment: Environment
   readonly warnings: readonly string[]
-  /** The services that `model` lacks because none of their profiles is active. */
+  /** The services left out of `model` because none of their profiles is active. */
   readonly inactive: ComposeModel['services']
 }
 
@@ -60,8 +60,8 @@ export function loadProject(source: ProjectSource): Project {
 }
 
 /**
- * Returns the project `name` from the last file that sets it. It is read first, because other values can interpolate
- * it.
+ * Returns the top-level `name` from the last Compose file that sets one. It is read before the rest of the project,
+ * because other values can refer to it through interpolation.
  */
 function writtenName({ files, readFile }: ProjectSource, environment: Environment): string | undefined {
   const { tree, positions } =

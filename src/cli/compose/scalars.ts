@@ -2,7 +2,10 @@ import { formatDuration, parseDuration } from '../../model/duration.js'
 import { parseBytes } from '../../model/units.js'
 import type { Value } from './tree.js'
 
-/** Interpolation and quoting turn values into strings. These functions convert a value to the type of its key. */
+/**
+ * Interpolated or quoted values in a Compose file are always strings. These functions convert them to the type that the
+ * field expects.
+ */
 
 /** @throws {Error} for a string that is not a boolean. */
 export function toBoolean(value: Value): Value {

@@ -2,8 +2,8 @@ import { lookupIn, type Environment } from './env-file.js'
 import { isMapping, mappingAt, mapValues, type Mapping, type Value } from './tree.js'
 
 /**
- * Looks up values in `environment` for: environment variables and build arguments that are declared without a value,
- * and secrets and configs whose content comes from a variable.
+ * Fills in the values that a Compose file takes from `environment`. These are environment variables and build arguments
+ * declared without a value, and the content of secrets and configs that name a variable.
  */
 export function resolveVariables(tree: Mapping, environment: Environment): Mapping {
   const lookup = lookupIn(environment)

@@ -22,7 +22,7 @@ export interface ApplyOptions {
   /** A duration in Go's syntax, such as `10m`. */
   readonly timeout: string
   readonly format: 'text' | 'json'
-  /** Notes for the user about mounts. The printed deployment plan lists them before the daemon's notes. */
+  /** Messages about the stack's mounts. They are printed with the deployment plan, before those from the daemon. */
   readonly notes?: readonly string[]
 }
 
@@ -76,7 +76,7 @@ export async function applyStack(
     if (outcome === 'converged' && options.prune) await removeLeftNetworks(api, changes)
     return exitCodes[outcome]
   } catch (error) {
-    // Rethrow only if the stack was not stored: an exception gives exit code 1, which means "nothing has changed".
+    // A thrown error means exit code 1, "nothing has changed". So rethrow only if the stack was not stored.
     if (changes === undefined && !(error instanceof OutOfTime)) throw error
     const stored = changes === undefined ? 'may have been stored' : 'was stored'
     console.error(`stack ${name} ${stored}, but its state is unknown: ${errorText(error)}`)
@@ -84,7 +84,10 @@ export async function applyStack(
   }
 }
 
-/** Returns the revision that each service must reach, and whether it must complete. */
+/**
+ * Lists what the deployment waits for: the spec revision that each service must reach, and whether the service must run
+ * to completion, as a job does.
+ */
 export function expectedServices(
   { services, dependencies }: Pick<Stack, 'services' | 'dependencies'>,
   changes: DeployPlan['changes'],

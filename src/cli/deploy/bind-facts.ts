@@ -53,8 +53,8 @@ export function bindFacts(api: DaemonClient, services: readonly DeployedService[
       const query = new URLSearchParams({ path, identity: (await fileIdentity(path)) ?? '' })
       return (await api.json('GET', `/skep/v1/path?${query.toString()}`)) as Awaited<ReturnType<ComparePath>>
     },
-    // Leave out services that Skep did not deploy and that never started. Their mounts prove nothing, because `docker
-    // stack deploy` accepts paths that exist on no node.
+    // An existing service's bind mounts are taken as a sign that the paths exist on a node. That only holds if the
+    // service has started or Skep deployed it, because `docker stack deploy` accepts paths that exist nowhere.
     deployed: services.filter(
       ({ spec, nodeId }) => nodeId !== undefined || spec.Labels?.[directoryLabel] !== undefined,
     ),

@@ -14,13 +14,14 @@ export class Builder {
   /** The image ID that each tag pointed to before the build. */
   readonly #formerIds = new Map<string, string | undefined>()
 
-  /** @param environment variables that point the docker CLI at the manager's engine, which builds the images. */
+  /** @param environment environment variables that make the docker CLI build on the manager's engine. */
   constructor(images: ManagerImages, positions: Positions, environment: NodeJS.ProcessEnv) {
     this.#images = images
     this.#positions = positions
     this.#environment = {
       ...environment,
-      // Use the default builder, because another one would keep the image in its own cache.
+      // Use the default buildx builder. Others keep the result in their build cache instead of the engine's image
+      // store.
       BUILDX_BUILDER: undefined,
       // Disables attestations, because they contain a timestamp and so would give every build a different digest.
       BUILDX_NO_DEFAULT_ATTESTATIONS: '1',
@@ -28,8 +29,8 @@ export class Builder {
   }
 
   /**
-   * Pulls images instead of building them where `pull_policy` allows it, and returns the builds that are still needed.
-   * @param running the local (non-registry) images that deployed services use. They count as already built.
+   * Tries to pull each image instead of building it, if `pull_policy` allows. Returns the builds that are still needed.
+   * @param running names of locally built images that deployed services use. These are treated as already built.
    */
   async withoutPulled(
     builds: readonly ImageBuild[],
@@ -75,12 +76,10 @@ export class Builder {
     }
   }
 
-  /**
-   * Points the tags of all builds at their previous images again. Prints a warning for each tag that it cannot restore.
-   */
+  /** Undoes the tagging done by `build`: moves each tag back to its previous image, or warns if that fails. */
   async restoreTags(): Promise<void> {
     for (const [tag, id] of this.#formerIds) {
-      // An error here must not hide why the deployment has failed.
+      // Only warn, because throwing here would hide the error that made the deployment fail.
       await this.#images
         .setTag(tag, id)
         .catch((error: unknown) =>

@@ -25,8 +25,9 @@ export interface ImageChoice {
 }
 
 /**
- * Resolves a service's tag to the registry's image, or else to an image that was built or loaded on the manager. A
- * registry's image limits the service to the image's platforms, unless the spec names a platform.
+ * Chooses the image for a service's tag: the one in the registry, or else one that was built or loaded on the manager.
+ * With a registry image, the service is restricted to the platforms that the image supports, unless the spec sets its
+ * own.
  * @param deployed the service's current spec, if it exists.
  */
 export function chooseImage(
@@ -52,8 +53,8 @@ export function chooseImage(
   const former = deployed !== undefined && isSameTag(imageOf(deployed), tag) ? deployed : undefined
   const wasLocal = usesLocalImage(former?.Labels)
   const isOwn = local !== undefined && !wasPulled(tag, local)
-  // If the service was deployed with a registry digest, do not fall back to a local image. Otherwise a registry outage
-  // or an expired login would restart its tasks.
+  // A service that is pinned to a registry digest never falls back to a local image. If it did, a registry outage or an
+  // expired login would change its image, and so restart its tasks.
   const hasNoRegistry = registry.isRefusal && !imageOf(former).includes('@')
   if (wasLocal ? local !== undefined : isOwn && (former === undefined || hasNoRegistry)) {
     const warning = `${spec.Name} uses ${tag} from the manager's engine: ${registry.failure}`
@@ -87,8 +88,8 @@ function toPlatform({ architecture, os }: RegistryPlatform): Platform {
 }
 
 /**
- * Returns the deployed platforms to keep while the registry is unreachable. An image without a digest keeps none,
- * because its platforms came from the Compose file.
+ * Returns the deployed service's platform list, for reuse when the registry cannot be queried. Returns an empty list if
+ * the deployed image has no digest, because its platforms then came from the Compose file, not from the registry.
  */
 function keptPlatforms(spec: ServiceSpec, deployed: ServiceSpec | undefined): readonly Platform[] {
   if (spec.TaskTemplate?.Placement?.Platforms !== undefined || !imageOf(deployed).includes('@')) return []
@@ -96,8 +97,8 @@ function keptPlatforms(spec: ServiceSpec, deployed: ServiceSpec | undefined): re
 }
 
 /**
- * True if the image was pulled from the tag's repository. A digest that equals the image's ID does not count, because
- * the containerd image store lists one for every image.
+ * True if the local image was pulled from the tag's repository, judging by its `RepoDigests`. An entry whose digest
+ * equals the image ID is ignored, because the containerd image store adds such an entry even to locally built images.
  */
 function wasPulled(tag: string, { Id, RepoDigests }: NonNullable<ImageFacts['local']>): boolean {
   const desired = parseImageReference(tag)

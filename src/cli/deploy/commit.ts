@@ -9,8 +9,8 @@ export interface StackCalls {
 }
 
 /**
- * Maximum number of attempts to apply a plan. If all fail with a server error while other requests succeed, the error
- * is treated as permanent.
+ * How many times to try applying a deployment plan. If the swarm is reachable but every attempt fails with a server
+ * error, the error is treated as permanent.
  */
 const attempts = 3
 
@@ -28,8 +28,8 @@ export async function commit(
     try {
       return (await calls.apply(plan.basis)).changes
     } catch (error) {
-      // Only a rejection of the first attempt proves that nothing changed. A retry may be rejected just because an
-      // earlier attempt was applied late.
+      // If the first attempt is rejected, nothing has changed. A rejected retry does not prove that, because an earlier
+      // attempt may have been applied in the meantime.
       if (attempt === 1 && !isInterruption(error)) throw error
       console.error(`! ${errorText(error)}; checking whether the stack was stored`)
       const now = await timeout.ask(calls.plan).catch(undefinedIfRefused)

@@ -12,7 +12,7 @@ import { DaemonError, type DaemonClient } from '../daemon-client.js'
 type Desired = NonNullable<Mount['VolumeOptions']>
 type Texts = Readonly<Record<string, string>>
 
-/** One node's copy of a volume. Options and labels are known only for the manager that receives the deployment. */
+/** A volume as it exists on one node. We know its options and labels only on the manager that the CLI is talking to. */
 export interface VolumeCopy {
   readonly driver: string
   /** True if the volume is known to be a plain directory: it uses the `local` driver without mount options. */
@@ -22,11 +22,12 @@ export interface VolumeCopy {
 }
 
 /**
- * Compares a stack's volumes with the existing ones, because an engine never changes a volume. The swarm itself refuses
- * new options for a volume that a service already mounts.
+ * Checks the volumes that a stack declares against those that already exist, because Docker cannot change a volume's
+ * settings after creating it. If a deployed service already mounts the volume, only its labels are checked here: the
+ * managers reject changed options themselves.
  * @param nodeId the manager that `api` is connected to.
- * @returns warnings about settings that have no effect, or may have none.
- * @throws {ComposeError} if a node has the volume with another driver or other options.
+ * @returns warnings about declared settings that will not, or may not, take effect.
+ * @throws {ComposeError} if the volume exists on some node with a different driver or different options.
  */
 export async function checkExistingVolumes(
   api: Pick<DaemonClient, 'json'>,
@@ -53,7 +54,7 @@ export async function checkExistingVolumes(
     const hosts = (verdict: Verdict) =>
       own.flatMap((copy) => (compareVolume(desired, copy) === verdict ? copy.hostname : [])).join(', ')
     if (hosts('conflict') !== '') {
-      // The options may hold a password, so the text does not show them.
+      // The error message leaves out the options, because they may contain a password.
       const text = `volume ${name} exists on ${hosts('conflict')} with another driver or other driver_opts. To use it as it is, set external: true. ${fixHint(name)}`
       throw new ComposeError(text, ['volumes', key], positions.at(['volumes', key]))
     }
@@ -72,8 +73,8 @@ function fixHint(name: string): string {
 }
 
 /**
- * How an existing volume compares with its declaration in the Compose file. `conflict` fails the deployment.
- * `driver and driver_opts` and `labels` name the settings that may differ, for use in a warning.
+ * How an existing volume compares with its declaration in the Compose file. `conflict` fails the deployment. The values
+ * `driver and driver_opts` and `labels` only cause a warning that those settings may differ.
  */
 type Verdict = 'conflict' | 'driver and driver_opts' | 'labels' | 'same'
 
@@ -83,21 +84,21 @@ export function compareVolume({ DriverConfig: config, Labels = {} }: Desired, co
   const desired = { Driver: driverName(config?.Name), Options: config?.Options ?? {} }
   const isSame = hasSameSettings(desired, copy)
   if (isSame === undefined) return 'driver and driver_opts'
-  // As in Compose, a volume that is declared without settings may use an existing volume that someone else created.
+  // As in Compose, only warn if the file declares no settings and the volume was created outside this stack.
   if (!isSame)
     return isPlain(desired) && copy.labels?.[stackLabel] !== stack ? 'driver and driver_opts' : 'conflict'
   return Object.entries(labels).every(([name, value]) => copy.labels?.[name] === value) ? 'same' : 'labels'
 }
 
-/** Compares the driver and its options. Returns undefined if the copy's options are unknown. */
+/** Whether an existing volume has the desired driver and options. Returns undefined if its options are unknown. */
 function hasSameSettings(desired: { Driver: string; Options: Texts }, copy: VolumeCopy): boolean | undefined {
   if (driverName(copy.driver) !== desired.Driver) return false
   if (copy.isPlain && Object.keys(desired.Options).length === 0) return true
   if (copy.options === undefined) return copy.isPlain && !isPlain(desired) ? false : undefined
-  // Ignore the upper-case options that Podman adds.
+  // Podman adds options of its own, with upper-case names. Leave those out of the comparison.
   const options = Object.entries(copy.options).filter(([key]) => key in desired.Options || /[a-z]/.test(key))
   if (isDeepStrictEqual(Object.fromEntries(options), { ...desired.Options })) return true
-  // Empty options prove nothing for a plugin volume: if another node created it, this engine does not know them.
+  // An engine may not know the options of a plugin volume that another node created, so empty means unknown.
   return desired.Driver === 'local' || options.length > 0 ? false : undefined
 }
 
@@ -105,7 +106,7 @@ function driverName(name: string | undefined): string {
   return (name || 'local').replace(/:latest$/, '')
 }
 
-/** Returns the options of each mount of this volume. Skips external volumes, which lack the stack's label. */
+/** Returns the `VolumeOptions` of every mount of this volume. External volumes have no stack label and are skipped. */
 function declarationsOf(services: readonly ServiceSpec[], name: string): readonly Desired[] {
   return services
     .flatMap(mountsOf)

@@ -41,7 +41,10 @@ const checks = {
   (api: Api, name: string, mountTypes: readonly string[]) => Promise<string | undefined>
 >
 
-/** @throws {ComposeError} for the first `external` object that the swarm lacks. */
+/**
+ * Checks that the networks, volumes, secrets and configs marked `external` exist and are usable.
+ * @throws {ComposeError} for the first one that fails the check.
+ */
 export async function checkExternals(api: Api, { model, positions }: Project): Promise<void> {
   const mounts = Object.values(model.services).flatMap(({ volumes = [] }) => volumes)
   for (const kind of ['networks', 'volumes', 'secrets', 'configs'] as const) {

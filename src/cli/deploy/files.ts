@@ -5,7 +5,7 @@ import { FolderError } from '../compose/load.js'
 /** Caches standard input, which can be read only once. */
 let standardInput: Buffer | undefined
 
-/** Reads a file, or returns undefined if it does not exist. The name `-` in the current folder means standard input. */
+/** Reads a file, or returns undefined if it does not exist. The path `<cwd>/-` (a resolved `-`) reads stdin. */
 export function readIfThere(path: string): Buffer | undefined {
   try {
     if (path === resolve('-')) return (standardInput ??= readFileSync(0))

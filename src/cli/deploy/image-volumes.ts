@@ -6,15 +6,15 @@ import type { ServiceSpec } from '../../model/spec/index.js'
 import { imageOf } from './choose-image.js'
 import type { ManagerImages } from './manager-images.js'
 
-/** If a pull takes longer than this, the command prints a notice. */
+/** If an image pull takes longer than this, the CLI prints a "Pulling ..." message. */
 const quietPullMs = 3000
 
 /** The paths that an image declares with `VOLUME`, or the reason why they are unknown. */
 export type ImageVolumes = { readonly paths: readonly string[] } | { readonly failure: string }
 
 /**
- * Reads the volumes that the services' images declare, keyed by image. The manager first pulls the images that it
- * lacks.
+ * Returns the `VOLUME` paths that each service's image declares, keyed by image. If the manager does not have an image,
+ * it pulls the image first.
  */
 export async function readImageVolumes(
   images: ManagerImages,
@@ -36,7 +36,7 @@ export async function readImageVolumes(
 
 /**
  * Converts a service's anonymous volumes to named ones, so that their data survives updates.
- * @param isUnchanged checks whether the service's tasks would keep running if this conversion were skipped.
+ * @param isUnchanged tells whether, apart from this conversion, the deployment leaves the service's tasks running.
  */
 export async function keepVolumes(
   spec: ServiceSpec,
@@ -51,7 +51,8 @@ export async function keepVolumes(
   const kept = withKeptVolumes(spec, 'paths' in found ? found.paths : keptBefore)
   const targets = keptTargets(kept)
   if (before !== undefined && keptBefore.length === 0 && targets.length > 0 && (await isUnchanged(name))) {
-    // Do not convert the anonymous volumes to named ones yet: that would replace the tasks and lose their data.
+    // This deployment would otherwise leave the running tasks alone. Switching them to named volumes would replace them
+    // and lose the data in their anonymous volumes, so only warn.
     const note = `${name}: its next update loses the data in ${targets.join(', ')}. Copy it to a named volume first`
     return { spec, notes: [note] }
   }
@@ -68,8 +69,8 @@ export async function keepVolumes(
 }
 
 /**
- * Returns the reference under which the engine can look up the image. Strips the digest if the service has
- * `skep.image=local`, because it is then a config digest, which neither engines nor registries accept in a reference.
+ * Returns the image reference to look up in the engine. For a service with `skep.image=local`, the digest is removed:
+ * it is the digest of the image's config, which neither engines nor registries accept in a reference.
  */
 function referenceOf(spec: ServiceSpec): string {
   return usesLocalImage(spec.Labels) ? imageOf(spec).replace(/@.*/, '') : imageOf(spec)

@@ -13,7 +13,7 @@ export interface ManagerImage {
   }
 }
 
-/** The images on the engine of the manager that receives a deployment. */
+/** Inspects, pulls and tags images on the manager that the CLI is deploying to. */
 export class ManagerImages {
   readonly #api: DaemonClient
 
@@ -46,7 +46,10 @@ export class ManagerImages {
     }
   }
 
-  /** Tags image `id` as `name`. If that image does not exist, removes the tag but keeps the build cache. */
+  /**
+   * Points the tag `name` at image `id`. If `id` is undefined or no longer exists, removes the tag instead, without
+   * pruning the parent layers that serve as build cache.
+   */
   async setTag(name: string, id: string | undefined): Promise<void> {
     if ((await this.find(name))?.Id === id) return
     if (id === undefined || (await this.find(id)) === undefined)
@@ -55,7 +58,7 @@ export class ManagerImages {
   }
 }
 
-/** Builds the query that names an image. It always includes `tag`, because an engine would otherwise pull all tags. */
+/** Builds the query string for a pull or tag request. Always sets `tag`, because a pull without it fetches all tags. */
 function queryOf(key: string, name: string): string {
   const { tag = 'latest', digest } = parseImageReference(name) ?? {}
   const repository = name.replace(/@.*/, '').replace(/:[^:/]+$/, '')

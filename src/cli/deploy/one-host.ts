@@ -37,8 +37,8 @@ export function onOneHost(
 
   const hasReader = hostBound.some((spec) => readsSocket(spec) && isMovable(spec))
   const members = free.filter((spec) => hostBound.includes(spec) || (hasReader && isDiscoverable(spec)))
-  // Only warn if these services already run without a node constraint, for example after `docker stack deploy`. Pinning
-  // them now could move them away from their data.
+  // If these services are already running unpinned, for example after `docker stack deploy`, just warn the user.
+  // Pinning them now could move them away from their data.
   if (known === undefined && deployedOf(hostBound.filter(isMovable)).length > 0) {
     const notes = members.map(
       (spec) => `${spec.Name}: may need a placement constraint, because ${reasonOf(spec)}`,
@@ -60,7 +60,9 @@ export function onOneHost(
   }
 }
 
-/** Returns why a service must be pinned to the stack's common node, or undefined if it can run anywhere. */
+/**
+ * Returns why a service must be pinned to one node with the stack's other pinned services, or undefined if it need not.
+ */
 function hostReasonOf(spec: ServiceSpec, services: readonly ServiceSpec[]): string | undefined {
   const { Mode, TaskTemplate: task } = spec
   const inMemory = mountsOf(spec).filter(
@@ -84,7 +86,7 @@ function hasDataIn(
   services: readonly ServiceSpec[],
 ): boolean {
   const group = new Set([spec])
-  // The loop also visits the services that it adds to the group.
+  // Collect all services that share volumes, directly or indirectly. The loop also visits entries added along the way.
   for (const member of group) {
     const keys = commonVolumeKeys(member)
     for (const other of services.filter(({ Mode }) => Mode?.Global === undefined))
@@ -98,7 +100,8 @@ function hasDataIn(
 }
 
 function readsSocket({ Labels, TaskTemplate: task }: ServiceSpec): boolean {
-  // A service that uses Skep's discovery API instead of the real socket sees the same data on every node.
+  // With the `skep.api` label, the service gets Skep's read-only API in place of the real Docker socket. That API
+  // returns the same data on every node, so the service can run anywhere.
   if (usesDiscovery(Labels)) return false
   return task?.ContainerSpec?.Mounts?.some(({ Source = '' }) => isDockerSocket(Source)) === true
 }

@@ -67,7 +67,7 @@ export async function withPreparedStack<T>(
     const path = `/skep/v1/stacks/${encodeURIComponent(name)}/plan?prune=${options.prune}`
     return (await api.json('POST', path, { json: stackOf(services) })) as DeployPlan
   }
-  // Builds are slow, so let the swarm validate the stack first.
+  // Builds are slow, so fail early: have the swarm validate the stack in a dry run first.
   if (builds.length > 0) await planOf(placed.services)
 
   const images = new ManagerImages(api)
@@ -95,8 +95,8 @@ export async function withPreparedStack<T>(
     keepsTags = !options.plan
     return result
   } finally {
-    // Untags images that were built but not deployed, so that they get garbage-collected. Nodes assume that a tagged
-    // image belongs to the user.
+    // If nothing was deployed, remove the tags from the images we just built so that they can be garbage-collected.
+    // Image cleanup skips tagged images, because it assumes that they belong to the user.
     if (!keepsTags) await builder.restoreTags()
   }
 }
@@ -129,7 +129,8 @@ function withImageLabel(spec: ServiceSpec, local: readonly string[]): ServiceSpe
 
 function keepsTasks({ changes }: DeployPlan, service: string): boolean {
   const own = changes.filter(({ kind, name }) => kind === 'service' && name === service)
-  // Ignores changes to `Placement` and its platforms, because they do not restart tasks on nodes that still match.
+  // A change under `TaskTemplate` restarts the service's tasks. `Placement` and `Placement.Platforms` are exceptions:
+  // tasks keep running as long as their node still matches.
   return own
     .flatMap((change) => change.changes)
     .every(({ path }) => !/^TaskTemplate\.(?!Placement$|Placement\.Platforms)/.test(path))

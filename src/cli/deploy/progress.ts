@@ -8,7 +8,9 @@ export interface Expected {
   readonly name: string
   /** The revision that the deployment gave the service. Older daemons do not report it. */
   readonly revision?: number | undefined
-  /** True for a job, or if another service waits for this one to complete. Running is then not enough. */
+  /**
+   * True if the service must run to completion, not just start: it is a job, or another service waits for it to finish.
+   */
   readonly mustComplete: boolean
 }
 
@@ -24,7 +26,8 @@ type ServiceState = SwarmState['services'][number]
 type Verdict = 'good' | 'open' | 'failed' | 'replaced'
 
 /**
- * How long a service may keep failing before the deployment fails. It may only be waiting for another service to start.
+ * How long a service may keep failing before the deployment is declared failed. The grace period helps services that
+ * crash until one of their dependencies is up.
  */
 const failingTimeoutMs = 30_000
 
@@ -87,7 +90,7 @@ export class DeployProgress {
   }
 }
 
-/** Derives the stability from the state, because older daemons report only the state. */
+/** Fallback for older daemons, which report a service's `state` but not its `stability`. */
 function olderStability(state: string): string {
   return state === 'failing' ? 'restarting' : 'stable'
 }
@@ -102,7 +105,7 @@ function describe(service: ServiceState | undefined, verdict: Verdict): string {
     [word.padEnd(longestState), `${count} of ${desired}`, text].join('   ').trimEnd()
   if (verdict === 'good') return row(state === 'failing' ? 'converged' : state, desired)
   if (state === 'converged') return row(stability === 'monitoring' ? 'monitoring' : 'running', running)
-  // Show the desired count: all replicas are up again, but the `running` count omits those that failed recently.
+  // All replicas are up again, but `running` leaves out those that failed recently, so show `desired` instead.
   if (state === 'failing' && (stability === 'monitoring' || stability === 'stable'))
     return row(stability === 'monitoring' ? 'monitoring' : 'running', desired, `restarted after ${reason}`)
   return row(state, running, reason)

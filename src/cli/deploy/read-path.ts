@@ -4,7 +4,10 @@ import type { PathContent } from '../compose/files/binds.js'
 import { errorText } from '../../model/errors.js'
 import { shippingLimits, type ShippedEntry } from '../../model/shipped-files.js'
 
-/** Reads a project file or folder that a service bind-mounts. Stops as soon as it is too large to send to the nodes. */
+/**
+ * Reads a file or folder that a service bind-mounts from the Compose project, so that it can be copied to the nodes.
+ * Gives up as soon as it exceeds the size limits.
+ */
 export function readPath(root: string): PathContent {
   try {
     const stats = statSync(root, { throwIfNoEntry: false })
@@ -19,7 +22,7 @@ function readEntries(root: string, rootStats: Stats): PathContent {
   const entries: ShippedEntry[] = []
   const paths = ['.']
   let bytes = 0
-  // The loop also visits the paths that it appends.
+  // Breadth-first walk: each folder appends its children to `paths`, and this loop reaches them later.
   for (const path of paths) {
     const file = join(root, path)
     const stats = path === '.' ? rootStats : lstatSync(file)
@@ -43,9 +46,10 @@ function readEntries(root: string, rootStats: Stats): PathContent {
 }
 
 /**
- * Returns the mode and owner for a project file that is copied to the nodes. The owner is root, so that deploying as a
- * different user does not update the service. The real owner is kept only if other users lack a needed permission.
- * @param needed the permission bits that other users need to use the file.
+ * Returns the mode and owner for a project file that is copied to the nodes. The owner is normally root, so that the
+ * service does not change when a different user deploys it. A file that is not accessible to everyone keeps its real
+ * owner.
+ * @param needed the permission bits for "others" that make the file accessible to everyone.
  */
 function accessOf({ mode, uid, gid }: Stats, needed: number): Pick<ShippedEntry, 'mode' | 'uid' | 'gid'> {
   return (mode & needed) === needed

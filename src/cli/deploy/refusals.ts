@@ -6,8 +6,8 @@ import type { ServiceSpec } from '../../model/spec/index.js'
 import { DaemonError } from '../daemon-client.js'
 
 /**
- * If the swarm rejected a service, or a label generated from a Compose key, adds the position in the Compose file to
- * the error. Returns other errors unchanged.
+ * Adds the relevant Compose file position to an error in which the daemon rejects a service, or a label generated from
+ * a Compose key. Returns other errors unchanged.
  */
 export function withPosition(error: unknown, { model, positions }: Project): unknown {
   if (!(error instanceof DaemonError)) return error

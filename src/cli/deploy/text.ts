@@ -47,7 +47,9 @@ export function planText({ changes, volumeNotes = [], warnings = [], unplaced }:
   ].join('\n')
 }
 
-/** Returns table rows with the columns sign, kind, name and change. An object with several changes gets several rows. */
+/**
+ * Returns one table row per change, with four columns: a diff-style sign, the object's kind, its name, and the change.
+ */
 export function changeRows(changes: readonly PlannedChange[]): readonly (readonly string[])[] {
   return changes.flatMap(({ kind, name, action, changes: details, note }) => {
     // Hide the label that holds the image name, because the image change is already listed.

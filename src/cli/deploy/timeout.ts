@@ -13,12 +13,15 @@ export interface Clock {
 
 const pollIntervalMs = 300
 
-/** True if a request may have failed because the daemon or the leader went down. A write may still have succeeded. */
+/**
+ * Whether the error could mean that the daemon or the leader went down during the request. If so, a write may have been
+ * applied despite the error.
+ */
 export function isInterruption(error: unknown): boolean {
   return !(error instanceof DaemonError) || error.status >= 500
 }
 
-/** The deadline of a deployment. Until it expires, requests are retried through daemon restarts and elections. */
+/** A deployment's deadline. Until it expires, requests that fail during a daemon restart or election are retried. */
 export class DeployTimeout {
   readonly #clock: Clock
   readonly #endMs: number

@@ -67,8 +67,8 @@ async function found(response: Promise<unknown>): Promise<unknown> {
 const waitingStates: readonly string[] = ['new', 'pending']
 
 /**
- * Chooses the oldest waiting task for each reason to wait. If no task waits, chooses the newest task that should run,
- * or else the newest task.
+ * Chooses which of a service's tasks to explain. Groups the unscheduled tasks by state and error, and picks the oldest
+ * of each group. If there are none, picks the newest task that should be running, or else the newest task.
  */
 export function chooseTasks(tasks: readonly TaskOfService[]): readonly string[] {
   const newestFirst = tasks.toSorted((a, b) => (a.CreatedAt > b.CreatedAt ? -1 : 1))

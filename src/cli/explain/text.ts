@@ -2,7 +2,7 @@ import { byteText, cpuText } from '../../model/units.js'
 import type { NodeVerdict, TaskExplanation } from '../../manager/scheduler/index.js'
 import { table } from '../table.js'
 
-/** Fields that older daemons do not send. */
+/** Fields of the explain response that may be missing, because older versions of skepd do not send them. */
 type DataFields = 'localData' | 'dataLeftBehind'
 
 /** The response of `/skep/v1/tasks/{id}/explain`. */

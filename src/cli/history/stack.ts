@@ -41,10 +41,10 @@ export function stackAt({ stackName, deployments }: StackHistory, number: number
   return found.stack
 }
 
-/** Formats a stack's history as a table, with a line for each change of a service. */
+/** Formats a stack's history as a table, with one line per service change. */
 export function stackHistoryText({ deployments }: StackHistory): string {
   const rows = deployments.flatMap(({ deployment, current, setAt, author, changes }) => {
-    // Drop the column for the kind, because the history lists only services.
+    // Omit the object type column, because every row of the history is a service.
     const lines = changeRows(changes).map(([sign = '', , name = '', what = '']) => [`${sign} ${name}`, what])
     const [first = [], ...more] = lines
     const number = `${deployment}${current ? ' (now)' : ''}`

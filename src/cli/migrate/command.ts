@@ -47,7 +47,8 @@ terminal, the same command shows the progress again.`,
     const request = { goal, skip }
     const print = (text: string) => format === 'text' && console.log(text)
     const { progress } = await unlocked(keyFile)
-    // Attach to the same operation if it is still running. If the switch to Skep is done, just show its result.
+    // If the requested operation is already running, follow its progress instead of starting over. If the user asks for
+    // the migration to Skep (`switch`) and it has already finished, just show its result.
     const continues = progress?.goal === goal && (goal === 'switch' || !progress.isDone)
     let report: MigrationReport | undefined
     if (!continues || (check && goal !== 'switch')) {
@@ -85,7 +86,10 @@ function conclude(report: MigrationReport, format: string): void {
   process.exitCode = hasObstacles ? 1 : 0
 }
 
-/** Sends the unlock key to the migration service if this manager is locked, or if the user passed `--key-file`. */
+/**
+ * Returns the migration's status. Also sends the swarm's unlock key to the migration service, if this manager is locked
+ * or the user passed `--key-file`.
+ */
 async function unlocked(keyFile: string | undefined): Promise<MigrationStatus> {
   const status = (await call('/status')) as MigrationStatus
   if (keyFile === undefined && !status.isLocked) return status

@@ -47,7 +47,7 @@ export interface OrderRequest {
   readonly skip: readonly string[]
 }
 
-/** Gives the coordinator its own node ID, and a client for each host in the migration. */
+/** Tells the migration's coordinator which node it runs on, and provides an API client for each host. */
 export interface OtherHosts {
   ownNodeId(): Promise<string>
   callsOf(host: PlannedHost): Promise<HostCalls>
@@ -101,8 +101,8 @@ export class Coordinator {
   }
 
   /**
-   * Starts a migration operation, unless the pre-flight checks find obstacles. If the same operation is already
-   * running, this only adds `request.skip` to its skipped hosts.
+   * Starts a migration operation, unless the pre-flight checks find a blocking problem. If the same operation is
+   * already running, this only tells it to also skip the hosts in `request.skip`.
    */
   start(request: OrderRequest): Promise<MigrationReport | undefined> {
     return this.#changes.run(async () => {
@@ -266,8 +266,8 @@ export class Coordinator {
     const inventories = new Map<string, Inventory>()
     const failures = new Map<string, string>()
     const ask = async (host: PlannedHost) => {
-      // An undo needs the unlock key of the original Docker swarm. Send along the keys that this host knows: a manager
-      // no longer has that key if the key was rotated and the manager has since rebooted.
+      // Undoing the migration requires the original Docker swarm's unlock key, so send managers the keys that this host
+      // knows. A manager has lost the original key if it rebooted after a key rotation.
       const unlockKeys = isManager(host) && goal === 'undo' ? this.#host.keys.unlockKeys : []
       try {
         inventories.set(host.nodeId, await (await this.#peers.callsOf(host)).inventory({ goal, unlockKeys }))

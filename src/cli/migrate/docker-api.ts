@@ -17,7 +17,10 @@ export interface DockerApi {
 
 const defaultTimeoutMs = 60_000
 
-/** @param socketPath is called for each request, because dockerd's socket moves during a migration. */
+/**
+ * @param socketPath returns the socket's current path. It is called per request, because migration moves dockerd's
+ * socket.
+ */
 export function apiAt(socketPath: () => string): DockerApi {
   const client = () => new DaemonClient(`unix://${socketPath()}`, {})
   return {

@@ -6,11 +6,12 @@ import type { MigrationSettings } from './protocol.js'
 const unit = 'skep-migrate.service'
 const program = fileURLToPath(new URL('./migration-main.js', import.meta.url))
 
-/** Starts the migration service in its own systemd unit, because that service must stop and start skepd. */
+/** Starts the service behind `skep migrate`. It gets its own systemd unit, because it has to stop and start skepd. */
 export async function launchMigrationService(settings: MigrationSettings): Promise<void> {
   if (await isActive(unit)) {
     if (existsSync(settings.folder)) return
-    // No migration is in progress, so restart the service to pick up any new skepd settings or version.
+    // The migration service is running but has no migration in progress. Restart it, in case skepd was upgraded or
+    // reconfigured.
     await systemctl(`stop ${unit}`)
   }
   const properties = ['Restart=on-failure', 'RestartSec=1', 'StartLimitIntervalSec=0']

@@ -11,7 +11,10 @@ import { migrationSocket, type MigrationSettings } from './protocol.js'
 import { MigrationService } from './service.js'
 
 const refreshMs = 5000
-/** The service keeps running this long after its last step, so that the coordinator can still fetch the result. */
+/**
+ * How long the migration service stays up after its last step, so that the node coordinating the migration can still
+ * fetch the result.
+ */
 const lingerMs = 60_000
 
 // Without a handler, SIGUSR1 makes Node.js open its debugger on a port that every local user can reach.

@@ -18,17 +18,17 @@ const texts = Type.Array(Type.String())
 
 export const OrderSchema = Type.Object({
   plan: PlanSchema,
-  /** The names of the completed actions. The name of a per-host action ends with the host's node ID. */
+  /** The names of the completed actions. If an action ran on one host, its name ends with that host's node ID. */
   done: texts,
   /** The node IDs of the hosts that the user has excluded with `--skip`. */
   skipped: texts,
   /** The IDs of the tasks that were running when the migration to Skep was planned. */
   taskIds: texts,
-  /** The warnings of the hosts' steps. */
+  /** Warnings that the hosts returned while running their migration steps. */
   warnings: texts,
   /** True if this is an undo that began before any host had stopped its tasks. */
   isEarly: Type.Boolean(),
-  /** If the coordinator aborted the migration to Skep and is undoing it, the reason why. */
+  /** Why the migration to Skep failed. Set only if the coordinator aborted it and is rolling it back. */
   failure: Type.Optional(Type.String()),
 })
 

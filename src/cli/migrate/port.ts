@@ -1,4 +1,5 @@
-// The server and client through which hosts talk during a migration. They authenticate with their node certificates.
+// The server and client that hosts use to talk to each other during a migration. Both sides authenticate with their
+// node certificates.
 import type { TSchema } from 'typebox'
 import {
   certificateIdentity,
@@ -35,7 +36,8 @@ const shapes = {
   stepResult: new Shape(StepResultSchema),
 }
 /**
- * Request timeouts. `inventory` needs longer, because it queries dockerd, which is slow while its swarm has no leader.
+ * Timeout for each type of request. `inventory` gets longer because it queries dockerd, which responds slowly when its
+ * swarm has no leader.
  */
 const timeoutsMs = { inventory: 45_000, step: 30_000 }
 /** Limits the size of responses, because they may come from workers, which are less trusted than managers. */
@@ -59,7 +61,7 @@ export function migrationServer(
       if (sender?.role !== 'manager')
         throw new SwarmError('PermissionDenied', 'only a manager of this swarm can order a migration')
       return call(callsOf(sender.nodeId), checked(shape, args)).catch((cause: unknown) => {
-        // Wraps other errors in a `SwarmError`, because the server would hide their message, which the user needs.
+        // The server only passes on the message of a `SwarmError`, so wrap other errors to let the user see them.
         throw cause instanceof SwarmError ? cause : new SwarmError('Unknown', errorText(cause), { cause })
       })
     }

@@ -24,14 +24,17 @@ export interface OwnDaemons {
   readonly skepd: DockerApi
 }
 
-/** How long an undo waits for Docker to schedule tasks and to start them. A task may be stuck for unrelated reasons. */
+/**
+ * When a migration is undone, how long to wait for Docker to schedule the tasks, and then to start them. The wait is
+ * limited because a task may be stuck for unrelated reasons.
+ */
 const placeTimeoutMs = 30_000
 const runTimeoutMs = 120_000
 
 /**
- * Migrates all hosts from Docker's swarm mode to Skep. Aborts before stopping any task if the swarm has changed since
- * the migration was planned.
- * @returns descriptions of those changes, or an empty list on success.
+ * Migrates all hosts from Docker's swarm mode to Skep. If the swarm has changed since the migration was planned, it
+ * aborts before stopping any task.
+ * @returns a description of each change that made it abort, or an empty list on success.
  */
 export async function runSwitch(order: Order, { dockerd, skepd }: OwnDaemons): Promise<readonly string[]> {
   const { plan } = order
@@ -99,7 +102,8 @@ export async function runUndo(order: Order, { env, dockerd }: OwnDaemons): Promi
   const haveConverged = async () => {
     const [services, tasks] = await Promise.all([readServices(dockerd), readTasks(dockerd)])
     const waiting = unconverged(order.plan.homes, services, tasks)
-    // An undo before any host stopped its tasks (`isEarly`) has moved no task, so do not warn about misplaced ones.
+    // Also warn about tasks that are now on the wrong node, unless the migration was undone before any host stopped its
+    // tasks (`isEarly`). In that case the migration has not moved any.
     order.warn([...waiting, ...(order.saved.isEarly ? [] : misplaced(order.plan, tasks))])
     return waiting.length === 0
   }
@@ -124,15 +128,15 @@ export async function runClean(order: Order): Promise<void> {
 }
 
 /**
- * The progress key that records that an undo scaled down a service with data on several nodes. Only services with this
- * record are scaled back up.
+ * The key under which an undo records, in its saved progress, that it scaled a service to zero. It does that to
+ * services with data on several nodes, and later scales up only the services that it has recorded.
  */
 const emptyingOf = ({ serviceId }: ServiceHome) => `empty ${serviceId}`
 
 const activeIds = ({ plan }: Order) =>
   plan.hosts.filter(({ wasActive }) => wasActive).map(({ nodeId }) => nodeId)
 
-/** Wraps a polled condition so that it also returns true once it has been false for `timeoutMs`. */
+/** Adds a timeout to a polled condition: after `timeoutMs` of polling, the wrapper returns true regardless. */
 function limited(env: Env, timeoutMs: number, condition: () => Promise<boolean>): () => Promise<boolean> {
   let untilMs: number | undefined
   return async () => (await condition()) || env.monotonicMs() > (untilMs ??= env.monotonicMs() + timeoutMs)
@@ -142,8 +146,8 @@ async function changesDuring({ plan, saved }: Order, dockerd: DockerApi): Promis
   const objects = await readSwarmObjects(dockerd)
   const known = new Set(saved.taskIds)
   const newcomers = objects.tasks.filter((task) => isRunning(task) && !known.has(task.ID))
-  // Find services with local data that got a new task after the migration was planned. For other services a new task is
-  // harmless: Skep simply starts the earlier task again.
+  // Find services that keep data on their nodes and have started a new task since the migration was planned, because
+  // the plan may now point to the wrong data. For other services this is harmless: Skep just restarts the old task.
   const moved = plan.homes.filter(
     ({ serviceId, nodeIds, volumes }) =>
       nodeIds.length > 0 &&
@@ -158,7 +162,7 @@ async function changesDuring({ plan, saved }: Order, dockerd: DockerApi): Promis
   ]
 }
 
-/** Whether a host is a full member of Skep's swarm, and has started the tasks that it had. */
+/** Whether a host has finished migrating: it has joined Skep's swarm, and its tasks are running again or have ended. */
 async function hasArrived(order: Order, host: PlannedHost, skepd: DockerApi, show: (state: string) => void) {
   // The coordinator's skepd cannot be queried until its `start-skep` step has bootstrapped the swarm.
   if (
@@ -205,9 +209,9 @@ class DockerServices {
       // A user may have removed the service since the switch was planned.
       const service = services.find(({ ID }) => ID === home.serviceId)
       if (service === undefined) continue
-      // If the undo began before any host stopped its tasks (`isEarly`), pin only services with a crashed task. A
-      // pending task indicates a crash, unless the service was scaled up: new replicas are pending too, but have no
-      // data yet.
+      // If the migration is undone before any host has stopped its tasks (`isEarly`), only services with a crashed task
+      // need a placement constraint. We take a pending task as the sign of a crash, unless the service was scaled up:
+      // new replicas are pending too, but they have no data to return to.
       const hasCrashed =
         waiting.some(({ ServiceID }) => ServiceID === home.serviceId) &&
         (service.Spec.Mode?.Replicated?.Replicas ?? 0) <= home.replicas
@@ -219,7 +223,7 @@ class DockerServices {
   }
 
   /**
-   * Whether all pending tasks have their service's current constraints, meaning that Docker has replaced older ones.
+   * Whether Docker has finished replacing the pending tasks that still had their service's old placement constraints.
    */
   async arePinned(): Promise<boolean> {
     const [services, waiting] = await Promise.all([readServices(this.#dockerd), this.#waitingTasks()])

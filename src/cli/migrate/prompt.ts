@@ -2,9 +2,9 @@ import { createInterface } from 'node:readline/promises'
 import { Writable } from 'node:stream'
 
 /**
- * Asks the user on the terminal.
- * @param alternative says what to do without a terminal.
- * @throws {Error} if there is no terminal, or the user ends the input.
+ * Prompts the user on the terminal.
+ * @param alternative a hint for the error message, which tells the user what to do if there is no terminal.
+ * @throws {Error} if there is no terminal, or the user closes the input.
  */
 export async function ask(question: string, alternative: string, { isSecret = false } = {}): Promise<string> {
   if (!process.stdin.isTTY) throw new Error(`there is no terminal to ask on: ${alternative}`)

@@ -33,7 +33,7 @@ export type HostStep = Spec<typeof StepSchema>
 const HostSchema = Type.Object({
   nodeId: text,
   hostname: text,
-  /** An IP address. */
+  /** The node's IP address, without a port. */
   addr: text,
   /** `HOST:PORT`. Absent on workers. */
   managerAddr: Type.Optional(text),
@@ -44,15 +44,20 @@ export type PlannedHost = Spec<typeof HostSchema>
 
 const anonymousVolumes = listOf({ name: text, target: text })
 
-/** The location of a service's tasks and data. An undo needs it, because Docker's scheduler ignores local volumes. */
+/**
+ * Records which nodes hold a service's tasks and data. When a migration is undone, this is used to put the tasks back
+ * next to their data, because Docker's scheduler ignores local volumes.
+ */
 const HomeSchema = Type.Object({
   serviceId: text,
   name: text,
   /** The number of replicas in Docker's spec. */
   replicas: Type.Integer(),
-  /** The node of each slot, lowest slot first. Empty unless the service is replicated and has local data. */
+  /** The node that runs each slot, in slot order. Set only for replicated services with local data, otherwise empty. */
   nodeIds: texts,
-  /** The slot number for each entry of `nodeIds`. Empty unless a mount's source contains `.Task.Slot`. */
+  /**
+   * The slot number for each entry of `nodeIds`. Filled in only if a mount source is a template that uses `.Task.Slot`.
+   */
   slots: Type.Array(Type.Integer()),
   /** The service's anonymous volumes. Empty unless it has exactly one task. */
   volumes: anonymousVolumes,
@@ -64,7 +69,7 @@ const DigestSchema = Type.Object({ id: text, title: text, digest: text })
 export type ObjectDigest = Spec<typeof DigestSchema>
 
 export const PlanSchema = Type.Object({
-  /** Unique to each operation (switch, undo or finish), so that a host can refuse the steps of a superseded one. */
+  /** Identifies this operation (switch, undo or finish), so that a host can reject steps from an older operation. */
   id: text,
   goal: GoalSchema,
   /** The manager that coordinates the operation. In a migration to Skep, it also bootstraps Skep's swarm. */
@@ -72,14 +77,14 @@ export const PlanSchema = Type.Object({
   hosts: Type.Array(HostSchema),
   /** The stop grace period of each service, by ID. */
   graceSeconds: Type.Record(text, Type.Integer()),
-  /** `digests` (hashes of specs) and `homes` (locations of tasks and data) are empty unless sent to a manager. */
+  /** `digests` and `homes` are filled in only when the plan is sent to a manager. Workers get empty lists. */
   digests: Type.Array(DigestSchema),
   homes: Type.Array(HomeSchema),
 })
 export type MigrationPlan = Spec<typeof PlanSchema>
 
 export const StepCallSchema = Type.Object({ step: StepSchema, plan: PlanSchema })
-/** The warnings of a completed step, or null if the step is still running. */
+/** The result of a migration step: its warnings if it has completed, or null if it is still running. */
 export const StepResultSchema = Type.Union([texts, Type.Null()])
 export type StepResult = readonly string[] | null
 export const InventoryCallSchema = Type.Object({ goal: GoalSchema, unlockKeys: texts })
@@ -92,7 +97,10 @@ export const InventorySchema = Type.Object({
   release: text,
   clusterVersion: Type.Integer(),
   certificatePem: text,
-  /** `hostname` and `genericResources` are skepd's settings, which replace dockerd's after the migration. */
+  /**
+   * `hostname` and `genericResources` come from skepd's configuration. After the migration, they replace dockerd's
+   * values.
+   */
   hostname: text,
   genericResources: Type.Array(GenericResourceSchema),
   hasWireGuard: Type.Boolean(),
@@ -106,11 +114,13 @@ export const InventorySchema = Type.Object({
   phase: Type.Enum(['docker', 'prepared', 'switching', 'skep']),
   obstacles: Type.Array(ObstacleSchema),
   warnings: texts,
-  /** The containers of this host's tasks. `imageId` is set if the image's name now points to a different image. */
+  /**
+   * The task containers on this host. `imageId` is set if the container's image tag has since moved to another image.
+   */
   taskContainers: listOf({ taskId: text, imageId: Type.Optional(text), volumes: anonymousVolumes }),
   /** The names of the volumes with the driver `local`. */
   volumes: texts,
-  /** Running containers that cannot start again after the engine's restart. */
+  /** Running standalone containers that will not come back after the migration restarts the engine. */
   lostContainers: listOf({ name: text, reason: text }),
 })
 export type Inventory = Spec<typeof InventorySchema>
@@ -131,11 +141,11 @@ export interface MigrationReport {
 export interface MigrationProgress {
   readonly goal: Goal
   readonly isDone: boolean
-  /** If the coordinator aborted the migration to Skep and is undoing it, the reason why. */
+  /** Why the migration to Skep failed. Set if the coordinator has aborted it and is rolling it back. */
   readonly failure?: string
   /** Problems for the user to check afterwards, such as a task that runs on a different node from its data. */
   readonly warnings: readonly string[]
-  /** The state of each host. `problem` is the error of its last attempt, which the coordinator keeps retrying. */
+  /** The state of each host. If a step failed there, `problem` has the latest error; the coordinator keeps retrying. */
   readonly hosts: readonly { readonly hostname: string; readonly state: string; readonly problem?: string }[]
 }
 
@@ -149,11 +159,11 @@ export interface MigrationStatus {
 /** What skepd tells the migration service about this host. */
 export interface MigrationSettings {
   readonly dataRoot: string
-  /** The folder for the journal. It exists from the first step until the migration is finished or undone. */
+  /** The folder for the migration journal. It exists from the first step until the migration is finished or undone. */
   readonly folder: string
   readonly skepdSocket: string
   readonly hostname: string
   readonly genericResources: readonly string[]
-  /** Why this host cannot carry overlay networks, if it cannot. */
+  /** Set if overlay networks cannot work on this host, and gives the reason. */
   readonly networkProblem?: string
 }

@@ -47,14 +47,15 @@ export class MigrationService {
   }
 
   /**
-   * Resumes the operation that is saved on disk. If no migration has begun, deletes any files left by an aborted start.
+   * Resumes an interrupted migration, if one is saved on disk. If no migration has begun, deletes any files that an
+   * aborted attempt left behind.
    */
   async start(): Promise<void> {
     const { env, settings } = this.#host
     if (!this.coordinator.resume() && this.#journal === undefined) await env.files.remove(settings.folder)
   }
 
-  /** False if this host is not in Docker's swarm, and has no migration to finish. */
+  /** Whether this host needs the migration service: it is in a Docker swarm, or has a migration to finish. */
   get isNeeded(): boolean {
     const { env, settings, folders } = this.#host
     return (
@@ -81,7 +82,8 @@ export class MigrationService {
   }
 
   /**
-   * Reloads the node's certificate, because the daemons renew it. Starts listening as soon as there is a certificate.
+   * Reloads the node's certificate from disk, because dockerd or skepd may have renewed it. Opens the migration port as
+   * soon as there is a certificate.
    */
   refresh(): Promise<void> {
     return this.#refreshes.run(async () => {
@@ -136,15 +138,15 @@ export class MigrationService {
     const journal = this.#journal
     const ownId = await this.#ownNodeId()
     const ofDocker = journal === undefined ? await readInfo(dockerd) : undefined
-    // Ask skepd if dockerd is not in a swarm. After `skep migrate --finish`, the host runs Skep and has no migration
-    // journal, but the coordinator may still retry its last request.
+    // If dockerd is not in a swarm, ask skepd instead. This happens after `skep migrate --finish`: the host runs Skep
+    // and has no migration journal, but the coordinator may still retry its last request.
     const info =
       ofDocker !== undefined && ofDocker.Swarm.LocalNodeState !== 'inactive'
         ? ofDocker
         : await inTime(env, infoTimeoutMs, readInfo(skepd)).catch(() => undefined)
     const live = (info?.Swarm.RemoteManagers ?? []).map(({ NodeID }) => NodeID)
     const planned = (journal?.plan.hosts ?? []).filter(isManager).map(({ nodeId }) => nodeId)
-    // Always includes this node, because root on this host needs no authorization from the swarm.
+    // Always count this node as a manager, because root on this host needs no authorization from the swarm.
     return [ownId, ...(live.length > 0 ? live : planned)]
   }
 

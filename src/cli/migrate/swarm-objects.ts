@@ -1,4 +1,4 @@
-// The objects of a swarm as the API shows them. Docker and Skep use the same shapes.
+// Schemas of the swarm objects that the Engine API returns. They are the same for Docker and Skep.
 import Type, { type Static, type TProperties, type TSchema } from 'typebox'
 import { joinedNetworks } from '../../model/joined-networks.js'
 import { serviceOfUser, slotOfUser } from '../../model/local-volumes.js'
@@ -126,7 +126,7 @@ export interface ReplicaData {
 
 export interface SkepSwarm {
   readonly objects: SwarmObjects
-  /** Lowest slot first. */
+  /** Sorted by slot number, lowest first. */
   readonly replicaData: readonly ReplicaData[]
 }
 
@@ -162,7 +162,7 @@ export const readTasks = (api: DockerApi, filters: Filters = {}): Promise<readon
 export const readUnlockKey = async (api: DockerApi): Promise<string> =>
   (await api.get('/swarm/unlockkey', shapes.unlockKey)).UnlockKey
 
-/** Reads all objects from a manager. @throws like `DockerApi.get`. */
+/** Reads all swarm objects from a manager. Throws the same errors as `DockerApi.get`. */
 export async function readSwarmObjects(api: DockerApi): Promise<SwarmObjects> {
   const swarm = await api.get('/swarm', shapes.swarm)
   const [unlockKey, nodes, services, tasks, all, secrets, configs] = await Promise.all([
@@ -179,7 +179,7 @@ export async function readSwarmObjects(api: DockerApi): Promise<SwarmObjects> {
   const unlisted = new Set(specs.flatMap(joinedNetworks).flatMap(({ Target }) => Target ?? []))
   for (const { Id } of networks) unlisted.delete(Id)
   const found: (Static<typeof NetworkSchema> | undefined)[] = await Promise.all(
-    // Tolerates 404, because a service's previous spec may refer to a network that has been removed.
+    // Ignore a 404, because a service's `PreviousSpec` may refer to a network that has since been removed.
     [...unlisted].map((id) => tolerating([404], api.get(`/networks/${id}?scope=swarm`, shapes.network))),
   )
   const predefinedNetworks = found.filter((network) => network !== undefined)

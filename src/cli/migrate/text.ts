@@ -50,13 +50,16 @@ export const progressLines = ({ hosts }: MigrationProgress): readonly string[] =
     ]),
   )
 
-/** Returns a function that shows lines. It overwrites them on a terminal, and otherwise prints those that changed. */
+/**
+ * Returns a function that displays a block of status lines. On a terminal, each call redraws the block in place.
+ * Otherwise, it prints only the lines that changed.
+ */
 export function linesDisplay(out: NodeJS.WriteStream): (lines: readonly string[]) => void {
   let shown: readonly string[] = []
   return (lines) => {
     const changed = lines.filter((line, at) => line !== shown[at])
     if (changed.length === 0) return
-    // The cursor cannot move up beyond the top of the screen.
+    // Redraw in place only if all lines fit on the screen, because the cursor cannot move above the top row.
     if (out.isTTY && lines.length < out.rows) {
       const up = shown.length === 0 ? '' : `\u001b[${shown.length}A`
       out.write(up + lines.map((line) => `\r\u001b[K${line.slice(0, out.columns - 1)}\n`).join(''))

@@ -22,7 +22,7 @@ interface JobTask {
   readonly Status: { readonly State: string; readonly ContainerStatus?: { readonly ContainerID: string } }
 }
 
-/** Exit codes for a run whose container returned none. They match those of `timeout` and `docker run`. */
+/** Exit codes to use when the job's container did not return one. They match those of `timeout` and `docker run`. */
 const exitCodes = { timedOut: 124, failed: 125 } as const
 /** How long to keep retrying an unreachable manager. This covers an election or a restart of the daemon. */
 const reconnectTimeoutMs = 60_000

@@ -4,7 +4,7 @@ import { absenceText } from '../../model/logs.js'
 import { readFrames } from '../../worker/engine/docker/multiplexed.js'
 import type { DaemonClient } from '../daemon-client.js'
 
-/** Prints the log of one task as it grows, and each byte only once. */
+/** Follows the log of one task and prints it. Never prints the same output twice, even if it is fetched again. */
 export class LogPrinter {
   readonly #api: Pick<DaemonClient, 'open'>
   readonly #taskId: string
@@ -21,7 +21,7 @@ export class LogPrinter {
     this.#taskId = taskId
     this.#stdout = stdout
     this.#stderr = stderr
-    // If this stream breaks, `finish` prints the rest or reports the error.
+    // Errors while following the log can be ignored: `finish` fetches the rest again, and reports it if that fails.
     this.#following = this.#print(this.#stop.signal).catch(() => undefined)
   }
 
@@ -45,8 +45,8 @@ export class LogPrinter {
     for await (const frames of isTerminal ? asFrames(response) : readFrames(response)) {
       for (const { stream, data } of frames) {
         if (stream === 3) throw new Error(data.toString().trim())
-        // The manager's "node cannot be reached" line is not task output, and will be missing when the log is fetched
-        // again. Print it, but do not count its bytes.
+        // The manager inserts a "node cannot be reached" line, which will not be there when we fetch the log again.
+        // Print it, but leave it out of the byte count that we use to skip output that is already printed.
         if (stream === 2 && data.includes(absenceText)) {
           await this.#write(this.#stderr, data)
           continue

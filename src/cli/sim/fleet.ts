@@ -24,7 +24,7 @@ export interface FleetOptions {
 const joinsAtATime = 8
 
 const ignore = () => Promise.resolve()
-/** The keys of simulated nodes stay in memory. */
+/** File operations that do nothing, so that simulated nodes never write their keys to disk. */
 const noWrites = { makeFolder: () => undefined, write: ignore, rename: ignore, syncFolder: ignore }
 
 /** Runs many simulated workers of one swarm in this process. */
@@ -71,7 +71,7 @@ export class Fleet {
   }
 
   /**
-   * Applies a chaos action.
+   * Simulates a failure or a recovery: crashes nodes, disconnects them, or brings them back.
    * @returns the names of the affected nodes.
    */
   async applyChaos(chaos: Chaos): Promise<readonly string[]> {

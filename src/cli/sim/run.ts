@@ -16,7 +16,7 @@ export interface SimOptions {
   readonly manager: HostPort
   readonly shape: SimNodeShape
   readonly seed: number
-  /** The timed chaos steps, or `stdin` to read steps from standard input and run them at once. */
+  /** The faults to inject, each at its scheduled time. With `stdin`, they are read from there and run immediately. */
   readonly chaos: readonly ChaosStep[] | 'stdin'
   readonly format: 'text' | 'json'
   readonly debug: boolean

@@ -13,7 +13,7 @@ import type { NodePresence } from './chaos.js'
 import type { DialLimiter } from './dial-limiter.js'
 import { MemoryTasks } from './memory-tasks.js'
 
-/** The resources and labels of each node in a fleet. */
+/** The resources and labels that each simulated node reports. */
 export interface SimNodeShape {
   readonly cpus: number
   readonly memoryBytes: number
@@ -91,12 +91,12 @@ export class SimNode {
     await this.#end((agent) => agent.stop())
   }
 
-  /** Cuts the network. Containers keep running. */
+  /** Simulates a network outage on this node. Its containers keep running. */
   disconnect(): void {
     if (this.#presence === 'up') this.#goOffline('disconnected')
   }
 
-  /** Restores the network. After a crash, the machine boots with its certificate and its list of tasks. */
+  /** Brings the node back online. If it had crashed, it reboots with its saved certificate and task list. */
   async return(): Promise<void> {
     const before = this.#presence
     this.#presence = 'up'

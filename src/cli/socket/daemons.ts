@@ -1,4 +1,4 @@
-// Stops, configures and starts the units of dockerd and skepd.
+// Stops, configures and starts the systemd units of dockerd and skepd.
 import { existsSync } from 'node:fs'
 import { mkdir, readdir, rm, rmdir } from 'node:fs/promises'
 import { dirname } from 'node:path'

@@ -72,8 +72,8 @@ async function restoreUnits(): Promise<readonly string[]> {
 }
 
 /**
- * Waits until skepd can proxy a request to the engine. skepd refuses requests until the restarted engine responds
- * quickly enough.
+ * Waits until an API request on the socket succeeds. Just after a restart, the engine may respond so slowly that skepd
+ * refuses requests.
  */
 async function untilServed(socketPath: string): Promise<void> {
   const env = systemEnv(silentLog)
@@ -99,8 +99,8 @@ async function standaloneContainers(socketPath: string): Promise<readonly string
 }
 
 /**
- * Starts containers again, because dockerd restarts only those with a restart policy.
- * @returns the errors.
+ * Starts the given containers after dockerd has restarted. dockerd itself restarts only those with a restart policy.
+ * @returns an error message for each step that failed.
  */
 async function startContainers(ids: readonly string[]): Promise<readonly string[]> {
   if (ids.length === 0) return []

@@ -6,7 +6,8 @@ import {
 } from '../../model/docker-socket.js'
 
 /**
- * This drop-in's existence means that skepd has taken over Docker's socket, so it is written first and deleted last.
+ * The presence of this systemd drop-in marks that skepd has taken over Docker's socket. It is therefore the first file
+ * to be written and the last to be deleted.
  */
 export const dockerDropIn = '/etc/systemd/system/docker.socket.d/skep.conf'
 export const socketUnit = '/etc/systemd/system/skepd.socket'

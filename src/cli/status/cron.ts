@@ -2,7 +2,7 @@ import type { CronState } from '../../routes/schema/cron.js'
 import { timeText } from '../change-text.js'
 import { table } from '../table.js'
 
-/** Formats the cron jobs among the services as a table below an empty line. Returns no lines if there are none. */
+/** Formats a table of the services that are cron jobs, preceded by a blank line. Returns no lines if there are none. */
 export function cronLines(
   services: readonly { readonly serviceName: string; readonly cron?: CronState }[],
 ): readonly string[] {

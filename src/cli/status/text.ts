@@ -29,8 +29,8 @@ export interface SwarmState {
 }
 
 /**
- * Formats the status as one sentence, followed by a row for each service that has not converged, and the cron jobs.
- * @param all also lists the services that have converged.
+ * Formats the status: a one-sentence summary, then a row for each service that has not converged, then the cron jobs.
+ * @param all whether to list converged services too.
  */
 export function statusText({ summary, services }: SwarmState, all: boolean): string {
   const shown = services.filter(

@@ -7,7 +7,10 @@ const bars = '▁▂▃▄▅▆▇█'
 const headings = (limit: string) => ['CPUS', 'RESERVED', limit, 'MEMORY', 'RESERVED', limit]
 const cpusText = (nanoCpus: number) => (nanoCpus / 1e9).toFixed(2)
 
-/** Formats the output of `skep top`. @param selection the arguments of the request, each empty if it was not given. */
+/**
+ * Formats the output of `skep top`.
+ * @param selection the name and the node that the user asked for. Each is an empty string if not given.
+ */
 export function usageText(usage: Usage, selection: { readonly name: string; readonly node: string }): string {
   const nodes = table([
     ['NODE', ...headings('TOTAL'), 'FREE DISK'],

@@ -78,8 +78,8 @@ export class BrowserProxy {
     else if (url === enterScriptPath) send(response, 200, 'text/javascript', enterScript)
     else if (url === '/') send(response, 200, 'text/html', enterPage)
     else if (url === '/favicon.ico') response.writeHead(204, headers).end()
-    // Serve the dashboard's files without the secret, because a browser cannot add it when it loads a page. They
-    // contain no swarm data.
+    // The dashboard's static files do not require the session secret, because a browser cannot send it when it loads a
+    // page. The files contain no swarm data.
     else if (method === 'GET' && /^\/ui($|[/?])/.test(url)) {
       const { type, encoding, body } = await this.#options.files.at(url)
       response.writeHead(200, { ...headers, 'Content-Type': type, 'Content-Encoding': encoding }).end(body)
@@ -98,7 +98,7 @@ export class BrowserProxy {
     if (!socket.destroyed) this.#options.forwarder.upgrade(request, socket, head)
   }
 
-  /** Exchanges the one-time code for the session's secret. */
+  /** Logs a browser in: checks the one-time code that `skep ui` printed, and returns the secret for API requests. */
   async #enter(request: IncomingMessage): Promise<string> {
     const { code, onEnter } = this.#options
     let given = ''
@@ -120,7 +120,8 @@ export class BrowserProxy {
     if (typeof secret !== 'string' || !isEqual(secret, this.#session))
       throw new SwarmError('PermissionDenied', 'Run skep ui, and open the address that it prints.')
     this.#options.anonymous.admitted(socket)
-    // Check the mode for each request, because skepd may have restarted with another `--ui` mode.
+    // Check on every request whether the dashboard is read-only, because skepd may have restarted with a different
+    // `--ui` setting.
     if (isShownByDashboard(method, url) || (await this.#options.files.allowsChanges())) return
     throw new SwarmError(
       'PermissionDenied',

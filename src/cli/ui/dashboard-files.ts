@@ -24,8 +24,8 @@ interface Dashboard {
 const assetPaths = /\/ui\/assets\/[\w-]+\.\w+/g
 
 /**
- * Caches the daemon's dashboard. Any local user can request these files, so no part of such a request reaches the
- * daemon, and at most one download runs at a time.
+ * Caches the dashboard files that the daemon serves. Any local user can request them, so requests are answered from the
+ * cache and never forwarded to the daemon, and only one download runs at a time.
  */
 export class DashboardFiles {
   readonly #download: DownloadFile

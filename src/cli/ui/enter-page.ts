@@ -4,8 +4,8 @@
  */
 
 /**
- * The name of the session's secret in `localStorage`, headers and subprotocols. `dashboard/src/api/http.ts` uses the
- * same name.
+ * The name under which the dashboard's session secret is stored in `localStorage`, and sent in HTTP headers and
+ * WebSocket subprotocols. Must match the name in `dashboard/src/api/http.ts`.
  */
 export const sessionName = 'skep-ui-session'
 export const enterPath = '/skep-ui/enter'
@@ -21,7 +21,10 @@ export const enterPage = `<!doctype html>
 </html>
 `
 
-/** The one-time code is in the URL's fragment, which browsers never send to a server. */
+/**
+ * The script that logs the browser in to the dashboard. It reads the one-time login code from the URL fragment, which
+ * browsers leave out of HTTP requests.
+ */
 export const enterScript = `const code = location.hash.slice(1)
 history.replaceState(null, '', '/')
 const response = await fetch('${enterPath}', { method: 'POST', body: code })

@@ -10,7 +10,7 @@ import type { DownloadFile } from './dashboard-files.js'
 import type { Forwarder } from './browser-proxy.js'
 import { sessionName } from './enter-page.js'
 
-/** Headers that are not forwarded, because they concern this command's own port or a single connection. */
+/** Headers that are not forwarded to the daemon: hop-by-hop ones, and those meant for the local `skep ui` server. */
 const dropped = ['host', 'cookie', 'origin', 'referer', 'connection', 'keep-alive', 'trailer', sessionName]
 
 /** Forwards requests to the daemon. It reuses connections, because an SSH connection takes a second to open. */
@@ -104,7 +104,7 @@ function join(
 
 function agentFor({ createConnection }: RequestOptions): Agent {
   if (createConnection === undefined) return new Agent({ keepAlive: true })
-  // Override the HTTP agent's keep-alive hooks. They set socket timeouts, which the pipes to an `ssh` process lack.
+  // The agent's default keep-alive hooks set socket timeouts, which a pipe to `ssh` does not support. Replace them.
   const agent = new Agent({ keepAlive: true, maxSockets: 4 })
   return Object.assign(agent, {
     createConnection,

@@ -9,8 +9,8 @@ const openers: Partial<Record<NodeJS.Platform, readonly [string, ...string[]]>> 
 }
 
 /**
- * Opens `url` in a browser. If there is no browser, users can open the printed address themselves. Every user can read
- * a process's arguments, so the browser only gets the path of a private file that redirects to `url`.
+ * Tries to open `url` in a browser. Failures are ignored, because the user can open the printed address by hand.
+ * Command lines are visible to all users, so the browser gets the path of a private file that redirects to `url`.
  * @returns a function that deletes the file.
  */
 export function openBrowser(url: string): () => void {

@@ -47,7 +47,7 @@ export async function move(name: string, to: string, { format, ...values }: Move
   return hasFailed ? 1 : 0
 }
 
-/** Resolves when the move has ended. After a success, it waits up to `startTimeoutMs` for the tasks. */
+/** Shows progress until the volume move ends. If it succeeds, also waits up to `startTimeoutMs` for tasks to start. */
 async function watch(
   client: DaemonClient,
   id: string,

@@ -1,7 +1,7 @@
 import { Histogram, type Registry } from 'prom-client'
 import type { Duration, Measure } from '../../env/measure.js'
 
-/** Docker's histograms, each with the Skep duration that it records. */
+/** The histograms that Docker exports, each paired with the Skep measurement that feeds it. */
 const measured: readonly (readonly [name: string, help: string, duration: Duration])[] = [
   [
     'swarm_dispatcher_scheduling_delay_seconds',

@@ -3,8 +3,9 @@ import { contentOf, latestResponse } from '../../routes/http/engine.js'
 import type { Collector } from './collector.js'
 
 /**
- * Engine metrics under Docker's names. Skep serves them itself, because dashboards join them with `swarm_node_info` on
- * the scrape address. Source: moby daemon/internal/metrics/metrics.go.
+ * Engine metrics, with the same names as in Docker. Skep serves them itself, because dashboards that join them with
+ * `swarm_node_info` need both to come from the same scrape target.
+ * Source: moby daemon/internal/metrics/metrics.go.
  */
 export const engineMetrics: Collector = (gauge) => {
   const engineInfo = gauge(

@@ -7,7 +7,10 @@ import type { Collector } from './collector.js'
 
 const nodeStates: readonly NodeState[] = ['unknown', 'down', 'ready', 'disconnected']
 const never = new AbortController().signal
-/** Number of tasks to count between checks for whether to yield. Reading the clock costs more than counting a task. */
+/**
+ * How many tasks to count before checking whether it is time to yield. Checking after every task would be wasteful,
+ * because reading the clock is slower than counting a task.
+ */
 const tasksAtOnce = 1000
 
 /**

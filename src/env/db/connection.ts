@@ -6,7 +6,7 @@ import type { SqlOp, SqlRow, SqlValue } from './sql.js'
 
 /** The limit of the prepared statement cache. Only a safety bound: the program has far fewer statements. */
 const preparedStatements = 500
-/** The maximum number of 1 ms waits for another connection's checkpoint. After that, the write-ahead log just grows. */
+/** How often to retry, 1 ms apart, while another connection runs a checkpoint. Then we give up and let the WAL grow. */
 const maxCheckpointWaits = 5000
 
 /** Keep the page cache small, because most rows are read only once, at startup. The default would waste 16 MB. */
@@ -16,13 +16,15 @@ const cacheKiB = 1024
 const busyTimeoutMs = 5000
 
 /**
- * The only connection that writes to the database. It runs in the worker thread, but has no threading code. Only this
+ * The only connection that writes to the database. It runs in a worker thread, which is managed elsewhere. Only this
  * file uses better-sqlite3, so that the library is easy to replace.
  */
 export class DatabaseConnection {
   readonly #db: Database.Database
   readonly #statements = new Map<string, Database.Statement>()
-  /** The first error of each failed chain, by name. A chain is a series of writes that all fail once one has failed. */
+  /**
+   * The first error in each failed chain, by chain name. Once a write fails, all later ones in its `chain` fail too.
+   */
   readonly #broken = new Map<string, SqlFailure>()
 
   /** Opens or creates `path` (mode 0600) and runs `schema`, whose statements must be idempotent. */
@@ -67,7 +69,7 @@ export class DatabaseConnection {
     } catch (error) {
       this.#rollback()
       const failure = toFailure(error)
-      // Do not retry after the disk failed to write or sync.
+      // Retrying the writes one by one is pointless if there is only one, and we never retry after a disk I/O error.
       if (writes.length === 1 || failure.code.startsWith('SQLITE_IOERR')) {
         return new Map(writes.map((_, position) => [position, failure]))
       }
@@ -134,8 +136,8 @@ export class DatabaseConnection {
   }
 
   /**
-   * Waits for another connection's checkpoint to end, then runs a checkpoint. SQLite never waits for that itself. We
-   * sleep between attempts, because the other thread may need this CPU.
+   * Runs a checkpoint, first waiting for any that another connection is running. SQLite would just report "busy", so we
+   * poll. We sleep between attempts, because the other thread may need this CPU.
    */
   finishCheckpoint(): void {
     const sleepCell = new Int32Array(new SharedArrayBuffer(4))
@@ -146,7 +148,7 @@ export class DatabaseConnection {
     }
   }
 
-  /** The last connection to close also removes the write-ahead log. */
+  /** Closes the connection. If it was the last one, SQLite also deletes the write-ahead log. */
   close(): void {
     this.#statements.clear()
     this.#db.close()

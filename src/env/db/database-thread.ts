@@ -12,7 +12,10 @@ import type { Logger } from '../log.js'
 import { silentLog } from '../log.js'
 import { stackTrace } from '../stack-trace.js'
 
-/** The size limits of a group commit. Larger groups are bound by disk bandwidth, and only add latency. */
+/**
+ * Limits on the writes batched into one commit. Beyond these, disk bandwidth is the bottleneck, so a larger batch would
+ * only add latency.
+ */
 const groupOps = 4096
 const groupBytes = 4 * 1024 * 1024
 

@@ -9,7 +9,7 @@ import { blobColumn, textColumn, type SqlOp, type Database } from './sql.js'
 export interface Manifest {
   /** The name of the group of tables, as shown in error messages. */
   readonly name: string
-  /** Plain JSON, such as counts and a digest. */
+  /** Describes the tables' contents, for example with row counts and a digest. Must be serializable as JSON. */
   readonly summary: object
 }
 
@@ -18,7 +18,7 @@ export const manifestSchema = `CREATE TABLE IF NOT EXISTS manifests (
 
 const contextOf = (name: string) => `manifest ${name}`
 
-/** Describes the encrypted column of the `manifests` table for `reseal`. */
+/** Tells `reseal` which column of the `manifests` table to re-encrypt when the key changes. */
 export const sealedManifests: SealedColumn = {
   table: 'manifests',
   column: 'data',

@@ -6,11 +6,11 @@ import type { SqlOp, SqlRow, SqlValue } from './sql.js'
  */
 export interface EncodedGroup {
   readonly statements: readonly string[]
-  /** Number of operations of each write, in order. */
+  /** For each write, how many SQL operations it contains. */
   readonly writes: readonly number[]
-  /** For each write, the name of its series of dependent writes (`Write.chain`), or undefined if it has none. */
+  /** The `Write.chain` of each write, in order. */
   readonly chains: readonly (string | undefined)[]
-  /** Per operation: index into `statements`, then the number of parameters. */
+  /** Two numbers for each SQL operation: the index of its SQL text in `statements`, and its parameter count. */
   readonly ops: readonly number[]
   /** The parameters of all operations, concatenated. `undefined` is a placeholder for the next blob. */
   readonly values: readonly (Exclude<SqlValue, Uint8Array> | undefined)[]
@@ -32,7 +32,7 @@ export interface SqlFailure {
 export type DatabaseReply =
   | { readonly kind: 'opened' }
   | { readonly kind: 'openFailed'; readonly failure: SqlFailure }
-  /** `failures` is keyed by the write's index in the group. A write without an entry is on disk. */
+  /** Reports a group commit. `failures` lists the failed writes by index; all other writes are on disk. */
   | { readonly kind: 'written'; readonly id: number; readonly failures: ReadonlyMap<number, SqlFailure> }
   | { readonly kind: 'rows'; readonly id: number; readonly rows: readonly SqlRow[] }
   | { readonly kind: 'readFailed'; readonly id: number; readonly failure: SqlFailure }
@@ -40,10 +40,10 @@ export type DatabaseReply =
   /** A checkpoint failed. No data is lost, but the write-ahead log grows. */
   | { readonly kind: 'checkpointFailed'; readonly failure: SqlFailure }
 
-/** Statements that are stored atomically. */
+/** SQL statements that are committed atomically. */
 export interface Write {
   readonly ops: readonly SqlOp[]
-  /** Names a series of dependent writes. Once one of them has failed, all later writes with this name fail too. */
+  /** Groups writes that depend on each other: once one fails, all later writes with the same `chain` fail too. */
   readonly chain: string | undefined
 }
 

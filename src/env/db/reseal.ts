@@ -1,7 +1,7 @@
 import type { Sealer } from './seal.js'
 import { blobColumn, type SqlOp, type SqlRow, type SqlValue, type Database } from './sql.js'
 
-/** A table column that holds encrypted payloads. */
+/** A database column whose values are encrypted. */
 export interface SealedColumn {
   readonly table: string
   readonly column: string
@@ -14,9 +14,11 @@ export interface SealedColumn {
 const pageRows = 50
 
 /**
- * Re-encrypts old rows with the current key. Leaves rows that are written meanwhile alone, because writers already use
- * the current key. It is safe to abort and run again.
- * @throws {SealError} if a row cannot be decrypted; {DatabaseError}; the reason of `signal`.
+ * Re-encrypts with the current key all rows that still use an older one. Skips rows that are written concurrently,
+ * because writers already use the current key. It is safe to abort and run again.
+ * @throws {SealError} if a row cannot be decrypted.
+ * @throws {DatabaseError} if a query fails.
+ * @throws the abort reason if `signal` aborts.
  */
 export async function reseal(
   db: Pick<Database, 'read' | 'write'>,

@@ -6,15 +6,15 @@ type Awake = Omit<Database, 'copyTo'>
 const restAfterMs = 5000
 
 /**
- * A database that stops its thread while idle, because a thread takes 10 MB. The next call reopens the file first.
- * Calls keep their order, and behave like those of `Database`.
+ * A database that stops its worker thread while idle, to save the thread's 10 MB of memory. The next call reopens the
+ * database. Calls stay in order, and otherwise behave as on a `Database`.
  */
 export class RestingDatabase {
   readonly #env: Pick<Env, 'after'>
   readonly #open: () => Promise<Awake>
   readonly #path: string
   #awake: Promise<Awake> | undefined
-  /** Resolves when the worker thread that was last stopped for being idle has closed the database file. */
+  /** Resolves when the most recent idle shutdown has finished and the database file is closed. */
   #resting: Promise<void> = Promise.resolve()
   #calls = 0
   #cancelRest: () => void = () => undefined
@@ -28,7 +28,9 @@ export class RestingDatabase {
     this.#restLater()
   }
 
-  /** @throws the error of `open`. If reopening fails later, the waiting calls fail, and the next call retries. */
+  /**
+   * @throws if the first `open` fails. If a later reopen fails, the pending calls fail and the next call tries again.
+   */
   static async open(env: Pick<Env, 'after'>, open: () => Promise<Awake>): Promise<RestingDatabase> {
     return new RestingDatabase(env, open, await open())
   }

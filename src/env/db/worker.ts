@@ -9,8 +9,8 @@ import { decodeGroup, type DatabaseReply, type DatabaseRequest } from './message
 const checkpointPages = 1000
 
 /**
- * A passive checkpoint never finishes while commits keep coming, so the write-ahead log would grow under load. After
- * this many checkpoints, the writer copies the small remainder itself, which resets the log.
+ * Background checkpoints never catch up while commits keep coming, so SQLite's write-ahead log would keep growing.
+ * After this many checkpoints, the writer thread runs one itself. That copies the last pages and resets the log.
  */
 const checkpointsPerReset = 8
 
@@ -26,7 +26,7 @@ interface WorkerStart {
   readonly schema: readonly string[]
 }
 
-/** Runs the checkpointing thread only while the database is busy, because a thread takes 10 MB. */
+/** Runs SQLite checkpoints in a background thread. The thread uses 10 MB of memory, so it is stopped when idle. */
 class Checkpointer {
   readonly #path: string
   readonly #onFailure: (error: unknown) => void

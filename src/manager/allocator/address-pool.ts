@@ -52,7 +52,7 @@ export class AddressPool {
     return true
   }
 
-  /** Reserves an address that was allocated before a restart, and continues the sequence after it. */
+  /** Reserves an address that was allocated before a restart. New allocations then continue after that address. */
   restore(address: IpAddress): void {
     const { value } = address
     if (this.take(address) && value >= this.#cursor && value <= this.#last)

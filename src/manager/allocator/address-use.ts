@@ -73,7 +73,7 @@ function heldIn(view: AddressView, network: Network): readonly string[] {
   return [...virtualIps, ...ofTasks]
 }
 
-/** Returns the services that may use a network. For ingress, that is all of them, because specs never name it. */
+/** Returns the services that may use a network. Specs never list the ingress network, so it gets all services. */
 function servicesIn(view: AddressView, { id, spec }: Network) {
   return spec.Ingress === true ? view.services.list() : view.services.by('network', id)
 }

@@ -46,7 +46,7 @@ export class Allocation {
     return this.#ingressId
   }
 
-  /** Returns one network ID for each address that was freed since the last call. */
+  /** Returns the networks in which addresses were freed since the last call. An ID appears once per freed address. */
   takeFreed(): readonly string[] {
     const freed = this.#freed
     this.#freed = []
@@ -78,7 +78,7 @@ export class Allocation {
   }
 
   restoreTask({ id, status, networks, migrated }: Task): void {
-    // A NEW task may list requested addresses but holds none yet, unless it was migrated from Docker.
+    // The addresses on a NEW task are only requested, not yet allocated, unless the task was migrated from Docker.
     if ((status.state === TaskState.New && migrated === undefined) || status.state > TaskState.Running) return
     const held = networks.flatMap(({ networkId, addresses }) =>
       addresses.map((address) => ({ networkId, address })),
@@ -141,7 +141,7 @@ export class Allocation {
    * @throws {AllocationError} without allocating anything.
    */
   allocateTask(view: View, task: NewObject<Task>, service: Service | undefined): readonly TaskNetwork[] {
-    // A task migrated from Docker already holds its addresses. Frees them so they can be reserved again below.
+    // A task migrated from Docker already holds its addresses. Free them so that they can be reserved again below.
     if (task.migrated !== undefined) this.freeTask(task.id)
     const taken: Held[] = []
     try {
@@ -217,7 +217,8 @@ export class Allocation {
   }
 
   /**
-   * Frees the VIPs of a failed allocation. Unlike `#free`, it does not cause other failed allocations to be retried.
+   * Rolls back the VIPs taken by an allocation that then failed. Unlike `#free`, this does not report the addresses as
+   * newly available, so it does not trigger a retry of other failed allocations.
    */
   #giveBack(virtualIps: readonly VirtualIP[]): void {
     for (const { networkId, addr } of virtualIps) this.#networks.freeAddress(networkId, addr)
@@ -235,7 +236,10 @@ function except(virtualIps: readonly VirtualIP[], kept: readonly VirtualIP[]): r
   return virtualIps.filter((virtualIp) => !isKept(virtualIp))
 }
 
-/** Returns the networks of a service: ingress if it publishes an ingress port, then the spec's networks that exist. */
+/**
+ * Returns the IDs of a service's networks: first the ingress network, if the service publishes a port on the routing
+ * mesh, then those in its spec. Omits networks that do not exist.
+ */
 function serviceNetworkIds(
   view: View,
   { spec }: Pick<Service, 'spec'>,

@@ -121,8 +121,8 @@ export class Allocator implements Loop {
 
   async tick(signal: AbortSignal): Promise<void> {
     if (this.#mustRestart) {
-      // This empty transaction waits for all earlier writes to commit, so that the restart sees the addresses they
-      // allocated.
+      // Wait for all earlier writes to commit, by running an empty transaction. The allocator then sees the addresses
+      // from those writes when it reloads its state.
       await this.#store.update(() => undefined)
       this.start(this.#store.view)
       this.#mustRestart = false
@@ -141,8 +141,8 @@ export class Allocator implements Loop {
   }
 
   /**
-   * Restores the allocation from the store, before anything new is allocated. Reads the latest version of each object;
-   * `onCommit` handles concurrent commits as usual.
+   * Loads the existing allocations from the store into memory, before anything new is allocated. Objects can change in
+   * the meantime, so this reads the latest version of each one, and `onCommit` handles the changes as usual.
    */
   async #restoreAll(signal: AbortSignal): Promise<void> {
     if (this.#unread === undefined) return
@@ -224,7 +224,7 @@ export class Allocator implements Loop {
     if (id === this.#allocation.ingressId) this.#markServices(this.#store.view)
     this.#allocation.removeNetwork(id)
     this.#forget('networks', id)
-    // Retry the objects that were waiting for this network, now that it is gone.
+    // The network was deleted, so nothing should keep waiting for it. Retry the objects that were.
     this.#onAllocated(id)
     this.#retry('networks')
   }
@@ -249,7 +249,7 @@ export class Allocator implements Loop {
     this.#waiting[kind].delete(id)
   }
 
-  /** For each freed address, retries some of the objects that wait for an address in that network. */
+  /** For each freed address, retries a few of the tasks and services that are waiting for an address in its network. */
   #retryFreed(): void {
     for (const networkId of this.#allocation.takeFreed()) this.#retryFor(networkId, retriesPerAddress)
   }
@@ -386,8 +386,8 @@ export class Allocator implements Loop {
     const endpoint = this.#allocation.allocateService(tx, service)
     if (endpoint !== before) {
       tx.update('services', service.id, { endpoint })
-      // The endpoint changed. Other services may be waiting for a port that this one released, and its tasks may be
-      // waiting for a network that they no longer need.
+      // The endpoint changed, so retry the objects it may have unblocked: other services that need a port it released,
+      // and this service's tasks, which may be waiting for a network that they no longer need.
       if (before !== undefined) {
         this.#retry('services')
         this.#retryTasks(tx, service.id)
@@ -408,7 +408,7 @@ export class Allocator implements Loop {
 
   /**
    * Allocates a task's addresses, and returns the fields to write to the task.
-   * @throws {AllocationError} without allocating anything.
+   * @throws {AllocationError} on failure, in which case nothing has been allocated.
    */
   #grant(tx: Tx, task: NewObject<Task>, service: Service | undefined) {
     return {
@@ -458,7 +458,10 @@ function needsGrant({ status, desiredState }: NewObject<Task>): boolean {
   return status.state === TaskState.New && desiredState <= TaskState.Complete
 }
 
-/** Runs `complete`, or returns `object` unchanged if allocation fails. The next tick retries and records the error. */
+/**
+ * Runs `complete` to allocate resources for a new object. If allocation fails, returns `object` unchanged; the
+ * allocator loop will retry it and record the error.
+ */
 function tryComplete<T>(object: T, complete: () => T): T {
   try {
     return complete()
@@ -478,7 +481,8 @@ function portsOf({ services, tasks }: View, id: string): number {
  * container already exists.
  */
 function nextStatus({ spec, migrated }: NewObject<Task>) {
-  // A task migrated from Docker already has a node. It skips the scheduler, which would reject a paused node.
+  // A task taken over from Docker by `skep migrate` already has a node. Bypass the scheduler, which would reject that
+  // node if it is paused.
   if (migrated !== undefined) return { state: TaskState.Assigned, message: 'moves from Docker to Skep' }
   return spec.NetworkAttachmentSpec === undefined
     ? { state: TaskState.Pending, message: 'pending task scheduling' }

@@ -56,10 +56,10 @@ export class NetworkSpaces {
   readonly #subnets = new SubnetSpace()
   readonly #vxlanIds = new VxlanIds()
   readonly #spaces = new Map<string, Space>()
-  /** Networks with few free addresses, and whether `takeShort` has reported them. */
+  /** IDs of the networks that are running out of addresses, and whether `takeShort` has returned each one yet. */
   readonly #short = new Map<string, 'new' | 'reported'>()
 
-  /** Returns the number of free and total addresses in the network's IP family with the fewest free addresses. */
+  /** Returns a network's free and total address counts. If dual-stack, reports the IP family with fewer free. */
   counts(networkId: string): { readonly free: number; readonly size: number } {
     const pools = this.#spaces.get(networkId)?.pools ?? []
     const counts = families.flatMap((family) => {

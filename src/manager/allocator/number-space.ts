@@ -30,7 +30,8 @@ export class NumberSpace {
   }
 
   /**
-   * Reserves a number that was allocated before a restart. Allocation resumes after it, to delay reusing freed numbers.
+   * Marks a number from before a restart as taken. Allocation continues after that number, so that recently freed
+   * numbers are not reused right away.
    */
   restore(number: number): void {
     if (this.take(number) && number >= this.#cursor && number <= this.#last)

@@ -25,7 +25,7 @@ export class PortSpace {
   readonly #owners = new Map<string, string>()
   readonly #heldBy = new Map<string, Held[]>()
 
-  /** Reserves the ingress ports that already have a published number, for example from before a restart. */
+  /** Marks a service's previously assigned ingress ports as taken, for example after a restart. */
   restore(serviceId: string, ports: readonly PortConfig[]): void {
     for (const port of ports) {
       if (isIngress(port) && port.PublishedPort) this.#take(serviceId, protocolOf(port), port.PublishedPort)

@@ -13,7 +13,10 @@ export class VxlanIds {
     return ids
   }
 
-  /** Allocates all VXLAN IDs of a network, or none. On failure, `missing` is the conflicting ID, if any. */
+  /**
+   * Allocates all of a network's VXLAN IDs, or none. On failure, `missing` is the requested ID that was unavailable, or
+   * undefined if there was no free ID to assign automatically.
+   */
   take({ spec }: Network): readonly number[] | { readonly missing: number | undefined } {
     const chosen = idsIn(spec.Options)
     if (chosen.length === 0) {

@@ -38,7 +38,7 @@ export class WaitingList {
     }
   }
 
-  /** Removes and returns up to `limit` objects that wait for `causeId`, oldest first. */
+  /** Removes the IDs of up to `limit` objects that are waiting for `causeId` and returns them, oldest first. */
   take(causeId: string, limit: number): readonly string[] {
     const ids: string[] = []
     for (const id of this.#byCause.get(causeId) ?? []) {

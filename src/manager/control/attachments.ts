@@ -26,7 +26,10 @@ export interface NetworkIdentity {
 /** How long a node waits for an attachment. Behaviour: moby daemon/cluster/networks.go. */
 const timeoutMs = 10_000
 
-/** Attaches standalone containers to attachable networks. A task without a service holds each attachment's addresses. */
+/**
+ * Attaches standalone containers to attachable networks. Each attachment is stored as a task that belongs to no service
+ * and reserves the container's addresses.
+ */
 export class Attachments {
   readonly #env: Env
   readonly #store: Store
@@ -37,7 +40,7 @@ export class Attachments {
   }
 
   /**
-   * Resolves a network's name, ID or ID prefix for a worker, which has no store.
+   * Looks up a network by name, ID or ID prefix on behalf of a worker, since workers cannot read the Raft store.
    * @throws {SwarmError} NotFound; InvalidArgument if `ref` is ambiguous.
    */
   find(ref: string): NetworkIdentity {
@@ -83,7 +86,7 @@ export class Attachments {
 
   /**
    * Replaces the DNS names of an attached container.
-   * @throws {SwarmError} NotFound; FailedPrecondition if the node has too many names.
+   * @throws {SwarmError} NotFound; FailedPrecondition if the node's attachments would exceed their size limit.
    */
   async rename(nodeId: string, id: string, containerId: string, names: readonly string[]): Promise<void> {
     await this.#store.update((tx) => {
@@ -112,7 +115,7 @@ export class Attachments {
       : all.filter(({ spec }) => spec.NetworkAttachmentSpec?.ContainerID === containerId)
   }
 
-  /** Resolves when the allocator assigns the task's addresses, reports an error, or times out. */
+  /** Waits until the allocator has assigned the task's addresses or reported an error, or until the timeout expires. */
   #allocated(id: string): Promise<Task | undefined> {
     const { view } = this.#store
     const isSettled = (task: Task | undefined) =>
@@ -133,7 +136,10 @@ export class Attachments {
   }
 }
 
-/** Size limit for one node's attachments (about 3,000), because managers store and distribute all their names. */
+/**
+ * Caps the total size of one node's attachments, because managers must store and distribute all their DNS names. It
+ * allows about 3,000 attachments.
+ */
 const maxBytesPerNode = 1024 * 1024
 const bytesOf = (names: readonly string[]) => names.reduce((sum, name) => sum + name.length + 16, 256)
 

@@ -8,10 +8,10 @@ import type { Store } from '../../store/store.js'
 export interface ControlContext {
   readonly env: Env
   readonly store: Store
-  /** Looks up a network on this host's engine, so that an error can explain why services cannot use it. */
+  /** Looks up a host-local network on the engine, so that we can tell the user why a service cannot use it. */
   readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
   readonly members: RaftMembers
-  /** This manager's TLS credentials. Without them, it cannot call external CAs. */
+  /** Returns this manager's TLS credentials, which are needed to call an external CA. */
   readonly credentials?: () => NodeCredentials
 }
 
@@ -24,8 +24,8 @@ export interface RaftMembers {
 }
 
 /**
- * Refuses an update that is based on an outdated spec. Call it last, as Docker does. Unlike Docker, it accepts an older
- * version if the spec has not changed since then.
+ * Refuses an update that is based on an outdated spec. Call it after all other validation, as Docker does. Unlike
+ * Docker, it accepts an older version if the spec has not changed since then.
  * @throws {SwarmError} Unknown, which clients see as HTTP 500. Clients match on the error text.
  */
 export function checkVersion(object: Meta, version: number): void {

@@ -21,7 +21,7 @@ export interface StackSpec {
 }
 
 export interface StackPlan {
-  /** A fingerprint of the plan: the SHA-256 (hex) of its changes and of the service specs that they replace. */
+  /** A fingerprint of the plan: a SHA-256 hash (hex) over the planned changes and the service specs being replaced. */
   readonly basis: string
   readonly changes: readonly StackChange[]
 }
@@ -68,14 +68,18 @@ export interface Control {
     readonly spec: ServiceSpec
     /** The `X-Registry-Auth` header, which nodes use to pull the image. */
     readonly registryAuth?: string
-    /** The spec's locally built images (`skep.image=local`). `pinningControl` fills this in, not the client. */
+    /**
+     * For services labeled `skep.image=local`: the images that were found on the manager's engine. `pinningControl`
+     * sets this field; clients do not.
+     */
     readonly images?: readonly FoundImage[]
   }): Promise<{ readonly id: string }>
   /**
-   * Replaces the spec of a service, or rolls back to the previous spec. A job without a schedule runs again.
-   * @throws {SwarmError} like `createService`, except AlreadyExists. Also Unimplemented for a change of the name, the
-   *   mode or the deprecated `Networks` field. Without a previous spec: FailedPrecondition for a rollback, and
-   *   Unknown if the credentials must come from that spec.
+   * Replaces the spec of a service, or rolls back to the previous spec. Updating a job reruns it, unless it is a cron
+   * job.
+   * @throws {SwarmError} the same errors as `createService`, except AlreadyExists. Also Unimplemented if the name, the
+   *   mode or the deprecated `Networks` field changes. If the service has no previous spec, a rollback throws
+   *   FailedPrecondition, and taking the registry credentials from the previous spec throws Unknown.
    * Behaviour: moby/swarmkit manager/controlapi/service.go, UpdateService.
    */
   updateService(args: {
@@ -84,7 +88,7 @@ export interface Control {
     /** The new spec. In a rollback, it is validated but otherwise ignored. */
     readonly spec: ServiceSpec
     readonly registryAuth?: string
-    /** Selects the stored credentials to keep if `registryAuth` is absent or empty. */
+    /** If `registryAuth` is absent or empty, reuse the registry credentials of the current or the previous spec. */
     readonly registryAuthFrom: 'spec' | 'previous-spec'
     readonly rollback: 'none' | 'previous'
     readonly images?: readonly FoundImage[]
@@ -97,10 +101,10 @@ export interface Control {
    */
   rollbackService(args: { readonly id: string; readonly revision: number }): Promise<void>
   /**
-   * Starts a run of a cron job, outside of its schedule. Docker has no such call.
-   * @returns the `JobIteration` of the run's tasks.
-   * @throws {SwarmError} FailedPrecondition if the service is not a cron job; AlreadyExists during another run, unless
-   *   the job replaces overlapping runs.
+   * Runs a cron job now, regardless of its schedule. Docker has no such call.
+   * @returns the `JobIteration` of the new tasks.
+   * @throws {SwarmError} FailedPrecondition if the service is not a cron job; AlreadyExists if the job is already
+   *   running, unless it is configured to replace the running instance.
    */
   runJob(args: { readonly id: string }): Promise<{ readonly iteration: number }>
   /**
@@ -137,7 +141,7 @@ export interface Control {
    */
   createNetwork(args: {
     readonly spec: NetworkSpec
-    /** True if the driver is a plugin on the engine of the manager that received the request. */
+    /** True if the network driver is an engine plugin, as seen by the manager that received the request. */
     readonly isPlugin?: boolean
   }): Promise<{ readonly id: string }>
   /**
@@ -218,10 +222,12 @@ export interface Control {
   /**
    * Creates, updates and removes the objects of a stack in one transaction. Docker has no such call.
    * @returns the action for each object, including unchanged ones.
-   * @throws {SwarmError} like the calls for single objects. Also InvalidArgument for a missing stack label or an
-   *   impossible dependency; AlreadyExists for a name that is used outside the stack, or new data under a fixed name;
-   *   NotFound for a missing network, config or secret; FailedPrecondition for changed settings of a network or
-   *   volume; Aborted if `basis` is out of date.
+   * @throws {SwarmError} the same errors as the methods for individual objects, and also:
+   * - InvalidArgument if a stack label is missing, or a service dependency can never be met (a cycle, for example).
+   * - AlreadyExists if a name is taken outside the stack, or a config or secret changes its data but not its name.
+   * - NotFound if a network, config or secret is missing.
+   * - FailedPrecondition if the settings of an existing network or volume would change.
+   * - Aborted if the changes differ from those of the dry run that returned `basis`.
    */
   deployStack(args: {
     readonly name: string
@@ -243,19 +249,19 @@ export interface Control {
     readonly foundVolumes?: readonly { readonly name: string; readonly nodeId: string }[]
   }): Promise<StackPlan>
   /**
-   * Starts moving a local volume to the node `to`, together with the other volumes that its tasks mount. Nodes are
+   * Starts moving a local volume to the node `to`. Other volumes that the same tasks mount move with it. Nodes are
    * given by ID or hostname. Docker has no such call.
-   * @returns the ID of the move. If the same move is already running, its ID.
-   * @throws {SwarmError} InvalidArgument for an invalid volume name; NotFound for an unknown node, or without `from`
-   *   an unknown volume; AlreadyExists during another move; FailedPrecondition if the source is ambiguous or is the
-   *   target, a node is unavailable, or a service cannot follow the volume.
+   * @returns the ID of the move, which is the existing one if the same move is already running.
+   * @throws {SwarmError} InvalidArgument for an invalid volume name; NotFound if a node is unknown, or if the volume is
+   *   unknown and `from` is omitted; AlreadyExists during another move; FailedPrecondition if the source is ambiguous
+   *   or is the target, a node is unavailable, or a service cannot move with the volume.
    */
   moveVolume(args: {
     readonly name: string
     readonly to: string
     /** The source node. Optional if the swarm knows exactly one copy of the volume. */
     readonly from?: string | undefined
-    /** Allows the move although the volume on the target already has files. */
+    /** Allows the move even if the volume already contains files on the target node. */
     readonly replace: boolean
   }): Promise<{ readonly id: string }>
   /**
@@ -265,18 +271,18 @@ export interface Control {
    */
   cancelVolumeMove(args: { readonly ref: string }): Promise<{ readonly id: string }>
   /**
-   * Removes the swarm's records of a local volume, or of a bind path if `name` starts with `/`. The data stays.
-   * Without `node`, it removes the records on nodes that accept no tasks, or all records if there is no such node.
-   * Docker has no such call.
-   * @returns the nodes whose records were removed.
-   * @throws {SwarmError} NotFound without a record; InvalidArgument if `node` is ambiguous; AlreadyExists during a
-   *   move; FailedPrecondition while a task uses the named volume.
+   * Makes the swarm forget which nodes hold a local volume, or a bind-mounted path if `name` starts with `/`. The data
+   * is not deleted. If `node` is omitted, this forgets the copies on nodes that accept no tasks; if there are none, it
+   * forgets all copies. Docker has no such call.
+   * @returns the nodes whose copies were forgotten.
+   * @throws {SwarmError} NotFound if no copy is on record; InvalidArgument if `node` is ambiguous; AlreadyExists while
+   *   the volume is being moved; FailedPrecondition while a task uses the named volume.
    */
   forgetVolume(args: {
     readonly name: string
     readonly node?: string | undefined
   }): Promise<{ readonly forgotten: readonly MoveEnd[] }>
-  /** Records the current time as that of the last complete backup. Docker has no such call. */
+  /** Records that a backup has just completed. Docker has no such call. */
   noteBackup(args: Readonly<Record<string, never>>): Promise<void>
   /**
    * Replaces the cluster's spec; omitted fields become zero. `spec.CAConfig` can start a root CA rotation. Turning
@@ -291,7 +297,7 @@ export interface Control {
     readonly rotateWorkerToken: boolean
     readonly rotateManagerToken: boolean
     readonly rotateManagerUnlockKey: boolean
-    /** Settings that only `docker swarm init` can change. Pools are in CIDR notation; the size is a prefix length. */
+    /** Settings that only `docker swarm init` can change. Pools are CIDRs, and `subnetSize` is a prefix length. */
     readonly addressing?: Partial<Pick<Cluster, 'defaultAddressPools' | 'subnetSize' | 'dataPathPort'>>
   }): Promise<void>
 }

@@ -10,7 +10,7 @@ import {
 import type { IPAMConfig } from '../../model/spec/index.js'
 
 /**
- * Validates each subnet of a network separately.
+ * Validates a network's IPAM configs, each on its own.
  * @throws {SwarmError} InvalidArgument, listing every problem.
  * Behaviour: dockerd 28.5, ValidateIPAM.
  */

@@ -65,7 +65,8 @@ export function findNetwork(view: View, ref: string): Network {
 }
 
 /**
- * Accepts no ID prefix, because `docker volume rm db` would delete the data of a volume whose ID starts with `db`.
+ * Finds a volume by name or full ID. ID prefixes are not accepted, because `docker volume rm db` could then delete an
+ * unrelated volume whose ID starts with `db`.
  * @throws {SwarmError} NotFound.
  */
 export function findVolume(view: View, ref: string): Volume {

@@ -94,7 +94,10 @@ function removalRefused(): SwarmError {
   )
 }
 
-/** Refuses to promote an outdated node. A node that never had a session is checked later, when it joins Raft. */
+/**
+ * Refuses to promote a node whose skepd is too old. If the node has never connected, its version is not known yet, so
+ * it is checked when it joins Raft.
+ */
 function checkPromotion(tx: Tx, node: Node): void {
   if (node.description === undefined) return
   requireManagerVersion(tx, `node ${node.description.Hostname ?? node.id}`, nodeVersion(node))
@@ -106,7 +109,7 @@ function checkDemotion(tx: Tx, members: RaftMembers, node: Node): void {
   if (others.length === 0) {
     throw clusterError('FailedPrecondition', 'attempting to demote the last manager of the swarm')
   }
-  // A node that has not joined Raft yet always passes this quorum check, and simply stays a worker.
+  // If the node was promoted but has not joined Raft yet, demoting it cannot break the quorum, so this passes.
   if (!members.canRemove(node.id)) throw removalRefused()
 }
 

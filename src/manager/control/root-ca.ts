@@ -17,7 +17,7 @@ import type { CAConfig } from '../../model/spec/index.js'
 import type { ControlContext } from './context.js'
 
 const yearMs = 365 * 24 * 60 * 60 * 1000
-/** Shortest remaining validity of a new root. */
+/** A new root certificate must remain valid for at least this long. */
 const leastRootExpiryMs = yearMs
 
 const keyAloneText = 'if a signing CA key is provided, the signing CA cert must also be provided'
@@ -91,7 +91,7 @@ export async function nextRootCa(context: ControlContext, rootCa: RootCa, sent: 
       'the desired CA certificate has the subject of the current one, which has no subject key identifier: choose another subject',
     )
   }
-  // An older node cannot verify certificates under a root that is not self-signed.
+  // Nodes on an older Skep version can only use a self-signed root, so check that every node supports this one.
   if (!isSelfSigned(desired)) {
     for (const node of context.store.view.nodes.list()) requireNodeFeature(node, 'intermediateRoot')
   }
@@ -151,7 +151,10 @@ async function checkExternalCa(
   )
 }
 
-/** Cross-signs the new root CA certificate with the current one, even if another rotation is in progress. */
+/**
+ * Cross-signs the new root CA certificate with the current root. If an earlier rotation is still in progress, the
+ * signer is still the current root, not that rotation's target.
+ */
 async function crossSigned(
   context: ControlContext,
   rootCa: RootCa,

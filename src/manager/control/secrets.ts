@@ -51,7 +51,7 @@ export async function createConfig(
 
 /**
  * Validates a secret's spec and returns its stored form.
- * @throws {SwarmError} InvalidArgument; Unknown for a secret driver.
+ * @throws {SwarmError} InvalidArgument if the spec is invalid; Unknown if it names a secret driver (not supported).
  */
 export function checkedSecret(sent: SecretSpec): SecretSpec {
   const spec = canonical(SecretSpecSchema, sent)
@@ -59,7 +59,7 @@ export function checkedSecret(sent: SecretSpec): SecretSpec {
   if (spec.Driver !== undefined) {
     const name = spec.Driver.Name ?? ''
     if (name === '') throw clusterError('InvalidArgument', 'secret driver must have a name')
-    // Secret drivers are plugins of the managers' engines, which Skep does not call.
+    // Skep does not support secret drivers (engine plugins on the managers), so it reports the plugin as missing.
     throw clusterError('Unknown', `plugin ${JSON.stringify(name)} not found`)
   }
   checkSize('secret', spec.Data)

@@ -65,7 +65,7 @@ function changedState(view: View, stack: string, setAtMs: number): StackState | 
   const content = contentOf(view, stack)
   if (last === undefined && content.services.length === 0) return undefined
   if (last !== undefined) {
-    // Does not compare networks, because removing an unused network must not count as a new deployment.
+    // Ignore the stack's networks here, so that removing an unused network does not count as a new deployment.
     const { services, dependencies } = last
     if (isDeepStrictEqual([services, dependencies], [content.services, content.dependencies]))
       return undefined
@@ -90,7 +90,10 @@ function contentOf(view: View, stack: string): Content {
   }
 }
 
-/** Makes specs comparable: replaces network IDs, which change when a network is re-created, and resets `ForceUpdate`. */
+/**
+ * Normalizes a spec for comparison. Resets `ForceUpdate`, and replaces network IDs with names, because a re-created
+ * network gets a new ID.
+ */
 function withNames(view: View, spec: ServiceSpec): ServiceSpec {
   const { TaskTemplate: task = {} } = spec
   const named = (task.Networks ?? []).map((network) => ({

@@ -110,7 +110,8 @@ export function forgetVolume(
       const task = tasksUsing(tx, copy, copy.nodeId).find(
         ({ desiredState }) => desiredState < TaskState.Shutdown,
       )
-      // A bind path may be forgotten while it is in use: that is how users report that they copied its data by hand.
+      // Only named volumes are checked. Users may make Skep forget a bind mount's path while it is in use, because that
+      // is how they tell Skep that they have copied the data by hand.
       if (task !== undefined && copy.type === 'volume' && keepsTasks(tx, copy)) {
         throw refusal(
           `volume ${name} is in use by ${task.serviceAnnotations.name} on ${copy.hostname}: stop the service first, or name another copy with --node`,
@@ -127,7 +128,7 @@ function copiesToForget(view: View, copies: readonly LocalVolume[], node: string
     const unavailable = copies.filter((copy) => !takesTasks(view, copy))
     return unavailable.length > 0 ? unavailable : copies
   }
-  // Searches the volume records before the node list, because only the records keep the hostname of a removed node.
+  // Match against the volume's records first, because a removed node's hostname is no longer in the node list.
   const named = copies.filter(({ nodeId, hostname }) => node === nodeId || node === hostname)
   if (named.length > 1) {
     const ids = named.map(({ nodeId }) => nodeId).join(', ')
@@ -217,7 +218,10 @@ function specOfUser(view: View, user: string): Service['spec'] | undefined {
   return view.services.by('name', serviceOfUser(user).toLowerCase())[0]?.spec
 }
 
-/** Whether the service of slot `user` may still mount the volume. True if it was removed, as it may be re-created. */
+/**
+ * Whether the service that `user` belongs to may still mount the volume. `user` names a replica, such as `db.1`.
+ * Returns true for a removed service, because it may be created again.
+ */
 function mayMount(view: View, user: string, volume: VolumeName): boolean {
   const spec = specOfUser(view, user)
   if (spec === undefined) return true
@@ -242,7 +246,10 @@ function mustNotMergeReplicas(view: View, name: string, source: Node, target: No
   )
 }
 
-/** Refuses a move if a service's tasks would not move with the volume, because they could keep using the old copy. */
+/**
+ * Refuses to move a volume if a service that uses it could not follow it to the target node. That service's tasks could
+ * keep using the old copy.
+ */
 function checkUsers(view: View, name: string, source: Node, target: Node): void {
   const volume = namedVolume(name)
   const running = tasksUsing(view, volume, source.id).map(({ serviceAnnotations }) => serviceAnnotations.name)

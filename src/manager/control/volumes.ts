@@ -56,7 +56,7 @@ function withDefaults(sent: ClusterVolumeSpec): ClusterVolumeSpec {
 
 const availabilities = ['active', 'pause', 'drain']
 
-/** Refuses a volume that no plugin could create. Only the availability can be changed later. */
+/** Validates a new volume's spec up front, because nothing but the availability can be corrected later. */
 function checkValues({
   Name,
   Driver,
@@ -64,7 +64,7 @@ function checkValues({
   Availability,
   CapacityRange,
 }: Volume['spec']): void {
-  // No mount could name the first kind, and no URL the second.
+  // In a mount, `group:x` would refer to a volume group. In a URL, `.` and `..` segments would be normalised away.
   if (Name.startsWith('group:') || Name.split('/').some((part) => ['.', '..'].includes(part)))
     throw invalid(`invalid name "${Name}": use a name such as pgdata, without "group:", "." or ".."`)
   checkWord('scope', mode.Scope, ['single', 'multi'])
@@ -88,7 +88,7 @@ function invalid(text: string): SwarmError {
   return new SwarmError('InvalidArgument', text)
 }
 
-/** Docker's API describes `Secret` as a name or an ID. @throws {SwarmError} NotFound. */
+/** Resolves each `Secret`, which may be a name or an ID, to the secret's ID. @throws {SwarmError} NotFound. */
 function withSecretIds(tx: Tx, secrets: NonNullable<ClusterVolumeSpec['Secrets']>): typeof secrets {
   const idOf = (ref = '') => (tx.secrets.get(ref) ?? tx.secrets.by('name', ref.toLowerCase())[0])?.id
   const missing = secrets.flatMap(({ Secret = '' }) => (idOf(Secret) === undefined ? Secret : []))

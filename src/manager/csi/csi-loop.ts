@@ -15,7 +15,7 @@ import { stepKey, stepsOf, type CsiStep } from './steps.js'
 const callTimeoutMs = 15_000
 /** How long a new leader waits before it resumes work on a volume: the old leader may have a CSI call in flight. */
 const takeOverMs = callTimeoutMs + 5000
-/** A connected node that is removed needs this long to end its containers and unmount (`Agent.leave`). */
+/** How long a node that is removed while connected may need to stop its containers and unmount (`Agent.leave`). */
 const removalMs = 30_000
 const retryBackoff = { firstMs: 1000, maxMs: 30_000 }
 
@@ -23,7 +23,10 @@ const retryBackoff = { firstMs: 1000, maxMs: 30_000 }
 interface Progress {
   isRunning: boolean
   readonly notBeforeMs: number
-  /** The steps that have failed, by `stepKey`. Each has its own backoff, so that one node cannot block the others. */
+  /**
+   * Retry state of the failed CSI calls, by `stepKey`. Each has its own backoff, so that a failing node does not hold
+   * up the calls for other nodes.
+   */
   readonly retries: Map<string, { readonly failures: number; readonly atMs: number }>
 }
 
@@ -37,7 +40,10 @@ class CsiLoop implements Loop {
   readonly #access: CsiAccess
   /** The volumes that may need CSI calls, by volume ID. */
   readonly #pending = new Map<string, Progress>()
-  /** Until when each node that was removed while it was not down may still write. */
+  /**
+   * A node that is removed while it is still up may keep writing to its volumes for a short while. Maps its ID to the
+   * time when that period ends.
+   */
   readonly #leavingUntilMs = new Map<string, number>()
   #cancelTimer: () => void = () => undefined
 
@@ -137,9 +143,9 @@ class CsiLoop implements Loop {
   }
 
   /**
-   * Stores the outcome of a CSI call, unless the volume's publish status on that node changed during the call. The
-   * status is compared by identity, because it has the same value again if a task mounted the volume and exited
-   * meanwhile.
+   * Stores the result of a CSI call, unless the volume's publish status on that node changed during the call. This
+   * compares object identity rather than values: if a task mounted the volume and exited during the call, the status
+   * changed and then changed back.
    */
   async #record(
     volume: Volume,

@@ -67,7 +67,10 @@ function advance(
   return (tx, current) => setPublishStatus(tx, current, status.nodeId, { ...status, ...change })
 }
 
-/** Stores a failed step's error, unless it is unchanged, so that tasks and `docker volume inspect` can show it. */
+/**
+ * Returns a function that saves the error of a failed CSI call, so that tasks and `docker volume inspect` can show it.
+ * It skips the write if the same error is already stored.
+ */
 export function recordFailure({ status }: CsiStep, error: string): RecordOutcome {
   return (tx, current) => {
     if ((status ?? current).error === error) return

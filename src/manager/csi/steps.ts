@@ -12,7 +12,7 @@ const callByState = {
   'pending-controller-unpublish': 'detach',
 } as const
 
-/** Returns the steps that a volume needs now, at most one for each node. They can run in any order. */
+/** Returns the CSI calls that a volume needs next, at most one per node. They can run in any order. */
 export function stepsOf({ info, publishStatus = [], pendingDelete }: Volume): readonly CsiStep[] {
   if (info === undefined) return [{ call: 'create' }]
   if (pendingDelete === true && publishStatus.length === 0) return [{ call: 'delete' }]
@@ -22,7 +22,7 @@ export function stepsOf({ info, publishStatus = [], pendingDelete }: Volume): re
   })
 }
 
-/** Identifies a step among those of its volume. */
+/** Returns a key that distinguishes this step from the other steps for the same volume. */
 export function stepKey({ call, status }: CsiStep): string {
   return `${call} ${status?.nodeId ?? ''}`
 }

@@ -11,7 +11,9 @@ export const probeIntervalMs = 1000
 export type HostProbe = (signal: AbortSignal) => Promise<boolean>
 
 export interface AbsenceFacts {
-  /** `unknown`: the node has had no session with this leader. `lost`: its session ended. */
+  /**
+   * Why the node has no session: it has not connected to this leader yet (`unknown`), or its session ended (`lost`).
+   */
   readonly cause: 'unknown' | 'lost'
   readonly evidence?: Evidence | undefined
   /** The minimum time before the node is marked as down. */
@@ -24,7 +26,7 @@ export interface AbsenceFacts {
 
 export interface AbsenceHost {
   readonly probe: HostProbe | undefined
-  /** After a successful probe, how long to wait for the next one before the node is marked as down. */
+  /** The node is marked as down if this much time passes after a successful probe without another one succeeding. */
   readonly timeoutMs: number
   /** Called when the node is considered disconnected, and again when its host first responds to a probe. */
   onDisconnected(evidence: Evidence | undefined): void
@@ -37,8 +39,8 @@ export class Absence {
   readonly #env: Env
   readonly #host: AbsenceHost
   /**
-   * Bounds on the deadline for marking the node as down, in monotonic time. The deadline moves towards the upper bound
-   * while there are signs that the node's containers are still running.
+   * The earliest and latest monotonic time at which the node can be marked as down. The actual deadline is pushed back
+   * within this range as long as there are signs that the node's containers are still running.
    */
   readonly #earliestMs: number
   readonly #latestMs: number
@@ -55,8 +57,8 @@ export class Absence {
     this.#evidence = evidence
     this.#earliestMs = env.monotonicMs() + graceMs
     this.#latestMs = env.monotonicMs() + restartGraceMs - elapsedMs
-    // If skepd announced its shutdown, start with the longest grace period, because a firewall may block our probes. If
-    // the host does respond to a probe, the deadline depends on the probes from then on.
+    // If skepd announced its shutdown, its containers may still be running even if a firewall blocks our probes, so
+    // start with the latest deadline. Once the host answers a probe, the probes determine the deadline.
     this.#expireAt(evidence === 'daemon-stopped' ? this.#latestMs : this.#earliestMs)
     if (quietMs === 0) this.#begin()
     else this.#cancelProbe = env.after(quietMs, () => this.#begin())

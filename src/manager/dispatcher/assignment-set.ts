@@ -33,7 +33,7 @@ export class AssignmentSet {
   readonly #touched = new Set<string>()
   readonly #isHeld: (task: Task) => boolean
 
-  /** @param isHeld returns true for a task whose node must not be told to stop it yet. */
+  /** @param isHeld returns true if a task's stop request must be withheld from the node for now. */
   constructor(view: View, nodeId: string, isHeld: (task: Task) => boolean = () => false) {
     this.#view = view
     this.#nodeId = nodeId
@@ -55,7 +55,10 @@ export class AssignmentSet {
     return this.takeChanges()
   }
 
-  /** Returns the changes since the last call. New secrets and configs precede the tasks; removed ones follow. */
+  /**
+   * Returns the changes since the last call, in the order in which to apply them: new secrets and configs first, then
+   * tasks, then removals of secrets and configs.
+   */
   takeChanges(): AssignmentChange[] {
     const files: AssignmentChange[] = []
     const tasks: AssignmentChange[] = []
@@ -86,7 +89,7 @@ export class AssignmentSet {
   #assigned(id: string): Task | undefined {
     const task = this.#view.tasks.get(id)
     if (task?.nodeId !== this.#nodeId || !isAssigned(task)) return undefined
-    // The agent does not manage the standalone container behind an attachment task.
+    // Skip tasks that only attach a standalone container to a network. The agent does not manage those containers.
     if (task.spec.NetworkAttachmentSpec !== undefined) return undefined
     return this.#isHeld(task) ? { ...task, desiredState: TaskState.Running } : task
   }
@@ -183,9 +186,9 @@ function fileAssignment(view: View, { kind, id }: FileRef): FileAssignment | und
 }
 
 /**
- * Returns the spec to send to the node. A skepd too old for `skep.api` would give the task the unrestricted socket, so
- * it gets an invalid spec that it must reject. The scheduler avoids such nodes, but a node can be restored from an
- * older backup after the task was assigned.
+ * Returns the task spec to send to the node. An old skepd that does not know the `skep.api` label would mount the full
+ * API socket instead of the restricted one, so it is sent a deliberately invalid spec that fails the task. The
+ * scheduler avoids such nodes, but a node can be restored from an older backup after the task was assigned.
  */
 function safeSpec(view: View, { spec, serviceAnnotations, nodeId = '' }: Task): Task['spec'] {
   if (!usesDiscovery(serviceAnnotations.labels) || nodeHasFeature(view.nodes.get(nodeId) ?? {}, 'discovery'))

@@ -2,7 +2,7 @@ import type { Env } from '../../env/env.js'
 import { brakeDelayMs } from '../../model/brake.js'
 import type { Store } from '../../store/store.js'
 
-/** Rescheduling is delayed only if at least this many nodes are lost at once, however small the cluster is. */
+/** The minimum number of nodes that must fail together for rescheduling to be delayed, even in a small cluster. */
 const leastNodes = 3
 
 /**
@@ -18,7 +18,7 @@ export class Brake {
   #untilMs: number | undefined
   #cancelTimer: () => void = () => undefined
 
-  /** @param onRelease called when the delay ends, so that the tasks of the lost nodes can be rescheduled. */
+  /** @param onRelease called when rescheduling may resume, so that the lost nodes' tasks can be moved. */
   constructor(env: Env, store: Pick<Store, 'view' | 'clock'>, onRelease: () => void) {
     this.#env = env
     this.#store = store

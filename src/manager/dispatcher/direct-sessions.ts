@@ -3,25 +3,25 @@ import { CloseCode } from '../../wire/index.js'
 import type { Session } from './session.js'
 
 const checkEveryMs = 1000
-/**
- * Each periodic check redirects only one in this many eligible sessions, so that agents do not all reconnect at once.
- */
+/** Move only a tenth of the sessions to followers at a time, so that agents do not all reconnect at once. */
 const redirectOneIn = 10
-/** Minimum interval between redirects of the same node, because a redirected node may land on the leader again. */
+/**
+ * How long to wait before asking the same node again to switch to a follower. It may have reconnected to the leader.
+ */
 const redirectAgainMs = 10_000
 
 /**
- * Moves agents that are connected directly to the leader over to followers, which relay their sessions. If a node and
- * the leader die together, only a relaying follower can notice and tell the next leader, which then reschedules the
- * node's tasks sooner.
+ * Asks agents that are connected directly to the leader to reconnect through a follower, which relays their session.
+ * This speeds up failover when a node dies at the same time as the leader: the follower sees the node's connection drop
+ * and tells the new leader, which can then reschedule the node's tasks sooner.
  */
 export class DirectSessions {
   readonly #env: Env
   readonly #hasRelays: () => boolean
   readonly #sessions = new Set<Session>()
-  /** When each node was last redirected, in monotonic time. */
+  /** When each node was last asked to reconnect to another manager, in monotonic time. */
   readonly #redirected = new Map<string, number>()
-  /** Cancels the periodic check. Undefined while there are no sessions. */
+  /** Cancels the timer that periodically moves sessions to followers. Undefined while there are no sessions. */
   #cancelCheck: (() => void) | undefined
 
   /** @param hasRelays whether another manager can accept sessions. */

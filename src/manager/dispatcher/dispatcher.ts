@@ -99,7 +99,7 @@ export class Dispatcher {
     this.#relay?.leaderChanged()
   }
 
-  /** Closes the leader's sessions and stops writing, after this manager loses leadership. */
+  /** Call this when the manager loses leadership. Closes the sessions it served as leader and stops its writes. */
   stop(): Promise<void> {
     this.#term?.stop()
     this.#term = undefined
@@ -127,7 +127,7 @@ export class Dispatcher {
     await this.#relay?.stop()
   }
 
-  /** Serves a connection of the node `identity.nodeId`, whose address is `remoteAddress`. */
+  /** Accepts an agent's connection and serves its session. */
   accept(connection: Connection, identity: PeerIdentity, remoteAddress: string): void {
     if (this.#term !== undefined) this.#term.accept(connection, identity, remoteAddress)
     else if (this.#relay !== undefined)
@@ -339,8 +339,8 @@ class Term implements SessionHost {
     } else if (!this.#rateLimit.take(nodeId)) {
       session.close(CloseCode.RateLimit, `node ${nodeId} exceeded rate limit count of registrations`)
     } else {
-      // Store the node's skepd version before registering it, so the scheduler never sees it ready with a stale
-      // version.
+      // Store the node's skepd version before registering the node, so that the scheduler never sees a ready node with
+      // an outdated version.
       this.#logged(session, 'build', this.#noteBuild(nodeId, hello))
       this.#logged(session, 'registration', this.#register(session, hello))
     }
@@ -379,8 +379,8 @@ class Term implements SessionHost {
   }
 
   /**
-   * Handles a node's notice that it is stopping. Acknowledges only after the commit, so that the next leader knows too:
-   * the stopping node may be this leader itself.
+   * Handles a node's message that it is shutting down. The node may be this leader itself, so the reply waits until the
+   * change is committed and the next leader is sure to see it.
    */
   async #takeStop(session: Session, scope: StopScope): Promise<void> {
     this.#liveness.stopping(session.nodeId, scope)
@@ -402,7 +402,7 @@ class Term implements SessionHost {
     session.send({ type: 'status-ack', report, refused })
   }
 
-  /** Writes task statuses. @returns the updates that can never be written, which the node must not send again. */
+  /** Stores task statuses. Returns the updates that were permanently rejected, which the node must not resend. */
   async #noteStatuses(updates: StatusReport['updates']): Promise<readonly RefusedStatus[]> {
     try {
       const note = (tx: Tx) => updates.forEach(({ taskId, status }) => this.#noteStatus(tx, taskId, status))
@@ -427,7 +427,8 @@ class Term implements SessionHost {
   #onCommit(commit: Commit): void {
     if (this.#facts.onCommit(commit))
       for (const session of this.#sessions.values()) this.#pushSessionIfOpen(session)
-    // Update the networks before sending task changes, because they decide whether a task's stop request is held back.
+    // Update the network state first: it decides whether a task's stop request must wait until other nodes have stopped
+    // routing to the task.
     this.networks.onCommit(commit)
     for (const change of commit.changes) {
       if (change.table === 'tasks') {
@@ -446,7 +447,7 @@ class Term implements SessionHost {
     this.logs.onCommit(commit)
   }
 
-  /** Measures the time from a task's creation to RUNNING, only on the manager that accepted the status report. */
+  /** Records how long a task took from creation to RUNNING. Only the manager that accepted the status records it. */
   #measureStart({ before, after }: TableChange<'tasks'>): void {
     const hasStarted = after?.status.state === TaskState.Running && before?.status.state !== TaskState.Running
     const { appliedAtMs, appliedBy } = after?.status ?? {}
@@ -499,7 +500,10 @@ class Term implements SessionHost {
       .some(({ blacklistedCertificates }) => nodeId in blacklistedCertificates)
   }
 
-  /** Logs a failed write and closes the session. Leadership is probably lost, so the node resends to the next leader. */
+  /**
+   * If the store write `work` fails, logs the error and closes the session. This manager has probably lost leadership,
+   * and the node will send its data again to the next leader.
+   */
   #logged(session: Session, what: string, work: Promise<void>): void {
     work.catch((error: unknown) => {
       this.#env.log.warn({ node: session.nodeId, err: errorText(error) }, `could not commit a ${what}`)

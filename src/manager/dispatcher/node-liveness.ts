@@ -17,13 +17,19 @@ import { verdictTimer } from './verdict-timer.js'
 
 /** Time that a healthy agent needs to connect to another manager. */
 const reconnectMs = 3000
-/** How long an agent has to reconnect after its manager dies. It may not notice until its next heartbeat. */
+/**
+ * How long an agent has to reconnect when the manager it was connected to dies. The agent may not notice the loss until
+ * its next heartbeat.
+ */
 const relayGoneGraceMs = 12_000
-/** Heartbeats that a silent node may miss. Behaviour: moby/swarmkit manager/dispatcher/dispatcher.go. */
+/**
+ * How many heartbeats in a row a node may miss before it times out.
+ * Behaviour: moby/swarmkit manager/dispatcher/dispatcher.go.
+ */
 const missedHeartbeats = 3
 /**
- * A node that has been silent for this many heartbeat periods counts towards a suspected mass outage. The value is
- * above 1 because the periods have 10% jitter.
+ * A node that has been silent for this many heartbeat periods is overdue, and counts when we check whether many nodes
+ * have failed at once. The value is above 1 because heartbeats have 10% jitter.
  */
 const missedBeats = 1.3
 /** Number of heartbeat periods that a new leader gives nodes to reconnect. */
@@ -47,13 +53,11 @@ interface Watched {
 }
 
 export interface NodeLivenessHost {
-  /**
-   * Whether the node is known to be alive (it is the leader's own). If so, it keeps its tasks even without heartbeats.
-   */
+  /** True for the leader's own node, which is clearly alive and so keeps its tasks even if it misses heartbeats. */
   isAlive(nodeId: string): boolean
   /** The heartbeat period in the cluster's spec. */
   configuredPeriodMs(): number
-  /** Undefined if the node's host cannot be probed. */
+  /** Returns a probe that checks whether the node's host is up, or undefined if the host cannot be probed. */
   probeOf(nodeId: string): HostProbe | undefined
   /** Called when a node with a session has missed its heartbeats. */
   onSilent(nodeId: string): void
@@ -90,7 +94,7 @@ export class NodeLiveness {
     this.#brake = new Brake(env, store, () => this.#release())
   }
 
-  /** Starts tracking on a new leader, which does not know yet which nodes are alive. */
+  /** Starts tracking nodes when this manager becomes the leader. At that point it does not know which are alive. */
   start(heartbeatPeriodMs: number): void {
     this.#periodMs = heartbeatPeriodMs
     const nowMs = this.#store.clock.nowMs()
@@ -156,21 +160,22 @@ export class NodeLiveness {
     if (periodMs === undefined) return
     watched.periodMs = periodMs
     watched.allowedSilenceMs = missedHeartbeats * periodMs
-    // Restarts the heartbeat timer only if the new period is so much shorter that it would fire over a period late.
+    // If the heartbeat period has shrunk, the running timer will fire too late. Restart it, but only if it would be
+    // more than one period late.
     const lateMs = watched.timerDueMs - (watched.lastHeardMs + watched.allowedSilenceMs)
     if (lateMs <= periodMs) return
     watched.cancelTimer()
     this.#guard(nodeId, watched, watched.allowedSilenceMs)
   }
 
-  /** Handles the end of a session. Does nothing if the node has already announced that it stops or leaves. */
+  /** Handles the end of a node's session. Does nothing if the node has already said that it is stopping or leaving. */
   lost(nodeId: string, closeCode: number | undefined): void {
     if (!this.#watched.has(nodeId)) return
     const node = this.#view.nodes.get(nodeId)
     const lost = { cause: 'lost', graceMs: this.#timeoutMs } as const
     if (closeCode === CloseCode.GoingAway) {
-      // An older skepd (cluster version 1) closes the session when it stops, instead of sending a `stopping` message. A
-      // witness is marked as down at once, because it has no tasks to keep.
+      // An older skepd (cluster version 1) sends no `stopping` message, so this close code is how it announces a stop.
+      // A witness (a vote-only Raft member) runs no tasks, so it is marked as down without a grace period.
       if (node?.witness === true) this.left(nodeId, 'the witness has stopped')
       else this.stopping(nodeId, 'daemon')
     } else if (closeCode === CloseCode.Broken) {
@@ -178,7 +183,8 @@ export class NodeLiveness {
     } else if (closeCode !== CloseCode.RelayGone) {
       this.#awaitReturn(nodeId, { ...lost, quietMs: Math.min(reconnectMs, lost.graceMs / 2) })
     } else if (node?.managerAddr !== undefined && node.witness !== true) {
-      // A manager's agent connects through that same manager, so if the relaying manager is gone, so is this node.
+      // This node is a manager, so its agent was connected through itself. The manager that died is therefore this very
+      // node, and there is no point in allowing extra time to reconnect.
       this.#awaitReturn(nodeId, lost)
     } else {
       const graceMs = Math.max(relayGoneGraceMs, lost.graceMs)
@@ -186,7 +192,10 @@ export class NodeLiveness {
     }
   }
 
-  /** Handles disconnects that followers saw before this leader took over. Skips nodes that have since reconnected. */
+  /**
+   * Handles node disconnects that other managers noticed before this one became the leader. Skips nodes that have since
+   * reconnected.
+   */
   lostBefore(nodes: readonly LostNode[]): void {
     for (const { nodeId, agoMs } of nodes) {
       const absence = this.#absences.get(nodeId)
@@ -203,7 +212,7 @@ export class NodeLiveness {
     else this.#awaitReturn(nodeId, { cause: 'lost', graceMs: this.#timeoutMs, evidence: `${scope}-stopped` })
   }
 
-  /** Marks a node as down because it is leaving or cannot run tasks. It may still report task statuses. */
+  /** Marks a node as down because it is leaving or cannot run tasks. The node may still report task statuses. */
   left(nodeId: string, reason: string): void {
     this.forget(nodeId)
     this.#down(nodeId, reason)
@@ -225,7 +234,9 @@ export class NodeLiveness {
     })
   }
 
-  /** Builds the node update for a reported description. An undefined `dataPath` clears the stored one. */
+  /**
+   * Builds the store update for what a node has reported about itself. An undefined `dataPath` clears the stored one.
+   */
   #patchOf(node: Node, { description, dataPath }: NodeFacts) {
     const addr = dataPathAddress({ ...node, ...(dataPath !== undefined && { dataPath }) })
     const claims = dataPath === undefined || addr === undefined ? [] : claimsOf({ ...dataPath, addr })
@@ -238,7 +249,8 @@ export class NodeLiveness {
   }
 
   /**
-   * Starts the node's heartbeat timer. When it fires, it restarts itself if a heartbeat has arrived in the meantime.
+   * Starts the node's heartbeat timeout. Heartbeats do not reset the timer. Instead, when it fires, it checks when the
+   * node was last heard from and waits out any remaining time.
    */
   #guard(nodeId: string, watched: Watched, delayMs: number): void {
     watched.timerDueMs = this.#env.monotonicMs() + delayMs
@@ -248,14 +260,18 @@ export class NodeLiveness {
         this.#guard(nodeId, watched, watched.allowedSilenceMs - silentMs)
         return
       }
-      // The host may be up even though its daemon hangs, so wait for two probes of the host before marking it as down.
+      // The host may be up even though skepd hangs. If we can probe the host, allow time for two probes before marking
+      // the node as down.
       if (this.#host.probeOf(nodeId) === undefined) this.#vanished(nodeId, 'lost')
       else this.#awaitReturn(nodeId, { cause: 'lost', graceMs: 1.5 * probeIntervalMs, elapsedMs: silentMs })
       this.#host.onSilent(nodeId)
     })
   }
 
-  /** How long a node without a session may stay silent, following Docker's heartbeat rule. */
+  /**
+   * How long a disconnected node has to reconnect before it is marked as down. As in Docker, this is a multiple of the
+   * heartbeat period.
+   */
   get #timeoutMs(): number {
     return Math.max(reconnectMs, missedHeartbeats * this.#host.configuredPeriodMs())
   }
@@ -276,7 +292,9 @@ export class NodeLiveness {
     this.#absences.set(nodeId, absence)
   }
 
-  /** Marks a node as down after its timeout. In a mass outage, `Brake` delays the rescheduling of the node's tasks. */
+  /**
+   * Marks a node as down once it has timed out. If many nodes fail at once, `Brake` delays rescheduling their tasks.
+   */
   #vanished(nodeId: string, cause: Absence['cause'], evidence?: Evidence): void {
     if (this.#host.isAlive(nodeId) || this.#view.tasks.by('node', nodeId).some(awaitsMigration)) {
       this.#awaitReturn(nodeId, { cause, graceMs: reconnectMs })
@@ -293,9 +311,11 @@ export class NodeLiveness {
   }
 
   /**
-   * Returns the other nodes that may be part of the same outage: those with an overdue heartbeat, and those that are
-   * disconnected in the same way (see `Evidence`). Nodes that have never connected to this leader are included only if
-   * the vanished node has not either.
+   * Returns the other nodes that may be caught in the same outage as a node that has just timed out. These are:
+   * - connected nodes whose heartbeat is overdue;
+   * - disconnected nodes with the same `evidence`, such as "skepd reported that it was stopping".
+   *
+   * Nodes that never connected to this leader count only if the timed-out node never did either.
    */
   #suspects(cause: Absence['cause'], evidence: Evidence | undefined): readonly string[] {
     const nowMs = this.#env.monotonicMs()
@@ -308,7 +328,7 @@ export class NodeLiveness {
     return [...waiting, ...silent].map(([nodeId]) => nodeId)
   }
 
-  /** Ends the rescheduling delay after a mass outage, so that the tasks of nodes that are still down can move. */
+  /** Lets the tasks of down nodes be rescheduled again. Rescheduling is paused when many nodes fail at once. */
   #release(): void {
     for (const { id, status } of this.#view.nodes.list()) {
       if (status.tasksHeldUntilMs === undefined) continue

@@ -5,29 +5,32 @@ import type { Session } from './session.js'
 
 /** The callbacks that the queue needs from the dispatcher. */
 export interface PushSource {
-  /** Builds the message that describes the node and the managers. Undefined if the node was removed. */
+  /** Builds the `session` message, which tells a node about itself and the managers. Undefined for a removed node. */
   sessionMessage(session: Session): (SessionMessage & { readonly type: 'session' }) | undefined
   /** Called after the first message has been sent on a session. */
   onOpened(nodeId: string): void
 }
 
 /**
- * After each round of messages, the queue pauses this long per message sent. While thousands of tasks start, the pause
- * batches several assignments into one message per node, which is much cheaper for both sides. Docker waits 100 ms
- * before each message.
+ * After each round of messages to the agents, the queue pauses for this long per message sent. When thousands of tasks
+ * are starting, the pause lets assignments accumulate into one message per node, which saves work for both the manager
+ * and the agents. For comparison, Docker waits 100 ms before each message.
  */
 const restMsPerMessage = 1
 const maxRestMs = 100
 
-/** Sessions with pending messages. Each round sends a node at most one message of each kind. */
+/**
+ * Queues the agent sessions that have updates waiting, and sends the updates in rounds. In each round, a node gets at
+ * most one message of each type.
+ */
 export class PushQueue {
   readonly #env: Env
   readonly #source: PushSource
   readonly #toPush = new Set<Session>()
-  /** Sessions that need a `session` message before their other changes. */
+  /** Sessions that must be sent a `session` message before any other pending update. */
   readonly #needSession = new Set<Session>()
   #isScheduled = false
-  /** The earliest monotonic time at which the next round of messages may be sent. */
+  /** When the pause between two rounds of messages to the agents ends, on the monotonic clock. */
   #restUntilMs = 0
 
   constructor(env: Env, source: PushSource) {

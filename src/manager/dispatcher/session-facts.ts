@@ -10,7 +10,9 @@ const defaultHeartbeatMs = 5000
  */
 const heartbeatsPerMs = 0.4
 const managerWeight = 10
-/** Steers agents away from the leader: it is the busiest manager, and fewer sessions break if it dies. */
+/**
+ * The leader's low weight steers agents away from it: it is the busiest manager, and fewer sessions break if it dies.
+ */
 const leaderWeight = 1
 /** The rate at which a manager can accept new sessions. */
 const sessionsPerMs = 1
@@ -111,7 +113,10 @@ export class SessionFacts {
   }
 }
 
-/** Whether a change must be sent to the node itself. Ignores status and description, which the node reported. */
+/**
+ * Whether a change to a node object must be sent to that node. Changes to its status and description are not, because
+ * the node reported those itself.
+ */
 export function affectsSession(before: Node | undefined, after: Node): boolean {
   return (
     before === undefined ||

@@ -35,7 +35,7 @@ export interface SessionHost {
   onClosed(session: Session): void
 }
 
-/** One connection of one node. Encodes and decodes messages, and numbers the assignment sets. */
+/** One node's connection to the dispatcher. Encodes and decodes messages, and gives assignments sequence numbers. */
 export class Session {
   readonly id: string
   readonly nodeId: string
@@ -114,7 +114,7 @@ export class Session {
     return this.isOpen
   }
 
-  /** Resends all assignments and network tables to a node that is out of sync. */
+  /** Resends all assignments and the full overlay network state to a node that is out of sync. */
   resync(): void {
     this.#resyncs.run(() => {
       this.#wantsComplete = true
@@ -159,7 +159,10 @@ export class Session {
     this.send({ type: 'assignments', kind, appliesTo, resultsIn: this.#position, changes })
   }
 
-  /** Waits for a slow worker's send buffer to drain. The worker then gets its full state instead of a backlog. */
+  /**
+   * Retries `pushChanges` after a delay, to give a slow worker's send buffer time to drain. The worker then gets its
+   * full set of assignments instead of all the changes that it missed.
+   */
   #awaitDrain(): void {
     this.#cancelSlow = this.#env.after(slowPollMs, () => {
       this.#cancelSlow = undefined

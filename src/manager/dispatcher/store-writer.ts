@@ -27,7 +27,8 @@ export class StoreWriter {
   }
 
   /**
-   * Runs `fn` in a transaction shared with other writes. `fn` should avoid throwing, because that splits the batch.
+   * Runs `fn` in a transaction shared with other writes. Avoid throwing from `fn`: if it throws, the writes in that
+   * transaction have to be retried one by one.
    * @param weight the maximum number of objects that `fn` changes.
    * @returns resolves after the commit; rejects like `Store.update`, or with Unavailable after `stop`.
    */
@@ -59,7 +60,7 @@ export class StoreWriter {
 
   *#groups(): Generator<readonly Write[]> {
     while (this.#queue.length > 0) yield this.#takeGroup()
-    // Clears the flag synchronously with the last check of the queue, so that no write is missed.
+    // Clear the flag in the same tick that finds the queue empty. Otherwise a write queued in between would be stuck.
     this.#scheduled = false
   }
 

@@ -5,8 +5,8 @@ import type { Task, TaskStatus } from '../../model/objects.js'
 const mostPorts = ({ endpoint }: Task) => 64 + 2 * (endpoint?.ports.length ?? 0)
 
 /**
- * Returns the task's new status after a report from its node, or undefined if the report is outdated or a duplicate.
- * The task's `stopReason` stays its error, unless the node reports an error of its own.
+ * Returns the task's new status after a report from its node, or undefined if the report is outdated or a duplicate. If
+ * the node reports no error, the task's `stopReason` is used as the error.
  * Behaviour: moby/swarmkit manager/dispatcher/dispatcher.go, processUpdates.
  */
 export function reportedStatus(

@@ -1,7 +1,7 @@
 import { Budget } from '../../env/budget.js'
 import type { Env } from '../../env/env.js'
 
-/** Throttles a node's expensive requests to one per second after a short burst. Only the latest request runs. */
+/** Limits a node's expensive requests to one per second, after a short burst. A new request replaces a waiting one. */
 export class Throttle {
   readonly #env: Env
   readonly #budget: Budget

@@ -1,6 +1,6 @@
 import type { Env } from '../../env/env.js'
 
-/** A timer that fires this late shows that this process was suspended. */
+/** If a timer fires at least this late, we assume that this process was suspended. */
 const lateMs = 1000
 const resumeGraceMs = 2000
 

@@ -5,7 +5,7 @@ import { TaskState } from '../../model/task-state.js'
 import { csiVolumeOf, publishStatusOn } from '../../store/cluster-volumes.js'
 import type { View } from '../../store/store.js'
 
-/** Returns `AssignedTask.clusterVolumes`. A task that has ended gets none, because they contain secrets. */
+/** Returns the cluster volumes to send to a task's node. They include secrets, so a task that has ended gets none. */
 export function volumeAssignment(view: View, task: Task): AssignedTask['clusterVolumes'] {
   if (task.volumes === undefined || task.status.state > TaskState.Running) return undefined
   const attached: AttachedVolume[] = []

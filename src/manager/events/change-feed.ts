@@ -18,9 +18,9 @@ const keptRemovals = 10_000
 const forgetStep = 200
 
 /**
- * Lists the objects that changed since a version of the store, for clients that reconnect. Versions are the same on all
- * managers, so a client can resume on another one. Each object carries the version of its last change, so only removals
- * are recorded here.
+ * Lists the objects that changed since a given store version, so that a client can catch up after reconnecting.
+ * Versions are the same on all managers, so the client can reconnect to any of them. Only removals need to be recorded
+ * here, because existing objects carry the version of their last change.
  */
 export class ChangeFeed {
   readonly #store: Pick<Store, 'view' | 'appliedIndex' | 'watch'>
@@ -51,7 +51,10 @@ export class ChangeFeed {
     return this.#store.view
   }
 
-  /** Changes after `version`, oldest first. Undefined if some are no longer known, or if they exceed `limit`. */
+  /**
+   * Returns the changes after `version`, oldest first. Returns undefined if the history does not reach back that far,
+   * or if there are more than `limit` changes.
+   */
   since(version: number, limit = Infinity): readonly Changed[] | undefined {
     if (version < this.#knownSince || version > this.version) return undefined
     const { view } = this

@@ -73,9 +73,9 @@ interface NewRow extends KeptRow {
 }
 
 /**
- * Events of the cluster's objects, as this manager saw them. The events of a commit become durable in the same
- * transaction as its objects, so that a restart neither loses nor repeats any. A manager that received a snapshot lacks
- * the events that the snapshot skipped.
+ * The history of cluster events, as seen by this manager. Events are saved in the same transaction as the object
+ * changes that caused them, so a restart neither loses nor repeats any. A manager that caught up from a snapshot has no
+ * events for the log entries that it skipped.
  */
 export class EventLog implements Companion {
   readonly sealed = sealedEvents
@@ -86,7 +86,7 @@ export class EventLog implements Companion {
   readonly #listeners = new Set<EventListener>()
   #pending: SwarmEvent[] = []
   #nextSeq: number
-  /** Rows up to this one are on disk. Their events are no longer pending. */
+  /** Sequence number of the last row written to disk. Events in rows up to this one are no longer in `#pending`. */
   #durableSeq: number
 
   /** @param rows the rows on disk, in order. `open` reads them. */
@@ -134,7 +134,7 @@ export class EventLog implements Companion {
       this.#pending.push(event)
       for (const listener of this.#listeners) listener(event)
     }
-    // Bounds the memory use. This many events are pending only if disk writes fail.
+    // Drop the oldest unwritten events to limit memory use. The backlog only gets this large if disk writes fail.
     if (this.#pending.length > 4 * keptEvents) this.#pending = this.#pending.slice(-2 * keptEvents)
   }
 
@@ -168,7 +168,7 @@ export class EventLog implements Companion {
     const takenCount = taken.length
     const rows = kinds.flatMap((kind) => {
       const isKind = ({ type }: SwarmEvent) => (type === 'task') === (kind === 'tasks')
-      // Skips events that exceed the limit, because they would be deleted immediately.
+      // Write only the newest `keptEvents` events. Older ones would be pruned right away.
       const events = taken.slice(0, takenCount).filter(isKind).slice(-keptEvents)
       return chunksOf(events, rowEvents).map((piece) => newRow(this.#nextSeq++, kind, piece))
     })

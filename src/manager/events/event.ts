@@ -8,7 +8,7 @@ import type { Change } from '../../store/store.js'
 /** A change to an object of the cluster, as `docker events` reports it. */
 export interface SwarmEvent {
   readonly type: 'node' | 'service' | 'network' | 'secret' | 'config' | 'task' | 'volume'
-  /** `state` and `health` apply only to tasks, and `left-behind` only to volumes. */
+  /** `state` and `health` are task events. `left-behind` is a volume event: a replica moved away from its data. */
   readonly action: 'create' | 'update' | 'remove' | 'state' | 'health' | 'left-behind'
   readonly id: string
   readonly attributes: Readonly<Record<string, string>>
@@ -17,8 +17,9 @@ export interface SwarmEvent {
 }
 
 /**
- * Returns the event for a change, or undefined if users cannot see the change. Unlike Docker, Skep also emits an event
- * for each task state. For the other events, see moby daemon/cluster/events in daemon/events.go.
+ * Converts a store change to a `docker events` event, or returns undefined if the change is not visible to users.
+ * Unlike Docker, Skep also reports task state changes. For the other events, see moby daemon/cluster/events in
+ * daemon/events.go.
  */
 export function toEvent(change: Change, nowMs: number): SwarmEvent | undefined {
   const object = change.after ?? change.before
@@ -86,7 +87,7 @@ function nodeName(node: Node | undefined): string {
 
 type Attributes = Record<string, string>
 
-/** Builds a task event. These are so frequent that it sets the attributes directly instead of sorting them. */
+/** Builds a task event. Task events are very frequent, so this skips the attribute sorting that other events get. */
 function toTaskEvent(
   before: Task | undefined,
   after: Task | undefined,
@@ -126,7 +127,7 @@ function toTaskEvent(
   }
 }
 
-/** Builds the event for a replica that started on a different node than the one with its data. */
+/** Builds the volume event that reports that a replica has moved to another node and left its local data behind. */
 function toLeftBehindEvent(
   before: LocalVolume | undefined,
   after: LocalVolume | undefined,
@@ -168,7 +169,10 @@ function nodeChanges(before: Node | undefined, after: Node | undefined): Attribu
   }
 }
 
-/** Returns event attributes when the delay in rescheduling a node's tasks after a mass outage begins or ends. */
+/**
+ * When many nodes go down at once, Skep holds off rescheduling their tasks (the "brake"). Returns the event attributes
+ * that report the start or end of that hold for one node.
+ */
 function brakeChanges(before: Node, after: Node): Attributes {
   if (after.status.tasksHeldUntilMs === before.status.tasksHeldUntilMs) return {}
   const untilMs = heldUntil(after)

@@ -19,12 +19,14 @@ export class DirtySet {
   readonly services = new Set<string>()
   /** Slots to reconcile, by `placeKey`. */
   readonly slots = new Map<string, SlotRef>()
-  /** IDs of the services whose update may be able to continue. */
+  /** IDs of the services whose rolling update should be checked, because it may be ready for its next step. */
   readonly rollouts = new Set<string>()
   readonly #view: View
   readonly #underWay: ReadonlyMap<string, Rollout>
   readonly #globalServices = new Set<string>()
-  /** How long each ended task was RUNNING, by task ID. Kept until the loop has handled the task's end. */
+  /**
+   * How long each task had been RUNNING when it ended, by task ID. Kept until the service loop has handled the exit.
+   */
   readonly #ranMs = new Map<string, number>()
 
   /**
@@ -54,7 +56,7 @@ export class DirtySet {
   ranMs(task: Task): number | undefined {
     const noted = this.#ranMs.get(task.id)
     if (noted !== undefined) return noted
-    // The task's end may not be committed yet.
+    // The caller may see the task as ended before that is committed. If so, the committed task is still RUNNING.
     const committed = this.#view.tasks.get(task.id)
     return committed?.status.state === TaskState.Running ? ranFor(committed, task) : undefined
   }
@@ -108,8 +110,8 @@ export class DirtySet {
       }
       if (this.#concernsSlot(before, after, serviceId)) this.#markSlotOf(after)
       if (after.status.isolated !== before.status.isolated) this.services.add(serviceId)
-      // When a task starts moving to another node, reconcile the whole service, because moves count against the update
-      // parallelism. A cancelled move affects only its slot.
+      // When the rebalancer starts moving a task to another node, reconcile the whole service, because such moves count
+      // against the service's update parallelism. Cancelling a move affects only that task's slot.
       if (before.moveTo !== after.moveTo) {
         if (after.moveTo === undefined) this.#markSlotOf(after)
         else this.services.add(serviceId)
@@ -120,7 +122,7 @@ export class DirtySet {
   #noteRemoved(task: Task, serviceId: string): void {
     this.forgetRun(task.id)
     if (isLive(task)) this.services.add(serviceId)
-    // The deleted task was still stopping, so reconcile its slot: the next task may have been waiting for it.
+    // The task was deleted while it was still stopping. Reconcile its slot, in case a replacement was waiting for it.
     else if (!isDead(task)) this.#markSlotOf(task)
   }
 
@@ -134,7 +136,10 @@ export class DirtySet {
     return this.#isKeptOut(before, after, serviceId)
   }
 
-  /** Whether a task of an update has just become unschedulable. With start-first, its predecessor may be blocking it. */
+  /**
+   * Whether a task has just become unschedulable during a rolling update. With `start-first`, the cause may be the old
+   * task that it is meant to replace.
+   */
   #isKeptOut(before: Task | undefined, { status }: Task, serviceId: string): boolean {
     const hasNewError = before?.status.err !== status.err
     return status.state === TaskState.Pending && hasNewError && this.#underWay.has(serviceId)
@@ -146,7 +151,7 @@ export class DirtySet {
     if (becameInvalid || isLostNode(after) !== isLostNode(before) || drains !== isDraining(before)) {
       for (const task of this.#view.tasks.by('node', id)) {
         if (isLive(task) || !isDead(task)) this.#markSlotOf(task)
-        // Draining a node replans the whole service, because moving its tasks counts against the update parallelism.
+        // On a drain, reconcile the whole service, because moving its tasks counts against the update parallelism.
         if (drains && isLive(task) && task.serviceId !== undefined) this.services.add(task.serviceId)
       }
     }

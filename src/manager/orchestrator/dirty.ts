@@ -41,7 +41,7 @@ export function isTaskDirty(service: DirtyService, task: DirtyTask, node: Node |
   return true
 }
 
-/** Whether the task must be replaced because the registry credentials changed. False if it has pulled its image. */
+/** Whether new registry credentials require replacing the task. They do not if it has already pulled its image. */
 function authDiffers(service: DirtyService, task: DirtyTask): boolean {
   if (service.registryAuth === task.registryAuth) return false
   const { state } = task.status

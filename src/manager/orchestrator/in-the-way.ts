@@ -6,8 +6,8 @@ import { isDead } from './spec.js'
 export type FitsInsteadOf = (task: Task, old: Task) => boolean
 
 /**
- * Whether the replacement task would fit if the old task were gone, for example because both need the same port or
- * volume. A start-first update would otherwise wait forever in this case, as it does in Docker.
+ * Whether the old task blocks its replacement from being scheduled, for example because both need the same port or
+ * volume. Without this check, a start-first update would wait forever, as it does in Docker.
  */
 export function isInTheWay(old: Task, desired: Task, fitsInsteadOf: FitsInsteadOf): boolean {
   return isRefused(desired) && !isDead(old) && fitsInsteadOf(desired, old)

@@ -8,8 +8,8 @@ export function isInvalidNode(node: Node | undefined): boolean {
 }
 
 /**
- * Whether the node is removed or down, so it cannot report that its tasks have stopped. After a mass outage, a down
- * node is not considered lost until the rescheduling delay (`Brake`) ends.
+ * Whether the node is removed or down, and so cannot report that its tasks have stopped. When many nodes go down at
+ * once, rescheduling is put on hold (see `Brake`), and they do not count as lost until the hold ends.
  */
 export function isLostNode(node: Node | undefined): boolean {
   if (node === undefined) return true
@@ -27,8 +27,8 @@ export function canConnect(node: Node | undefined): boolean {
 }
 
 /**
- * Whether a node change may affect which services can run on it. Nodes resend their description on each connection, so
- * only the parts that constraints use count.
+ * Whether a change to a node may affect which services can run on it. Nodes resend their description whenever they
+ * connect, so we compare only the description fields that placement constraints can refer to.
  */
 export function mayChangeEligibility(before: Node | undefined, after: Node | undefined): boolean {
   if (before === undefined || after === undefined) return true
@@ -42,7 +42,7 @@ export function mayChangeEligibility(before: Node | undefined, after: Node | und
   )
 }
 
-/** The parts of a description that constraints can use. */
+/** Returns the fields of a node's description that placement constraints can refer to. */
 function constrained({ description }: Node): readonly unknown[] {
   return [description?.Hostname, description?.Platform, description?.Engine?.Labels]
 }

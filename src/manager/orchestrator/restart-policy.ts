@@ -32,9 +32,12 @@ export const stableMs = 60_000
  * Upper limit of the restart backoff. It is low, so that an app that crashes until its database is up recovers soon.
  */
 const maxBackOffMs = 20_000
-/** Backoff limit for rejected tasks. It is higher because they usually failed to pull, and registries limit pulls. */
+/**
+ * Upper limit of the restart backoff for REJECTED tasks. It is higher because the usual cause is a failed image pull,
+ * and registries rate-limit pulls.
+ */
 const maxRejectedBackOffMs = 300_000
-/** Number of quick failures that use the policy's own delay, before the backoff starts. */
+/** How many quick failures in a row are restarted with the policy's configured delay before backoff begins. */
 const failuresBeforeBackOff = 3
 
 export interface NextRestart {
@@ -45,9 +48,9 @@ export interface NextRestart {
 /**
  * Returns the restart counters and the delay for the task that replaces `task`.
  *
- * The delay starts at the policy's value. From the fourth consecutive quick failure, it doubles up to a limit, minus up
- * to 10% jitter; Docker keeps it constant. A delay of 0 stays 0. A replacement with a different spec does not wait, so
- * a rollback repairs the service immediately.
+ * The delay starts at the restart policy's value. Docker keeps it constant, but Skep backs off: from the fourth quick
+ * failure in a row, the delay doubles each time up to a limit, and jitter shortens it by up to 10%. A delay of 0 stays
+ * 0. If the spec has changed, there is no delay, so a rollback repairs the service immediately.
  * @param ranMs how long the task was RUNNING; undefined if unknown.
  */
 export function nextRestart(
@@ -77,7 +80,8 @@ export function nextRestart(
       attempts: (before?.attempts ?? 0) + 1,
       quickFailures,
       ...(counted ? { timesMs } : {}),
-      // Clear `failedUpdate` when the spec changes, so that a failure in this slot can count against the rollback too.
+      // `failedUpdate` ensures that a slot counts as a failure only once per rolling update. Reset it when the spec
+      // changes, so that the slot can count again during a rollback.
       ...(sameSpec && (failedUpdate || before?.failedUpdate === true) ? { failedUpdate: true } : {}),
     },
   }
@@ -100,7 +104,10 @@ function jitter(id: string): number {
   return sum / 1000
 }
 
-/** Returns the restart state for the replacement of a moved task. It inherits the counters and any remaining delay. */
+/**
+ * Returns the restart state for a task that replaces one that did not exit by itself, such as a task moved to another
+ * node. The new task inherits the restart counters and any remaining delay.
+ */
 export function movedRestart(
   service: Pick<Service, 'specVersion'>,
   task: Task,

@@ -32,11 +32,11 @@ import { Work } from '../../store/work.js'
 const costToReconcileSlot = 10
 const tasksPerSlice = 1000
 
-/** Number of slots that one step examines. */
+/** When scanning a service for slots to update, each step examines this many. */
 const slotsPerStep = 100
 const costPerSlot = 5
 
-/** Whether `task` would fit on the node of `old` if `old` were gone. A pure function of `view`. */
+/** Whether `task` would fit on the node where `old` runs, once `old` is gone. Must depend only on its arguments. */
 export type PlacementCheck = (view: View, task: Task, old: Task) => boolean
 
 /**
@@ -55,7 +55,7 @@ class ServiceLoop implements Loop {
   readonly #rollouts = new Map<string, Rollout>()
   readonly #marks: DirtySet
   #slots: { readonly tasks: readonly Task[]; readonly bySlot: ReturnType<typeof groupBySlot> } | undefined
-  /** Tasks that existed at the start and have not been scanned yet. */
+  /** The tasks that existed when this loop started, and that `#scanSome` has yet to check for a removed service. */
   #unscanned: readonly Task[] = []
 
   constructor(env: Env, store: Store, wake: () => void, fitsInsteadOf: PlacementCheck) {
@@ -120,7 +120,7 @@ class ServiceLoop implements Loop {
     await writeSteps(this.#env, work, steps, (serviceId) => this.#marks.services.add(serviceId))
   }
 
-  /** Yields, for each service, a step that computes its plan, followed by the steps of that plan. */
+  /** Yields the steps that reconcile each service: first one that works out the changes, then those that make them. */
   *#stepsOf(serviceIds: readonly string[]): Generator<OwnedStep<string>> {
     for (const serviceId of serviceIds) {
       let planned: readonly PlanStep[] = []
@@ -196,7 +196,10 @@ class ServiceLoop implements Loop {
     return this.#planRollout(service, places)
   }
 
-  /** Returns steps that find the slots to update or move. A large service has too many slots for one event-loop turn. */
+  /**
+   * Returns the steps that scan a service for slots to update or move. The scan is split into steps so that a large
+   * service does not block the event loop.
+   */
   #planRollout(planned: Service, places: readonly Place[]): readonly PlanStep[] {
     const { id } = planned
     if (places.length === 0 && !isUpdating(planned)) {
@@ -206,8 +209,8 @@ class ServiceLoop implements Loop {
     const known = this.#rollouts.get(id)
     const rollout = known?.matches(planned) === true ? known : new Rollout(planned)
     rollout.beginScan()
-    // Returns undefined if the service has changed since planning. The steps then do nothing, as a new plan will
-    // follow.
+    // Returns the service, or undefined if it has changed since these steps were planned. In that case the steps do
+    // nothing, because the change triggers a new plan.
     const current = (tx: Tx) => {
       const service = tx.services.get(id)
       return service !== undefined && rollout.matches(service) ? service : undefined
@@ -302,7 +305,7 @@ class ServiceLoop implements Loop {
     return { ...planSlot(view), removeTaskIds: [] }
   }
 
-  /** Counts failed tasks for the update in progress. */
+  /** Counts newly failed tasks against the rolling update in progress, which may pause it or roll it back. */
   #countFailures(tx: Tx, service: Service, key: string, tasks: readonly Task[]) {
     const failed = new Set<string>()
     let current = service
@@ -318,7 +321,7 @@ class ServiceLoop implements Loop {
     return { service: current, failed }
   }
 
-  /** @returns the number of changes. */
+  /** Performs the next step of a service's rollout, and returns the number of changes made to the store. */
   #advanceRollout(tx: Tx, id: string): number {
     this.#timers.clear(id)
     const rollout = this.#rollouts.get(id)
@@ -339,7 +342,8 @@ class ServiceLoop implements Loop {
     for (const { place, shutdownTaskIds, create } of step.updates) {
       write.raise(shutdownTaskIds, TaskState.Shutdown)
       if (create !== undefined) write.create(service, place, create)
-      // The slot already has its new task. Replan the slot, because the old task may be blocking the new one.
+      // There is no task to create, because the replacement already exists. Mark the slot for reconciliation, because
+      // the replacement may have been waiting for the old task.
       else this.#marks.markSlot({ serviceId: id, place })
     }
     write.note(step.waitingTaskIds, waitsToLeave)
@@ -381,7 +385,10 @@ function fillSlot(tx: Tx, write: TaskWriter, serviceId: string, place: Place): v
   write.create(service, place, { desiredState: waits ? TaskState.Ready : TaskState.Running })
 }
 
-/** Whether the slot has several tasks, or one that has ended, is waiting to start, or is on an invalid node. */
+/**
+ * Whether a slot needs reconciling: it has several tasks, or its task has ended, is waiting to start, or is on a node
+ * that is down, drained or removed.
+ */
 function needsAttention(filling: readonly Task[], tx: Tx): boolean {
   if (filling.length > 1) return true
   return filling.some((task) => {

@@ -73,15 +73,18 @@ export function isStopping(task: Task, nodeOf: (id: string) => Node | undefined)
 }
 
 /**
- * Whether a running task must move to another node, or restart on the same one. It keeps running until the rollout
- * reaches its slot. False for a task that is not running yet, because it can be stopped without downtime.
+ * Whether a running task is due to be replaced, on another node or on the same one. It keeps running until the rollout
+ * reaches its slot. False for a task that is not running yet, which can be stopped without downtime.
  */
 export function isLeaving(task: Task, nodeOf: (id: string) => Node | undefined): boolean {
   const isMoving = task.moveTo !== undefined && isServing(task)
   return isMoving || isDrained(task, nodeOf) || isReconnecting(task, nodeOf)
 }
 
-/** Whether the task must restart to join its overlay networks, which its node did not support when the task started. */
+/**
+ * Whether the task must be restarted to join its overlay networks. This happens if it started while its node could not
+ * set up overlay networks, and the node now can.
+ */
 export function isReconnecting(task: Task, nodeOf: (id: string) => Node | undefined): boolean {
   return task.status.isolated === true && isServing(task) && canConnect(nodeOf(task.nodeId ?? ''))
 }

@@ -92,8 +92,8 @@ export function isDead(task: Pick<Task, 'status'>): boolean {
 }
 
 /**
- * Whether the task is running and accepts connections. If its predecessor never listened on a port, it only has to be
- * running.
+ * Whether the task is running and accepts connections. If it replaces a task that never listened on a port, running is
+ * enough, because the new task is not expected to listen either.
  */
 export function isServing({ status, replacesPortless }: Pick<Task, 'status' | 'replacesPortless'>): boolean {
   return status.state === TaskState.Running && (status.serving !== false || replacesPortless === true)

@@ -3,15 +3,15 @@ import type { Tx } from '../../store/transaction.js'
 import type { Work } from '../../store/work.js'
 import { TaskWriter } from './write.js'
 
-/** A transaction accepts no more steps once their total cost reaches this value. */
+/** Limits the work in one transaction: no more steps are added once the sum of their `PlanStep.cost` reaches this. */
 export const costPerTransaction = 1000
 
 /**
- * One write of an orchestrator's plan. It may run after the state has changed, so it must check that it is still
- * needed.
+ * One store update that an orchestrator has planned. The state may change before the step runs, so the step must check
+ * that it is still needed.
  */
 export interface PlanStep {
-  /** The approximate number of tasks that the step reads. */
+  /** An estimate of the work in this step: roughly the number of tasks that it reads. */
   readonly cost: number
   readonly run: (tx: Tx, write: TaskWriter) => void
 }
@@ -23,8 +23,8 @@ export interface OwnedStep<Owner> {
 }
 
 /**
- * Runs steps in as few transactions as possible. Reads each step from the iterator only after the previous one has run.
- * @param retry called with the owner of each step that was read but not committed.
+ * Runs the steps in as few transactions as possible. The iterator is advanced only after the previous step has run.
+ * @param retry called for each step that was taken from the iterator but not committed, with its service or slot.
  */
 export async function writeSteps<Owner>(
   env: Env,

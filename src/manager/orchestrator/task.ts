@@ -20,8 +20,8 @@ export interface NewTaskOptions {
 export type NewTask = Omit<NewObject<Task>, 'createdAtMs' | 'updatedAtMs'>
 
 /**
- * Builds a task in state NEW, without addresses. It shares the service's spec object, so that the log and the memory
- * hold only one copy.
+ * Builds a task in state NEW, without addresses. The task shares its service's spec object, so that the spec is stored
+ * only once, both in the Raft log and in memory.
  * Behaviour: moby/swarmkit manager/orchestrator/task.go.
  */
 export function newTask(

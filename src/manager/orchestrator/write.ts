@@ -9,7 +9,7 @@ import { newTask, type NewTaskOptions, type Place } from './task.js'
 /** Approximate limits of one transaction. A Raft log entry can hold 1.5 MB. */
 const maxChanges = 100
 const maxBytes = 512 * 1024
-/** Size in the log of the part of a new task that does not come from its service. */
+/** Estimated size of a new task in the Raft log, not counting the fields that it copies from its service. */
 const taskOverheadBytes = 800
 const updateBytes = 150
 
@@ -61,7 +61,9 @@ export class TaskWriter {
     this.#bytes += updateBytes
   }
 
-  /** Raises the desired state of tasks, and never lowers it. Ignores tasks that no longer exist. */
+  /**
+   * Advances the tasks' desired state, but never moves it back to an earlier one. Ignores tasks that no longer exist.
+   */
   raise(taskIds: readonly string[], desiredState: TaskState): void {
     for (const id of taskIds) {
       const task = this.#tx.tasks.get(id)
@@ -72,7 +74,7 @@ export class TaskWriter {
     }
   }
 
-  /** Sets the status message of tasks, to show or clear the reason why they wait. */
+  /** Sets the tasks' status message, which tells users why a task is waiting. Also used to clear that explanation. */
   note(taskIds: readonly string[], message: string): void {
     for (const id of taskIds) {
       const task = this.#tx.tasks.get(id)

@@ -24,11 +24,11 @@ interface Selection {
  */
 export class ClusterFacts {
   readonly view: View
-  /** Cached IDs of the matching services, by selector. */
+  /** Cache for `selected`: the IDs of the services that match each service selector. */
   readonly #selections = new Map<string, Selection>()
   /** IDs of the services that have a required anti-affinity. */
   #excluding: Set<string> | undefined
-  /** Tracks where cluster volumes are in use. The caller must register the tasks that use them with this set. */
+  /** Tracks where cluster volumes are in use. The caller must add the tasks that use them, with `setTask`. */
   readonly volumes: VolumeSet
 
   constructor(view: View) {

@@ -17,19 +17,19 @@ import { copiesOf, tasksUsing } from '../../store/local-volumes.js'
 import type { View } from '../../store/schema.js'
 import { copyUsedBy, hostnameOfCopy, isNonLocal, inheritsData } from '../../store/stickiness.js'
 
-/** Where a task can find one volume's data. Each node that has the local volume holds a separate copy. */
+/** Where the data of one of a task's volumes is. Volumes are local, so each node that has one holds its own "copy". */
 export interface Home {
   /** The volume's `volumeKey`. */
   readonly key: string
-  /** The copy that the task's slot has used before. */
+  /** The copy of the volume, on a particular node, that earlier tasks in the same slot used. */
   readonly own: LocalVolume | undefined
-  /** Whether the task should use the same node's copy of the volume as the other replicas that mount it. */
+  /** Whether the task should run on the same node as other replicas that mount this volume, to share their data. */
   readonly shares: boolean
-  /** The copies that other replicas use and that this task could share. */
+  /** The copies of the volume that other replicas use, and that this task may use too. */
   readonly shared: readonly LocalVolume[]
 }
 
-/** Returns where a task's data is, with one entry for each data mount. */
+/** Returns which nodes hold a task's data, with one entry for each volume or bind mount that stores data. */
 export function homesOf(view: View, task: Task): readonly Home[] {
   const hasOneCopy = wantsOneCopy(
     view.services.get(task.serviceId ?? '')?.spec.Labels ?? task.serviceAnnotations.labels,
@@ -42,7 +42,7 @@ export function homesOf(view: View, task: Task): readonly Home[] {
     const shared = (shares ? copiesOf(view, mount) : []).filter(
       (copy) => copy !== own && isCurrent(copy) && (hasOneCopy || suitsSpreadTask(view, copy, task)),
     )
-    // A job prefers the volume copy that service replicas use, so that a backup job does not read a stale or empty one.
+    // Jobs prefer the copy of the volume that a service is using. Otherwise a backup job might read stale or no data.
     const followsServices = own === undefined || (task.jobIteration !== undefined && !hasReplicas(own))
     if (followsServices && shared.some(hasReplicas))
       return { key, own: undefined, shares, shared: shared.filter(hasReplicas) }
@@ -55,8 +55,8 @@ function hasReplicas({ users }: LocalVolume): boolean {
 }
 
 /**
- * Finds a parent or child directory of a bind mount that the task's slot has used before. If the mount changes from
- * `/srv/db` to `/srv/db/16`, the data is still on the same node.
+ * For a bind mount whose path has changed, finds a parent or child directory that the task's slot mounted earlier. For
+ * example, after a change from `/srv/db` to `/srv/db/16`, the data is still on the same node.
  */
 function formerPathOf(view: View, task: Task, mount: DataMount): LocalVolume | undefined {
   if (mount.type !== 'bind' || isNonLocal(view, volumeKey(mount))) return undefined
@@ -68,12 +68,15 @@ function formerPathOf(view: View, task: Task, mount: DataMount): LocalVolume | u
     )
 }
 
-/** Returns the copies that a task with `skep.sticky=require` can use. Empty if the volume is new. */
+/**
+ * Returns the copies of a volume that a task may use when it must run where its data is (`skep.sticky=require`). Empty
+ * if the volume is new.
+ */
 export function requiredCopies({ own, shared }: Home): readonly LocalVolume[] {
   return own === undefined ? shared : [own]
 }
 
-/** Returns one copy of each volume whose data the task would not find on this node. */
+/** Returns the volumes whose data the task would be missing on the given node, as one existing copy of each. */
 export function missingOn(homes: readonly Home[], nodeId: string): readonly LocalVolume[] {
   return homes
     .map(requiredCopies)
@@ -87,7 +90,7 @@ export function locationText(view: View, copy: LocalVolume): string {
 
 /** Services that must run on the same node, because they share volumes directly or indirectly. */
 export interface VolumeGroup {
-  /** The `volumeKey` of each volume that these services mount. */
+  /** The volumes that the services in this group mount, each identified by its `volumeKey`. */
   readonly keys: readonly string[]
   readonly constraints: readonly Constraint[]
 }
@@ -121,9 +124,9 @@ function wantsOneCopy(labels: Service['spec']['Labels']): boolean {
 }
 
 /**
- * Whether the task goes by default to the node where other services already have this volume. If all replicas mount the
- * same volume name, only the first one does, and the rest spread out as in Docker. Bind mounts are excluded, because
- * unrelated services often mount the same path.
+ * Whether, by default, the task should run on the node where other services already use this volume. If all replicas of
+ * a service mount the same volume name, this applies only to replica 1, and the others spread out as in Docker. It
+ * never applies to bind mounts, because unrelated services often mount the same path.
  */
 function sharesByDefault(task: Task, { type, source, index }: DataMount): boolean {
   const isNamedAfterSlot = task.spec.ContainerSpec?.Mounts?.[index]?.Source !== source
@@ -131,8 +134,8 @@ function sharesByDefault(task: Task, { type, source, index }: DataMount): boolea
 }
 
 /**
- * Whether the task can use this node's copy of a volume. False if another replica of its service uses the copy, or if
- * its constraints exclude the node.
+ * Whether the task may use `copy`, one node's copy of a volume. False if another replica of the same service uses it,
+ * or if the task's placement constraints exclude that node.
  */
 function suitsSpreadTask(view: View, copy: LocalVolume, task: Task): boolean {
   const node = view.nodes.get(copy.nodeId)

@@ -126,7 +126,8 @@ function summaryOf(task: Task, view: View, nowMs: number): string {
 
 /** Explains why a READY task has not started: it waits for its restart delay, or for its predecessor to stop. */
 function startOf(task: Task, view: View, nowMs: number): string {
-  // Converts the end of the delay from cluster time to wall-clock time.
+  // `notBeforeMs` is on the cluster's own clock, but `nowMs` is wall-clock time. To compare them, work out the length
+  // of the restart delay, and add it to the task's wall-clock creation time.
   const delayMs = (task.notBeforeMs ?? 0) - madeAtMs(task)
   const waitMs = task.createdAtMs + delayMs - nowMs
   if (waitMs <= 0) return 'and starts when the task before it has stopped'

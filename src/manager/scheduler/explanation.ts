@@ -4,7 +4,8 @@ import type { NodeInfo } from './node-info.js'
 import type { Requirements } from './requirements.js'
 
 /**
- * Limits the reasons in a task's error, because a volume group may have hundreds of volumes. `skep explain` lists all.
+ * Maximum number of volume problems listed in a task's error, because a group of cluster volumes may have hundreds.
+ * `skep explain` shows them all.
  */
 const maxVolumeReasons = 3
 
@@ -36,8 +37,8 @@ export function explain(counts: FilterCounts): string {
 }
 
 /**
- * Returns the suffix for `Status.Err` that explains why cluster volumes are unavailable, such as a plugin error. It
- * starts with a colon and lists distinct reasons.
+ * Returns text to append to a task's `Status.Err`, in the form `: reason; reason`. It explains why the task's cluster
+ * volumes are unavailable, for example because of a plugin error.
  */
 export function volumeReasons(nodes: Iterable<NodeInfo>, requirements: Requirements): string {
   if (!volumes.concerns(requirements)) return ''

@@ -1,4 +1,4 @@
-/** After this many recent failures of a service on a node, that node becomes the service's last choice. */
+/** Once a service has failed this many times on a node recently, the scheduler uses that node only as a last resort. */
 const manyFailures = 5
 const memoryMs = 5 * 60_000
 

@@ -10,12 +10,18 @@ import { loadOf } from './node-info.js'
 import { NodeSet } from './node-set.js'
 import { requirementsOf } from './requirements.js'
 
-/** Whether stopping `old` would let the waiting `task` run: on the node of `old`, or with its cluster volume. */
+/**
+ * Whether stopping `old` would let the pending `task` be scheduled, either by making room on the node that `old` runs
+ * on or by releasing a cluster volume.
+ */
 export function fitsInsteadOf(view: View, task: Task, old: Task): boolean {
   return fitsOnNodeOf(view, task, old) || fitsWithVolumeOf(view, task, old)
 }
 
-/** A cluster volume is the only thing with which a task can keep its successor from another node. */
+/**
+ * Whether stopping `old` would free a cluster volume that `task` needs in order to run on a different node. Cluster
+ * volumes are the only way in which `old` can block its replacement on a node other than its own.
+ */
 function fitsWithVolumeOf(view: View, task: Task, old: Task): boolean {
   if (old.volumes === undefined || task.nodeId !== undefined) return false
   const [fitsNow, fitsThen] = [fitTest(view, task, []), fitTest(view, task, [old])]
@@ -47,7 +53,7 @@ export function fitsWithout(view: View, task: Task, nodeId: string, others: read
   return fitTest(view, task, others)(nodeId)
 }
 
-/** Like `fitsWithout`, for several nodes. */
+/** Returns a function that runs the `fitsWithout` check on a given node, so that many nodes can share the setup. */
 function fitTest(view: View, task: Task, others: readonly Task[]): (nodeId: string) => boolean {
   const facts = new ClusterFacts(view)
   const requirements = requirementsOf(task, facts)
@@ -55,8 +61,8 @@ function fitTest(view: View, task: Task, others: readonly Task[]): (nodeId: stri
   const stays = ({ id }: Task) => !gone.has(id)
   const isActive = (other: Task) => stays(other) && loadOf(other)?.active === true
 
-  // Load only one active task for each service that the affinity rules name, because it only matters here whether that
-  // service runs anywhere.
+  // For each service named in the affinity rules, load just one active task. All we need to know here is whether that
+  // service is running anywhere.
   const partners = requirements.affinity
     .flatMap(({ services }) => [...services])
     .flatMap((serviceId) => view.tasks.by('service', serviceId).find(isActive) ?? [])

@@ -18,8 +18,8 @@ export interface TaskPlacement {
 }
 
 /**
- * Places a group of tasks that share a service and spec version, and so have the same requirements. It can be called
- * repeatedly, as long as only its own placements change the nodes.
+ * Chooses nodes for a group of tasks with the same service and spec version, and therefore the same requirements. The
+ * object can be reused for more tasks, as long as nothing else has changed the nodes.
  */
 export class GroupPlan {
   readonly #nodes: NodeSet
@@ -49,14 +49,14 @@ export class GroupPlan {
     this.#version = nodes.version
   }
 
-  /** False once the nodes have changed other than through this object's placements. Create a new `GroupPlan` then. */
+  /** Whether this plan is still valid. If anything else has changed the nodes, create a new `GroupPlan`. */
   get isCurrent(): boolean {
     return this.#version === this.#nodes.version
   }
 
   /**
    * Places as many of `tasks` as possible, in order, and adds them to their nodes' load.
-   * @returns the placements. Tasks that are missing from it found no node.
+   * @returns the placements, leaving out tasks for which no node was found.
    */
   place(tasks: readonly Task[]): readonly TaskPlacement[] {
     this.#queue = tasks.toReversed()
@@ -97,7 +97,10 @@ export class GroupPlan {
 
 const noVolumes: readonly TaskVolume[] = []
 
-/** Returns a function that lazily groups nodes by `Leaf` (equal values of the spread labels), and caches the result. */
+/**
+ * Returns a memoized function that groups the nodes by `Leaf`. Nodes share a leaf if they have the same values for all
+ * labels in the service's spread preferences.
+ */
 function byLeaf(nodeClass: NodeClass, states: () => readonly NodeInfo[]) {
   let sorted: Map<Leaf, NodeInfo[]> | undefined
   return (): ReadonlyMap<Leaf, readonly NodeInfo[]> => {

@@ -5,16 +5,19 @@ import { ordersByShare, type Requirements } from './requirements.js'
 import type { Node } from '../../model/objects.js'
 import { spreadValue } from '../../model/placement.js'
 
-/** The reserved fraction of a node's resources is rounded to this many steps before nodes are ranked by it. */
+/** To rank nodes by load, the reserved fraction of their CPU or memory is scaled to an integer from 0 to this value. */
 const shareSteps = 1000
 
 /**
- * The nodes of a `NodeClass` that have the same values for all spread labels: one leaf of the spread tree. They are
- * bucketed by task count or by the fraction of resources reserved.
+ * A leaf of the tree that spread preferences form: the eligible nodes that have the same value for every spread label,
+ * such as all nodes in one zone. They are bucketed by task count or by the fraction of resources reserved.
  */
 export class Leaf {
   readonly path: readonly string[]
-  /** Nodes grouped by load. The index is the active task count, or the reserved resources in thousandths. Sparse. */
+  /**
+   * A sparse array of node sets, indexed by load. Load is either a node's number of active tasks, or how much of its
+   * CPU or memory is reserved, from 0 to 1000.
+   */
   readonly buckets: (Set<NodeInfo> | undefined)[] = []
   size = 0
 
@@ -46,9 +49,9 @@ interface NodeClassKey {
 }
 
 /**
- * Caches the nodes that pass the load-independent filters (labels, platform, plugins, availability) for a set of
- * requirements. Nodes are bucketed by load, so finding the emptiest or fullest needs no sort. Services with the same
- * requirements share a class. `sync` reads the node set's journal and updates only the nodes that changed.
+ * A cached set of the nodes that meet some placement requirements (labels, platform, plugins, availability), however
+ * busy they are. Services with the same requirements share one instance. Nodes are bucketed by load, so the emptiest or
+ * fullest can be found without sorting. `sync` updates only the nodes that changed since its last call.
  */
 export class NodeClass {
   readonly #nodes: NodeSet
@@ -69,12 +72,12 @@ export class NodeClass {
     return [...this.#leaves.entries()].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, leaf]) => leaf)
   }
 
-  /** Returns the spread tree leaf that contains the node, or undefined if the node fails this class's filters. */
+  /** Returns the node's group for spread placement, or undefined if the node does not meet the requirements. */
   leafOf(state: NodeInfo): Leaf | undefined {
     return this.#entries.get(state)?.leaf
   }
 
-  /** Returns the node's value for each spread label, or an empty string if it lacks the label. */
+  /** Returns the node's value for each label in the spread preferences. A missing label gives an empty string. */
   pathOf(state: NodeInfo): readonly string[] {
     return branchPath(this.#requirements, state.node)
   }
@@ -123,7 +126,7 @@ export class NodeClass {
   }
 }
 
-/** An LRU cache of `NodeClass`es: the eligible nodes for each set of placement requirements. */
+/** An LRU cache that maps each set of placement requirements to the nodes that meet them (a `NodeClass`). */
 export class NodeClasses {
   readonly #nodes: NodeSet
   readonly #classes = new Map<string, NodeClass>()
@@ -151,7 +154,7 @@ export class NodeClasses {
 
 const maxClasses = 64
 
-/** Returns the node's value for each spread label, or an empty string if it lacks the label. */
+/** Returns the node's value for each label in the spread preferences. A missing label gives an empty string. */
 export function branchPath({ spreadOver }: Pick<Requirements, 'spreadOver'>, node: Node): readonly string[] {
   return spreadOver.map((descriptor) => spreadValue(descriptor, node))
 }

@@ -9,7 +9,7 @@ export interface Load {
   readonly taskId: string
   readonly nodeId: string
   readonly serviceId: string | undefined
-  /** Whether the task is meant to run. Only such tasks count for spreading. */
+  /** Whether the task is meant to run. Other tasks are ignored when spreading tasks across nodes. */
   readonly active: boolean
   readonly nanoCpus: number
   readonly memoryBytes: number
@@ -63,7 +63,7 @@ export interface Reserved {
 }
 
 export interface ResourceUse extends Reserved {
-  /** Negative if the node now has less than its tasks have reserved. */
+  /** The unreserved amount. Negative if the node's capacity has dropped below what its tasks have reserved. */
   readonly free: number
 }
 
@@ -71,16 +71,16 @@ export interface ResourceUse extends Reserved {
 export interface Neighbours {
   /** Returns the number of active tasks of a service on each node that has any. */
   activeByNode(serviceId: string): ReadonlyMap<NodeInfo, number>
-  /** Whether any node can carry overlay networks. */
+  /** Whether at least one node in the cluster supports overlay networks. */
   readonly isDataPathInUse: boolean
 }
 
 /** A node with its tasks' load and its free resources. Only `NodeSet` changes it. */
 export class NodeInfo {
   node: Node
-  /** The order in which the node was added. Breaks ties in rankings. */
+  /** The node's position in the order in which nodes were added. Breaks ties when ranking nodes. */
   readonly order: number
-  /** Incremented whenever a node property changes that a filter may read. */
+  /** A version counter, incremented on every change to the node that could affect the scheduler's filters. */
   eligibility = 0
   removed = false
   freeNanoCpus = 0

@@ -5,24 +5,27 @@ import { addTo, loadOf, loadOn, NodeInfo, sameLoad, type Load, type Neighbours }
 
 const nobody: ReadonlyMap<NodeInfo, number> = new Map()
 
-/** All nodes with their load, updated incrementally. A task counts as soon as it is placed, before the commit. */
+/**
+ * The scheduler's view of all nodes and their load, updated incrementally. A task counts towards a node's load as soon
+ * as the node is chosen, even before the assignment is committed.
+ */
 export class NodeSet implements Neighbours {
-  /** Incremented on every change of a node or its load. */
+  /** Incremented whenever a node or its load changes. */
   version = 0
-  /** Incremented whenever a task that did not fit before may fit now. */
+  /** Incremented on every change that might let the scheduler place a pending task, such as a node being added. */
   improvements = 0
   /** The nodes whose eligibility or load changed, oldest first. `NodeClass` replays this log to update its cache. */
   readonly journal: NodeInfo[] = []
-  /** Number of entries dropped from the front of the journal. */
+  /** How many old entries have been trimmed from `journal`, and therefore the absolute position of `journal[0]`. */
   journalStart = 0
   readonly #nodes = new Map<string, NodeInfo>()
   readonly #loads = new Map<string, Load>()
-  /** Loads of tasks whose node is not in the set, by node ID and task ID. */
+  /** Resource usage of tasks that are assigned to a node we do not know (yet). Keyed by node ID, then task ID. */
   readonly #withoutNode = new Map<string, Map<string, Load>>()
   readonly #activeByService = new Map<string, Map<NodeInfo, number>>()
   readonly #watched = new Set<string>()
   #order = 0
-  /** How many nodes can carry overlay networks. */
+  /** The number of nodes that support overlay networks. */
   #onDataPath = 0
 
   get size(): number {
@@ -72,7 +75,7 @@ export class NodeSet implements Neighbours {
     state.removed = true
     state.eligibility++
     this.#changed(state)
-    // Retry pending tasks, so that the node counts in their "no suitable node" messages are updated.
+    // Retry pending tasks, because their "no suitable node" messages say how many nodes were rejected.
     this.improvements++
   }
 
@@ -86,7 +89,9 @@ export class NodeSet implements Neighbours {
     this.#setLoad(task.id, loadOn(task, nodeId, generics))
   }
 
-  /** Makes waiting tasks retry after a change to something other than nodes and tasks. */
+  /**
+   * Makes the scheduler retry pending tasks. Call it when a relevant object other than a node or a task has changed.
+   */
   improve(): void {
     this.version++
     this.improvements++

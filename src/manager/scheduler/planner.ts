@@ -27,7 +27,7 @@ export type Decision =
       /** Whether the orchestrator had already chosen the node, as it does for global services. */
       readonly preassigned: boolean
     }
-  /** No node fits, and the task's error must say why. */
+  /** The task cannot be placed. Write `reason` to its status as the error. */
   | { readonly kind: 'explain'; readonly taskId: string; readonly reason: string }
   /** The task was told to stop before it was assigned. */
   | { readonly kind: 'shut down'; readonly taskId: string }
@@ -36,7 +36,8 @@ export type Decision =
 interface Preassigned {
   readonly task: Task
   /**
-   * `NodeSet.improvements` when the task last failed to fit. It is retried once that counter changes, or if undefined.
+   * The value of the `NodeSet.improvements` counter when the task last failed to fit. The task is retried when the
+   * counter changes. Undefined means that it should be tried now.
    */
   triedAt: number | undefined
   reason: string | undefined
@@ -50,8 +51,9 @@ const tasksPerTurn = 1000
 const quietMs = 1000
 
 /**
- * The scheduler's logic, without I/O. It tracks nodes and tasks, and returns decisions in steps. A decision takes
- * effect in the planner immediately; after writing it, the caller must report the outcome with `setTask`.
+ * The scheduler's logic, without I/O. It tracks nodes and tasks, and `step` returns batches of decisions. The planner
+ * assumes that each decision succeeds. The caller must write it to the store, then pass the resulting task to
+ * `setTask`.
  */
 export class Planner {
   readonly nodes = new NodeSet()
@@ -61,18 +63,25 @@ export class Planner {
   readonly #preassigned = new Map<string, Preassigned>()
   readonly #dataTasks = new DataTasks()
   readonly #toShutDown = new Set<string>()
-  /** The reason why each blocked task must wait, by task ID, until it has been written to the task's status. */
+  /** Error messages from `holdTask` that have not been written to the tasks' statuses yet, by task ID. */
   readonly #held = new Map<string, string>()
   readonly #facts: ClusterFacts
-  /** Caches why no node fits, by `filterKey`. Valid until `nodes.improvements` changes. */
+  /**
+   * Caches the "no suitable node" message for each set of requirements (keyed by `filterKey`). The cache is valid until
+   * the `nodes.improvements` counter changes, which signals that tasks may fit now.
+   */
   readonly #infeasible = new Map<string, string>()
   #infeasibleAt = 0
   /**
-   * `NodeSet.improvements` when all waiting task groups were last tried. They are retried once that counter changes.
+   * The value of the `NodeSet.improvements` counter when all pending tasks were last tried. The counter changes
+   * whenever a task that did not fit may fit now, and they are then tried again.
    */
   #triedAllAt: number | undefined
   #turn: { readonly group: Group; readonly plan: GroupPlan; left: number } | undefined
-  /** The most recently used `GroupPlan`. It is worth caching, because a service's new tasks are created in a row. */
+  /**
+   * Caches the node selection state (`GroupPlan`) used for the last new task. A service's tasks are created one after
+   * another, so the next task can usually reuse it.
+   */
   #newest: { readonly key: string; readonly requirements: Requirements; readonly plan: GroupPlan } | undefined
 
   constructor(facts: ClusterFacts) {
@@ -135,7 +144,7 @@ export class Planner {
     this.#failures.forget(serviceId)
   }
 
-  /** Whether any task waits for a decision. `step` may still return nothing. */
+  /** Whether any task is waiting for a decision. Even if so, `step` may have nothing to return yet. */
   get hasWork(): boolean {
     return (
       this.#queue.size +
@@ -148,12 +157,13 @@ export class Planner {
   }
 
   /**
-   * Tries to schedule a task in the transaction that creates it. Returns undefined if its placement depends on other
-   * tasks: if it has volumes, or if tasks with the same requirements are already waiting.
+   * Tries to schedule a task in the same transaction that creates it. Returns undefined if the task must go through the
+   * queue instead, for example because it has volumes or because identical tasks are already waiting.
    */
   decideAtOnce(task: Task, nowMs: number): Decision | undefined {
     if (this.#queue.hasLike(task) || clusterMountsOf(task).length > 0 || hasDataMounts(task)) return undefined
-    // Waiting tasks that are tied to a node by their local data get the first chance at newly freed resources.
+    // Some waiting tasks can only run on the node that holds their local data. If any is due for a retry, do not let
+    // this task take the freed resources or host ports first.
     if (this.#dataTasks.hasDue(this.nodes.improvements) && takesRoom(task)) return undefined
     if (task.nodeId !== undefined) return this.#confirm({ task, triedAt: undefined, reason: undefined })
     return this.#placeOne(task, nowMs)
@@ -183,7 +193,7 @@ export class Planner {
     )
   }
 
-  /** Returns the monotonic time when the next delayed error message is due, if there is one. */
+  /** Updates to the errors of pending tasks are rate-limited. Returns when the next is due (monotonic time), if any. */
   nextDueMs(): number | undefined {
     let dueMs: number | undefined
     for (const { unreported, quietUntilMs } of this.#queue.awake()) {
@@ -193,8 +203,8 @@ export class Planner {
   }
 
   /**
-   * Queues a task whose node is already chosen. If its last scheduling error is missing from its status, for example
-   * because the write was lost, it is checked again.
+   * Queues a task whose node is already chosen. If it did not fit earlier but its status does not show that error (the
+   * write may have been lost), it is checked again so that the error gets reported.
    */
   #setPreassigned(task: Task): void {
     const { triedAt, reason } = this.#preassigned.get(task.id) ?? {}
@@ -226,7 +236,7 @@ export class Planner {
         continue
       decisions.push(decision)
       if (decision.kind === 'assign') this.#dataTasks.assume(task, decision.nodeId)
-      // The caller passes the task to `setTask` after writing the decision, which queues it again.
+      // Dequeue the task for now. It is queued again when the caller has stored the decision and calls `setTask`.
       else this.#dataTasks.delete(task.id)
     }
     return decisions.length === 0 ? undefined : decisions
@@ -298,7 +308,10 @@ export class Planner {
     return undefined
   }
 
-  /** Returns the group whose turn it is, or else the next group that may find a node. */
+  /**
+   * Picks the group of pending tasks to schedule next. Groups take turns: the current one continues until its turn is
+   * used up, and groups that are known not to fit are skipped.
+   */
   #nextGroup(): Group | undefined {
     const { group, left } = this.#turn ?? {}
     if (group !== undefined && group.tasks.size > 0 && group.triedAt === undefined) {
@@ -352,7 +365,10 @@ export class Planner {
     return plan
   }
 
-  /** Parks a task group that fits on no node until that may have changed, and queues the error for its tasks. */
+  /**
+   * Sets aside a group of tasks that fit on no node, until a change in the cluster may let them fit. Also queues
+   * `reason` to be written to each task's status.
+   */
   #giveUp(group: Group, reason: string, nowMs: number): void {
     group.triedAt = this.nodes.improvements
     group.reason = reason
@@ -391,7 +407,10 @@ export class Planner {
     return reason
   }
 
-  /** Returns the cached reason why these requirements fit on no node, unless a later change may have made them fit. */
+  /**
+   * If these requirements recently fit on no node, returns the cached reason. Returns undefined if the cluster has
+   * since changed in a way that may let them fit.
+   */
   #knownReason(requirements: Requirements): string | undefined {
     return this.#infeasibleAt === this.nodes.improvements
       ? this.#infeasible.get(filterKey(requirements))

@@ -30,7 +30,7 @@ export class RandomRanking implements Ranking {
         const at = this.#draw(pool.length)
         const state = pool[at]
         if (state !== undefined && hasRoom(state, this.#view.requirements)) return state
-        // Drops the node, because it cannot fit any later task of this group either.
+        // The node has no room for this task, so it has none for the rest of the group either. Remove it.
         const last = pool.pop()
         if (last !== undefined && at < pool.length) pool[at] = last
       }

@@ -5,7 +5,7 @@ export interface RankingView {
   readonly requirements: Requirements
   /** Returns the current number of the service's active tasks on a node. */
   activeOf(state: NodeInfo): number
-  /** The failure counts of nodes with many recent failures. */
+  /** The nodes on which this service has recently failed many times, with the number of failures on each. */
   readonly failures: ReadonlyMap<NodeInfo, number>
   /** Seed of the `random` placement strategy: the ID of the first task in the group being scheduled. */
   readonly seed: string

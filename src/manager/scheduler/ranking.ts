@@ -8,8 +8,9 @@ import type { RankingView, Ranking } from './ranking-interface.js'
 import { ordersByShare, type Requirements } from './requirements.js'
 
 /**
- * Ranks the nodes in one leaf of the spread tree by the service's strategy. `others` returns the nodes that have many
- * recent failures or already run a task of the service.
+ * Ranks a group of nodes by the service's placement strategy. `leaf` is the group that remains after splitting the
+ * nodes by each `spread` placement preference.
+ * @param others returns the nodes that have many recent failures or already run a task of the service.
  */
 export function rankingOf(leaf: Leaf, view: RankingView, others: () => readonly NodeInfo[]): Ranking {
   const { strategy } = view.requirements
@@ -26,18 +27,18 @@ interface Ranked {
   /** Number of preferred affinities met, minus preferred anti-affinities violated. */
   readonly preferences: number
   readonly activeOfService: number
-  /** The node's task count or reserved share, depending on the strategy. */
+  /** The node's task count or the fraction of its resources that is reserved, depending on the strategy. */
   readonly fullness: number
 }
 
 /**
- * Ranks the nodes in one leaf of the spread tree: by fewest task failures, then by preferred affinities. When
- * spreading, it then prefers nodes with fewer tasks of the service, and a lower load (task count, or reservations with
- * the `spread` strategy). With `binpack`, it prefers nodes with more reservations.
+ * Ranks a group of nodes (see `rankingOf`). Nodes with fewer task failures come first, then those that meet more of the
+ * preferred affinities. After that, `binpack` prefers nodes with more reserved resources. Spreading prefers nodes with
+ * fewer tasks of the service, then less loaded ones (by task count, or by reservations with the `spread` strategy).
  *
- * Nodes with no failures and no task of the service come first, straight from the leaf's buckets, which are ordered by
- * load. The other nodes are put in a heap only when those run out. The tasks being placed all have the same
- * requirements, so a node that cannot fit one of them is dropped.
+ * Nodes with no failures and no task of the service are already sorted by load, so they are used first. The rest are
+ * put in a heap only when those run out. All tasks being placed have the same requirements, so a node that cannot fit
+ * one of them is dropped from the ranking.
  */
 class LeafRanking implements Ranking {
   readonly #view: RankingView

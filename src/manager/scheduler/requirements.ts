@@ -23,7 +23,7 @@ export interface HostModePort {
 
 /** The services that an affinity or anti-affinity term selects. */
 export interface AffinityTarget {
-  /** IDs of the selected services. */
+  /** IDs of the services that match the affinity rule. */
   readonly services: ReadonlySet<string>
   /** The affinity rule as text, for messages to users. */
   readonly text: string
@@ -49,13 +49,16 @@ export interface Requirements {
   readonly serviceId: string | undefined
   /** Labels to spread over, such as `node.labels.dc`, outermost first. */
   readonly spreadOver: readonly string[]
-  /** How the nodes that fit are ranked. Undefined means Swarm's ranking. */
+  /** The placement strategy that ranks the eligible nodes. Undefined means they are ranked as in Docker Swarm. */
   readonly strategy: Strategy | undefined
-  /** The node must run a task of each of these targets. With self-affinity, the first task can run on any node. */
+  /**
+   * For each entry, the node must already run a task of a matching service. If a service has an affinity to itself, its
+   * first task can run on any node.
+   */
   readonly affinity: readonly AffinityTarget[]
   /** The node must not run a task of any of these services. */
   readonly antiAffinity: readonly AffinityTarget[]
-  /** Preferred terms do not exclude nodes. They only rank the nodes that pass the filters. */
+  /** Soft affinity rules. They never exclude a node, and only affect how the eligible nodes are ranked. */
   readonly preferredAffinity: readonly AffinityTarget[]
   readonly preferredAntiAffinity: readonly AffinityTarget[]
   /** The task's cluster (CSI) volume mounts. The matching volumes are looked up in `volumes`. */
@@ -66,7 +69,7 @@ export interface Requirements {
 /** Skep handles networks with these drivers itself, so the engine needs no plugin for them. */
 const ownNetworkDrivers = new Set(['overlay', 'bridge', 'host'])
 
-/** Whether a strategy ranks nodes by the fraction of their resources that is reserved, rather than by task count. */
+/** Whether the strategy ranks nodes by how much of their capacity is reserved, rather than by task count. */
 export function ordersByShare(strategy: Strategy | undefined): boolean {
   return strategy === 'spread' || strategy === 'binpack'
 }
@@ -95,7 +98,7 @@ export function requirementsOf(task: Task, facts: ClusterFacts): Requirements {
   }
 }
 
-/** Features without which a node would not run the task as specified. */
+/** Returns the skepd features that a node must support to run this task correctly. */
 function featuresOf({ spec, serviceAnnotations }: Task): readonly Feature[] {
   const mounts = spec.ContainerSpec?.Mounts ?? []
   const needed: Feature[] = []
@@ -114,7 +117,9 @@ type AffinityRequirements = Pick<
 
 const noAffinity: readonly AffinityTarget[] = []
 
-/** Reads affinity and strategy from the service's current labels, because the task's copy may be outdated. */
+/**
+ * Reads the affinity rules and placement strategy from the service's labels. The task's copy of them may be outdated.
+ */
 function affinityOf(task: Task, facts: ClusterFacts): AffinityRequirements {
   const service = facts.service(task.serviceId)
   const { strategy = facts.defaultStrategy, affinity, antiAffinity } = placementOf(service?.spec.Labels)
@@ -140,7 +145,7 @@ function affinityOf(task: Task, facts: ClusterFacts): AffinityRequirements {
   return {
     strategy,
     affinity: targets(affinity, false),
-    // Adds the services that have an anti-affinity to this one, skipping those that it already avoids.
+    // Anti-affinity works both ways, so also avoid the services whose own rules exclude this one (without duplicates).
     antiAffinity: [...named, ...others.filter(({ services }) => !isNamed(named, services))],
     preferredAffinity: targets(affinity, true),
     preferredAntiAffinity: targets(antiAffinity, true),

@@ -7,7 +7,7 @@ interface Reservations {
   readonly memoryBytes: number
 }
 
-/** Caches sums by the node's task list, which stays the same object until one of its tasks changes. */
+/** Caches each node's total reservations. The key is the node's task array, which is replaced when a task changes. */
 const known = new WeakMap<readonly Task[], Reservations>()
 
 /** Resources that the tasks on a node have reserved. */

@@ -24,9 +24,12 @@ export class Scheduler implements Loop {
   readonly #store: Store
   readonly #wake: () => void
   readonly #planner: Planner
-  /** IDs of the tasks whose decision is being written. Commits to them are ignored until the write finishes. */
+  /**
+   * IDs of the tasks whose scheduling result is being written to the store. The scheduler ignores changes to these
+   * tasks until the write finishes, and then rereads them.
+   */
   readonly #inFlight = new Set<string>()
-  /** Objects that existed at the start and have not been loaded into the planner yet. */
+  /** The nodes and tasks that existed when the scheduler started. Undefined once `#readAll` has loaded them. */
   #unread: { readonly nodes: readonly Node[]; readonly tasks: readonly Task[] } | undefined
   #cancelTimer: (() => void) | undefined
 
@@ -38,7 +41,8 @@ export class Scheduler implements Loop {
   }
 
   /**
-   * Only lists the nodes and tasks. The first tick loads them, because loading 100,000 here would block the event loop.
+   * Lists the existing nodes and tasks, but leaves loading them to the first `tick`, which does it in small batches.
+   * Loading 100,000 of them here would block the event loop.
    */
   start(view: View): void {
     this.#unread = { nodes: view.nodes.unsorted(), tasks: view.tasks.unsorted() }
@@ -54,7 +58,7 @@ export class Scheduler implements Loop {
     if (decision?.kind !== 'assign') return task
     const node = tx.nodes.get(decision.nodeId)
     if (node !== undefined && isReady(node)) return { nodeId: node.id, ...task, ...assignment(tx, decision) }
-    // The node has become unavailable in a write that the planner has not seen yet, so undo the placement.
+    // The scheduler's in-memory state is behind: the store says that the node is unavailable. Undo the placement.
     this.#planner.removeTask(task.id)
     return task
   }
@@ -68,7 +72,7 @@ export class Scheduler implements Loop {
   }
 
   get hasWork(): boolean {
-    // A write in flight may fail, and its work is then still pending.
+    // Unfinished writes count as work: if one fails, its tasks must be scheduled again.
     return this.#unread !== undefined || this.#inFlight.size > 0 || this.#planner.hasWork
   }
 
@@ -91,7 +95,10 @@ export class Scheduler implements Loop {
     this.#cancelTimer?.()
   }
 
-  /** Loads the initial nodes and tasks into the planner. A commit may load one of them too, which is harmless. */
+  /**
+   * Loads the nodes and tasks that existed at startup into the scheduler's in-memory state. It is harmless if
+   * `onCommit` has already loaded some of them.
+   */
   async #readAll(signal: AbortSignal): Promise<void> {
     if (this.#unread === undefined) return
     const { nodes, tasks } = this.#unread
@@ -157,14 +164,17 @@ export class Scheduler implements Loop {
     else this.#planner.holdTask(task, service.waitsFor)
   }
 
-  /** Reloads a service's tasks into the planner after the dependency that it waits for (`waitsFor`) has changed. */
+  /** Reevaluates a service's tasks when the service starts or stops waiting for a dependency, or waits for another. */
   #setTasksOf(serviceId: string): void {
     for (const task of this.#store.view.tasks.by('service', serviceId)) {
       if (!this.#inFlight.has(task.id)) this.#setTask(task.id, task)
     }
   }
 
-  /** Writes decisions in one transaction. Then reloads their tasks into the planner, even if the write failed. */
+  /**
+   * Writes scheduling decisions to the store in one transaction. Afterwards it rereads the affected tasks, so that the
+   * in-memory state matches the store even if the write failed.
+   */
   #write(work: Work, decisions: readonly Decision[]): void {
     for (const { taskId } of decisions) this.#inFlight.add(taskId)
     const learn = () => {
@@ -243,7 +253,10 @@ function assignment({ nowMs }: Tx, { generics, volumes, preassigned }: Assignmen
   }
 }
 
-/** Repeats the planner's checks inside the transaction, so that no outdated plan can give a volume to two nodes. */
+/**
+ * Whether the node may use the cluster volume. The scheduler has checked this already, but its view may be stale.
+ * Checking again in the transaction keeps a single-node volume from going to two nodes.
+ */
 function canPublish(volume: Volume | undefined, nodeId: string): boolean {
   if (volume?.spec.Availability !== 'active' || volume.pendingDelete === true) return false
   return !isExclusive(volume) || (volume.publishStatus ?? []).every((status) => status.nodeId === nodeId)

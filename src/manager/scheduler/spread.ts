@@ -3,7 +3,10 @@ export interface SpreadLeaf {
   place(count: number): number
 }
 
-/** A branch of the spread tree. It holds all nodes with the same value of a label. */
+/**
+ * A branch of the tree built from a service's spread preferences. It groups the nodes that share a label value, such as
+ * all nodes in one zone.
+ */
 export interface Branch {
   /** Number of the service's active tasks in this branch. */
   tasks: number
@@ -16,7 +19,9 @@ export function newBranch(): Branch {
   return { tasks: 0, children: new Map() }
 }
 
-/** Returns the branch at `path`, creating it if needed. Adds `tasks` to the count of each branch on the path. */
+/**
+ * Returns the branch at `path`, creating it if needed, and adds `tasks` to the task count of each branch along the way.
+ */
 export function branchAt(root: Branch, path: readonly string[], tasks: number): Branch {
   let branch = root
   branch.tasks += tasks
@@ -58,13 +63,16 @@ export function distribute(branch: Branch, count: number): number {
   return count - left
 }
 
-/** Divides `count` tasks among the children so that the emptiest ones reach the same level. */
+/**
+ * Decides how many of `count` new tasks each child gets. Children with the fewest tasks are topped up first: if they
+ * have 0, 2 and 9 tasks, then 4 new ones are split 3, 1 and 0.
+ */
 function shares(children: readonly Branch[], count: number): { child: Branch; share: number }[] {
   const sorted = children.toSorted((a, b) => a.tasks - b.tasks)
   let total = count
   let filled = 0
   for (const child of sorted) {
-    // Stops at the first child that is already at or above the level that the emptier children will reach.
+    // Stop if this child already has as many tasks as the previous ones will have after sharing the new tasks.
     if (filled > 0 && child.tasks * filled >= total) break
     total += child.tasks
     filled++

@@ -1,12 +1,14 @@
 import type { Task } from '../../model/objects.js'
 
-/** Tasks of one service and spec version. They have the same requirements and are placed together. */
+/**
+ * Pending tasks with the same service and spec version. They have the same requirements, so they are placed together.
+ */
 export interface Group {
   readonly key: string
   readonly tasks: Map<string, Task>
   /**
-   * The value of `NodeSet.improvements` when placement last failed. That counter grows whenever a task may newly fit.
-   * Undefined if a placement attempt is due.
+   * The value of `NodeSet.improvements` when placing this group last failed. That counter increases on every cluster
+   * change that could make room for a task. Undefined if the scheduler should try the group now.
    */
   triedAt: number | undefined
   /** The error that users see on the group's unplaced tasks. */
@@ -21,7 +23,7 @@ export interface Group {
 export class TaskQueue {
   readonly #groups = new Map<string, Group>()
   readonly #groupOf = new Map<string, Group>()
-  /** Groups that need a placement attempt or an error update. Most groups are usually just waiting. */
+  /** The groups that the scheduler must try to place, or whose placement error it must update. Usually just a few. */
   readonly #awake = new Set<Group>()
 
   get size(): number {
@@ -37,7 +39,10 @@ export class TaskQueue {
     return this.#groups.has(groupKey(task))
   }
 
-  /** Returns the groups that may need a placement attempt or an updated error message, oldest first. */
+  /**
+   * Returns the task groups that the scheduler should try to place, or whose placement error it may need to update on
+   * their tasks. The oldest group comes first.
+   */
   awake(): Iterable<Group> {
     return this.#awake
   }
@@ -52,8 +57,8 @@ export class TaskQueue {
   }
 
   /**
-   * Adds or updates a task. A new task triggers a placement attempt for its group. If a lost write left the task
-   * without its group's placement error, the error is written again.
+   * Adds or updates a task. A new task makes the scheduler try its group again. If an existing task's status lacks the
+   * group's placement error, for example because the store write was lost, the task is marked to get it again.
    */
   set(task: Task): void {
     const key = groupKey(task)

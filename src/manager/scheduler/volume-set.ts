@@ -42,7 +42,7 @@ export class VolumeSet {
   /** Uses of volumes, by volume ID and then task ID. */
   readonly #uses = new Map<string, Map<string, Use>>()
   readonly #volumesOfTask = new Map<string, readonly string[]>()
-  /** The results of `assumeReleased`, each as `VOLUME_ID NODE_ID`. */
+  /** The volumes that `assumeReleased` pretends are detached from a node, as `VOLUME_ID NODE_ID` strings. */
   readonly #released = new Set<string>()
 
   constructor(view: Pick<View, 'volumes' | 'nodes'>) {
@@ -64,7 +64,10 @@ export class VolumeSet {
     this.#volumesOfTask.delete(taskId)
   }
 
-  /** Treats a task's volumes as released from its node, except those that a recorded task uses there. */
+  /**
+   * For what-if checks: pretends that the task's volumes have been detached from its node. A volume stays attached if
+   * another task in this set uses it on that node.
+   */
   assumeReleased({ volumes = [], nodeId }: Task): void {
     for (const { id } of volumes)
       if (!this.#usesOf(id).some((use) => use.nodeId === nodeId)) this.#released.add(`${id} ${nodeId}`)
@@ -137,7 +140,7 @@ export class VolumeSet {
   }
 
   /**
-   * Returns why a volume cannot serve a mount on this node, if there is a reason.
+   * Returns the reason why the volume cannot be used for this mount on this node, or undefined if it can.
    * @param taken IDs of the volumes chosen for the task's other mounts.
    */
   #obstacle(volume: Volume, mount: ClusterMount, node: Node, taken: readonly string[]): string | undefined {
@@ -197,7 +200,7 @@ function withError(text: string, error: string | undefined): string {
 
 const groupPrefix = 'group:'
 
-/** A node or volume without a topology is accessible everywhere. */
+/** Whether a node's CSI topology (`own`) can reach a volume. Always true if the node or the volume has no topology. */
 function isReachable(own: Topology | undefined, accessible: readonly Topology[]): boolean {
   if (own === undefined || accessible.length === 0) return true
   return accessible.some(({ Segments = {} }) =>

@@ -250,7 +250,10 @@ class Evaluator {
     }, from)
   }
 
-  /** Calls a template function. @param shown the syntax node to quote if the function throws. */
+  /**
+   * Calls a template function.
+   * @param shown the syntax node to quote in the error message if the function throws.
+   */
   #function(
     operand: Operand & { readonly kind: 'function' },
     shown: Operand | TemplateCommand,

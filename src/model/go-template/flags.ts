@@ -1,4 +1,4 @@
-/** The flags between `%` and the verb. */
+/** The flags, width and precision of a Go format verb, such as `-8.2` in `%-8.2f`. */
 export interface Flags {
   minus?: boolean
   plus?: boolean

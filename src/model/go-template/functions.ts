@@ -47,7 +47,7 @@ export const builtins: Readonly<Record<string, TemplateFunction>> = {
   ge: any(2, (a, b) => !isLess(a, b)),
 }
 
-/** @throws {Error} if the value is not a string. The evaluator rules that out for `string` parameters. */
+/** @throws {Error} if the value is not a string. This cannot happen for a parameter declared as `string`. */
 export function asText(value: TemplateValue): string {
   if (typeof value === 'string') return value
   throw new Error(`wrong type for value; expected string; got ${typeName(value)}`)

@@ -19,7 +19,7 @@ export function parseTemplate(name: string, source: string, functions: ReadonlyS
   return new Parser(name, source, functions).parse()
 }
 
-/** Variables of one template: each `define` and `block` has its own. */
+/** Parser state for one template. Each `{{define}}` and `{{block}}` starts a new scope. */
 interface Scope {
   variables: string[]
   ranges: number

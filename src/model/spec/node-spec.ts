@@ -6,7 +6,7 @@ import { TopologySchema } from './volume-spec.js'
 const availabilityText =
   'Whether the node runs tasks: `active` accepts new ones, `pause` keeps only those that it has, `drain` moves them to other nodes.'
 
-/** The availability with which a node enters a swarm. */
+/** Schema of the `Availability` field in swarm init and join requests, which sets the node's initial availability. */
 export const firstAvailability = word(
   ['active', 'pause', 'drain'],
   `${availabilityText} If empty, \`active\`.`,

@@ -25,7 +25,7 @@ interface StructOptions {
   readonly description: string
   /** The name of the OpenAPI component, if it differs from `title`. */
   readonly componentName?: string
-  /** With `always`, an absent struct is written as `{}`, as Go does. */
+  /** If `always`, an unset struct is serialized as `{}` instead of being omitted, as in Go. */
   readonly presence?: 'always'
 }
 
@@ -79,7 +79,7 @@ export const int64 = integer('int64')
 export const int = integer('int')
 export const uint64 = integer('uint64')
 export const uint32 = integer('uint32')
-/** A Go `time.Duration`. Appends the unit to the first sentence of the description. */
+/** Schema for a Go `time.Duration`. Adds "in nanoseconds" to the first sentence of the description. */
 export const nanoseconds = (description: string, presence?: Presence) =>
   int64(description.replace('.', ', in nanoseconds.'), presence)
 

@@ -9,9 +9,9 @@ import { overlayNetworks } from '../../worker/executor/task-networks.js'
 export const buildLabel = 'skep.build'
 
 /**
- * Returns the request that creates a temporary engine network for one image build. The engine creates build containers
- * itself, so their addresses can reach the network driver only through the network's options. These containers run one
- * at a time, so they all use the addresses that `attachment` reserves.
+ * Returns the request that creates a temporary engine network for one image build. The engine creates the build's
+ * containers itself, so Skep cannot set their addresses. Instead, it passes the addresses of `attachment` to its
+ * network driver as network options. The containers run one at a time, so they can all use the same addresses.
  * @returns undefined unless the attachment is in an overlay network. In other networks, the engine assigns addresses.
  */
 export function buildNetwork(owner: string, attachment: AssignedTask): NetworkCreateBody | undefined {
@@ -27,7 +27,7 @@ export function buildNetwork(owner: string, attachment: AssignedTask): NetworkCr
     Driver: driverName,
     Internal: false,
     EnableIPv6: false,
-    // The engine refuses a second network with the same subnet.
+    // Declare no subnet. The overlay's subnet may already be in use on this engine, which would reject a duplicate.
     IPAM: { Driver: 'null', Config: [] },
     Options: driverOptions({ kind: 'overlay', network: dataPathNetwork(place.network), endpoint }),
     Labels: { [buildLabel]: owner },

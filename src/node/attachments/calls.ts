@@ -29,7 +29,10 @@ const FindSchema = Type.Object({ network: Name })
 const DetachSchema = Type.Object({ id: Type.String() })
 const ListSchema = Type.Object({ containerId: Type.Optional(Name) })
 
-/** Client for a node's attachment calls to the leader. `Attachments` in `src/manager/control` documents them. */
+/**
+ * The RPCs that a node sends to the leader to attach standalone containers to swarm networks. They are documented on
+ * `Attachments` in `src/manager/control`.
+ */
 export interface AttachmentClient {
   find(network: string): Promise<NetworkIdentity>
   attach(args: Required<Static<typeof AttachSchema>>): Promise<AssignedTask>

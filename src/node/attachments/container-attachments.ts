@@ -33,7 +33,7 @@ const lingerMs = 5000
  * stop containers while the managers are down.
  */
 const settleMs = 5000
-/** Placeholder owner for the attachments of a container that Podman has not created yet. */
+/** Stands in for the container ID while networks are set up for a container that Podman has not created yet. */
 const noContainer = ''
 
 export interface AttachmentsOptions extends Pick<ReconcilerHost, 'executor' | 'managers'> {
@@ -76,10 +76,11 @@ export class ContainerAttachments {
   }
 
   /**
-   * Creates a container, and saves in its configuration which swarm networks it requested. The container gets its
+   * Creates a container, and records the requested swarm networks in its configuration. The container gets its
    * addresses only when it starts.
    * @returns undefined, without calling `create`, if the body names no swarm network.
-   * @throws {SwarmError} Unavailable without managers; on Podman, the errors of `start` and `podmanBody`.
+   * @throws {SwarmError} Unavailable if no manager is reachable. On Podman, also the same errors as `start` and
+   *   `podmanBody`.
    */
   async create<T>(body: CreateBody, create: (body: CreateBody) => Promise<T>): Promise<T | undefined> {
     const endpoints = splitEndpoints(body, await this.#find(networkRefs(body)))
@@ -97,17 +98,17 @@ export class ContainerAttachments {
         return create(podmanBody(body, endpoints, prepared))
       })
     } finally {
-      // The networks and namespace were needed only to create the container. Release them, because starting it sets up
-      // a new namespace with the same name.
+      // The networks and the network namespace were set up only so that Podman would create the container. Release them
+      // now. Starting the container sets up a new namespace with the same name.
       await this.#reconcile(noContainer, 'release')
     }
   }
 
   /**
-   * Reserves an address in a swarm network while the engine builds an image.
-   * @param build receives the engine network for the build's containers, and resolves when the build has ended.
+   * Reserves an address in the swarm network `ref` for the duration of an image build (`docker build --network`).
+   * @param build runs the build on the engine network with the given name.
    * @returns false, without calling `build`, on Podman or if `ref` is not a swarm network.
-   * @throws {SwarmError} the errors of `start`.
+   * @throws {SwarmError} the same errors as `start`.
    */
   async build(ref: string, build: (network: string) => Promise<unknown>): Promise<boolean> {
     const identity = this.#engine.isPodman ? undefined : (await this.#find([ref])).get(ref)
@@ -139,12 +140,12 @@ export class ContainerAttachments {
     return this.#change(container.Id, async (reconciler) => {
       try {
         await reconciler.prepareStart().catch(async (error: unknown) => {
-          // A container that has just exited may still hold the address, a port or the subnet.
+          // A container that has just exited may still hold the address, port or subnet. Free those and try again.
           if ((await this.releaseStopped(container.Id)) === 0) throw error
           await reconciler.prepareStart()
         })
       } catch (error) {
-        // Remove the container, because after a failed start `docker run --rm` waits until it is removed.
+        // `docker run --rm` waits for the container's removal even if the start fails, so remove it here.
         if (container.HostConfig?.AutoRemove === true && !container.State.Running)
           await this.#engine.remove(container.Id)
         throw error
@@ -214,8 +215,8 @@ export class ContainerAttachments {
   }
 
   /**
-   * Reconciles all standalone containers with their attachments on the managers. Once this node has had such a
-   * container, the sweep repeats periodically. Never rejects.
+   * Reconciles all standalone containers with the network attachments that the managers have on record. Once this node
+   * has had a standalone container in a swarm network, this repeats periodically. Never rejects.
    */
   async sweep(): Promise<void> {
     try {
@@ -245,7 +246,8 @@ export class ContainerAttachments {
   }
 
   /**
-   * Stops reconciling, and asks the managers to free all addresses. If that fails, `docker node rm` frees them later.
+   * Called when the node leaves the swarm. Stops reconciling, and asks the managers to free the containers' addresses.
+   * If that fails, `docker node rm` frees them later.
    */
   async leave(): Promise<void> {
     this.stop()
@@ -341,7 +343,8 @@ export class ContainerAttachments {
   }
 
   /**
-   * Reconciles containers on engine events. Starts with the first standalone container, and runs until the node stops.
+   * Watches engine events and reconciles the affected containers. Runs from the time that the first standalone
+   * container uses a swarm network until the node stops.
    */
   async #watch(): Promise<void> {
     const { signal } = this.#host

@@ -14,8 +14,8 @@ export interface SplitEndpoints {
 }
 
 /**
- * Separates the endpoints in swarm networks from those in the engine's own networks.
- * @param found the swarm networks, by the name or ID that the user wrote. A body may refer to one network by both.
+ * Splits a create request's endpoints into those on swarm networks and those on the engine's own networks.
+ * @param found the swarm networks, keyed by the name or ID that the user wrote. One network may appear under both.
  */
 export function splitEndpoints(
   body: CreateBody,
@@ -40,8 +40,8 @@ export function splitEndpoints(
 }
 
 /**
- * Returns the container create request for Docker, which accepts networks that do not exist yet. The request refers to
- * swarm networks by name, because the engine assigns its own IDs to them when the container starts.
+ * Builds the container create request to send to Docker. Swarm networks may not exist on this engine until the
+ * container starts, so they have no engine ID yet. The request refers to them by name, which Docker accepts.
  */
 export function dockerBody(body: CreateBody, { requests, others }: SplitEndpoints): CreateBody {
   const main = requests.find(({ mode }) => mode !== undefined)

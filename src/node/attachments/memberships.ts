@@ -23,15 +23,15 @@ export interface NetworkMembership extends Omit<EndpointRequest, 'networkId'> {
   /** Absent until a manager has confirmed that this is a swarm network. */
   readonly networkId?: string
   /**
-   * The container's endpoint in the engine. Absent if it has none yet, or if it runs in a network namespace that Skep
-   * sets up for it (Podman).
+   * The container's endpoint in the engine. Absent if the container has none yet, or on Podman, when the container runs
+   * in a network namespace that Skep created for it.
    */
   readonly endpoint?: { readonly name: string; readonly addresses: readonly string[] }
 }
 
 /**
- * Resolves a network name or ID to the name of a swarm network. Returns `ref` unchanged if the engine does not know it,
- * and undefined if it is one of the engine's own networks.
+ * Resolves a network name or ID to the name of a swarm network. Returns `ref` unchanged if the engine has no such
+ * network, and undefined if it is an ordinary, non-swarm network.
  */
 export function swarmNetworkOf(ref: string, networks: readonly NetworkSummary[]): string | undefined {
   if (builtInModes.test(ref)) return undefined
@@ -42,7 +42,7 @@ export function swarmNetworkOf(ref: string, networks: readonly NetworkSummary[])
   return found === undefined ? ref : found.Labels?.[swarmNetworkNameLabel]
 }
 
-/** Whether a listed container may be in a swarm network, and therefore needs to be inspected. */
+/** Whether an entry in the container list might be on a swarm network, and so is worth a full inspect. */
 export function mayBeMember(
   { Labels, NetworkSettings }: ContainerSummary,
   networks: readonly NetworkSummary[],
@@ -55,15 +55,18 @@ export function mayBeMember(
 }
 
 /**
- * Returns the user's network settings from the container's label, if the container runs in a network namespace that
- * Skep sets up (Podman). Also checks the network mode, because the label may be inherited from a committed image.
+ * On Podman, a container may run in a network namespace that Skep created, with the network settings that the user
+ * asked for saved in a label. Returns those settings, or undefined for any other container. The label alone is not
+ * proof, because `docker commit` copies labels into images, so this checks the network mode too.
  */
 export function namespaceRequestOf({ Config, HostConfig }: ContainerInspect): ContainerRequest | undefined {
   const request = containerRequestOf(Config.Labels)
   return HostConfig?.NetworkMode === `ns:${namespacePath(request?.namespaceId ?? '')}` ? request : undefined
 }
 
-/** Returns the swarm networks of a container, except those that a task gets from its service. */
+/**
+ * Returns the swarm networks that a container is on. For a task, omits the networks that come from its service spec.
+ */
 export function membershipsOf(
   container: ContainerInspect,
   networks: readonly NetworkSummary[],
@@ -85,7 +88,7 @@ export function membershipsOf(
 export const addressesIn = ({ IPAMConfig }: EndpointSettings): string[] =>
   [IPAMConfig?.IPv4Address ?? '', IPAMConfig?.IPv6Address ?? ''].filter((address) => address !== '')
 
-/** The ID of an attachment's container. Empty if it has none yet. */
+/** Returns the ID of the container that a network attachment task belongs to, or '' if it has no container yet. */
 export const ownerOf = ({ spec }: AssignedTask): string => spec.NetworkAttachmentSpec?.ContainerID ?? ''
 
 export const networkNameOf = ({ networks }: AssignedTask): string => networks[0]?.network.spec.Name ?? ''
@@ -94,8 +97,8 @@ export const addressesOf = ({ networks }: AssignedTask): string[] =>
   networks.flatMap(({ addresses }) => addresses.map(withoutPrefix))
 
 /**
- * Whether the attachment is for this network and reserves all of the container's addresses in it. In node-local
- * networks, managers assign no addresses, so any address matches.
+ * Whether the attachment task is for this network and reserves all of the container's addresses on it. Managers do not
+ * assign addresses on node-local networks, so there any address matches.
  */
 export function covers(attachment: AssignedTask, { network, endpoint }: NetworkMembership): boolean {
   const reserved = addressesOf(attachment)

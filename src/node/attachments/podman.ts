@@ -14,10 +14,10 @@ export interface PreparedNetwork {
 }
 
 /**
- * Rewrites a container create request for Podman. The result uses the engine's network names or the prepared namespace,
- * and stores the user's original settings in a label.
+ * Rewrites a container create request for Podman. Swarm networks are replaced with their names on the engine, or with a
+ * network namespace that Skep has set up in advance. The user's original settings are saved in a label.
  * @param prepared one entry for each of `requests`.
- * @throws {SwarmError} InvalidArgument for settings that a container in a prepared namespace cannot have.
+ * @throws {SwarmError} InvalidArgument for settings that do not work with such a namespace.
  */
 export function podmanBody(
   body: CreateBody,
@@ -74,7 +74,7 @@ function publishedPorts({ PortBindings }: ContainerRequest['host']): readonly Po
   })
 }
 
-/** Whether a service port can express this binding: it has no specific host address and no port range. */
+/** Whether a `--publish` binding is simple enough for a swarm port: no specific host address and no port range. */
 const isPlain = ({ HostIp = '', HostPort = '' }: PortBinding): boolean =>
   ['', '0.0.0.0', '::'].includes(HostIp) && /^\d*$/.test(HostPort)
 

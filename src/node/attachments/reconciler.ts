@@ -33,7 +33,7 @@ export interface ReconcilerHost {
 export class Reconciler {
   readonly #host: ReconcilerHost
   readonly #containerId: string
-  /** The attachment tasks for which the executor keeps a network or a namespace on this node, by network name. */
+  /** The attachment tasks whose network or namespace is currently set up on this node, keyed by network name. */
   readonly #held = new Map<string, AssignedTask>()
 
   constructor(host: ReconcilerHost, containerId: string) {
@@ -46,8 +46,9 @@ export class Reconciler {
   }
 
   /**
-   * Reserves the addresses that a running container uses, updates its DNS names, and releases its other reservations.
-   * @param stopped whether a stopped container keeps its networks on this node, so that the engine can restart it.
+   * Syncs the container's address reservations and DNS names with its state, and releases reservations it no longer
+   * uses.
+   * @param stopped what to do with this node's networks if the container is stopped. `keep` lets the engine restart it.
    * @returns whether the container is active.
    */
   async reconcile(stopped: 'keep' | 'release'): Promise<boolean> {
@@ -57,8 +58,8 @@ export class Reconciler {
     const desired = isActive ? membershipsOf(container, await engine.networks()) : []
     const attachments = await managers.list(this.#containerId)
     const kept = desired.map((membership) => attachments.find((task) => covers(task, membership)))
-    // Keep the attachment of a Podman container that an older skepd created. Such a container has no saved network
-    // settings, so it is recognized by its network namespace, which is named after the attachment.
+    // Podman containers created by an older skepd have no saved network settings. To tell whether one uses an
+    // attachment, check its network namespace, which is named after the attachment's ID.
     const isInUse = ({ id }: AssignedTask) =>
       isActive && container.HostConfig?.NetworkMode?.endsWith(id) === true
     for (const task of attachments) if (!kept.includes(task) && !isInUse(task)) await managers.detach(task.id)
@@ -84,8 +85,8 @@ export class Reconciler {
     await this.reconcile('release')
     for (const membership of membershipsOf(container, await engine.networks())) {
       const isFound = await this.join(container, membership)
-      // If the swarm has no such network, fail only if it is known to be a swarm network. Otherwise, the name may just
-      // be an ID prefix of one of the engine's local networks.
+      // Fail on a missing network only if we know that it was a swarm network. An unknown name could also be the
+      // abbreviated ID of one of the engine's local networks.
       const isConfirmed = membership.networkId !== undefined || membership.endpoint === undefined
       if (!isFound && isConfirmed) throw new SwarmError('NotFound', `network ${membership.network} not found`)
     }
@@ -170,8 +171,8 @@ export class Reconciler {
   }
 
   /**
-   * Reserves the previous addresses of a container that the engine has restarted by itself. Returns undefined if they
-   * are taken or unknown.
+   * After the engine has restarted a container on its own, reserves the container's previous addresses again. Returns
+   * undefined if they are taken or unknown.
    */
   async #reclaim(
     { network, endpoint }: NetworkMembership,

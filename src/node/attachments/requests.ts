@@ -5,10 +5,10 @@ import type { EndpointSettings } from '../../worker/engine/types.js'
 import { Shape } from '../../model/shape.js'
 import type { Spec } from '../../model/spec/schema.js'
 
-// Skep rewrites a container's network settings before it passes them to the engine. The user's original request is
-// stored in the container itself, so it lives exactly as long as the container.
+// Skep rewrites a container's network settings before passing them to the engine, but still needs the user's original
+// settings later. They are stored on the container, in a driver option or label, so they are deleted along with it.
 
-/** Driver option of an endpoint: an `EndpointRequest` as JSON. */
+/** The endpoint driver option in which Skep stores the user's original settings (an `EndpointRequest`) as JSON. */
 const requestOption = 'skep.request'
 /** Container label that holds a `ContainerRequest` as JSON. Used on Podman, which does not store driver options. */
 export const requestLabel = 'skep.network.request'
@@ -53,7 +53,7 @@ export function chosenSettings(endpoint: EndpointSettings): EndpointSettings {
   return { IPAMConfig, Aliases, Links, MacAddress, GwPriority, DriverOpts: chosenOptions(endpoint) }
 }
 
-/** The driver options without Skep's own. */
+/** Returns the driver options that the user set, leaving out the `skep.*` options that Skep adds. */
 export function chosenOptions({ DriverOpts }: EndpointSettings): Readonly<Record<string, string>> | null {
   const options = Object.entries(DriverOpts ?? {}).filter(([name]) => !name.startsWith('skep.'))
   return options.length === 0 ? null : Object.fromEntries(options)
@@ -61,8 +61,8 @@ export function chosenOptions({ DriverOpts }: EndpointSettings): Readonly<Record
 
 /**
  * Returns the endpoint settings to send to the engine: the user's settings plus the addresses from the managers.
- * @param planned the executor's settings. They omit `Aliases` if the swarm's DNS serves the aliases, because the
- * engine's DNS would resolve an alias only to the containers on this node.
+ * @param planned the settings that Skep generated for this endpoint. If they have no `Aliases`, the user's aliases are
+ * hidden from the engine too. The swarm's DNS then serves them, because the engine's would only know local containers.
  */
 export function engineEndpoint(request: EndpointRequest, planned: EndpointSettings = {}): EndpointSettings {
   const { settings } = request
@@ -82,11 +82,17 @@ export function engineEndpoint(request: EndpointRequest, planned: EndpointSettin
   }
 }
 
-/** Returns the endpoint for a network such as macvlan, where the engine assigns addresses and resolves aliases. */
+/**
+ * Returns the endpoint settings for a node-local network such as macvlan. On these networks, the engine assigns the
+ * addresses and resolves the aliases.
+ */
 export const localEndpoint = (request: EndpointRequest): EndpointSettings =>
   engineEndpoint(request, { Aliases: [] })
 
-/** Returns undefined for malformed JSON, because users can put any text in labels and options. */
+/**
+ * Parses and validates JSON from a label or driver option. Returns undefined if it is invalid, because users can put
+ * any text there.
+ */
 function parse<S extends TSchema>(shape: Shape<S>, json: string | undefined): Spec<S> | undefined {
   if (json === undefined) return undefined
   try {

@@ -118,8 +118,8 @@ function certificateFiles(
 }
 
 /**
- * Encrypts a plaintext key file with `key`. Resets the unlock key version (`kekVersion`), so that after a restore the
- * file is re-encrypted with the cluster's unlock key, whatever its version.
+ * Encrypts a plaintext key file with `key`. Also resets `kekVersion`, the version of the unlock key that protects the
+ * file. A restored manager then always re-encrypts the file with the cluster's current unlock key.
  */
 function relocked(keyText: string, key: Buffer | undefined): string {
   const file = parseKeyFile(keyText, undefined)

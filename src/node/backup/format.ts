@@ -106,7 +106,7 @@ export async function readBackup(
   throw invalid(manifest === undefined ? 'it is none' : `its ${sumsName} is missing: it is not whole`)
 }
 
-/** Reports a failure of `step` as a damaged backup. */
+/** Awaits `step`. If it fails, throws an error saying that the backup is damaged. */
 async function broken<T>(step: Promise<T>): Promise<T> {
   try {
     return await step

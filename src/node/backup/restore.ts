@@ -13,7 +13,7 @@ const fileNames: readonly string[] = [
 ]
 
 /**
- * Unpacks a backup into an empty swarm directory that is still marked as incomplete.
+ * Unpacks a backup into an empty swarm directory. The directory must still be marked as incomplete.
  * @throws {SwarmError} InvalidArgument if the archive is not a backup or is incomplete.
  */
 export async function unpackBackup(

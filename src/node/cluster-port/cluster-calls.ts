@@ -14,7 +14,7 @@ export const callPrefix = '/call/'
 export const originHeader = 'skep-origin'
 
 export interface Caller {
-  /** Undefined for a node that has no certificate of this swarm. */
+  /** The original caller's identity. Undefined if it has no certificate from this swarm. */
   readonly identity: NodeIdentity | undefined
   /** The peer of the TLS connection: the caller itself, or the manager that forwarded the call. */
   readonly sender: NodeIdentity | undefined
@@ -51,7 +51,9 @@ export interface CallOptions {
   readonly agent?: Agent
   /** Checks the peer after the TLS handshake. If it throws, the call fails with that error. */
   readonly verify?: (socket: TLSSocket) => void
-  /** Size limit for the response. Set it if the peer may not be a manager. */
+  /**
+   * Size limit for the response. Set it when calling a node that might be a worker, because workers are less trusted.
+   */
   readonly maxResponseBytes?: number
   /** The original caller. Set it when a manager forwards another node's call. */
   readonly origin?: Pick<Caller, 'identity' | 'remoteAddress'> | undefined

@@ -42,7 +42,10 @@ export interface SocketRoute {
   readonly maxMessageBytes?: number
   /** Size limit for a message from a worker or a witness. Default: `maxAgentMessageBytes`. */
   readonly maxLimitedBytes?: number
-  /** Handles only one message from a worker or a witness per event-loop turn. One socket read can contain thousands. */
+  /**
+   * If set, a worker's or witness's messages are handled one per event-loop turn. A single socket read can contain
+   * thousands of them, which would otherwise block the event loop.
+   */
   readonly isOnePerTurn?: true
   /** Also accepts expired certificates, because Raft must elect a leader before any certificate can be renewed. */
   readonly acceptsExpired?: true
@@ -77,12 +80,15 @@ const maxAnonymousBodyBytes = 16 * 1024
 const maxNodeBodyBytes = 256 * 1024
 /** Body size limit for calls from managers. It is large because they forward the write requests of API clients. */
 const maxManagerBodyBytes = 8 * 1024 * 1024
-/** Limit on the `jsonWeight` of calls from non-managers. The largest valid call lists a container's 256 DNS names. */
+/**
+ * Limits the JSON complexity (roughly, the number of values) of a request body from a non-manager. The largest
+ * legitimate request lists a container's 256 DNS names.
+ */
 const maxBodyWeight = 1024
 /** A call is refused if its node's rate limit would delay it longer than this. Callers time out after 5 seconds. */
 const maxCallWaitMs = 4000
 const requestTimeoutMs = 30_000
-/** Timeout for the TLS handshake, and again for the HTTP headers. It matches the agents' longest connect timeout. */
+/** Applies separately to the TLS handshake and to the HTTP headers. Matches the agents' longest connect timeout. */
 const waitTimeoutMs = 20_000
 const timeoutCheckMs = 5000
 /** How long a demoted manager's connections stay open, so that it can still receive the news of its demotion. */
@@ -167,13 +173,13 @@ export class ClusterServer {
     this.#server.setSecureContext(serverTlsOptions(credentials))
   }
 
-  /** Paths of WebSockets and names of calls that this port serves. */
+  /** The URL paths of all WebSocket routes and RPCs that this port serves. */
   get paths(): readonly string[] {
     const calls = [...this.#routes.calls.keys()].map((name) => `${callPrefix}${name}`)
     return [...this.#routes.sockets.keys(), ...calls]
   }
 
-  /** Closes the connections that these nodes may no longer have, after their removal or a role change. */
+  /** Call this when nodes are removed or change roles. Closes any WebSockets that they are no longer entitled to. */
   recheck(nodeIds: ReadonlySet<string>): void {
     this.#dismiss(nodeIds, false)
     this.#later(demotedGraceMs, () => this.#dismiss(nodeIds, true))
@@ -260,8 +266,8 @@ export class ClusterServer {
       socket,
       head,
       (webSocket) => {
-        // Without an error listener, a malformed frame would crash the process. Add one here, because a route does not
-        // add its own if it rejects the node.
+        // Without an error listener, a malformed frame would crash the process. We cannot rely on the route's handler
+        // to add one, because it may reject the node first.
         webSocket.on('error', (error) => this.#env.log.debug({ err: error.message }, 'a WebSocket failed'))
         if (share !== undefined) refusePings(webSocket)
         this.#opened.set(webSocket, { route, certificate })
@@ -272,21 +278,23 @@ export class ClusterServer {
   }
 
   /**
-   * Returns a node's rate limiter. Managers are not limited, nor are anonymous clients, which need a new TLS handshake
-   * for each call.
+   * Returns a node's rate limiter, or undefined for managers and anonymous clients. Anonymous clients are already
+   * slowed down by needing a new TLS handshake for each call.
    */
   #shareOf(node: NodeIdentity | undefined, purpose: string): FairShare | undefined {
     return node === undefined || node.role === 'manager' ? undefined : this.#shares.of(node.nodeId, purpose)
   }
 
-  /** @throws {SwarmError} PermissionDenied, Unauthenticated. */
+  /** Returns the peer's certificate. @throws {SwarmError} PermissionDenied or Unauthenticated if missing or invalid. */
   #requireCertificate(socket: TLSSocket, { acceptsExpired }: SocketRoute): Certificate {
     const certificate = this.#certificate(socket, acceptsExpired === true)
     if (certificate !== undefined) return certificate
     throw new SwarmError('PermissionDenied', 'a certificate of this swarm is needed')
   }
 
-  /** @throws {SwarmError} PermissionDenied. */
+  /**
+   * Checks that the node may use the route, and returns its current identity. @throws {SwarmError} PermissionDenied.
+   */
   #authorize(certificate: Certificate, { roles, acceptsRemoved }: SocketRoute): NodeIdentity {
     const identity = certificateIdentity(certificate)
     if (identity.clusterId !== this.#clusterId) {
@@ -326,7 +334,7 @@ export class ClusterServer {
       else this.#busy.delete(socket)
       sendJson(response, status, body)
     }
-    // Anonymous connections are not kept alive, because a joining node makes only one or two calls.
+    // Clients without a certificate get no keep-alive. They are joining nodes, which make only one or two calls.
     const isAnonymous = this.#connections.isAnonymous(socket)
     const url = request.url ?? ''
     const name = url.startsWith(callPrefix) ? url.slice(callPrefix.length) : ''
@@ -341,7 +349,8 @@ export class ClusterServer {
         if (!(error instanceof SwarmError)) {
           this.#env.log.error({ err: errorText(error), call: url }, 'a cluster call failed')
         }
-        // Close the connection if the client is anonymous, or if the body was not read and so escaped the rate limit.
+        // Close the connection if the client is anonymous, or if we did not read the whole body. Otherwise, a client
+        // could keep sending large bodies that are never charged to its rate limit.
         respond(400, JSON.stringify(encodeError(error)), isAnonymous || !request.readableEnded)
       },
     )
@@ -362,7 +371,7 @@ export class ClusterServer {
   async #awaitShare(share: FairShare, bytes: number): Promise<void> {
     const { waitMs } = share
     if (waitMs > maxCallWaitMs) {
-      // Delay the refusal, or the node would retry immediately.
+      // Wait before returning the error. Otherwise, the rate-limited node would retry in a tight loop.
       await sleep(this.#env, closeGraceMs)
       throw new SwarmError('Unavailable', 'this node makes too many calls: try again later')
     }
@@ -378,8 +387,8 @@ export class ClusterServer {
     const header = request.headers[originHeader]
     if (typeof header !== 'string') return { identity: sender, sender, remoteAddress, isForwarded: false }
     const origin = decodeOrigin(header)
-    // Only managers may forward calls, but any node may forward its own: a demoted manager requests its worker
-    // certificate that way.
+    // Only managers may forward calls on behalf of other nodes. Any node may forward a call that it made itself, which
+    // is how a demoted manager requests its worker certificate.
     const isOwn = sender !== undefined && origin.identity?.nodeId === sender.nodeId
     if (sender?.role !== 'manager' && !isOwn) {
       const wasManager = certificate !== undefined && certificateIdentity(certificate).role === 'manager'
@@ -396,7 +405,9 @@ export class ClusterServer {
     }
   }
 
-  /** Returns the identity with the node's current role. Undefined for a removed node, or another swarm's. */
+  /**
+   * Updates an identity with the node's current role. Returns undefined if the node was removed or is in another swarm.
+   */
   #withCurrentRole(identity: NodeIdentity, certificate?: Certificate): NodeIdentity | undefined {
     if (identity.clusterId !== this.#clusterId) return undefined
     const role = this.#routes.roleOf(identity, certificate)
@@ -430,7 +441,7 @@ function maxBodyBytes(sender: NodeIdentity | undefined): number {
   return sender.role === 'manager' ? maxManagerBodyBytes : maxNodeBodyBytes
 }
 
-/** @throws {SwarmError} InvalidArgument. */
+/** Reads a JSON request body. @throws {SwarmError} InvalidArgument if it is too large, too complex or malformed. */
 async function readJson(request: IncomingMessage, sender: NodeIdentity | undefined): Promise<unknown> {
   const maxBytes = maxBodyBytes(sender)
   const chunks: Buffer[] = []

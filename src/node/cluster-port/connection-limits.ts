@@ -7,7 +7,7 @@ export interface ConnectionLimits {
   readonly all: number
   /** Limit for connections that have not authenticated as a node of this swarm. */
   readonly anonymous: number
-  /** Limit for each non-manager node, which needs one session, plus one tunnel per client of its containers. */
+  /** Limit per worker node. A worker needs one connection for its session, and one for each tunnel to its engine. */
   readonly perNode: number
 }
 
@@ -27,7 +27,8 @@ export function connectionLimits(files: Files): ConnectionLimits {
 }
 
 /**
- * Returns a counter with a lower limit for unauthenticated connections, for low-traffic ports such as the metrics port.
+ * Creates a connection limiter for low-traffic ports, such as the metrics port. It allows fewer unauthenticated
+ * connections than the cluster port does.
  */
 export function anonymousCounter(files: Files): ConnectionCounter {
   const limits = connectionLimits(files)
@@ -37,16 +38,19 @@ export function anonymousCounter(files: Files): ConnectionCounter {
   })
 }
 
-/** Returns the open file limit, which Node.js raises to the hard limit. Without /proc, assumes the limit of macOS. */
+/**
+ * Returns this process's open file limit. Node.js raises it to the hard limit at startup. If /proc is missing, assumes
+ * the macOS limit.
+ */
 function openFilesLimit(files: Files): number {
   const limits = files.read('/proc/self/limits') ?? 'Max open files 10240'
   return Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? Number.MAX_SAFE_INTEGER)
 }
 
 /**
- * Enforces connection limits. It never refuses a new unauthenticated connection, because that could be a joining node.
- * Instead, it closes the oldest one from the address that has the most, which penalizes clients that hold connections
- * open.
+ * Enforces connection limits. A new unauthenticated connection is never refused, because it could be a joining node. At
+ * the limit, the remote address with the most unauthenticated connections loses its oldest one instead. This penalizes
+ * clients that hold connections open.
  */
 export class ConnectionCounter {
   readonly #limits: ConnectionLimits
@@ -63,8 +67,8 @@ export class ConnectionCounter {
   arrived(socket: Socket): void {
     const { remoteAddress = '', remotePort = 0 } = socket
     const sameAddress = this.#anonymous.get(remoteAddress) ?? new Map<number, Socket>()
-    // Two connections can have the same key: a client can reuse its port for another local address, and a reset
-    // connection reports no port. The older one is closed.
+    // Two connections can show the same remote address and port: a client can use one source port to reach two of our
+    // addresses, and a connection that was reset reports no port at all. In that case, close the older one.
     const twin = sameAddress.get(remotePort)
     if (twin === undefined) this.#anonymousCount++
     else twin.destroy()

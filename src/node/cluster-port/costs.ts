@@ -8,7 +8,10 @@ import { jsonWeight, logFrameHeader, maxJsonWeight } from '../../wire/index.js'
 const megabyte = 1024 * 1024
 /** Rate-limit charge per message, in ms of the leader's time. A message may cause a write and a response. */
 const perMessage = 0.5
-/** Rate-limit charge per byte, in ms. Message content may be written to the Raft log of every manager. */
+/**
+ * Rate-limit charge per byte, in ms of the leader's time. Size matters because every manager may have to write the
+ * message's content to its Raft log.
+ */
 const perByte = 50 / megabyte
 const perJsonWeight = 0.002
 
@@ -20,20 +23,24 @@ export const bytesCost = (bytes: number): number => bytes * perByte
 const weightCost = (text: string) => Math.min(jsonWeight(text), maxJsonWeight) * perJsonWeight
 
 /**
- * Matches a node's ack of a network table update. Acks count less towards the rate limit, because nodes must send them.
+ * Matches the ack that a node sends after applying an update to the overlay network state. Nodes have no choice but to
+ * send these, so they count less towards the rate limit.
  */
 const networkAck = /^\{"type":"network-ack","revision":\d{1,16}\}$/
 const perNetworkAck = 0.04
 const perLogFrame = 0.02
-/** Log data is charged this many times less than other data, because the manager only relays it. */
+/** The rate-limit charge for log data is divided by this factor, because the manager only relays it. */
 const logDiscount = 100
-/** Rate-limit charge for the header of a log frame that covers 400 tasks. Any excess gets no `logDiscount`. */
+/**
+ * The undiscounted charge for parsing a log frame's header that lists 400 tasks. `logDiscount` applies only up to about
+ * this size; anything beyond it is charged in full.
+ */
 const usualHeaderCost = 10
 
 /**
- * Returns the cost of one session message, in milliseconds.
- * @param wantsLogs whether a client is reading the node's logs. If so, the node may send about 40 MB of logs per
- * second.
+ * Returns the rate-limit charge for one message from an agent, in ms of the leader's time.
+ * @param wantsLogs whether a client is reading the node's logs. If so, log data is charged less, which allows about 40
+ * MB per second.
  */
 export function sessionCost(data: Buffer, isBinary: boolean, wantsLogs: boolean): number {
   const bytes = bytesCost(data.length)
@@ -50,6 +57,7 @@ export function sessionCost(data: Buffer, isBinary: boolean, wantsLogs: boolean)
 export const maxWitnessFrameBytes = 16 * 1024
 
 /**
- * The cost of a Raft frame from a witness. It is low, because a witness may acknowledge thousands of writes per second.
+ * Rate-limit charge for a Raft frame from a witness, in ms of the leader's time. It is kept low, because a witness may
+ * acknowledge thousands of writes per second.
  */
 export const witnessCost = (data: Buffer): number => 0.01 + data.length * 0.0005

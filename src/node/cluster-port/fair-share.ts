@@ -2,11 +2,14 @@ import type { WebSocket } from 'ws'
 import { Budget } from '../../env/budget.js'
 import type { Env } from '../../env/env.js'
 
-/** Each node may use 5% of a manager's processing time, in bursts of up to 500 ms. `costs.ts` estimates the usage. */
+/**
+ * Each node may use 5% of a manager's processing time (50 ms per second), in bursts of up to 500 ms. The time is not
+ * measured but estimated per message, in `costs.ts`.
+ */
 const limits = { perSecond: 50, burst: 500 }
 const sweepEveryMs = 60_000
 
-/** Estimates how many ms a manager needs to process a message. This counts against the sender's rate limit. */
+/** Estimates how many milliseconds a manager needs to process a message, for charging to the sender's rate limit. */
 export type MessageCost = (data: Buffer, isBinary: boolean) => number
 
 /** WebSocket options that limit floods of pings and fragments, which use CPU time but bypass the message rate limit. */
@@ -55,7 +58,7 @@ export class FairShare extends Budget {
     for (const socket of this.#sockets) socket.pause()
     this.#cancelTimer = this.#env.after(waitMs, () => {
       this.#cancelTimer = undefined
-      // Messages that were already buffered may have used more budget during the pause.
+      // Already buffered messages still arrive during the pause, so the node may be over its rate limit again.
       if (this.waitMs > 0) this.#pauseIfOverdrawn()
       else for (const socket of this.#sockets) socket.resume()
     })
@@ -73,7 +76,7 @@ export class FairShares {
     this.#sweptMs = env.monotonicMs()
   }
 
-  /** Returns a node's rate limit for one purpose. Each purpose has its own, so that calls cannot delay heartbeats. */
+  /** Returns a node's rate limiter for one kind of traffic. They are separate so that RPCs cannot delay heartbeats. */
   of(nodeId: string, purpose: string): FairShare {
     this.#sweep()
     const key = `${nodeId} ${purpose}`

@@ -22,7 +22,7 @@ export function listen(server: Server, address: HostPort): Promise<HostPort> {
   })
 }
 
-/** Checks that a server could listen on the address now. @throws {SwarmError} the errors of `listen`. */
+/** Checks that the address is available by briefly listening on it. Throws the same errors as `listen`. */
 export async function tryToListen(network: TlsNetwork, address: HostPort): Promise<void> {
   const server = network.createServer({})
   await listen(server, address)

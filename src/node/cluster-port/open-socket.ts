@@ -4,8 +4,8 @@ import type { IoEnv } from '../../env/io.js'
 import { formatHostPort, type HostPort } from '../addresses.js'
 
 /**
- * After this time without traffic, the kernel probes the other machine, and closes the connection after ten seconds
- * without a response. So a node notices a power loss even if heartbeats are rare.
+ * The idle time before TCP keepalive probes start. The kernel closes the connection if they go unanswered for ten
+ * seconds, so a node notices that its peer has lost power even if the heartbeat interval is long.
  */
 export const keepAliveMs = 5000
 
@@ -32,7 +32,8 @@ export function openSocket(
       ...limits,
       createConnection: () => env.network.connect({ ...tls, ...address }) as TLSSocket,
       perMessageDeflate: false,
-      // A zero mask skips masking, which only protects proxies from browsers. Neither is involved here.
+      // Leave the mask at zero, so that `ws` skips WebSocket masking. Masking exists to protect HTTP proxies from
+      // malicious browser scripts, and neither is involved here.
       generateMask: () => undefined,
     })
     const fail = (error: unknown) => {

@@ -19,15 +19,15 @@ export const discoverableTables = ['nodes', 'networks', 'services', 'tasks'] as 
 export const pageLength = 500
 
 const RequestSchema = Type.Union([
-  /** Asks for the changes after a `version`. */
+  /** Requests the changes made since the `version` that an earlier response returned. */
   Type.Object({ since: Type.Integer() }),
-  /** Asks for the next page of a table, in the order of the IDs. */
+  /** Requests the next page of objects of one type, such as services, sorted by ID. */
   Type.Object({ table: Type.Enum(discoverableTables), afterId: Type.String() }),
 ])
 const requestShape = new Shape(RequestSchema)
 export type DiscoveryRequest = Static<typeof RequestSchema>
 
-/** The current state of one object. `object` is absent if it was removed, or is hidden. */
+/** The current state of one object. `object` is absent if it was removed, or if discovery does not expose it. */
 export interface DiscoveredChange<K extends keyof Discoverable = keyof Discoverable> {
   readonly table: K
   readonly id: string
@@ -37,7 +37,9 @@ export interface DiscoveredChange<K extends keyof Discoverable = keyof Discovera
 export interface DiscoveryResponse {
   /** The version of the store. */
   readonly version: number
-  /** Absent if the changes are too old or do not fit in one page. The node must then list all objects again. */
+  /**
+   * Absent if the node is too far behind, or the changes do not fit in one page. It must then list all objects again.
+   */
   readonly changes?: readonly DiscoveredChange[]
   /** The status of each manager. It is sent in every response, because it can change while `version` stays the same. */
   readonly managers: readonly {
@@ -76,8 +78,8 @@ export function discover(
 }
 
 /**
- * Whether a live task grants its node access to discovery. Also checks the desired state, because a malicious node
- * would never report that the task has ended.
+ * Whether this task entitles its node to use the discovery API: it must have the discovery label and still be active.
+ * The desired state counts too, because a malicious node might never report that the task has ended.
  */
 function mayDiscover({ serviceAnnotations, desiredState, status: { state } }: Task): boolean {
   const isLive = state >= TaskState.Assigned && state <= TaskState.Running

@@ -12,7 +12,7 @@ import {
 } from './calls.js'
 import type { Discoverable } from './redact.js'
 
-/** The swarm state that the read-only discovery API exposes. Object types that it hides are empty in `view`. */
+/** The swarm state that the read-only discovery API exposes. In `view`, the tables of hidden object types are empty. */
 export interface Discovered extends Pick<DiscoveryResponse, 'managers'> {
   readonly view: View
 }
@@ -81,7 +81,8 @@ export class DiscoveryCopy {
           'could not refresh the discovery socket; it keeps its last data',
         )
       this.#failure = error
-      // Fetch everything next time, because managers that were restored from a backup reuse version numbers.
+      // Fetch everything next time. The managers may have been restored from a backup, in which case they reuse version
+      // numbers.
       this.#version = -1
     }
     this.#dueMs = this.#env.monotonicMs() + freshMs

@@ -15,7 +15,7 @@ export interface Discoverable {
   readonly tasks: Task
 }
 
-/** For each table, returns the visible part of an object, or undefined if the whole object is hidden. */
+/** One function per object type. Each returns the fields that clients may see, or undefined to hide the object. */
 export const redact: {
   readonly [K in keyof Discoverable]: (object: Discoverable[K]) => Discoverable[K] | undefined
 } = {
@@ -67,10 +67,10 @@ export const redact: {
       : {
           ...meta(task),
           ...pick(task, 'serviceId', 'slot', 'nodeId', 'desiredState'),
-          // Hide the container labels of ended tasks, which may have been replaced long ago.
-          spec: taskSpec(task.spec, status.state <= TaskState.Running),
-          // Hide the task's copy of the service labels: it may be outdated, and hold a password hash that was since
+          // Hide the container labels of finished tasks, because they may contain values that the user has since
           // replaced.
+          spec: taskSpec(task.spec, status.state <= TaskState.Running),
+          // Hide the task's copy of the service labels. It may be out of date and still contain an old password hash.
           serviceAnnotations: { name: task.serviceAnnotations.name, labels: {} },
           networks: task.networks.map((network) => ({
             ...pick(network, 'networkId', 'addresses'),

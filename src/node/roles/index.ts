@@ -27,11 +27,13 @@ interface StartOptions {
   readonly bootstrap: Bootstrap | undefined
   /** Called when the managers have removed this node from the swarm. */
   readonly onRemoved: (reason: string) => void
-  /** Called when the manager needs an upgrade before it can continue. */
+  /** Called when the manager cannot continue because the swarm's data requires a newer version of skepd. */
   readonly onUnsupported: (error: Error) => void
 }
 
-/** Timeout of attachment calls. It is longer than the leader's own wait for address allocation. */
+/**
+ * Timeout for network attachment calls to the managers. Longer than the leader waits for an address to be allocated.
+ */
 const attachTimeoutMs = 15_000
 
 /**
@@ -70,7 +72,8 @@ export async function startRoles(
   await membership.save(state)
   try {
     await manager.start(bootstrap)
-    // If the container engine is down, `swarm init` fails. In all other cases the agent waits for it in the background.
+    // `swarm init` fails if the container engine is down. On a join or restart, the agent waits for it in the
+    // background.
     await worker.agent.startInTime(bootstrap !== undefined, await host.isEngineQueued?.())
   } catch (error) {
     await membership.stop()

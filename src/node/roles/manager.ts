@@ -23,14 +23,15 @@ export interface ManagerRoleOptions extends Pick<
 /** Behaviour: moby/swarmkit node/node.go, and moby daemon/cluster/noderunner.go. */
 export const restartBackoff = { firstMs: 200, maxMs: 30_000 }
 /**
- * Delay before asking to join Raft, so that an existing log can load and show whether this manager is a member already.
+ * How long a restarted manager waits before it asks to join Raft. This gives its log time to load, which may show that
+ * it is already a member.
  */
 const logReadMs = 300
 /** The minimum interval at which a follower asks the leader which managers are reachable. */
 const reachabilityAgeMs = 1000
 const reachabilityTimeoutMs = 1000
 
-/** Runs a manager while the node's certificate has that role, and keeps it a member of Raft. */
+/** Runs the manager while this node has a manager certificate, and keeps it joined to the Raft cluster. */
 export class ManagerRole {
   readonly #env: IoEnv
   readonly #membership: Membership
@@ -56,7 +57,7 @@ export class ManagerRole {
       onCredentials: () => this.#server?.useCredentials(membership.keys),
       onRenewed: () => this.#changes.run(() => this.#followCertificate()),
     })
-    // Once the key file is locked, replace the node's private key, because the old one was on disk unencrypted.
+    // When autolock encrypts the key file, replace the node's private key, because it has been on disk in plain text.
     membership.keys.onLocked(() => {
       if (this.#server !== undefined) membership.renewer.renewNow()
     })
@@ -127,7 +128,7 @@ export class ManagerRole {
     await this.#keepStarting()
   }
 
-  /** Deletes the Raft data and the data keys that are left over from this node's time as a manager, if any. */
+  /** Deletes the Raft data and its encryption keys, if any are left from when this node was a manager. */
   async #becomeWorker(): Promise<void> {
     const { keys, state, nodeId } = this.#membership
     if ([state.raftMemberId, keys.dataKey, keys.unlockKey].every((part) => part === undefined)) return
@@ -143,7 +144,8 @@ export class ManagerRole {
       try {
         await this.#startServer()
       } catch (error) {
-        // Give up after a demotion: certificate renewal waits for this loop, so the node could never become a worker.
+        // Stop retrying if the node has been demoted. This loop blocks certificate renewal, and the node needs a new
+        // certificate to become a worker.
         if (this.#isDemoted) return
         const delayMs = backoffMs(restartBackoff, failures)
         this.#env.log.error({ err: errorText(error), delayMs }, 'the manager could not start; retrying')
@@ -152,10 +154,10 @@ export class ManagerRole {
     }
   }
 
-  /** Deletes this node's Raft data and member ID. A later manager starts as a new member, with an empty log. */
+  /** Deletes this node's Raft data and member ID. If it runs a manager again, it joins as a new member with no log. */
   async #forgetMember(): Promise<void> {
     await this.#stopServer()
-    // Delete the member ID first. If a crash left an ID without a database, the next start would report lost data.
+    // Delete the member ID before the database. In the other order, a crash in between would look like data loss.
     const { raftMemberId: _forgotten, ...state } = this.#membership.state
     await this.#membership.save(state)
     await this.#options.directory.removeManagerFiles()
@@ -228,11 +230,12 @@ export class ManagerRole {
   }
 
   /**
-   * Renews the certificate after removal from Raft. Depending on its new role, the node becomes a worker or rejoins.
+   * Called when this manager has been removed from Raft. Renews the node's certificate: the role in the new one decides
+   * whether the node becomes a worker or rejoins Raft.
    */
   #onEvicted(memberId: string): void {
     const { state, stopping, renewer, nodeId } = this.#membership
-    // Ignore a late removal notice for an earlier member ID of this node.
+    // Ignore the removal if it is about a Raft member ID that this node no longer uses, or is already being handled.
     if (memberId !== state.raftMemberId || this.#isEvicted || stopping.aborted) return
     this.#isEvicted = true
     this.#env.log.warn(

@@ -15,7 +15,7 @@ const StateSchema = Type.Object({
 /** The addresses and the list of managers that a witness keeps on disk. */
 export type WitnessState = Readonly<Static<typeof StateSchema>>
 
-/** The files of a witness: `DATA_ROOT/witness`. */
+/** Reads and writes the files that a witness keeps in `DATA_ROOT/witness`. */
 export class WitnessDirectory {
   readonly path: string
   readonly #files: Files

@@ -25,7 +25,7 @@ export interface MemberOptions {
   readonly onFatal: (error: Error) => void
 }
 
-/** The witness's Raft member: its vote on disk, and its connections to the other members. */
+/** The Raft member of a witness, a node that only votes. It owns the vote on disk and the connections to its peers. */
 export class WitnessMember {
   readonly id: MemberId
   readonly #raft: RaftDriver
@@ -37,7 +37,7 @@ export class WitnessMember {
     this.#transport = transport
   }
 
-  /** @throws {Error} when the file with the vote is damaged or cannot be written. */
+  /** @throws {Error} if the file that stores the witness's Raft vote is damaged or cannot be written. */
   static async start(env: IoEnv, options: MemberOptions): Promise<WitnessMember> {
     const { keys, nodeId, addr, onRemoved, onFatal } = options
     const log = await openLog(env, options.directory)

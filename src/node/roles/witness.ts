@@ -17,20 +17,23 @@ import { WitnessMember } from './witness-member.js'
 export interface WitnessRoleOptions {
   readonly directory: WitnessDirectory
   readonly description: Pick<NodeDescription, 'Hostname' | 'Platform'>
-  /** Called when a manager has opened a session, and again after each reconnect. */
+  /** Called each time the witness establishes a session with a manager, including after a reconnect. */
   readonly onSession: () => void
   /** Called when the witness can no longer vote, because it was removed or a disk write failed. */
   readonly onEnded: (error: Error) => void
 }
 
-/** Votes in Raft without storing the swarm's data. Its session only shows that it is alive, and carries no tasks. */
+/**
+ * Runs this node as a witness: a Raft voter that stores none of the swarm's data. It keeps a session with the managers
+ * only to show that it is alive, and is never assigned tasks.
+ */
 export class WitnessRole {
   readonly #env: IoEnv
   readonly #membership: Membership<WitnessState>
   readonly #options: WitnessRoleOptions
   readonly #server: ClusterServer
   readonly #session: SessionClient
-  /** Serializes joining Raft and replacing a removed member. */
+  /** Makes sure that joining Raft and rejoining it after a removal never overlap. */
   readonly #changes = new SerialQueue()
   #member: WitnessMember | undefined
   #isAnnouncing = false
@@ -101,7 +104,7 @@ export class WitnessRole {
     this.#membership.renewer.start()
   }
 
-  /** Stops the witness and also the node's swarm membership, because a witness node has no other role. */
+  /** Stops the witness. It also shuts down `#membership`, because no other role on this node uses it. */
   async stop(): Promise<void> {
     await this.#membership.stop()
     await this.#session.stop()
@@ -149,7 +152,7 @@ export class WitnessRole {
       await this.#membership.save({ ...this.#membership.state, advertiseAddr: response.addr })
   }
 
-  /** Handles removal from Raft, for example by a forced new cluster: the witness joins again as a new member. */
+  /** Rejoins Raft as a new member after this witness was removed, for example by `--force-new-cluster`. */
   #onEvicted(member: WitnessMember): void {
     const { stopping, nodeId } = this.#membership
     if (this.#member !== member || stopping.aborted) return
@@ -166,7 +169,7 @@ export class WitnessRole {
     this.#changes.run(change).catch((error: unknown) => this.#options.onEnded(asError(error)))
   }
 
-  /** A witness has no store, so it knows the managers only from Raft and from its session. */
+  /** Whether a peer is a manager. A witness has no store, so it checks Raft's members and its own manager list. */
   #isManager({ nodeId }: NodeIdentity): boolean {
     const members = this.#member?.nodeIds ?? []
     const isListed = this.#membership.managers.remotes.managers.some((manager) => manager.nodeId === nodeId)

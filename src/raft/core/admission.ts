@@ -20,8 +20,8 @@ const witnessTypes: ReadonlySet<Message['type']> = new Set([
   'heartbeatReply',
 ])
 /**
- * Maximum amount by which a witness's term may exceed the receiver's, so that a malicious witness cannot exhaust the
- * term numbers. An honest witness never reaches it, because that would take this many failed elections in a row.
+ * How far a witness's term may be ahead of the receiver's. The limit stops a malicious witness from exhausting the term
+ * numbers. An honest witness would reach it only after this many failed elections in a row.
  */
 const maxWitnessTermLead = 1000
 

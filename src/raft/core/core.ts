@@ -73,7 +73,7 @@ export class RaftCore {
     this.#votedFor = hardState.term === this.#term ? hardState.votedFor : undefined
     this.#outbox = new Outbox(this.#log, hardState, options.maxApplyBytes ?? 32 * 1024)
     this.#applyMembership(snapshot.index)
-    // The only voter campaigns immediately, because no other member can lead.
+    // If this member is the only voter, start an election right away, since nobody else can become leader.
     if (this.#isOnlyVoter()) this.#campaign(false)
   }
 
@@ -123,7 +123,7 @@ export class RaftCore {
     if (leader === undefined) {
       if (!timers.isElectionDue) return
       if (this.#mayCampaign()) this.#campaign(true)
-      // This member cannot campaign, but it must still forget the leader that has timed out.
+      // This member may not start an election, but it must still stop treating the silent leader as its leader.
       else this.#leaderId = undefined
       return
     }
@@ -249,7 +249,7 @@ export class RaftCore {
     return this.#outbox.take({ term: this.#term, votedFor: this.#votedFor, commit: this.#log.committed })
   }
 
-  /** Reports that the writes of `ready`, and of all earlier ones, are on disk. */
+  /** Tells the core that everything in this `Ready` batch, and in all earlier ones, has been written to disk. */
   advance(ready: Ready): void {
     const last = ready.entries.at(-1)
     if (last !== undefined) this.#log.saved(last.index, ready.logEpoch)
@@ -263,7 +263,7 @@ export class RaftCore {
 
   // ---- Terms
 
-  /** Returns false if the message must be ignored. */
+  /** Handles a message whose term is higher than ours. Returns false if the message must be ignored. */
   #onHigherTerm(message: Message): boolean {
     if (message.type === 'vote' || message.type === 'preVote') {
       // A member that has recently heard from a leader ignores vote requests, except in a leadership transfer.
@@ -297,9 +297,10 @@ export class RaftCore {
   }
 
   /**
-   * Whether the cluster has a witness and this member's log contains its own uncommitted removal. If so, this member
-   * must not campaign: the other managers may have committed the removal and would reject its entries. The witness
-   * alone would accept them, and with its log then ahead, it could never vote for another manager.
+   * Whether this member's log has an uncommitted entry that removes this member, in a cluster with a witness (a
+   * tie-breaking voter that never leads). If so, it must not start an election. The other managers may already have
+   * committed the removal, and would then reject its entries. Only the witness would accept them, which would put its
+   * log ahead of theirs, so it could never vote for any of them again.
    */
   #isLeavingBesideWitness(): boolean {
     if (findWitness(this.membership) === undefined) return false
@@ -314,7 +315,9 @@ export class RaftCore {
     return voters.length === 1 && voters[0] === this.id
   }
 
-  /** Starts an election. @param preVote first checks, without disturbing a leader, whether it could be won. */
+  /**
+   * Starts an election. With `preVote`, it first checks whether it could win, without disrupting the current leader.
+   */
   #campaign(preVote: boolean, force = false): void {
     this.#leader = undefined
     this.#leaderId = undefined
@@ -491,7 +494,10 @@ export class RaftCore {
     this.#leader?.onCommit()
   }
 
-  /** Applies the membership changes after index `after`. They take effect at commit, before the driver applies them. */
+  /**
+   * Applies the membership changes committed after index `after`. A change takes effect as soon as it is committed,
+   * without waiting for the state machine to apply the entry.
+   */
   #applyMembership(after: number): void {
     for (const entry of this.#log.range(after, this.#log.committed)) {
       if (entry.kind !== 'membership') continue

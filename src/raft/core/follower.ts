@@ -15,7 +15,7 @@ export function handleAppend(log: RaftLog, message: MessageOf<'append'>): Append
   const { prevIndex, prevTerm, entries } = message
   const { committed } = log
   if (prevIndex < committed) {
-    // Committed entries are the same everywhere, so the leader can continue from there.
+    // Committed entries are identical on all members, so tell the leader to continue from our commit index.
     return { reply: { type: 'appendReply', refused: false, index: committed }, commit: committed }
   }
   const lastIndex = log.tryAppend(prevIndex, prevTerm, entries)

@@ -55,7 +55,7 @@ export class Leader {
   pendingMembershipIndex: number
   #transferee: MemberId | undefined
   #witnessId: MemberId | undefined
-  /** Reads that wait for the first commit of the term. */
+  /** Read requests that must wait until this leader has committed the first entry of its term. */
   #earlyReads: { readonly from: MemberId; readonly context: number }[] = []
   #reads: PendingRead[] = []
   #readSequence = 0
@@ -80,8 +80,8 @@ export class Leader {
   /** Updates the progress table after members were added or removed. */
   onMembership(): void {
     const { members, id, log, limits } = this.#ctx
-    // Start new followers close to their inactivity timeout, so that a dead one (often the old leader) is detected
-    // early.
+    // Give a new follower only a few ticks to respond before it counts as inactive. This detects a dead one (often the
+    // old leader) sooner.
     const silentTicks = Math.max(0, limits.timeoutTicks - firstResponseTicks)
     const known = new Map(this.#progress)
     this.#progress.clear()
@@ -105,12 +105,13 @@ export class Leader {
     }
     checkChange(members.current, change)
     if (change.type === 'remove' && change.id === id && this.#witnessId !== undefined) {
-      // Removing itself is unsafe: if only the witness acknowledged that entry, no other member could win an election.
+      // In a cluster with a witness (a voter that cannot lead), the leader must not remove itself. If only the witness
+      // acknowledged the removal entry, no remaining member could win an election.
       throw new MembershipError('a leader beside a witness cannot be removed before another one leads')
     }
     if (change.type !== 'promote') return
     const progress = this.#progress.get(change.id)
-    // Check `match` and activity too: in a short log, a learner that never responded would seem caught up.
+    // Checking the lag is not enough: if the log is short, even a learner that never responded would seem caught up.
     if (progress === undefined || progress.match === 0 || !progress.isActive) {
       throw new MembershipError(`${change.id} does not answer yet`)
     }
@@ -190,9 +191,9 @@ export class Leader {
   }
 
   /**
-   * Returns the last index to send to the witness: the highest one that is on the disks of this leader and of all
-   * voters that are keeping up. If the leader dies, a witness that is ahead of the remaining members can neither vote
-   * for them nor supply the missing entries.
+   * Returns the last log index to send to the witness, a member that votes but stores no data. This is the highest
+   * index that the leader and every voter that is keeping up have on disk. The witness must not get ahead of them: if
+   * the leader died, it would refuse to vote for them, yet could not supply the entries they lack.
    */
   #witnessLimit(): number {
     const { log, members, rules } = this.#ctx
@@ -262,7 +263,7 @@ export class Leader {
     this.#readsNew = true
   }
 
-  /** Starts the reads that waited for the first commit of this term. */
+  /** Starts the read requests that were waiting for this leader to commit the first entry of its term. */
   onCommit(): void {
     const { log, term } = this.#ctx
     if (this.#earlyReads.length === 0 || log.term(log.committed) !== term) return

@@ -14,7 +14,7 @@ export class RaftLog {
   #startTerm: number
   #committed: number
   #applied: number
-  /** Last index given to the driver for writing. */
+  /** The last index that was handed out to be written to disk. */
   #taken: number
   #stable: number
   #epoch = 0
@@ -50,7 +50,7 @@ export class RaftLog {
     this.#stable = this.lastIndex
   }
 
-  /** Index before the first entry. */
+  /** The index just before the first entry that is still in the log. */
   get start(): number {
     return this.#start
   }
@@ -67,7 +67,7 @@ export class RaftLog {
     return this.#committed
   }
 
-  /** Last index given to the driver for applying. */
+  /** The last index that was handed out to be applied to the state machine. */
   get applied(): number {
     return this.#applied
   }
@@ -77,7 +77,10 @@ export class RaftLog {
     return this.#stable
   }
 
-  /** Increases whenever entries are replaced, so that an earlier disk write is not mistaken for the new entries. */
+  /**
+   * A counter that increases whenever entries are overwritten. It lets `saved` ignore a disk write that began before
+   * the overwrite and therefore stored the old entries.
+   */
   get epoch(): number {
     return this.#epoch
   }
@@ -156,14 +159,14 @@ export class RaftLog {
     return this.#entries.slice(after - this.#start, to - this.#start)
   }
 
-  /** Entries not yet given to the driver for writing. */
+  /** Returns the entries that have not yet been handed out to be written to disk. */
   takeUnsaved(): Entry[] {
     const entries = this.range(this.#taken, this.lastIndex)
     this.#taken = this.lastIndex
     return entries
   }
 
-  /** Committed entries not yet given to the driver for applying, up to about `maxBytes`. */
+  /** Returns the committed entries that have not yet been handed out to be applied, up to about `maxBytes`. */
   takeCommitted(maxBytes: number): Entry[] {
     const entries = this.from(this.#applied + 1, this.#committed, maxBytes)
     this.#applied += entries.length
@@ -171,14 +174,14 @@ export class RaftLog {
   }
 
   /**
-   * Records that the entries up to `index` are on disk. Does nothing if entries were replaced after that write began,
-   * because it stored the old entries. The write of the new ones is reported later.
+   * Records that the entries up to `index` are on disk. Does nothing if `epoch` is outdated: entries were then
+   * overwritten during the disk write, and a later call will report the new ones.
    */
   saved(index: number, epoch: number): void {
     if (epoch === this.#epoch) this.#stable = Math.max(this.#stable, index)
   }
 
-  /** Replaces the whole log by a snapshot, whose content the state machine installs. */
+  /** Replaces the whole log with a snapshot. The state machine installs the snapshot's data separately. */
   restore(snapshot: SnapshotMetadata): void {
     this.#entries = []
     this.#start = snapshot.index

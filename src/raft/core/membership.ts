@@ -9,7 +9,7 @@ import {
 export type MembershipChange =
   | { readonly type: 'add'; readonly member: Member }
   | { readonly type: 'promote'; readonly id: MemberId }
-  /** Changes a member's context, for example its address. */
+  /** Replaces a member's `context`, the opaque string that holds its node ID and address. */
   | { readonly type: 'update'; readonly id: MemberId; readonly context: string }
   | { readonly type: 'remove'; readonly id: MemberId }
 
@@ -25,7 +25,10 @@ export function mayLead(member: Member): boolean {
   return member.kind === 'voter' && member.witness !== true
 }
 
-/** Returns the witness, if any. Only one is allowed, so at most one member of any quorum lacks the log's data. */
+/**
+ * Returns the witness, a voter that stores no log data. A cluster may have only one, so that no quorum includes two
+ * members without the data.
+ */
 export function findWitness(membership: RaftMembership): Member | undefined {
   return membership.members.find((member) => member.witness === true)
 }
@@ -66,7 +69,7 @@ export function checkChange(membership: RaftMembership, change: MembershipChange
   }
 }
 
-/** Returns the membership after `change`. Every member ignores an invalid change in the same way. */
+/** Returns the membership after `change`. An invalid change is a no-op, so all members still get the same result. */
 export function applyChange(membership: RaftMembership, change: MembershipChange): RaftMembership {
   try {
     checkChange(membership, change)
@@ -143,7 +146,7 @@ export class MembershipHistory {
     return this.#versions.at(-1)?.membership ?? emptyMembership
   }
 
-  /** Members as of `index`, which must not be before the log's beginning. */
+  /** Returns the membership as of log index `index`, which must not have been compacted away. */
   at(index: number): RaftMembership {
     return this.#versions.findLast((version) => version.index <= index)?.membership ?? emptyMembership
   }

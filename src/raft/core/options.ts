@@ -1,12 +1,12 @@
 import type { Rules } from './rules.js'
 import type { Entry, HardState, MemberId, SnapshotMetadata } from './types.js'
 
-/** The state that a member restores at its start. */
+/** The persisted state that a Raft member loads at startup. */
 export interface CoreState {
   readonly hardState: HardState
   readonly snapshot: SnapshotMetadata
   readonly entries: readonly Entry[]
-  /** Last index that the state machine holds. */
+  /** The index of the last log entry that was applied to the state machine. */
   readonly appliedIndex: number
 }
 
@@ -22,7 +22,10 @@ export interface CoreOptions {
   readonly maxMessageBytes?: number
   readonly maxInflightMessages?: number
   readonly maxInflightBytes?: number
-  /** Limits the entries to apply per `ready()` (at least one), to keep the event loop responsive. Default 32 KiB. */
+  /**
+   * The maximum total size of the entries that one `ready()` call returns for applying, so that the event loop stays
+   * responsive. A single entry may exceed it. Default 32 KiB.
+   */
   readonly maxApplyBytes?: number
   /** Overrides Raft's safety rules. Only for tests that break them on purpose. */
   readonly rules?: Rules

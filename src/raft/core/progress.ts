@@ -35,7 +35,7 @@ export class Progress {
   #isLost = false
   /** The ticks since `match` last advanced. Stays 0 while the follower has the whole log. */
   #stalledTicks = 0
-  /** The highest read sequence number that the follower has confirmed. Never decreases. */
+  /** The highest sequence number that the follower has acknowledged for linearizable reads. Never decreases. */
   readSequence = 0
   /** The commit index in the last append. If it is out of date, the leader sends an append even without entries. */
   sentCommit = 0
@@ -104,7 +104,7 @@ export class Progress {
 
   /**
    * Whether the follower is likely to catch up with `lastIndex` soon: it is reachable, active, making progress and not
-   * far behind. A slow disk may stall it for up to twice `timeoutTicks`.
+   * far behind. To allow for slow disks, a stall of up to twice `timeoutTicks` is tolerated.
    */
   keepsUp(lastIndex: number): boolean {
     if (this.#isLost || this.#state === 'snapshot' || !this.isActive) return false
@@ -112,7 +112,10 @@ export class Progress {
     return this.#match === 0 || this.#match + lagEntries >= lastIndex
   }
 
-  /** Records an append that starts at `next`. `probe` then pauses; `replicate` advances `next` without waiting. */
+  /**
+   * Records that entries were sent, starting at index `next`. In the `probe` state, sending then pauses until the
+   * follower replies. In `replicate`, `next` advances right away.
+   */
   sentAppend(entryCount: number, bytes: number): void {
     this.poke = false
     if (this.#state === 'probe') this.#paused = true
@@ -140,7 +143,7 @@ export class Progress {
     this.#match = Math.max(this.#match, index)
     this.#next = Math.max(this.#next, index + 1)
     if (this.#state === 'probe') {
-      // An acknowledgement below `match` is stale, and does not end the probe.
+      // An acknowledgement below `match` is stale, so only a current one switches from `probe` to `replicate`.
       if (index >= this.#match) this.#replicate()
     } else if (this.#state === 'snapshot') {
       if (this.#match >= this.#snapshotIndex || (advanced && this.#match >= logStart)) this.#replicate()

@@ -1,6 +1,6 @@
 import type { MemberId } from './types.js'
 
-/** The position of a log's last entry. Elections compare it. */
+/** The position of a log's last entry. Voters use it to decide whether a candidate's log is up to date. */
 export interface LogEnd {
   readonly lastIndex: number
   readonly lastTerm: number
@@ -11,18 +11,19 @@ export interface LogEnd {
  * detects the resulting faults.
  */
 export interface Rules {
-  /** Allows one vote per term. Applies only to real votes in the current term, not to pre-votes. */
+  /** Enforces one vote per term. It is checked only for real votes in the current term, not for pre-votes. */
   mayVote(votedFor: MemberId | undefined, leaderId: MemberId | undefined, candidateId: MemberId): boolean
   /** A member does not vote for a candidate whose log is behind its own. */
   isUpToDate(candidate: LogEnd, own: LogEnd): boolean
   /**
-   * A leader commits by counting replicas only for entries of its own term. An older entry can still be replaced even
-   * if a majority has it, so it is committed together with a later entry.
+   * A leader may commit an entry by counting replicas only if the entry is from its own term. An older entry can still
+   * be overwritten even if a majority has it, so it is only committed along with a later one.
    */
   mayCommit(entryTerm: number, leaderTerm: number): boolean
   /**
-   * If true, the leader sends entries to the witness only after the responsive managers have them. Otherwise, if the
-   * leader died, the witness could be ahead of the remaining manager and refuse to vote for it.
+   * If true, the leader sends an entry to the witness (a tie-breaking voter that never leads) only after all responsive
+   * managers have it. Otherwise, if the leader died, the witness could have a longer log than the surviving manager and
+   * refuse to vote for it.
    */
   readonly witnessWaits: boolean
 }

@@ -17,7 +17,7 @@ export interface Entry {
 export interface HardState {
   readonly term: number
   readonly votedFor: MemberId | undefined
-  /** May lag behind the real commit index, because it is written only together with other changes. */
+  /** The commit index. The stored value may lag, because a new commit index alone does not trigger a disk write. */
   readonly commit: number
 }
 
@@ -54,7 +54,7 @@ export type MessageBody =
       readonly entries: readonly Entry[]
       readonly commit: number
     }
-  /** `index` is the last entry that matches the leader's log, or on rejection the append's `prevIndex`. */
+  /** On success, `index` is the last entry that matches the leader's log. A rejection echoes `prevIndex` instead. */
   | { readonly type: 'appendReply'; readonly refused: false; readonly index: number }
   | {
       readonly type: 'appendReply'
@@ -66,7 +66,7 @@ export type MessageBody =
     }
   | { readonly type: 'heartbeat'; readonly commit: number; readonly readSequence: number }
   | { readonly type: 'heartbeatReply'; readonly readSequence: number }
-  /** The transport streams the state machine's content after this message. */
+  /** Carries only the snapshot's metadata. The transport streams the snapshot data after this message. */
   | { readonly type: 'snapshot'; readonly snapshot: SnapshotMetadata }
   | { readonly type: 'timeoutNow' }
   | { readonly type: 'readIndex'; readonly context: number }
@@ -92,15 +92,15 @@ export interface ReadState {
 export interface Ready {
   readonly mustPersist: boolean
   readonly hardState: HardState
-  /** Replaces the whole log. The state machine installs the content that came with it. */
+  /** A snapshot that replaces the whole log. The state machine must load the data that was sent with it. */
   readonly snapshot: SnapshotMetadata | undefined
-  /** The entries to write. They replace all stored entries from the first one's index on. */
+  /** The entries to write. They overwrite the stored log, starting at the index of the first one. */
   readonly entries: readonly Entry[]
   readonly messages: readonly Message[]
   readonly messagesAfterPersist: readonly Message[]
   readonly committedEntries: readonly Entry[]
   readonly readStates: readonly ReadState[]
-  /** `RaftLog.epoch` when this `Ready` was created. It reveals whether entries were replaced during the disk write. */
+  /** `RaftLog.epoch` when this `Ready` was created. If it has changed since, entries were replaced in the meantime. */
   readonly logEpoch: number
 }
 

@@ -15,7 +15,7 @@ export interface RaftBatch {
   readonly hardState: HardState
   /** If set, the log is discarded and restarts at this snapshot. Any staged snapshot is cleared too. */
   readonly snapshot?: SnapshotMetadata | undefined
-  /** The entries to write. They replace all stored entries from the first one's index on. */
+  /** The entries to write. Any stored entries at or after `entries[0].index` are discarded first. */
   readonly entries: readonly Entry[]
 }
 
@@ -29,11 +29,11 @@ export interface LogStorage {
   /** Stores all of the batch or nothing. */
   save(batch: RaftBatch): Promise<void>
   /**
-   * Records `snapshot` before the state machine installs its content, so that a restart in between can match the new
-   * state with the right log. Passing undefined clears the record.
+   * Saves a snapshot's metadata before the state machine installs the snapshot. If the member crashes during the
+   * install, it can then match its state to the right log on restart. Pass undefined to clear the saved metadata.
    */
   stageSnapshot(snapshot: SnapshotMetadata | undefined): Promise<void>
-  /** Makes the log start after `snapshot.index`. Earlier entries may be deleted gradually. */
+  /** Drops the log entries up to and including `snapshot.index`. They may be deleted from disk gradually. */
   compact(snapshot: SnapshotMetadata): Promise<void>
 }
 

@@ -35,7 +35,9 @@ const putSnapshot =
 
 const unstage: SqlOp = { sql: "DELETE FROM raft_snapshots WHERE slot = 'staged'", params: [] }
 
-/** The rows deleted per transaction during compaction. 1,000 take about 2 ms; 10,000 would delay commits by 40 ms. */
+/**
+ * Rows to delete per transaction during compaction. 1,000 rows take about 2 ms; 10,000 would stall commits for 40 ms.
+ */
 const compactStep = 1000
 const loadPage = 1000
 
@@ -61,8 +63,8 @@ export class SqliteLog implements LogStorage {
   #stagedIndex = 0
   #hardState = emptyLogState.hardState
   /**
-   * The index and kind of each membership and no-op entry. They are stored in the log's authenticated summary
-   * (`manifest`), because an entry's own authentication tag does not cover its kind.
+   * The index and kind (membership or no-op) of every entry that is not a data entry. An entry's authentication tag
+   * does not cover its kind, so this list is stored in the encrypted `manifest` to detect tampering.
    */
   #otherKinds: readonly IndexedKind[] = []
 

@@ -51,7 +51,7 @@ export class ByteReader {
     return this.#at === this.#bytes.length
   }
 
-  /** @throws {MalformedError} if the data is truncated, like the other read methods. */
+  /** Reads one byte. Like all read methods, it throws `MalformedError` if the data is truncated. */
   byte(): number {
     const value = this.#bytes[this.#at++]
     if (value === undefined) throw new MalformedError('it is cut off')

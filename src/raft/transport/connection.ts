@@ -6,7 +6,7 @@ export interface PeerConnection {
   close(code: number, reason: string): void
   /** Sets the only message listener. It also receives the messages that arrived before this call. */
   onMessage(listener: (data: Uint8Array) => void): void
-  /** Calls `listener` once when the connection closes, or if it is already closed. */
+  /** Calls `listener` once when the connection closes. It is also called if the connection is already closed. */
   onClose(listener: (code: number, reason: string) => void): void
 }
 
@@ -18,7 +18,7 @@ export const PeerClose = {
   Broken: 1006,
   /** A message violates the protocol. */
   BadMessage: 4400,
-  /** The peer is not the member it claims to be, or wants to reach a different member. */
+  /** The peer is not the member it claims to be, or it meant to connect to a different member. */
   Refused: 4403,
   /** The peer was silent for too long. */
   Silent: 4408,
@@ -26,7 +26,7 @@ export const PeerClose = {
   Replaced: 4409,
   /** The peer was permanently removed from the cluster. */
   Removed: 4410,
-  /** The member is starting or stopping. */
+  /** The member cannot accept connections, because it is starting or stopping. */
   NotReady: 4503,
 } as const
 

@@ -6,12 +6,12 @@ import { PeerClose, type PeerConnection } from './connection.js'
 /** Connects to the address in `member.context`. Rejects unless the peer authenticates as the node named there. */
 export type Dial = (member: Member) => Promise<PeerConnection>
 
-/** Allows for a few round trips, even over a slow link. */
+/** Timeout for connecting to a Raft peer. Long enough for a few round trips, even over a slow link. */
 const dialTimeoutMs = 2000
 
 /**
- * Dials a member with a timeout, and closes a connection that arrives too late.
- * @throws (as a rejection) the error of `dial`, or an error after `dialTimeoutMs`.
+ * Connects to a Raft member. If the connection only succeeds after the timeout, it is closed again.
+ * @throws the error from `dial`, or a timeout error after `dialTimeoutMs`. Both reject the returned promise.
  */
 export function connectTo(env: Env, dial: Dial, member: Member): Promise<PeerConnection> {
   return new Promise((resolve, reject) => {

@@ -16,12 +16,15 @@ import type { PeerNode } from './speaker.js'
 /** A connection that is silent for this long is closed. A live peer sends pings far more often. */
 const silenceMs = 10_000
 const refusedText = 'refused a message between members of raft, and closed the connection'
-/** The receiver reports its progress with a snapshot at least once per this many bytes. */
+/** While receiving a snapshot, report progress to the sender at least once per this many bytes. */
 const progressBytes = 128 * 1024
 
 export interface InboundHost {
   readonly id: MemberId
-  /** Returns why the node may not act as the member that its hello names, or undefined if it may. */
+  /**
+   * Checks that the connecting node may act as the Raft member it claims to be in its `hello` message. Returns the
+   * reason for rejecting it, or undefined to accept it.
+   */
   check(hello: Hello, node: PeerNode): { readonly code: number; readonly reason: string } | undefined
   /** Called when the peer's hello has been accepted. */
   onHello(inbound: Inbound, hello: Hello): void
@@ -142,7 +145,7 @@ export class Inbound {
   }
 }
 
-/** Buffers the snapshot chunks that are received but not yet consumed. The sender's window limits its size. */
+/** Buffers snapshot chunks until they are consumed. The sender's flow control window limits the buffer's size. */
 class Pieces implements AsyncIterable<Uint8Array> {
   readonly #onConsumed: (bytes: number) => void
   #waiting: Uint8Array[] = []
@@ -156,7 +159,10 @@ class Pieces implements AsyncIterable<Uint8Array> {
     this.#onConsumed = onConsumed
   }
 
-  /** Whether the sender is waiting for us, because chunks are unconsumed or the snapshot is complete. */
+  /**
+   * Whether the snapshot's sender is waiting for us: either we have not processed all the chunks it sent, or it has
+   * sent the whole snapshot.
+   */
   get isSenderWaiting(): boolean {
     return this.#waiting.length > 0 || this.#isComplete
   }

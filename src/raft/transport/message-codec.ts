@@ -95,7 +95,7 @@ export function writeMessage(out: ByteWriter, message: Message): void {
   }
 }
 
-/** Encodes an entry without its index, because the entries of an append are consecutive. */
+/** Encodes a log entry. Its index is omitted, because the entries in an append message have consecutive indexes. */
 function writeEntry(out: ByteWriter, { term, kind, data }: Entry): void {
   out.byte(entryKinds.indexOf(kind))
   out.number(term)
@@ -163,7 +163,9 @@ function copyOf(bytes: Buffer): Buffer {
   return copy
 }
 
-/** Rejects a malformed membership change on arrival. Once in the log, it would stop every member. */
+/**
+ * Rejects a malformed membership change as soon as it arrives. If it got into the Raft log, it would stop every member.
+ */
 function checkMembershipEntry({ data }: Entry): void {
   try {
     decodeChange(data)

@@ -16,12 +16,12 @@ export interface Receiver {
   receive(messages: readonly Message[]): void
   receiveSnapshot(message: MessageOf<'snapshot'>, content: AsyncIterable<Uint8Array>): Promise<void>
   reportUnreachable(id: MemberId): void
-  /** Reports that the member's host refuses connections, so its process is gone. */
+  /** Reports that a connection to the member was refused, which means that its process is no longer running. */
   reportGone(id: MemberId): void
 }
 
 export interface PeerTransportOptions extends Listener {
-  /** Returns this member's node and address, for peers that do not know it yet or have its old address. */
+  /** Returns this member's encoded node ID and address. They are sent to peers, which may not know them yet. */
   readonly context: () => string
   readonly dial: Dial
   /** Called when a peer reports that this member was removed. May be called more than once. */
@@ -29,8 +29,9 @@ export interface PeerTransportOptions extends Listener {
 }
 
 /**
- * Carries Raft messages between members. Each pair has one connection per direction, and each snapshot gets its own.
- * The cluster port admits managers and the witness; `refusalOf` decides which member a node may act as.
+ * Carries Raft messages between members. Each pair of members has one connection per direction, and each snapshot is
+ * sent on a separate connection. The cluster port only checks that the caller is a manager or the witness (a vote-only
+ * member). `refusalOf` then checks that the caller may act as the Raft member it claims to be.
  */
 export class PeerTransport implements Transport {
   readonly #env: Env
@@ -38,7 +39,8 @@ export class PeerTransport implements Transport {
   readonly #peers = new Map<MemberId, Peer>()
   readonly #inbounds = new Set<Inbound>()
   /**
-   * Each peer's context (node ID and address) from its `Hello` frame, if the Raft membership has none or another one.
+   * The node ID and address that each peer announced in its `Hello` frame. Stored only if the Raft membership does not
+   * list the peer, or lists different values.
    */
   readonly #learned = new Map<MemberId, string>()
   readonly #inboundHost: InboundHost

@@ -9,7 +9,10 @@ import { helloFrame, messagesFrame, pingFrame, readFrame, transportVersion } fro
 
 /** Limits the bytes buffered in the connection. Further appends wait in our queue, where heartbeats overtake them. */
 const windowBytes = 512 * 1024
-/** Above this queue size, the peer is too slow: the queued appends are dropped, and Raft probes the peer again. */
+/**
+ * If the send queue grows beyond this, the peer cannot keep up. Its queued appends are dropped, and Raft goes back to
+ * probing it.
+ */
 const maxQueuedBytes = 4 * 1024 * 1024
 /** Beyond this many queued messages, the oldest are dropped, because newer ones supersede them. */
 const maxQueuedMessages = 256
@@ -24,7 +27,7 @@ export interface PeerHost {
   /** Returns this member's `Member.context`: the string that encodes its node ID and address. */
   readonly context: () => string
   readonly dial: Dial
-  /** Called when messages to the member may have been lost. */
+  /** Called when messages to the peer may have been lost. */
   readonly onUnreachable: (id: string) => void
   /** Called when the member's host refuses the connection. */
   readonly onGone: (id: string) => void
@@ -65,7 +68,9 @@ export class Peer {
     return this.#member
   }
 
-  /** Updates the member's data. If its address has changed while disconnected, skips the backoff. */
+  /**
+   * Updates the peer's member record. If the peer is disconnected and has a new address, cancels the reconnect backoff.
+   */
   update(member: Member): void {
     const moved = member.context !== this.#member.context
     this.#member = member
@@ -134,7 +139,7 @@ export class Peer {
     const rest: Message[] = []
     let bytes = this.#unsentBytes
     for (const message of this.#queue) {
-      // Appends keep their order, but other messages may overtake them.
+      // Raft append messages are sent in order, but other messages, such as heartbeats, may jump ahead of them.
       if (message.type === 'append' && (rest.length > 0 || bytes >= windowBytes)) {
         rest.push(message)
         continue
@@ -224,7 +229,8 @@ export class Peer {
     if (code === PeerClose.Removed) this.#host.onRemoved()
     if (this.#stopped) return
     this.#lost()
-    // Redial immediately to learn whether the process has ended. If so, Raft can elect a new leader much sooner.
+    // Redial right away: a refused connection means that the peer's process has died. If that peer was the leader, Raft
+    // can then start an election much sooner.
     if (code === PeerClose.Broken) this.#reconnect()
   }
 

@@ -12,7 +12,8 @@ export interface PeerNode {
 export interface Listener {
   readonly id: MemberId
   /**
-   * Extracts the node ID from a member's context string (node ID and address). Undefined if the string is malformed.
+   * Extracts the node ID from a Raft member's `context`, a string that holds its node ID and address. Returns undefined
+   * if the string is malformed.
    */
   readonly nodeIdOf: (context: string) => string | undefined
 }
@@ -34,7 +35,7 @@ export function refusalOf(
   if (!isItself || (known !== undefined && nodeIdOf(known.context) !== nodeId)) {
     return { code: PeerClose.Refused, reason: `the certificate is not of ${from}` }
   }
-  // Refuse a witness that is not in our member list. A real one only replies to members that have contacted it first.
+  // Refuse a witness that is not in our member list. A genuine witness never makes first contact; it only replies.
   if (isWitness && known?.witness !== true) {
     return { code: PeerClose.Refused, reason: `${from} is no witness that this member knows` }
   }

@@ -4,7 +4,10 @@ import type { ContainerRewriter, InspectedContainer, ListedContainer, NetworkSet
 
 type HostPorts = ReadonlyMap<string, readonly PortMapping[]>
 
-/** Adds the ports that Skep publishes to container responses, because engines show no ports for plugin networks. */
+/**
+ * Adds the ports that Skep publishes to container list and inspect responses. The engine omits them, because it shows
+ * no ports for networks whose driver is a plugin, as Skep's is.
+ */
 export function hostPortRewriter({ backend: { network } }: RouteContext): ContainerRewriter {
   return {
     isActive: () => network.hostPorts().size > 0,

@@ -8,7 +8,7 @@ import { withTaskNetworking } from './remote-task.js'
 import { rewrite, type ContainerRewriter, type InspectedContainer, type ListedContainer } from './rewriter.js'
 import { withUserSources } from './socket-mounts.js'
 
-/** Handles `docker ps` and `docker inspect`: applies the rewriters to the engine's responses. */
+/** Handles `docker ps` and `docker inspect` by forwarding them to the engine and rewriting its responses. */
 export function inspectRoutes(
   app: FastifyInstance,
   { env, backend: { engine, swarm }, remote }: RouteContext,

@@ -3,7 +3,7 @@ import type { RouteContext, WithId } from '../context.js'
 import { handOver } from '../engine.js'
 import { relay } from '../http/engine.js'
 
-/** Each route, with the method of `ContainerAttachments` that wraps the call to the engine. */
+/** The routes to intercept, as [HTTP method, path, `ContainerAttachments` method that wraps the engine call]. */
 const routes = [
   ['POST', '/containers/:id/start', 'start'],
   ['POST', '/containers/:id/restart', 'start'],

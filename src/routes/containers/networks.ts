@@ -15,8 +15,9 @@ import type { ContainerRewriter, ShownEndpoint, InspectedContainer, ListedContai
 type Labels = ListedContainer['Labels']
 
 /**
- * Shows a container's networks with the swarm's names and IDs, and with the settings that the user chose. Compose
- * compares the IDs, and updaters such as Watchtower create new containers from the settings.
+ * Rewrites a container's networks in API responses to show the swarm's network names and IDs, and the settings that the
+ * user chose. This matters because Compose compares the IDs, and updaters such as Watchtower copy the settings when
+ * they recreate a container.
  */
 export function networkRewriter({ env, backend: { engine, swarm } }: RouteContext): ContainerRewriter {
   const carriers = async () =>
@@ -95,7 +96,10 @@ function shownEndpoint(
   return [request.network, shown]
 }
 
-/** Builds the endpoints of a Podman container. Skep sets up its network namespace, so Podman reports none. */
+/**
+ * Builds the network endpoints to show for a Podman container. Podman reports none itself, because Skep sets up the
+ * container's network namespace.
+ */
 function namespaceEndpoints(
   { endpoints }: ContainerRequest,
   held: AssignedTask['networks'],

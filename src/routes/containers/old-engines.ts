@@ -21,8 +21,8 @@ export function needsEmulation(engine: HostEngine, body: Partial<ContainerCreate
 }
 
 /**
- * Creates a container, and emulates a current engine on an older one: it creates the container in its first network,
- * then connects the others before responding. If a connection fails, it removes the container.
+ * Creates a container. Older engines accept only one network at creation, so there the container is created in its
+ * first network and then connected to the others. If connecting fails, the container is removed.
  */
 export async function createContainer(
   engine: HostEngine,

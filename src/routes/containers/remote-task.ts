@@ -7,8 +7,8 @@ import { withBindings } from './host-ports.js'
 import type { InspectedContainer } from './rewriter.js'
 
 /**
- * Adds swarm networks and host ports to the inspect result of a task's container on another node. They come from the
- * store, because that node does not apply its `ContainerRewriter`s to remote requests.
+ * Adds swarm networks and host ports to the `docker inspect` output of a task container that runs on another node. That
+ * node returns the engine's raw output, so these details are filled in from the store.
  */
 export function withTaskNetworking(
   container: InspectedContainer,
@@ -34,7 +34,7 @@ function withSwarmNetworks(container: InspectedContainer, view: View, task: Task
     .flatMap(({ networkId }) => view.networks.get(networkId) ?? [])
     .filter(({ spec }) => spec.Labels?.[predefinedNetworkLabel] === undefined)
   const endpoints = Object.entries(container.NetworkSettings?.Networks ?? {}).map(([name, endpoint]) => {
-    // An engine network has the swarm network's name, with the ID appended if that name was already taken.
+    // On the engine, a swarm network is called `NAME`, or `NAME.ID` if another network already had that name.
     const network = networks.find(({ id, spec }) => name === spec.Name || name.endsWith(`.${id}`))
     if (network === undefined) return [name, endpoint] as const
     return [

@@ -40,11 +40,14 @@ export interface InspectedContainer extends Pick<WithMounts, 'Mounts'> {
 }
 
 /**
- * Rewrites container requests and responses where what users should see differs from what the engine stores. Each
- * method returns its argument if there is nothing to change, and preserves unknown fields.
+ * Translates container requests and responses between what API clients see and what the engine stores. Each method
+ * preserves unknown fields, and returns its argument if there is nothing to change.
  */
 export interface ContainerRewriter {
-  /** Whether responses need this rewriter. If none is active, they are proxied unchanged. `create` runs regardless. */
+  /**
+   * Whether this rewriter currently needs to modify responses. If no rewriter is active, the engine's responses are
+   * passed through unchanged. This does not affect `create`, which is always called.
+   */
   isActive(): boolean
   create?(body: CreateBody): CreateBody | Promise<CreateBody>
   inspect(container: InspectedContainer): InspectedContainer | Promise<InspectedContainer>

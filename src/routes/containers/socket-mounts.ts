@@ -9,7 +9,8 @@ export function socketMountRewriter({ backend: { socketMounts } }: RouteContext)
   return {
     isActive: () => socketMounts?.isUsed ?? false,
     create(body) {
-      // Ignoring the label would give the full API to a container whose user believes that it is limited.
+      // `skep.api` restricts API access only for services. Reject it on a standalone container, or the user would think
+      // that the container is restricted when it has full access.
       if (usesDiscovery(body.Labels ?? undefined)) {
         const text = `${apiLabel} is a label of services, and would not limit this container: use docker service create, or deploy.labels in a stack`
         throw new SwarmError('InvalidArgument', text)
@@ -24,7 +25,10 @@ export function socketMountRewriter({ backend: { socketMounts } }: RouteContext)
   }
 }
 
-/** Replaces redirected socket mounts with the paths that the user specified. Also works for remote containers. */
+/**
+ * Undoes `socketMountRewriter` in an inspect response, so that a mount of the engine's socket shows the path that the
+ * user specified. Also works for containers on other nodes.
+ */
 export function withUserSources(container: InspectedContainer): InspectedContainer {
   if (!mountsRelay(container)) return container
   return {

@@ -9,7 +9,7 @@ const maxUint64 = 2n ** 64n - 1n
  */
 export function stringifyExact(value: unknown): string {
   const text = JSON.stringify(value)
-  // Fast path: an integer this large shows up as 17 digits or an exponent, which is rare.
+  // Use the slow serializer only if the JSON may contain a huge integer (17 or more digits, or an exponent).
   return /\d{17}|\de\+\d/.test(text) ? write(value) : text
 }
 

@@ -19,7 +19,7 @@ export function encodeNode(node: Node, manager: ManagerStatus | undefined): Buff
   return Buffer.from(`${withoutManager(node)},"ManagerStatus":${stringifyExact(status)}}`)
 }
 
-/** Encodes a node without `ManagerStatus` and without the closing brace. */
+/** Returns a node's cached JSON, without the closing brace so that the caller can append `ManagerStatus`. */
 const withoutManager = cached((node: Node) => {
   const { state, message, addr } = node.status
   return stringifyExact({

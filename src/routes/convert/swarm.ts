@@ -4,7 +4,7 @@ import { zeroTime } from '../../model/time.js'
 import type { ManagerBackend } from '../backend.js'
 import { head } from './meta.js'
 
-/** The manager's fields that appear in the JSON of the swarm. */
+/** The fields of the swarm's API response that come from the running manager rather than the stored cluster object. */
 export type SwarmFacts = Pick<ManagerBackend, 'tlsInfo' | 'rootRotationInProgress'>
 
 /** The cluster as `GET /info` shows it, without the join tokens. Shape: moby api/types/swarm/swarm.go. */

@@ -13,7 +13,7 @@ export type FindNetwork = (id: string) => Network | undefined
 
 interface Encoded {
   readonly buffer: Buffer
-  /** The network objects that were encoded into `buffer`. The cache entry is stale once one of them changes. */
+  /** The task's networks at the time it was encoded. If any of them has changed since, the cached `buffer` is stale. */
   readonly networks: readonly (Network | undefined)[]
 }
 
@@ -58,7 +58,10 @@ function encode(task: Task, networks: readonly (Network | undefined)[]): string 
   ].join(',')
 }
 
-/** The tasks of a service share one spec object, so it is encoded once. Docker omits `Runtime: container` here. */
+/**
+ * Encodes a task spec as JSON. The result is cached, because the tasks of a service share one spec object. Like Docker,
+ * it omits `Runtime` when that is `container`.
+ */
 const encodeTaskSpec = cached((spec: TaskSpec) => {
   const { Runtime: runtime, ...rest } = spec
   return stringifyExact(

@@ -4,8 +4,8 @@ import { formatTime } from '../../model/time.js'
 import { head, unlessEmpty } from './meta.js'
 
 /**
- * Converts a cluster volume to Docker's JSON: an ordinary volume with an extra `ClusterVolume` field. `Status` has the
- * plugin's errors, which dockerd only logs. Shape: moby api/types/volume.
+ * Converts a cluster volume to Docker's JSON: an ordinary volume with an extra `ClusterVolume` field. `Status` reports
+ * the volume plugin's errors, whereas dockerd only logs them. Shape: moby api/types/volume.
  */
 export function toVolume(volume: Volume): object {
   const { spec, info, publishStatus } = volume

@@ -138,7 +138,7 @@ class Decoder {
 }
 
 interface Fields {
-  /** Maps both the exact and the lower-case spelling to the field's name. An exact match wins. */
+  /** Looks up a field's name by its exact or its lower-case spelling. If the two collide, the exact spelling wins. */
   readonly names: ReadonlyMap<string, string>
   readonly inOrder: readonly string[]
 }
@@ -206,7 +206,9 @@ function kindOf(value: JsonValue): string {
   return value instanceof JsonObject ? 'object' : 'array'
 }
 
-/** The Go package of each struct that is not in Docker's `swarm` package. Error messages include it. */
+/**
+ * Maps struct names to their Go package, which Go's error messages include. Unlisted structs are in package `swarm`.
+ */
 const goPackages: Readonly<Record<string, string>> = {
   CreateRequest: 'network',
   IPAM: 'network',

@@ -1,6 +1,6 @@
 /**
- * A JSON syntax tree. Unlike `JSON.parse`, it keeps the digits of numbers and duplicate fields, because Go's decoder
- * sees them. Error messages match Go's (encoding/json, scanner.go).
+ * A JSON syntax tree. Unlike `JSON.parse`, it preserves duplicate fields and the exact text of numbers, because both
+ * matter to Go's decoder. Error messages match Go's (encoding/json, scanner.go).
  */
 export type JsonValue = null | boolean | string | JsonNumber | JsonObject | readonly JsonValue[]
 

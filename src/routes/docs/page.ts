@@ -42,7 +42,8 @@ const ui = SwaggerUIBundle({
   deepLinking: true,
   docExpansion: 'none',
   defaultModelsExpandDepth: 0,
-  // Link the page to /openapi.json, the variant for code generators, which has no examples in its descriptions.
+  // Make the page's spec link point to /openapi.json. That version is meant for code generators, and has no examples in
+  // its descriptions.
   onComplete: () => ui.specActions.updateUrl('/openapi.json'),
 })
 `

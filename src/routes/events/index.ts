@@ -69,7 +69,7 @@ async function streamEvents(
   const stream = new ResponseStream(request, reply, format.contentType, closing)
   const ended = new AbortController()
   const { signal } = anySignal([stream.signal, ended.signal])
-  // If the engine's stream ends, the cluster's events continue.
+  // If the engine's event stream ends, just log it and keep streaming the cluster's events.
   const onEngineEnd = (error: unknown) => {
     if (!signal.aborted) env.log.warn({ err: errorText(error) }, "the engine's event stream ended")
   }
@@ -92,7 +92,9 @@ async function streamEvents(
   stream.end()
   return reply
 
-  /** Ends the stream at `until`. Waits briefly for the engine's last events, but not forever, in case it hangs. */
+  /**
+   * Ends the stream at the `until` time. Waits for the engine's last events, with a timeout in case the engine hangs.
+   */
   function atTime(untilNs: bigint): () => void {
     const delayMs = Math.max(0, Number(untilNs / 1_000_000n) - env.nowMs())
     return env.after(delayMs, () => void inTime(env, engineEndMs, engineDone).then(end))

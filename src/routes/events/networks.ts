@@ -7,9 +7,9 @@ import { localNetworks } from '../local-networks.js'
 const networkEvent = /^\{"Type":"network","Action":"\w+","Actor":\{"ID":"(\w+)"/
 
 /**
- * Returns a function that rewrites the engine's network events to use the swarm's network IDs, names and drivers.
- * Proxies compare these IDs with those in `docker inspect`. An event stays unchanged if its network was removed before
- * we could look it up.
+ * Returns a function that rewrites the engine's network events to use the swarm's network IDs, names and drivers. The
+ * IDs must match those in `docker inspect`, because proxies compare the two. An event passes through unchanged if its
+ * network was removed before we could look it up.
  */
 export function networkEventRewriter(env: Env, engine: HostEngine): (line: string) => Promise<string> {
   /** Networks by engine ID. A removed network stays in the map until its `destroy` event. */

@@ -15,12 +15,14 @@ export class BodyTooLargeError extends SwarmError {
 /** A client that pauses for this long in the middle of a body is disconnected. */
 const maxPauseMs = 60_000
 
-/** An oversized body is read and discarded up to this multiple of the limit. See `readBody` for the reason. */
+/** An oversized body is still read and discarded, up to this many times the size limit. `readBody` explains why. */
 const drainFactor = 16
 
 /** Limits the JSON values in a request body, because each costs time to parse and store. A service has about 100. */
 export const maxJsonValues = 10_000
-/** A higher limit for routes that accept ports, because clients expand a port range into several values per port. */
+/**
+ * Replaces `maxJsonValues` on routes that accept ports. Clients expand a port range into several JSON values per port.
+ */
 const maxValuesWithPorts = 500_000
 const takesPorts = /^\/(containers\/create|services\/|skep\/v1\/stacks\/)/
 

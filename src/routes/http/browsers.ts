@@ -9,15 +9,18 @@ export interface BrowserRules {
   readonly hosts: readonly string[]
   /** True if the server's certificate is valid for this host name. */
   readonly isCertified: (host: string) => boolean
-  /** True to also accept host names without a dot, `*.internal` and `*.local`. Set if a listener is not on loopback. */
+  /**
+   * Whether to also accept private host names: those without a dot, `*.internal` and `*.local`. True if the daemon
+   * listens on a non-loopback address.
+   */
   readonly acceptsPrivateNames: boolean
   /** Web sites that may call the API, such as `https://portainer.example.com`. */
   readonly origins: readonly string[]
 }
 
 /**
- * Fixed `Host` values that Docker's clients send. Over ssh, the CLI sends the first (since version 24) or the second.
- * Containers in Docker Desktop use the third to reach their host.
+ * Placeholder `Host` values that Docker clients send. Over ssh, the CLI sends `docker.example.com` (or `docker` before
+ * version 24). Containers in Docker Desktop reach their host as `host.docker.internal`.
  */
 const namesOfClients = ['docker.example.com', 'docker', 'host.docker.internal']
 const safeMethods = ['GET', 'HEAD', 'OPTIONS']
@@ -43,7 +46,9 @@ export class BrowserGuard {
   }
 
   /**
-   * @param isUpgrade true to check a GET request like a write, because any page can open a WebSocket to another site.
+   * Rejects a request that has an unknown `Host`, or that is a write from a web page on another site.
+   * @param isUpgrade true for a connection upgrade. It is checked like a write even if it is a GET, because browsers
+   * let any page open a WebSocket to another site.
    * @throws {SwarmError} PermissionDenied. The message names the flag that allows the request.
    */
   check({ method = '', headers, socket }: IncomingMessage, isUpgrade: boolean): void {

@@ -22,8 +22,8 @@ export async function engineJson(engine: HostEngine, path: string): Promise<unkn
 }
 
 /**
- * Queries the engine with a timeout. If the engine is slow, returns its previous response. Returns undefined if there
- * is none, or the engine is down.
+ * Sends a GET request to the engine. If the engine does not answer in time, returns the cached response for that path.
+ * Returns undefined if nothing is cached or the engine is down.
  */
 export async function latestResponse(engine: HostEngine, path: string): Promise<LatestResponse | undefined> {
   try {

@@ -46,7 +46,7 @@ export function sendError(env: Env, error: unknown, request: FastifyRequest, rep
     reply.send(Buffer.from(`${text}\n`))
     return
   }
-  // Add no charset: clients compare the whole header value, and would not parse the message.
+  // Do not append a charset. Clients compare the header with `application/json` exactly before they parse the error.
   reply.raw.setHeader('Content-Type', 'application/json')
   reply.send(Buffer.from(`${JSON.stringify({ message: text })}\n`))
 }

@@ -42,19 +42,19 @@ export class Filters {
     return this.#values.has(key)
   }
 
-  /** True if the key has no values, or one of them equals `value`. */
+  /** True if the request does not filter by `key`, or one of the filter's values equals `value`. */
   allows(key: string, value: string): boolean {
     const desired = this.get(key)
     return desired.length === 0 || desired.includes(value)
   }
 
-  /** True if the key has no values, or `text` starts with one of them. */
+  /** True if the request does not filter by `key`, or `text` starts with one of the filter's values. */
   allowsPrefixOf(key: string, text: string): boolean {
     const desired = this.get(key)
     return desired.length === 0 || desired.some((prefix) => text.startsWith(prefix))
   }
 
-  /** True if `labels` match all of the key's values, each of the form `k` or `k=v`. */
+  /** True if `labels` match every filter given for `key`. Each filter has the form `k` or `k=v`. */
   allowsLabels(key: string, labels: Readonly<Record<string, string>> | undefined): boolean {
     return matchesLabels(this.get(key), labels ?? {})
   }

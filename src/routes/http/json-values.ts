@@ -1,8 +1,14 @@
 const [quote, backslash, comma, bracket, brace] = Buffer.from('"\\,[{')
-/** Each escape sequence in a string counts as this fraction of a JSON value, because it also takes time to parse. */
+/**
+ * How much an escape sequence in a string adds to `JsonValueCounter.count`, where a whole JSON value adds 1. Escapes
+ * are counted because they also take time to parse.
+ */
 const escapeCost = 0.25
 
-/** Estimates the number of values in JSON text as it arrives. Parsing time depends on values, not on bytes. */
+/**
+ * Estimates the number of values in JSON text as it arrives. That predicts parsing time better than the byte count
+ * does.
+ */
 export class JsonValueCounter {
   count = 0
   #isInString = false

@@ -14,7 +14,7 @@ const lenientlyFalse: ReadonlySet<string> = new Set(['', '0', 'no', 'false', 'no
 const strictlyTrue: ReadonlySet<string> = new Set(['1', 't', 'T', 'TRUE', 'true', 'True'])
 const strictlyFalse: ReadonlySet<string> = new Set(['0', 'f', 'F', 'FALSE', 'false', 'False'])
 
-/** Parses a boolean parameter such as `force` or `follow`. Any value that is not clearly false counts as true. */
+/** Parses a boolean parameter such as `force` or `follow`. Anything except the values in `lenientlyFalse` is true. */
 export function lenientBoolean(query: Query, name: string): boolean {
   return !lenientlyFalse.has((query[name] ?? '').trim().toLowerCase())
 }

@@ -2,7 +2,9 @@ import { Readable } from 'node:stream'
 import type { FastifyReply } from 'fastify'
 import { stringifyExact } from '../convert/json.js'
 
-/** The number of objects to encode per turn of the event loop. A slice takes a few milliseconds if it is not cached. */
+/**
+ * How many objects of a JSON array to encode per turn of the event loop. Encoding this many takes a few milliseconds.
+ */
 const sliceLength = 200
 
 /** Sends JSON as Docker does: no HTML escapes, a trailing newline, and no charset in the content type. */

@@ -3,10 +3,10 @@ import { SwarmError } from '../../model/errors.js'
 
 /** The newest API version that Skep supports. It is the default for requests without a version. */
 export const maxApiVersion = '1.56'
-/** The oldest API version that Skep supports. dockerd's default minimum is newer, but can be lowered to this one. */
+/** The oldest API version that Skep supports. dockerd accepts it too, but only if configured to. */
 export const minApiVersion = '1.24'
 
-/** Older API versions get their errors as plain text. */
+/** Clients that use an older API version get errors as plain text instead of JSON. */
 const firstVersionWithJsonErrors = '1.24'
 
 export function hasPlainTextErrors(version: string): boolean {

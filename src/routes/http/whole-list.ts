@@ -19,7 +19,10 @@ interface CacheEntry {
 export class WholeLists {
   readonly #kept = new WeakMap<readonly object[], CacheEntry>()
 
-  /** Sends the objects from `select`. The response stays cached until one of the `sources` lists changes. */
+  /**
+   * Responds with the list that `select` returns. The encoded response is cached until one of `sources`, the store's
+   * lists that it was built from, changes.
+   */
   async send<T>(
     reply: FastifyReply,
     sources: Sources,

@@ -17,7 +17,7 @@ import { listVolumes } from './list.js'
 /** The routes behind `skep volume`. They work on any manager. */
 export function localVolumeRoutes(app: FastifyInstance, context: RouteContext): void {
   const { swarm } = context.backend
-  // Call `manager()` again after a write: it waits until this manager, which may be a follower, has applied it.
+  // Reads a volume move after a write. The new `manager()` call waits until a follower has caught up with that write.
   const readMove = async (id: string) => moveResponse((await swarm.manager()).view, id)
 
   app.get('/skep/v1/volumes', { schema: operations.list }, async (_request, reply) =>
@@ -60,8 +60,8 @@ function required(query: Query, name: string): string {
 }
 
 /**
- * Asks the nodes which of them has the volume. This is needed if no task has used it, because the store then has no
- * record of it. Returns undefined if the store has a record or the name is invalid.
+ * Finds out which node has a volume by asking the nodes. The store knows only about volumes that a task has used.
+ * @returns the node's ID, or undefined if the store already knows the volume or the name is invalid.
  */
 async function findUnrecorded(context: RouteContext, view: View, name: string): Promise<string | undefined> {
   if (!volumeNamePattern.test(name) || copiesOf(view, namedVolume(name)).length > 0) return undefined

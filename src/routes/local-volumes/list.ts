@@ -22,7 +22,7 @@ interface NodeReport {
   readonly nodeId: string
   readonly hostname: string
   readonly volumes: readonly NodeVolume[]
-  /** The reason why the node did not respond, if it did not. */
+  /** Set if the node did not respond, and explains why. */
   readonly warning?: string
 }
 

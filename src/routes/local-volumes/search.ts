@@ -16,13 +16,16 @@ const nodeTimeoutMs = 10_000
 const nodesAtOnce = 100
 
 export interface VolumeSearch {
-  /** The volumes that exist on exactly one node. Omits those on a paused or drained node. */
+  /** The volumes that were found on exactly one node, provided that this node is not paused or drained. */
   readonly found: readonly { readonly name: string; readonly nodeId: string }[]
   /** Messages to show in the deployment plan. */
   readonly notes: readonly string[]
 }
 
-/** Searches the nodes for a stack's volumes that no task has used yet, such as those from `docker compose up`. */
+/**
+ * Asks the nodes whether a stack's volumes already exist, for example from an earlier `docker compose up`. Covers only
+ * volumes that no task has used yet.
+ */
 export async function searchVolumes(
   context: RouteContext,
   view: View,
@@ -49,8 +52,8 @@ export async function searchVolumes(
 }
 
 /**
- * Returns the names of the services' single-copy volumes whose location is unknown, because no task or store record
- * refers to them yet.
+ * Returns the names of the volumes to search for: those that the store has no record of and that no task mounts yet.
+ * Skips services that keep a separate copy of their volumes on each node.
  */
 function unknownVolumes(view: View, services: readonly ServiceSpec[]): string[] {
   const mounts = services

@@ -12,7 +12,10 @@ import { localNetworks } from '../local-networks.js'
 
 /** `docker network connect` and `disconnect`. The engine handles its own networks, and rejects malformed requests. */
 export function connectRoutes(app: FastifyInstance, { env, backend: { engine, swarm } }: RouteContext): void {
-  /** Returns the engine's ID for a swarm network. Returns undefined for any other `ref`, which the engine handles. */
+  /**
+   * If `ref` names a swarm network, returns the ID of the engine network that backs it on this host. Otherwise returns
+   * undefined, and the request is left to the engine.
+   */
   const carrierOf = async (ref: string): Promise<string | undefined> => {
     if (swarm.attachments === undefined) return undefined
     try {

@@ -53,7 +53,8 @@ export function createRoute(app: FastifyInstance, { env, backend: { engine, swar
     // Create one network at a time: the engine's name check is not atomic, so concurrent requests could both pass it.
     return creations.run(async () => {
       const response = await engine.call({ method: 'POST', path: '/networks/create', body })
-      // Docker 20.10 responds "not a swarm manager" for multi-host plugins. Inside a swarm, report the real cause.
+      // Docker 20.10 rejects a multi-host network plugin with "not a swarm manager", which is misleading on a node that
+      // is in a swarm. In that case `isNetworkPlugin` throws a more accurate error.
       if (swarm.status().state !== 'inactive' && response.body.includes(notManagerText))
         await isNetworkPlugin(engine, driver)
       return relay(reply, response)
@@ -83,7 +84,7 @@ function checkNameIsFree(taken: readonly string[], name = ''): void {
   }
 }
 
-/** @throws {SwarmError} PermissionDenied for a predefined name, on a worker, or outside a swarm. */
+/** @throws {SwarmError} PermissionDenied if the name is predefined, or this node is a worker or not in a swarm. */
 function checkMayCreate(swarm: SwarmBackend, { Name: name = '', Driver: driver }: NetworkSpec): void {
   const { state, controlAvailable } = swarm.status()
   if (predefinedNames.has(name)) {

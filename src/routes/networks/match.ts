@@ -16,7 +16,7 @@ const patternTimeoutMs = 50
 /**
  * Returns the networks that match the filters. Ignores `dangling`, which the caller must evaluate.
  * Behaviour: moby daemon/network/filter.go.
- * @throws {SwarmError} Unknown `invalid filter: 'type'='zz'`.
+ * @throws {SwarmError} with code Unknown for an invalid `type` filter, such as `type=zz`.
  */
 export function selectNetworks(
   networks: readonly NetworkInspect[],

@@ -13,15 +13,16 @@ const builtInDrivers: ReadonlySet<string> = new Set([
 ])
 
 /**
- * True if `driver` is a local-scope engine plugin, with which each node can create a swarm network on its own.
+ * True if `driver` is a local-scope network plugin. With such a plugin, each node creates its own independent instance
+ * of a swarm network.
  * Behaviour: dockerd 28.5 in swarm mode.
  * @throws {EngineError} if the plugin is missing or disabled.
  * @throws {SwarmError} InvalidArgument for a legacy plugin; Unimplemented for a multi-host plugin.
  */
 export async function isNetworkPlugin(engine: HostEngine, driver: string): Promise<boolean> {
   if (builtInDrivers.has(driver) || engine.kind !== 'docker') return false
-  // Engines reveal a driver's scope only in error messages. This probe request always fails, because it refers to a
-  // configuration network that does not exist.
+  // The engine reveals a driver's scope only in error messages, so send a request that is sure to fail (its
+  // `ConfigFrom` network does not exist) and inspect the error.
   const body = { Name: 'skep-probe', Driver: driver, Scope: 'local', ConfigFrom: { Network: 'skep-none' } }
   const refusal = new EngineError(await engine.call({ method: 'POST', path: '/networks/create', body }))
   const spansHosts = refusal.message.startsWith('cannot downgrade network scope')

@@ -27,7 +27,7 @@ export async function pruneNetworks(
   await swarm.attachments?.releaseStopped()
   const manager = swarm.localManager()
   const deleted = manager === undefined ? [] : await pruneSwarm(env, manager, filters, untilMs)
-  // Exclude engine networks that implement a cluster network. They are removed once no task needs them.
+  // Do not prune the local networks that back swarm networks. Skep removes those once no task needs them.
   const path = `/networks/prune${filters.toQuery(filterKeys, { 'label!': [swarmNetworkIdLabel] })}`
   const response = await engine.call({ method: 'POST', path })
   if (response.status >= 400) throw new EngineError(response)

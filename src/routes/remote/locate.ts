@@ -9,7 +9,10 @@ export interface TaskContainer {
   readonly containerId: string
 }
 
-/** Minimum length of a container ID prefix (the length in `docker ps`). A shorter one might mean a local container. */
+/**
+ * The shortest ID prefix that is looked up across the cluster, as long as the IDs in `docker ps`. A shorter prefix
+ * could also match a local container.
+ */
 const leastDigits = 12
 
 /** Finds a task's container by its name, or by an ID prefix of at least 12 digits. */

@@ -47,7 +47,10 @@ export class RemoteContainers {
     this.#swarm = swarm
   }
 
-  /** Returns the remote call for a request, or undefined if it is local. `path` has no version prefix. */
+  /**
+   * Works out whether a request targets a container on another node, and returns undefined if it does not.
+   * @param path the request path without the API version prefix.
+   */
   find(method: string, path: string): RemoteCall | undefined {
     const exec = execPath.exec(path)
     if (exec !== null) {

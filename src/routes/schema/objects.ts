@@ -391,7 +391,7 @@ export const ClusterInfoSchema = responseStruct(
   'ClusterInfo',
   {
     ...clusterInfo,
-    // Empty while the manager cannot read the cluster's state.
+    // `Version` is `{}` while the manager cannot read the cluster's state.
     Version: CounterSchema,
   },
   'The swarm without its join tokens.',

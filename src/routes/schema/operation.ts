@@ -45,7 +45,10 @@ export type ResponseSpec =
       readonly description: string
       readonly schema: TSchema
       readonly mediaTypes?: readonly string[]
-      /** The schema of each value in a JSON stream. Generated clients return the raw stream. */
+      /**
+       * For a streaming response, the schema of each JSON value. Generated clients return the stream without parsing
+       * it.
+       */
       readonly itemSchema?: TSchema
     }
 
@@ -119,7 +122,7 @@ export function idParams(kind: string): TSchema {
   })
 }
 
-/** The sentence that documents the sort order of object lists. */
+/** Shared text for the API descriptions of list endpoints. */
 export const listOrder = 'The list is sorted by ID or, with the filter `name`, by name.'
 
 export const filtersArgument = (keys: string) =>

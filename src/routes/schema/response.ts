@@ -2,7 +2,7 @@ import { Type, type TProperties, type TSchema } from 'typebox'
 
 /** Building blocks for response schemas. Request schemas are in src/model/spec. */
 
-/** The schema of a response struct. Every field is always present unless it is marked `optional`. */
+/** Builds the schema of an object in a response. Every field is required unless it is marked `optional`. */
 export const responseStruct = <P extends TProperties>(title: string, fields: P, description: string) =>
   Type.Object(fields, { title, description })
 
@@ -13,7 +13,7 @@ export const nullable = <S extends TSchema>(schema: S): S => ({ ...schema, nulla
 export const time = (description?: string) =>
   Type.String({ format: 'date-time', ...(description !== undefined && { description }) })
 
-/** A string that always has one of a fixed set of values. For a string that may be empty, use `word`. */
+/** The schema of a string enum. If the string may also be empty, use the `word` helper instead. */
 export const oneOf = (words: readonly string[], description?: string) =>
   Type.String({ enum: words, ...(description !== undefined && { description }) })
 

@@ -17,7 +17,7 @@ const nanosPerSecond = 1_000_000_000n
  */
 export class LogEncoder {
   readonly #format: LineFormat
-  /** These fields cache parts of the previous message's prefix, because consecutive messages usually share them. */
+  /** The next four fields cache parts of the last line prefix, because consecutive messages usually share them. */
   #source: LogSource | undefined
   #details = ''
   #second = -1n

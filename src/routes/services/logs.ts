@@ -70,8 +70,8 @@ export async function streamLogs(
 }
 
 /**
- * Builds a log line that reports an unavailable node. It poses as stderr output of one of the node's tasks, because the
- * Docker CLI ends the stream on an error frame or on a line without a task.
+ * Builds a log line that tells the user that a node is unavailable. It is sent as stderr output from one of that node's
+ * tasks, because the Docker CLI stops reading when it gets an error frame or a line that belongs to no task.
  */
 function absenceNotice(env: Env, view: View, place: TaskLocation): TaskLogMessage {
   const name = view.nodes.get(place.nodeId)?.description?.Hostname ?? place.nodeId

@@ -9,7 +9,10 @@ export interface RevisionEntry {
   readonly number: number
   /** When the service got this spec, in Unix ms. */
   readonly setAtMs: number
-  /** The reason for this revision: `create`, `update`, `rollback` or `failure`. Absent if it is no longer known. */
+  /**
+   * What caused this revision: `create`, `update`, `rollback`, or `failure` for an automatic rollback. Absent if that
+   * is no longer known.
+   */
   readonly cause?: string
   readonly spec: ServiceSpec
   /** The differences from the previous revision. Null for the oldest revision that is kept. */

@@ -2,7 +2,10 @@ import type { ServiceSpec } from '../../model/spec/index.js'
 
 /** A field that differs between two specs. `before` or `after` is absent if that spec lacks the field. */
 export interface SpecChange {
-  /** The field's path, such as `TaskTemplate.ContainerSpec.Image`, `…Labels[name]` or `…Env[NAME]`. */
+  /**
+   * The path of the field, such as `TaskTemplate.ContainerSpec.Image`. Map keys and environment variables appear in
+   * brackets, as in `Labels[name]` or `Env[NAME]`.
+   */
   readonly path: string
   readonly before?: unknown
   readonly after?: unknown

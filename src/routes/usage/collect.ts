@@ -69,7 +69,8 @@ async function ask(
   const name = hostnameOf(node)
   if (node.status.state !== 'ready') return { warning: `${name} is ${node.status.state}` }
   if (!nodeHasFeature(node, 'usage')) return { warning: `${name} needs a newer skepd` }
-  // Pass an empty `purpose` so that the node does not log the connection. An open dashboard would flood its log.
+  // The empty second argument (`purpose`) tells the node not to log this connection. Otherwise, an open dashboard would
+  // flood the node's log with its polling.
   const peer = { name, openTunnel: () => swarm.connectToEngine(node.id, '') }
   const invocation = { peer, call: usageCall, args: serviceIds === undefined ? {} : { serviceIds } }
   const ended = new AbortController()

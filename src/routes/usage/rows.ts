@@ -61,7 +61,7 @@ export function serviceRow(
   }
 }
 
-/** Adds up usage, reservations and limits. The total is unlimited if any part is unlimited. */
+/** Adds up usage, reservations and limits. If any of the inputs has no limit, the total has none either. */
 function totalOf(parts: readonly ResourceUsage[]): ResourceUsage {
   const sum = (key: keyof ResourceUsage) => parts.reduce((total, part) => total + (part[key] ?? 0), 0)
   return resource(

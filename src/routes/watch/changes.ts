@@ -7,7 +7,7 @@ import { encodeObject } from './encode.js'
 const collectMs = 100
 /** An idle stream gets a line at this interval, so that the client can detect a lost connection. */
 const heartbeatMs = 5000
-/** The number of objects to encode per line, and so per turn of the event loop. */
+/** How many objects go into one JSON line of the stream. This limits how long encoding blocks the event loop. */
 const objectsPerLine = 200
 
 const kinds: Readonly<Record<WatchedTable, string>> = {
@@ -21,16 +21,16 @@ const kinds: Readonly<Record<WatchedTable, string>> = {
 }
 
 export interface WatchRequest {
-  /** The `version` of the last line that the client received. */
+  /** Where to resume the stream: the `version` of the last JSON line that the client received. */
   readonly since: number | undefined
   readonly signal: AbortSignal
-  /** Returns false once this node's manager has stopped or restarted, which ends the stream. */
+  /** Returns false once the manager on this node has stopped or restarted. The stream then ends. */
   readonly isCurrent: () => boolean
 }
 
 /**
- * Streams changed objects as JSON lines. After each line, the client has seen everything up to that line's `version`. A
- * slow client gets only the latest state of each object, so its backlog never exceeds a full list.
+ * Streams changed objects as JSON lines. Each line has a `version`, and brings the client up to date with that version.
+ * A slow client gets only the latest state of each object, so its backlog holds at most one entry per object.
  */
 export async function* changeLines(
   env: Env,

@@ -23,7 +23,7 @@ export function encodeObject(manager: ManagerBackend, table: WatchedTable, id: s
     }
     case 'tasks': {
       const task = view.tasks.get(id)
-      // Task lists omit network attachment tasks, which represent standalone containers.
+      // Like `GET /tasks`, leave out the tasks that only attach a standalone container to a network.
       if (task === undefined || (task.spec.Runtime ?? 'container') !== 'container') return undefined
       return encodeTask(task, (networkId) => view.networks.get(networkId)).toString()
     }

@@ -10,8 +10,8 @@ import { cutText, plain, withoutFrames } from '../index.js'
 import { pump } from './pump.js'
 
 /**
- * Calls from a manager to a node that can carry a stream of any length. Each call has a tunnel of its own. After an
- * HTTP upgrade, each side sends one line of JSON, and then its stream without any framing.
+ * RPC from a manager to a node, with support for streaming any amount of data. Each call uses its own tunnel. After an
+ * HTTP upgrade, each side sends one line of JSON, followed by its raw stream.
  */
 
 export const transferPrefix = '/skep/v1/transfer/'
@@ -117,9 +117,9 @@ export function invoke<Args extends TSchema, Result extends TSchema>(
 }
 
 /**
- * Pipes the output of one call into another, and returns the target's result. The slower node sets the pace. The
- * target must recognize an incomplete stream by its content.
- * @throws {SwarmError} as `invoke`.
+ * Streams data from one node to another by piping the output of the `source` call into the `target` call. Returns the
+ * target's result. The slower node sets the pace. The target must detect truncation from the data itself.
+ * @throws {SwarmError} the same errors as `invoke`.
  */
 export function relay<A extends TSchema, B extends TSchema, C extends TSchema, Result extends TSchema>(
   source: NodeCall<A, B>,

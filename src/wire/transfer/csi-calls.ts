@@ -32,9 +32,9 @@ const VolumeInfoSchema = Type.Unsafe<VolumeInfo>(
 export const csiCalls = {
   create: defineCall('create-cluster-volume', volume, VolumeInfoSchema),
   delete: defineCall('delete-cluster-volume', volume, Nothing),
-  /** Returns the publish context. */
+  /** Returns the CSI publish context, which the node needs to mount the volume. */
   attach: defineCall('attach-cluster-volume', onNode, Texts),
   detach: defineCall('detach-cluster-volume', onNode, Nothing),
-  /** Fails while a task of the node may still use the volume. */
+  /** Fails if a task on that node may still be using the volume. */
   unmount: defineCall('unmount-cluster-volume', volume, Nothing),
 }

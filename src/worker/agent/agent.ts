@@ -34,17 +34,17 @@ export interface AgentOptions {
   readonly nodeId: string
   readonly hostname: string
   readonly executor: Executor
-  /** Absent if the host cannot have CSI plugins. */
+  /** Lists the installed CSI plugins. Absent if the host does not support them. */
   readonly csiPlugins?: ListCsiPlugins
   /** Opens the storage in which the agent persists its tasks. */
   readonly openStorage: () => Promise<TaskStorage>
-  /** Applies the network tables on this node. Absent if the node has no data path. */
+  /** Sets up overlay networking from the state that the managers send. Absent if this node has no overlay support. */
   readonly network?: NetworkConsumer
   /** Opens a new connection to any manager within the timeout. */
   readonly dial: (timeoutMs: number) => Promise<Connection>
   /** Adds labels, generic resources and `TLSInfo` to the executor's description of this node. */
   readonly describe?: (description: NodeDescription) => NodeDescription
-  /** Called with the managers' view of this node, the managers and the root CA, and again on each change. */
+  /** Called with the session data (this node's object, the manager list and the root CA), and whenever it changes. */
   readonly onSession?: (session: SessionMessage) => void
   /** Called when a manager requests a tunnel to this node's engine. */
   readonly onTunnel?: (message: TunnelMessage) => void
@@ -68,8 +68,8 @@ const applyRetryMs = 1000
 /** Limits how long the agent waits for the engine when it starts or describes the node. */
 const engineTimeoutMs = 3000
 /**
- * How long skepd waits for the agent to start if the engine starts only after skepd. Long enough to detect a damaged
- * database.
+ * How long to wait for the agent to start when the container engine will not come up until skepd is ready. The agent
+ * cannot finish starting in that case, so we wait only long enough to notice a corrupt database.
  */
 const openMs = 300
 const untriedDriver = "the container engine has not tried skepd's network driver yet"
@@ -141,9 +141,9 @@ export class Agent {
   }
 
   /**
-   * Starts the agent. If the engine is slow, or is down and not required, the start continues in the background and
-   * `waitReason` returns the reason.
-   * @param isEngineQueued true if the engine starts only after skepd is ready, so that waiting for it is useless.
+   * Starts the agent. If the engine is slow, or is down but not required, this returns early and startup continues in
+   * the background. `waitReason` then says why.
+   * @param isEngineQueued true if the engine will not start until skepd is ready, so there is no point in waiting.
    * @throws {DatabaseError} when the database cannot be opened.
    * @throws {SwarmError} Unavailable when the engine is required but down.
    */
@@ -210,10 +210,11 @@ export class Agent {
   leave(): Promise<void> {
     this.#stopped ??= this.#end(
       async ({ worker, session }) => {
-        // A leaving leader has just transferred leadership, so it must first connect to the new leader.
+        // If this node was the leader, it has just stepped down, so wait for a session with the new leader.
         await withDeadline(this.#env, lastSessionMs, (signal) => session.opened(signal))
         session.send({ type: 'leave' })
-        // Also reports that the host is stopping. If `leave` got lost, the leader would otherwise wait for a restart.
+        // In case the `leave` message is lost, also announce that the host is shutting down. Otherwise the leader would
+        // assume that skepd is only restarting, and wait for it to come back.
         if (session.isOpen) this.#stopNotice = new StopNotice(session, 'host')
         await Promise.all([
           this.#stopNotice?.deliver(this.#env),
@@ -223,7 +224,8 @@ export class Agent {
       async ({ worker }) => {
         await Promise.all([
           withDeadline(this.#env, leaveRemoveMs, (signal) => worker.removeAll(signal)),
-          // Describing the node creates the gateway network, so it must finish before the node removes its networks.
+          // Building the node description creates the gateway network as a side effect. Wait for any update in
+          // progress, so that it cannot recreate the network after the node has removed it.
           inTime(this.#env, leaveRemoveMs, this.#descriptions.idle()),
         ])
       },
@@ -237,8 +239,8 @@ export class Agent {
     if (this.#isAbandoned) return
     const db = await openStorage()
     if (network && this.#driverProblem === untriedDriver && (await db.loadTables())?.nodes.has(nodeId)) {
-      // The node carried overlay traffic before the restart, so assume that the network driver still works. Reporting
-      // it as untested would cut the running containers off from the network.
+      // Overlay networking worked on this node before skepd restarted, so assume that it still does. Reporting the
+      // network driver as untested would disconnect the running containers.
       this.#driverProblem = undefined
       this.#facts = { ...this.#facts, dataPath: boundedDescription(network.description) }
     }
@@ -333,12 +335,15 @@ export class Agent {
     }
   }
 
-  /** This node's data path description, as last reported to the managers. */
+  /** The overlay networking status that this node last reported to the managers. */
   get dataPath(): DataPathDescription | undefined {
     return this.#facts.dataPath
   }
 
-  /** Handlers for the leader's CSI volume calls. These arrive through a session, so the worker has started by then. */
+  /**
+   * Handlers for CSI volume requests from the leader. Requests arrive over the manager session, which opens only after
+   * the worker has started, so the worker always exists.
+   */
   get csiHandlers(): readonly Handler[] {
     return this.#csi.handlers(async (volumeId, signal) => this.#parts?.worker.requireUnused(volumeId, signal))
   }
@@ -351,7 +356,7 @@ export class Agent {
     return undefined
   }
 
-  /** Tells the managers that the node's description or its data path has changed. */
+  /** Sends the managers an updated node description and overlay networking status, if either has changed. */
   redescribe(): void {
     const session = this.#parts?.session
     if (session !== undefined && this.#stopped === undefined) void this.#describeTo(session)
@@ -405,7 +410,10 @@ export class Agent {
     }
   }
 
-  /** Applies assignments. If storing them fails, requests the complete set, because later increments depend on them. */
+  /**
+   * Applies a task assignment message. If it cannot be saved, asks the manager to resend all assignments, because later
+   * messages contain only the changes.
+   */
   #apply(worker: Worker, session: SessionClient, message: AssignmentsMessage): void {
     worker.apply(message).catch((error: unknown) => {
       this.#env.log.error({ err: errorText(error) }, 'could not store the assignments; asking for them again')
@@ -422,7 +430,8 @@ export class Agent {
       try {
         return await executor.dataPathProblem?.(signal)
       } catch (error) {
-        // Keeps the previous result on a timeout, because reporting a problem would cut off the node's overlay traffic.
+        // If the network driver check times out, keep its previous result. Reporting a problem would cut off this
+        // node's overlay traffic.
         if (signal.aborted) return this.#driverProblem
         throw error
       }
@@ -434,8 +443,8 @@ export class Agent {
   }
 
   /**
-   * Looks for CSI plugins. It runs separately from describing the node, so that a slow plugin delays neither the
-   * agent's start nor other description updates.
+   * Looks for CSI plugins. This is separate from `#describe`, so that a slow plugin cannot delay the agent's startup or
+   * other updates to the node description.
    */
   async #findPlugins(): Promise<void> {
     if (await this.#csi.refresh()) this.redescribe()

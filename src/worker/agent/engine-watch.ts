@@ -7,7 +7,7 @@ const pingEveryMs = 5000
 const pingAgainMs = 1000
 /** Timeout of one ping. It is long because an engine under load needs seconds per call. */
 const responseTimeoutMs = 10_000
-/** The longest time that a restart of the engine, or of the host's services, is expected to take. */
+/** How long the engine may be unreachable before we report it as down. Long enough for a normal restart. */
 const maxOutageMs = 15_000
 
 export interface EngineWatchListener {

@@ -2,7 +2,7 @@ import type { Env } from '../../env/env.js'
 import { listenTimeoutMs, type Controller } from '../executor/interface.js'
 import { errorText } from '../../model/errors.js'
 
-/** `portless` means that the container opened no port before the timeout. A `listening` result may still follow. */
+/** `portless` means that the container did not open a port in time. If it opens one later, `listening` follows. */
 export type ListeningResult = 'listening' | 'portless'
 
 /** Watches a running container until it accepts connections. */
@@ -16,12 +16,14 @@ export class ListeningWatch {
     this.#onResult = onResult
   }
 
-  /** True while the watch waits for the container to accept connections. */
+  /** Whether we are still waiting for the container to accept connections. */
   get isWaiting(): boolean {
     return this.#stop !== undefined
   }
 
-  /** Does nothing if the watch already runs, or if the executor cannot list sockets. */
+  /**
+   * Starts watching the container. Does nothing if it is already being watched, or if the executor cannot list sockets.
+   */
   start(controller: Controller): void {
     if (this.isWaiting || controller.listening === undefined) return
     const abort = new AbortController()

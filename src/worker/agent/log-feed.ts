@@ -48,7 +48,7 @@ export class LogFeed {
     signal.addEventListener('abort', () => this.#wake(), { once: true })
   }
 
-  /** Allows `bytes` more to be sent, because the reader has consumed that many. */
+  /** Flow control: the reader has consumed `bytes` bytes, so that many more may now be sent. */
   credit(bytes: number): void {
     this.#creditBytes += bytes
     this.#wake()

@@ -9,16 +9,16 @@ import {
 
 export type ReadLog = Controller['logs']
 
-/** When a reader resumes, this many of the latest messages are searched first. It has rarely missed more than that. */
+/** When resuming a log, search this many of the latest messages first. A client is rarely further behind than that. */
 const nearMessages = 10_000
-/** A request for more messages than this reads the whole log. */
+/** If a client asks for a longer tail than this, it gets the whole log. */
 const maxTail = 100_000_000
-/** Initial number of extra messages to read before the requested tail, to find a timestamp to start from. */
+/** How many messages `findTail` reads beyond the requested tail on its first try, to find a safe start timestamp. */
 const firstMargin = 100
 
 /**
- * Finds where the last `tail` messages of a log begin, without buffering it, so that following can start there. Like
- * dockerd, it counts both stdout and stderr messages, even if the reader wants only one stream.
+ * Finds the position where the last `tail` messages of a log begin, so that the caller can follow the log from there.
+ * The messages are not buffered. Like dockerd, it counts both stdout and stderr, even if the client wants only one.
  */
 export async function findTail(
   read: ReadLog,
@@ -32,12 +32,13 @@ export async function findTail(
     const asked = tail + margin
     let firstNs: bigint | undefined
     /**
-     * The second distinct timestamp read. The first is no safe start, because the tail may omit some of its messages.
+     * The start timestamp: the second distinct one that we read. The first would be unsafe, because the engine's `tail`
+     * may have cut off some messages with that timestamp.
      */
     let markNs: bigint | undefined
     /**
-     * Message counts, for all streams (`count`) and for the requested ones (`selected`). `before` covers the messages
-     * before `markNs`, and `seen` covers all that were read.
+     * `seen` counts all messages read, and `before` those older than `markNs`. In both, `count` covers stdout and
+     * stderr, and `selected` only the streams that the client asked for.
      */
     const before = { count: 0, selected: 0 }
     const seen = { count: 0, selected: 0 }
@@ -68,10 +69,11 @@ export async function findTail(
 }
 
 /**
- * Yields the last `tail` messages of a log, without following it. Uses the engine's own `tail` option, because
- * searching for the start position would also return newer messages, and may never catch up with a busy container.
- * @param onBegin receives the start position. A reader that resumes there may see messages with the same timestamp
- * again.
+ * Yields the last `tail` messages of a log, without following it. Uses the engine's `tail` option instead of
+ * `findTail`, because reading from a position also returns newer messages, and might never catch up with a busy
+ * container.
+ * @param onBegin receives the position of the first message, for resuming later. The position is only a timestamp, so
+ * resuming there may also return earlier messages with that same timestamp.
  */
 export async function* readTail(
   read: ReadLog,
@@ -91,8 +93,8 @@ export async function* readTail(
 }
 
 /**
- * Reads a log from a position. Tries the log's tail first, because engines find that at once but must scan the whole
- * log to find a timestamp.
+ * Reads a log from the given position. Looks for the position in the latest messages first, because engines serve
+ * `tail` quickly but must scan the whole log for `since`.
  */
 export async function* readFrom(
   read: ReadLog,

@@ -37,7 +37,7 @@ export class LogPublisher {
   readonly #managers: () => Iterable<TaskManager>
   readonly #subscriptions = new Map<string, Subscription>()
 
-  /** @param managers returns the task manager of every task on this node. */
+  /** @param managers returns the `TaskManager` of each task on this node. */
   constructor(env: Env, channel: LogChannel, managers: () => Iterable<TaskManager>) {
     this.#env = env
     this.#channel = channel
@@ -85,7 +85,7 @@ export class LogPublisher {
     for (const id of this.#subscriptions.keys()) this.unsubscribe(id)
   }
 
-  /** Adds a new task's log to the matching subscriptions that follow logs. */
+  /** Adds a new task's log to every `--follow` subscription that selects the task. */
   taskStarted(manager: TaskManager): void {
     for (const subscription of this.#subscriptions.values()) {
       if (!subscription.message.options.follow) continue
@@ -93,7 +93,7 @@ export class LogPublisher {
     }
   }
 
-  /** Returns the task's log if the subscription selects the task, or else an empty list. */
+  /** Returns a list with just this task's log, or an empty list if the subscription does not cover the task. */
   #join({ message, abort, feed, starts }: Subscription, manager: TaskManager): TaskLog[] {
     const { id, serviceId = '', nodeId = '' } = manager.task
     const isSelected = message.taskIds.includes(id) || message.serviceIds.includes(serviceId)
@@ -105,8 +105,8 @@ export class LogPublisher {
 }
 
 /**
- * Reads a task's log. With `follow`, waits for the container; without it, a task with no container yields nothing.
- * @param onBegin receives the start position if only the tail was requested.
+ * Reads a task's log. If the task has no container yet, this waits for one with `follow`, and otherwise yields nothing.
+ * @param onBegin if only the last N lines were requested, called with the log position at which they begin.
  */
 async function* readLog(
   manager: TaskManager,

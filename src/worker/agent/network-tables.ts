@@ -26,7 +26,7 @@ export const simulatedNetwork: NetworkConsumer = {
   setTables: () => Promise.resolve(),
 }
 
-/** After saving the network tables, wait this many times as long as the save took, to batch frequent changes. */
+/** Throttles saving the network tables: after each write, pause for the write's duration times this factor. */
 const restPerWrite = 10
 /**
  * How long to wait at startup for network tables from the managers before applying the saved ones. Long enough for an
@@ -39,13 +39,14 @@ export interface NetworkTablesOptions {
   readonly nodeId: string
   readonly consumer: NetworkConsumer
   readonly storage: TableStorage
-  /** Called once this revision of the network tables has been applied to the kernel. */
+  /** Called once the overlay network state from the managers has been applied to the kernel, with its revision. */
   readonly onApplied: (revision: number) => void
 }
 
 /**
- * Holds the latest network tables from the managers, which stay in effect without managers and across restarts. Applies
- * only the newest tables to the kernel, skipping intermediate ones, and never waits for the disk to do so.
+ * Keeps the latest network tables (the nodes, networks and endpoints of the overlays) received from the managers. They
+ * are saved to disk, so they stay in effect across restarts and manager outages. If updates pile up, only the newest
+ * state is applied to the kernel. Applying never waits for a disk write.
  */
 export class NetworkTablesKeeper {
   readonly #env: Env
@@ -71,8 +72,8 @@ export class NetworkTablesKeeper {
   }
 
   /**
-   * Applies the stored tables, unless the managers send theirs soon. It waits because, after a crash, the kernel can
-   * have newer tables than the disk, and reverting to older ones would refuse connections.
+   * Loads the network tables from disk, and applies them unless the managers send current ones first. The delay matters
+   * after a crash: the kernel's state may be newer than the saved copy, and reverting it would make connections fail.
    */
   async start(): Promise<void> {
     const stored = await this.#options.storage.loadTables()
@@ -88,8 +89,8 @@ export class NetworkTablesKeeper {
   }
 
   /**
-   * Applies and stores a change to the tables.
-   * @returns false if a message was missed: the caller must then request the complete set.
+   * Applies a manager's update to the network tables, and saves the result.
+   * @returns false if an earlier update was missed. The caller must then request the complete tables.
    */
   take(message: NetworkTablesMessage): boolean {
     if (message.kind === 'incremental' && message.appliesTo !== this.#revision) {
@@ -144,8 +145,8 @@ export class NetworkTablesKeeper {
   }
 
   /**
-   * Waits before retrying network tables that could not be applied. New tables end the wait early, because they may
-   * apply cleanly and other nodes are waiting for this one to apply them.
+   * Waits before the next attempt to apply the network tables. An update from the managers cuts the wait short, because
+   * it may fix the failure, and other nodes are waiting for this node to apply it.
    */
   async #pause(delayMs: number): Promise<void> {
     const pause = new AbortController()
@@ -156,8 +157,8 @@ export class NetworkTablesKeeper {
   }
 
   /**
-   * Saves the network tables until the copy on disk is current. The first write is not delayed, because the host may
-   * crash and then restart with no manager available.
+   * Writes the network tables to disk, and repeats if they have changed in the meantime. The first write starts
+   * immediately, because after a host crash there may be no manager to fetch them from.
    */
   async #saveAll(): Promise<void> {
     const { signal } = this.#closing
@@ -184,7 +185,9 @@ export class NetworkTablesKeeper {
   }
 }
 
-/** Returns the tables with the message applied. Unchanged parts keep their object identity. */
+/**
+ * Returns the network tables that result from applying a manager's update. Unchanged objects are reused, not copied.
+ */
 export function changedTables(before: NetworkTables, message: NetworkTablesMessage): NetworkTables {
   const { nodeId } = before
   const { port, removedNodes, removedNetworks } = message
@@ -224,7 +227,7 @@ function changedRows<T extends { readonly id: string }>(
   return after
 }
 
-/** Truncates a description to the limits that managers accept: see `DataPathDescription` in `wire`. */
+/** Truncates the texts and lists in this node's data path description to the sizes that managers accept. */
 export function boundedDescription(description: DataPathDescription): DataPathDescription {
   const { problem, warnings, otherAddrs } = description
   return {

@@ -5,11 +5,15 @@ import { maxUpdatesPerReport, type AgentMessage } from '../../wire/index.js'
 
 /** Maximum size of a status report, far below the limit that managers accept. */
 const maxReportBytes = 512 * 1024
-/** A transient status is reported only after this delay. Most tasks are RUNNING by then, which saves a write. */
+/**
+ * How long to wait before reporting a short-lived state such as STARTING. Most tasks are RUNNING by then, so the
+ * managers are spared a write.
+ */
 const transientMs = 500
 /**
- * Maximum number of unacknowledged reports. A report that is not full waits until all earlier ones are acknowledged,
- * unless a task has ended: the managers must learn of that at once to stop a failing update.
+ * How many status reports may await acknowledgement at once. Normally the agent collects statuses until the previous
+ * report is acknowledged. It sends sooner if the report is full, or if a task has ended, because the managers need to
+ * know that right away to stop a failing update.
  */
 const maxReportsInFlight = 4
 
@@ -22,7 +26,10 @@ type Send = (message: AgentMessage) => void
 export class Reporter {
   readonly #env: Env
   readonly #pending = new Map<string, TaskStatus>()
-  /** Tasks whose transient status is held back, oldest first, with the monotonic time in ms at which to send it. */
+  /**
+   * Tasks whose status we delay because a newer one should follow shortly, oldest first. The value is the monotonic
+   * time (ms) at which to send the status anyway.
+   */
   readonly #held = new Map<string, number>()
   /** Tasks whose latest status has not been sent in this session. */
   readonly #unsent = new Set<string>()
@@ -42,7 +49,7 @@ export class Reporter {
 
   /**
    * Queues a task's status.
-   * @param isTransient the status is transient, so it is held back in case the next one replaces it.
+   * @param isTransient true if another status should follow shortly. This one is then delayed, and may never be sent.
    */
   update(taskId: string, status: TaskStatus, isTransient: boolean): void {
     this.#pending.set(taskId, status)
@@ -111,7 +118,10 @@ export class Reporter {
     this.#schedule()
   }
 
-  /** Schedules the sending of delayed statuses. They share one timer, because most are superseded before it fires. */
+  /**
+   * Sets a timer to send the delayed statuses. One timer serves all tasks, because most of these statuses are replaced
+   * by a newer one before they are due.
+   */
   #releaseLater(delayMs: number): void {
     if (this.#isTimerSet) return
     this.#isTimerSet = true

@@ -39,7 +39,7 @@ export interface SessionListener {
   /** Called when the session opens, so that pending messages can be sent. */
   onOpen(): void
   onAssignments(message: AssignmentsMessage): void
-  /** Called for all other messages from the manager. */
+  /** Called for each message from the manager that has no callback of its own. */
   onMessage(
     message: Exclude<ManagerMessage, { readonly type: 'session' | 'heartbeat' | 'assignments' }>,
   ): void
@@ -109,7 +109,7 @@ export class SessionClient {
     return this.#live?.isOpen === true
   }
 
-  /** Resolves when a session is open, when none can open again, or when `signal` aborts. */
+  /** Waits until a session is open. Also resolves if no session can ever open again, or if `signal` aborts. */
   opened(signal: AbortSignal): Promise<void> {
     if (this.isOpen || this.#isRemoved) return Promise.resolve()
     return new Promise((resolve) => {
@@ -150,7 +150,7 @@ export class SessionClient {
     this.#live?.close(CloseCode.GoingAway, reason)
   }
 
-  /** Sends a changed description. */
+  /** Sends this node's updated description to the manager. */
   describe(facts: NodeFacts): void {
     this.#facts = facts
     this.send({ type: 'description', ...facts })
@@ -261,9 +261,9 @@ export class SessionClient {
     this.#reconnectSpreadMs = message.reconnectSpreadMs ?? 0
     this.#listener.onSession(message)
     if (!isNew) return
-    // A new leader has no state from the previous session, so this counts as a lost session.
+    // A new leader knows nothing about the previous session, so treat that session as lost.
     if (isOtherLeader) this.#listener.onLost()
-    // Resends the description to a new leader, or if it has changed since `hello`.
+    // Resend this node's description if the leader is new, or if the description changed after `hello` was sent.
     if (isOtherLeader || live.greeting !== this.#facts) this.describe(this.#facts)
     this.#sendHeartbeat(live)
     this.#listener.onOpen()
@@ -272,7 +272,8 @@ export class SessionClient {
 
   #assign(live: Live, message: AssignmentsMessage): void {
     if (message.kind === 'incremental' && message.appliesTo !== live.position) {
-      // Requests the complete set only once, and ignores increments until it arrives.
+      // An update was missed. Request the full set of assignments once, and ignore incremental updates until it
+      // arrives.
       if (live.position !== undefined) this.resync()
       return
     }

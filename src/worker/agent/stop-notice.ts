@@ -25,7 +25,7 @@ export class StopNotice {
       env.log.info({}, 'no leader has confirmed that this node stops')
   }
 
-  /** Sends the `stopping` message. Call it again for each new session. */
+  /** Tells the leader that this daemon is stopping. Call it again whenever the agent reconnects. */
   send(): void {
     this.#session.send({ type: 'stopping', scope: this.#scope })
   }

@@ -7,13 +7,16 @@ import type {
   NetworkTables,
 } from '../../model/data-path.js'
 
-/** Persists an agent's network tables across restarts. */
+/** Persists the agent's overlay network state (nodes, networks, endpoints and services) across restarts. */
 export interface TableStorage {
   loadTables(): Promise<NetworkTables | undefined>
   putTables(tables: NetworkTables): Promise<void>
 }
 
-/** One row per overlay network, plus a header row with an empty ID for this node's ID, the port and the node list. */
+/**
+ * Each overlay network has one row. An extra row with an empty `id` holds the data that all networks share: this node's
+ * ID, the data path's UDP port and the list of nodes.
+ */
 export const tableSchema = `CREATE TABLE IF NOT EXISTS networks (
     id TEXT PRIMARY KEY, data TEXT NOT NULL
   ) WITHOUT ROWID`
@@ -33,10 +36,10 @@ interface NetworkRow {
 const byId = <T extends { readonly id: string }>(items: readonly T[]): ReadonlyMap<string, T> =>
   new Map(items.map((item) => [item.id, item]))
 
-/** Stores network tables in the agent's SQLite file. */
+/** Stores the overlay network state in the agent's SQLite database. */
 export class TableDatabase implements TableStorage {
   readonly #db: RestingDatabase
-  /** The network state as last read or written. Writes skip the networks and nodes that are still identical (`===`). */
+  /** The state that was last loaded or saved. `putTables` compares against it by identity to skip unchanged rows. */
   #stored: NetworkTables | undefined
 
   constructor(db: RestingDatabase) {

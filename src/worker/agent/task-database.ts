@@ -28,8 +28,8 @@ const schema = [
 ]
 
 /**
- * State that an agent needs after a restart: its tasks, their progress, and its networks. It never contains secrets. A
- * process that simulates thousands of agents uses a lighter implementation than one file per agent.
+ * Storage for what an agent needs after a restart: its tasks, their status, and its networks, but never secrets. This
+ * is an interface so that a process simulating thousands of agents does not need a file for each.
  */
 export interface TaskStorage extends TableStorage {
   /** Returns all stored tasks, sorted by ID. */
@@ -45,7 +45,7 @@ export interface TaskStorage extends TableStorage {
   close(): Promise<void>
 }
 
-/** Stores tasks and network tables in a SQLite file. */
+/** Stores the agent's tasks and overlay network state in a SQLite file. */
 export class TaskDatabase implements TaskStorage {
   readonly #db: RestingDatabase
   readonly #tables: TableDatabase

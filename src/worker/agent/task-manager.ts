@@ -43,17 +43,17 @@ export class TaskManager {
   #status: TaskStatus
   #controller: Controller | undefined
   #isUpdated = false
-  /** True if someone restarted the container of this ended task, so that it runs beside its replacement. */
+  /** True if the task has ended but its container was started again (say, by `docker start`) and must be stopped. */
   #isRevived = false
   #step: Step = { kind: 'idle' }
   #abort = new AbortController()
-  /** Wakes the loop when it is idle. */
+  /** Wakes the `#run` loop when it is waiting for something to do. */
   #wake: () => void = () => undefined
   #retries = 0
   #closed = false
   #watchers: readonly (() => void)[] = []
   readonly #listening: ListeningWatch
-  /** True if an earlier skepd process created the container and its networks have not been checked since. */
+  /** True if the container predates this skepd process, and `#reportIsolation` has not yet checked its networking. */
   #isAdopted: boolean
   #running: Promise<void> | undefined
 
@@ -111,7 +111,10 @@ export class TaskManager {
     this.#wake()
   }
 
-  /** Call when the task's container is seen running. Stops it again if the task has ended and must not run. */
+  /**
+   * Call this when the engine reports the task's container as running. If the task has already ended and should be shut
+   * down, the container is stopped again.
+   */
   containerRuns(): void {
     if (this.#status.state <= TaskState.Running || this.#task.desiredState < TaskState.Shutdown) return
     this.#isRevived = true
@@ -199,7 +202,7 @@ export class TaskManager {
   async #act(step: Act): Promise<void> {
     const { signal } = this.#abort
     try {
-      // Resume checking whether the container listens on its ports, because an agent restart interrupts that check.
+      // If the container was not yet listening on a port, resume checking. An agent restart interrupts the check.
       const mayListenLater = this.#status.serving === false || this.#status.portless === true
       if (step.action === 'wait' && mayListenLater) this.#awaitListening()
       if (step.action === 'wait' && this.#isAdopted) this.#reportIsolation()
@@ -217,7 +220,10 @@ export class TaskManager {
     await this.#reach(step)
   }
 
-  /** Records the task's new state. States before STARTING are recorded synchronously, to avoid allocating a promise. */
+  /**
+   * Sets and reports the task's new state. Before STARTING there is no container status to fetch, so this runs
+   * synchronously and saves a promise.
+   */
   #reach({ state, message }: Pick<Act, 'state' | 'message'>): Promise<void> | undefined {
     if (state >= TaskState.Starting) return this.#enter(state, message)
     this.#record({ state, message })
@@ -239,13 +245,16 @@ export class TaskManager {
     })
   }
 
-  /** Whether `localMounts` must still be reported. A running task lacks them if an older skepd started it. */
+  /**
+   * Whether the task has yet to report which of its mounts keep data on this node. This normally happens before the
+   * start, but a task that an older skepd started is already running without having reported them.
+   */
   #lacksLocalMounts({ action }: Act): boolean {
     const mayWrite = action === 'start' || action === 'wait'
     return mayWrite && this.#status.localMounts === undefined && hasDataMounts(this.#task)
   }
 
-  /** Tells the managers which mounts tie the task's slot to this node. */
+  /** Tells the managers which of the task's mounts keep data on this node's disks, which ties its slot to this node. */
   async #reportLocalMounts(signal: AbortSignal): Promise<void> {
     const found = await this.#controller?.localMounts?.(signal).catch((error: unknown) => {
       signal.throwIfAborted()
@@ -259,8 +268,8 @@ export class TaskManager {
   }
 
   /**
-   * Starts watching for the container to listen on a port. If it is in no swarm network, reports it as serving at once,
-   * because it gets no connections from other nodes.
+   * Starts checking whether the container listens on a port yet. A container that is on no swarm network gets no
+   * connections from other nodes, so it is reported as serving right away.
    */
   #awaitListening(): void {
     const isInNetwork = this.#task.networks.some(({ addresses }) => addresses.length > 0)

@@ -20,9 +20,9 @@ export function competeForVolume(task: AssignedTask, other: AssignedTask): boole
 }
 
 /**
- * Mounts a task's cluster volumes. If they are not attached to the node yet, it waits until `signal` aborts. The
- * `TaskManager` aborts and retries this step when the volumes change.
- * @throws {TaskError} a temporary one, with the plugin's error.
+ * Mounts a task's cluster volumes. If they are not attached to the node yet, this blocks until `signal` aborts. The
+ * `TaskManager` aborts and retries this step whenever the volumes change.
+ * @throws {TaskError} with the CSI plugin's error message, marked as temporary.
  */
 export async function mountVolumes(csi: NodeCsi, task: AssignedTask, signal: AbortSignal): Promise<void> {
   const { clusterVolumes } = task

@@ -29,7 +29,7 @@ export interface WorkerListener {
 }
 
 /**
- * Runs the tasks of this node. Assigned tasks keep running without any manager, and across restarts.
+ * Runs this node's tasks. They keep running when no manager is reachable, and across restarts of skepd.
  * Behaviour: moby/swarmkit agent/worker.go.
  */
 export class Worker implements TaskManagerHost {
@@ -78,7 +78,7 @@ export class Worker implements TaskManagerHost {
     return this.#managers
   }
 
-  /** Resumes the tasks of the last run. Call it before connecting to a manager. */
+  /** Resumes the tasks that were stored on disk before the agent restarted. Call it before connecting to a manager. */
   async start(): Promise<void> {
     for (const { task, status, isAssigned, lacksRegistryAuth } of await this.#db.load()) {
       const manager = new TaskManager(this.#env, this, task, status)
@@ -117,7 +117,10 @@ export class Worker implements TaskManagerHost {
     while (isRunning() && !signal.aborted) await sleep(this.#env, 50, signal).catch(() => undefined)
   }
 
-  /** Removes the containers and records of all tasks of this node. Gives up on the containers when `signal` aborts. */
+  /**
+   * Removes the containers and stored records of all tasks on this node. If `signal` aborts, any remaining containers
+   * are left behind.
+   */
   async removeAll(signal: AbortSignal): Promise<void> {
     this.#stopListening?.()
     await this.#sets.idle()
@@ -135,7 +138,8 @@ export class Worker implements TaskManagerHost {
     const removed = this.#removeLeftovers()
     await abortable(signal, removed).catch(() => undefined)
     await this.#csi.unmountAll(removed)
-    // A node must be able to leave even if its disk is full. Leaving deletes the whole database.
+    // Only log a failure: a node must be able to leave the swarm even with a full disk, and leaving deletes the whole
+    // database anyway.
     await this.#db.clear().catch((error: unknown) => {
       this.#env.log.warn({ err: errorText(error) }, 'could not delete the task records')
     })
@@ -147,9 +151,9 @@ export class Worker implements TaskManagerHost {
   }
 
   /**
-   * Ensures that no container on this node uses the cluster volume. The managers cannot tell, because they may mark a
-   * task as ended without hearing from its node, for example after a long partition.
-   * @throws {SwarmError} Unavailable while a task may still use the volume.
+   * Ensures that no container on this node uses the cluster volume. Only the node can know that: the managers may mark
+   * a task as ended without hearing from its node, for example after a long partition.
+   * @throws {SwarmError} Unavailable while a task may still be using the volume.
    */
   async requireUnused(volumeId: string, signal: AbortSignal): Promise<void> {
     await this.#sets.idle()
@@ -159,16 +163,16 @@ export class Worker implements TaskManagerHost {
       [...this.#removals.values()].find(({ task }) => usesVolume(task, volumeId))
     if (active !== undefined)
       throw new SwarmError('Unavailable', `task ${active.task.id} has not stopped yet`)
-    // Stops the containers of ended tasks too, because a task can be marked as failed while its container still runs.
+    // All tasks that use the volume have ended, but a failed task's container may still be running, so stop them all.
     for (const user of users) await user.resolve()?.shutdown(signal)
   }
 
   onStatus(taskId: string, status: TaskStatus, isTransient: boolean): void {
     this.#listener.onStatus(taskId, status, isTransient)
-    // Transient statuses are not stored: after a restart, the task simply repeats those steps.
+    // Short-lived statuses are not worth storing: after a restart, the task simply repeats those steps.
     if (isTransient) return
     this.#db.putStatus(taskId, status).catch((error: unknown) => {
-      // Only logs the error: steps are idempotent, so after a restart the task can resume from an older state.
+      // Logging is enough. After a restart the task resumes from an older status, and its steps are safe to repeat.
       this.#env.log.error({ task: taskId, err: errorText(error) }, 'could not store the task status')
     })
   }
@@ -181,7 +185,8 @@ export class Worker implements TaskManagerHost {
     if (this.#lackRegistryAuth.has(task.id) || !this.#dependencies.has(task))
       await abortable(signal, this.#synced)
     if (task.volumes !== undefined) await mountVolumes(this.#csi, task, signal)
-    // Waits until the task's predecessors are removed: after a long partition, one may still write to the same volume.
+    // If the task has data mounts or cluster volumes, wait until the old tasks that share them are removed. After a
+    // long partition, an old task may still be writing to the same volume.
     if (!hasDataMounts(task) && task.volumes === undefined) return
     await this.#sets.idle()
     const predecessors = [...this.#removals.values()].filter(
@@ -209,7 +214,8 @@ export class Worker implements TaskManagerHost {
       if (kind === 'complete') this.#onSynced()
       await this.#db.unassign(gone)
     } catch (error) {
-      // Tasks must stop even if the disk is full, because one of them may have filled it.
+      // Storing the tasks failed, perhaps on a full disk. Still honour requests to stop tasks, because one of those
+      // tasks may be what filled the disk.
       for (const task of tasks)
         if (task.desiredState > TaskState.Running) this.#managers.get(task.id)?.update(task)
       throw error
@@ -221,7 +227,10 @@ export class Worker implements TaskManagerHost {
     }
   }
 
-  /** Stores tasks before starting them, because after a restart the agent removes containers of unknown tasks. */
+  /**
+   * Starts or updates the tasks. It stores them first, because after a restart the agent removes any container whose
+   * task is not on disk.
+   */
   async #assign(tasks: readonly AssignedTask[]): Promise<void> {
     await this.#db.putTasks(tasks)
     this.#csi.note(tasks.flatMap(attachedVolumesOf))
@@ -277,7 +286,7 @@ export class Worker implements TaskManagerHost {
     }
   }
 
-  /** Removes the containers of unknown tasks, which are left if the daemon died before recording or removing them. */
+  /** Removes containers whose task is unknown. They are left behind if skepd dies before recording or removing them. */
   async #removeLeftovers(): Promise<void> {
     try {
       for (const { taskId, containerId } of await this.#executor.listTaskContainers(this.#nodeId)) {
@@ -300,7 +309,7 @@ export class Worker implements TaskManagerHost {
   }
 }
 
-/** Whether the managers' copy of a task's status (`theirs`) equals this node's (`own`), or has a later state. */
+/** Whether the managers need no status update: their copy (`theirs`) matches this node's (`own`) or is ahead of it. */
 function isKnown(own: TaskStatus, theirs: TaskStatus): boolean {
   if (own.state !== theirs.state) return own.state < theirs.state
   const { appliedAtMs: _at, appliedBy: _by, ...status } = theirs

@@ -10,8 +10,9 @@ import type { CsiMethod, CsiMethods } from './plugin.js'
 const { root } = protobuf.parse(csiMessages)
 
 /**
- * Makes one call on a connection of its own, so a plugin that restarts needs no reconnect.
- * @throws {SwarmError} with gRPC's code and the plugin's text, such as `NOT_FOUND: no such volume`; or the signal's reason.
+ * Calls a CSI plugin. Each call opens a new connection, so plugin restarts need no special handling.
+ * @throws {SwarmError} with the gRPC code and the plugin's message, such as `NOT_FOUND: no such volume`. If `signal`
+ * aborts, throws the abort reason instead.
  */
 export async function callCsi<M extends CsiMethod>(
   socketPath: string,

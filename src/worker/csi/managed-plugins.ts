@@ -9,7 +9,7 @@ import type { CsiPlugin } from './plugin.js'
 
 type Engine = Pick<HostEngine, 'kind' | 'ask'>
 
-/** dockerd uses this folder whatever its `--exec-root` is. */
+/** Where dockerd puts plugin sockets, regardless of its `--exec-root` setting. */
 const socketFolder = '/run/docker/plugins'
 
 const PluginSchema = Type.Object({
@@ -37,7 +37,7 @@ export async function listManagedPlugins(engine: Engine): Promise<readonly CsiPl
     .filter(({ roles }) => roles.length > 0)
 }
 
-/** Behaviour: moby daemon/pkg/plugin/v2/plugin.go. */
+/** Wraps a Docker managed plugin as a `CsiPlugin`. Behaviour: moby daemon/pkg/plugin/v2/plugin.go. */
 function managedPlugin(engine: Engine, { Id, Name, Config }: Spec<typeof PluginSchema>): CsiPlugin {
   const { Socket, Types } = Config.Interface
   return {

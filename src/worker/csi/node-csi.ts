@@ -43,7 +43,7 @@ export class NodeCsi {
     return this.#infos.length === 0 ? {} : { CSIInfo: this.#infos }
   }
 
-  /** Looks for plugins. Never rejects. @returns whether `description` has changed. */
+  /** Refreshes the list of CSI plugins, and returns whether `description` has changed. Never rejects. */
   async refresh(): Promise<boolean> {
     try {
       const plugins = (await this.#listPlugins()).filter(({ roles }) => roles.includes('node'))
@@ -52,13 +52,13 @@ export class NodeCsi {
       this.#infos = infos.toSorted((a, b) => (a.PluginName ?? '').localeCompare(b.PluginName ?? ''))
       return !isDeepStrictEqual(before, this.#infos)
     } catch (error) {
-      // Logs only at debug level, because the agent already reports an engine that is down.
+      // Debug level is enough here: if the engine is down, the agent already reports that.
       this.#env.log.debug({ err: errorText(error) }, 'cannot list the CSI plugins')
       return false
     }
   }
 
-  /** Handles the calls of the leader. */
+  /** Returns the handlers for the CSI requests that the leader sends to this node. */
   handlers(requireUnused: RequireUnused): readonly Handler[] {
     const controller = (volume: CsiVolume, signal: AbortSignal) => this.#calls(volume, 'controller', signal)
     const done = { result: null }
@@ -97,14 +97,14 @@ export class NodeCsi {
     return this.#hostPaths.get(volumeId)
   }
 
-  /** Remembers volumes for `unmountAll`. An earlier process may have mounted them. */
+  /** Records volumes that may be mounted, perhaps from before skepd restarted, so that `unmountAll` includes them. */
   note(volumes: readonly CsiVolume[]): void {
     for (const volume of volumes) this.#volumes.set(volume.id, volume)
   }
 
   /**
-   * Unmounts all volumes when the node leaves. Only logs failures. It has its own time limit, because a slow container
-   * can use up the limit for removing containers.
+   * Unmounts all volumes when the node leaves the swarm. Failures are logged, not thrown. This step gets a fresh
+   * timeout, because stopping a slow container may already have used up the caller's.
    * @param removed resolves when the containers are gone.
    */
   async unmountAll(removed: Promise<void>): Promise<void> {
@@ -130,8 +130,9 @@ export class NodeCsi {
   }
 
   /**
-   * Runs `work` after all earlier operations on the volume. Once `work` has started, `signal` only stops the caller
-   * from waiting and does not cancel it, because a plugin might complete a cancelled mount after the next unmount.
+   * Runs `work` after all earlier operations on the volume. Once `work` has started, aborting `signal` rejects the
+   * returned promise but lets `work` finish. If we cancelled a mount, the plugin might still complete it after the next
+   * unmount.
    */
   #inTurn(
     volume: CsiVolume,
@@ -169,7 +170,8 @@ export class NodeCsi {
   }
 
   /**
-   * Queries a plugin's node info. Returns an empty list on failure, so that tasks that need it are not scheduled here.
+   * Calls the plugin's `NodeGetInfo`. On failure, returns an empty list, so that tasks that need the plugin are not
+   * scheduled on this node.
    */
   async #infoOf(plugin: CsiPlugin): Promise<readonly PluginInfo[]> {
     try {

@@ -69,8 +69,9 @@ export interface CsiPlugin {
   readonly name: string
   readonly roles: readonly ('controller' | 'node')[]
   /**
-   * @throws {SwarmError} that names the plugin and method, and quotes the plugin's error. Its code is NotFound if the
-   * plugin reported that.
+   * Calls a CSI method on the plugin.
+   * @throws {SwarmError} with the plugin's name, the method and the plugin's message. The code is NotFound if the
+   * plugin returned NOT_FOUND.
    */
   call<M extends CsiMethod>(
     method: M,
@@ -78,8 +79,8 @@ export interface CsiPlugin {
     signal: AbortSignal,
   ): Promise<CsiMethods[M][1]>
   /**
-   * Translates a path in the plugin to the path on the host.
-   * @throws {SwarmError} FailedPrecondition if the host cannot see the plugin's mounts there.
+   * Translates a path inside the plugin's container to the corresponding path on the host.
+   * @throws {SwarmError} FailedPrecondition if mounts that the plugin makes at that path are not visible on the host.
    */
   hostPath(path: string): Promise<string>
 }

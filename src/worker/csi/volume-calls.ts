@@ -3,7 +3,7 @@ import { errorText, hasCode, SwarmError } from '../../model/errors.js'
 import type { VolumeInfo } from '../../model/objects.js'
 import type { CsiMethods, CsiPlugin, VolumeCapability } from './plugin.js'
 
-// The numbers of CSI's enums.
+// Enum values from the CSI specification.
 const controllerService = 1
 const controllerCapabilities = { createDelete: 1, publishUnpublish: 2 } as const
 const stageUnstage = 1
@@ -123,17 +123,20 @@ export class VolumeCalls {
   }
 }
 
-/** Plugins quote their request or their mount command in errors, which end up in tasks, events and logs. */
+/**
+ * Masks the volume's secrets in an error message. Plugins may quote their request or mount command in an error, and the
+ * message ends up in task statuses, events and logs.
+ */
 function withoutSecrets(error: unknown, { secrets }: CsiVolume): unknown {
   const original = errorText(error)
-  // Single lines are found even if the plugin trims the secret, or escapes its line breaks.
+  // Match each line of a secret separately, in case the plugin trimmed the secret or escaped its line breaks.
   const lines = Object.values(secrets).flatMap((secret) => secret.split('\n').map((line) => line.trim()))
   const text = lines
     .filter((line) => line !== '')
     .flatMap((line) => [JSON.stringify(line).slice(1, -1), line])
     .toSorted((a, b) => b.length - a.length)
     .reduce((rest, line) => rest.replaceAll(line, '***'), original)
-  // The new error has no cause, because the cause has the secret.
+  // Do not attach the original error as `cause`, because it still contains the secret.
   return text === original
     ? error
     : new SwarmError(error instanceof SwarmError ? error.code : 'Unknown', text)

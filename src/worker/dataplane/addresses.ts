@@ -2,8 +2,9 @@ import { formatIp } from '../../model/ip.js'
 import { reservedPrefix6 as prefix6 } from '../../model/reserved-ranges.js'
 
 /**
- * The addresses that Skep uses between nodes and towards containers. The IPv4 ranges are in 240.0.0.0/4, which Linux
- * routes normally but no user network can use. The IPv6 ranges are in one unique local prefix.
+ * The internal addresses that Skep uses for traffic between nodes, and between a host and its containers. The IPv4
+ * ranges are in 240.0.0.0/4, which Linux routes normally but user networks cannot use. The IPv6 ranges share one unique
+ * local (ULA) prefix.
  */
 
 /** The subnet of the gateway endpoints, the interfaces that link containers to their host. Same on every node. */
@@ -17,11 +18,11 @@ export const loopbackSubnet = '127.0.0.0/8'
 /** The address of the DNS server inside every container, as in Docker. */
 export const resolverAddress = '127.0.0.11'
 
-/** The usual subnet and host address of Docker's `docker_gwbridge`. Many monitoring stacks hard-code the address. */
+/** The usual subnet and gateway of Docker's `docker_gwbridge`. Many monitoring stacks hard-code this gateway IP. */
 export const dockerGatewaySubnet = '172.18.0.0/16'
 export const dockerGateway = '172.18.0.1'
 
-/** Returns the address at `offset` in `<first>.0.0.0/8`. */
+/** Returns the IPv4 address at `offset` in a /8 block. For example, `addressIn(240, 5)` is `240.0.0.5`. */
 const addressIn = (first: number, offset: number): string =>
   formatIp({ family: 4, value: BigInt(first * 2 ** 24 + offset) })
 
@@ -36,13 +37,13 @@ export const nodeSubnet = '240.0.0.0/16'
 export const nodeSubnet6 = `${prefix6}::/112`
 
 /**
- * The data path address of a task with published ports.
- * @param offset the offset of the task's address in the ingress network's subnet, below 2^24.
+ * The internal address at which the routing mesh reaches a task with published ports.
+ * @param offset the position of the task's ingress address within the ingress subnet. Must be below 2^24.
  */
 export const taskAddress = (offset: number): string => addressIn(241, offset)
 export const taskAddress6 = (offset: number): string =>
   `${prefix6}:1::${Math.floor(offset / 65536).toString(16)}:${(offset % 65536).toString(16)}`
-/** The subnet of all published tasks' addresses on the data path. */
+/** The subnet that contains every `taskAddress`, the internal addresses of tasks with published ports. */
 export const taskSubnet = '241.0.0.0/8'
 
 /** The TCP port that peers probe. Each node refuses connections to it, which proves that it is reachable. */

@@ -2,8 +2,8 @@ import { readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { Coalescer } from './coalescer.js'
 
 /**
- * Keeps data across restarts of skepd, until the next boot. The file needs no fsync: its first line is the boot ID, so
- * a file that a power failure damaged is ignored.
+ * A file whose data survives a restart of skepd, but not a reboot. Its first line is the boot ID, and a file from an
+ * earlier boot is ignored. That is also why it needs no fsync: a power failure always means a reboot.
  */
 export class BootFile<T> {
   readonly #path: string

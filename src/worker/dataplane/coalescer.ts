@@ -1,6 +1,6 @@
 import { SerialQueue } from '../../env/serial-queue.js'
 
-/** Runs `work` without overlap. All calls made during one run are served together by the next run. */
+/** Runs `work` one call at a time. All requests that arrive during a run share a single follow-up run. */
 export class Coalescer<T> {
   readonly #work: () => Promise<T>
   readonly #queue = new SerialQueue()

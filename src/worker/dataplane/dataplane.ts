@@ -39,19 +39,19 @@ export interface KernelDataPathOptions {
   readonly dns?: DnsSupervisor
 }
 
-/** The address arguments of `findHostAddresses`. */
+/** The inputs of `findHostAddresses`: this node's address, and the address of one other node. */
 interface HostQuery {
   readonly own: string
   readonly peer: string | undefined
 }
 
-/** Networks and containers that exist in this node's kernel until the next boot. */
+/** This node's networks and container endpoints. They are saved to a file that is valid until the host reboots. */
 interface LocalState {
   readonly networks: readonly DataPathNetwork[]
   readonly endpoints: readonly LocalEndpoint[]
 }
 
-/** How long a failure to open a network stays in `failures`. A new task usually retries the network before then. */
+/** How long an `openNetwork` error is reported in `failures`. Usually a new task tries the network again sooner. */
 const failedOpenMs = 60_000
 
 const partOf = ({ networkId }: LocalEndpoint) => (networkId === gatewayNetworkId ? hostPart : networkId)
@@ -78,7 +78,10 @@ export class KernelDataPath implements DataPath {
   /** The networks that exist on the engine, by ID. */
   readonly #networks = new Map<string, DataPathNetwork>()
   readonly #endpoints = new Map<string, LocalEndpoint>()
-  /** Recent failures to open a network, by network ID. Kept here because the failed networks are closed again. */
+  /**
+   * Recent errors from `openNetwork`, by network ID. A network that fails to open is torn down, so its error would
+   * otherwise be lost.
+   */
   readonly #failedOpens = new Map<string, { readonly what: string; readonly untilMs: number }>()
   readonly #parts: Parts
   readonly #ports: PortHolder
@@ -148,8 +151,8 @@ export class KernelDataPath implements DataPath {
   }
 
   /**
-   * Returns the nodes that can be peers. The result is cached, because returning a new Map each time would force every
-   * network's desired state to be recomputed.
+   * Validates the node list from the managers, and returns the nodes that this one can send traffic to. The result is
+   * cached, because a new Map on each call would force every network's desired state to be recomputed.
    */
   #usableNodes(sent: NetworkTables): NetworkTables['nodes'] {
     if (this.#usable?.of === sent.nodes) return this.#usable.nodes
@@ -197,7 +200,7 @@ export class KernelDataPath implements DataPath {
       await Promise.all([this.#parts.apply([network.id, ...this.#hostIf(!isSame)]), isSame || this.#save()])
       this.#failedOpens.delete(network.id)
     } catch (error) {
-      // Close the half-created network here, because the engine will not. Errors in doing so appear in `failures`.
+      // Tear down the half-created network, because the engine will not. If that fails too, `failures` reports it.
       if (!wasOpen) await Promise.allSettled([this.closeNetwork(network.id)])
       const reason = `network ${network.name}: ${firstError(error)}`
       if (!wasOpen && !this.#parts.failures.has(hostPart)) this.#reportFailedOpen(network.id, reason)
@@ -269,13 +272,13 @@ export class KernelDataPath implements DataPath {
       await deleteDevice()
       this.#endpoints.delete(endpointId)
     })
-    // Updates rules and DNS in the background. This is safe because a namespace's changes run in order, so a new
-    // container that reuses the addresses is set up afterwards.
+    // Update the firewall rules and DNS in the background. A new container can safely reuse the addresses, because
+    // changes to a namespace run in order, so its setup comes after this cleanup.
     update().catch((error: unknown) => this.#logRetry(error))
     await this.#save()
   }
 
-  /** Returns the network namespaces whose desired state depends on the endpoint. */
+  /** Returns the IDs of the network namespaces to update when this endpoint is attached or detached. */
   #partsWith({ networkId, sandbox }: LocalEndpoint): readonly string[] {
     if (networkId === gatewayNetworkId) return [hostPart]
     const hasGatewayEndpoint = this.endpoints().some(
@@ -285,8 +288,8 @@ export class KernelDataPath implements DataPath {
   }
 
   /**
-   * Returns `[hostPart]` if the host's namespace must be updated, and `[]` otherwise. A failed update is retried even
-   * if nothing has changed, because no container may start without the host's firewall rules.
+   * Returns `[hostPart]`, the ID of the host's network namespace, if that namespace needs an update, or else `[]`. It
+   * also needs one if its last update failed, because no container may start without the host's firewall rules.
    */
   #hostIf(isChanged: boolean): readonly string[] {
     return isChanged || this.#parts.failures.has(hostPart) ? [hostPart] : []
@@ -294,7 +297,7 @@ export class KernelDataPath implements DataPath {
 
   async announce(taskId: string): Promise<void> {
     this.#announced.add(taskId)
-    // With Podman, the task's endpoints are already attached at this point, so wait for their networks' DNS data.
+    // With Podman, the task is attached before this call, so wait here until DNS lookups on its networks can succeed.
     for (const endpoint of this.endpoints()) if (endpoint.taskId === taskId) await this.#awaitTable(endpoint)
     await this.#updateDns()
   }
@@ -357,8 +360,8 @@ export class KernelDataPath implements DataPath {
 
   async diff(networkId?: string): Promise<readonly Drift[]> {
     const ids = networkId === undefined ? [...this.#networks.keys(), hostPart] : [networkId]
-    // For a namespace whose last update failed, reports the error instead of its differences. A failure in the host's
-    // namespace is reported for every network.
+    // If a namespace's last update failed, report that error instead of comparing its actual and desired state. An
+    // error in the host's namespace affects all networks, so it is always included.
     const differences = await this.#parts.differences(ids.filter((id) => !this.#parts.failures.has(id)))
     const failures = this.failures.filter(
       (one) => networkId === undefined || [networkId, hostPart].includes(one.networkId),
@@ -399,8 +402,8 @@ export class KernelDataPath implements DataPath {
 
   /**
    * Rereads the host's addresses and firewalls.
-   * @param next new network tables, which take effect together with the new addresses. Planning with new tables and a
-   * stale address would delete the VXLAN devices.
+   * @param next new network state from the managers. It takes effect together with the new addresses, because an update
+   * that combined it with a stale address would delete the VXLAN devices.
    */
   #readHost(next?: NetworkTables): Promise<void> {
     return this.#hostReads.run(async () => {
@@ -418,7 +421,8 @@ export class KernelDataPath implements DataPath {
 
   #hostQuery(tables: NetworkTables | undefined): HostQuery {
     const { nodes, nodeId } = tables ?? { nodes: new Map<string, never>(), nodeId: '' }
-    // The route to this peer can decide our source address. Pick the oldest, so that a new node cannot change it.
+    // Pick a peer for the route lookup that can determine this node's source address. Use the oldest node, so that the
+    // address does not change when a new node joins.
     const [peer] = [...nodes.values()]
       .filter(({ id, simulated }) => id !== nodeId && simulated !== true)
       .sort((a, b) => a.index - b.index)
@@ -434,7 +438,7 @@ export class KernelDataPath implements DataPath {
       this.#lastQuery = undefined
       throw error
     }
-    // Published ports depend on all of the host's addresses, but overlay networks depend only on the underlay.
+    // Any address change can affect published ports. Update the overlay networks too only if the underlay changed.
     const isSame = isDeepStrictEqual(underlay, this.#addresses.underlay)
     await this.#parts.apply(isSame ? [hostPart] : this.#partIds())
   }
@@ -458,7 +462,7 @@ export class KernelDataPath implements DataPath {
   }
 
   async #updateProxy(input: MeshInput): Promise<readonly ProxiedPort[]> {
-    // Until the managers send network tables, keep the IPv6 proxy configuration from before skepd restarted.
+    // Just after skepd restarts, the managers have not sent the network state yet. Leave the IPv6 proxy as it is.
     if (input.tables === undefined && !this.#isUnused) return []
     return this.#proxy.update(await this.#listeners.ipv4Only(proxyCandidates(input)))
   }

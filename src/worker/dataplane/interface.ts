@@ -17,15 +17,16 @@ export interface DataPath {
   /** This node's network capabilities, as probed at startup. `warnings` can change later. */
   readonly description: DataPathDescription
 
-  /** Replaces all network tables with those from the managers. Resolves when the kernel matches them. */
+  /** Replaces the desired overlay state (nodes, networks, endpoints). Resolves once the kernel matches it. */
   setTables(tables: NetworkTables): Promise<void>
 
   /** Returns the MTU for the interfaces of a network's containers. */
   mtu(network: DataPathNetwork): number
 
   /**
-   * Creates a network's namespace before the first container joins, even if its table has not arrived yet.
-   * @throws {SwarmError} FailedPrecondition when this node cannot carry the network.
+   * Creates a network's namespace before the first container joins. This works even if the managers have not sent the
+   * network's endpoints yet.
+   * @throws {SwarmError} FailedPrecondition if this node cannot support the network.
    */
   openNetwork(network: DataPathNetwork): Promise<void>
 
@@ -33,16 +34,20 @@ export interface DataPath {
   closeNetwork(networkId: string): Promise<void>
 
   /**
-   * Adds the routes, neighbours and rules for a container's new interface. The caller must have created the veth pair,
-   * with its outer end in the network's namespace (`namespaceOf`), or in the host's for a gateway endpoint.
+   * Adds the routes, neighbour entries and rules for a container's new interface. The caller must create the veth pair
+   * first. Its other end belongs in the overlay network's namespace (see `namespaceOf`), or in the host's namespace if
+   * this is the container's gateway interface.
    */
   attach(endpoint: LocalEndpoint): Promise<void>
-  /** Call when a task's container has opened its ports. Resolves when both IPv4 and IPv6 clients can reach them. */
+  /**
+   * Call this once a task's container is listening on its ports. Resolves when the published ones are reachable over
+   * both IPv4 and IPv6.
+   */
   noteListening(taskId: string): Promise<void>
   /**
    * Removes what `attach` has added. Does nothing for an unknown endpoint.
-   * @param deleteDevice deletes the veth pair. If given, `detach` resolves once the pair is gone, and updates rules and
-   * DNS afterwards.
+   * @param deleteDevice a callback that deletes the veth pair. If it is given, `detach` resolves as soon as the pair is
+   * gone, and the rules and DNS are updated in the background.
    */
   detach(endpointId: string, deleteDevice?: () => Promise<void>): Promise<void>
   /** Adds a task to this node's DNS answers for `tasks.NAME` once it is attached, without waiting for the managers. */
@@ -54,8 +59,9 @@ export interface DataPath {
   networks(): readonly DataPathNetwork[]
 
   /**
-   * Stops sending new connections to nodes that do not respond on the data path, as long as other nodes can serve them.
-   * @param nodeIds all such nodes; replaces the set from the previous call.
+   * Stops load-balancing new connections to nodes that do not respond on the data path, unless no other node can serve
+   * those connections.
+   * @param nodeIds all unresponsive nodes. Replaces the set from the previous call.
    */
   setSilentPeers(nodeIds: ReadonlySet<string>): Promise<void>
 

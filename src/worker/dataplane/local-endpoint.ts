@@ -20,9 +20,12 @@ export interface LocalEndpoint {
   readonly links?: readonly string[]
   /** Host ports that are published only for this container (mode `host`). Only gateway endpoints have them. */
   readonly hostPorts?: readonly PortMapping[]
-  /** The user's DNS servers for names outside the swarm. If absent, the host's servers are used. */
+  /** Upstream DNS servers that the user configured for this container. If absent, the host's servers are used. */
   readonly dnsServers?: readonly string[]
-  /** Set if the routing mesh reaches the container, which then needs a gateway endpoint even in internal networks. */
+  /**
+   * Set if the container publishes a port through the routing mesh. It then needs a link to the host (the gateway
+   * endpoint), even if all its networks are internal.
+   */
   readonly isPublished?: true
   /** Set if the engine runs its own DNS resolver in the sandbox. */
   readonly hasEngineResolver?: true

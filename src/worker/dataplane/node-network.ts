@@ -49,7 +49,7 @@ export class NodeNetwork {
       const recordsPath = join(stateDir, 'engine-networks.json')
       const plugin =
         problem === undefined ? await NetworkPlugin.start({ env, dataPath, recordsPath }) : undefined
-      // Ignores a failure to load koffi, because `openDataPath` has already logged it.
+      // If libc cannot be loaded through FFI, carry on without it. `openDataPath` has already logged the error.
       const libc = plugin && (await loadLibc().catch(() => undefined))
       return new NodeNetwork(env, dataPath, plugin, libc)
     } catch (error) {
@@ -64,7 +64,7 @@ export class NodeNetwork {
     return this.dataPath.description
   }
 
-  /** The nodes that this node sends connections to. `isSilent` is true if a node has stopped responding to probes. */
+  /** The nodes to which this node forwards connections. `isSilent` means that a node no longer answers probes. */
   get peers(): readonly { readonly addr: string; readonly isSilent: boolean }[] {
     return [...this.#probes.probed].map((id) => ({
       addr: this.#tables?.nodes.get(id)?.addr ?? '',
@@ -85,7 +85,8 @@ export class NodeNetwork {
   /** Applies the network state that the managers sent. Resolves when it is in effect. */
   async setTables(tables: NetworkTables): Promise<void> {
     this.#tables = tables
-    // Probes use the ingress network, so without it they are disabled: all peers would appear to be down.
+    // Liveness probes to other nodes travel over the ingress network. If there is none, turn them off, or every peer
+    // would appear to be down.
     const hasIngress = [...tables.networks.values()].some(({ network }) => network.ingress)
     this.#probes.update(hasIngress ? tables : undefined)
     await Promise.all([this.dataPath.setTables(tables), this.#responder?.respondAs(tables)])

@@ -10,7 +10,10 @@ import type { DataPath } from './interface.js'
 import { loadLibc } from './netlink/libc.js'
 import { NoDataPath } from './no-data-path.js'
 
-/** Opens this host's data path. If that is impossible, returns a stand-in whose description has the reason. */
+/**
+ * Sets up container networking on this host. If the host cannot support it, returns a `NoDataPath` stub that reports
+ * why.
+ */
 export async function openDataPath(options: KernelDataPathOptions): Promise<DataPath> {
   const { env, addr, stateDir } = options
   const programs = new DirectPrograms()

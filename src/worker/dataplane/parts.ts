@@ -7,7 +7,10 @@ import type { LocalEndpoint } from './local-endpoint.js'
 import { Coalescer } from './coalescer.js'
 import type { DesiredNamespace } from './plan/desired.js'
 
-/** The part ID of the host's namespace. Every other part is a network's namespace, and has that network's ID. */
+/**
+ * The data path is configured in parts, one per network namespace. This is the ID of the part for the host's own
+ * namespace. Each overlay network's part uses the network's ID.
+ */
 export const hostPart = 'host'
 
 interface Part {
@@ -16,20 +19,21 @@ interface Part {
   readonly work: Coalescer<readonly Drift[]>
 }
 
-/** Returns the desired state of a part (a network namespace), or undefined if it should not exist. */
+/** Returns the desired state of the network namespace with this ID, or undefined if it should not exist. */
 export type PartPlan = (id: string) => Promise<DesiredNamespace | undefined>
 
-/** Is notified of each change to a part (a network namespace). Its methods must not throw. */
+/** Receives a callback for each change to one of Skep's network namespaces. Its methods must not throw. */
 export interface PartObserver {
-  /** Called before and after each change to a network namespace. On the first call, it may not exist yet. */
+  /** Called before and after each change to a network namespace. The namespace may not exist yet on the first call. */
   observe(id: string, desired: DesiredNamespace, applied: Applied): void
-  /** Called just before the part's namespace is removed. */
+  /** Called just before a network namespace is removed. */
   forget(id: string): void
 }
 
 /**
- * Manages the parts: the network namespaces that Skep configures. Different parts change concurrently. Changes to one
- * part run one at a time, and those that arrive meanwhile are merged.
+ * Keeps Skep's network namespaces in their desired state. Each namespace is called a part.
+ * Different namespaces are updated concurrently, but each runs only one update at a time. Requests that arrive during
+ * an update are merged into the next one.
  */
 export class Parts {
   readonly #env: Env
@@ -38,7 +42,8 @@ export class Parts {
   readonly #observer: PartObserver
   readonly #parts = new Map<string, Part>()
   /**
-   * IDs of the namespaces that may have drifted. Their next update rereads the kernel instead of trusting the cache.
+   * IDs of the namespaces that another program may have changed. Their next update reads the actual state from the
+   * kernel instead of trusting the cached state.
    */
   readonly #doubted = new Set<string>()
   /** IDs of the parts (network namespaces) that have been removed. */
@@ -55,7 +60,7 @@ export class Parts {
     this.#plan = plan
   }
 
-  /** Number of differences that `repair` has found so far. */
+  /** How many deviations from the desired network state have been repaired so far. */
   get repaired(): number {
     return this.#repaired
   }
@@ -117,7 +122,7 @@ export class Parts {
     return part?.work.alone(async () => work(part.namespace))
   }
 
-  /** Counts and logs differences that were repaired. */
+  /** Logs and counts deviations from a namespace's desired state after they have been repaired. */
   noteRepairs(id: string, differences: readonly string[]): readonly Drift[] {
     const drifts = differences.map((what) => ({ networkId: id, what }))
     this.#repaired += drifts.length
@@ -125,7 +130,10 @@ export class Parts {
     return drifts
   }
 
-  /** Deletes a container's interface between namespace updates. The desired state must no longer include it. */
+  /**
+   * Deletes a container's interface by calling `remove` while no update of the namespace is running. By the time
+   * `remove` returns, the interface must be gone from the desired state too.
+   */
   deleteDevice(id: string, { device, addresses }: LocalEndpoint, remove: () => Promise<void>): Promise<void> {
     const part = this.#parts.get(id)
     if (part === undefined) return remove()
@@ -135,7 +143,7 @@ export class Parts {
     })
   }
 
-  /** Records that a device was created after the kernel was last read. */
+  /** Notes that a network interface has just been created, in case the cached kernel state lists it as missing. */
   expect(id: string, device: string): void {
     this.#part(id).namespace.expect(device)
   }

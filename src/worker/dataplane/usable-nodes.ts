@@ -3,13 +3,13 @@ import { peerAddress, peerAddresses } from '../../model/peer-checks.js'
 
 export interface UsableNodes {
   readonly nodes: NetworkTables['nodes']
-  /** One message for each node whose address or keys had to be left out. */
+  /** An error message for each node that has an invalid address or a duplicate WireGuard key. */
   readonly faults: readonly string[]
 }
 
 /**
- * Returns the nodes without invalid addresses and duplicate WireGuard keys. Older managers do not validate these, and
- * one bad address makes `nft` refuse all rules. Keys must be unique, because WireGuard identifies a peer by its key.
+ * Drops nodes that have an invalid address, and strips duplicate WireGuard keys. Older managers validate neither. One
+ * bad address makes `nft` reject all rules, and WireGuard needs unique keys because it identifies peers by key.
  */
 export function usableNodes({ nodes: all, nodeId }: Pick<NetworkTables, 'nodes' | 'nodeId'>): UsableNodes {
   const nodes = new Map<string, DataPathNode>()

@@ -5,7 +5,7 @@ import { checks } from './checks/index.js'
 import type { Facts } from './facts.js'
 import type { Finding } from './finding.js'
 
-/** The function that measures each fact. */
+/** For each input of the `skep doctor` checks, the function that measures it. */
 export type Gauges = { readonly [K in keyof Facts]: () => Promise<Facts[K]> }
 
 /** Timeout for each measurement that the checks use. A timeout is itself reported as a problem. */

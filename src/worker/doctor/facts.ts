@@ -1,32 +1,32 @@
 import type { EngineInfo } from '../engine/responses.js'
 
-/** The input of the checks. Each field is measured independently. */
+/** The measurements of this node that the doctor's diagnostic checks evaluate. Each field is measured independently. */
 export interface Facts {
   readonly engine: EngineState
   /** Number of task containers on this engine that belong to another node, by that node's ID. */
   readonly leftovers: ReadonlyMap<string, number>
-  /** The state of overlay networking. Undefined if the containers are simulated. */
+  /** The state of overlay networking. Undefined if the node only simulates its containers. */
   readonly network: NetworkState | undefined
   readonly iptables: IptablesState
   readonly clusterPort: PortState
-  /** The data path's UDP port. Undefined if the containers are simulated. */
+  /** The state of the UDP port for overlay traffic. Undefined if the node only simulates its containers. */
   readonly dataPort: PortState | undefined
-  /** The other nodes to whose containers this node sends connections. */
+  /** The other nodes that run containers to which this node routes connections. */
   readonly peers: readonly CheckedPeer[]
-  /** The reason why this node could not join its swarm or start in it, or an empty string. */
+  /** Why this node failed to join its swarm, or to start up as a member of it. Empty if there was no error. */
   readonly swarmError: string
   /** The connectivity to each manager on another host. */
   readonly managers: readonly ManagerLink[]
-  /** Undefined if the node is not in a swarm. */
+  /** The validity period of the node's certificate. Undefined if the node is not in a swarm. */
   readonly certificate: CertificateTimes | undefined
   readonly space: { readonly path: string; readonly freeBytes: number }
   readonly sync: { readonly path: string; readonly medianMs: number }
-  /** Undefined unless this node is a manager. */
+  /** The health of the Raft quorum. Undefined unless this node is a manager. */
   readonly quorum: Quorum | undefined
   /** The non-loopback addresses on which the API accepts clients without a certificate. */
   readonly openListeners: readonly string[]
   readonly clashes: readonly Clash[]
-  /** Undefined unless this node is a manager. */
+  /** When the swarm was last backed up. Undefined unless this node is a manager. */
   readonly backup: BackupTimes | undefined
   /** The versions of the components involved, on one line for bug reports. */
   readonly versions: string
@@ -55,7 +55,7 @@ export interface NetworkState {
 }
 
 export interface IptablesState {
-  /** The output of `iptables -S` and `ip6tables -S`, by program. Empty if this node carries no overlay networks. */
+  /** The output of `iptables -S` and `ip6tables -S`, by program name. Empty if this node has no overlay networks. */
   readonly listings: Readonly<Record<string, string>>
   /** The ports that the routing mesh publishes. */
   readonly ports: readonly {
@@ -88,7 +88,7 @@ export interface ManagerLink {
   readonly error?: string
   /** How far the manager's clock is ahead of this node's. Absent if that could not be measured. */
   readonly aheadMs?: number
-  /** Size in bytes of the largest packet that reached the manager. `mtu` is the largest that this node sends. */
+  /** Size in bytes of the largest packet that reached the manager. Compare with `mtu`, the largest this node sends. */
   readonly largestPacket: number
   readonly mtu: number
   /** The local interface through which the manager is reached. */

@@ -6,7 +6,7 @@ export interface Finding extends Verdict {
 
 export interface Verdict {
   readonly result: 'ok' | 'warn' | 'fail'
-  /** The check's observation, as one sentence or figure that names the object concerned. */
+  /** What the check found, as one sentence or figure. It names the thing that was checked. */
   readonly measured: string
   /** The fix, with commands between backticks. Empty if the result is `ok`. */
   readonly fix: string

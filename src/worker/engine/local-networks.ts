@@ -3,8 +3,8 @@ import type { HostEngine } from './interface.js'
 import { swarmNetworkIdLabel } from './swarm-networks.js'
 
 /**
- * Returns the name of the engine's own network with this name or ID. Returns undefined if the engine responds with an
- * error, or if Skep created the network for a swarm network.
+ * Looks up a host-local network by name or ID, and returns its name. Returns undefined if the engine responds with an
+ * error, or if the network is one that Skep created to back a swarm network.
  */
 export async function findLocalNetwork(engine: HostEngine, nameOrId: string): Promise<string | undefined> {
   const { status, body } = await engine.ask(`/networks/${encodeURIComponent(nameOrId)}`)

@@ -18,9 +18,9 @@ export interface OpenEngineOptions {
   readonly hostname: string
   /** Labels of the simulated engine, as `key=value`. */
   readonly labels: readonly string[]
-  /** The engine that already runs this node's tasks. `auto` always chooses it, even if it starts later than skepd. */
+  /** The engine that this node used before. `auto` sticks with it, even if it is not running yet. */
   readonly known?: KnownEngine | undefined
-  /** Accepts an engine in Docker's swarm mode, because `skep migrate` can take that swarm over. */
+  /** If true, accept an engine that is still in Docker's swarm mode, so that `skep migrate` can take the swarm over. */
   readonly awaitsMigration?: boolean
   /** The folder in which the simulated engine saves its state. */
   readonly dataRoot: string
@@ -28,8 +28,8 @@ export interface OpenEngineOptions {
 }
 
 /**
- * Finds this host's container engine. The engine need not be running yet if the user specified it, or if this node has
- * used it before.
+ * Finds this host's container engine. If the user specified the engine, or this node has used it before, it does not
+ * have to be running yet.
  * @throws {SwarmError} if the requested engine cannot be used, or a detected engine is in Docker's swarm mode.
  */
 export async function openEngine(env: Env, options: OpenEngineOptions): Promise<HostEngine> {
@@ -52,9 +52,9 @@ export async function openEngine(env: Env, options: OpenEngineOptions): Promise<
   throw new SwarmError('InvalidArgument', `unknown engine ${engine}: want auto, simulated or unix:///path`)
 }
 
-/** Opens a specific engine, and tolerates that it is not running yet, which is common during boot. */
+/** Opens a specific engine. It is not an error if the engine is not running yet, which is common during boot. */
 async function openNamed(env: Env, known: KnownEngine, awaitsMigration: boolean): Promise<HostEngine> {
-  // Do not connect yet, as that would hang: systemd holds dockerd's socket, but starts dockerd only once skepd is
+  // Connecting to dockerd now would hang: systemd is listening on its socket, but does not start dockerd until skepd is
   // ready.
   const isDocker = isDockerSocket(known.socketPath) || known.socketPath === movedDockerSocket
   if (isDocker && (await startingEngine()) === dockerSocket) return DockerEngine.expect(env, known)

@@ -13,10 +13,10 @@ const flag = Type.Optional(Type.Boolean())
 const texts = orNull(Type.Array(Type.String()))
 const labels = orNull(Type.Record(Type.String(), Type.String()))
 const mounts = orNull(Type.Array(Type.Object({ Type: text, Name: text, Source: orNull(Type.String()) })))
-/** A map of which only the keys are used. */
+/** A map whose values Skep ignores: it reads only the keys. */
 const names = orNull(Type.Record(Type.String(), Type.Unknown()))
 
-/** `GET /info`. */
+/** The response to `GET /info`. */
 export const infoShape = new Shape(
   Type.Object({
     NCPU: number,
@@ -38,7 +38,7 @@ export const infoShape = new Shape(
 )
 export type EngineInfo = Spec<typeof infoShape.schema>
 
-/** `GET /version`. */
+/** The response to `GET /version`. */
 export const versionShape = new Shape(
   Type.Object({
     ApiVersion: Type.String(),
@@ -57,7 +57,7 @@ const NetworkSchema = Type.Object({
   Labels: labels,
   Internal: flag,
   EnableIPv6: flag,
-  /** The network only holds a configuration for other networks. */
+  /** True for a `--config-only` network, which only serves as a template for other networks. */
   ConfigOnly: flag,
   Options: labels,
   IPAM: orNull(
@@ -71,7 +71,7 @@ export const networkShape = new Shape(NetworkSchema)
 export const networksShape = new Shape(Type.Array(NetworkSchema))
 export type NetworkSummary = Spec<typeof NetworkSchema>
 
-/** `GET /containers/json`. */
+/** An item in the response to `GET /containers/json`. */
 const ContainerSummarySchema = Type.Object({
   Id: Type.String(),
   /** Each name has a leading slash. */
@@ -86,7 +86,7 @@ const ContainerSummarySchema = Type.Object({
 export type ContainerSummary = Spec<typeof ContainerSummarySchema>
 export const containersShape = new Shape(Type.Array(ContainerSummarySchema))
 
-/** The settings of a container in one network. */
+/** A container's settings for one of its networks. */
 export const EndpointSchema = Type.Object({
   IPAMConfig: orNull(Type.Object({ IPv4Address: text, IPv6Address: text })),
   Aliases: texts,
@@ -107,11 +107,11 @@ export const PortBindingsSchema = Type.Record(
   Type.Union([Type.Array(Type.Object({ HostIp: text, HostPort: text })), Type.Null()]),
 )
 
-/** `GET /containers/{id}/json`. */
+/** The response to `GET /containers/{id}/json`. */
 export const containerShape = new Shape(
   Type.Object({
     Id: Type.String(),
-    /** The name has a leading slash. */
+    /** The container's name, with a leading slash. */
     Name: text,
     State: Type.Object({
       Status: Type.String(),
@@ -119,10 +119,10 @@ export const containerShape = new Shape(
       Pid: Type.Number(),
       ExitCode: Type.Number(),
       Error: Type.String(),
-      /** The kernel has killed one of the container's processes for lack of memory. */
+      /** True if the OOM killer has killed one of the container's processes. */
       OOMKilled: flag,
       StartedAt: Type.String(),
-      /** `Log` has the latest runs of the check, oldest first. */
+      /** `Log` holds the most recent health check results, oldest first. */
       Health: orNull(
         Type.Object({ Status: Type.String(), Log: orNull(Type.Array(Type.Object({ End: text }))) }),
       ),
@@ -181,13 +181,13 @@ export const volumesShape = new Shape(Type.Object({ Volumes: orNull(Type.Array(V
 export type EngineVolume = Spec<typeof VolumeSchema>
 export type VolumeInspect = Pick<EngineVolume, 'Driver' | 'Options'>
 
-/** `POST /containers/create`. */
+/** The response to `POST /containers/create`. */
 export const createdShape = new Shape(Type.Object({ Id: Type.String() }))
 
-/** `POST /networks/prune`. */
+/** The response to `POST /networks/prune`. */
 export const prunedShape = new Shape(Type.Object({ NetworksDeleted: texts }))
 
-/** One line of `GET /events`. */
+/** One event in the response to `GET /events`. */
 export const eventShape = new Shape(
   Type.Object({
     id: text,
@@ -196,10 +196,10 @@ export const eventShape = new Shape(
   }),
 )
 
-/** `GET /images/NAME/json`. */
+/** The response to `GET /images/NAME/json`. */
 export const imageShape = new Shape(Type.Object({ Config: orNull(Type.Object({ Volumes: names })) }))
 
-/** One line of `POST /images/create`. */
+/** One progress line in the response to an image pull (`POST /images/create`). */
 export const pullProgressShape = new Shape(Type.Object({ error: text }))
 
 /**

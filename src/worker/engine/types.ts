@@ -138,7 +138,7 @@ export interface NetworkCreateBody {
   readonly CheckDuplicate: true
   readonly Driver: string
   readonly Internal: boolean
-  /** Has no effect in the engine. It is only shown to users. */
+  /** The engine does not enforce this flag. It only reports it to users. */
   readonly Attachable?: true
   readonly EnableIPv6: boolean
   readonly IPAM: {
@@ -158,7 +158,7 @@ interface SubnetConfig {
 
 export type HealthStatus = 'starting' | 'healthy' | 'unhealthy' | 'none'
 
-/** One object of `GET /events`. */
+/** An event from the `GET /events` stream. */
 export interface EngineEvent {
   readonly Type: string
   readonly Action: string

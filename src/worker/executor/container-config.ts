@@ -36,7 +36,10 @@ export function templateContext(task: AssignedTask, { node }: Dependencies): Tem
   return taskTemplateContext(task, node)
 }
 
-/** Builds the create request for a task's container. @throws {TaskError} if the spec is invalid for every engine. */
+/**
+ * Builds the create request for a task's container.
+ * @throws {TaskError} if the spec is invalid, regardless of which container engine runs it.
+ */
 export function containerConfig(
   task: AssignedTask,
   dependencies: Dependencies,
@@ -75,7 +78,7 @@ export function containerConfig(
   }
 }
 
-/** Turns mounts of cluster volumes into bind mounts. The task's `volumes` are in the order of these mounts. */
+/** Turns cluster volume mounts into bind mounts. The task's `volumes` list is in the same order as those mounts. */
 function withClusterVolumes(
   spec: ContainerSpec,
   { volumes }: AssignedTask,
@@ -93,8 +96,8 @@ function withClusterVolumes(
 }
 
 /**
- * Returns the entrypoint. Turns `['']` into `[]` if there are no arguments, because `['']` would make the engine drop
- * the image's command as well as its entrypoint.
+ * Returns the container's entrypoint. A command of `['']` means "clear the image's entrypoint". If there are no
+ * arguments, this returns `[]` instead, because `['']` would make the engine drop the image's CMD too.
  */
 function entrypoint({ Command = [], Args = [] }: ContainerSpec): readonly string[] {
   return Command.length === 1 && Command[0] === '' && Args.length === 0 ? [] : Command
@@ -153,7 +156,7 @@ function systemLabels(task: AssignedTask): Record<string, string> {
   }
 }
 
-/** The name of the task's image on its node's engine. */
+/** Returns the name or ID under which the local container engine knows the task's image. */
 export function engineImageOf(task: AssignedTask): string {
   if (task.migrated?.imageId !== undefined) return task.migrated.imageId
   const digest = localDigestOfTask(task)

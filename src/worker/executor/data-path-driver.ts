@@ -41,9 +41,9 @@ export const dataPathDriver: OverlayDriver = {
 }
 
 /**
- * Like `dataPathDriver`, for a node that has just gained overlay support while older containers still use the local
- * bridge that stood in for the overlay. The engine rejects a second network with the same subnet, so this driver hides
- * the subnet from the engine and assigns the address itself.
+ * A variant of `dataPathDriver` for a node that has just gained overlay support. Its older containers are still on a
+ * local bridge with the overlay's subnet, and the engine rejects a second network with the same subnet. So this driver
+ * hides the subnet from the engine, and sets each container's address itself.
  */
 export const successorDriver: OverlayDriver = {
   ...dataPathDriver,
@@ -55,8 +55,8 @@ export const successorDriver: OverlayDriver = {
 }
 
 /**
- * True if a running container is not connected to its overlay networks although this node now supports them. This
- * happens if it started before the node had a data path, for example while nftables was missing.
+ * True if a running container is not connected to its overlay networks, even though this node now supports them. This
+ * happens if the container started while overlay networking was unavailable, for example before nftables was installed.
  */
 export function isIsolated(
   task: Pick<AssignedTask, 'id' | 'networks'>,

@@ -22,7 +22,7 @@ export interface ExecutorOptions {
   /** The node's generic resources, each as `KIND=VALUE`. */
   readonly genericResources: readonly string[]
   readonly dataRoot: string
-  /** The network between containers on different nodes. Absent if this node has none. */
+  /** Provides overlay networking between containers on different nodes. Absent if this node runs without it. */
   readonly dataPath?: DataPath
   /** Redirects mounts of the engine's socket to Skep's API. If absent, such mounts reach the engine itself. */
   readonly socketMounts?: SocketMounts | undefined

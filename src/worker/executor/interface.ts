@@ -5,10 +5,10 @@ import type { NodeDescription, PortConfig } from '../../model/spec/index.js'
 import type { ContainerCreateBody, HostConfig } from '../engine/types.js'
 import type { Meter } from './meter.js'
 
-/** A container that is not listening on its ports after this long is sent connections anyway. */
+/** How long to wait for a container to listen on its ports. After that, traffic is routed to it anyway. */
 export const listenTimeoutMs = 10_000
 
-/** The container engine, as the agent uses it. `dockerd/` and `sim/` both pass the same contract tests. */
+/** The agent's interface to the container engine. Implemented in `dockerd/` and `sim/`, which share a test suite. */
 export interface Executor {
   readonly meter: Meter
   /** The node's platform, resources, engine version and plugins. The agent adds `TLSInfo`. */
@@ -90,7 +90,8 @@ export interface Controller {
   start(signal: AbortSignal): Promise<void>
   /**
    * Resolves when the container accepts connections, or immediately if it has a health check. If the container never
-   * listens, it stays pending until `signal` aborts. Without this method, a running container counts as listening.
+   * listens, the promise stays pending until `signal` aborts. If this method is not implemented, a running container is
+   * assumed to be listening.
    */
   listening?(signal: AbortSignal): Promise<void>
   /**
@@ -141,6 +142,6 @@ export class TaskError extends Error {
 
 export type { AssignedTask, LogMessage, LogOptions }
 
-/** Network settings for the creation of a container. */
+/** The network settings to create a container with. */
 export type NetworkPlan = Pick<ContainerCreateBody, 'NetworkingConfig'> &
   Pick<HostConfig, 'NetworkMode' | 'Dns' | 'ExtraHosts' | 'PortBindings'>

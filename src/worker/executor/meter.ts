@@ -3,8 +3,8 @@ import type { AssignedTask } from '../../model/assigned-task.js'
 /** Measures the resources that a node and its tasks use. */
 export interface Meter {
   /**
-   * Reads the counters of the node and of these tasks. Leaves out a task whose container it cannot find.
-   * @throws {Error} if this host has no counters.
+   * Reads the resource usage counters of the node and of `tasks`. Omits a task if its container cannot be found.
+   * @throws {Error} if this host does not provide usage counters.
    */
   measure(tasks: readonly MeasuredTask[]): Promise<Reading>
   /**
@@ -22,7 +22,7 @@ export interface MeasuredTask {
 export interface Reading {
   /** The time of the reading, from `Env.monotonicMs`. */
   readonly atMs: number
-  /** The whole host, including the processes that belong to no task. */
+  /** Resource usage of the whole host, including processes that are not part of any task. */
   readonly node: Counters
   readonly tasks: ReadonlyMap<string, Counters>
 }

@@ -18,8 +18,9 @@ export function outOfMemoryText(limitBytes = 0): string {
 export const interruptedText = 'the container stopped while its engine or its host restarted'
 
 /**
- * Returns the error for a container's exit, or undefined if it succeeded. A container that was stopped as unhealthy has
- * failed even if it exits with 0. Docker reports it as complete, so `on-failure` does not replace it there.
+ * Returns the error for a container's exit, or undefined if it succeeded. A container that was stopped for being
+ * unhealthy counts as failed even if it exits with 0. Docker differs: it marks the task as complete, so the
+ * `on-failure` restart policy does not replace it.
  * @param cause the reason for the exit, if known, such as `dockerexec: unhealthy container`.
  */
 export function exitError(exitCode: number, cause = ''): TaskError | undefined {
@@ -32,7 +33,7 @@ export function startError(text: string, options: { cause?: unknown; temporary?:
   return new TaskError(`starting container failed: ${text}`, options)
 }
 
-/** @param reason why the pull failed. Docker writes this only to the daemon's log. */
+/** @param reason why the pull failed. We add it to the task's error, whereas Docker only logs it. */
 export function noSuchImage(image: string, reason?: string, cause?: unknown): TaskError {
   const text = `No such image: ${image}`
   return new TaskError(reason === undefined ? text : `${text} (${reason})`, { cause })

@@ -22,7 +22,7 @@ export interface ImageBuild {
   readonly tags: readonly string[]
   /** When to pull the image instead of building it. `first` pulls only if the image has not been built before. */
   readonly pull: 'never' | 'first' | 'always'
-  /** The first key of `build` that needs the buildx plugin, if any. */
+  /** The first option in the Compose `build` section that requires the buildx plugin, if any. */
   readonly buildxKey: string | undefined
   readonly call: BuildCall
 }
@@ -91,7 +91,7 @@ function inBuildOrder({ services }: ComposeModel, failIn: (key: string) => Fail)
   const cycle = findCycle(Object.keys(services), bases)
   if (cycle !== undefined)
     failIn(cycle[0] ?? '')(`builds use each other: ${cycle.join(' -> ')}`, 'build', 'additional_contexts')
-  // Also builds in `depends_on` order, because a Dockerfile may start FROM the image of a service that it depends on.
+  // Build a service after its `depends_on` services, because its Dockerfile may use one of their images in FROM.
   const started = postOrder(Object.keys(services), (key) => Object.keys(services[key]?.depends_on ?? {}))
   return postOrder(started, bases)
 }

@@ -5,14 +5,18 @@ import type { SecretSpec, ServiceSpec } from '../../../model/spec/index.js'
 import { stackLabel } from '../../../model/stack.js'
 import { mountsOf, type ProjectBind } from './binds.js'
 
-/** Limits in compressed bytes: one archive must fit in a secret, and a stack's archives in one Raft entry. */
+/**
+ * Size limits, in bytes after compression, for the archives that carry project files to the nodes. Each archive must
+ * fit in a secret, and all archives of a stack must fit in one Raft entry.
+ */
 export const archiveLimits = { one: 500_000, all: 750_000 } as const
 
 const longestName = 55
 
 /**
- * Packs the files of a bind mount into a secret. Mounts of the same source share a secret name, unless they have
- * different mounts nested inside them, whose mount points must be in the archive.
+ * Packs a bind mount's files into an archive, and returns a secret that holds it. Mounts of the same source normally
+ * get the same secret name. The archive also contains the mount points of any nested mounts, so if those differ, so
+ * does the name.
  * @param others all of the project's bind mounts.
  */
 export function toArchive(stack: string, bind: ProjectBind, others: readonly ProjectBind[]): SecretSpec {

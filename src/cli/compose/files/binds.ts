@@ -6,11 +6,11 @@ import type { MountModel } from '../model.js'
 import { ComposeError } from '../positions.js'
 import type { Project } from '../project.js'
 
-/** The content of a path on the machine that runs `skep deploy`. */
+/** What `skep deploy` found at a bind mount's source path on the machine where it runs. */
 export type PathContent =
   | { readonly kind: 'missing' }
   | { readonly kind: 'entries'; readonly entries: readonly ShippedEntry[] }
-  /** The files cannot be shipped in a secret. `reason` explains why, and follows the path in messages. */
+  /** The files cannot be packed into a secret and sent to the nodes. Messages print `reason` right after the path. */
   | { readonly kind: 'unshippable'; readonly reason: string }
 
 export interface Bind {
@@ -23,11 +23,11 @@ export interface Bind {
   readonly written: MountModel
   /** The source path as shown in messages, such as `./data`. */
   readonly name: string
-  /** Creates an error that points to the mount's file and line. */
+  /** Creates an error that points to this mount's line in the Compose file. */
   readonly refusal: (text: string) => ComposeError
 }
 
-/** A bind mount whose source is in the user's project, as opposed to a path on the node. */
+/** A bind mount of files in the user's project or home folder, as opposed to a path on the node. */
 export interface ProjectBind extends Bind {
   readonly content: PathContent
 }
@@ -66,7 +66,9 @@ export function overlap(a: Bind, b: Bind): boolean {
 /** Files such as `.gitkeep`, which only exist because Git cannot store empty folders. */
 const placeholder = /^\.\/\.(gitkeep|keep|gitignore)$/
 
-/** Whether the path is missing, or is a folder that contains at most placeholder files. */
+/**
+ * Whether the path holds no real data: it is missing, or is a folder that is empty except for files like `.gitkeep`.
+ */
 export function isBlank(content: PathContent): boolean {
   if (content.kind !== 'entries') return content.kind === 'missing'
   return content.entries.every(({ path, kind }) =>

@@ -5,7 +5,7 @@ import type { Project } from '../project.js'
 import { mountsOf } from './binds.js'
 import type { ComparePath } from './on-node.js'
 
-/** A named volume whose `driver_opts` bind-mount a folder of the project, and the service that uses it. */
+/** Ties a service to a node, because it uses a named volume that bind-mounts a project folder via `driver_opts`. */
 export interface DeviceVolume {
   readonly service: ServiceSpec
   /** The node that has the folder. */

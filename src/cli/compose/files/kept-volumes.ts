@@ -7,10 +7,10 @@ import { nameFor } from './archives.js'
 import { mountsOf } from './binds.js'
 
 /**
- * Names each anonymous volume of a service, so that a replica's data survives the replacement of its task, as it does
- * in Compose.
- * @param imageVolumes the paths in the image's `VOLUME`.
- * @returns `spec` itself if it has no anonymous volumes.
+ * Turns a service's anonymous volumes into named ones, so that a replica keeps its data when its task is replaced, as
+ * it would in Compose.
+ * @param imageVolumes the paths that the image declares with `VOLUME`.
+ * @returns `spec` unchanged if it has no anonymous volumes.
  */
 export function withKeptVolumes(spec: ServiceSpec, imageVolumes: readonly string[]): ServiceSpec {
   const { Name = '', Labels, TaskTemplate: task } = spec
@@ -31,7 +31,7 @@ export function withKeptVolumes(spec: ServiceSpec, imageVolumes: readonly string
   return { ...spec, TaskTemplate: { ...task, ContainerSpec: { ...task?.ContainerSpec, Mounts } } }
 }
 
-/** False if the label `skep.sticky=off` declares that the service's local data may be lost. */
+/** Whether the service's local volumes should be preserved. The label `skep.sticky=off` opts out. */
 export function keepsVolumes({ Labels }: ServiceSpec): boolean {
   return Labels?.['skep.sticky'] !== 'off'
 }

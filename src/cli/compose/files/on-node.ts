@@ -9,26 +9,30 @@ export interface DeployedService {
   readonly nodeId: string | undefined
 }
 
-/** Asks the target manager whether `path` refers to the same file on its host as on this machine. */
+/** Asks the manager being deployed to whether `path` is the same file on its host as on this machine. */
 export type ComparePath = (
   path: string,
 ) => Promise<{ readonly nodeId: string; readonly hostname: string; readonly same: boolean }>
 
-/** A project bind mount whose files cannot be shipped in a secret, and so must exist on a node. */
+/**
+ * A bind mount of project files that must exist on the node itself. Skep normally sends such files to the nodes inside
+ * a secret, but cannot here, for example because they are writable or too large.
+ */
 export interface NodeBind extends ProjectBind {
-  /** Why the files cannot be shipped in a secret. Messages show this text after the path. */
+  /** Why the files cannot be packed into a secret and sent to the nodes. Messages print it right after the path. */
   readonly reason: string
   /** The mount's source path on the node. */
   readonly nodePath: string
 }
 
-/** The location of the files of a group of bind mounts. */
+/** Which node holds the files that a group of bind mounts share. */
 export interface BindLocation {
   /**
-   * The node to pin the services to. Undefined if the scheduler already keeps their tasks on the node with the files.
+   * The node to pin the services to. Undefined if no constraint is needed, because the scheduler will keep their tasks
+   * on the node that has the files anyway.
    */
   readonly nodeId: string | undefined
-  /** Describes the location to the user. Messages show this text after the path: "./data stays on the node …". */
+  /** Tells the user where the files are. It is printed after the path, as in "./data stays on the node …". */
   readonly text: string
 }
 
@@ -41,7 +45,7 @@ export function overlapping(binds: readonly NodeBind[]): readonly (readonly Node
 }
 
 /**
- * Finds the node for a group of mounts that share files.
+ * Decides which node holds, or will hold, the files that a group of bind mounts share.
  * @throws {ComposeError} if the files exist only on the machine that runs `skep deploy`.
  */
 export async function locate(
@@ -71,8 +75,8 @@ export async function locate(
 
   const [user] = users
   if (user !== undefined) {
-    // Reuses a deployed node constraint only if all services that mount these files have the same one. A single service
-    // may be constrained for an unrelated reason.
+    // Keep an existing `node.id` constraint only if every deployed service that mounts these files has it. If only some
+    // have it, it may have nothing to do with where the files are.
     const [common, ...different] = new Set(users.map(({ spec }) => constrainedNode(spec)))
     const nodeId =
       (different.length === 0 ? common : undefined) ?? (needsConstraint(group) ? user.nodeId : undefined)
@@ -91,8 +95,8 @@ export async function locate(
 }
 
 /**
- * Whether services that share files must be constrained to one node. That is unnecessary if they all mount the same
- * path writable, or if each is already pinned to a node.
+ * Whether services that share files need a placement constraint to keep them on the same node. They do not if each is
+ * already pinned to a node, or if they all mount the same path read-write, which the scheduler handles by itself.
  */
 function needsConstraint(group: readonly NodeBind[]): boolean {
   const services = [...new Set(group.map(({ service }) => service))]
@@ -112,15 +116,15 @@ function constrainedNode(spec: ServiceSpec): string | undefined {
   return constraintsOf(spec).flatMap((text) => /^node\.id==(\w+)$/.exec(text)?.[1] ?? [])[0]
 }
 
-/** Whether a mount of an absolute path holds data, as opposed to a socket or a system file. */
+/** Whether a bind mount looks like application data, as opposed to a socket, a system file or a read-only mount. */
 export function keepsData({ mount }: Bind): boolean {
   return declaredDataMounts({ ContainerSpec: { Mounts: [mount] } }).length > 0
 }
 
 /**
  * Builds a bind mount of `source`, a path on the node.
- * @param mayCreate whether to honour Compose's `create_host_path`. Ignored for a mount that is already deployed,
- * because changing its setting would restart the tasks.
+ * @param mayCreate whether the node may create a missing source path, if Compose's `create_host_path` asks for that.
+ * Ignored if the mount is already deployed, because changing the option would restart the tasks.
  */
 export function nodeMount(
   { service, mount, written }: Bind,

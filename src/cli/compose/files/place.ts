@@ -27,15 +27,15 @@ export interface BindFacts {
   readonly exists: (path: string) => boolean
   readonly compare: ComparePath
   /**
-   * The stack's current services. Omits those that another tool deployed and that never started, because their mounts
-   * may not exist on any node.
+   * The stack's currently deployed services. A service that another tool deployed is left out if it never started,
+   * because its mount paths may not exist on any node.
    */
   readonly deployed: readonly DeployedService[]
 }
 
 export interface PlacedBinds {
   readonly services: readonly ServiceSpec[]
-  /** The secrets with the shipped files that the services refer to. */
+  /** The secrets that carry the project's bind-mounted files to the nodes, as archives. The services refer to them. */
   readonly secrets: readonly SecretSpec[]
   /** One sentence for each bind mount, which explains to the user how it is handled. */
   readonly notes: readonly string[]
@@ -131,7 +131,9 @@ export async function placeBinds(
 /** Folders that many systems keep in memory, or clean regularly. */
 const temporaryFolders = ['/tmp', '/var/tmp', '/run', '/dev/shm']
 
-/** Warns about writable mounts in temporary folders, which is where CI systems check out projects. */
+/**
+ * Warns about writable bind mounts under temporary folders such as `/tmp`, where CI systems often check out projects.
+ */
 function temporaryFolderNotes(decisions: readonly Decision[]): readonly string[] {
   return decisions.flatMap(({ bind, mount: { Source = '', ReadOnly } = {} }) =>
     bind.written['x-origin'] !== undefined &&
@@ -143,8 +145,8 @@ function temporaryFolderNotes(decisions: readonly Decision[]): readonly string[]
 }
 
 /**
- * Returns the project's folder on the node. Keeps the folder of the previous deployment, so that deploying from another
- * checkout uses the same data.
+ * Returns the path of the Compose project's folder on the node. A redeployment keeps the previous path, so that
+ * deploying from a different checkout still uses the same data.
  */
 async function directoryOnNode({ directory }: Project, { deployed, compare }: BindFacts): Promise<string> {
   const [before = directory] = deployed.flatMap(({ spec }) => spec.Labels?.[directoryLabel] ?? [])
@@ -152,7 +154,8 @@ async function directoryOnNode({ directory }: Project, { deployed, compare }: Bi
 }
 
 /**
- * Packs bind mounts into archives to send to the nodes. Returns those that cannot be sent separately, with a reason.
+ * Packs the files of bind mounts into archives that are sent to the nodes. Mounts that cannot be packed are returned in
+ * `others`, each with the reason.
  */
 function ship(stack: string, binds: readonly ProjectBind[], writers: readonly ProjectBind[]) {
   const shipped: Decision[] = []

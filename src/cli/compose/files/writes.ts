@@ -42,12 +42,12 @@ const imageWrites: ReadonlyMap<string, readonly Write[]> = new Map([
   ['nginx-proxy', [{ path: '/etc/nginx/conf.d' }]],
 ])
 
-/** Text files that programs are known to write. */
+/** Matches the names of text files that programs typically write to, such as `acme.json` and `*.log`. */
 const dataFile = /(^|\/)(acme[^/]*|db|data|database)\.json$|(^|\/)sentinel[^/]*\.conf$|\.log$/
 
 /**
- * Guesses whether the container writes to the mount, because many Compose files omit `:ro` on configuration files. A
- * false negative is easy to notice: the plan shows the mount as read-only, and writes fail.
+ * Guesses whether the container writes to a bind mount, because many Compose files omit `:ro` on configuration files. A
+ * wrong "no" is easy to notice: the deployment plan shows the mount as read-only, and writes fail.
  */
 export function isWritten({ service, mount, content, source, target }: ProjectBind): boolean {
   if (mount.ReadOnly !== undefined) return !mount.ReadOnly
@@ -71,7 +71,7 @@ export function isWritten({ service, mount, content, source, target }: ProjectBi
   return dataFile.test(source) || (!isSettings && (root.data.length === 0 || root.data.includes(0)))
 }
 
-/** Finds the literal paths that `command` and `entrypoint` write to. It misses variables and script files. */
+/** Finds the paths that `command` and `entrypoint` write to. Does not expand variables or look inside script files. */
 function commandWrites({ Command = [], Args = [], Dir }: ContainerSpec): readonly Write[] {
   const script = [...Command, ...Args].join(' ').replace(/["']/g, '')
   const redirected = [...script.matchAll(/>\s*([^\s;&|<>)]+)/g)].map(([, path = '']) => ({ path }))

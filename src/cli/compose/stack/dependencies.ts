@@ -10,7 +10,7 @@ const conditions: Readonly<Record<string, Dependency['condition']>> = {
 export function toDependencies({ name: stack, services }: ComposeModel): readonly Dependency[] {
   return Object.entries(services).flatMap(([key, { depends_on: dependencies = {} }]) =>
     Object.entries(dependencies)
-      // Skip optional dependencies on services of inactive profiles.
+      // An optional dependency may name a service whose profile is not active. Skip it.
       .filter(([other]) => Object.hasOwn(services, other))
       .map(([other, { condition, required, restart = false }]) => ({
         serviceName: `${stack}_${key}`,

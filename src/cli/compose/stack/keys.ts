@@ -34,7 +34,9 @@ const fileReference = 'source target uid gid mode'
 const source = 'name file environment external external.name labels template_driver'
 const ofOneContainer = /^(service|container):/
 
-/** Every key of `compose-spec.json`, except those below `build`. A unit test checks that the list is complete. */
+/**
+ * How Skep treats each key in `compose-spec.json`, except those under `build`. A unit test checks that none is missing.
+ */
 export const verdicts: Readonly<Record<string, KeyVerdict>> = {
   ...keys(honoured, '', 'name services networks volumes secrets configs include'),
   ...keys(honoured, 'include.*.', 'path env_file project_directory'),
@@ -99,7 +101,7 @@ export const verdicts: Readonly<Record<string, KeyVerdict>> = {
   ...keys(honoured, 'secrets.*.', `${source} driver driver_opts`),
   ...keys(honoured, 'configs.*.', `${source} content`),
 
-  // `docker compose up` ignores these keys too, or uses them only for its own output, or only on Windows and macOS.
+  // Safe to ignore: on Linux, `docker compose up` either ignores these keys too or uses them only for its own output.
   ...keys(
     harmless,
     service,

@@ -2,15 +2,15 @@ import { declaredDataMounts } from '../../../model/local-volumes.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 
 /**
- * Adds labels that make a service's local volumes behave as in Compose: there is one copy of the data, and tasks stay
- * with it. Labels in the Compose file take precedence.
+ * Adds labels that make a service's local volumes behave as in Compose: the data lives on one node, and tasks always
+ * run on that node. Labels in the Compose file take precedence.
  */
 export function withLocalDataLabels(spec: ServiceSpec): ServiceSpec {
   const { Mode, TaskTemplate, Labels } = spec
   const isGlobal = Mode?.Global !== undefined || Mode?.GlobalJob !== undefined
   if (isGlobal || Labels?.['skep.sticky'] === 'off' || declaredDataMounts(TaskTemplate).length === 0)
     return spec
-  // If `max_replicas_per_node` forces the replicas onto several nodes, each node gets its own copy.
+  // If `max_replicas_per_node` forces the replicas onto several nodes, each node needs its own copy of the volume.
   const mustSpread = (TaskTemplate?.Placement?.MaxReplicas || Infinity) < (Mode?.Replicated?.Replicas ?? 1)
   return {
     ...spec,

@@ -32,7 +32,10 @@ function toMount(mount: MountModel, model: ComposeModel): Mount {
   })
 }
 
-/** Keeps a subpath, so that the swarm refuses it. Otherwise the task would get the whole volume. */
+/**
+ * Cluster volumes do not support `subpath`. Passes it on anyway so that the swarm rejects the service, because dropping
+ * it would silently mount the whole volume.
+ */
 function clusterOptions({ type, volume }: MountModel): Mount['VolumeOptions'] {
   return type === 'cluster' && volume?.subpath !== undefined ? { Subpath: volume.subpath } : undefined
 }

@@ -1,9 +1,9 @@
 import type { ComposeModel, ServiceModel } from '../model.js'
 import type { Path } from '../tree.js'
 
-/** Reports a Compose key, identified by its path, to the user. */
+/** Tells the user about Compose keys that are ignored, work differently or are not supported in a swarm. */
 export interface KeyReport {
-  /** Notes that the swarm handles the key as `text` describes or, without `text`, ignores it. */
+  /** Tells the user how swarm mode handles this Compose key. Without `text`, reports the key as ignored. */
   readonly note: (path: Path, text?: string) => void
   /** Refuses the key by throwing a `ComposeError`. `text` gives the reason and a remedy. */
   readonly refuse: (path: Path, text: string) => never

@@ -95,7 +95,7 @@ function toRestartPolicy({ restart = '', deploy }: ServiceModel): RestartPolicy 
   const policy = deploy?.restart_policy
   if (policy !== undefined) {
     return present<RestartPolicy>({
-      // Compose also accepts the values of `restart`, such as `always`, as the condition.
+      // Compose also allows `condition` to use the values of the `restart` key, such as `always`.
       Condition: conditions[policy.condition ?? ''] ?? policy.condition,
       Delay: nanos(policy.delay),
       MaxAttempts: policy.max_attempts,
@@ -118,7 +118,7 @@ function toPlacement(placement: NonNullable<DeployModel['placement']>, platform 
   })
 }
 
-/** Converts `deploy.resources`. Older keys such as `mem_limit` apply where it sets no value. */
+/** Converts `deploy.resources`, falling back to older Compose keys such as `mem_limit` for values that it omits. */
 function toResources(service: ServiceModel): ResourceRequirements {
   const { limits, reservations } = service.deploy?.resources ?? {}
   const { cpu_quota: quota = 0, cpu_period: period, mem_swappiness: swappiness } = service

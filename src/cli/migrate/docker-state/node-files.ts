@@ -26,7 +26,9 @@ const AddressesSchema = Type.Object({
 export type DockerAddresses = Static<typeof AddressesSchema>
 const addressesShape = new Shape(AddressesSchema)
 
-/** Reads the addresses that the node got at `docker swarm init` or `join`. Undefined if it is in no swarm. */
+/**
+ * Reads the addresses that Docker saved during `docker swarm init` or `join`. Undefined if the node is not in a swarm.
+ */
 export const readDockerAddresses = (files: Files, folder: string): DockerAddresses | undefined =>
   readJsonFile(files, join(folder, 'docker-state.json'), addressesShape)
 

@@ -9,11 +9,11 @@ import {
   type StoredServiceSpec,
 } from './records.js'
 
-/** What Docker's managers store, but its API never shows. It may include objects that were removed. */
+/** The data that Docker's managers store but its API never returns. It may still include deleted objects. */
 export interface HiddenData {
   /** The value of each secret in base64, by ID. */
   readonly secrets: ReadonlyMap<string, string>
-  /** The `X-Registry-Auth` of each service's current and previous spec, by ID. Empty without a login. */
+  /** Registry credentials (`X-Registry-Auth`) of the current and previous spec, by service ID. Empty if none. */
   readonly logins: ReadonlyMap<string, { readonly current: string; readonly previous: string }>
   /** The root CA's private key. Empty if the swarm uses an external CA that holds the key. */
   readonly rootKeyPem: string

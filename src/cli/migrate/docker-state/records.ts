@@ -41,7 +41,7 @@ export interface StoredServiceSpec {
   readonly task?: { readonly container?: { readonly pullOptions?: { readonly registryAuth?: string } } }
 }
 
-/** One object, as a log entry or a snapshot stores it. */
+/** A swarm object as Docker stores it in a Raft log entry or snapshot. The field that is set shows its type. */
 export interface StoredObjects {
   readonly secret?: { readonly id: string; readonly spec?: { readonly data?: Uint8Array } }
   readonly service?: {
@@ -57,7 +57,7 @@ export interface StoredObjects {
 
 type ListOf<K extends keyof StoredObjects> = readonly NonNullable<StoredObjects[K]>[]
 
-/** The decoded messages. A field with the value zero is absent. */
+/** The decoded form of each protobuf message. Protobuf omits zero values, so such fields are absent. */
 interface Messages {
   readonly Sealed: { readonly algorithm?: number; readonly data?: Uint8Array; readonly nonce?: Uint8Array }
   readonly WalRecord: { readonly type?: number; readonly data?: Uint8Array }

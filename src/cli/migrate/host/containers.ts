@@ -112,8 +112,8 @@ export async function standaloneContainers(
 }
 
 /**
- * Mounts the tasks' anonymous volumes in a container that never starts. Both swarms delete such volumes with a task's
- * container, but the engine keeps a volume that another container mounts.
+ * Protects the tasks' anonymous volumes by mounting them in a placeholder container that never starts. Docker Swarm and
+ * Skep both delete these volumes along with a task's container, but not while another container mounts them.
  */
 export async function holdVolumes(engine: DockerApi, planId: string): Promise<void> {
   const owners = (await taskContainers(engine)).filter((one) => anonymousVolumesOf(one).length > 0)
@@ -135,8 +135,8 @@ export async function holdVolumes(engine: DockerApi, planId: string): Promise<vo
 }
 
 /**
- * Removes the placeholder containers that `holdVolumes` created. Their volumes survive, because the placeholders mount
- * them by name, and the engine deletes only anonymous mounts with a container.
+ * Removes the placeholder containers that `holdVolumes` created. The volumes survive: the placeholders mount them by
+ * name, so the engine does not treat them as anonymous volumes to delete.
  */
 export async function releaseVolumes(engine: DockerApi): Promise<void> {
   for (const { Id } of await list(engine, { label: [holderLabel] }))
@@ -144,8 +144,8 @@ export async function releaseVolumes(engine: DockerApi): Promise<void> {
 }
 
 /**
- * Stops and removes the containers of all tasks, but keeps their volumes. Each gets its full stop grace period, which a
- * dockerd shutdown would cut short. They must be removed, because their replacements have the same names.
+ * Stops and removes all task containers, but keeps their volumes. Stopping them here gives each its full grace period,
+ * which a dockerd shutdown would cut short. Removing them frees their names for the containers that replace them.
  */
 export async function removeTasks(
   engine: DockerApi,
@@ -158,7 +158,7 @@ export async function removeTasks(
       [304, 404],
       engine.send('POST', `/containers/${Id}/stop?t=${seconds}`, undefined, timeoutMs),
     )
-    // The swarm's own agent may be removing the container too.
+    // Ignore 404 and 409, because the swarm agent may be removing the same container.
     await tolerating([404, 409], engine.send('DELETE', `/containers/${Id}?force=1`))
   }
   for (let left = await taskContainers(engine); left.length > 0; left = await taskContainers(engine))
@@ -172,7 +172,7 @@ export async function stopStandalone(engine: DockerApi): Promise<void> {
   await Promise.all((await liveStandalone(engine)).map(stop))
 }
 
-/** Removes the networks that need skepd. Docker's swarm mode starts no task while Skep's `docker_gwbridge` exists. */
+/** Removes the networks that depend on skepd. Docker Swarm cannot start tasks while Skep's `docker_gwbridge` exists. */
 export async function removeSkepNetworks(engine: DockerApi): Promise<void> {
   for (const { Id, Driver, Labels } of await engine.get('/networks', networksShape)) {
     if (Driver !== driverName && Labels?.[swarmNetworkIdLabel] === undefined) continue

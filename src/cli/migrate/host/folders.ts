@@ -35,7 +35,7 @@ export class SwarmFolders {
     return this.isSaved ? this.saved : this.docker
   }
 
-  /** Moves dockerd's swarm state aside, so that it next starts outside swarm mode. dockerd must be stopped. */
+  /** Moves dockerd's swarm state aside, so that dockerd starts with swarm mode off. dockerd must be stopped. */
   async save(): Promise<void> {
     if (!this.isSaved) await this.#replace(this.docker, this.saved)
   }

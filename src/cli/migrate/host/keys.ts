@@ -6,12 +6,15 @@ import { readDockerKeys, type DockerKeys } from '../docker-state/node-files.js'
 import { readUnlockKey } from '../swarm-objects.js'
 import type { SwarmFolders } from './folders.js'
 
-/** Loads and decrypts this node's keys. Unlock keys come from the daemons or the user, and are kept only in memory. */
+/**
+ * Loads and decrypts this node's TLS keys. Autolock unlock keys come from dockerd, skepd or the user, and are kept only
+ * in memory.
+ */
 export class HostKeys {
   readonly #env: IoEnv
   readonly #folders: SwarmFolders
   readonly #daemons: readonly DockerApi[]
-  /** All known unlock keys. There can be several, because Docker's and Skep's differ after a key rotation. */
+  /** All known autolock unlock keys. Docker and Skep have different ones if the key has been rotated in either. */
   readonly #unlockKeys = new Set<string>()
 
   constructor(env: IoEnv, folders: SwarmFolders, daemons: readonly DockerApi[]) {
@@ -46,8 +49,8 @@ export class HostKeys {
   }
 
   /**
-   * Returns the TLS credentials for the migration port: Docker's while they are valid, otherwise Skep's. They trust the
-   * root CAs of both swarms, because during an undo the hosts change their root CA one at a time.
+   * Returns the TLS credentials for the migration port: Docker's certificate if it is still valid, otherwise Skep's.
+   * Both root CAs are trusted, because during `skep migrate --undo` the hosts switch CAs one at a time.
    */
   async credentials(): Promise<NodeCredentials | 'locked' | undefined> {
     const { skep } = this.#folders
@@ -79,8 +82,7 @@ export class HostKeys {
     }
     const known = await tryKnown()
     if (known !== 'locked') return known
-    // Asks both daemons for their unlock keys. Ignores errors, because a daemon may be locked, stopped or not in a
-    // swarm.
+    // Ask dockerd and skepd for their unlock keys. Ignore errors: a daemon may be locked, stopped or not in a swarm.
     for (const text of await Promise.all(this.#daemons.map((api) => readUnlockKey(api).catch(() => ''))))
       if (text !== '') this.#unlockKeys.add(text)
     return tryKnown()

@@ -14,7 +14,7 @@ export async function removeLeftovers(programs: Programs): Promise<void> {
   const [rules, rules6, states, policies, mounts, addresses] = await Promise.all([
     list(programs, 'iptables-save'),
     list(programs, 'ip6tables-save'),
-    // The output contains IPsec keys, so list only Docker's states. This process must not see other tunnels' keys.
+    // The output includes IPsec keys, so list only Docker's SAs. This process must not see other tunnels' keys.
     list(programs, 'ip', '-o', 'xfrm', 'state', 'list', 'reqid', String(dockerMark)),
     list(programs, 'ip', '-o', 'xfrm', 'policy', 'list'),
     list(programs, 'cat', '/proc/mounts'),
@@ -27,7 +27,7 @@ export async function removeLeftovers(programs: Programs): Promise<void> {
     ...namespaceRemovals(mounts),
   ]
   for (const command of commands) await programs.run(...command)
-  // Lists conntrack entries last, because Docker's NAT rules keep creating new ones until they are removed.
+  // List conntrack entries only now: Docker's NAT rules kept creating new ones until they were removed above.
   const connections = await list(programs, 'conntrack', '-L', '--dst-nat')
   await forgetConnections(programs, undefined, formerTargets(addresses, connections))
 }
@@ -93,7 +93,7 @@ function ipsecRemovals(states: Lines, policies: Lines): readonly Command[] {
   return batch('ip', ['-batch', '-'], script)
 }
 
-/** Matches the namespaces of the routing mesh, of load balancers and of overlay networks, but none of a container. */
+/** Matches the network namespaces of the routing mesh, load balancers and overlay networks, but never a container's. */
 const swarmNamespace = /^nsfs (\/run\/docker\/netns\/(?:ingress_sbox|lb_\w+|\d+-\w+)) /
 
 /**

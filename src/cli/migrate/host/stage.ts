@@ -79,8 +79,8 @@ export function nodeState(nodeId: string, docker: DockerAddresses, plan: Migrati
   return {
     listenAddr,
     advertiseAddr: managerAddr,
-    // By default, Docker sends container traffic to the advertised address, but Skep uses the address that managers
-    // see. If they differ, set the advertised one explicitly.
+    // By default, Docker sends overlay traffic to a node's advertised address, whereas Skep uses the address that the
+    // managers see it connect from. If the two differ, set the advertised one explicitly to keep Docker's behaviour.
     dataPathAddr: docker.DataPathAddr || (advertised === addr ? '' : advertised),
     localAddr: docker.LocalAddr || addr,
     managers: [{ nodeId: plan.coordinatorId, addr: hostOf(plan.coordinatorId)?.managerAddr ?? '' }],
@@ -94,7 +94,10 @@ function untilLeading({ raft }: Replica): Promise<void> {
   })
 }
 
-/** Imports all objects into the store, one per transaction, because a Raft entry fits only about one large config. */
+/**
+ * Imports Docker's objects into the store. Each gets its own transaction, because a single large config can nearly fill
+ * a Raft entry.
+ */
 export async function fill(store: Store, { objects, inventories }: SwarmContent): Promise<void> {
   const writeEach = async <T>(items: readonly T[], write: (tx: Tx, item: T) => unknown) => {
     for (const chunk of chunksOf(items, writesAtOnce))
@@ -104,8 +107,8 @@ export async function fill(store: Store, { objects, inventories }: SwarmContent)
     await writeEach<ImportedObjects[typeof table][number]>(objects[table], (tx, object) =>
       tx.create(table, object),
     )
-  // Records which node has each task's data before any task starts, so that a task whose first start fails is retried
-  // on that node.
+  // Before any task starts under Skep, record which node holds each task's local data. If the first start then fails,
+  // the replacement task goes to the same node.
   const started = store.view.tasks.list().filter(({ migrated, status }) => migrated ?? status.container)
   const latest = [
     ...groupBy(
@@ -117,7 +120,7 @@ export async function fill(store: Store, { objects, inventories }: SwarmContent)
     latest.flatMap((tasks) => tasks.slice(-1)),
     (tx, task) => recordTask(tx, { ...task, status: { ...task.status, state: TaskState.Running } }),
   )
-  // A service that is scaled to zero has no tasks that show where its volumes are, so use the hosts' volume lists.
+  // A service scaled to zero has no tasks to tell us where its volumes are, so look for them on each host.
   const idle = store.view.services.list().filter(({ spec }) => spec.Mode?.Replicated?.Replicas === 0)
   const volumes = idle.flatMap(({ spec }) => declaredDataMounts(spec.TaskTemplate))
   await writeEach(volumes, (tx, volume) => {

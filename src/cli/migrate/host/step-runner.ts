@@ -5,13 +5,13 @@ import { errorText, SwarmError } from '../../../model/errors.js'
 import type { HostStep, MigrationPlan, StepResult } from '../protocol.js'
 
 /**
- * A request to run a step returns after this time even if the step is still running. The coordinator then polls, and so
- * notices a dead host quickly.
+ * A request to run a migration step returns after this long, even if the step is still running. The node that
+ * coordinates the migration then asks again, so it quickly notices if this host dies.
  */
 export const stepCallMs = 2000
 
 export interface StepRunnerHost {
-  /** The plan in this host's journal. */
+  /** Returns the migration plan that is recorded in this host's journal, if any. */
   currentPlan(): MigrationPlan | undefined
   /**
    * The IDs of the current managers. A caller's certificate is not enough, because it outlives a demotion or removal.
@@ -33,16 +33,16 @@ export class StepRunner {
     this.#host = host
   }
 
-  /** @throws {SwarmError} PermissionDenied. */
+  /** @throws {SwarmError} PermissionDenied unless the caller is currently a manager. */
   async requireManager(callerId: string): Promise<void> {
     if (!(await this.#host.managerIds()).includes(callerId))
       throw new SwarmError('PermissionDenied', `this host does not know node ${callerId} as a manager`)
   }
 
   /**
-   * Starts a step, or keeps waiting for it if it is already running.
-   * @throws {SwarmError} PermissionDenied; Aborted if this host is following a different plan; Unknown if the step
-   * fails.
+   * Starts a migration step, or resumes waiting for it if it is already running.
+   * @throws {SwarmError} PermissionDenied if the caller is not authorized, Aborted if this host is running a different
+   * migration plan, or Unknown if the step fails.
    */
   async run(callerId: string, step: HostStep, plan: MigrationPlan): Promise<StepResult> {
     if (callerId !== plan.coordinatorId)

@@ -1,4 +1,5 @@
-// The steps that a coordinator asks of a host. Each can be repeated after a crash at any point.
+// The migration steps that each host runs when the coordinating manager tells it to. Every step is safe to run again
+// after a crash at any point.
 import { certificateIdentity, parseCertificate } from '../../../ca/index.js'
 import { inTime } from '../../../env/deadline.js'
 import { sleep } from '../../../env/env.js'
@@ -38,8 +39,8 @@ import { stageNode, type DockerNode } from './stage.js'
 type Step = (host: HostContext, plan: MigrationPlan) => Promise<readonly string[] | void>
 
 /**
- * How long a manager retries pausing the nodes of Skep's swarm. Giving up is safe, because without a leader no task can
- * be rescheduled.
+ * Undoing a migration first pauses all nodes, so that Skep does not reschedule tasks as hosts leave. This is how long a
+ * manager keeps trying. Giving up is safe, because a swarm without a leader cannot reschedule tasks anyway.
  */
 const pauseTimeoutMs = 15_000
 const retryMs = 250
@@ -50,7 +51,7 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
     await begin(host, plan)
     const node = await dockerNodeOf(host)
     const { nodeId } = certificateIdentity(parseCertificate(node.keys.credentials.certificatePem))
-    // Prepare Skep's state folder, except on the coordinator, which did so before it started the migration.
+    // Prepare Skep's state folder. The host that coordinates the migration has already prepared its own.
     if (nodeId !== plan.coordinatorId) await stageNode(host.env, host.folders.staged, node, plan)
   },
 
@@ -116,8 +117,8 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
     await removeTasks(dockerd, plan.graceSeconds)
     if (await isActive('skepd.service')) await tolerating([503], skepd.send('POST', '/swarm/leave?force=1'))
     else {
-      // skepd is not running, so delete its state and its nftables table (if any) here. A broken skepd must not block
-      // the undo.
+      // skepd is not running, so it cannot leave the swarm itself. Delete its state and nftables table directly, so
+      // that the migration can be undone even if skepd is broken.
       await env.files.remove(folders.skep.path)
       await tryEach(() => execute('nft', ['delete', 'table', 'inet', 'skep']))
     }
@@ -148,8 +149,8 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
   async clean({ env, settings, folders, dockerd }, { goal }) {
     await releaseVolumes(dockerd)
     if (goal === 'finish') await env.files.remove(folders.saved)
-    // Delete this host's migration journal before the rest of the folder. The folder also holds the coordinator's saved
-    // progress, which makes this step run again after a crash in between.
+    // Delete this host's migration journal first. If we crash before the next line, the coordinator's progress file in
+    // the same folder still exists, so this step will be run again.
     await env.files.remove(journalPath(settings.folder))
     await env.files.remove(settings.folder)
   },
@@ -172,8 +173,9 @@ export async function unlock({ keys }: HostContext, daemon: DockerApi): Promise<
 }
 
 /**
- * Probes for a race in dockerd (`UnlockSwarm`, seen in 28.5): after an unlock, its network layer may consider swarm
- * mode inactive, and all tasks then fail until dockerd restarts. The name is invalid, so no network is created.
+ * Detects a race in dockerd (`UnlockSwarm`, seen in 28.5): after an unlock, its network layer may think that swarm mode
+ * is inactive, and all tasks then fail until dockerd restarts. We test for it by asking for a swarm network and looking
+ * at the error. The network name is deliberately invalid, so nothing is created.
  */
 function canCreateSwarmNetworks(dockerd: DockerApi): Promise<boolean> {
   return dockerd
@@ -184,7 +186,7 @@ function canCreateSwarmNetworks(dockerd: DockerApi): Promise<boolean> {
     )
 }
 
-/** Turns the engine's refusal of a request into a warning, because a retry would not help. */
+/** If the engine rejects the request, returns a warning instead of throwing, because a retry would not help. */
 async function warningOf(what: string, request: Promise<unknown>): Promise<readonly string[]> {
   try {
     await request
@@ -195,7 +197,10 @@ async function warningOf(what: string, request: Promise<unknown>): Promise<reado
   }
 }
 
-/** Writes the plan to this host's journal, and protects the tasks' anonymous volumes before anything is stopped. */
+/**
+ * Runs before anything is stopped. Saves the migration plan in this host's journal, and protects the tasks' anonymous
+ * volumes from deletion.
+ */
 async function begin(
   { env, settings, dockerRoot, dockerd }: HostContext,
   plan: MigrationPlan,

@@ -29,7 +29,7 @@ export function digestsOf(objects: SwarmObjects): readonly ObjectDigest[] {
     digest('tokens', 'a join token', [swarm.JoinTokens.Worker, swarm.JoinTokens.Manager]),
     digest('unlock', 'the unlock key', unlockKey),
     ...nodes.map((node) => {
-      // Treats paused and active as equal, because the migration itself pauses nodes.
+      // Treat `pause` and `active` as the same availability, because the migration itself pauses nodes.
       const Availability = node.Spec.Availability === 'drain' ? 'drain' : ''
       return digest(
         node.ID,

@@ -11,7 +11,7 @@ interface ServiceFacts extends Pick<ApiService, 'Spec'> {
   readonly networks: readonly ApiNetwork[]
   readonly usesMesh: boolean
   readonly hasAnonymousVolumes: boolean
-  /** True if an active node has no task of the service, not even one that has ended. */
+  /** True if some active node has no task for this service, not even a finished one. */
   readonly skipsNodes: boolean
 }
 
@@ -71,7 +71,7 @@ const rules: readonly (readonly [text: string, concerns: (service: ServiceFacts)
   ],
 ]
 
-/** Lists what will behave differently, and for which services. */
+/** Lists what will behave differently after the migration to Skep, and which services are affected. */
 export function differencesOf(objects: SwarmObjects, inventories: Inventories): readonly string[] {
   const [tasksOf, volumesOf] = [runningTasksIn(objects), anonymousVolumesIn(inventories)]
   const services = objects.services.map((service): ServiceFacts => {

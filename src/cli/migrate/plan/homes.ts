@@ -15,13 +15,14 @@ import {
 const bySlot = (a: ApiTask, b: ApiTask) => (a.Slot ?? 0) - (b.Slot ?? 0)
 const isWanted = ({ DesiredState }: ApiTask) => ['ready', 'running'].includes(DesiredState)
 /**
- * True if the task has ended and had a container. Excludes tasks waiting to start, whose containers have no data yet.
+ * Whether this is a past task that had a container. A task that is still waiting to start does not count, because its
+ * container holds no data yet.
  */
 const hadContainer = (task: ApiTask) => !isWanted(task) && Boolean(task.Status.ContainerStatus?.ContainerID)
 
 /**
- * Returns a function that finds a task's container. It trusts only the report of the task's own host. Otherwise, a
- * compromised worker could choose the image and volumes of a task on a manager.
+ * Returns a function that finds a task's container. Only the inventory from the task's own host is trusted, so that a
+ * compromised worker cannot choose the image and volumes of a task on a manager.
  */
 export function containersIn(inventories: Inventories): (task: ApiTask) => FormerContainer {
   const containers = new Map(
@@ -48,8 +49,8 @@ export function runningTasksIn({ tasks }: SwarmObjects): (service: ApiService) =
 }
 
 /**
- * Returns a function that lists a service's running tasks, lowest slot first. A replica with local data that is waiting
- * to restart is represented by its previous task, because that task's node has the data.
+ * Returns a function that lists a service's running tasks, lowest slot first. If a replica with local data is waiting
+ * to restart, the list has its previous task instead, because that task's node holds the data.
  */
 export function placedTasksIn(objects: SwarmObjects): (service: ApiService) => readonly ApiTask[] {
   const runningOf = runningTasksIn(objects)
@@ -119,15 +120,18 @@ export function moveHomes(
 }
 
 /**
- * Whether any service with local data runs fewer replicas than it did before the migration. If so, `moveHomes` needs
- * Skep's volume records to locate the data.
+ * Whether any service with local data runs fewer replicas than before the migration. If so, the running tasks do not
+ * show where all the data is, and the caller must also give `moveHomes` Skep's records of which node has each volume.
  */
 export function lacksReplicas(atSwitch: readonly ServiceHome[], { tasks }: SwarmObjects): boolean {
   const running = groupBy(tasks.filter(isRunning), ({ ServiceID }) => ServiceID)
   return atSwitch.some(({ serviceId, nodeIds }) => nodeIds.length > (running.get(serviceId)?.length ?? 0))
 }
 
-/** Whether the replicas are on several nodes. They must then start one by one, so that each slot gets its own node. */
+/**
+ * Whether the service's replicas are on more than one node. If so, they must be started one at a time, so that Docker
+ * puts each replica back on the node that has its data.
+ */
 export const isSpread = ({ nodeIds, replicas }: ServiceHome): boolean =>
   new Set(nodeIds.slice(0, replicas)).size > 1
 
@@ -167,7 +171,8 @@ export function specAtHome(
 const defaultRestartDelayNs = 5e9
 
 /**
- * Increments `ForceUpdate` unless the restart policy is sure to promptly replace the tasks that the migration stopped.
+ * Returns a spec that makes Docker replace the tasks that the migration stopped. If the restart policy might not do
+ * that promptly (it has a condition, an attempt limit or a long delay), this increments `ForceUpdate`.
  */
 export function specForRestart(spec: ServiceSpec): ServiceSpec {
   const { RestartPolicy: policy, ForceUpdate = 0 } = spec.TaskTemplate ?? {}

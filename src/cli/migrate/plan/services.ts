@@ -14,12 +14,12 @@ import { containersIn } from './homes.js'
 import { hasIpv6 } from './networks.js'
 
 /**
- * Spec version numbers for imported services, because Docker's API does not expose the real ones. Later updates use the
- * Raft log index as the version, which is always higher.
+ * Placeholder spec versions for imported services, because Docker's API does not expose the real ones. A later update
+ * always gets a higher version, because it uses the Raft log index.
  */
 const specVersions = { previous: 0, current: 1 }
 
-/** Returns an object's ID and times. */
+/** Converts a Docker object's ID and timestamps to Skep's format. */
 export const metaOf = ({ ID, CreatedAt, UpdatedAt }: Pick<ApiTask, 'ID' | 'CreatedAt' | 'UpdatedAt'>) => ({
   id: ID,
   createdAtMs: parseTime(CreatedAt) ?? 0,
@@ -160,8 +160,8 @@ const withState = (task: NewObject<Task>, state: TaskState, message: string): Ne
 })
 
 /**
- * If Docker has stopped restarting a slot, marks the restart attempts of its last task as used up. The real count is
- * unavailable, because Docker keeps it only in the leader's memory.
+ * If Docker has given up restarting a task, records all of its restart attempts as used, so that Skep does not restart
+ * it either. The real count cannot be imported, because Docker keeps it only in the leader's memory.
  */
 function withoutAttempts(task: NewObject<Task>): NewObject<Task> {
   const attempts = task.spec.RestartPolicy?.MaxAttempts ?? 0

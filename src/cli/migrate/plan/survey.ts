@@ -1,4 +1,4 @@
-// Plans a migration operation (switch to Skep, undo or finish), and reports its effects and obstacles.
+// Builds the preview of a migration operation (switch to Skep, undo or finish): what it will do, and what blocks it.
 import { stopTimeoutSeconds } from '../../../worker/executor/container-config.js'
 import {
   migrationPort,
@@ -16,7 +16,7 @@ import { anonymousVolumesIn, findHomes, isSpread, moveHomes, placedTasksIn, runn
 import { addressOf, type DockerSwarm } from './objects.js'
 import { obstacleIf, obstaclesOf } from './obstacles.js'
 
-/** The responses of the hosts that take part in the migration. */
+/** What the hosts in the migration reported about themselves, and which of them did not respond. */
 export interface HostResponses {
   readonly hosts: readonly PlannedHost[]
   readonly inventories: Inventories
@@ -39,7 +39,7 @@ export const hostsOf = ({ nodes }: SwarmObjects): readonly PlannedHost[] =>
 
 export const isManager = ({ managerAddr }: PlannedHost): boolean => managerAddr !== undefined
 
-/** Whether these hosts include a majority of the swarm's managers. */
+/** Whether the hosts in `some` include a majority of the managers in `all`. */
 export const hasMajority = (some: readonly PlannedHost[], all: readonly PlannedHost[]): boolean =>
   2 * some.filter(isManager).length > all.filter(isManager).length
 
@@ -78,7 +78,10 @@ export function planSwitch({ objects, inventories }: DockerSwarm): PlanContent {
   }
 }
 
-/** Reports what an undo would do. @param skep undefined if Skep's swarm does not respond, or does not exist yet. */
+/**
+ * Previews what undoing the migration would do.
+ * @param skep the state of Skep's swarm, or undefined if it does not respond or does not exist yet.
+ */
 export function reportUndo(
   plan: MigrationPlan,
   skep: SkepSwarm | undefined,
@@ -185,7 +188,10 @@ function reportHosts(goal: Goal, { hosts, inventories, failures }: HostResponses
   }
 }
 
-/** Warns about nodes that run tasks now but were paused or drained under Docker, which will not start tasks on them. */
+/**
+ * Warns about nodes that run tasks under Skep but were paused or drained before the migration. After an undo, Docker
+ * will not start tasks on them.
+ */
 function inactiveHosts(hosts: readonly PlannedHost[], now: SwarmObjects | undefined): readonly string[] {
   const busyIds = new Set(now?.tasks.filter(isRunning).map(({ NodeID }) => NodeID))
   return hosts
@@ -197,8 +203,8 @@ function inactiveHosts(hosts: readonly PlannedHost[], now: SwarmObjects | undefi
 }
 
 /**
- * Lists the services whose anonymous volumes an undo cannot keep. Docker can remount such a volume only by name, and
- * all replicas would then share it.
+ * Warns about services that lose their anonymous volumes if the migration is undone. Docker could reuse such a volume
+ * only by naming it in the service spec, and then all replicas would share it.
  */
 function lostVolumes(now: SwarmObjects, homes: MigrationPlan['homes'], inventories: Inventories) {
   const [tasksOf, volumesOf] = [runningTasksIn(now), anonymousVolumesIn(inventories)]

@@ -9,10 +9,10 @@ import type { Control } from '../interface.js'
 import { findService } from '../lookup.js'
 
 /**
- * Returns the cron fields to store when a service is created or updated, or undefined if the spec has no schedule. A
- * run in progress continues, and the spec change does not start a new one.
- * @param nowMs the Unix time from which a new schedule counts.
- * @param before the service before an update.
+ * Returns the cron fields to store when a service is created or updated, or undefined if the spec has no schedule.
+ * Changing the spec neither interrupts a run in progress nor starts a new one.
+ * @param nowMs the Unix time at which a new schedule takes effect.
+ * @param before the existing service, if this is an update.
  */
 export function scheduleJob(
   spec: ServiceSpec,
@@ -25,7 +25,7 @@ export function scheduleJob(
   const kept = isSame ? before?.cron?.handled : undefined
   return {
     cron: { ...before?.cron, handled: kept ?? [{ fromMs: 0, untilMs: timetableOf(rules).after(nowMs) }] },
-    // Reports a completed update, because the Docker CLI would otherwise block until the job's tasks have run.
+    // Report the update as completed, because the Docker CLI would otherwise block until the job's tasks have run.
     updateStatus: {
       state: 'completed',
       startedAtMs: nowMs,

@@ -12,7 +12,7 @@ import { hostnameOf } from '../../../store/local-images.js'
 import type { View } from '../../../store/store.js'
 import type { Control } from '../interface.js'
 
-/** The manager that received the client's request, and on whose engine local images are looked up. */
+/** Looks up local images on the engine of the manager that received the client's request. */
 interface ImageFinder {
   readonly view: View
   readonly nodeId: string
@@ -90,8 +90,8 @@ async function find(
   { name, digest }: { readonly name: string; readonly digest: string | undefined },
   keep: boolean,
 ): Promise<FoundImage> {
-  // Docker's CLI appends the digest that the tag has in the registry, which may differ from the local image. So if no
-  // local image has that digest, look it up by tag.
+  // Docker's CLI appends the tag's digest from the registry, but the local image may have a different digest. So look
+  // the image up by digest first, and then by tag.
   const hasTag = parseImageReference(name)?.tag !== undefined
   const references = digest === undefined ? [name] : [digest, hasTag ? name : `${name}@${digest}`]
   for (const reference of references) {

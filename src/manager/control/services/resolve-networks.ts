@@ -4,7 +4,7 @@ import type { View } from '../../../store/store.js'
 import type { ControlContext } from '../context.js'
 import { findNetwork } from '../lookup.js'
 
-/** Networks that every engine has. Some have a counterpart in the cluster's store. */
+/** Network names built into every engine. Some of them also exist as network objects in the cluster's store. */
 const predefined: ReadonlySet<string> = new Set(['bridge', 'host', 'none', 'default'])
 
 /**
@@ -22,8 +22,8 @@ export async function resolveNetworks(context: ControlContext, spec: ServiceSpec
 }
 
 /**
- * Finds the spec's networks that exist on this engine but not in the cluster. A follower sends them to the leader with
- * a forwarded write.
+ * Finds the networks in the spec that exist on this node's engine but not in the cluster. When a follower forwards a
+ * write to the leader, it includes this result.
  * @returns network names, keyed by the name or ID in the spec.
  */
 export async function localNetworksIn(

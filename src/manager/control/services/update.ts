@@ -27,7 +27,7 @@ type RollbackArgs = Parameters<Control['rollbackService']>[0]
  */
 export async function updateService(context: ControlContext, args: Args): Promise<void> {
   const { store } = context
-  // As in Docker, an empty name is replaced by a random one, which then fails as a rename.
+  // As in Docker, a spec without a name gets a random one. The update then fails, because services cannot be renamed.
   const named = (args.spec.Name ?? '') === '' ? { ...args.spec, Name: randomName(context.env) } : args.spec
   const spec = normaliseServiceSpec(await resolveNetworks(context, named))
   const { id } = findService(store.view, args.id)
@@ -118,10 +118,11 @@ function replacement(service: Service, spec: ServiceSpec, args: Args): Patch<Ser
     spec,
     specVersion: args.version,
     registryAuth: registryAuthOf(service, args),
-    // `--force` starts the service immediately, even if its deployment still waits for dependencies.
+    // With `--force`, the service starts right away instead of waiting for the services that it depends on.
     ...(forceOf(spec) !== forceOf(service.spec) && { waitsFor: undefined }),
   }
-  // Retrying an update keeps `previousSpec`, so that the update can still be rolled back. Docker overwrites it.
+  // When an update is retried, keep `previousSpec`, so that a rollback still returns to the spec from before the first
+  // attempt. Docker overwrites it.
   if (isTriedAgain(service, spec)) return { ...next, updateStatus: undefined }
   return {
     ...next,
@@ -136,7 +137,9 @@ function forceOf({ TaskTemplate: task }: ServiceSpec): number {
   return task?.ForceUpdate ?? 0
 }
 
-/** Whether `next` only retries a running or paused update: it equals the current spec, except for `ForceUpdate`. */
+/**
+ * Whether `next` merely retries an unfinished update, meaning it differs from the current spec only in `ForceUpdate`.
+ */
 function isTriedAgain({ spec: current, previousSpec, updateStatus }: Service, next: ServiceSpec): boolean {
   const isUnfinished = updateStatus !== undefined && updateStatus.completedAtMs === undefined
   const unforced = (spec: ServiceSpec) => ({
@@ -152,7 +155,8 @@ function rollback(tx: Tx, service: Service): Patch<Service> {
   if (spec === undefined) {
     throw clusterError('FailedPrecondition', `service ${service.id} does not have a previous spec`)
   }
-  // swarmkit skips this check, so its tasks would wait forever for a removed secret or config.
+  // The previous spec may use a secret or config that has since been removed. swarmkit does not check this, and leaves
+  // the new tasks waiting forever.
   checkReferencesExist(tx, spec)
   checkPortConflicts(tx, spec, service.id)
   return {

@@ -9,8 +9,8 @@ import { validateTaskSpec } from './validate-task.js'
 
 const lastPort = 65535
 /**
- * Size limit of an endpoint spec: about 8,000 ports. The allocator writes the ports twice in one Raft log entry, which
- * must fit in `maxEntryBytes`.
+ * Maximum size of an endpoint spec, enough for about 8,000 ports. The allocator writes two copies of the port list into
+ * a single Raft log entry, and that entry must fit in `maxEntryBytes`.
  */
 const maxEndpointBytes = 640 * 1024
 
@@ -53,7 +53,9 @@ function invalid(description: string): SwarmError {
   return clusterError('InvalidArgument', description)
 }
 
-/** Refuses negative counts. The HTTP API decodes them as uint64, but other callers can pass any number. */
+/**
+ * Rejects negative replica and job counts. The HTTP API already rules them out, but other callers can pass any number.
+ */
 function validateMode({ Mode: mode }: ServiceSpec): void {
   if ((mode?.Replicated?.Replicas ?? 0) < 0) throw invalid('Number of replicas must be non-negative')
   if ((mode?.ReplicatedJob?.MaxConcurrent ?? 0) < 0) {

@@ -39,8 +39,8 @@ function validateResources(resources: Resources | undefined): void {
   if (memory !== 0 && memory < leastMemoryBytes) {
     throw invalid(`invalid memory value ${memory}: Must be at least 4MiB`)
   }
-  // Skep rejects only generic resources that could never be scheduled. swarmkit's stricter check has no effect, because
-  // it discards the error, so clients expect named resources to be accepted. Each counts as one unit of its kind.
+  // Reject only generic resources that could never be scheduled. swarmkit has a stricter check but discards its error,
+  // so clients expect named resources to be accepted. A named resource counts as one unit of its kind.
   for (const { NamedResourceSpec: named, DiscreteResourceSpec: discrete } of resources?.GenericResources ??
     []) {
     const kind = named?.Kind ?? discrete?.Kind ?? ''

@@ -47,7 +47,10 @@ export async function deployStack(context: ControlContext, args: Args): Promise<
   }
 }
 
-/** Hashes a plan. New objects get different IDs in each run, so the hash covers only names, actions and old specs. */
+/**
+ * Hashes a deployment's list of changes, to detect whether the stack has changed since a dry run. IDs are left out,
+ * because new objects get different ones each time.
+ */
 function basisOf(changes: readonly StackChange[]): string {
   const known = changes.map(({ kind, name, action, before = null }) => [kind, name, action, before])
   return createHash('sha256').update(JSON.stringify(known)).digest('hex')
@@ -57,7 +60,8 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
   const { name, stack } = args
   checkLabelled(name, stack)
   checkVolumes(tx, name, stack.services)
-  // If the stack has changed since its last deployment, save that state to the history, so users can roll back to it.
+  // If the stack was modified after its last deployment, save its current state in the history, so that users can roll
+  // back to it.
   keepState(tx, name)
   recordFoundVolumes(tx, args)
   recordImages(tx, args.images)

@@ -17,8 +17,8 @@ export interface PlacedFiles {
   /** IDs of the configs or secrets in this deployment. */
   readonly placed: ReadonlySet<string>
   /**
-   * Returns the ID and stored name of a config or secret.
-   * @param name its name in the stack.
+   * Returns the ID and actual name of a config or secret. The actual name may end with a hash of the data.
+   * @param name the name without the hash.
    * @throws {SwarmError} NotFound.
    */
   readonly find: (name: string) => { readonly id: string; readonly name: string }
@@ -71,7 +71,7 @@ export function placeFiles(
   }
 }
 
-/** @throws {SwarmError} AlreadyExists. */
+/** @throws {SwarmError} AlreadyExists if a config or secret already has the name. */
 function checkNameIsFree(
   existing: Config | Secret | undefined,
   kind: 'config' | 'secret',
@@ -86,7 +86,7 @@ function checkNameIsFree(
   )
 }
 
-/** Removes a stack's hash-suffixed configs or secrets that no service uses, either now or after a rollback. */
+/** Removes old versions of a stack's configs or secrets, unless a service uses them or would after a rollback. */
 export function* dropUnusedFiles(
   tx: Tx,
   kind: 'config' | 'secret',
@@ -133,7 +133,9 @@ function hasSameData(a: SecretSpec, b: SecretSpec): boolean {
   return a.Data === b.Data && isDeepStrictEqual(a.Templating, b.Templating)
 }
 
-/** Appends a hash of the data to the name. The hash is keyed, so that the name does not reveal a weak secret. */
+/**
+ * Appends a hash of the data to the name. It uses an HMAC, so that nobody can brute-force a weak secret from its name.
+ */
 function hashedName(tx: Tx, stack: string, { Name: base = '', Data, Templating }: SecretSpec): string {
   const key = clusterOf(tx)?.joinTokens.manager ?? ''
   const hash = createHmac('sha256', key)

@@ -8,7 +8,8 @@ import type { Tx } from '../../../store/store.js'
 export function mustRunAgain(tx: Tx, service: Service): boolean {
   if (service.cron !== undefined) return false
   const { state, rollout: { slots = 1, idle = 0 } = {} } = service.updateStatus ?? {}
-  // A paused update is safe to retry if no task was serving when it began, because there are no working tasks to stop.
+  // Retry a paused update only if the service had no running tasks when the update began. In that case, replacing the
+  // tasks cannot take down any that were working.
   const isPausedOneShot = state === 'paused' && idle >= slots && !isFailureOver(tx, service)
   return isPausedOneShot || hasGivenUp(tx, service)
 }
@@ -27,8 +28,9 @@ function hasGivenUp(tx: Tx, service: Service): boolean {
 }
 
 /**
- * Whether redeploying an unchanged spec should clear a failed update's status. For a paused update, the new tasks must
- * have recovered first, because resuming it would otherwise stop even more healthy tasks.
+ * Whether the service has recovered from a failed update, so that redeploying the same spec can clear the failure
+ * status. A paused update counts as recovered only once its new tasks run stably. Resuming it any earlier would stop
+ * even more healthy tasks.
  */
 export function isFailureOver(tx: Tx, service: Service): boolean {
   const state = service.updateStatus?.state

@@ -1,4 +1,6 @@
-/** Lists in a service spec whose order is irrelevant. `docker service update` sorts some of them. */
+/**
+ * The service spec fields that are lists in which order does not matter. `docker service update` sorts some of them.
+ */
 const sets: ReadonlySet<string> = new Set([
   'Aliases',
   'CapabilityAdd',
@@ -13,7 +15,10 @@ const sets: ReadonlySet<string> = new Set([
   'Ulimits',
 ])
 
-/** Returns `next`, but keeps the order from `before` in lists with the same items. A new order would restart tasks. */
+/**
+ * Returns `next`, except that a list that was merely reordered keeps its order from `before`. Otherwise the reordering
+ * would count as a spec change and restart the tasks.
+ */
 export function keepOrder<T>(next: T, before: T): T {
   return visit(next, before, '') as T
 }

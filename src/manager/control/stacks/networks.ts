@@ -75,7 +75,7 @@ function settingsOf(spec: NetworkSpec): Readonly<Record<string, unknown>> {
   }
 }
 
-/** Removes the networks that the stack no longer has, if `docker network rm` would remove them. */
+/** When pruning, removes the networks that were dropped from the stack, unless `docker network rm` would refuse to. */
 export function* dropNetworks(
   tx: Tx,
   { name: stack, stack: { networks }, prune }: Args,

@@ -2,7 +2,10 @@ import { SwarmError } from '../../../model/errors.js'
 import { stackLabel } from '../../../model/stack.js'
 import type { StackChange, StackSpec } from '../interface.js'
 
-/** @throws {SwarmError} InvalidArgument for an object that the next deployment would not recognise as the stack's. */
+/**
+ * Checks that every object has the stack's label, which is how later deployments know that it belongs to the stack.
+ * @throws {SwarmError} InvalidArgument if an object lacks the label.
+ */
 export function checkLabelled(stack: string, { networks, configs, secrets, services }: StackSpec): void {
   const stray = [...networks, ...configs, ...secrets, ...services].find(
     ({ Labels }) => Labels?.[stackLabel] !== stack,

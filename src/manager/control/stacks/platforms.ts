@@ -5,14 +5,17 @@ import type { ServiceSpec, TaskSpec } from '../../../model/spec/index.js'
 import { TaskState } from '../../../model/task-state.js'
 import type { View } from '../../../store/store.js'
 
-/** Returns the task template without its platforms, because a change of platforms alone replaces no task. */
+/**
+ * Returns the task template without its platforms, for comparing specs. Changing only the platforms does not replace
+ * any tasks.
+ */
 export function withoutPlatforms({ TaskTemplate: task }: ServiceSpec): TaskSpec {
   return { ...task, Placement: { Preferences: [], ...task?.Placement, Platforms: [] } }
 }
 
 /**
- * Whether one of the service's tasks runs on a node whose platform the new spec (`next`) no longer allows. A normal
- * update would not move that task.
+ * Whether any of the service's tasks runs on a node whose platform the new spec (`next`) no longer allows. Changing
+ * only the platforms does not normally replace tasks, so that task would stay where it is.
  */
 export function isOnWrongPlatform(view: View, service: Service, next: ServiceSpec): boolean {
   const platforms = next.TaskTemplate?.Placement?.Platforms ?? []

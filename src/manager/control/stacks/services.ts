@@ -47,7 +47,7 @@ export function applyServices(
     const registryAuth = registryAuths[registryOf(service.spec)]
     return naming(service.name, () => applyService(context, tx, desired, { dependsOn, registryAuth }))
   })
-  // Checks port conflicts after all changes, because a port may move from one service to another.
+  // Check for port conflicts only after all services are updated, because a port may move from one service to another.
   return changes.map((change) => {
     const service = findService(tx, change.name)
     if (!isDeepStrictEqual(change.after?.EndpointSpec, change.before?.EndpointSpec))
@@ -81,8 +81,8 @@ function nextSpec(tx: Tx, sent: ServiceSpec, existing: Service): ServiceSpec {
     keepOrder(normaliseServiceSpec(asBefore(spec, existing)), existing.spec)
   const keepsTasks = (spec: ServiceSpec) => !getsNewTasks({ existing, spec })
   const plain = complete(sent)
-  // Does not add the default restart policy if that would be the only change, because it would needlessly restart a
-  // long-running service that `docker stack deploy` created.
+  // If the deployment would otherwise keep the service's tasks, and none has completed, leave out Skep's default
+  // restart policy. Adding it would needlessly restart a long-running service created by `docker stack deploy`.
   const spec =
     keepsTasks(plain) && !hasCompletedTask(tx, existing) ? plain : complete(withDefaultRestart(sent))
   const needsNewTasks = mustRunAgain(tx, existing) || isOnWrongPlatform(tx, existing, spec)
@@ -98,7 +98,10 @@ function forced(spec: ServiceSpec): ServiceSpec {
   return { ...spec, TaskTemplate: { ...task, ForceUpdate: (task.ForceUpdate ?? 0) + 1 } }
 }
 
-/** @throws {SwarmError} InvalidArgument for a dependency that would keep its service waiting forever. */
+/**
+ * Rejects dependencies that can never be met, such as a missing service or a cycle.
+ * @throws {SwarmError} InvalidArgument.
+ */
 function checkDependencies(
   tx: Tx,
   planned: readonly PlannedService[],
@@ -179,9 +182,11 @@ function asBefore(spec: ServiceSpec, { spec: before }: Service): ServiceSpec {
   const container = spec.TaskTemplate?.ContainerSpec
   const former = before.TaskTemplate?.ContainerSpec?.Image ?? ''
   const sent = container?.Image ?? ''
-  // If the tag is unchanged, keep the deployed digest, unless it is that of a local image, which no registry has.
+  // If the image tag is unchanged, stay pinned to the digest that is already deployed. Locally built images are the
+  // exception, because no registry has their digest.
   const keepsDigest = !sent.includes('@') && isSameTag(sent, former) && !usesLocalImage(before.Labels)
-  // Keep the deployed platforms only if a registry supplied them along with a digest, not if the Compose file did.
+  // Carry over the service's platform list only if it came from the registry, along with the digest. A list that came
+  // from the previous Compose file must not be carried over.
   const Platforms =
     keepsDigest && former.includes('@') ? before.TaskTemplate?.Placement?.Platforms : undefined
   return {

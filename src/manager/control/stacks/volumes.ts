@@ -5,7 +5,7 @@ import { stackLabel } from '../../../model/stack.js'
 import type { View } from '../../../store/store.js'
 import { isNamedAfter, nameConflict } from './ownership.js'
 
-/** A named volume that a stack creates, as one of its mounts describes it. */
+/** A named volume of a stack, with the driver and options that a service's mount specifies for it. */
 interface DeclaredVolume {
   readonly name: string
   readonly stack: string

@@ -126,7 +126,8 @@ export class LogBroker {
   }
 
   /**
-   * Whether the node may send logs for this task: only if the task is assigned to it. Allows for just-removed tasks.
+   * Whether this node may send logs for the task, which requires that the task is assigned to it. If the task has
+   * already been removed from the store, it is enough that the subscription knows it.
    */
   #isOf(nodeId: string, place: TaskLocation, subscription: LogSubscription): boolean {
     if (place.nodeId !== nodeId) return false

@@ -17,8 +17,9 @@ interface Mark {
 }
 
 /**
- * A reader's position in one log: a timestamp, and the number of messages read since then. The count keeps the position
- * exact when messages share a timestamp. The timestamp advances in steps, and lags by a few seconds at most.
+ * A reader's position in one log: a timestamp, plus the number of messages read from that timestamp on. The count keeps
+ * the position exact when messages share a timestamp. The timestamp is advanced only now and then, and trails the
+ * newest message by a few seconds at most.
  */
 class LogCursor {
   #mark: Mark
@@ -34,12 +35,14 @@ class LogCursor {
   }
 
   passed(timestampNs: bigint): void {
-    // Move the position back, because an engine with one-second precision returns the whole requested second.
+    // Some engines round `since` down to a whole second, so the first message may be older than the requested position.
+    // In that case, move the position back to that message.
     if (this.#mark.skip === 0 && timestampNs < this.#mark.sinceNs)
       this.#mark = { sinceNs: timestampNs, skip: 0 }
     if (timestampNs >= this.#mark.sinceNs) this.#mark.skip++
     if (this.#next !== undefined && timestampNs >= this.#next.sinceNs) this.#next.skip++
-    // Initialize from the first message received, not from `sinceNs`: the skipped messages may be just as recent.
+    // Start `#newestNs` at the first message received rather than at `sinceNs`. When a log is resumed, the messages
+    // that were already read are skipped, and they may be as recent as this one.
     this.#newestNs ??= timestampNs
     if (timestampNs <= this.#newestNs + logDisorderNs) return
     // This message is newer than all earlier ones, so its timestamp is a safe point to resume from later.

@@ -23,7 +23,7 @@ export interface LogNodes {
 
 interface NodeStream {
   readonly nodeId: string
-  /** The subscription ID that the node uses. Each new request to the node gets a new ID. */
+  /** The subscription ID in the latest log request to this node. Every request gets a new ID. */
   name: string
   state: 'open' | 'waiting' | 'ended'
   readonly queue: LogQueue<TaskLogMessage>
@@ -33,14 +33,14 @@ interface NodeStream {
   cancelTimer: () => void
 }
 
-/** Flow-control window that all nodes of a subscription share. `windowLimits` bounds each node's share. */
+/** Total flow-control window of a subscription, divided among its nodes. `windowLimits` bounds each node's share. */
 const allWindowsBytes = 32 * 1024 * 1024
 const windowLimits = { leastBytes: 16 * 1024, mostBytes: 1024 * 1024 }
-/** A node's log stream is ended if its unread data exceeds this many flow-control windows. */
+/** Limit on the unread log data from one node, in flow-control windows. Beyond it, the node's stream is closed. */
 const mostWindows = 64
 /** Approximate size limit of one batch for the reader. */
 const batchBytes = 64 * 1024
-/** How long to wait before reporting a node as unavailable. All nodes reconnect after a leader change. */
+/** Grace period before a node is reported as unavailable, since every node has to reconnect after a leader change. */
 const waitTimeoutMs = 5000
 
 /** One reader's subscription to the logs of some tasks, with a stream from each of their nodes. */
@@ -51,7 +51,7 @@ export class LogSubscription {
   readonly #host: LogNodes
   readonly #windowBytes: number
   readonly #nodes = new Map<string, NodeStream>()
-  /** The log positions up to which the nodes have sent messages. */
+  /** How far each task's log has been received. */
   readonly #cursors: LogCursors
   readonly #reasons = new Set<string>()
   #positions = new Map<string, LogPosition>()
@@ -248,7 +248,8 @@ export class LogSubscription {
     stream.cancelTimer()
     stream.state = 'open'
     stream.name = `${this.id}.${++this.#asked}`
-    // The new request resets the node's flow-control window, so grant no credit for messages that are already queued.
+    // The new request gives the node a full flow-control window, so messages that are already queued must not earn it
+    // extra credit when they are read.
     stream.takenBytes = -stream.queuedBytes
     const { selector, options } = this.request
     const own = new Set(this.#host.tasks(stream.nodeId).map(({ id }) => id))
@@ -263,7 +264,10 @@ export class LogSubscription {
     })
   }
 
-  /** Waits for a node to reconnect. On timeout, skips the node's logs or, with `follow`, notifies the reader. */
+  /**
+   * Waits for a node to reconnect. If that times out, gives up on the node's logs. With `follow`, it keeps waiting
+   * instead, and tells the reader that the node is unreachable.
+   */
   #await(stream: NodeStream, how: string): void {
     const { nodeId } = stream
     stream.cancelTimer = this.#env.after(this.#host.isUnavailable(nodeId) ? 0 : waitTimeoutMs, () => {

@@ -6,10 +6,10 @@ interface Entry {
 /** The log keeps between this many entries and twice as many. A node that is further behind gets the whole table. */
 const keptEntries = 512
 
-/** Records the most recent changes to a table, by revision. */
+/** Records which rows of a network table changed in recent revisions, so that nodes can be sent deltas. */
 export class ChangeLog {
   readonly #entries: Entry[] = []
-  /** The log is complete only after this revision. Older changes may have been dropped. */
+  /** The log has every change made after this revision. Older changes may have been dropped. */
   #forgotten: number
 
   /** @param revision the table's current revision. */

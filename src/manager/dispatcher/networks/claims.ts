@@ -12,8 +12,8 @@ export interface Dispute {
 }
 
 /**
- * Decides which node owns each address and key on the data path. Nodes report their own, so one node could cut off
- * another by claiming its address. Normally the first claimant is the owner, as long as it is not down.
+ * Resolves conflicts between nodes that report the same data path address or WireGuard key. Without this, a node could
+ * cut off another by reporting that node's address. Normally the node that reported it first wins, unless it is down.
  */
 export class Claims {
   readonly #view: View
@@ -26,9 +26,9 @@ export class Claims {
   }
 
   /**
-   * Replaces a node's claims.
+   * Replaces the address and keys that a node claims.
    * @param row the node's reported address and keys; undefined if it is not on the data path.
-   * @returns the other nodes that share one of its old or new claims.
+   * @returns the other nodes that claim any of its old or new values.
    */
   set(nodeId: string, row: DataPathNode | undefined): ReadonlySet<string> {
     const before = this.#claims.get(nodeId) ?? []
@@ -76,7 +76,7 @@ export function claimsOf({
   return [addr, ...publicKeys]
 }
 
-/** Whether node `a` has a better right to the claim than node `b`. */
+/** Whether node `a` wins over node `b` when both claim the same address or public key. */
 function precedes(a: Node, b: Node, claim: string): boolean {
   const ranks = [
     // A node that is down loses to any other, so that a reinstalled host can rejoin as a new node with its old address.

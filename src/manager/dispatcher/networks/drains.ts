@@ -6,7 +6,7 @@ import type { Env } from '../../../env/env.js'
  */
 const acknowledgeMs = 5000
 
-/** A batch of containers that were told to stop in the same commit, and whose connections are drained together. */
+/** A batch of containers that one store commit told to stop. Their connections are drained together. */
 interface Wave {
   readonly revision: number
   readonly tasks: readonly DrainingTask[]
@@ -81,7 +81,10 @@ export class Drains {
     this.#delays.clear()
   }
 
-  /** Lets each task stop after its drain delay. Called once no node load-balances to the tasks, or on timeout. */
+  /**
+   * Starts each task's drain delay, after which the task may stop. Called when all nodes have removed the tasks from
+   * their load balancers, or when the wait for that times out.
+   */
   #unbalanced(wave: Wave): void {
     wave.cancelTimer()
     this.#waves.delete(wave)

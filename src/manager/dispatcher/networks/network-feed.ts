@@ -8,8 +8,8 @@ import { isStopping, NetworkIndex } from './network-index.js'
 import { NetworkSet } from './network-set.js'
 
 /**
- * Network table updates are batched for this long, times the number of affected nodes. Each message takes the leader
- * about 30 µs, and a change to published ports affects all nodes.
+ * Network updates are batched for this long per affected node, so updates that go to many nodes are sent less often.
+ * Each message costs the leader about 30 µs, and a change to published ports goes to every node.
  */
 const gatherMsPerNode = 0.1
 const maxGatherMs = 250
@@ -18,13 +18,16 @@ const disputeText =
   "a node says that another node's address or key on the data path is its own: its containers are cut off from other nodes"
 
 export interface NetworkListener {
-  /** Called when the node's network tables have changed. */
+  /** Called when the node's overlay network state (`NetworkTables`) has changed. */
   onTables(nodeId: string): void
   /** Called when the task has drained and can be stopped. */
   onDrained(taskId: string): void
 }
 
-/** Sends the network tables to nodes, and delays stopping a container until they no longer route to it. */
+/**
+ * Keeps each node's overlay network state (`NetworkTables`) up to date. Also drains tasks: it delays stopping a
+ * container until the nodes no longer route traffic to it.
+ */
 export class NetworkFeed {
   readonly #env: Env
   readonly #view: View
@@ -34,7 +37,9 @@ export class NetworkFeed {
   readonly #stopping = new AbortController()
   readonly #affected = new Set<string>()
   #cancelGathering: (() => void) | undefined
-  /** IDs of the tasks that were told to stop while this leader was still building the initial network tables. */
+  /**
+   * IDs of the tasks that were marked for shutdown before this leader had finished building its overlay network state.
+   */
   readonly #early = new Set<string>()
 
   constructor(env: Env, store: Store, listener: NetworkListener) {
@@ -46,12 +51,12 @@ export class NetworkFeed {
     void this.#build()
   }
 
-  /** Creates the per-session record of which network tables have been sent to a node. */
+  /** Creates the object that tracks which overlay network state has been sent to a node during one session. */
   newSet(nodeId: string): NetworkSet {
     return new NetworkSet(this.#index, nodeId)
   }
 
-  /** Whether the task's stop request must still be withheld from its node. */
+  /** Whether the task is still draining, in which case its node must not be told to stop it yet. */
   holds(task: Task): boolean {
     if (this.#index.isBuilt) return this.#drains.holds(task.id)
     return task.networks.length > 0 && isStopping(task)
@@ -92,7 +97,10 @@ export class NetworkFeed {
     this.#drains.stop()
   }
 
-  /** Builds the initial network tables, yielding to the event loop regularly. `onCommit` handles later changes. */
+  /**
+   * Builds the overlay network state from the store, in slices so as not to block the event loop. `onCommit` applies
+   * later changes.
+   */
   async #build(): Promise<void> {
     const { signal } = this.#stopping
     const { services, nodes, tasks } = this.#view
@@ -121,14 +129,17 @@ export class NetworkFeed {
     if (tasks.length === 0) return
     const waitsFor = new Set<string>()
     for (const { id, serviceId } of tasks) {
-      // A removed service has no load balancing, so there is no node to wait for.
+      // If the service has been removed, so has its load balancer, and there is no need to wait for any node.
       if (this.#view.services.get(serviceId ?? '') === undefined) continue
       for (const nodeId of this.#index.nodesThatKnow(id)) if (this.#isUp(nodeId)) waitsFor.add(nodeId)
     }
     this.#beginDrain(tasks, waitsFor)
   }
 
-  /** When a down node returns, drains the tasks that were replaced in its absence, because it still routes to them. */
+  /**
+   * Called when a node that was down comes back. Its tasks may have been replaced in the meantime, but the node itself
+   * still routes traffic to them, so they must be drained before they are stopped.
+   */
   #drainReturned(nodeId: string): void {
     const tasks = [...this.#view.tasks.by('node', nodeId)]
     const left = tasks.filter((task) => task.networks.length > 0 && isStopping(task))

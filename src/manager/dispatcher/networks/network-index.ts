@@ -16,7 +16,7 @@ import { TrackedTable } from './tracked-table.js'
 export interface Effect {
   /** IDs of the nodes that must be sent a network update. */
   readonly nodeIds: Set<string>
-  /** Tasks that were serving and must now stop. */
+  /** Tasks that were serving traffic and have just been told to stop. */
   readonly draining: Task[]
   /** New cases of two nodes claiming the same overlay address or WireGuard key. */
   readonly disputes: Dispute[]
@@ -25,8 +25,8 @@ export interface Effect {
 const noEffect = (): Effect => ({ nodeIds: new Set(), draining: [], disputes: [] })
 
 /**
- * The endpoints and services of every overlay network, in one table per network. It is updated incrementally from
- * commits. The setters are idempotent.
+ * An in-memory index of the endpoints and services in each overlay network. It is updated incrementally as the store
+ * commits changes. Its `set*` methods are idempotent.
  */
 export class NetworkIndex {
   /** True once the index has been populated from the store. Until then, nothing from it may be sent to nodes. */
@@ -73,8 +73,8 @@ export class NetworkIndex {
   }
 
   /**
-   * Whether peers must ignore this node, because it reports a loopback address, or an address or key that belongs to
-   * another node.
+   * Whether the other nodes must leave this one out of their overlay networks. That happens if it advertises a loopback
+   * address, or an address or WireGuard key that belongs to another node.
    */
   isCutOff(nodeId: string): boolean {
     return this.#disputes.has(nodeId) || this.#onLoopback.has(nodeId)
@@ -94,7 +94,10 @@ export class NetworkIndex {
     return own.size > 0 || this.#isPublishing ? new Set([...own, this.#ingressId]) : own
   }
 
-  /** Whether a node needs the full node list: it runs tasks in the ingress network, so any node may send it traffic. */
+  /**
+   * Whether this node must be told about every other node. That is the case if it runs tasks in the ingress network,
+   * because any node may then send it traffic.
+   */
   needsAllNodes(nodeId: string): boolean {
     return this.#ingress?.members.has(nodeId) === true
   }
@@ -109,7 +112,7 @@ export class NetworkIndex {
     return this.#nodeLog.since(revision)
   }
 
-  /** Returns the nodes that are sent this task's network endpoints. */
+  /** Returns the IDs of the nodes that receive updates about this task's network endpoints. */
   nodesThatKnow(taskId: string): ReadonlySet<string> {
     const nodeIds = new Set<string>()
     for (const networkId of this.#networksOf.get(taskId) ?? []) this.#addAudience(networkId, nodeIds)
@@ -155,7 +158,8 @@ export class NetworkIndex {
     if (row === undefined) return
     this.#addTable(row)
     this.#markAffected(id)
-    // Specs never name the ingress network, so finding its services takes a full scan. That is fine: it rarely changes.
+    // Service specs never list the ingress network, so we must scan all services to find its users. That is acceptable,
+    // because the ingress network rarely changes.
     const { services } = this.#view
     const users = row.ingress ? services.unsorted() : services.by('network', id)
     for (const service of users) this.setService(service.id, service)
@@ -254,7 +258,9 @@ export class NetworkIndex {
     else this.#networksOf.set(id, networkIds)
   }
 
-  /** Updates a node's network membership after its endpoints in the table have changed. */
+  /**
+   * Records whether a node still has endpoints in this network. Call it after adding or removing one of its endpoints.
+   */
   #joinOrLeave(nodeId: string, { network: { id }, members }: TrackedTable): void {
     const networkIds = this.#networksOfNode.get(nodeId)
     if (members.has(nodeId)) {
@@ -266,9 +272,9 @@ export class NetworkIndex {
     }
   }
 
-  /** Marks all nodes that have this network's table as needing an update. */
+  /** Marks every node that receives this network's state as needing an update. */
   #markAffected(networkId: string): void {
-    // During the initial build there is no need to track this, because all nodes are updated afterwards.
+    // Skip this while the index is first being built, because every node gets an update afterwards anyway.
     if (this.isBuilt) this.#addAudience(networkId, this.#effect.nodeIds)
   }
 

@@ -8,15 +8,15 @@ export type TableChanges = Pick<
 >
 
 /**
- * Tracks which overlay network state has been sent to one node. It stores the last revision sent instead of a queue,
- * and asks `NetworkIndex` for the changes since then. This coalesces changes and needs almost no memory.
+ * Tracks which overlay network state has been sent to one node. Instead of queueing updates, it remembers the last
+ * revision it sent and asks `NetworkIndex` what has changed since. That merges updates and uses almost no memory.
  */
 export class NetworkSet {
   readonly #index: NetworkIndex
   readonly #nodeId: string
   /** IDs of the networks whose state has been sent to the node. */
   #sent = new Set<string>()
-  /** The revision last sent. Undefined if the node needs a complete set. */
+  /** The revision last sent to the node. Undefined if the node needs the full state rather than an update. */
   #revision: number | undefined
   #port = 0
   #self: DataPathNode | undefined
@@ -27,7 +27,7 @@ export class NetworkSet {
     this.#nodeId = nodeId
   }
 
-  /** Forgets what was sent, so that the next message is a complete set. */
+  /** Forgets what was sent, so that the next message carries the full state. */
   reset(): void {
     this.#revision = undefined
   }
@@ -58,7 +58,7 @@ export class NetworkSet {
     return { kind: 'complete', revision, port, nodes, removedNodes: [], networks, removedNetworks: [] }
   }
 
-  /** Returns the incremental changes, or undefined if the node needs a complete set. */
+  /** Returns the incremental changes, or undefined if the node needs the full state. */
   #changes(self: DataPathNode): TableChanges | undefined {
     const since = this.#revision
     if (since === undefined || this.#port !== this.#index.port) return undefined

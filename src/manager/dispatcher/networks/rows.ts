@@ -24,7 +24,10 @@ import type { PortConfig } from '../../../model/spec/index.js'
 import { TaskState } from '../../../model/task-state.js'
 import { expandContainerSpec, taskTemplateContext, TemplateError } from '../../../model/template.js'
 
-/** Pure functions that convert store objects into rows of the network tables: the overlay state sent to agents. */
+/**
+ * Pure functions that build the overlay network state which managers send to agents. That state is a set of tables,
+ * with one row per network, node, service or task endpoint.
+ */
 
 /** Accepts only a hex container ID. Otherwise a node could register any DNS name, such as `example.com`. */
 const shortId = /^[0-9a-f]{12}/
@@ -37,11 +40,14 @@ export function networkRow(network: Network): DataPathNetwork | undefined {
   return driverState?.name !== 'overlay' || isPredefined || !(row.vxlanId > 0) ? undefined : row
 }
 
-/** Returns the node's row in the network tables. Undefined if it cannot carry overlay traffic or has no index yet. */
+/**
+ * Returns what agents need to send overlay traffic to this node. Returns undefined if the node cannot carry such
+ * traffic, or has not been assigned its numeric `index` yet.
+ */
 export function nodeRow(node: Node): DataPathNode | undefined {
   const { id, index, dataPath, witness } = node
   if (index === undefined || dataPath === undefined || dataPath.problem !== undefined) return undefined
-  // A witness runs no containers, so its reported data path is ignored.
+  // A witness only votes in Raft and runs no containers, so it takes no part in overlay networks.
   if (witness === true) return undefined
   const addr = dataPathAddress(node)
   if (addr === undefined) return undefined
@@ -68,7 +74,10 @@ export function seenAddress(node: Node): string | undefined {
   return hostAddress(statusAddress(node.managerAddr, node.status.addr))
 }
 
-/** Returns the task's row in a network's table. Undefined unless the task is currently using its addresses. */
+/**
+ * Returns what agents need to know about a task on one network, such as its addresses and DNS names. Returns undefined
+ * unless the task has addresses there and its state is between ASSIGNED and RUNNING.
+ */
 export function endpointRow(
   task: Task,
   { addresses, aliases }: TaskNetwork,
@@ -84,7 +93,7 @@ export function endpointRow(
     nodeId,
     ...(serviceId !== undefined && { serviceId }),
     addresses: addresses.map(withoutPrefix),
-    // A standalone container supplies its own DNS names as aliases.
+    // For a standalone container, the DNS names are already in the attachment's aliases.
     names: task.spec.NetworkAttachmentSpec === undefined ? endpointNames(task, node) : aliases,
     serving,
     ...(isDesired && !serving && { phase: isRunning ? 'started' : 'starting' }),
@@ -128,8 +137,8 @@ export function networksOfService({ spec, endpoint }: Service): ReadonlySet<stri
 }
 
 /**
- * Returns the service's row in a network's table. Undefined if the service is not allocated yet, or if this is the
- * ingress network and the service has no ports on it.
+ * Returns what agents need to know about a service on one network. Returns undefined if the service is not allocated
+ * yet, or if this is the ingress network and the service publishes no ports on it.
  */
 export function serviceRow(
   { id, spec, endpoint }: Service,

@@ -33,7 +33,7 @@ export class TrackedTable {
     return this.#services.size > 0
   }
 
-  /** @returns whether the table changed. */
+  /** Sets an endpoint, or removes it if `endpoint` is undefined. Returns whether anything changed. */
   setEndpoint(revision: number, id: string, endpoint: DataPathEndpoint | undefined): boolean {
     const before = this.#endpoints.get(id)
     if (isDeepStrictEqual(before, endpoint)) return false
@@ -46,7 +46,7 @@ export class TrackedTable {
     return true
   }
 
-  /** @returns whether the table changed. */
+  /** Sets a service, or removes it if `service` is undefined. Returns whether anything changed. */
   setService(revision: number, id: string, service: DataPathService | undefined): boolean {
     if (isDeepStrictEqual(this.#services.get(id), service)) return false
     if (service === undefined) this.#services.delete(id)
@@ -60,7 +60,10 @@ export class TrackedTable {
     this.#memberLog.note(revision, nodeId)
   }
 
-  /** Returns the nodes that joined, left or changed after `revision`, or undefined if that is too long ago. */
+  /**
+   * Returns the nodes that joined, left or changed after `revision`, or undefined if the change log does not go back
+   * that far.
+   */
   membersSince(revision: number): ReadonlySet<string> | undefined {
     return this.#memberLog.since(revision)
   }
@@ -76,7 +79,7 @@ export class TrackedTable {
     }
   }
 
-  /** Returns the changes after `revision`, or the whole table if the log does not reach back that far. */
+  /** Returns this network's changes since `revision`, or its full state if the change log does not go back that far. */
   changeSince(revision: number): NetworkChange | undefined {
     if (this.#cached?.since === revision) return this.#cached.change
     const ids = this.#rowLog.since(revision)

@@ -107,7 +107,8 @@ class RelayedConnection implements Connection {
     if (this.#closed !== undefined) return
     const message = typeof data === 'string' ? data : Buffer.from(data.buffer, data.byteOffset, data.length)
     const frame = encodeRelayFrame({ kind: 'message', channel: this.#channel, data: message })
-    // Closes only this channel, because an oversized frame would close the link and all its other sessions.
+    // If the message is too large, close only this node's channel. Sending it would close the whole relay link, and
+    // disconnect every other node that shares the link.
     if (frame.length > maxManagerMessageBytes)
       this.close(
         CloseCode.TooLong,

@@ -31,7 +31,7 @@ const dialBackoff = { firstMs: 20, maxMs: 250 }
 const reopenMs = 1000
 /** After this long without a leader, the relay closes its sessions so that agents try another manager. */
 const waitTimeoutMs = 5000
-/** The relay reports a node as slow to the leader if more than this many bytes are unsent. */
+/** If more than this many bytes are queued for a node, the relay tells the leader that the node is slow. */
 const slowBytes = 256 * 1024
 const slowPollMs = 200
 /** How long the relay remembers broken connections, to report them to a new leader. */
@@ -105,13 +105,13 @@ export class SessionRelay {
     this.#start()
   }
 
-  /** Closes the current link and reconnects, because the leader may have changed. */
+  /** Drops the connection to the leader and reconnects. Called when the leader may have changed. */
   leaderChanged(): void {
     this.#link?.close(CloseCode.GoingAway, 'another manager leads')
     this.#start()
   }
 
-  /** Returns the nodes whose connections broke recently, which a new leader needs to know. */
+  /** Returns the nodes that recently lost their connection to this manager, so that a new leader can be told. */
   recentlyLost(): readonly LostNode[] {
     const nowMs = this.#env.monotonicMs()
     for (const [nodeId, atMs] of this.#lost) if (nowMs - atMs > rememberLostMs) this.#lost.delete(nodeId)
@@ -310,7 +310,8 @@ export class SessionRelay {
 }
 
 /**
- * Validates an agent's first message, because the leader would refuse an invalid one on every reopen.
+ * Validates an agent's `hello`. The relay resends it whenever it reopens the session, so an invalid one would be
+ * rejected by the leader again and again.
  * @throws {SwarmError} InvalidArgument.
  */
 function greeting(data: string | Buffer): string {

@@ -7,8 +7,8 @@ import { Work } from '../../../store/work.js'
 import { unmetDependencies } from './unmet.js'
 
 /**
- * Unblocks deployed services once their dependencies are ready. It keeps `Service.waitsFor` up to date, and the
- * scheduler and rollouts read only that field.
+ * Unblocks a service once its `depends_on` conditions are met. This loop only keeps `Service.waitsFor` up to date; the
+ * scheduler and rolling updates check that field to decide whether to wait.
  */
 class DependencyLoop implements Loop {
   readonly name = 'dependencies'
@@ -52,7 +52,7 @@ class DependencyLoop implements Loop {
     await work.end()
   }
 
-  /** Updates a service's `waitsFor` if it has changed. Returns the number of writes. */
+  /** Updates a service's `waitsFor` if it is out of date. Returns 1 if it queued a store write, otherwise 0. */
   #refresh(work: Work, id: string): number {
     const { view, clock } = this.#store
     const service = view.services.get(id)

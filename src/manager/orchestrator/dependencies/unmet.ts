@@ -32,7 +32,8 @@ function isMet(
   const wasUndone = state === 'paused' || state === 'rolled-back'
   if (state === 'stopped' || state === 'complete') return true
   if (!required && (state === 'failing' || wasUndone)) return true
-  // Deploying a cron job does not run it, so only the `completed` condition waits, for any successful run.
+  // Deploying a cron job does not run it, so there is normally nothing to wait for. The exception is the `completed`
+  // condition, which waits until the job has succeeded at least once.
   if (other.cron !== undefined) return condition !== 'completed' || other.cron.lastSuccessMs !== undefined
   if (state === 'updating' || condition === 'completed') return false
   if (wasUndone && hasChangedSince(other, currentRevision(view, service).setAtMs)) return false
@@ -42,7 +43,10 @@ function isMet(
   return view.tasks.by('service', other.id).some((task) => isLive(task) && isReady(task))
 }
 
-/** Whether the service's last update began at or after `deployedAtMs`. An older failed update does not block. */
+/**
+ * Whether this dependency's last update began at or after `deployedAtMs`, when the dependent service was deployed. A
+ * failed update from before then does not hold up the deployment.
+ */
 function hasChangedSince({ updateStatus }: Service, deployedAtMs: number): boolean {
   return (updateStatus?.startedAtMs ?? 0) >= deployedAtMs
 }

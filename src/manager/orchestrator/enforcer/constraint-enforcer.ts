@@ -12,8 +12,8 @@ import { stopTask } from './stop.js'
 /**
  * Stops tasks whose node no longer meets their constraints or reservations.
  *
- * The task is told to stop, and its slot gets a new task. swarmkit marks it as REJECTED instead, which frees resources
- * that its container still uses.
+ * It sets the task's desired state to SHUTDOWN, and the slot gets a new task. swarmkit marks the task REJECTED instead,
+ * so its resources count as free while the container is still using them.
  */
 class ConstraintEnforcer implements Loop {
   readonly name = 'constraint enforcer'

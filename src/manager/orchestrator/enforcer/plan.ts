@@ -46,7 +46,7 @@ interface FreeResources {
   readonly discrete: Map<string, number>
 }
 
-/** Returns undefined if the node has not reported its resources. */
+/** Returns the node's capacity before any reservations are subtracted, or undefined if it has not reported it. */
 function freeResources({ description }: Node): FreeResources | undefined {
   const resources = description?.Resources
   if (resources === undefined) return undefined

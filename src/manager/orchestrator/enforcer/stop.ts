@@ -2,8 +2,8 @@ import { TaskState } from '../../../model/task-state.js'
 import type { Tx } from '../../../store/transaction.js'
 
 /**
- * Tells a task to stop, and records the reason so that later status reports do not overwrite it.
- * @param enforcer the caller's name in the task's status message, such as `constraint enforcer`.
+ * Tells a task to stop. The reason is also saved in `stopReason`, where later status reports cannot overwrite it.
+ * @param enforcer who is stopping the task, such as `constraint enforcer`. It appears in the task's status message.
  */
 export function stopTask(tx: Tx, taskId: string, enforcer: string, reason: string): void {
   const task = tx.tasks.get(taskId)

@@ -75,7 +75,10 @@ export function tasksToStop({ spec }: Volume, tasks: readonly Task[]): readonly 
     .map(({ id }) => id)
 }
 
-/** Returns the volume's new publish status after releasing nodes that no longer use it. Undefined if nothing changes. */
+/**
+ * Returns the volume's `publishStatus`, with the nodes that no longer use the volume marked for release. Returns
+ * undefined if nothing changes.
+ */
 export function stillDesired(
   { publishStatus = [] }: Volume,
   tasks: readonly Task[],

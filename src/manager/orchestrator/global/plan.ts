@@ -40,7 +40,7 @@ export function planGlobalSlot(view: SlotView, node: Node | undefined): GlobalPl
     }
   }
   if (fillingTasks(service, tasks).length > 0) return { ...planSlot(view), removeTaskIds: [] }
-  // Do not create a task on a disconnected node: Docker's CLI would keep waiting for it even after the node goes down.
+  // Skip a disconnected node. If it went down, Docker's CLI would be stuck waiting for the new task to start.
   if (node.status.state === 'disconnected') return nothing
   const waits = tasks.some((task) => isStopping(task, nodeOf))
   return { ...nothing, create: { desiredState: waits ? TaskState.Ready : TaskState.Running } }

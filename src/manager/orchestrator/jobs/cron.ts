@@ -13,18 +13,18 @@ import { endText } from '../status/slot-state.js'
 import type { JobView } from './plan.js'
 import { dueRun } from './schedule.js'
 
-/** Timers do not notice a step of the wall clock, so a cron job is checked at least this often. */
+/** Cron jobs are checked at least this often, because timers do not notice when the wall clock jumps. */
 const maxSleepMs = 60_000
 /**
- * A new leader waits this long for nodes to report before it acts on a run that began under an earlier leader, because
- * that run may have ended already.
+ * If a cron run was already in progress when this manager became the leader, it may have finished in the meantime. The
+ * leader gives the nodes this long to report task status before it times out the run or starts the next one.
  */
 const reportWaitMs = 30_000
 
 /**
- * Ends the run of a cron job at its timeout, and starts the next one when it is due.
- * @param leadsSinceMs when this manager became the leader, in cluster time.
- * @returns when to call this again, in cluster time; Infinity if the service is not a cron job.
+ * Ends a cron job's current run if it has timed out, and starts the next run when it is due.
+ * @param leadsSinceMs when this manager became the leader, in cluster time (see `ClusterClock`).
+ * @returns when to call this again, in cluster time, or Infinity if the service is not a cron job.
  */
 export function followSchedule(tx: Tx, service: Service, leadsSinceMs: number, log: Logger): number {
   const { id, cron, spec } = service
@@ -58,7 +58,7 @@ export function followSchedule(tx: Tx, service: Service, leadsSinceMs: number, l
 /** Records the result of the run in progress. Call this when the job has no more tasks to run. */
 export function finishRun(tx: Tx, view: JobView): void {
   const { id, cron } = view.service
-  // After an outage, the run of a global job stays open until every node has reconnected or is marked as down.
+  // Do not finish a global job's run while a node may still reconnect. Wait until it does, or is marked as down.
   if (cron?.run === undefined || view.nodes.some(mayReturn)) return
   tx.update('services', id, { cron: withEndedRun(cron, outcomeOf(view, cron.run.iteration), tx.nowMs) })
 }

@@ -14,7 +14,7 @@ import { TaskWriter } from '../write.js'
 import { finishRun, followSchedule } from './cron.js'
 import { planJob } from './plan.js'
 
-/** Runs jobs to completion. Each tick reconciles the jobs that commits have affected. */
+/** The control loop that runs jobs to completion. Each pass reconciles only the jobs affected by recent changes. */
 class JobLoop implements Loop {
   readonly name = 'job orchestrator'
   readonly #env: Env
@@ -24,7 +24,7 @@ class JobLoop implements Loop {
   readonly #jobs = new Set<string>()
   readonly #globalJobs = new Set<string>()
   readonly #dirty = new Set<string>()
-  /** When this manager became the leader, in cluster time. */
+  /** When this manager became the leader, as measured by `ClusterClock`. */
   #leadsSinceMs = 0
 
   constructor(env: Env, store: Store, wake: () => void) {
@@ -106,7 +106,7 @@ class JobLoop implements Loop {
     return isInvalidNode(this.#store.view.nodes.get(nodeId ?? ''))
   }
 
-  /** @returns the number of objects read and written, as a measure of the work done. */
+  /** Reconciles one job. @returns a rough measure of the effort: the number of store objects read and written. */
   #reconcile(tx: Tx, id: string): number {
     this.#timers.clear(id)
     const service = tx.services.get(id)

@@ -22,17 +22,17 @@ export interface JobView {
 }
 
 export interface JobPlan {
-  /** Tasks to stop, each group with the new task that replaces it. */
+  /** Each entry lists the tasks to stop in one slot, and describes the new task that replaces them. */
   readonly replacements: readonly JobReplacement[]
   readonly create: readonly { readonly place: Place; readonly options: NewTaskOptions }[]
   readonly shutdownTaskIds: readonly string[]
   /** Tasks to stop and then delete. */
   readonly removeTaskIds: readonly string[]
-  /** Tasks in desired state READY whose wait is over, so they can start. */
+  /** Tasks that have waited long enough in desired state READY, and can now start. */
   readonly promoteTaskIds: readonly string[]
-  /** Ended tasks to delete because they exceed the history limit. */
+  /** Finished tasks to delete because they exceed the history limit. */
   readonly forgetTaskIds: readonly string[]
-  /** True if no task of this iteration runs or is still to come. */
+  /** True if the job's current iteration has no running tasks, and none left to start. */
   readonly isFinished: boolean
   readonly recheckAtMs?: number
 }
@@ -182,11 +182,13 @@ function planSlot(tasks: readonly Task[], view: JobView, jobIteration: number): 
 }
 
 /**
- * Whether an update must replace a cron job task that still waits for a node. Updating a cron job does not rerun it.
+ * Whether a cron job's task must be replaced because the job was updated while the task was still waiting for a node.
+ * Updating a cron job does not start a new run, so the task would otherwise keep its old spec.
  */
 function needsNewSpec(task: Task, service: Service): boolean {
   if (service.cron === undefined || task.specVersion === service.specVersion) return false
-  // Replaces an unschedulable task even if it is not dirty, because the update may have fixed a label that blocked it.
+  // Replace a task that no node accepts even if its own spec is unchanged, because the update may have fixed a service
+  // label that prevented its placement.
   return (
     hasPlacementError(task) ||
     (task.status.state < TaskState.Assigned && isTaskDirty(service, task, undefined))
@@ -204,7 +206,10 @@ function recheck({ notBeforeMs }: Task, nowMs: number): { readonly recheckAtMs?:
   return notBeforeMs === undefined ? {} : { recheckAtMs: Math.max(notBeforeMs, nowMs + 1) }
 }
 
-/** Returns the finished tasks that exceed the history limit, except those that show whether their slot succeeded. */
+/**
+ * Returns the IDs of the finished tasks that exceed the history limit. The current iteration's successful tasks and
+ * each slot's newest task are always kept, because the job's progress is computed from them.
+ */
 function surplusHistory({ service, tasks, historyLimit }: JobView, iteration: number): readonly string[] {
   if (historyLimit < 0) return []
   const groups = modeOf(service.spec) === 'global-job' ? groupByNode(tasks) : groupBySlot(tasks)

@@ -2,21 +2,26 @@ import { nextRunMs, type TimeSpan } from '../../../model/cron.js'
 import type { Timetable } from '../../../model/timetable.js'
 
 /**
- * Maximum number of past and future spans in `CronStatus.handled`. Each outage or clock jump can add a span. The limit
- * for the past is higher, because a clock that is far ahead makes future spans look like past ones.
+ * Limits for `CronStatus.handled`, the list of time spans in which a cron job must not run again. Each outage or clock
+ * jump can add a span. More past spans are kept, because if the clock jumps far ahead, future spans look like past
+ * ones.
  */
 const maxSpans = { past: 20, future: 10 }
 
 export interface DueRun {
   readonly scheduledMs: number
-  /** True if the catch-up window has passed, so the run must not start. */
+  /** True if the run is later than the job's catch-up window allows, so it must be skipped. */
   readonly isMissed: boolean
-  /** The periods in which the job needs no further run, including this run's. Store them in `CronStatus.handled`. */
+  /**
+   * The new value for `CronStatus.handled`: the time spans in which the job must not run again. It includes the span
+   * that this run covers.
+   */
   readonly handled: readonly TimeSpan[]
 }
 
 /**
- * Returns a cron job's latest scheduled run up to `nowMs`, unless it is already handled. Older runs are skipped.
+ * Returns the cron job's most recent run that was scheduled at or before `nowMs`, or undefined if that run has already
+ * been handled (started, or recorded as missed). Any older runs are skipped.
  *
  * Skipped runs are not marked as handled, so if the wall clock jumps months ahead and is then corrected, the job still
  * runs in those months. Setting the clock back never repeats a run.
@@ -44,7 +49,10 @@ function merged(spans: readonly TimeSpan[]): readonly TimeSpan[] {
   return result
 }
 
-/** Applies `maxSpans`: merges the oldest spans into one, and drops those farthest in the future. */
+/**
+ * Shortens the list to the limits in `maxSpans`, by merging the oldest time spans into one and dropping those farthest
+ * in the future.
+ */
 function trimmed(spans: readonly TimeSpan[], nowMs: number): readonly TimeSpan[] {
   const past = spans.filter(({ fromMs }) => fromMs <= nowMs).slice(-maxSpans.past)
   const future = spans.filter(({ fromMs }) => fromMs > nowMs).slice(0, maxSpans.future)

@@ -107,8 +107,8 @@ class LocalDataLoop implements Loop {
   }
 
   /**
-   * Deletes the least recently used volume records if there are too many. A record is rewritten when it becomes unused,
-   * so that its version tells when that happened.
+   * Deletes the least recently used volume records if there are too many. To order them, it makes an empty update to
+   * each record when its volume becomes unused, so the lowest versions belong to the volumes unused the longest.
    */
   async #prune(signal: AbortSignal): Promise<void> {
     const work = new Work(this.#store, signal)

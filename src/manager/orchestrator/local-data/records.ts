@@ -21,16 +21,16 @@ import type { Tx } from '../../../store/transaction.js'
 import { isLostNode } from '../node.js'
 import { newestTask, placeKey } from '../slot.js'
 
-/** Maximum number of records kept for volumes that no service or task mounts. */
+/** The store records which node holds each local volume. This limits the records of volumes that nothing mounts. */
 export const maxUnusedRecords = 10_000
-/** Maximum number of slots that a volume record keeps listing as users after their services were removed. */
+/** A volume's record lists the task slots that use it. This limits how many slots of removed services stay listed. */
 export const maxRemovedUsers = 100
 
 /** Records which node holds a task's local data, as soon as that is known. The task may already be deleted. */
 export function recordTask(tx: Tx, task: Task): void {
   const { nodeId = '' } = task
-  // If the node reports that a mount is not local, delete its volume record. Either the record was made before the node
-  // reported, or the path has since moved to NFS.
+  // The store tracks only volumes whose data is on the node's own disk, so stop tracking any that the node reports as
+  // not local. Such a record either predates the node's report, or its path has since moved to NFS.
   for (const mount of isSuperseded(tx, task) ? [] : nonLocalMounts(task)) {
     const copy = copyOn(tx, mount, nodeId)
     if (copy !== undefined && copy.hold === undefined) tx.remove('localVolumes', copy.id)
@@ -46,7 +46,8 @@ function volumesToRecord(view: View, task: Task): readonly VolumeName[] {
   const mounts = dataMountsOf(task)
   const { localMounts } = task.status
   if (localMounts !== undefined) return mounts.filter(({ index }) => localMounts.includes(index))
-  // A node that went down may have started the task without reporting it. Assume so only with `skep.sticky=require`.
+  // The task was never reported as started, but its node may have started it just before going down. With
+  // `skep.sticky=require`, play safe and assume that the task wrote data there.
   if (!hasStarted(task) && stickinessOf(view, task) !== 'require') return []
   return mounts.filter((mount) => !isNonLocal(view, volumeKey(mount)))
 }
@@ -72,7 +73,10 @@ function bind(tx: Tx, task: Task, volume: VolumeName, nodeId: string): void {
   tx.update('localVolumes', copy.id, { users: including(others), leftBy: without(copy.leftBy) })
 }
 
-/** Trims a volume's list of slots so that at most `maxRemovedUsers` belong to removed services. Drops the oldest. */
+/**
+ * Shortens the list of task slots that have used a volume. Keeps all slots of existing services, but only the newest
+ * `maxRemovedUsers` slots of removed services.
+ */
 function trimmed(view: View, users: readonly string[]): readonly string[] {
   const removed = users.filter(
     (user) => view.services.countBy('name', serviceOfUser(user).toLowerCase()) === 0,
@@ -81,7 +85,7 @@ function trimmed(view: View, users: readonly string[]): readonly string[] {
   return users.filter((user) => !surplus.has(user))
 }
 
-/** Returns the oldest unused records beyond `maxUnusedRecords`. */
+/** Returns the volume records to delete: the oldest unused ones, if there are more than `maxUnusedRecords`. */
 export function surplusRecords(view: View): readonly LocalVolume[] {
   if (view.localVolumes.size <= maxUnusedRecords) return []
   return view.localVolumes
@@ -91,7 +95,7 @@ export function surplusRecords(view: View): readonly LocalVolume[] {
     .slice(0, -maxUnusedRecords)
 }
 
-/** Whether no service, task or move needs the record now. */
+/** Whether no service or task mounts the volume, and no volume move is in progress for it. */
 export function isUnused({ services, tasks }: View, copy: LocalVolume): boolean {
   const key = volumeKey(copy)
   return (

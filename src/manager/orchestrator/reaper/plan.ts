@@ -31,11 +31,11 @@ export interface HistoryPlan {
 }
 
 /**
- * Selects the tasks of a slot that exceed the history limit. Writes nothing.
+ * Selects the tasks to delete from a slot because it exceeds the task history limit. Writes nothing.
  *
- * Behaviour: moby/swarmkit manager/orchestrator/taskreaper. Unlike swarmkit, it keeps the last task of a slot that is
- * not restarted, because the slot would otherwise be filled again. It also keeps a task that ended before its start was
- * due, until that task is replaced.
+ * Behaviour: moby/swarmkit manager/orchestrator/taskreaper. Unlike swarmkit, it keeps the last task of a slot that must
+ * not be restarted, because an empty slot would get a new task. It also keeps a task that has ended but is still meant
+ * to run, until that task is replaced.
  * @param limit a negative value keeps all tasks.
  */
 export function planHistory(service: Service, tasks: readonly Task[], limit: number): HistoryPlan {

@@ -8,7 +8,7 @@ import { isDead, isJob, isLive } from '../spec.js'
 import { Work } from '../../../store/work.js'
 import { defaultHistoryLimit, historyLimit, isOver, isRemovable, planHistory } from './plan.js'
 
-/** How long the reaper collects work before it processes a batch. It starts early if `maxBatch` is exceeded. */
+/** How long to collect changes before deleting tasks. The wait ends early if more than `maxBatch` pile up. */
 const batchDelayMs = 250
 const maxBatch = 1000
 const keysPerTransaction = 50
@@ -20,7 +20,7 @@ class TaskReaper implements Loop {
   readonly #env: Env
   readonly #store: Store
   readonly #wake: () => void
-  /** Slots, by key, whose history may have become too long. */
+  /** Keys of the slots that may now have more tasks than the task history limit allows. */
   readonly #dirtySlots = new Set<string>()
   /** Slots to check again once their stopping tasks have stopped. */
   readonly #waitingSlots = new Set<string>()
@@ -146,7 +146,7 @@ function removeTask(tx: Tx, id: string): void {
   if (task !== undefined && isRemovable(task)) tx.remove('tasks', id)
 }
 
-/** Calls `fn` for each key in `dirty`, like `Work.updateEach`, but with many keys per transaction. */
+/** Drains the `dirty` set and calls `fn` for each key. Unlike `Work.updateEach`, it batches keys into transactions. */
 function updateInChunks(work: Work, dirty: Set<string>, fn: (tx: Tx, key: string) => void): Promise<void> {
   const keys = [...dirty]
   const updateChunk = () => {

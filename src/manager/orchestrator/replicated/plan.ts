@@ -9,7 +9,7 @@ export interface Slot {
   readonly slot: number
   /** All tasks of the slot, including ended ones. */
   readonly tasks: readonly Task[]
-  /** The tasks that make the slot count as filled (see `fillingTasks`). Never empty. */
+  /** The tasks that occupy the slot, normally those that are meant to run (see `fillingTasks`). Never empty. */
   readonly filling: readonly Task[]
 }
 
@@ -26,7 +26,8 @@ export interface ReplicatedView {
   readonly nodeOf: (id: string) => Node | undefined
   readonly strategy: Strategy | undefined
   /**
-   * True if replicas have local data. Scaling down then keeps the lowest slot numbers, as a new deployment would use.
+   * Whether the replicas keep data on their nodes. If so, scaling down keeps the lowest slot numbers, which are the
+   * ones that a fresh deployment would use.
    */
   readonly hasLocalData?: boolean
 }
@@ -82,9 +83,10 @@ function freeSlots(filled: readonly Slot[], count: number): readonly number[] {
 }
 
 /**
- * Sorts slots for scaling down, those to keep first. Slots with several tasks or no node are removed first, then those
- * in the spread group and on the node with the most replicas (with `binpack`, the node with the fewest). On a tie, it
- * removes slots that are not running, then those on nodes that accept no tasks, then the highest slot numbers.
+ * Sorts slots for scaling down, so that the ones to remove come last. Removal picks slots with several tasks or no node
+ * first. Next it takes from the spread group (such as a zone) and node with the most replicas, or with `binpack`, from
+ * the node with the fewest. Ties go to slots that are not running, then to those on nodes that accept no tasks, then to
+ * the highest slot number.
  */
 function inOrderOfKeeping(
   slots: readonly Slot[],
@@ -124,8 +126,8 @@ interface PlacedSlot {
 }
 
 /**
- * Groups slots by the first of `levels` (a spread label or the node), and takes one from each group in turn. Each group
- * is ordered in the same way by the remaining levels.
+ * Orders slots round-robin across groups, for example zone A, zone B, zone A, zone B. The first function in `levels`
+ * defines the groups (by spread label or by node). The rest order the slots within each group in the same way.
  */
 function inTurns(
   slots: readonly PlacedSlot[],

@@ -25,7 +25,7 @@ export interface SlotView {
   readonly nowMs: number
   /** Returns how long a task was RUNNING before it ended, or undefined if that is unknown. */
   readonly ranMs: (task: Task) => number | undefined
-  /** Tasks that have just been counted as failures of the update. */
+  /** IDs of the tasks whose failure has just been counted against the service's rolling update. */
   readonly failedUpdate: ReadonlySet<string>
 }
 
@@ -49,8 +49,9 @@ const oldTaskTimeoutMs = 60_000
 const stopMarginMs = 10_000
 
 /**
- * Plans one slot: replaces tasks that ended or lost their node, starts those whose delay or predecessor has ended, and
- * stops the old task once the new one runs. Writes nothing.
+ * Decides what should happen in one slot, without writing anything. It replaces tasks that have ended or lost their
+ * node, starts a waiting task once its restart delay is over and its predecessor has stopped, and stops the old task
+ * once the new one runs.
  *
  * Behaviour: moby/swarmkit manager/orchestrator/restart/restart.go. Unlike in swarmkit, a slot never gets two
  * replacements, a task on a lost node is replaced regardless of the restart policy, a new task waits at least for the
@@ -63,8 +64,8 @@ export function planSlot(view: SlotView): SlotPlan {
   const ended: Task[] = []
   for (const task of live) {
     if (!isDead(task) && (!isOnInvalidNode(task, view) || isLeaving(task, view.nodeOf))) continue
-    // If a task failed before its own restart delay was over, wait out that delay before replacing it, to avoid a tight
-    // restart loop.
+    // A replacement task can fail while it is still waiting out the restart delay. Let that delay finish before
+    // replacing it again, to avoid a tight restart loop.
     const waitsMs = isDead(task) ? remainingMs(task.notBeforeMs, nowMs) : 0
     if (waitsMs > 0) due.push(nowMs + waitsMs)
     else ended.push(task)
@@ -92,7 +93,7 @@ export function planSlot(view: SlotView): SlotPlan {
   }
 }
 
-/** Whether the slot needs no new task even after the `ended` tasks get the desired state SHUTDOWN. */
+/** Whether the slot still counts as filled, and so needs no new task, once the `ended` tasks are shut down. */
 function staysFilled(ended: readonly Task[], { service, tasks }: SlotView): boolean {
   const after = tasks.map((task) =>
     ended.includes(task) ? { ...task, desiredState: TaskState.Shutdown } : task,
@@ -104,13 +105,13 @@ function isOnInvalidNode(task: Task, { nodeOf }: SlotView): boolean {
   return task.nodeId !== undefined && isInvalidNode(nodeOf(task.nodeId))
 }
 
-/** Whether the task is serving, up to date and not about to move, so that all other tasks of its slot can stop. */
+/** Whether the task is serving, is up to date, and is staying on its node. If so, the slot's other tasks can stop. */
 function isSettled(task: Task, view: SlotView): boolean {
   if (!isServing(task) || task.desiredState !== TaskState.Running) return false
   return !isLeaving(task, view.nodeOf) && !isDirtyTask(task, view)
 }
 
-/** Status message of a task that keeps running on a draining node until its turn to be moved. */
+/** Status message of a task that keeps running on a draining node while it waits for its turn to move. */
 export const waitsToLeave = 'waits to be moved off its node, which is being drained'
 
 function isStaying(task: Task, { nodeOf }: SlotView): boolean {
@@ -118,7 +119,8 @@ function isStaying(task: Task, { nodeOf }: SlotView): boolean {
 }
 
 /**
- * Returns the old tasks that must stop despite start-first, because their replacement cannot be scheduled otherwise.
+ * Returns the old tasks that must stop early, even with `start-first`, because they keep their replacement from being
+ * scheduled.
  */
 function tasksInTheWay(left: readonly Task[], view: SlotView): readonly Task[] {
   const { service, nodeOf, fitsInsteadOf } = view
@@ -143,7 +145,8 @@ function replacementFor(
   if (last === undefined) return undefined
   const { service, nowMs } = view
   const upToDate = left.some((task) => !isLeaving(task, view.nodeOf) && !isDirtyTask(task, view))
-  // While the update is paused, a slot whose old task still serves gets no new task.
+  // Create no task if the slot already has an up-to-date one, or if it still has an old one and the service's rolling
+  // update is paused.
   if (upToDate || (left.length > 0 && isPaused(service))) return undefined
   const desiredState = TaskState.Ready
   if (!endedByItself(last)) return { desiredState, ...movedRestart(service, last) }
@@ -157,7 +160,10 @@ export function isDue(task: Task, nowMs: number): boolean {
   return remainingMs(task.notBeforeMs, nowMs) === 0
 }
 
-/** Returns how long a READY task must still wait for its restart delay, or for its predecessors to stop. */
+/**
+ * Returns how much longer a READY task must wait to start. It waits for its restart delay to pass, and for the slot's
+ * older tasks to stop.
+ */
 export function promotionDelayMs(
   task: Task,
   { tasks, nowMs, nodeOf }: Pick<SlotView, 'tasks' | 'nowMs' | 'nodeOf'>,
@@ -171,8 +177,9 @@ export function promotionDelayMs(
 }
 
 /**
- * Returns when the predecessor of `task` begins to stop on `node`. A disconnected node has not received the stop
- * request, so the timeout does not start until it reconnects or is marked as down.
+ * Returns the time from which `task` counts its timeout while waiting for the old task on `node` to stop. A
+ * disconnected node has not received the stop request, so the timeout does not start until it reconnects or is marked
+ * as down.
  */
 function stopBeginsMs(task: Task, node: Node | undefined, nowMs: number): number {
   if (node?.status.state === 'disconnected') return nowMs

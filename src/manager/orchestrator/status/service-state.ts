@@ -38,7 +38,7 @@ export interface ServiceState {
   readonly state: ServiceStateName
   /** A sentence that explains why the service has not converged. Empty if it has. */
   readonly reason: string
-  /** Number of running or completed replicas. For a job, only completed ones. */
+  /** The number of replicas that are running or have completed. For a job, only completed replicas count. */
   readonly running: number
   readonly desired: number
 }
@@ -54,7 +54,9 @@ interface Known {
   readonly state: ServiceState
 }
 
-/** Caches states by the service's task list, which stays the same object until one of its tasks changes. */
+/**
+ * Caches each service's state. The key is its task array, which the store replaces whenever one of the tasks changes.
+ */
 const known = new WeakMap<readonly Task[], Known>()
 
 /**
@@ -66,7 +68,7 @@ export function serviceState(view: View, service: Service, nowMs: number): Servi
   const tasks = view.tasks.by('service', service.id)
   const nodes = view.nodes.list()
   const last = known.get(tasks)
-  // `failing` is never cached, because it is the only state that can change just by time passing.
+  // Always recompute a `failing` state, because it is the only one that can change merely because time has passed.
   const isCurrent = last?.service === service && last.nodes === nodes && last.state.state !== 'failing'
   if (isCurrent) return last.state
   const state = determine(view, service, nowMs)
@@ -132,7 +134,7 @@ function judge(
     service.waitsFor ??
     imageWaitText(view, service)
   const outdated = slots.filter(({ isOutdated }) => isOutdated).length
-  // Jobs have no rollout, so their update status stays `rollback_started`.
+  // Ignore a job's update status: jobs have no rolling updates, so after a rollback it stays `rollback_started`.
   if ((isUpdating(service) && !isJob(service.spec)) || outdated > 0) {
     const done = isRollingBack(service) ? 'rolled back' : 'updated'
     return underWay(`${desired - Math.min(outdated, desired)} of ${desired} replicas are ${done}`, trouble)

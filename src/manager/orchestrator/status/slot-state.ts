@@ -8,7 +8,10 @@ import { isTaskDirty } from '../dirty.js'
 
 /** The state of one replica. */
 export interface SlotState {
-  /** `failing`: its last task failed, and none has run stably since. `done`: it completed and is not restarted. */
+  /**
+   * `failing`: the replica's last task failed, and no replacement has stayed up long enough to count as stable.
+   * `done`: its task completed and will not be restarted.
+   */
   readonly state: 'running' | 'done' | 'waiting' | 'failing'
   /** Why the slot is failing or waiting. Empty otherwise. */
   readonly reason: string
@@ -37,7 +40,7 @@ export function slotState(tasks: readonly Task[], facts: SlotFacts): SlotState |
   if (running !== undefined && (failed === undefined || !isUnstable(running, facts.nowMs))) {
     return { state: 'running', reason: '', isOutdated }
   }
-  // A placement error of the new task takes precedence, because it is more recent than the failure.
+  // If the replacement for a failed task cannot be scheduled, report that instead of the earlier failure.
   if (failed === undefined || hasPlacementError(task)) {
     return { state: 'waiting', reason: waitingReason(task, facts), isOutdated }
   }
@@ -54,14 +57,16 @@ export function isDesired({ desiredState }: Task): boolean {
   return desiredState <= TaskState.Complete
 }
 
-/** Returns `task` if it failed, or else its predecessor if that failed with the same spec. */
+/**
+ * Returns `task` if it failed. Otherwise returns the slot's previous task, if that one failed and had the same spec.
+ */
 function lastFailure(tasks: readonly Task[], task: Task): Task | undefined {
   const last = endedByItself(task) ? task : newestTask(tasks.filter((other) => !isDesired(other)))
   if (last === undefined || last.specVersion !== task.specVersion) return undefined
   return endedByItself(last) && last.status.state !== TaskState.Complete ? last : undefined
 }
 
-/** Whether the task is outdated. A global service does not update its tasks on paused nodes. */
+/** Whether the task is outdated and must be replaced. Global tasks on paused nodes are never replaced. */
 function mustBeReplaced(task: Task, { service, nodeOf }: SlotFacts): boolean {
   const node = nodeOf(task.nodeId ?? '')
   const isLeft = modeOf(service.spec) === 'global' && node?.spec.Availability === 'pause'
@@ -73,7 +78,7 @@ export function hasPlacementError({ status }: Task): boolean {
   return status.state < TaskState.Assigned && (status.err ?? '') !== ''
 }
 
-/** Describes what a task that does not serve yet is waiting for, such as `web.1: no suitable node (…)`. */
+/** Explains why a task is not yet running or accepting connections, such as `web.1: no suitable node (…)`. */
 export function waitingReason(task: Task, { nodeOf }: Pick<SlotFacts, 'nodeOf'>): string {
   const { state, err = '' } = task.status
   if (err !== '') return `${nameOf(task)}: ${err}`

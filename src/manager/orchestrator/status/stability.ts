@@ -22,7 +22,10 @@ export const stabilityNames = ['stable', 'monitoring', 'starting', 'restarting',
  */
 export type Stability = (typeof stabilityNames)[number]
 
-/** Returns the stability of a service's worst replica. @param nowMs cluster time. */
+/**
+ * Returns a service's stability level, which is that of its least stable replica.
+ * @param nowMs the current time on the `ClusterClock`.
+ */
 export function stabilityOf(view: View, service: Service, state: ServiceState, nowMs: number): Stability {
   const facts = { service, nodeOf: (id: string) => view.nodes.get(id), nowMs }
   const slots = slotsOf(view, service).flatMap((tasks) => slotStability(tasks, facts) ?? [])
@@ -49,7 +52,7 @@ function slotStability(tasks: readonly Task[], facts: SlotFacts): Stability | un
   return isRestart && task.status.state < TaskState.Starting ? 'restarting' : 'starting'
 }
 
-/** If the task replaced one that failed soon after starting, returns how long that one lasted. Otherwise 0. */
+/** If `task` replaced a task that failed soon after starting, returns how long the failed task lasted. Otherwise 0. */
 function failedRunMs(tasks: readonly Task[], task: Task, nowMs: number): number {
   const last = newestTask(tasks.filter((other) => !isDesired(other)))
   if (last === undefined || !endedByItself(last) || !isUnstable(task, nowMs)) return 0

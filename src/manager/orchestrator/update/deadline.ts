@@ -37,7 +37,10 @@ export function enforceDeadline(tx: Tx, serviceId: string, rollout: Rollout): nu
   return Infinity
 }
 
-/** Returns what is blocking a rollout (an image or a task), if anything. Calling `skip` on it ends the wait. */
+/**
+ * Describes what the rollout is waiting for (an image or a stalled task), or returns undefined if it is not waiting.
+ * The result's `skip()` makes the rollout stop waiting.
+ */
 function waitOf(tx: Tx, service: Service, rollout: Rollout) {
   const { stalledSlot, awaitsImageSinceMs } = rollout
   if (awaitsImageSinceMs !== undefined) {

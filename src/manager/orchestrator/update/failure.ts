@@ -4,10 +4,10 @@ import { TaskState } from '../../../model/task-state.js'
 import { isDead, isRollingBack, isUpdating, updateRules } from '../spec.js'
 
 /**
- * Whether a task's end counts as a failure of the current update: it has the new spec and ended within the monitor
- * period. Each slot counts once, whichever of its new tasks fails; Docker checks only the first. Tasks that the cluster
- * stopped, and tasks of a removed node, do not count.
- * @param ranMs how long the task was RUNNING. If unknown, the end counts as a failure.
+ * Whether an ended task counts as a failure of the current update. It does if it has the new spec and ended within the
+ * `UpdateConfig.Monitor` period, unless the cluster stopped it or its node was removed. Each slot counts at most once.
+ * Docker watches only the first new task in a slot, whereas we watch its restarts too.
+ * @param ranMs how long the task was RUNNING. If unknown, the task is assumed to have ended within the period.
  */
 export function isUpdateFailure(service: Service, task: Task, ranMs: number | undefined): boolean {
   if (!isUpdating(service) || task.specVersion !== service.specVersion) return false
@@ -33,9 +33,9 @@ export function afterUpdateFailure(service: Service, task: Task): Patch<Service>
 }
 
 /**
- * Applies the failure action `pause` or `rollback`. A rollback that fails is always paused.
+ * Pauses or rolls back a failed update, depending on its failure action. A rollback that fails is always paused.
  * @param reason the end of the status message, such as `due to failure of task x`.
- * @param kept extra fields for the rollback's status. Unlike the message, they remain after the rollback completes.
+ * @param kept extra fields to store in `updateStatus` on rollback. They remain after the rollback has completed.
  */
 export function stopUpdate(
   service: Service,

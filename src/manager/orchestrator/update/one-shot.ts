@@ -5,9 +5,9 @@ import { shouldRestart, stableMs } from '../restart-policy.js'
 import { newestTask } from '../slot.js'
 
 /**
- * Whether to count a task that exited with 0 during an update as a success, as for a database migration. Docker treats
- * every early exit as a failure. Skep does so only if the task replaces one that was serving, because the service is
- * then down.
+ * Whether a task that exited with code 0 during an update counts as a success, as a database migration should. Docker
+ * treats every early exit as a failure. Skep treats it as one only if the task replaced a task that was serving,
+ * because then the exit leaves the service down.
  * @param slotTasks all tasks in the same slot.
  */
 export function hasDoneItsWork(
@@ -22,7 +22,8 @@ export function hasDoneItsWork(
 }
 
 /**
- * Whether the task's predecessor was in a crash loop. Such a task is briefly RUNNING, but is not considered serving.
+ * Whether `task` replaces a task that was in a crash loop. A crash-looping task is RUNNING for moments at a time, but
+ * does not count as serving.
  */
 function replacesFailing(task: Task, slotTasks: readonly Task[]): boolean {
   const former = newestTask(slotTasks.filter(({ specVersion }) => specVersion !== task.specVersion))

@@ -45,14 +45,14 @@ interface Found {
   readonly idle: RolloutSlot[]
   readonly running: RolloutSlot[]
   /**
-   * `updates` counts the slots that need an update. `needs` adds those that only have to move to another node. Both
-   * include slots in progress.
+   * `updates` counts the slots that need an update. `needs` counts those plus the slots that only have to move to
+   * another node. Both include slots in progress.
    */
   updates: number
   needs: number
   /** Number of slots examined. */
   slots: number
-  /** True if a task must restart to join its overlay networks, which its node did not support when the task started. */
+  /** True if a task must restart to join its overlay networks, because it started before its node supported them. */
   isReconnecting: boolean
 }
 
@@ -65,7 +65,7 @@ const nothingFound = (): Found => ({
   isReconnecting: false,
 })
 
-/** Maximum number of slots that one step starts. Each needs at least two writes. */
+/** Maximum number of slot updates that one `advance` call starts. Each takes at least two store writes. */
 const maxUpdates = 80
 
 /** How often a rollout checks whether the nodes have the new image. */
@@ -79,10 +79,10 @@ export const drainTimeoutMs = 300_000
 
 /**
  * Replaces a service's tasks a few slots at a time, after a spec change or during a drain. It tracks which slots are
- * queued and which are in progress. This is only a cache: a new leader rebuilds it from the tasks and continues.
+ * queued and which are in progress. That state is only a cache: a new leader rebuilds it from the tasks and continues.
  *
- * Behaviour: moby/swarmkit manager/orchestrator/update/updater.go. Unlike in swarmkit, slots that do not run are
- * updated first. A drain follows the update's order and shares its parallelism, whereas Docker stops all tasks at once.
+ * Behaviour: moby/swarmkit manager/orchestrator/update/updater.go. Unlike in swarmkit, slots with no running task are
+ * updated first. A drain uses the service's update order and parallelism, whereas Docker stops all tasks at once.
  */
 export class Rollout {
   readonly #spec: ServiceSpec
@@ -99,7 +99,7 @@ export class Rollout {
   readonly #active = new Map<string, { readonly place: Place; readonly begunAtMs: number }>()
   /** Keys of the slots in progress that must be checked again, for example because their tasks changed. */
   readonly #touched = new Set<string>()
-  /** When the update delay ends, for each slot that is only waiting for that delay. */
+  /** For each updated slot that is now only waiting out the update delay, the time at which the delay ends. */
   readonly #doneAtMs = new Map<string, number>()
   /** When each slot's new task first failed. After a failure, the rollout moves on to another slot. */
   readonly #failedAtMs = new Map<string, number>()
@@ -114,7 +114,7 @@ export class Rollout {
   #awaitsImageSinceMs: number | undefined
   #skipsImageWait = false
 
-  /** True until the first scan, which finds the slots that a previous leader started. */
+  /** True until the first scan, which also picks up slot updates that a previous leader started. */
   #isNew = true
   /** Slots that `scan` has found since `beginScan`. */
   #found = nothingFound()
@@ -145,7 +145,7 @@ export class Rollout {
     this.#found = nothingFound()
   }
 
-  /** Scans a batch of slots for those that need an update or a move. */
+  /** Scans a batch of slots for those that must be updated or moved to another node. */
   scan(
     view: Omit<RolloutView, 'tasksOf' | 'fitsInsteadOf' | 'awaitsImage'>,
     slots: readonly RolloutSlot[],
@@ -182,8 +182,8 @@ export class Rollout {
   enqueue(service: Service): void {
     const { idle, running, updates, slots, isReconnecting } = this.#found
     this.beginScan()
-    // Skep restarts tasks on its own initiative to reconnect them to overlay networks. Limit this to half of the slots
-    // at a time.
+    // When Skep restarts tasks just to reconnect them to overlay networks, no user asked for the disruption, so restart
+    // at most half of the slots at a time.
     this.#mostActive = isReconnecting && !isUpdating(service) ? Math.max(1, Math.floor(slots / 2)) : Infinity
     this.#isNew = false
     if (!isUpdating(service) || this.#total === 0) {
@@ -194,16 +194,16 @@ export class Rollout {
     this.#idleInQueue = new Set(idle.map(({ place }) => placeKey(service.id, place)))
   }
 
-  /** Records that a new task of the slot failed. */
+  /** Records that one of the slot's new tasks failed. */
   noteFailure(key: string, nowMs: number): void {
     if (!this.#failedAtMs.has(key)) this.#failedAtMs.set(key, nowMs)
     this.touch(key)
   }
 
   /**
-   * The oldest slot in progress whose new task is not serving yet. Undefined if the rollout is only waiting for the
-   * update delay or an image. `sinceMs` is when that slot's update began or another new task last started, whichever is
-   * later.
+   * The slot that is holding up the rollout: the oldest one in progress whose new task is not serving yet. Undefined if
+   * the rollout is only waiting for the update delay or an image. `sinceMs` is the time of the last progress: when this
+   * slot's update began or when any new task last started, whichever is later.
    */
   get stalledSlot(): { readonly key: string; readonly sinceMs: number } | undefined {
     for (const [key, { begunAtMs }] of this.#active) {
@@ -212,7 +212,7 @@ export class Rollout {
     return undefined
   }
 
-  /** When the rollout became blocked solely on nodes receiving the new image. A leader change resets this time. */
+  /** Since when the rollout has been waiting only for nodes to receive the new image. Resets on a leader change. */
   get awaitsImageSinceMs(): number | undefined {
     return this.#awaitsImageSinceMs
   }
@@ -249,7 +249,7 @@ export class Rollout {
       updates.push(planSlotUpdate(now, view, false))
       this.#activate(key, slot.place, nowMs)
     }
-    // An update that creates no task only stops old ones. Its slot may already be finished, so request another step.
+    // A slot update that only stops old tasks may finish right away, so ask the caller to call `advance` again.
     const tidied = updates.some(({ create }) => create === undefined)
     const isFull = updates.length >= most && this.#queue.length > 0
     const more = tidied || overdue.length > 0 || isFull
@@ -271,7 +271,7 @@ export class Rollout {
     const leaving = overdueAtMs === Infinity ? { done: true } : { done: false, recheckAtMs: overdueAtMs }
     const nothing = { updates, waitingTaskIds, more: false }
     if (!isUpdating(service)) return { ...nothing, ...leaving }
-    // The update lasts until each new task has run for the monitor period.
+    // The update is not complete until every new task has run for the `--update-monitor` period.
     const stableAtMs = this.#lastStartMs + monitorMs
     if (nowMs < stableAtMs) return { ...nothing, done: false, recheckAtMs: stableAtMs }
     this.#total = 0
@@ -279,9 +279,10 @@ export class Rollout {
   }
 
   /**
-   * Dequeues the next slot, if the update parallelism allows it. As an exception, a slot does not count against the
-   * limit if it was down before the update, its new task is unschedulable, and updating a queued slot would make room
-   * for that task.
+   * Dequeues the next slot, if the update parallelism allows it.
+   *
+   * One exception prevents a deadlock. A slot that was already down before the update may get a new task that cannot be
+   * scheduled until a queued slot's old task stops. In that case the queued slot may start despite the limit.
    */
   #takeNext(view: RolloutView, limit: number): RolloutSlot | undefined {
     if (this.#active.size < limit) return this.#queue.shift()
@@ -291,8 +292,8 @@ export class Rollout {
       view.tasksOf(key).filter((task) => isLive(task) && isRefused(task)),
     )
     if (refused.length === 0) return undefined
-    // Estimate how many unschedulable slots were already down before the update. Slots that are down but still queued
-    // do not count, because they have no new task yet.
+    // Estimate how many of the unschedulable slots were already down before the update: take all slots that were down
+    // then, and subtract those that are still queued and so have no new task yet.
     const queuedIdle = [...this.#idleInQueue].filter((key) => !view.tasksOf(key).some(isRunning)).length
     const refusedIdle = Math.min(refused.length, Math.max(1, idle - queuedIdle))
     if (this.#active.size - refusedIdle >= limit) return undefined
@@ -302,7 +303,7 @@ export class Rollout {
     return at < 0 ? undefined : this.#queue.splice(at, 1)[0]
   }
 
-  /** Reconstructs a slot's failure time from its tasks, for failures recorded earlier, such as by a previous leader. */
+  /** Recovers a slot's failure time from its tasks, in case this rollout missed the failure (after a leader change). */
   #recallFailure(key: string, slot: RolloutSlot, context: SlotContext): void {
     const failedAtMs = this.#failedAtMs.get(key) ?? firstFailureMs(slot, context)
     if (failedAtMs !== undefined) this.#failedAtMs.set(key, failedAtMs)
@@ -354,7 +355,7 @@ export class Rollout {
     return ids
   }
 
-  /** Removes finished slots from the active set. Returns when the next one will finish, or Infinity. */
+  /** Removes finished slots from the active set. Returns the time at which the next update delay ends, or Infinity. */
   #settle(view: RolloutView): number {
     for (const [key, doneAtMs] of this.#doneAtMs) if (doneAtMs <= view.nowMs) this.#touched.add(key)
     for (const key of this.#touched) {

@@ -42,7 +42,10 @@ function isDirty(task: Task, { service, nodeOf }: SlotContext): boolean {
   return isTaskDirty(service, task, task.nodeId === undefined ? undefined : nodeOf(task.nodeId))
 }
 
-/** Whether the task must move, or restart to join its overlay networks. Global tasks never move: a drain stops them. */
+/**
+ * Whether the task must be replaced, either to move to another node or to join its overlay networks. Only the second
+ * reason applies to tasks of global services, because a drain simply stops those.
+ */
 function leaves(place: Place, task: Task, { nodeOf }: SlotContext): boolean {
   return 'slot' in place ? isLeaving(task, nodeOf) : isReconnecting(task, nodeOf)
 }
@@ -57,7 +60,8 @@ export function leavingTasks({ place, tasks }: RolloutSlot, { nodeOf }: SlotCont
  * - `update`: it has an outdated task, or several tasks that are meant to run.
  * - `move`: its task is up to date, but must leave its node or restart to join its overlay networks.
  *
- * While the update is paused or waiting for other services, only slots whose task must move or restart get any work.
+ * While the service's update is paused or waiting for other services, this returns undefined unless the task must move
+ * or restart.
  */
 export function needOf(slot: RolloutSlot, context: SlotContext): 'update' | 'move' | undefined {
   const { service } = context
@@ -69,7 +73,9 @@ export function needOf(slot: RolloutSlot, context: SlotContext): 'update' | 'mov
   return filling.length > 1 ? 'update' : undefined
 }
 
-/** Whether the slot's update or move has already started, for example under a previous leader, and is not finished. */
+/**
+ * Whether the slot is partway through an update or a move to another node, perhaps one that an earlier leader began.
+ */
 export function wasBegun(slot: RolloutSlot, context: TimedContext, failedAtMs: number | undefined): boolean {
   const { service, nowMs, nodeOf } = context
   const isNew = (task: Task) => task.specVersion === service.specVersion
@@ -85,7 +91,10 @@ export function wasBegun(slot: RolloutSlot, context: TimedContext, failedAtMs: n
   return progress.kind === 'busy' || (progress.kind === 'settling' && progress.untilMs > nowMs)
 }
 
-/** If the slot has already failed the current update, returns when its first replacement task was created. */
+/**
+ * If a task in this slot failed during the current update and was restarted, returns when the first replacement task
+ * was created. Otherwise returns undefined.
+ */
 export function firstFailureMs({ tasks }: RolloutSlot, { service }: SlotContext): number | undefined {
   const successors = tasks.filter(
     ({ specVersion, restart }) => specVersion === service.specVersion && restart?.failedUpdate === true,
@@ -93,7 +102,7 @@ export function firstFailureMs({ tasks }: RolloutSlot, { service }: SlotContext)
   return successors.some(isLive) ? Math.min(...successors.map(madeAtMs)) : undefined
 }
 
-/** Whether the task was told to stop on a node that is still being drained. */
+/** Whether the task is stopping or has stopped, and its node's availability is still `drain`. */
 function isStoppedByDrain(task: Task, nodeOf: SlotContext['nodeOf']): boolean {
   const stopped = isStopping(task, nodeOf) || task.status.state === TaskState.Shutdown
   return stopped && nodeOf(task.nodeId ?? '')?.spec.Availability === 'drain'
@@ -119,8 +128,9 @@ export function progressOf(
 }
 
 /**
- * Plans the first step of one slot's update or move.
- * @param atOnce forces stop-first, whatever the update order. A rebalancing move still uses start-first.
+ * Decides which tasks to stop and create in order to start updating a slot, or moving it to another node.
+ * @param atOnce true to use stop-first regardless of the service's update order. This does not affect tasks that are
+ * moved to rebalance the cluster, which always use start-first.
  */
 export function planSlotUpdate(
   { place, tasks }: RolloutSlot,
@@ -131,7 +141,8 @@ export function planSlotUpdate(
   const live = tasks.filter(isLive)
   const isGood = (task: Task) => !isDirty(task, context)
   const moved = live.find((task) => isGood(task) && leaves(place, task, context))
-  // A rebalancing move is optional, so it always uses start-first. A drain takes precedence over it.
+  // Moving a task to rebalance the cluster is optional, so it always uses start-first. If the task's node is also being
+  // drained, treat the move as part of the drain and ignore the node that the rebalancer chose.
   const moveTo = moved === undefined || isDrained(moved, nodeOf) ? undefined : moved.moveTo
   const usual = atOnce ? 'stop-first' : updateRules(service).order
   const order = moveTo === undefined ? usual : 'start-first'
@@ -141,8 +152,8 @@ export function planSlotUpdate(
     const others = order === 'stop-first' || isRunning(updated) ? live.filter((task) => task !== updated) : []
     return { place, shutdownTaskIds: others.map(({ id }) => id) }
   }
-  // If the old tasks never listened on a port, the update does not wait for the new one to listen. A service with
-  // published ports is the exception: its tasks were probably just slow to start listening.
+  // An update normally waits for the new task to listen on a port. Skip that wait if the old tasks never listened,
+  // unless the service publishes ports: in that case, the old tasks were probably just slow to start.
   const isServer = (service.spec.EndpointSpec?.Ports ?? []).length > 0
   const isPortless = !isServer && live.length > 0 && live.every(({ status }) => status.portless === true)
   const past: Omit<NewTaskOptions, 'desiredState'> = {

@@ -30,7 +30,10 @@ export const antiAffinity: Filter = {
       .map(({ text }) => `runs a task of ${text}`),
 }
 
-/** With self-affinity, the first task can run on any node. */
+/**
+ * Whether the node runs a task of one of the target services. If a service targets itself and none of the targets has a
+ * task yet, every node qualifies, because the first task could otherwise never be placed.
+ */
 export function meetsAffinity(
   state: NodeInfo,
   { services }: AffinityTarget,

@@ -6,14 +6,17 @@ export interface Filter {
   /** The name that `skep explain` and `GET /skep/v1/tasks/{id}/explain` show. */
   readonly name: string
   /**
-   * `node`: the result depends only on the node itself, such as its labels, so `NodeClass` caches it. `load`: the
-   * result depends on the tasks on the nodes, so it is checked for each placement.
+   * What the filter's result depends on. `node`: only the node's own properties, such as its labels, so the result can
+   * be cached (see `NodeClass`). `load`: the tasks already placed, so the filter runs again for every placement.
    */
   readonly dependsOn: 'node' | 'load'
   /** Whether the filter applies to these requirements at all. Most tasks have no ports, volumes or affinities. */
   concerns(requirements: Requirements): boolean
   passes(state: NodeInfo, requirements: Requirements): boolean
-  /** Returns a JSON cache key made of the requirements that this filter reads. Equal keys pass on the same nodes. */
+  /**
+   * Returns the parts of `requirements` that this filter reads, as a JSON-serializable cache key. Tasks with equal keys
+   * must pass the filter on the same nodes.
+   */
   key(requirements: Requirements): unknown
   /** Returns the text for a task's `Status.Err`, such as `insufficient resources on 2 nodes`. */
   summary(nodes: string): string

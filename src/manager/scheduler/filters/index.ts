@@ -54,12 +54,12 @@ export function failingFilters(state: NodeInfo, requirements: Requirements): rea
   return filters.filter((filter) => !passes(filter, state, requirements))
 }
 
-/** Identifies requirements that select the same nodes, ignoring current load. */
+/** Returns a cache key. Requirements with the same key pass the load-independent filters on the same nodes. */
 export function nodeKey(requirements: Requirements): string {
   return keyOf(nodeFilters, requirements)
 }
 
-/** Identifies requirements that select the same nodes, including the filters that depend on load. */
+/** Like `nodeKey`, but covers all filters, including those that depend on a node's load (such as free resources). */
 export function filterKey(requirements: Requirements): string {
   return keyOf(filters, requirements)
 }

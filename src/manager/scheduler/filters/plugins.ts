@@ -19,7 +19,7 @@ function hasPlugin(node: Node, { type, name }: RequiredPlugin): boolean {
   const engine = node.description?.Engine
   if (engine === undefined) return true
   const ofType = (engine.Plugins ?? []).filter((plugin) => plugin.Type === type)
-  // Old engines do not report their log drivers.
+  // Old engines do not report their log drivers, so assume that the driver is available.
   if (type === 'Log' && ofType.length === 0) return true
   return ofType.some((plugin) => plugin.Name === name || plugin.Name === `${name}:latest`)
 }

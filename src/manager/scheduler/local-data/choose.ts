@@ -20,7 +20,10 @@ export type Choice =
 
 export interface ChoiceContext {
   readonly view: View
-  /** Returns the assigned tasks for a `volumeKey` or `userOf` key. Includes placements that are not committed yet. */
+  /**
+   * Returns the assigned tasks that use a volume (key from `volumeKey`) or belong to a slot (key from `userOf`).
+   * Includes assignments that are not committed yet.
+   */
   readonly placed: (key: string) => readonly Task[]
   readonly nodes: NodeSet
   readonly requirements: Requirements
@@ -71,7 +74,10 @@ function choosePreferred(task: Task, homes: readonly Home[], context: ChoiceCont
   return firstUsable(task, copies, context)
 }
 
-/** Chooses a new node for a task's volumes. If services share volumes, the first task chooses and the others follow. */
+/**
+ * Chooses a node for a task that has no usable volume data yet. If several services share a volume, the first task to
+ * be scheduled picks the node, and the others follow it.
+ */
 function chooseNewHome(task: Task, homes: readonly Home[], context: ChoiceContext): Choice {
   const { view, placed } = context
   const [hold] = homes.flatMap(({ key }) => holdsOf(view, key))
@@ -90,8 +96,8 @@ function holdsOf(view: View, key: string): readonly string[] {
 }
 
 /**
- * Makes a task wait until the tasks that share its volume have reported which node holds it. Their assignment to a node
- * is not enough, because that node may still reject the task or find that the volume is not local.
+ * Returns `wait` if any of `tasks`, which share a volume with the task being scheduled, has yet to confirm where that
+ * volume is. Being assigned is not enough: the node may still reject the task, or find that the volume is not local.
  */
 function awaitRecords(view: View, tasks: readonly Task[]): Choice | undefined {
   const other = tasks.find((task) => isUnrecorded(view, task))
@@ -119,7 +125,7 @@ function tryCopy(task: Task, copy: LocalVolume, context: ChoiceContext): Choice 
   const hold = holdOn(view, task, nodeId)
   if (hold !== undefined) return wait(hold)
 
-  // Also wait for tasks of removed services that use the volume, because this service may be one of them, renamed.
+  // Renaming a service replaces it with a new one, so also wait for tasks of removed services that use the volume.
   const removed = placed(volumeKey(copy)).filter(
     ({ serviceId = '' }) => view.services.get(serviceId) === undefined,
   )
@@ -143,11 +149,14 @@ function objections(nodeId: string, { view, nodes, requirements }: ChoiceContext
   return verdictOf(state, requirements, (id) => taskNameIn(view, id)).reasons.map(({ text }) => text)
 }
 
-/** Whether the new task must wait for `old` to stop, to avoid two writers. Start-first allows the overlap. */
+/**
+ * Whether `old` must stop before `task` is assigned, so that they never write to the volume at the same time. A
+ * start-first update is allowed to overlap them.
+ */
 function mustStopFirst(view: View, old: Task, task: Task): boolean {
   if (old.serviceId !== task.serviceId) return true
-  // With `skep.sticky=prefer`, a READY task can be assigned now, which starts its image pull. The orchestrator already
-  // delays its start until `old` has stopped or a timeout expires.
+  // With `skep.sticky=prefer`, a task with desired state READY need not wait here, because the orchestrator delays its
+  // start until `old` has stopped or a timeout expires. Assigning it now lets the node pull the image early.
   const isHeldBack = task.desiredState === TaskState.Ready && stickinessOf(view, task) === 'prefer'
   return old.desiredState > TaskState.Complete && !isHeldBack
 }
@@ -170,7 +179,10 @@ function unusableText(copy: LocalVolume, context: ChoiceContext): string {
   return `${location}, which cannot run the task (${objections(node.id, context).join('; ')}): change the service or the node, or ${leave}`
 }
 
-/** Finds a ready node with the same hostname as the copy's node. Only the user knows whether it has the same disk. */
+/**
+ * Finds a ready node with the same hostname as the node that held the volume. It may be the same host after rejoining
+ * the swarm, but only the user can tell.
+ */
 function namesakeOf(view: View, copy: LocalVolume): Node | undefined {
   const hostname = hostnameOfCopy(view, copy)
   return view.nodes
@@ -190,7 +202,10 @@ function forgetCommand(view: View, copy: LocalVolume): string {
   return `skep volume forget ${copy.source}${nodeFlag(view, copy, '--node')}`
 }
 
-/** Returns ` FLAG HOSTNAME` to select this copy of a volume in a suggested command. Empty if it is the only copy. */
+/**
+ * Returns the option that picks a node in a suggested `skep volume` command, such as ` --from node-2`. Returns an empty
+ * string if the volume exists on only one node.
+ */
 function nodeFlag(view: View, copy: LocalVolume, flag: string): string {
   return view.localVolumes.countBy('volume', volumeKey(copy)) > 1
     ? ` ${flag} ${hostnameOfCopy(view, copy)}`

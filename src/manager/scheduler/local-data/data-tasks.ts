@@ -2,14 +2,17 @@ import { dataMountsOf, userOf, volumeKey } from '../../../model/local-volumes.js
 import type { Task } from '../../../model/objects.js'
 import { TaskState } from '../../../model/task-state.js'
 
-/** Tracks the tasks with data mounts. Each may need a different node, so they are queued individually, not in groups. */
+/**
+ * Tracks the tasks that keep data on their node, in a named local volume or a writable bind mount. Each may need a
+ * different node, so the scheduler queues them individually instead of grouping them by service.
+ */
 export class DataTasks {
   readonly #waiting = new Map<string, Task>()
-  /** IDs of the waiting tasks that the current round has not tried yet. */
+  /** IDs of the waiting tasks that the scheduler has yet to try in its current pass over them. */
   readonly #due = new Set<string>()
   /**
-   * The value of `NodeSet.improvements` when this round of placement attempts began. That counter increases whenever a
-   * waiting task may now fit. Undefined forces a new round.
+   * The value of `NodeSet.improvements` when the scheduler began its latest pass over the waiting tasks. That counter
+   * increases on every cluster change that could make room for a task. Undefined forces another pass.
    */
   #triedAt: number | undefined
   readonly #placed = new Map<string, Map<string, Task>>()
@@ -20,7 +23,7 @@ export class DataTasks {
     return this.#waiting.size
   }
 
-  /** Returns the assigned tasks for a volume (such as `volume db_data`) or a replica (such as `db.1`). */
+  /** Returns the assigned tasks that mount a volume (key `volume db_data`) or belong to a replica (key `db.1`). */
   placed(key: string): readonly Task[] {
     return [...(this.#placed.get(key)?.values() ?? [])]
   }
@@ -34,7 +37,9 @@ export class DataTasks {
     }
   }
 
-  /** Records the task as assigned to the chosen node, before the assignment is committed. */
+  /**
+   * Treats the task as already assigned to the node that the scheduler chose, without waiting for Raft to commit that.
+   */
   assume(task: Task, nodeId: string): void {
     this.set({ ...task, nodeId, status: { ...task.status, state: TaskState.Assigned } })
   }
@@ -53,7 +58,7 @@ export class DataTasks {
     this.retry()
   }
 
-  /** Makes the next round retry all waiting tasks, after a change that may unblock them. */
+  /** Makes the scheduler try all waiting tasks again. Call it after a change that may let one of them be placed. */
   retry(): void {
     this.#triedAt = undefined
   }
@@ -63,7 +68,10 @@ export class DataTasks {
     return this.#due.size > 0 || (this.#waiting.size > 0 && this.#triedAt !== improvements)
   }
 
-  /** Returns the next task to try. @param improvements the current `NodeSet.improvements`. */
+  /**
+   * Returns the next waiting task that the scheduler should try to place, if any.
+   * @param improvements the current value of `NodeSet.improvements`. If it has changed, all waiting tasks are retried.
+   */
   next(improvements: number): Task | undefined {
     if (this.#due.size === 0 && this.#triedAt !== improvements) {
       this.#triedAt = improvements

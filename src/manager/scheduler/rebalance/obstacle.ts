@@ -7,7 +7,7 @@ import type { ClusterFacts } from '../cluster-facts.js'
 
 /** The reason why a service is not rebalanced. */
 export interface Obstacle {
-  /** A phrase to follow the service's name, such as `is packed on purpose`. */
+  /** The reason, worded to follow the service's name in a sentence, such as `runs on every node`. */
   readonly text: string
   /** True if the obstacle is temporary. */
   readonly passes: boolean
@@ -17,8 +17,8 @@ const never = (text: string): Obstacle => ({ text, passes: false })
 const notNow = (text: string): Obstacle => ({ text, passes: true })
 
 /**
- * Returns why a service cannot be rebalanced, if there is a reason. Only replicated services without local data are
- * rebalanced, and only while every replica runs and no update is in progress.
+ * Returns the reason why a service cannot be rebalanced, or undefined if it can. Only replicated services without local
+ * data are rebalanced, and only while all replicas are running and no update is in progress.
  */
 export function obstacleOf(
   service: Service,
@@ -44,8 +44,8 @@ export function obstacleOf(
 }
 
 /**
- * Describes the service's first mount that stores data on the node. If tasks are running, their reports decide which
- * mounts are local; otherwise the spec does.
+ * Describes the service's first mount that keeps data on the node, if any. Running tasks report which of their mounts
+ * are node-local. If no task is running, every data mount in the spec counts as node-local.
  */
 function keptOnNode(spec: TaskSpec | undefined, tasks: readonly Task[]): string | undefined {
   const running = tasks.filter(({ status }) => status.state === TaskState.Running)

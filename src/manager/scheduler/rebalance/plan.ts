@@ -18,17 +18,22 @@ export interface Move {
   readonly fromHostname: string
   readonly toNodeId: string
   readonly toHostname: string
-  /** The reason for users, such as `a runs 3 tasks of the service, b runs 1`. */
+  /** Explains the move to the user, for example `node-a runs 3 tasks of the service, node-b runs 1`. */
   readonly reason: string
 }
 
 export interface MoveRules {
   readonly nowMs: number
-  /** How long a task must have been running, and its target node ready, before a move. 0 disables the check. */
+  /**
+   * A task is moved only after it has run this long, and only to a node that has been ready this long. 0 means no wait.
+   */
   readonly settleMs: number
 }
 
-/** To balance node load, task counts must differ by at least this many, and by `leastPart` of the larger count. */
+/**
+ * To even out node load, a task is moved only if the source runs at least this many more tasks than the target. The gap
+ * must also be at least the fraction `leastPart` of the source's task count.
+ */
 const leastTasks = 2
 const leastPart = 0.1
 /** To balance reservations, the reserved fractions of two nodes must differ by at least this much. */
@@ -54,7 +59,8 @@ export class MovePlanner {
   }
 
   /**
-   * Returns the best move for a service that `obstacleOf` allows, or undefined if no move is worthwhile.
+   * Returns the best move for one of the service's tasks, or undefined if none is worthwhile. The caller must first
+   * check with `obstacleOf` that the service may be rebalanced.
    * @param tasks all tasks of the service.
    */
   next(service: Service, tasks: readonly Task[]): Move | undefined {
@@ -86,7 +92,7 @@ export class MovePlanner {
     return moveOf(service, task, best.from, best.to, best.gain.reason)
   }
 
-  /** Whether all tasks of a service have been running for long enough. */
+  /** Whether each of the service's running tasks has been running for at least `settleMs`. */
   hasSettled(tasks: readonly Task[]): boolean {
     return tasks.every((task) => !isRunning(task) || this.#hasRun(task))
   }
@@ -99,7 +105,7 @@ export class MovePlanner {
     return this.#rules.nowMs - (status.appliedAtMs ?? status.timestampMs) >= this.#rules.settleMs
   }
 
-  /** Whether the node has been in its state for `settleMs`, so that a flapping node receives no tasks. */
+  /** Whether the node's state has been stable for `settleMs`. This keeps tasks from being moved to a flapping node. */
   #isSettled({ node }: NodeInfo): boolean {
     return this.#rules.nowMs - (node.status.sinceMs ?? 0) >= this.#rules.settleMs
   }
@@ -110,7 +116,10 @@ function isRunning({ status, desiredState }: Task): boolean {
 }
 
 interface Gain {
-  /** Index of the criterion that the move improves. Lower ranks first: spread labels, tasks per node, node load. */
+  /**
+   * Which criterion the move improves, as a position in this list: each spread preference, then the service's tasks per
+   * node, then overall node load. Moves with a lower level are preferred.
+   */
   readonly level: number
   readonly amount: number
   readonly reason: string
@@ -124,7 +133,9 @@ function isBetter(a: Gain, b: Gain): boolean {
 class ServiceView {
   readonly #service: Service
   readonly #requirements: Requirements
-  /** Number of the service's tasks for each combination of spread label values (such as zone, rack), by `branchKey`. */
+  /**
+   * The service's task count in each group of nodes that it spreads over (a zone, or a rack in a zone), by `branchKey`.
+   */
   readonly #branches = new Map<string, number>()
 
   constructor(nodes: NodeSet, service: Service, requirements: Requirements) {
@@ -166,8 +177,8 @@ class ServiceView {
           amount: a - b,
           reason: `${inFrom} runs ${count(a)} of the service, ${inTo} runs ${b}`,
         }
-      // If the source has just one task more, a move only swaps the counts, so the next criterion decides. If it has no
-      // more than the target, a move makes the balance worse.
+      // If the source group has no more tasks than the target group, a move would make the spread worse. If it has
+      // exactly one more, a move makes no difference here, so go on to the next criterion.
       if (a - b < 1) return undefined
     }
     const [a, b] = [from.activeOf(this.#service.id), to.activeOf(this.#service.id)]
@@ -189,7 +200,8 @@ class ServiceView {
       return { level, amount: a - b, reason: `${nameOf(from)} runs ${count(a)}, ${nameOf(to)} runs ${b}` }
     }
     const [a, b] = [from.reservedShare, to.reservedShare]
-    // Skip the move if the difference is small, or if the source would end up less reserved than the target.
+    // Skip the move if the nodes' reserved fractions are nearly equal, or if it would leave the target fuller than the
+    // source.
     if (a - b < leastShare || a - this.#shareOn(from) < b + this.#shareOn(to)) return undefined
     const percent = (share: number) => `${Math.round(share * 100)} %`
     return {
@@ -213,7 +225,10 @@ class ServiceView {
   }
 }
 
-/** Keeps the best node of each spread branch. Within a branch, only the load of the nodes matters. */
+/**
+ * Groups nodes by the values of the service's spread labels (same zone and rack, for example), and keeps the best
+ * candidate in each group. Nodes within a group only need to be compared by load.
+ */
 class BestOf {
   readonly #view: ServiceView
   readonly #isBetter: (a: NodeInfo, b: NodeInfo) => boolean

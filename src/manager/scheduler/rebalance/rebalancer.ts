@@ -14,23 +14,26 @@ import { NodeSet } from '../node-set.js'
 import { obstacleOf } from './obstacle.js'
 import { MovePlanner, type Move } from './plan.js'
 
-/** With `skep.rebalance=auto`, how long a task must have run, and its target node been ready, before the task moves. */
+/** Automatic rebalancing moves a task only after it has been running, and the target node ready, for this long. */
 export const settleMs = 30_000
 /** Maximum number of concurrent moves in the cluster. Each service moves one task at a time. */
 const maxMovesAtOnce = 4
-/** Delay before checking again a service that cannot be moved now. */
+/** How long to wait before retrying a service that cannot be rebalanced right now. */
 const retryMs = 5000
 /** A move is abandoned if its new task is not running within this time. */
 const moveTimeoutMs = 600_000
-/** How long a service is not rebalanced after a failed move. */
+/** How long to stop rebalancing a service after one of its tasks failed to move. */
 const failurePauseMs = 600_000
 /** A rebalance request that is still blocked after this time is dropped. */
 const requestTimeoutMs = 600_000
 
 /**
- * Rebalances services on request, and those with `skep.rebalance=auto` when nodes join or return. It marks a task with
- * its target node; the orchestrator starts a replacement there, and stops the old task once the new one runs. It moves
- * a few tasks at a time, and only while all replicas run: see `obstacleOf` and `MovePlanner`.
+ * Spreads a service's tasks across the nodes again. This happens on request or, for services with
+ * `skep.rebalance=auto`, when nodes join or return.
+ *
+ * To move a task, the rebalancer sets its `moveTo`. The orchestrator then starts a replacement on that node, and stops
+ * the old task once the new one is running. Only a few tasks move at a time, and only while all of the service's
+ * replicas are running: see `obstacleOf` and `MovePlanner`.
  */
 class Rebalancer implements Loop {
   readonly name = 'rebalancer'
@@ -39,13 +42,13 @@ class Rebalancer implements Loop {
   readonly #wake: () => void
   /** When to check each service next, in monotonic ms, by service ID. */
   readonly #due = new Map<string, number>()
-  /** IDs of the services with `skep.rebalance=auto`. Usually empty, so a joining node costs nothing. */
+  /** IDs of the services with `skep.rebalance=auto`. Saves scanning all services whenever a node joins. */
   readonly #automatic = new Set<string>()
   /** The service ID of each task that is being moved, by task ID. */
   readonly #moving = new Map<string, string>()
   /** For each service whose last move failed, the monotonic time when its pause ends. */
   readonly #resting = new Map<string, number>()
-  /** True if a task has moved since all services were last checked. That may make other moves worthwhile. */
+  /** Set when a task moves to another node. That may make further moves worthwhile, so we recheck the services. */
   #hasMoved = false
   #unread: readonly Task[] = []
   #cancelTimer: (() => void) | undefined
@@ -83,7 +86,8 @@ class Rebalancer implements Loop {
       await this.#followMoves()
       await this.#beginMoves(signal)
     } catch (error) {
-      // The failed pass may have removed services from `#due`, so schedule a retry for all that need rebalancing.
+      // The services that we were checking are no longer queued in `#due`. Requeue every service that needs
+      // rebalancing, so that the error does not make us forget one.
       for (const service of this.#store.view.services.list()) {
         if (this.#isDesired(service)) this.#mark(service.id, retryMs)
       }
@@ -163,8 +167,8 @@ class Rebalancer implements Loop {
     const failed: string[] = []
     for (const [taskId, serviceId] of this.#moving) {
       const task = view.tasks.get(taskId)
-      // The move is over if it was cancelled or the old task's desired state is past RUNNING, as it also is after an
-      // exit.
+      // Stop tracking the move if it was cancelled, or if the old task has been told to shut down. The latter also
+      // happens when its container exits.
       if (task?.moveTo === undefined || task.desiredState > TaskState.Running) {
         this.#moving.delete(taskId)
         this.#mark(serviceId, 0)
@@ -205,7 +209,7 @@ class Rebalancer implements Loop {
     const done: string[] = []
     for (const id of this.#takeDue(nowMs)) {
       const service = view.services.get(id)
-      // It is safe to drop a service with a move in progress, because it is queued again when that move ends.
+      // A service that is already moving a task can be skipped, because it is requeued when that move ends.
       if (service === undefined || !this.#isDesired(service) || busy.has(id)) continue
       const recheckAtMs = this.#obstructedUntilMs(service, facts)
       if (recheckAtMs === undefined) ready.push(service)
@@ -231,7 +235,10 @@ class Rebalancer implements Loop {
     return due.sort(([a, x], [b, y]) => x - y || (a < b ? -1 : 1)).map(([id]) => id)
   }
 
-  /** Returns when to recheck a blocked service (monotonic ms, or Infinity). Undefined if it is not blocked. */
+  /**
+   * Checks whether something prevents the service from being rebalanced now.
+   * @returns undefined if not. Otherwise, when to try again (monotonic ms), or Infinity to give up.
+   */
   #obstructedUntilMs(service: Service, facts: ClusterFacts): number | undefined {
     const nowMs = this.#env.monotonicMs()
     const restsUntilMs = this.#resting.get(service.id) ?? 0
@@ -263,7 +270,8 @@ class Rebalancer implements Loop {
       const tasks = this.#store.view.tasks.by('service', service.id)
       const move = moves.length < room ? planner.next(service, tasks) : undefined
       if (move !== undefined) moves.push(move)
-      // Recheck the service even if a move was planned, because the move is dropped if it is stale when it is written.
+      // Check the service again later, even if we just planned a move: `begin` discards the move if the task or the
+      // target node changes in the meantime.
       if (move !== undefined || moves.length >= room) this.#due.set(service.id, retryAtMs)
       else if (!isAsked && !planner.hasSettled(tasks)) this.#due.set(service.id, retryAtMs)
       else done.push(service.id)
@@ -286,7 +294,7 @@ class Rebalancer implements Loop {
     })
   }
 
-  /** Returns the time left until a move times out. */
+  /** Returns how much time this task has left to move to its new node before the attempt times out. */
   #remainingMs(taskId: string): number {
     const sinceMs = this.#store.view.tasks.get(taskId)?.moveTo?.sinceMs ?? 0
     return Math.max(0, Math.min(moveTimeoutMs, sinceMs + moveTimeoutMs - this.#store.clock.nowMs()))

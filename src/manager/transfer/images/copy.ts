@@ -14,26 +14,36 @@ export interface ImageContext {
   readonly env: Env
   readonly store: Store
   readonly openTunnel: (nodeId: string, purpose: string) => Promise<Duplex>
-  /** The leader's own node. Its images are exported directly, because a tunnel to itself would triple the TLS work. */
+  /**
+   * The leader's own node. The leader exports images from its engine directly, because opening a tunnel to itself would
+   * triple the TLS work.
+   */
   readonly own: { readonly nodeId: string; readonly images: Pick<ImageSource, 'save'> }
-  /** The running image exports of the leader's own engine. */
+  /** The image exports currently in progress on the leader's own engine. */
   readonly exports: SharedExports
 }
 
-/** Timeout of image calls that transfer no stream. */
+/** Timeout for the image RPCs that do not stream an image's data. */
 export const callTimeoutMs = 120_000
-/** A copy is aborted after this long without data. Engines send nothing while they prepare an export or unpack. */
+/**
+ * An image transfer is aborted after this long without data. The timeout is generous, because an engine sends nothing
+ * while it prepares an export or unpacks an image.
+ */
 const stallTimeoutMs = 10 * 60_000
 
 /**
- * Returns a handle for making transfer calls to a node.
- * @param purpose the reason that the node logs for the connection. If empty, it logs nothing.
+ * Returns a handle for making transfer RPCs to a node.
+ * @param purpose why the connection is opened, for the node's log. If it is empty, the node does not log the
+ * connection.
  */
 export function calleeOf({ openTunnel }: ImageContext, node: Node, purpose = ''): Callee {
   return { name: hostnameOf(node), openTunnel: () => openTunnel(node.id, purpose) }
 }
 
-/** One attempt to copy an image to a node. It tries each source once, and updates the image's record. */
+/**
+ * One attempt to copy an image to a node. It tries each source node once, and records in the store which nodes have the
+ * image.
+ */
 export class ImageCopy {
   readonly #context: ImageContext
   readonly #digest: string
@@ -51,7 +61,7 @@ export class ImageCopy {
     return this.#abort.signal.aborted
   }
 
-  /** IDs of the nodes that this copy currently uses. */
+  /** IDs of the nodes involved in this transfer: the target, and the current source if there is one. */
   get nodeIds(): readonly string[] {
     return this.#source === undefined ? [this.#target.id] : [this.#target.id, this.#source.id]
   }
@@ -71,7 +81,8 @@ export class ImageCopy {
     const reasons = holders
       .filter((node) => !sources.includes(node))
       .map((node) => `${hostnameOf(node)} has the image, but is ${node.status.state}`)
-    // A random order spreads the load, and keeps one slow holder from delaying every attempt.
+    // Try the leader first, then the other source nodes in random order. That spreads the load, and keeps one slow node
+    // from delaying every attempt.
     const ranked = sources.map((node) => ({ node, rank: node.id === own.nodeId ? -1 : env.randomInt(1000) }))
     for (const { node: source } of ranked.sort((a, b) => a.rank - b.rank)) {
       this.#source = source

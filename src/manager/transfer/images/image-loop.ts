@@ -22,7 +22,10 @@ const copyBackoff = { firstMs: 2000, maxMs: 60_000 }
  * reconnect after an election.
  */
 const failuresUntilRejection = 3
-/** If a task is still preparing this long after a successful copy, the leader checks its node for the image again. */
+/**
+ * How long to trust a successful image copy. If a task on the target node is still preparing after this time, the
+ * leader checks again whether the node has the image.
+ */
 const confirmedForMs = 5000
 const tickEveryMs = 1000
 
@@ -41,7 +44,7 @@ class ImageLoop implements Loop {
   readonly #context: ImageContext
   readonly #wake: () => void
   readonly #sweeper: Sweeper
-  /** The running copies, by `keyOf`. `#outcomes` uses the same keys. */
+  /** The image transfers in progress, keyed by image digest and target node (`keyOf`), as is `#outcomes`. */
   readonly #copies = new Map<string, ImageCopy>()
   readonly #outcomes = new Map<string, Outcome>()
   #use: ImageUse | undefined
@@ -95,7 +98,7 @@ class ImageLoop implements Loop {
   #startCopies(use: ImageUse): void {
     const { env, store } = this.#context
     const nowMs = env.monotonicMs()
-    // Forgets an attempt's result only long after its retry was due, so that the backoff does not reset too early.
+    // Drop the results of old attempts. Keep them well past their retry time, so that the backoff is not reset early.
     for (const [key, { nextAtMs }] of this.#outcomes)
       if (nowMs > nextAtMs + 10 * copyBackoff.maxMs) this.#outcomes.delete(key)
     const failuresOf = (digest: string, nodeId: string) =>
@@ -138,7 +141,10 @@ class ImageLoop implements Loop {
     }
   }
 
-  /** Drops removed nodes from image records, and deletes the records of images that are unused and on no node. */
+  /**
+   * Cleans up the store's image records: deletes references to nodes that have left the swarm, and deletes a record
+   * once its image is unused and no node has it.
+   */
   async #dropRecords({ digests }: ImageUse): Promise<void> {
     const { store } = this.#context
     const { view } = store

@@ -8,7 +8,7 @@ import type { View } from '../../../store/store.js'
 /** Two copies let an image survive the loss of any one node. */
 const minCopies = 2
 
-/** The local images that services use now, or could roll back to. */
+/** The local images (those not pulled from a registry) that services use or could roll back to, and those services. */
 export interface ImageUse {
   readonly digests: ReadonlySet<string>
   readonly serviceIds: ReadonlySet<string>
@@ -17,7 +17,7 @@ export interface ImageUse {
 export interface DesiredCopy {
   readonly digest: string
   readonly nodeId: string
-  /** The reason for the copy. A `spare` copy is only for redundancy. */
+  /** Why the node needs the image: for an assigned task, for a service update, or only for redundancy (`spare`). */
   readonly reason: 'task' | 'update' | 'spare'
 }
 
@@ -37,7 +37,7 @@ export function imageUse(view: View): ImageUse {
   }
 }
 
-/** If the task is being prepared and its image is copied between nodes instead of pulled, returns the digest. */
+/** Returns the digest of the image that a task is waiting for, if that image must be copied from another node. */
 export function awaitedDigest(task: Task): string | undefined {
   const { state } = task.status
   const isPreparing = state >= TaskState.Assigned && state <= TaskState.Preparing
@@ -45,9 +45,9 @@ export function awaitedDigest(task: Task): string | undefined {
 }
 
 /**
- * Returns which images to copy to which nodes, urgent ones first. A node with a waiting task is included even if the
- * store says that it has the image, because a user may have removed the image.
- * @param failuresOf counts consecutive failed copies to a node. Redundant copies avoid nodes with failures.
+ * Returns which images to copy to which nodes, urgent copies first. A node whose task is waiting for an image is
+ * included even if the store says that it has the image, because a user may have removed it.
+ * @param failuresOf returns how many copies to a node failed in a row. Spare copies go to other nodes if possible.
  */
 export function desiredCopies(
   view: View,

@@ -2,15 +2,18 @@ import { finished, Readable } from 'node:stream'
 import { asError } from '../../../env/as-error.js'
 import type { Env } from '../../../env/env.js'
 
-/** How far a reader may be behind before the export pauses. */
+/** How many unread bytes a reader may have buffered before the image export pauses. */
 const bufferBytes = 512 * 1024
 const checkEveryMs = 1000
-/** A slow reader is dropped once this many periodic checks have found it holding up the other readers. */
+/** A reader is disconnected after the periodic check has caught it holding up the other readers this many times. */
 const maxDelays = 10
 
 type Save = (digest: string, signal: AbortSignal) => Promise<Readable>
 
-/** The error for a reader that slowed the others down. The reader can retry with an export of its own. */
+/**
+ * Thrown to a reader of a shared image export that is so slow that it holds up the other readers. It can retry with a
+ * separate export.
+ */
 export class FellBehind extends Error {
   override readonly name = 'FellBehind'
 }

@@ -8,7 +8,7 @@ import { calleeOf, callTimeoutMs, type ImageContext } from './copy.js'
 import { imageCalls } from '../../../wire/transfer/image-calls.js'
 
 export const sweepEveryMs = 60_000
-/** How often to run image cleanup on a node that has an unused image, instead of `sweepEveryMs`. */
+/** A node that has an unused image is cleaned up at this shorter interval instead of every `sweepEveryMs`. */
 const cleanUpEveryMs = 10_000
 const maxSweeps = 4
 
@@ -21,13 +21,16 @@ export class Sweeper {
   /** Monotonic time of each node's last sweep, by node ID. */
   readonly #sweptAtMs = new Map<string, number>()
 
-  /** @param wake called when a sweep has ended. */
+  /** @param wake called each time a node's image cleanup finishes or fails. */
   constructor(context: ImageContext, wake: () => void) {
     this.#context = context
     this.#wake = wake
   }
 
-  /** Starts the sweeps that are due, on nodes that have images and on managers, where images are built. */
+  /**
+   * Starts an image cleanup (sweep) on each node that is due for one. Covers the nodes known to have images, and all
+   * managers, because images are built there.
+   */
   startDue(used: ReadonlySet<string>): void {
     const { env, store } = this.#context
     const images = store.view.localImages.unsorted()
@@ -70,7 +73,8 @@ export class Sweeper {
     if (wrong.length === 0 || this.#stopped.signal.aborted) return
     await store.update((tx) => {
       for (const { id, holders } of wrong) {
-        // If the store's entry for this image and node changed during the call, keep it: it is newer than the response.
+        // If the store's record of whether this node has the image changed while we waited for the node's response, the
+        // record is newer than the response, so leave it alone.
         const isSame = tx.localImages.get(id)?.holders.includes(node.id) === holders.includes(node.id)
         if (isSame) setHolder(tx, id, node.id, held.has(id))
       }

@@ -19,7 +19,7 @@ const stopPollMs = 100
 export interface MoverContext {
   readonly env: Env
   readonly store: Store
-  /** Returns the scheduler's reasons why a task cannot run on a node. */
+  /** Asks the scheduler why a task cannot run on a node. Returns an empty list if it can. */
   readonly obstaclesOn: (
     env: Env,
     view: View,
@@ -31,7 +31,7 @@ export interface MoverContext {
   readonly openTunnel: (nodeId: string, purpose: string) => Promise<Duplex>
 }
 
-/** One attempt at the current step of a move. Any step can be repeated, also by another leader. */
+/** One attempt at the current step of a volume move. Every step is safe to repeat, even on a new leader. */
 export class MoveStep {
   readonly #context: MoverContext
   readonly #move: VolumeMove
@@ -79,8 +79,8 @@ export class MoveStep {
   }
 
   /**
-   * Checks that the tasks that use the volume can run on the target node. Otherwise, after the move, they would stay
-   * pending or start elsewhere without their data.
+   * Checks that every task using the volume can run on the target node. Otherwise, after the move, a task would stay
+   * pending or start elsewhere without its data.
    */
   async #checkUsersFit(name: string): Promise<void> {
     const { env, store, obstaclesOn } = this.#context

@@ -54,15 +54,15 @@ class VolumeMover implements Loop {
   }
 
   /**
-   * Returns a fingerprint of the move's state and the states of its source and target nodes. The running step restarts
-   * when this changes, because a tunnel to a frozen or unplugged node would otherwise hang.
+   * Returns a fingerprint of the move's state and the states of its source and target nodes. When it changes, the
+   * running step is restarted. Otherwise the step could hang on a connection to a frozen or unplugged node.
    */
   #basisOf({ state, from, to }: VolumeMove): string {
     const { nodes } = this.#context.store.view
     return [state, ...[from, to].map(({ nodeId }) => nodes.get(nodeId)?.status.state)].join()
   }
 
-  /** Retries until the step succeeds or `signal` aborts. */
+  /** Runs the current step of a volume move, retrying until it succeeds or `signal` aborts. */
   async #runStep({ id, state }: VolumeMove, signal: AbortSignal): Promise<void> {
     const { env, store } = this.#context
     while (!signal.aborted) {

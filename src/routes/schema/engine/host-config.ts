@@ -60,7 +60,7 @@ export const ContainerRestartPolicySchema = struct(
   { description: 'What the engine does when the container exits.' },
 )
 
-/** Limits that can change while the container runs. */
+/** The resource limits that can be updated while the container is running. */
 export const resources = {
   CpuShares: int('CPU weight relative to other containers. 0 means the default.'),
   Memory: int64('Memory limit, in bytes. 0 means no limit.'),

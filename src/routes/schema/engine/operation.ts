@@ -25,8 +25,8 @@ export const outputResponse = (description: string): ResponseSpec => ({
 })
 
 /**
- * A progress stream with one JSON object per line. Engines label it `application/json`, but the document does not,
- * because generated clients would then try to parse the whole response as one object.
+ * A progress stream with one JSON object per line. Engines send it as `application/json`, but our OpenAPI document
+ * declares NDJSON, so that generated clients do not try to parse the whole response as one object.
  */
 export const progressResponse = (description: string): ResponseSpec => ({
   description: `${description} One JSON object per line, with members such as \`status\`, \`id\`, \`progressDetail\` and \`stream\`. The status is 200 even if the engine fails later: the last line then has \`error\`.`,

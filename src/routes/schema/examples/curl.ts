@@ -35,7 +35,7 @@ const verbs: Readonly<Record<string, string>> = { head: '--head ' }
 const quoted = (text: string) =>
   /^\w+=\$\w+$/.test(text) ? `"${text}"` : `'${text.replaceAll("'", `'\\''`)}'`
 
-/** Quotes a JSON body for the shell. Fields named in `reads` become shell variables outside the quotes. */
+/** Quotes a JSON body for the shell. If a field is a key of `reads`, its value becomes a shell variable: `$name`. */
 function bodyText(body: object, reads: object): string {
   const json = JSON.stringify(body, (name, value: unknown) => (name in reads ? `$${name}` : value), 2)
   return quoted(json).replaceAll(/"\$(\w+)"/g, `"'$$$1'"`)

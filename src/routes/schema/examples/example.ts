@@ -13,8 +13,8 @@ export interface Example {
   /** The body of the successful response, if it is JSON. */
   readonly response?: unknown
   /**
-   * Maps a parameter name to a shell command that prints its value, for values not known in advance (such as an
-   * object's `version`). The curl sample runs these first. The document shows the fixed value from `id` or `query`.
+   * Shell commands that look up parameter values not known in advance (such as an object's `version`), by parameter
+   * name. The curl sample runs them first. The API documentation shows the fixed value from `id` or `query` instead.
    */
   readonly reads?: Readonly<Record<string, string>>
   /** A shell command that runs after `reads` and before the request, for example to create the file to upload. */

@@ -1,4 +1,4 @@
-/** The IDs of the objects that the example responses share, taken from one real run. */
+/** Object IDs shared by the example responses. They were copied from a real cluster. */
 
 export const ids = {
   swarm: 'u2q9s3hof154wdbu28p3uwgxf',

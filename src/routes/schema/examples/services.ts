@@ -124,7 +124,7 @@ const task = {
 }
 
 const runningTasks = '{"service":["web"],"desired-state":["running"]}'
-/** The task that the API examples use. They look up its ID first, because task names are not known in advance. */
+/** The task used in the API examples. Each example first looks up the task's ID, which is not known in advance. */
 export const aTask = { id: ids.task, reads: { id: idOf('/tasks', runningTasks) } }
 
 export const taskExamples: Examples = {

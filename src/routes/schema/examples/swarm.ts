@@ -1,7 +1,7 @@
 import { versionOf, type Examples } from './example.js'
 import { head, ids, tlsInfo } from './objects.js'
 
-/** The example spec is complete, because an update replaces the whole spec. */
+/** The example sends a full spec, because an update replaces the spec instead of merging into it. */
 const spec = {
   Name: 'default',
   Labels: { site: 'berlin' },

@@ -20,7 +20,10 @@ export interface Sample {
   readonly tasks: readonly AssignedTask[]
 }
 
-/** Measures what this node and its tasks use, and keeps the last hour in memory. See "Usage" in ../DESIGN.md. */
+/**
+ * Measures the CPU and memory usage of this node and its tasks, and keeps an hour of history in memory. See "Usage" in
+ * ../DESIGN.md.
+ */
 export class UsageSampler {
   readonly #env: Env
   readonly #meter: Meter
@@ -29,7 +32,7 @@ export class UsageSampler {
   readonly #samples = new SerialQueue()
   #latest: Sample | undefined
   #beforeLatest: Reading | undefined
-  /** The reading from which the most recent data point of the history was computed. */
+  /** The counter values when the history was last updated. The next data point is measured against them. */
   #recorded: Reading | undefined
   #cancelStep: () => void = () => undefined
 
@@ -57,7 +60,10 @@ export class UsageSampler {
     this.#cancelStep()
   }
 
-  /** Returns the current usage counters. @throws {Error} if this host has none. */
+  /**
+   * Reads the CPU and memory counters of this node and its tasks, or reuses a very recent reading.
+   * @throws {Error} if this host does not provide such counters.
+   */
   sample(): Promise<Sample> {
     return this.#samples.run(async () => {
       const latest = this.#latest
@@ -110,7 +116,7 @@ export class UsageSampler {
   }
 }
 
-/** Returns the average use of CPUs between two readings, and the memory at the second one. */
+/** Returns the average CPU usage between two readings, and the memory usage at the second one. */
 function useBetween(
   before: Reading | undefined,
   now: Reading,

@@ -1,6 +1,9 @@
 import { protocol, type Entries, type KernelEntry } from './entries.js'
 
-/** The commands that turn one kernel state into another, in execution order. `nft` runs between `add` and `remove`. */
+/**
+ * The commands that take a network namespace from one state to another, listed in the order in which they run. The
+ * nftables rules are not included; they are applied between `add` and `remove`.
+ */
 export interface Changes {
   /** Settings such as `net.ipv4.ip_forward=1`. Per-device settings are separate, because the device must exist first. */
   readonly sysctls: readonly string[]
@@ -11,7 +14,7 @@ export interface Changes {
   readonly newLinks: readonly (readonly [name: string, words: string])[]
   readonly add: Batches
   readonly remove: Batches
-  /** Addresses whose host route (/32 or /128) these changes remove. */
+  /** The destination addresses of the host routes (/32 or /128) that are being removed. */
   readonly gone: readonly string[]
 }
 
@@ -110,7 +113,7 @@ const kinds = [
   ['rules6', 'IPv6 rule'],
 ] as const
 
-/** Returns the entries without the given devices and without everything that refers to them. */
+/** Returns the network state without the given devices and their addresses, routes and other settings. */
 export function withoutDevices(entries: Entries, devices: ReadonlySet<string>): Entries {
   if (devices.size === 0) return entries
   const stays = (entry: KernelEntry): KernelEntry =>
@@ -127,7 +130,7 @@ export function withoutDevices(entries: Entries, devices: ReadonlySet<string>): 
   }
 }
 
-/** Returns the names of all devices that the entries refer to. */
+/** Returns the names of all devices that the addresses, routes, neighbours and FDB entries refer to. */
 export function devicesOf({ addresses, routes, neighbours, forwarding }: Entries): ReadonlySet<string> {
   return new Set(
     [addresses, routes, neighbours, forwarding].flatMap((entry) =>
@@ -141,7 +144,7 @@ const deviceOf = (words: string) => / dev (\S+)/.exec(words)?.[1] ?? ''
 /** Whether a sysctl belongs to one device: true for `net.ipv4.conf.skmesh.rp_filter`, false for `…conf.all…`. */
 const ofDevice = (setting: string) => /^net\.ipv[46]\.(conf|neigh)\.(?!all\.|default\.)/.test(setting)
 
-/** Returns the destination address if the key is that of a host route, or else an empty list. */
+/** Returns `[address]` for a /32 or /128 route such as `10.0.2.12/32 table main`, and `[]` for any other route. */
 export function addressOfHostRoute(key: string): readonly string[] {
   const address = /^(\S+)\/(32|128) table main$/.exec(key)?.[1]
   return address === undefined ? [] : [address]

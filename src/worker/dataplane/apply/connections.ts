@@ -3,7 +3,8 @@ import { enter } from './kernel.js'
 import { ProgramError, type Programs } from './programs.js'
 
 /**
- * Above this many addresses, it is faster to list the conntrack entries first and skip the addresses that have none.
+ * With more container addresses than this, list the conntrack table first and skip the addresses that have no entries.
+ * That is faster than running a delete for each address.
  */
 const few = 4
 
@@ -32,8 +33,8 @@ export function forgetUnaccepted(
 }
 
 /**
- * Deletes the conntrack entries of removed containers. The client's next packet to the service then reaches another
- * container, or is refused at once.
+ * Deletes the conntrack entries for connections to removed containers. A client's next packet to the service then
+ * reaches another container, or is refused immediately.
  */
 export async function forgetConnections(
   programs: Programs,

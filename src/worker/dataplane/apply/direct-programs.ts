@@ -44,7 +44,10 @@ export class DirectPrograms implements Programs {
   }
 }
 
-/** Resolves to one error message per failed operation. Undefined if the command needs the real program. */
+/**
+ * The result of running a command through system calls: a promise of one error message per failed operation. Undefined
+ * if the command is not implemented here, so the real program must be run.
+ */
 type Work = Promise<readonly string[]> | undefined
 
 function changeLinks({ routes }: Kernel, command: string, input: string): Work {

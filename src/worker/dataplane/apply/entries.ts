@@ -19,7 +19,7 @@ export interface Entries {
   /** Link name → MTU, for example `vx0` → `1450`. */
   readonly mtus: KernelEntry
   readonly sysctls: KernelEntry
-  /** Keys such as `10.0.2.1/32 dev gw0`, with empty values. */
+  /** The IP addresses of the devices. This is a set: keys look like `10.0.2.1/32 dev gw0`, and values are empty. */
   readonly addresses: KernelEntry
   /** Destination → next hop, for example `10.0.2.12/32 table main` → `via 240.0.0.2 dev vx0 onlink`. */
   readonly routes: KernelEntry
@@ -80,7 +80,7 @@ export function routeWords(device: string, via: string | undefined): string {
   return via === undefined ? `dev ${device}` : `via ${via} dev ${device} onlink`
 }
 
-/** Returns a route's key. Writes `default` as a prefix, because `ip` would otherwise take it for IPv4. */
+/** Returns a route's key. Spells `default` as `0.0.0.0/0` or `::/0`, because `ip` would otherwise assume IPv4. */
 export function routeKey(destination: string, family: 4 | 6, table: string): string {
   const prefix = destination === 'default' ? (family === 4 ? '0.0.0.0/0' : '::/0') : destination
   return `${prefix.includes('/') ? prefix : hostPrefix(prefix)} table ${table}`

@@ -5,7 +5,7 @@ import type { Programs } from './programs.js'
 /** The addresses and the interface through which this host reaches other hosts. */
 export interface HostAddresses {
   readonly underlay: Underlay
-  /** The host's other addresses that may be the source of connections to other hosts. */
+  /** Other local addresses that the host may use as the source address when it connects to other hosts. */
   readonly others: readonly string[]
   /** True if none of the host's networks contains `dockerGateway`, the usual address of Docker's `docker_gwbridge`. */
   readonly isDockerGatewayFree: boolean
@@ -40,7 +40,7 @@ export async function findHostAddresses(
     ask<Interface>(programs, 'addr', 'show'),
     ask<Route>(programs, 'route', 'show', 'match', dockerGateway),
     ask<Route>(programs, '-6', 'route', 'show', 'default'),
-    // The lookup fails if the host has no route to the peer. Treats that like having no peer.
+    // The route lookup fails if the peer is unreachable. In that case, continue as if no peer had been given.
     peer === undefined ? [] : ask<Route>(programs, 'route', 'get', peer).catch(() => []),
   ])
   const defaults = covering.filter(({ dst }) => dst === 'default')
@@ -72,6 +72,6 @@ async function ask<T>(programs: Programs, ...args: readonly string[]): Promise<r
   return output.trim() === '' ? [] : (JSON.parse(output) as readonly T[])
 }
 
-/** Returns a device's MTU. Uses `usualMtu` for the loopback device, whose MTU exceeds the maximum UDP packet size. */
+/** Returns a device's MTU, or `usualMtu` if the device is unknown or loopback. Loopback's MTU is too large for UDP. */
 const mtuOf = (device: Interface | undefined) =>
   device === undefined || device.ifname === 'lo' ? usualMtu : device.mtu

@@ -12,7 +12,7 @@ export class Iptables {
 
   /**
    * Adds missing rules, and deletes Skep's rules that are no longer desired.
-   * @returns one line per difference.
+   * @returns a description of each difference that it found.
    */
   async repair(desired: readonly DesiredIptablesRule[]): Promise<readonly string[]> {
     const found = await this.#compare(desired)
@@ -79,7 +79,10 @@ const programs = { 4: 'iptables', 6: 'ip6tables' } as const
 /** How long to wait for the iptables lock, which engines and firewalls hold while they change rules. */
 const lockSeconds = '10'
 
-/** Matches exactly the rules that skepd writes, because users may have their own rules for Skep's interfaces. */
+/**
+ * Recognizes the rules that skepd writes. The pattern is strict, so that it does not match rules that users have added
+ * for Skep's interfaces.
+ */
 const ownRule = new RegExp(
   `^-A (FORWARD -[io] (skg\\+|skmesh) -j ACCEPT$|(FORWARD|DOCKER-ISOLATION-STAGE-1) -i skg\\+ .* -j DOCKER-ISOLATION-STAGE-2$|INPUT -d (${gatewayAddress}/32|${gatewayAddress6}/128) .*-m conntrack --(ctorigdstport 53|ctstate DNAT) )`,
 )

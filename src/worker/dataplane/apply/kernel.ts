@@ -76,7 +76,7 @@ async function readSysctls(
   keys: readonly string[],
 ): Promise<KernelEntry> {
   if (keys.length === 0) return new Map()
-  // Ignores the exit code: `sysctl` fails for the key of a deleted device, but still prints the others.
+  // Ignore the exit code. `sysctl` fails if a key belongs to a deleted device, but still prints the other keys.
   const script = 'sysctl "$@" 2>/dev/null || true'
   const output = await programs.run(...enter(name, 'sh', ['-c', script, 'sh', ...keys]))
   return new Map(
@@ -119,7 +119,7 @@ function text(record: JsonRecord, key: string): string {
   return typeof value === 'string' || typeof value === 'number' ? String(value) : ''
 }
 
-/** Returns the entry for a bridge or VXLAN link, the kinds that Skep creates, or else an empty list. */
+/** Converts a link reported by `ip` to a `[name, settings]` pair. Skips all but bridges and VXLAN devices. */
 function linkOf(link: JsonRecord): readonly (readonly [string, string])[] {
   const info = field(link, 'linkinfo')
   const name = text(link, 'ifname')
@@ -153,7 +153,7 @@ function addressesOf(link: JsonRecord): readonly (readonly [string, string])[] {
 
 /** Returns the entry for a route, or an empty list if the kernel added the route automatically. */
 function routeOf(route: JsonRecord, isHost: boolean): readonly (readonly [string, string])[] {
-  // Skip automatic routes. The host's list needs no such check, because `ip` has already filtered it by protocol.
+  // Skip routes that the kernel added itself. In the host's namespace, `ip` has already filtered them out.
   if (!isHost && (route['protocol'] === 'kernel' || route['protocol'] === 'ra')) return []
   if (route['type'] !== 'unicast') return []
   const destination = text(route, 'dst')

@@ -6,7 +6,8 @@ type Kind = keyof Entries
 
 /**
  * Remembers the routes, addresses and other entries that skepd has applied to a network namespace, and computes the
- * changes needed to reach a new desired state. Groups of entries that have not changed are not compared.
+ * changes needed to reach a new desired state. To save time, it skips any of the desired state's `groups` that is the
+ * same object as last time.
  */
 export class KnownEntries {
   readonly #entries: Record<Kind, Map<string, string>>
@@ -22,7 +23,7 @@ export class KnownEntries {
     return this.#entries
   }
 
-  /** Makes the next `advance` compare all entries, instead of skipping the groups of entries that have not changed. */
+  /** Makes the next `advance` compare every route, address and so on, even those it would skip as unchanged. */
   doubtGroups(): void {
     this.#plan = undefined
   }
@@ -38,9 +39,8 @@ export class KnownEntries {
   }
 
   /**
-   * Updates the remembered entries to match `desired`.
-   * @param absent devices whose entries are skipped.
-   * @returns the changes to apply to the kernel.
+   * Records `desired` as the namespace's new state, and returns the changes needed to bring the kernel in line with it.
+   * @param absent devices to leave out, along with their addresses, routes and other entries.
    */
   advance(desired: DesiredNamespace, absent: ReadonlySet<string>): Changes {
     const last = this.#plan
@@ -60,8 +60,9 @@ export class KnownEntries {
   }
 
   /**
-   * Returns the applied entries that an update replaces: those in `old`, and those that `next` overwrites. Skips an
-   * entry in `old` if its key has since been given a different value.
+   * Returns the currently applied entries that an update will remove or overwrite.
+   * @param next the entries that the update sets.
+   * @param old the entries that the update drops. One that has already been overwritten with another value is ignored.
    */
   #replacedBy(next: Entries, old: Entries): Entries {
     return byKind((kind) => {

@@ -33,13 +33,14 @@ export class NamespaceFile {
     const path = namespacePath(this.#name)
     const missing = !(await this.exists())
     if (missing) {
-      // If the namespace was only unmounted, an ordinary file is left at the path.
+      // If someone unmounted the namespace without deleting its file, the empty mount point is still there. Remove it.
       await rm(path, { force: true })
       if (this.#handle === undefined) {
         await this.#programs.run('ip', ['netns', 'add', this.#name])
       } else {
         await (await open(path, 'wx')).close()
-        // `mount` must not resolve this symlink: once the namespace's file is deleted, its target is not a real path.
+        // Bind-mount the namespace from our open descriptor. `--no-canonicalize` stops `mount` from resolving the /proc
+        // symlink, which points to the deleted file.
         const held = `/proc/${process.pid}/fd/${this.#handle.fd}`
         await this.#programs.run('mount', ['--no-canonicalize', '--bind', held, path])
       }

@@ -28,14 +28,17 @@ import { freeVxlanId } from './vxlan-owner.js'
 /** Runs the `bridge` commands that add forwarding entries for other nodes. */
 type AddPeers = (lines: readonly string[]) => Promise<void>
 
-/** The state that skepd has applied to a namespace. `watch/` uses it to recognize skepd's own changes. */
+/**
+ * The state that skepd has applied to a namespace. The kernel watchers in `watch/` use it to tell skepd's own changes
+ * from those of other programs.
+ */
 export interface Applied {
   /**
-   * The addresses, routes and other entries that were applied. Undefined after a failure, and until a complete desired
-   * state has been applied.
+   * The addresses, routes and other entries that were applied. Undefined if the last change failed, or if only a
+   * partial desired state has been applied.
    */
   readonly entries: Entries | undefined
-  /** Number of nftables transactions on Skep's tables so far. */
+  /** How many nftables transactions skepd has run on its own tables so far. */
   readonly transactions: number
 }
 
@@ -55,11 +58,13 @@ export class Namespace {
   readonly #stale: StaleConnections
   readonly #broadcast: Ruleset
   readonly #iptables: Iptables
-  /** The kernel's state according to the last commands. Undefined if the kernel must be read again. */
+  /** What the kernel should contain, given the commands run so far. Undefined if it must be read again. */
   #known: KnownEntries | undefined
-  /** Devices that are in the last plan but not in the kernel, because their containers have exited. */
+  /** Devices that the desired state refers to, but that no longer exist because their containers have exited. */
   #absent = new Set<string>()
-  /** True if a missing device has reappeared. Its entries must then be added even if the plan is unchanged. */
+  /**
+   * True if a missing device has reappeared. Its entries must be added again, even if the desired state is the same.
+   */
   #isDeviceBack = false
   /** The `bridge fdb` commands that failed in the last `repair`, each with its error. */
   #refused: ReadonlyMap<string, string> = new Map()
@@ -100,7 +105,7 @@ export class Namespace {
     this.#udpFlows.doubt()
   }
 
-  /** Whether a device in the plan is missing from the kernel. */
+  /** Whether the desired state refers to this device, but the device does not exist in the kernel. */
   lacks(device: string): boolean {
     return this.#absent.has(device)
   }
@@ -115,7 +120,10 @@ export class Namespace {
     if (this.#absent.delete(device)) this.#isDeviceBack = true
   }
 
-  /** Records that skepd has deleted a container's interface. The desired state must no longer include it. */
+  /**
+   * Call this after deleting a container's interface, to drop its entries from the cached kernel state. The desired
+   * state passed to later calls must not include the interface.
+   */
   dropDevice(device: string, addresses: readonly string[]): void {
     this.#known?.dropDevice(device)
     this.#stale.addGone(addresses)
@@ -145,8 +153,8 @@ export class Namespace {
   }
 
   /**
-   * Reads the kernel and makes it match the plan.
-   * @returns one line per difference from the last applied state.
+   * Reads the namespace's actual state from the kernel, and changes it to match `desired`.
+   * @returns one line for each way in which the kernel had drifted from the last applied state.
    */
   async repair(desired: DesiredNamespace): Promise<readonly string[]> {
     const before = this.#known?.entries
@@ -157,7 +165,8 @@ export class Namespace {
       file === 'created'
         ? [this.#startEmpty(), []]
         : await Promise.all([readKernel(this.#programs, this.#name, [...sysctls]), this.#ruleDifferences()])
-    // The NAT rules from before skepd restarted are unknown, so assume any routed address may have conntrack entries.
+    // After a skepd restart, the previous NAT rules are unknown. Assume that any address with a host route may have
+    // been a NAT target, and so may have conntrack entries.
     if (before === undefined) this.#stale.addTargets([...actual.routes.keys()].flatMap(addressOfHostRoute))
     this.#absent = new Set(
       [...devicesOf(planned)].filter((device) => !devices.has(device) && !planned.links.has(device)),
@@ -202,7 +211,8 @@ export class Namespace {
       await this.#file?.remove()
       return
     }
-    // Deletes the devices first, because an open socket can keep the namespace, and so its VXLAN ID, in use.
+    // Delete the devices explicitly. An open socket can keep a removed namespace alive, and its VXLAN device would then
+    // block reuse of the VXLAN ID.
     const { devices, entries } = await readKernel(this.#programs, this.#name, [])
     const ours = this.#file === undefined ? [...devices].filter(isOurHostDevice) : [...entries.links.keys()]
     await this.#ip(ours.map((name) => `link del ${name}`))
@@ -285,7 +295,7 @@ export class Namespace {
     if (nftables !== undefined) await step(this.#ruleset.load(nftables))
     await step(this.#batches(changes.remove))
     await step(this.#stale.forget())
-    // Prefers Skep's own errors to those of programs, because they include advice for the operator.
+    // Prefer an error raised by Skep, which has advice for the operator, to the raw failure of a command like `ip`.
     const first = errors.find((error) => !(error instanceof ProgramError)) ?? errors[0]
     if (first !== undefined) throw first
   }
@@ -310,7 +320,10 @@ export class Namespace {
     await this.#programs.run(program, args, `${lines.join('\n')}\n`)
   }
 
-  /** Creates the device from the host's namespace, because a VXLAN device keeps its socket where it was created. */
+  /**
+   * Adds a network device. Runs `ip` in the host's namespace, because a VXLAN device's UDP socket stays in the
+   * namespace where the device was created.
+   */
   async #addLink(name: string, words: string): Promise<void> {
     const target = this.#name === undefined ? [] : ['netns', this.#name]
     const add = () => this.#programs.run('ip', ['link', 'add', name, ...target, ...words.split(' ')])

@@ -101,8 +101,8 @@ interface Edit {
 }
 
 /**
- * Returns the edit for one object, using only additions if possible. A deletion or a redeclared chain makes `nft` wait
- * 10 ms or more, until no packet can use the old object.
+ * Returns the `nft` commands that update one chain, set or map. Prefers pure additions, because deleting something or
+ * redeclaring a chain blocks `nft` for 10 ms or more while the kernel waits for in-flight packets.
  * @param address the object's full name, such as `set inet skep sk_self`.
  */
 function editOf(address: string, before: string, desired: string): Edit {

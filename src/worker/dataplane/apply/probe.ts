@@ -11,7 +11,9 @@ import { ProgramError, type Programs } from './programs.js'
 export interface HostFacts {
   /** Whether IPv6 works in Skep's own network namespaces. */
   readonly ipv6: boolean
-  /** Whether new devices in the host's namespace get IPv6. Many administrators disable it there. */
+  /**
+   * Whether IPv6 is enabled on new interfaces in the host's network namespace. Many administrators disable it there.
+   */
   readonly hostIpv6: boolean
   /** Whether nftables supports per-service idle timeouts for connections. */
   readonly idleTimeouts: boolean
@@ -58,13 +60,15 @@ const trials = {
 }
 
 function loadRules(features: Parameters<typeof sampleRules>[0]): string {
-  // Each set of rules gets its own table, because replacing an existing table is slow in the kernel.
+  // Give each test its own nftables table names, because the kernel is slow to replace an existing table.
   const suffix = Object.values(features).join('_')
   const tables = sampleRules(features).map((body, at) => `table inet skep_${at}_${suffix} {\n${body}}\n`)
   return `printf %s '${tables.join('')}${redirectSample}' | nft -f -`
 }
 
-/** The feature tests that succeeded for a process with these capabilities and this version of `nft`. */
+/**
+ * A cached list of the feature tests that passed. It is valid only for the same process capabilities and `nft` version.
+ */
 interface Passed {
   readonly capabilities: string
   readonly nft: string
@@ -73,7 +77,7 @@ interface Passed {
 
 /**
  * Tests which network features this host supports.
- * @param file caches the tests that have succeeded since the last boot, so that they are not repeated.
+ * @param file a cache of the tests that have passed since the last boot, so that they are not repeated.
  */
 export async function probeHost(
   run: Programs,
@@ -102,7 +106,8 @@ export async function probeHost(
       script.length === 0 ? '' : await run.run('unshare', ['--net', 'sh'], `set -f\n${script.join('\n')}\n`)
     lines = output.split('\n')
   } catch (error) {
-    // Rethrows timeouts: an overloaded host may still support these features, so startup must fail and be retried.
+    // Rethrow a timeout instead of reporting the features as unsupported. The host may just be overloaded, so it is
+    // better to fail startup and try again.
     if (!(error instanceof ProgramError) || (error.exitCode === undefined && !error.isMissing)) throw error
     return { problem: `skepd cannot make network namespaces: ${errorText(error)}` }
   }
@@ -160,7 +165,7 @@ export async function foreignFirewalls(run: Programs): Promise<readonly string[]
     .filter(({ table, name }) => !(table === 'filter' && name === 'FORWARD'))
   const closed: string[] = []
   for (const { family, table, name } of dropping) {
-    // Sends the command as JSON, because the chain's name may be a keyword in this version of `nft`.
+    // Use nft's JSON syntax, because its text syntax fails if the chain's name happens to be an nft keyword.
     const command = { nftables: [{ list: { chain: { family, table, name } } }] }
     const rules = await run.run('nft', ['-j', JSON.stringify(command)])
     if (!rules.includes(meshDevice)) closed.push(`${family} ${table} ${name}`)

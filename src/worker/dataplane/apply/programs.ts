@@ -3,7 +3,7 @@ import { errorText } from '../../../model/errors.js'
 import { loadLibc } from '../netlink/libc.js'
 import { Spawner, type ProgramEnd, type SpawnRequest } from './spawn.js'
 
-/** Runs programs of the host. Tests replace it. */
+/** Runs external programs, such as `ip` and `nft`. Tests substitute a fake. */
 export interface Programs {
   /**
    * Runs a program until it exits, and returns its stdout.
@@ -36,7 +36,7 @@ const notFound = 'not found'
 const timeoutMs = 30_000
 /** Limits concurrent programs when many networks change at once. More would only compete with each other. */
 const maxRunning = 8
-/** Folders appended to PATH, because a service's PATH may lack those that contain `ip` and `nft`. */
+/** Directories appended to PATH, because a system service's PATH may not include the location of `ip` and `nft`. */
 const folders = '/usr/local/sbin:/usr/sbin:/sbin:/usr/local/bin:/usr/bin:/bin'
 
 export class HostPrograms implements Programs {

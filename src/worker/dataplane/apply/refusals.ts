@@ -1,10 +1,10 @@
 import { firstError, ProgramError } from './programs.js'
 
 /**
- * Passes many entries to a program at once. If that fails, bisects them, so that one bad entry does not block the
- * others.
+ * Applies `entries` in one batch by calling `run`, which invokes an external program such as `bridge`. If the batch
+ * fails, each half is retried separately, so that one bad entry does not block the others.
  * @param run must be idempotent.
- * @returns the refused entries, each with a one-line reason.
+ * @returns the entries that the program rejected, each with a one-line reason.
  * @throws {ProgramError} if the program is missing or was killed.
  */
 export async function refusedOf<T>(

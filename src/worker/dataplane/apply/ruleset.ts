@@ -27,7 +27,7 @@ export class Ruleset {
   #loaded: { readonly body: string; readonly objects: Objects } | undefined
   /** True if the kernel's table may differ from `#loaded`. */
   #isDoubted = false
-  /** The loaded objects as `nft list` prints them. Undefined until a comparison needs them. */
+  /** What `nft list` should print if no other program has changed the table. Computed on first use. */
   #expected: Objects | undefined
   #transactions = 0
 
@@ -39,7 +39,7 @@ export class Ruleset {
     this.#log = log
   }
 
-  /** Number of nftables transactions committed here. If the kernel reports more, another program changed the table. */
+  /** How many nftables transactions this object has committed. Used to detect changes made by other programs. */
   get transactions(): number {
     return this.#transactions
   }
@@ -90,8 +90,8 @@ export class Ruleset {
   }
 
   /**
-   * Returns the objects as `nft list` prints them, which differs from how they were written. To get that text, loads
-   * them into a temporary namespace, where no other program can change them.
+   * Returns our rules as `nft list` would print them, so that they can be compared with the live table. `nft` reformats
+   * what it loads, so we load the rules into a throwaway namespace, safe from other programs, and list them there.
    */
   async #listElsewhere(objects: Objects): Promise<Objects | undefined> {
     if (objects.size === 0) return objects

@@ -16,7 +16,7 @@ export interface SpawnRequest {
   readonly args: readonly string[]
   readonly input: string
   readonly env: NodeJS.ProcessEnv
-  /** The program gets SIGKILL after this time. */
+  /** The program is killed with SIGKILL if it runs longer than this. */
   readonly timeoutMs: number
 }
 
@@ -28,13 +28,16 @@ export interface ProgramEnd {
 }
 
 /**
- * Runs programs with `posix_spawn` in a thread of libuv's pool. Node.js forks instead, which blocks the main thread
- * while the kernel copies the page tables: about 15 ms for each GB.
+ * Runs programs by calling `posix_spawn` on libuv's thread pool. Node.js's `child_process` uses `fork`, which blocks
+ * the main thread while the kernel copies the page tables: about 15 ms per GB of memory.
  */
 export class Spawner {
   readonly #calls
   readonly #attributes = Buffer.alloc(opaqueBytes)
-  /** Callbacks for the wait status, by process ID. libuv reaps only the children that it started itself. */
+  /**
+   * For each child's PID, the callback that receives its `waitpid` status. This class must reap its own children,
+   * because libuv reaps only those that it started itself.
+   */
   readonly #children = new Map<number, (status: number) => void>()
 
   constructor({ bind, bindAsync }: Libc) {
@@ -92,7 +95,7 @@ export class Spawner {
         else stop()
       }, request.timeoutMs)
       const status = statusOf(await this.#waitFor(pid))
-      // The children of a killed program may keep running, and would keep the sockets open.
+      // If a signal killed the program, stop reading its output: its children may survive and keep the sockets open.
       if (typeof status === 'string') stop()
       const [stdout = '', stderr = ''] = await Promise.all(outputs)
       clearInterval(timer)

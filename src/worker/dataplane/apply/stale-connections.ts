@@ -2,8 +2,8 @@ import { forgetConnections } from './connections.js'
 import type { Programs } from './programs.js'
 
 /**
- * Deletes the conntrack entries of removed containers. Each deletion scans the kernel's whole table and takes about 10
- * ms even if it is empty, so this skips addresses that no rule has ever pointed to.
+ * Deletes the conntrack entries of removed containers. Each deletion scans the whole conntrack table, which takes about
+ * 10 ms even when it is empty. So addresses that no rule ever forwarded to are skipped.
  */
 export class StaleConnections {
   readonly #name: string | undefined
@@ -17,7 +17,7 @@ export class StaleConnections {
     this.#programs = programs
   }
 
-  /** Records addresses to which the nftables rules forward, or may have forwarded, connections. */
+  /** Records the addresses that nftables rules forward connections to, now or possibly in the past. */
   addTargets(addresses: Iterable<string>): void {
     for (const address of addresses) this.#targets.add(address)
   }

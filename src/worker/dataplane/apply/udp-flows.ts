@@ -5,8 +5,8 @@ import { enter, inNamespace } from './kernel.js'
 import type { Programs } from './programs.js'
 
 /**
- * Deletes the conntrack entries of UDP flows that predate a rule. The kernel fixes a flow's NAT at its first packet,
- * and a UDP flow lasts as long as its sender keeps sending, so the rule would otherwise never apply to it.
+ * Deletes the conntrack entries of UDP flows that started before a NAT rule was added. The kernel chooses a flow's NAT
+ * on its first packet, and a UDP flow lives as long as packets keep coming, so the new rule would never apply to it.
  *
  * Behaviour: moby libnetwork/drivers/bridge, clearConntrackEntries.
  */
@@ -27,7 +27,7 @@ export class UdpFlows {
     this.#known = { ...this.#known, udpDestinations: [] }
   }
 
-  /** Deletes the entries of flows that the new rules would send elsewhere. Call it after the rules are loaded. */
+  /** Deletes the conntrack entries that conflict with the new NAT rules. Call it after loading those rules. */
   async update({ udpDestinations = [], proxied = [] }: DesiredNamespace): Promise<void> {
     const added = without(udpDestinations, this.#known.udpDestinations)
     for (const family of new Set(added.map(({ family }) => family))) {

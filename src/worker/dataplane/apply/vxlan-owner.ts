@@ -27,7 +27,7 @@ export async function freeVxlanId(
     const device = await findDevice(vxlanId, (args) => programs.run(...enter(name, 'ip', args)))
     if (device === undefined) continue
     if (inUse.has(name)) throw taken(vxlanId, `the network of namespace ${name}`)
-    // Deletes the device first, because an open socket may keep the namespace alive.
+    // Delete the device explicitly, because an open socket can keep the namespace alive after `ip netns del`.
     await programs.run(...enter(name, 'ip', ['link', 'del', device]))
     await programs.run('ip', ['netns', 'del', name])
     return

@@ -8,7 +8,7 @@ import { Shape } from '../../../model/shape.js'
  */
 
 const Id = Type.String({ minLength: 1 })
-/** Go writes an absent map or object as null. */
+/** An optional field that also accepts null, because Go encodes a nil map or pointer as null. */
 const optional = <T extends Type.TSchema>(schema: T) => Type.Optional(Type.Union([schema, Type.Null()]))
 const Options = optional(Type.Record(Type.String(), Type.Unknown()))
 const endpoint = { NetworkID: Id, EndpointID: Id }

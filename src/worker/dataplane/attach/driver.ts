@@ -27,11 +27,13 @@ import { macOf, createVeth, removeVeth, vethNames } from './veth.js'
 export const taskOption = 'skep.task'
 /** Endpoint option that is set if the routing mesh sends traffic to the task. */
 export const publishedOption = 'skep.published'
-/** Endpoint option with comma-separated CIDR addresses, IPv4 first, for networks where the engine assigns none. */
+/** Endpoint option that sets the IP addresses if the engine assigns none. Comma-separated CIDRs, IPv4 first. */
 export const addressOption = 'skep.address'
-/** Endpoint option with the user's MAC address, which Docker 28 loses if it connects a stopped container. */
+/**
+ * Endpoint option for a user-specified MAC address. Docker 28 drops that address when connecting a stopped container.
+ */
 export const macOption = 'skep.mac'
-/** Endpoint option with `LocalEndpoint.links`, separated by commas. */
+/** Endpoint option with the container's `--link name:alias` values, separated by commas. */
 export const linksOption = 'skep.links'
 /** Endpoint option with the addresses of the user's DNS servers, separated by commas. */
 export const dnsServersOption = 'skep.dns'
@@ -56,8 +58,8 @@ export interface DriverOptions {
 export type DriverCall = (request: unknown) => Promise<object>
 
 /**
- * Docker's network driver `skep`. It creates the containers' interfaces in overlay networks and their gateway
- * endpoints. Docker may repeat any call, even for objects that no longer exist.
+ * Implements the Docker network driver `skep`. It creates the interfaces that connect containers to overlay networks
+ * and to the host. Docker may repeat any call, even for objects that no longer exist.
  */
 export class NetworkDriver {
   readonly #env: Env
@@ -150,7 +152,7 @@ export class NetworkDriver {
       ...(textOption(Options, publishedOption) !== undefined && { isPublished: true }),
       ...(dnsServers !== undefined && { dnsServers: dnsServers.split(',') }),
     })
-    // Returns only the values that the request lacked, because the engine rejects a response that repeats any.
+    // Return only the values that we chose. The engine rejects a response that echoes an address from its request.
     return Promise.resolve({
       Interface: {
         ...(MacAddress === '' && { MacAddress: mac }),
@@ -200,8 +202,8 @@ export class NetworkDriver {
         ? { Destination: destination, RouteType: 1 }
         : { Destination: destination, RouteType: 0, NextHop: via },
     )
-    // Containers in internal networks get no interface to the host, so they stay isolated even if the host's firewall
-    // rules are flushed.
+    // An internal network does not give its containers an interface to the host, unless they publish ports through the
+    // routing mesh. That keeps them isolated even if the host's firewall rules are flushed.
     const isEnclosed = purpose.network.internal && this.#endpoint(EndpointID)?.isPublished !== true
     return { InterfaceName, StaticRoutes, ...(isEnclosed && { DisableGatewayService: true }) }
   }
@@ -213,7 +215,7 @@ export class NetworkDriver {
       await createVeth(this.#programs, { pair })
     } else {
       await this.#openings.get(purpose.network.id)
-      // Opens the network again, because after a reboot the engine still has it but the kernel does not.
+      // Make sure that the network is set up in the kernel. After a reboot, it exists only in the engine's records.
       await this.#dataPath.openNetwork(purpose.network)
       const mtu = this.#dataPath.mtu(purpose.network)
       await createVeth(this.#programs, { pair, outerNamespace: namespaceOf(purpose.network.id), mtu })
@@ -222,8 +224,8 @@ export class NetworkDriver {
   }
 
   /**
-   * Copies the task ID and DNS servers from the container's other endpoints, because Docker's requests for the gateway
-   * endpoint omit them.
+   * Looks up the task ID and DNS servers in a container's existing endpoints. Docker does not pass them when it creates
+   * the gateway endpoint, which connects the container to the host.
    */
   #ofSandbox(sandbox: string): Pick<LocalEndpoint, 'taskId' | 'dnsServers'> {
     const others = this.#dataPath.endpoints().filter((other) => other.sandbox === sandbox)
@@ -245,7 +247,10 @@ export class NetworkDriver {
     await this.#dataPath.detach(endpointId, () => removeVeth(this.#programs, device, namespace))
   }
 
-  /** Publishes a container's host ports. Docker calls this for the gateway endpoint, which has the default route. */
+  /**
+   * Publishes a container's host ports. Docker calls this for the endpoint that holds the container's default route,
+   * which is the one that connects it to the host (the gateway endpoint).
+   */
   async #publish(request: unknown): Promise<object> {
     const { EndpointID, Options } = checkPublish(request)
     const desired = checkBindings(Options?.[portMap] ?? []).flatMap(desiredPort)

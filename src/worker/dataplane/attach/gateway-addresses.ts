@@ -7,18 +7,18 @@ import { gatewaySubnet, gatewaySubnet6 } from '../addresses.js'
 /** Whether the host's kernel supports IPv6. If not, gateway endpoints get only IPv4 addresses. */
 export const hostHasIpv6 = (): boolean => existsSync('/proc/net/if_inet6')
 
-/** The range of subnet offsets that containers can get, in both IPv4 and IPv6. Offset 1 is the gateway. */
+/** Containers get the host numbers `first` to `last` in the IPv4 and IPv6 subnets. Number 1 is the gateway. */
 const first = 2
 const last = 0xfffe
 
 /**
- * Chooses the addresses of a gateway endpoint, for engines that do not assign them.
- * @param taken the addresses of the other endpoints, without prefix length.
+ * Chooses a container's addresses in the gateway network (`docker_gwbridge`), for engines that do not assign them.
+ * @param taken the addresses of the other containers, without prefix length.
  * @returns addresses without prefix length, IPv4 first.
  */
 export function chooseGatewayAddresses(env: Env, taken: ReadonlySet<string>): readonly string[] {
   const count = last - first + 1
-  // Starts at random to avoid a recently released address, which may still have conntrack entries.
+  // Start at a random address. That makes it unlikely to reuse a just-released one, which may have conntrack entries.
   const start = env.randomInt(count)
   for (let tried = 0; tried < count; tried++) {
     const number = first + ((start + tried) % count)

@@ -4,13 +4,13 @@ import type { Programs } from '../apply/programs.js'
 import type { PortMapping } from '../local-endpoint.js'
 import { collide, protocolOf, type HostSocket } from '../plan/published.js'
 
-/** A container port to publish on any host port from `from` to `to`. A range of 0 to 0 means any free port. */
+/** A container port to publish on one host port in the range `from` to `to`. If both are 0, any free port will do. */
 export interface DesiredHostPort extends Omit<PortMapping, 'hostPort'> {
   readonly from: number
   readonly to: number
 }
 
-/** The range from which Docker picks a host port if the user names none: the kernel's default ephemeral ports. */
+/** Start of the range from which Docker picks unspecified host ports: the kernel's default ephemeral port range. */
 const firstFreePort = 32768
 const lastFreePort = 60999
 
@@ -47,7 +47,7 @@ export async function chooseHostPorts(
 const range = (from: number, to: number): readonly number[] =>
   Array.from({ length: Math.max(to - from, 0) + 1 }, (_, index) => from + index)
 
-/** Returns all ephemeral ports, starting at a random one, so that a released port is not reused soon. */
+/** Returns all ephemeral ports, starting at a random one, so that a just-released port is unlikely to be reused. */
 function anyPort(env: Env): readonly number[] {
   const all = range(firstFreePort, lastFreePort)
   const start = env.randomInt(all.length)

@@ -38,12 +38,17 @@ interface Interface {
   readonly mtu?: number
 }
 
-/** Prepares a task's network namespace in advance, for engines that start containers in a named namespace. */
+/**
+ * Creates a fully configured network namespace (as with `ip netns add`) for each task before its container starts. This
+ * is for engines that can start a container in an existing namespace.
+ */
 export class NamedNamespaces {
   readonly #env: Env
   readonly #dataPath: DataPath
   readonly #programs: Programs
-  /** Serializes changes, because removing a network's last container also closes the network. */
+  /**
+   * Runs one change at a time, so that removing a network's last container cannot tear it down while another one joins.
+   */
   readonly #changes = new SerialQueue()
 
   constructor(env: Env, dataPath: DataPath, programs: Programs) {
@@ -68,7 +73,7 @@ export class NamedNamespaces {
     })
   }
 
-  /** Removes a task's namespace, and closes the networks that have no containers left. */
+  /** Removes a task's namespace. Also tears down any of its networks that no other container on this node uses. */
   remove(taskId: string): Promise<void> {
     return this.#changes.run(() => this.#remove(taskId))
   }

@@ -17,7 +17,10 @@ const DataPathNetworkSchema = Type.Object({
   mtu: Type.Optional(Type.Integer()),
 })
 
-/** What an engine network is used for: a swarm overlay network, or the containers' interfaces to the host. */
+/**
+ * Why Skep created a network on the engine: to implement a swarm overlay network, or as the gateway network that
+ * connects containers to the host.
+ */
 const PurposeSchema = Type.Union([
   Type.Object({
     kind: Type.Literal('overlay'),

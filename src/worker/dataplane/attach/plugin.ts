@@ -18,7 +18,7 @@ const maxCallLength = 16 * 1024 * 1024
 
 export interface PluginOptions extends Pick<DriverOptions, 'env' | 'dataPath'> {
   readonly socketPath?: string
-  /** Path of the file that records the engine's networks. */
+  /** Path of the file in which the driver remembers which of the engine's networks use it. */
   readonly recordsPath: string
   readonly programs?: Programs
 }

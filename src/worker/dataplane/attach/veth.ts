@@ -7,7 +7,10 @@ import { ProgramError, type Programs } from '../apply/programs.js'
 export interface VethPair {
   /** The name of the end that moves into the container. */
   readonly inner: string
-  /** The name of the end that stays in the network's namespace or, for a gateway endpoint, in the host's. */
+  /**
+   * The name of the end that stays outside the container: in the network's namespace, or in the host's if the pair
+   * connects the container to the host (a gateway endpoint).
+   */
   readonly outer: string
 }
 
@@ -31,7 +34,7 @@ export function macOf(address: string): string {
 
 export interface VethSpec {
   readonly pair: VethPair
-  /** The namespaces of the two ends. Undefined means the host's namespace. */
+  /** The network namespaces for the two ends of the veth pair. Undefined means the host's namespace. */
   readonly innerNamespace?: string | undefined
   readonly outerNamespace?: string | undefined
   /** Undefined means the kernel's default MTU. */

@@ -10,8 +10,8 @@ type Known = Pick<DnsInput, 'tables' | 'announced'>
 type Joining = Pick<LocalEndpoint, 'networkId' | 'taskId'>
 
 /**
- * Waits until a container's first DNS lookup can succeed. On a busy node, the container can be ready before its
- * network's table, or its own row in that table, has arrived.
+ * Waits until this node has the DNS records that a starting container needs. On a busy node, the container can be ready
+ * before the records for its network, or for its own task, have arrived.
  */
 export async function awaitTable(env: Env, endpoint: Joining, known: () => Known): Promise<void> {
   const deadlineMs = env.monotonicMs() + timeoutMs
@@ -19,7 +19,7 @@ export async function awaitTable(env: Env, endpoint: Joining, known: () => Known
 }
 
 function isExpected({ networkId, taskId = '' }: Joining, { tables, announced }: Known): boolean {
-  // Do not wait if no network state has arrived at all. A manager that is waiting to be unlocked receives none.
+  // Do not wait if this node has no network state at all. For example, a manager gets none while the swarm is locked.
   if (tables === undefined || networkId === gatewayNetworkId) return false
   const table = tables.networks.get(networkId)
   return table === undefined || (announced.has(taskId) && !table.endpoints.has(taskId))

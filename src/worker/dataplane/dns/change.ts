@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { DataPathEndpoint, DataPathService } from '../../../model/data-path.js'
 import type { DnsConfig, DnsSandbox, Zone } from './config.js'
 
-/** The difference between two configurations. Its size depends only on what has changed. */
+/** The difference between two DNS configurations. It holds only the entries that changed. */
 export interface DnsChange {
   /** Keyed by network ID. */
   readonly zones: RowChanges<ZoneChange>
@@ -11,9 +11,9 @@ export interface DnsChange {
 }
 
 interface RowChanges<T> {
-  /** New and changed rows. */
+  /** Entries that were added or changed. */
   readonly put: readonly T[]
-  /** The keys of the removed rows. */
+  /** The keys of the entries that were removed. */
   readonly removed: readonly string[]
 }
 
@@ -24,7 +24,10 @@ interface ZoneChange extends Pick<Zone, 'networkId' | 'name'> {
 
 const idOf = ({ id }: { readonly id: string }) => id
 
-/** Returns the change from one configuration to another. Skips zones and rows that are the same object in both. */
+/**
+ * Computes the difference between two DNS configurations. A zone, endpoint, service or sandbox that is the same object
+ * in both is treated as unchanged.
+ */
 export function diffDns(before: DnsConfig, after: DnsConfig): DnsChange {
   const known = new Map(before.zones.map((zone) => [zone.networkId, zone]))
   const put = after.zones.flatMap((zone) => {
@@ -57,7 +60,7 @@ function diffRows<T>(before: readonly T[], after: readonly T[], keyOf: (row: T) 
   return { put, removed: [...known.keys()] }
 }
 
-/** Builds the DNS configuration from a series of changes. A zone remains the same object until it changes. */
+/** The current DNS configuration, built by applying changes. Unchanged zones keep their object identity. */
 export class DnsState {
   readonly #zones = new Map<string, Zone>()
   readonly #sandboxes = new Map<string, DnsSandbox>()

@@ -26,8 +26,8 @@ export class Channel<Request, Response> {
     if (peer.send === undefined) throw new Error('this program has no IPC channel: only skepd can start it')
     this.#peer = peer as ChildProcess
     this.#peer.on('message', (envelope: unknown, socket: SendHandle) => {
-      // Validates each message, because the DNS monitor runs as root and must not trust the unprivileged server
-      // process.
+      // Validate every message. The receiver may be the DNS server's helper process (`DnsMonitor`), which runs as root
+      // and must not trust the unprivileged server.
       if (!isEnvelope(envelope)) {
         closeSocket(socket)
         return

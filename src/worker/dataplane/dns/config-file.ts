@@ -5,12 +5,12 @@ import { emptyDnsConfig, type DnsConfig } from './config.js'
 
 /** Marks a complete line. JSON allows a tab after a value, but `JSON.stringify` never writes one. */
 const endOfLine = '\t'
-/** The file is compacted when the appended changes exceed the configuration's size by this many bytes. */
+/** The file is compacted once the appended changes are this many bytes larger than the full configuration. */
 const slackBytes = 64 * 1024
 
 /**
- * Saves the DNS configuration, because skepd may restart without the managers' network state. The file contains a full
- * configuration, followed by one line per change. Calls must not overlap.
+ * Persists the DNS configuration, so that a restarted skepd has it even before it hears from a manager. The file
+ * contains a full configuration, followed by one line per change. Calls must not overlap.
  */
 export class DnsConfigFile {
   readonly #path: string
@@ -50,7 +50,8 @@ export class DnsConfigFile {
   }
 
   /**
-   * Rewrites the file as a single full configuration. Older versions of skepd cannot read the appended changes.
+   * Rewrites the file as a single full configuration, so that it is also readable by older skepd versions, which do not
+   * understand appended changes.
    * @param config the configuration that was last passed to `write`.
    */
   async compact(config: DnsConfig): Promise<void> {

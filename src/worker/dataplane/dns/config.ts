@@ -29,7 +29,7 @@ export interface DnsSandbox {
   readonly taskId: string | undefined
   /** The container's networks, in the order in which names are searched. */
   readonly networkIds: readonly string[]
-  /** The container's `LocalEndpoint.links`, in lower case. */
+  /** The container's `--link` values, each as `name:alias` in lower case. */
   readonly links?: readonly string[]
   /** The addresses of the container's interfaces that Skep created. */
   readonly addresses: readonly string[]
@@ -45,7 +45,7 @@ export interface DnsSandbox {
 }
 
 export interface DnsInput {
-  /** The managers' network tables. Undefined while skepd starts, and while this manager awaits its unlock key. */
+  /** The network state from the managers. Undefined during startup, and while this node is a locked manager. */
   readonly tables: NetworkTables | undefined
   /** The overlay networks that are set up on this node, by ID. */
   readonly networks: ReadonlyMap<string, DataPathNetwork>
@@ -59,9 +59,10 @@ export interface DnsInput {
 export const emptyDnsConfig: DnsConfig = { zones: [], sandboxes: [] }
 
 /**
- * Computes the DNS configuration. Reuses the zone and sandbox objects whose input is unchanged, so that callers can
- * detect changes by identity.
- * @param previous supplies the zone of a network that has local containers but is missing from `input.tables`.
+ * Computes the DNS configuration. Zones and sandboxes that have not changed keep their object identity, so callers can
+ * detect changes with `===`.
+ * @param previous the last result. If a network still has local containers but is missing from `input.tables`, its
+ * previous zone is kept.
  */
 export function planDns(input: DnsInput, previous: DnsConfig): DnsConfig {
   const sandboxes = [...groupBy(input.endpoints, ({ sandbox }) => sandbox)]
@@ -75,7 +76,10 @@ export function planDns(input: DnsInput, previous: DnsConfig): DnsConfig {
   return { zones, sandboxes }
 }
 
-/** Caches each `DnsSandbox` with the endpoints and networks it was computed from, keyed by its first endpoint. */
+/**
+ * Cache of `DnsSandbox` objects, keyed by the container's first endpoint. `sources` holds the endpoints and networks
+ * that the cached value was built from.
+ */
 const knownSandboxes = new WeakMap<
   object,
   { readonly sources: readonly object[]; readonly sandbox: DnsSandbox }
@@ -113,7 +117,7 @@ function bySearchOrder(a: DataPathNetwork, b: DataPathNetwork): number {
   return a.name < b.name ? -1 : 1
 }
 
-/** Builds a network's DNS zone from the managers' data alone. Also returns the IDs of its tasks that are starting. */
+/** Builds a network's DNS zone using only what the managers sent. Also returns the IDs of tasks still starting. */
 const managersZone = remember(({ network, endpoints: byId, services }: NetworkTable) => {
   const endpoints = [...byId.values()]
   const zone: Zone = {

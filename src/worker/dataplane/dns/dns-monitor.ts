@@ -11,8 +11,8 @@ import { DnsMonitor } from './monitor/monitor.js'
 import { nodeFlags, type MonitorRequest } from './protocol.js'
 
 /**
- * The `skep-dns` program, also called the monitor: the privileged half of the DNS server. Its argument is the path of
- * `dns.json`, by which skepd finds this process after a restart.
+ * The `skep-dns` program, also called the monitor: the privileged half of the DNS server. It takes the path of
+ * `dns.json` as its argument. After a restart, skepd looks for that argument to find this process again.
  */
 
 /** How long the process keeps serving after SIGTERM. It matches the usual timeout of DNS clients. */
@@ -32,7 +32,7 @@ const monitor = new DnsMonitor(env, libc, server)
 try {
   setPriority(constants.priority.PRIORITY_HIGH)
 } catch {
-  // This fails inside a container. That is harmless, because the higher priority only speeds up DNS setup.
+  // Raising the priority fails inside a container. That is harmless: it only makes DNS setup faster.
 }
 
 void new Channel(process, async ({ body }) => {

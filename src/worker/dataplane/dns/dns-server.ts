@@ -9,11 +9,13 @@ import { chroot, trimMalloc } from './libc.js'
 import type { DialRequest, DialResponse, DnsServerRequest } from './protocol.js'
 import { DnsServer } from './server/server.js'
 
-/** The unprivileged half of the DNS server. It can access only the sockets that the DNS monitor process sends it. */
+/**
+ * The unprivileged process that answers DNS queries. It can use only the sockets that its privileged helper sends it.
+ */
 
 const nobody = 65_534
 
-// Uses a deleted folder as the root, because nothing can ever be created in it.
+// Chroot into a deleted directory, so that this process can neither see nor create any files.
 const root = resolve(mkdtempSync('dns-root-'))
 process.chdir(root)
 rmdirSync(root)

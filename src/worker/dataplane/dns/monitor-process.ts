@@ -64,7 +64,8 @@ export class MonitorProcess {
     config: DnsConfig,
     onFailure: (reason: string) => void,
   ): Promise<MonitorProcess> {
-    // Put earlier DNS monitors on standby, because only one may change the containers' redirect rules at a time.
+    // Put any DNS monitor processes that are already running on standby. Only one process at a time may edit the rules
+    // that redirect the containers' DNS queries.
     const earlier = await findMonitors(configPath)
     for (const pid of earlier) signal(pid, configPath, 'SIGHUP')
     const monitor = new MonitorProcess(env, configPath)
@@ -79,7 +80,7 @@ export class MonitorProcess {
     return this.#failure === undefined
   }
 
-  /** Sends a change to the monitor. Resolves when it is in effect, or when the monitor has failed. */
+  /** Sends a change to the DNS monitor process. Resolves once the change is applied or the process has failed. */
   change(change: DnsChange): Promise<void> {
     return this.#request({ type: 'change', change })
   }
@@ -115,7 +116,8 @@ export class MonitorProcess {
   #fail(reason: string): void {
     if (!this.isAlive) return
     this.#failure = /^\w*Error.*/m.exec(this.#stderr)?.[0] ?? reason
-    // The DNS monitor may only be slow, so it keeps serving until it is replaced. The timer kills it in case it hangs.
+    // The process may just be slow, so let it keep serving DNS while it is being replaced. Kill it after a delay, in
+    // case it really is hung.
     this.#env.after(killAfterMs, () => this.#child.kill('SIGKILL'))
     this.release()
     this.#onFailure?.(this.#failure)

@@ -11,18 +11,18 @@ export const nodeFlags = ['--max-semi-space-size=1', '--v8-pool-size=1']
 export type DnsTransport = 'udp' | 'tcp'
 
 /**
- * A request from skepd to the privileged DNS process. The first `change` applies to an empty configuration. `ping`
- * checks that this process and the DNS server both respond.
+ * A request from skepd to the privileged DNS process. `change` updates the configuration, which starts out empty.
+ * `ping` checks that both the privileged process and the DNS server respond.
  */
 export type MonitorRequest =
   { readonly type: 'change'; readonly change: DnsChange } | { readonly type: 'ping' }
 
 export interface MonitorStatus {
-  /** The error for each sandbox that has no DNS server, by sandbox path. */
+  /** For each container whose DNS server could not be set up, the error, keyed by network namespace path. */
   readonly problems: Readonly<Record<string, string>>
 }
 
-/** A request from the privileged DNS process to the DNS server. `listen` also passes a socket. */
+/** A request from the privileged DNS process to the DNS server. A `listen` request has the socket attached. */
 export type DnsServerRequest =
   MonitorRequest | { readonly type: 'listen' | 'close'; readonly sandbox: string }
 
@@ -35,8 +35,8 @@ export interface DialRequest {
 }
 
 /**
- * The privileged DNS process's response to a `DialRequest`. It passes the socket, unless the upstream server is
- * unreachable. A TCP socket is already connected.
+ * The privileged DNS process's response to a `DialRequest`. The requested socket is attached to this IPC message,
+ * unless the upstream server is unreachable. A TCP socket arrives already connected.
  */
 export interface DialResponse {
   readonly address: string

@@ -19,7 +19,7 @@ export class DnsSupervisor {
   /** The configuration that the DNS processes currently serve. */
   #config: DnsConfig | undefined
   #monitor: MonitorProcess | undefined
-  /** The error that prevents the DNS monitor process from running, if any. */
+  /** Why the last attempt to start or update the DNS processes failed. Undefined if it succeeded. */
   #failure: string | undefined
   #cancelRetry: () => void = () => undefined
 
@@ -50,7 +50,7 @@ export class DnsSupervisor {
     return this.#work.run()
   }
 
-  /** Stops the DNS processes and deletes the configuration file. Call it after an `update` without containers. */
+  /** Stops the DNS processes and deletes the configuration file. First call `update` with no containers. */
   remove(): Promise<void> {
     return this.#work.alone(async () => {
       this.#release()

@@ -8,7 +8,9 @@ export interface TunnelPeer {
   readonly publicKey: string
   /** The peer's address and UDP port, such as `10.77.0.2:51820`. */
   readonly endpoint: string
-  /** The peer's tunnel address, such as `243.0.0.2/32`. It is routed to this peer, and is its only valid source. */
+  /**
+   * The peer's tunnel address, such as `243.0.0.2/32`. WireGuard routes it to the peer, and accepts no other source.
+   */
   readonly allowedIps: string
 }
 
@@ -41,13 +43,15 @@ export function peersOf(nodes: readonly DataPathNode[], slot: KeySlot): readonly
 /** WireGuard renews a session that is in use after two minutes, and drops it after three. */
 const sessionMs = 180_000
 
-/** Whether the peer's last handshake is recent. A timestamp far in the future, left by a clock change, is not. */
+/** Whether the peer had a recent handshake. Ignores a timestamp that a clock change has left far in the future. */
 export const isConnected = (peer: PeerState | undefined, nowMs: number): boolean =>
   peer !== undefined && Math.abs(nowMs - peer.handshakeMs) < sessionMs
 
 /**
- * Returns the nodes that respond only on the standby WireGuard device, not on the `preferred` one. This happens if a
- * firewall blocks the preferred device's port, or if the node lacks this node's newest key.
+ * Each node has two WireGuard devices, which take turns carrying the traffic. Returns the nodes that are reachable only
+ * through the idle one. This happens if a firewall blocks the active device's port, or if a node has not yet received
+ * our newest key.
+ * @param preferred the device whose turn it is.
  * @param devices the WireGuard devices, by name.
  */
 export function strayNodes(

@@ -1,7 +1,7 @@
 /**
- * Identifies one of a node's two WireGuard devices. Devices in the same slot on different nodes are peers, and the time
- * of day selects the slot that carries the traffic. Each node rotates the key of its idle slot hours before that slot
- * is used, so a key never changes while it carries traffic.
+ * Each node has two WireGuard devices, called slots 0 and 1, and each peers with the same slot on the other nodes. The
+ * slots take turns carrying the traffic, based on the time of day. A node rotates a device's key only while that device
+ * is idle, hours before its next turn.
  */
 export type KeySlot = 0 | 1
 
@@ -13,10 +13,13 @@ export const portOf = (slot: KeySlot): number => 51820 + slot
 const hourMs = 3_600_000
 /** How long one slot carries the traffic before the nodes switch to the other. */
 export const periodMs = 12 * hourMs
-/** No key is rotated this close to a switch between the two WireGuard devices, to allow for clock skew. */
+/** Keys are not rotated within this time of a switch between the two WireGuard devices, to allow for clock skew. */
 const quietMs = hourMs
 
-/** Returns which of the two WireGuard devices carries traffic now. Peers that do not respond on it use the other. */
+/**
+ * Returns which of the two WireGuard devices should carry traffic now. The other one is the fallback for peers that do
+ * not respond on it.
+ */
 export const preferredSlot = (nowMs: number): KeySlot => (periodOf(nowMs) % 2 === 0 ? 0 : 1)
 
 /** Returns the index of the current key rotation period, counted from the Unix epoch. */

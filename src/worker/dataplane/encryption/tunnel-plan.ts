@@ -7,14 +7,15 @@ import { deviceOf, slots, type KeySlot } from './slots.js'
 export interface TunnelRouting {
   /** Which of the node's two WireGuard devices currently carries the traffic. */
   readonly preferred: KeySlot
-  /** Nodes that are reachable only through the standby WireGuard device, not the preferred one. */
+  /** Nodes that do not respond on the active WireGuard device, and are routed through this node's second one. */
   readonly strays: readonly DataPathNode[]
 }
 
 /**
- * Extends the host's desired network state so that encrypted networks can use only the WireGuard tunnel.
- * @param index this node's number in the cluster, or undefined if there is no tunnel yet. In that case, the packets of
- * encrypted networks are dropped.
+ * Adds the WireGuard tunnel's addresses, routes and firewall rule to the host's desired network state, so that traffic
+ * on encrypted networks can only go through the tunnel.
+ * @param index the node's number in the cluster, which determines its tunnel address. Undefined if there is no tunnel
+ * yet, in which case that traffic is dropped.
  */
 export function withTunnel(
   host: DesiredNamespace,
@@ -22,7 +23,8 @@ export function withTunnel(
   { preferred, strays }: TunnelRouting,
 ): DesiredNamespace {
   const devices = slots.map(deviceOf)
-  // If the WireGuard devices were missing, the packets would follow the default route and leave the host unencrypted.
+  // Drop packets for the tunnel subnet unless they leave through WireGuard. Without this rule, they would take the
+  // default route unencrypted whenever the WireGuard devices are missing.
   const guard = nftChain('sk_plain', [
     'type filter hook output priority 0; policy accept;',
     `oifname != { ${devices.map((device) => `"${device}"`).join(', ')} } ip daddr ${tunnelSubnet} drop`,
@@ -32,7 +34,8 @@ export function withTunnel(
   return {
     ...host,
     nftables,
-    // Uses a loose reverse path filter, because two nodes may briefly use different WireGuard devices.
+    // Use loose reverse path filtering. Each node has two WireGuard devices, and while the nodes switch from one to the
+    // other, a reply may arrive on a different device than the request left on.
     sysctls: {
       ...host.sysctls,
       ...Object.fromEntries(devices.map((device) => [`net.ipv4.conf.${device}.rp_filter`, '2'])),

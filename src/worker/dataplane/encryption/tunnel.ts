@@ -20,7 +20,7 @@ export interface TunnelOptions {
 export interface TunnelInput {
   /** The network state from the managers. Undefined until it first arrives. */
   readonly tables: NetworkTables | undefined
-  /** Networks that are open on this node, by ID. */
+  /** The networks that are currently set up on this node, by ID. */
   readonly networks: ReadonlyMap<string, DataPathNetwork>
   /** The MTU of the WireGuard devices. */
   readonly mtu: number
@@ -164,7 +164,10 @@ export class Tunnel {
     this.#refused = refused
   }
 
-  /** Rotates the idle WireGuard device's key when it is due, unless a peer is reachable only through that device. */
+  /**
+   * Each node has two WireGuard devices. This rotates the key of the one not in use when rotation is due, unless some
+   * peer is still reachable only through that device.
+   */
   #renewKey(nowMs: number): void {
     const { preferred, strays } = this.#routing
     const idle: KeySlot = preferred === 0 ? 1 : 0
@@ -200,7 +203,7 @@ export class Tunnel {
     const name = deviceOf(slot)
     const add = (peers: typeof set) => this.#configure(peerConfig(peers), 'addconf', name)
     const refused = await refusedOf(set, add)
-    // Runs `wg addconf` without peers, which throws if the device itself, not a peer, caused the failures.
+    // Find out whether the device is at fault rather than the peers: if so, even adding an empty peer list throws.
     if (refused.size > 0) await add([])
     if (remove.length > 0) {
       await this.#programs.run('wg', ['set', name, ...remove.flatMap((key) => ['peer', key, 'remove'])])
@@ -211,8 +214,8 @@ export class Tunnel {
   }
 
   /**
-   * Runs `wg` with `input` as its file argument, because other users can read command lines. `cat` provides a pipe,
-   * because `wg` cannot open the socket that Node.js uses for stdin.
+   * Runs `wg` and passes `input` through stdin, because other users could read keys on a command line. It goes through
+   * `cat` to get a real pipe: Node.js gives a child a socket as stdin, which `wg` cannot open as `/dev/stdin`.
    */
   async #configure(input: string, ...args: readonly string[]): Promise<void> {
     await this.#programs.run('sh', ['-c', 'cat | wg "$@" /dev/stdin', 'sh', ...args], input)

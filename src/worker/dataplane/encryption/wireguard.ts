@@ -25,8 +25,9 @@ export interface PeerChanges {
 }
 
 /**
- * Returns only the peers that differ, because setting allowed IPs briefly drops packets. A connected peer keeps its
- * current endpoint even if that differs from the desired one, because it may be behind NAT.
+ * Computes which WireGuard peers to add, update or remove. Unchanged peers are skipped, because setting a peer's
+ * allowed IPs briefly drops packets. A connected peer is not updated just because its endpoint differs from the desired
+ * one, as it may be behind NAT.
  */
 export function peerChanges(
   desired: readonly TunnelPeer[],
@@ -45,8 +46,8 @@ export function peerChanges(
 }
 
 /**
- * Returns the input for `wg addconf`. Keepalives hold stateful firewalls open, and keep sessions established on both of
- * the node's WireGuard devices, including the idle one.
+ * Returns the input for `wg addconf`. Keepalives hold stateful firewalls open. They also keep the standby device's
+ * sessions established: a node has two WireGuard devices, and only one carries traffic at a time.
  */
 export function peerConfig(peers: readonly TunnelPeer[]): string {
   return peers

@@ -94,7 +94,7 @@ const forms: readonly (readonly [RegExp, (words: Words, numbers: KernelNumbers) 
   ],
 ]
 
-/** Parses an `ip` or `bridge` command. Returns undefined if only the real program supports it. */
+/** Translates an `ip` or `bridge` command line to netlink. Returns undefined if there is no translation for it. */
 export function parseIpCommand(line: string): IpCommand | undefined {
   for (const [pattern, encode] of forms) {
     const words = pattern.exec(line)?.groups

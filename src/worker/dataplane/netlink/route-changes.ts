@@ -31,9 +31,10 @@ export class RouteChanges {
   }
 
   /**
-   * Runs all commands in order, even if some fail. No command may need the index of a device that another one creates.
+   * Runs all commands in order, even if some fail. A command must not need the interface index of a device that is
+   * created in the same call.
    * @param namespace undefined for the host's namespace.
-   * @returns the error of each failed command, by its position.
+   * @returns the error of each failed command, keyed by its position in `commands`.
    * @throws if the namespace does not exist.
    */
   run(namespace: string | undefined, commands: readonly IpCommand[]): Promise<ReadonlyMap<number, string>> {

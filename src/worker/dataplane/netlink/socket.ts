@@ -59,7 +59,7 @@ const bindCalls = ({ bind }: Libc) => ({
 })
 let bound: ReturnType<typeof bindCalls> | undefined
 
-/** A netlink socket on the event loop. All methods throw {@link SystemCallError}. */
+/** A netlink socket that is polled by the event loop. Methods throw {@link SystemCallError} on failure. */
 export class NetlinkSocket {
   readonly #libc: Libc
   readonly #calls: ReturnType<typeof bindCalls>
@@ -148,7 +148,7 @@ export class NetlinkSocket {
   onReadable(listener: () => void): void {
     const wake = () => {
       this.#poll?.stop()
-      // Defers the listener, because Node.js does not run promise callbacks after a koffi callback.
+      // Run the listener later, because Node.js does not run microtasks after a native callback from koffi (the FFI).
       setImmediate(() => {
         if (this.#poll === undefined) return
         // Restarting the poll also recovers from a buffer overrun, after which libuv stops polling.

@@ -20,10 +20,13 @@ export interface ProbedNode {
   readonly port: number
 }
 
-/** The rule that answers probes has its own nftables table, because a node without networks lacks Skep's main one. */
+/**
+ * The rule that answers probes gets its own nftables table, because Skep's main table does not exist on a node that has
+ * no swarm networks.
+ */
 const table = 'inet skep_probe'
 const deleteTable = `add table ${table}\ndelete table ${table}\n`
-/** How often the table is reloaded if kernel notifications are unavailable, because a firewall reload may delete it. */
+/** A firewall reload may delete the probe table. If we cannot watch for that, we reload the table at this interval. */
 const reloadMs = 30_000
 
 /**
@@ -48,7 +51,7 @@ export function probeHost({ nodeId, port }: ProbedNode, addr: string, signal: Ab
   }).finally(() => socket.close())
 }
 
-/** Keeps the rule that responds to `probeHost` in this host's kernel. */
+/** Installs the nftables rule that makes this host's kernel answer `probeHost`, and restores the rule if it is lost. */
 export class ProbeResponder {
   readonly #env: Env
   readonly #programs: Programs
@@ -56,11 +59,14 @@ export class ProbeResponder {
   #script: string | undefined
   readonly #check: Paced
   readonly #watch: TableWatch | undefined
-  /** Number of nftables transactions that skepd itself has made on the probe table since it was last checked. */
+  /**
+   * How many times skepd itself has changed the probe's nftables table since the last check. If the kernel reports more
+   * changes than this, another program has touched the table.
+   */
   #transactions = 0
   #cancelReload: () => void = () => undefined
 
-  /** @param libc if undefined, the rule is reloaded periodically instead of on kernel notifications. */
+  /** @param libc used to watch for nftables changes. Without it, the rule is reloaded periodically instead. */
   constructor(env: Env, programs: Programs, libc: Libc | undefined) {
     this.#env = env
     this.#programs = programs

@@ -3,7 +3,7 @@ import type { NetworkTables } from '../../../model/data-path.js'
 
 export type ProbeState = 'pending' | 'responded' | 'failed'
 
-/** Starts a liveness probe of a node. The caller polls the result, so that a response causes no wakeup. */
+/** Starts a liveness probe of a node. The caller polls for the result, so that replies do not wake up the process. */
 export type Probe = (nodeIndex: number) => { state(): ProbeState; close(): void }
 
 const intervalMs = 500
@@ -11,7 +11,7 @@ const intervalMs = 500
 const timeoutTicks = 2
 /** Number of consecutive failed probes after which a peer is considered unreachable ("silent"). */
 const misses = 3
-/** Limits the cost of probing. If there are more peers than this, they take turns. */
+/** The maximum number of probes to send per tick. If there are more peers, they are probed in turn. */
 const probesPerTick = 100
 
 interface Peer {
@@ -22,13 +22,13 @@ interface Peer {
 interface OpenProbe {
   readonly peer: Peer
   readonly probe: ReturnType<Probe>
-  /** The probe's age. It counts ticks instead of time, so that a pause of skepd is not blamed on the peer. */
+  /** The probe's age, in timer ticks rather than clock time, so that a stall in skepd is not blamed on the peer. */
   ticks: number
 }
 
 /**
- * Finds the nodes that this node cannot reach over the data path, even if the managers can reach both. Probes only
- * nodes to whose containers this node sends connections.
+ * Detects nodes that this node cannot reach over the overlay network, which can happen even if the managers can reach
+ * both. It only probes nodes that run containers this node may send traffic to.
  */
 export class PeerProbes {
   readonly #env: Env
@@ -49,7 +49,10 @@ export class PeerProbes {
     this.#onChange = onChange
   }
 
-  /** Probes the other nodes that have serving containers in this node's networks. Pass undefined to stop probing. */
+  /**
+   * Updates the set of peers to probe: all other nodes that run a container serving traffic on one of this node's
+   * networks. Pass undefined to stop probing.
+   */
   update(tables: NetworkTables | undefined): void {
     const before = this.#peers
     this.#peers = new Map()
@@ -90,7 +93,7 @@ export class PeerProbes {
     })
   }
 
-  /** Whether a probe is still pending. If it has ended, closes it and records its result. */
+  /** Polls a probe and returns whether it is still pending. If it is not, closes it and records the result. */
   #isPending(open: OpenProbe): boolean {
     const state = open.probe.state()
     if (state === 'pending' && ++open.ticks < timeoutTicks) return true

@@ -10,9 +10,10 @@ const { EINPROGRESS, EALREADY, ECONNREFUSED } = constants.errno
 const SOCK_STREAM_NONBLOCK_CLOEXEC = 1 | 0x800 | 0x8_0000
 
 /**
- * Returns a probe that connects to a port on which the peer's packet filter resets all connections. The peer's kernel
- * responds even if skepd is not running there, and TCP resets, unlike ICMP errors, are not rate-limited.
- * @param libc if undefined, uses Node.js sockets, which cost several times as much.
+ * Returns a function that checks whether a peer node is reachable. It connects to a TCP port on which the peer's
+ * firewall resets every connection. This works even if skepd is not running on the peer, and TCP resets, unlike ICMP
+ * errors, are not rate-limited.
+ * @param libc if undefined, the probe falls back to Node.js sockets, which are several times more expensive.
  */
 export function probeWith(libc: Libc | undefined): Probe {
   if (libc === undefined) return probeWithNode
@@ -23,7 +24,7 @@ export function probeWith(libc: Libc | undefined): Probe {
     const address = Buffer.alloc(16)
     address.set([AF_INET, 0, probePort >> 8, probePort, ...nodeAddress(index).split('.').map(Number)])
     let fd: number | undefined
-    /** The first call starts the connection, and later ones return its outcome. */
+    /** Starts a non-blocking `connect` on the first call. Later calls poll for its result. */
     const advance = (): ProbeState => {
       try {
         fd ??= socket(AF_INET, SOCK_STREAM_NONBLOCK_CLOEXEC, 0)

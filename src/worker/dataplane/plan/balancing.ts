@@ -8,9 +8,9 @@ export interface Peers {
 }
 
 /**
- * Returns the endpoints of a service that should get new connections, sorted by ID so that all nodes agree. Skips
- * simulated containers. Containers on unresponsive nodes are used only as a last resort, in case the fault is on this
- * node.
+ * Returns the endpoints of a service that should get new connections, sorted by ID so that all nodes agree. Endpoints
+ * on simulated nodes are left out. Those on unresponsive nodes are returned only if there are no others, because the
+ * network fault may then be on our side.
  */
 export function targetsOf(
   endpoints: readonly DataPathEndpoint[],
@@ -21,7 +21,7 @@ export function targetsOf(
     return node !== undefined && node.simulated !== true
   })
   const serving = real.filter((endpoint) => endpoint.serving)
-  // If no container is ready yet, fall back to those that have started, as they may already listen on some ports.
+  // If no container is ready yet, fall back to those that have started: they may already be listening on some ports.
   const ready = serving.length > 0 ? serving : real.filter(({ phase }) => phase === 'started')
   const responsive = ready.filter(({ nodeId }) => !silent.has(nodeId))
   return (responsive.length > 0 ? responsive : ready).toSorted(byId)
@@ -29,7 +29,7 @@ export function targetsOf(
 
 export const byId = (a: { readonly id: string }, b: { readonly id: string }): number => (a.id < b.id ? -1 : 1)
 
-/** A fixed seed for the source hash. Otherwise the kernel picks a new one each time the rule is loaded. */
+/** A fixed seed for hashing source addresses. Without it, the kernel picks a new seed whenever the rule is loaded. */
 const hashSeed = '0x5b'
 
 /**

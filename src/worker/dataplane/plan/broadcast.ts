@@ -15,7 +15,7 @@ export function broadcastRules(local: readonly Pick<LocalEndpoint, 'device' | 'a
   )
   return (
     nftChain('sk_broadcast', [
-      // Runs before the kernel reassembles fragments, because a duplicate of a reassembled packet is not refragmented.
+      // Run before IP reassembly. The kernel would not fragment the copy of a reassembled packet again.
       'type filter hook prerouting priority -450; policy accept;',
       'meta pkttype != { broadcast, multicast } accept',
       ...copies,

@@ -10,7 +10,7 @@ export interface DesiredNamespace extends DesiredEntries {
    * the previous skepd process set up keeps working.
    */
   readonly isIncomplete?: boolean
-  /** The network's own devices, without containers' veth pairs, which are created when a container is attached. */
+  /** The namespace's network devices. Excludes containers' veth pairs, which are created when a container attaches. */
   readonly links: readonly DesiredLink[]
   /**
    * More addresses, routes and other entries, in groups. `apply` skips a group that is identical (`===`) to one that it
@@ -18,17 +18,23 @@ export interface DesiredNamespace extends DesiredEntries {
    */
   readonly groups?: readonly Partial<DesiredEntries>[]
   /**
-   * Container addresses that `nftables` sends connections to. Their conntrack entries are deleted when the container is
-   * removed.
+   * The container addresses to which the nftables rules forward connections. When a container is removed, the conntrack
+   * entries for its address are deleted.
    */
   readonly targets?: readonly string[]
   /** Body of `table inet skep`: sets, maps and chains in the syntax of `nft`. */
   readonly nftables: string
-  /** The UDP destinations that `nftables` DNATs to containers. Flows that predate these rules must be reset. */
+  /**
+   * The UDP destinations that the nftables rules DNAT to containers. When one is added, its existing conntrack entries
+   * must be deleted, or those flows would bypass the new rule.
+   */
   readonly udpDestinations?: readonly UdpDestination[]
-  /** The ports that `nftables` sends through the IPv6 proxy. UDP flows that predate these rules must be reset. */
+  /**
+   * The ports whose IPv6 traffic the nftables rules redirect to the IPv6 proxy. When a UDP port is added or removed,
+   * its stale conntrack entries are deleted.
+   */
   readonly proxied?: readonly ProxiedPort[]
-  /** Body of `table ip skep`. Only for overlay networks. */
+  /** Body of the nftables `table ip skep`, which copies broadcast and multicast packets. Overlay networks only. */
   readonly broadcast?: string
   /**
    * iptables rules. Only for the host's namespace, which Skep shares with container engines and firewalls. If IP
@@ -80,13 +86,13 @@ export interface UdpDestination {
   readonly port?: number
 }
 
-/** A port on which a container of this node listens only for IPv4. */
+/** A port on which a local container listens only on IPv4, so IPv6 clients reach it through a proxy. */
 export interface ProxiedPort {
   readonly protocol: 'tcp' | 'udp'
   /** IPv6 address of the container's gateway endpoint. */
   readonly address: string
   readonly port: number
-  /** The port on `gatewayAddress6` where the proxy accepts this port's IPv6 clients. */
+  /** The port on `gatewayAddress6` where the IPv6 proxy listens on behalf of this container port. */
   readonly proxyPort: number
 }
 
@@ -96,7 +102,7 @@ export interface DesiredIptablesRule {
   readonly chain: 'INPUT' | 'FORWARD' | 'DOCKER-ISOLATION-STAGE-1'
   /** `first` puts the rule before other programs' rules, so that it wins. `last` lets their rules override it. */
   readonly position: 'first' | 'last'
-  /** The rule's arguments, such as `-i skg+ -j ACCEPT`. It is skipped if the host lacks its chain or its target. */
+  /** The rule's arguments, such as `-i skg+ -j ACCEPT`. The rule is skipped if the host lacks the chain or target. */
   readonly rule: string
 }
 
@@ -143,7 +149,7 @@ export interface DesiredForwarding {
   readonly destination: string
 }
 
-/** A routing rule for packets with a mark. */
+/** A policy routing rule (`ip rule`) that matches packets by fwmark. */
 export interface DesiredRule {
   readonly family: 4 | 6
   readonly priority: number

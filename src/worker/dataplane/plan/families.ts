@@ -33,7 +33,7 @@ export const byFamily = (elements: readonly string[]): Readonly<Record<Family['i
   ip6: elements.filter(isElement6),
 })
 
-/** @param element an address, or several that are joined by ` . ` or ` : `. */
+/** @param element an nftables set or map element: one address, or several joined by ` . ` or ` : `. */
 function isElement6(element: string): boolean {
   const end = element.indexOf(' ')
   return isIpv6(end === -1 ? element : element.slice(0, end))

@@ -42,7 +42,7 @@ export function firewallRules(
     nftChain('sk_guard-addresses', [
       'type filter hook prerouting priority -310; policy accept;',
       `iifname "skg*" ${dropForgedSource}`,
-      // Drops containers' packets to loopback addresses. Docker 20.10 would forward them to ports published on
+      // Drops packets from containers to loopback addresses. Docker 20.10 would forward them to ports published on
       // 127.0.0.1, and Podman enables `route_localnet` on its bridges, which exposes the host's own services.
       `iifname { "skg*", "podman*", "cni-podman*" } ip daddr ${loopbackSubnet} drop`,
       'iifname { "skg*", "skmesh", "skwg*", "lo" } accept',
@@ -61,7 +61,8 @@ export function firewallRules(
       ...acceptTargets.map((rule) => `iifname "skmesh" ct status dnat ${rule}`),
       'iifname "skmesh" drop',
       'ct status dnat accept',
-      // Docker's user-defined bridges cannot be matched by name here, so `firewallIptables` blocks traffic to them.
+      // This also accepts traffic to Docker's user-defined bridges, which we cannot recognize by interface name. The
+      // iptables rule in `firewallIptables` blocks that traffic instead.
       'oifname != { "skg*", "skmesh", "docker0", "podman*", "cni-podman*" } accept',
       'drop',
     ]),
@@ -85,7 +86,7 @@ export function firewallRules(
       'ct state established,related accept',
       `${neighbourDiscovery} accept`,
       ...families.map(({ ip, nodeSubnet }) => `${ip} daddr ${nodeSubnet} accept`),
-      // Lets Skep's userspace proxies (for IPv6 clients and for ::1) reach the target ports of published ports.
+      // Lets Skep's userspace proxies, which serve published ports to IPv6 clients and on ::1, connect to containers.
       ...acceptTargets,
       'reject',
     ]),
@@ -104,9 +105,9 @@ const targetsOf = remember(({ gatewayEndpoint, ports }: PublishedContainer) =>
 export const dropForgedSource = 'fib saddr . iif oif missing drop'
 
 /**
- * Keeps containers out of Docker's bridge networks by jumping to Docker's isolation chain. The rule goes in two chains,
- * because neither is reliable alone: Docker 20.10 inserts each new network's rules above it in FORWARD, and flushes
- * DOCKER-ISOLATION-STAGE-1 when it starts.
+ * Keeps Skep's containers out of Docker's bridge networks, with a rule that jumps to Docker's isolation chain. We add
+ * it to two chains, because neither is reliable alone. In FORWARD, Docker 20.10 inserts the rules for each new network
+ * above ours, and it flushes DOCKER-ISOLATION-STAGE-1 on startup.
  */
 export const firewallIptables = (family: 4 | 6): readonly DesiredIptablesRule[] =>
   (['FORWARD', 'DOCKER-ISOLATION-STAGE-1'] as const).map((chain) => ({

@@ -11,9 +11,9 @@ export interface GatewayEndpoint {
   readonly sandbox: string
   readonly mac: string
   readonly addresses: readonly string[]
-  /** Undefined if the container is not a swarm task, or if its task is not known yet. */
+  /** The container's task. Undefined if it is not a swarm task, or if its task is not known yet. */
   readonly taskId: string | undefined
-  /** True if the container is only in internal networks, so that it may not open connections through this interface. */
+  /** True if all of the container's networks are internal. It then may not open connections through this interface. */
   readonly isolated: boolean
   readonly hostPorts: readonly PortMapping[]
 }

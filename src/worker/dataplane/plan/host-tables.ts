@@ -1,8 +1,9 @@
 import type { NetworkTable, NetworkTables } from '../../../model/data-path.js'
 
 /**
- * Whether a network update from the managers can affect the host's namespace or the WireGuard tunnel. For an overlay
- * network other than ingress, only its settings and the set of nodes with containers in it matter.
+ * Whether a network update from the managers can affect the host's network namespace or the WireGuard tunnel. Any
+ * change to the ingress network can. Other networks matter only if their settings change, or the set of nodes that have
+ * containers in them does.
  */
 export function concernsHost(before: NetworkTables | undefined, after: NetworkTables): boolean {
   if (!haveSameNodes(before, after) || before?.networks.size !== after.networks.size) return true
@@ -13,9 +14,7 @@ export function concernsHost(before: NetworkTables | undefined, after: NetworkTa
   })
 }
 
-/**
- * Whether the node list, data path port and own node ID are unchanged. Every network's configuration depends on them.
- */
+/** Whether the node list, the data path port and this node's ID are unchanged. All networks depend on these. */
 export const haveSameNodes = (before: NetworkTables | undefined, after: NetworkTables): boolean =>
   before?.nodes === after.nodes && before.port === after.port && before.nodeId === after.nodeId
 

@@ -5,7 +5,10 @@ import { nftTimeout, type NftName } from './nft.js'
 export interface IdleTimeout {
   readonly name: string
   readonly object: string
-  /** The statement that assigns the timeout. It must run on a connection's first packet, before it is confirmed. */
+  /**
+   * The nftables statement that assigns the timeout. It must run on a connection's first packet, before conntrack
+   * confirms the entry.
+   */
   readonly statement: string
 }
 

@@ -4,16 +4,17 @@ import { nftChain } from './nft.js'
 /**
  * Lets the host reach published ports at 127.0.0.1.
  *
- * The kernel routes packets with a loopback address only if `route_localnet` is on, but that would expose the host's
- * own services to containers whenever the rules are missing. So these packets temporarily use the gateway's address
- * while the kernel routes them. Connection tracking keeps the real one.
+ * The kernel routes packets with a loopback address only if `route_localnet` is on. We avoid that setting, because it
+ * would expose the host's own services to containers whenever our firewall rules are missing. Instead, we swap the
+ * loopback address for `gatewayAddress` (the host's address as containers see it) while the packet is being routed.
+ * Connection tracking remembers the original address.
  */
 
 const borrowAddress = `ip saddr set ${gatewayAddress}`
 
 /**
- * An nftables rule that replaces the loopback source address in a connection's first packet with the gateway's address.
- * It must come right before the DNAT rule.
+ * An nftables rule for connections from the host to a published port on localhost. It changes the first packet's source
+ * from loopback to `gatewayAddress`, so that the kernel will route it. It must come right before the DNAT rule.
  */
 export const leaveLoopback = `ip saddr ${loopbackSubnet} ${borrowAddress}`
 
@@ -21,11 +22,11 @@ const isTranslated = 'ct status dnat'
 const isReply = `ct direction reply ${isTranslated} ct original ip saddr ${loopbackSubnet}`
 
 /**
- * The nftables chains that rewrite the loopback address in the remaining packets of a connection from the host, and
- * that keep outside packets from using a loopback address.
+ * The nftables chains for connections to published ports on localhost. They rewrite the loopback address in every
+ * packet after the first (see `leaveLoopback`), and block outside packets that claim a loopback address.
  */
 export const loopbackRules: readonly string[] = [
-  // Skips DNAT for incoming packets with a loopback address, so that the kernel drops them when it routes them.
+  // Exempts incoming packets with a loopback address from DNAT. The kernel then drops them as martians.
   nftChain(
     'sk_guard-loopback',
     ['daddr', 'saddr'].map((field) => `ip ${field} ${loopbackSubnet} accept`),

@@ -32,7 +32,7 @@ export interface MeshRulesInput {
 
 const largestHeaders = 60
 
-/** Returns the nftables rules for connections to published ports, and from containers to the outside. */
+/** Returns the nftables rules for traffic to published ports, and for outbound traffic from containers. */
 export function meshRules(input: MeshRulesInput): string {
   const { mesh, ports, held, proxied } = input
   const tasks = mesh?.tasks ?? []
@@ -77,7 +77,7 @@ export function meshRules(input: MeshRulesInput): string {
     ]),
     nftChain('sk_tunnel', [
       'type filter hook postrouting priority 110; policy accept;',
-      // Clears the mark, because the outer VXLAN packet would inherit it and be routed back into the device.
+      // Clear the mark, or the outer VXLAN packet would inherit it and be routed back into `skmesh`.
       `oifname "skmesh" meta mark ${isEntryMark} meta mark set 0`,
     ]),
     nftChain('sk_pre', [
@@ -92,7 +92,7 @@ export function meshRules(input: MeshRulesInput): string {
     ]),
     nftChain('sk_out', [
       'type nat hook output priority -105; policy accept;',
-      // Skips ::1, whose packets cannot leave the loopback device. A socket in skepd forwards them instead.
+      // No DNAT for ::1, because such packets cannot leave the loopback device. skepd proxies these connections itself.
       'ip6 daddr ::1 return',
       'fib daddr type local meta l4proto . th dport vmap @sk_published',
     ]),
@@ -121,7 +121,10 @@ export function meshRules(input: MeshRulesInput): string {
   ].join('')
 }
 
-/** Lets containers reach the host and its published ports at the usual address of `docker_gwbridge`. */
+/**
+ * Rules that let containers reach the host and its published ports through the gateway IP address that Docker's
+ * `docker_gwbridge` normally has.
+ */
 const dockerGatewayRules = ['meta l4proto . th dport vmap @sk_published', `dnat ip to ${gatewayAddress}`].map(
   (action) => `iifname "skg*" ip daddr ${dockerGateway} ${action}`,
 )
@@ -136,7 +139,10 @@ const entriesMap = remember((peers: readonly MeshPeer[]) =>
 
 const hex = (value: number) => `0x${value.toString(16)}`
 
-/** Returns the DNAT map elements from a task's routing mesh addresses to those of its host-facing interface. */
+/**
+ * Returns a local task's entries for the nftables DNAT map. Each one translates the task's routing mesh address to the
+ * address of its gateway interface, which connects the container to the host.
+ */
 const localTranslations = remember(({ addresses, gatewayEndpoint }: MeshTask) =>
   byFamily(
     addresses.flatMap((address) => {
@@ -147,8 +153,8 @@ const localTranslations = remember(({ addresses, gatewayEndpoint }: MeshTask) =>
 )
 
 /**
- * Returns the (client, task) address pairs for hairpin connections, in which the task's own node connects through
- * another node's published port. They need SNAT, because replies would otherwise bypass that other node.
+ * Returns the (client, task) address pairs that identify hairpin connections: node A connects to a published port on
+ * this node, which forwards it to a task back on node A. These need SNAT, or the replies would bypass this node.
  */
 const hairpinPairs = remember(({ addresses, node }: MeshTask) =>
   byFamily(
@@ -177,8 +183,8 @@ function sourceRules(self: DataPathNode | undefined): readonly string[] {
 }
 
 /**
- * Returns the idle timeout rules for mesh connections to local tasks. The node that the client connected to sets its
- * timeouts separately, in the published port's chain.
+ * Returns the rules that set conntrack idle timeouts for routing mesh connections to this node's tasks. The node that
+ * accepted the client's connection sets its own timeouts, in the nftables chain of the published port.
  */
 function idleTasks(mesh: Mesh | undefined) {
   return (mesh?.tasks ?? [])

@@ -30,7 +30,7 @@ export interface Mesh {
   /** The ingress network. */
   readonly network: DataPathNetwork
   readonly link: Extract<DesiredLink, { kind: 'vxlan' }>
-  /** The other non-simulated nodes with which this one exchanges mesh packets. */
+  /** The nodes that this node exchanges routing mesh traffic with. Simulated nodes are left out. */
   readonly peers: readonly MeshPeer[]
   readonly tasks: readonly MeshTask[]
 }
@@ -65,7 +65,7 @@ export function meshOf(
   const { network } = ingress
   const local = network.encrypted ? underlayOf(network, self) : underlay.address
   const tasks = tasksOf(tables, ingress, gatewayEndpoints, ipv6)
-  // A node with published containers needs all nodes as peers, because a client may enter at any of them.
+  // If a task on this node publishes a port, every node must be a peer, because clients can connect through any node.
   const serves = tasks.some(isLocalTask)
   return {
     self,
@@ -114,8 +114,8 @@ const peersOf = remember(
 )
 
 /**
- * Returns the tasks with published ports, except simulated ones. A local task is included only once its container has a
- * gateway endpoint.
+ * Returns the tasks that publish ports, skipping those on simulated nodes, which run no real containers. A task on this
+ * node is included only once its container has an interface to the host (its gateway endpoint).
  */
 function tasksOf(
   { nodes, nodeId }: NetworkTables,
@@ -149,7 +149,10 @@ const taskOf = remember(
   }),
 )
 
-/** Returns the routes to other nodes and their published containers, in the form of `DesiredNamespace.groups`. */
+/**
+ * Returns the addresses, routes, neighbour and FDB entries needed to reach other nodes and their tasks over the routing
+ * mesh. The result is meant for `DesiredNamespace.groups`.
+ */
 export function meshEntries({ self, peers, tasks }: Mesh, ipv6: boolean): readonly Partial<DesiredEntries>[] {
   return [
     {
@@ -186,7 +189,7 @@ const taskEntries = remember(({ addresses, node: { index } }: MeshTask) => ({
   ),
 }))
 
-/** @param destination an address or a subnet. */
+/** Builds a route to `destination`, which is either a single address or a subnet. */
 export function routeTo(destination: string, device: string, via?: string): DesiredRoute {
   return {
     destination: destination.includes('/') ? destination : hostPrefix(destination),

@@ -4,24 +4,25 @@ import { remember } from './remember.js'
 import type { DesiredEntries, DesiredRule } from './desired.js'
 
 /**
- * Returns the connection mark for an entry node: the node at which a client entered the routing mesh. Replies must go
- * back through that node, so the mark selects a routing table, with the same number, that leads to it.
+ * Returns the connection mark for traffic that entered the routing mesh at the node with this index. Replies must go
+ * back through that node, so the mark is also the number of a routing table that leads there.
  *
- * The kernel checks routing rules one by one, at about 20 ns each. So the rules form a 16-way tree that only marked
- * packets enter. The tree comes after all other programs' rules, so that jumping past it skips none of theirs.
+ * The kernel checks `ip rule` entries one by one, at about 20 ns each. To avoid checking one rule per node, the rules
+ * form a 16-way tree of `goto` jumps. Unmarked packets jump over the tree. It is placed after other programs' rules, so
+ * that this jump skips none of them.
  */
 export const entryMark = (index: number): number => entryPrefix + index
 const entryPrefix = 0x5b000000
 const prefixMask = 0xff000000
-/** The nftables condition that matches any `entryMark`, the mark of a connection that came through another node. */
+/** An nftables expression that matches every `entryMark`, that is, any connection forwarded by another node. */
 export const isEntryMark = '& 0xff000000 == 0x5b000000'
 
 /** Priority of the `ip rule` that sends marked replies to the per-node rules: after `local`, before `main`. */
 const entrance = 500
 const beforeTree = 39_999
 /**
- * The routing rules form a tree that resolves a node index a few bits at a time. This maps the number of bits still
- * unresolved at each level to that level's first rule priority.
+ * The first `ip rule` priority of each level in the rule tree (see `entryMark`). Each level matches 4 more bits of the
+ * 16-bit node index. The key is the number of bits left to match, so 16 is the root.
  */
 const groups = new Map([
   [16, 40_000],
@@ -60,7 +61,8 @@ type Rule = Omit<DesiredRule, 'family'>
 function ruleTree(indexes: readonly number[]): readonly Rule[] {
   const marked = { mark: entryPrefix, mask: prefixMask }
   return [
-    // The jump target comes first, because the kernel ignores a jump to a rule that does not exist yet.
+    // This no-op rule is the target of a `goto` below. Add it first, because the kernel ignores a `goto` whose target
+    // does not exist yet.
     { priority: afterTree, mark: 0, mask: 0, action: 'nop' },
     ...indexes.map((index) => ({
       priority: groupPriority(index, levelBits),

@@ -20,11 +20,11 @@ import type { Underlay } from './underlay.js'
 import { vxlanReceiverRules, vxlanSenderRules } from './vxlan-senders.js'
 import type { ProxiedPort, DesiredEntries, DesiredIptablesRule, DesiredNamespace } from './desired.js'
 
-/** The bridge that holds the gateway address, even while no container has a gateway endpoint. */
+/** A bridge that keeps the containers' default gateway address on the host, even when no container is connected. */
 const gatewayDevice = 'skhost'
 
 export interface MeshInput {
-  /** The network tables from the managers. Undefined until they first arrive. */
+  /** The swarm's nodes and overlay networks, as sent by the managers. Undefined until the first update arrives. */
   readonly tables: NetworkTables | undefined
   /** The overlay networks that are set up on this node, by ID. */
   readonly networks: ReadonlyMap<string, DataPathNetwork>
@@ -36,7 +36,9 @@ export interface MeshInput {
   readonly ipv6: boolean
   /** Whether the kernel supports per-connection idle timeouts. */
   readonly idleTimeouts: boolean
-  /** True if no host network contains `dockerGateway`, the usual address of `docker_gwbridge`, so Skep can use it. */
+  /**
+   * True if the usual address of `docker_gwbridge` (`dockerGateway`) is outside all host networks, so Skep can use it.
+   */
   readonly isDockerGatewayFree?: boolean
 }
 
@@ -57,7 +59,7 @@ const basisOf = remember((input: MeshInput) => {
   return { gatewayEndpoints, ingress, ports, published: publishedContainers(ingress, gatewayEndpoints) }
 })
 
-/** Returns the host ports that this node should reserve. `planMesh` then uses those that could be reserved. */
+/** Returns the published ports that this node should reserve on the host. Pass the successful ones to `planMesh`. */
 export function portsOf(input: MeshInput): readonly PublishedPort[] {
   return basisOf(input).ports
 }
@@ -88,7 +90,7 @@ const publishedOf = remember(
   },
 )
 
-/** A container with published ports, and those of its ports that the IPv6 proxy could serve. */
+/** A container with published ports that may need the IPv6 proxy. `ports` lists its TCP and UDP ports. */
 export interface ProxyCandidate {
   readonly gatewayEndpoint: GatewayEndpoint
   readonly ports: readonly Pick<ProxiedPort, 'protocol' | 'port'>[]
@@ -169,7 +171,7 @@ const endpointEntries = remember(
   }),
 )
 
-/** Returns the ingress network's table, without idle timeouts if this kernel does not support them. */
+/** Returns the ingress network's state. Removes the services' idle timeouts if the kernel does not support them. */
 function ingressOf({ tables, idleTimeouts }: MeshInput): NetworkTable | undefined {
   const table = [...(tables?.networks.values() ?? [])].find(({ network }) => network.ingress)
   if (table === undefined || idleTimeouts) return table
@@ -188,19 +190,19 @@ const withoutIdleTimeout = remember((service: DataPathService): DataPathService 
 
 function deviceSysctls(device: string, ipv6: boolean, hasTables: boolean): DesiredEntries['sysctls'] {
   return {
-    // Uses a loose reverse path filter, because clients' packets arrive on a device that has no route back to them.
+    // Use loose reverse path filtering, because client packets arrive on a device with no route back to the client.
     [`net.ipv4.conf.${device}.rp_filter`]: '2',
-    // Turn off `route_localnet`, which older versions of skepd enabled. Their rules depend on it, so wait until the
-    // managers' network tables have arrived and those rules are replaced.
+    // Turn off `route_localnet`, which older versions of skepd enabled. The rules that they left behind need it, so
+    // wait until the network state has arrived from the managers and we can replace those rules.
     ...(hasTables && { [`net.ipv4.conf.${device}.route_localnet`]: '0' }),
-    // Ignores router advertisements, with which a container that has NET_RAW could become the host's router.
+    // Ignore router advertisements. Otherwise a container with NET_RAW could make itself the host's router.
     ...(ipv6 && { [`net.ipv6.conf.${device}.accept_ra`]: '0' }),
   }
 }
 
 /**
- * Returns the iptables rules that accept Skep's traffic, which container engines and firewalls would drop by default.
- * Explicit deny rules in the firewall still apply.
+ * Returns the iptables rules that accept Skep's traffic, which the default rules of container engines and firewalls
+ * would otherwise drop. Explicit deny rules in the firewall still apply.
  */
 function iptablesRules(ipv6: boolean): readonly DesiredIptablesRule[] {
   const forward = [`skg+`, meshDevice].flatMap((device) => [

@@ -52,7 +52,7 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
 }
 
 const sourceGuard = nftChain('sk_guard-addresses', [
-  // This priority drops forged packets before `broadcastRules` can copy them.
+  // Run this chain before the one from `broadcastRules`, so that spoofed packets are dropped rather than broadcast.
   'type filter hook prerouting priority -460; policy accept;',
   `iifname != "${overlayDevice}" ${dropForgedSource}`,
 ])
@@ -80,7 +80,8 @@ function betweenNodes(
 } {
   const { network, nodes, nodeId, port, underlay } = input
   const self = nodes.get(nodeId)
-  // The VXLAN device's MAC address is derived from this node's index, so wait until the managers have sent that.
+  // The managers assign each node an index, from which its VXLAN MAC address is derived. Until we have received ours,
+  // we cannot create the VXLAN device.
   if (self === undefined) return { peers: [], links: [], routes: [], neighbours: [], forwarding: [] }
   const local = network.encrypted ? underlayOf(network, self) : underlay.address
   const remote = remoteEndpoints(input)
@@ -127,8 +128,8 @@ interface RemoteEndpoint {
 }
 
 /**
- * Returns the containers on other non-simulated nodes. Skips any whose address a local container has, because the table
- * is then out of date.
+ * Returns the network's containers on other nodes, ignoring simulated nodes. If a remote container is listed with an
+ * address that a local container now has, that entry is stale and is skipped.
  */
 function remoteEndpoints({ endpoints, nodes, nodeId, local }: OverlayInput): readonly RemoteEndpoint[] {
   const here = new Set(local.flatMap(({ addresses }) => addresses))

@@ -5,8 +5,8 @@ import { nftChain } from './nft.js'
 import type { ProxiedPort, DesiredIptablesRule } from './desired.js'
 
 /**
- * Returns the rules that redirect IPv6 connections from the routing mesh to the proxy for IPv4-only containers, and
- * route its replies back to the node where the client connected.
+ * IPv6 clients reach IPv4-only containers through a proxy. Returns the rules that redirect connections from the routing
+ * mesh to that proxy, and route its replies back to the node that the client connected to.
  */
 export function proxyRules(proxied: readonly ProxiedPort[], mesh: Mesh | undefined): readonly string[] {
   if (proxied.length === 0) return []
@@ -20,11 +20,12 @@ export function proxyRules(proxied: readonly ProxiedPort[], mesh: Mesh | undefin
       : `iifname "skmesh" ip6 daddr ${task} ${protocol} dport ${port} dnat ip6 to [${gatewayAddress6}]:${proxyPort}`
   })
   return [
-    // Runs before the main prerouting chain, `sk_pre`, which would bypass the proxy and go straight to the container.
+    // Must run before the main prerouting chain, `sk_pre`, which would send the traffic straight to the container.
     nftChain('sk_proxy-pre', ['type nat hook prerouting priority -106; policy accept;', ...fromMesh]),
     nftChain('sk_proxy-in', [
       'type nat hook input priority 95; policy accept;',
-      // This host may have no route to the client, so SNAT to a mesh address that no node uses (node index 0).
+      // This host may have no route back to the client. So SNAT the client to the mesh address of node index 0, which
+      // no real node has, to make the proxy's replies routable.
       `iifname "skmesh" ip6 daddr ${gatewayAddress6} snat ip6 to ${nodeAddress6(0)}`,
     ]),
     nftChain('sk_proxy-out', [
@@ -43,8 +44,8 @@ export function proxyFilter(proxied: readonly ProxiedPort[]): readonly string[] 
 }
 
 /**
- * Sends the IPv6 proxy's clients through DOCKER-USER instead of INPUT, like other clients of published ports. Each rule
- * is inserted at the top, so the last one runs first.
+ * Filters connections to the IPv6 proxy with the DOCKER-USER chain, like any other connection to a published port, and
+ * then accepts them so that they skip the rest of INPUT. Each rule is inserted at the top, so the last one runs first.
  */
 export const proxyIptables: readonly DesiredIptablesRule[] = ['ACCEPT', 'DOCKER-USER'].map((target) => ({
   family: 6,

@@ -17,8 +17,8 @@ import type { ProxiedPort, UdpDestination } from './desired.js'
 export const hiddenClientMark = '0x5c000000'
 
 /**
- * Returns two nftables maps and their chains: `sk_published` DNATs connections to a container, and `sk_refused` rejects
- * them if the port has no container.
+ * Returns the nftables rules for published ports, as two verdict maps and their chains. `sk_published` DNATs
+ * connections to a container. `sk_refused` rejects connections to ports that have no container behind them.
  * @param held the host ports that skepd has reserved. Other ports get no rules.
  */
 export function publishedRules(
@@ -55,7 +55,10 @@ const rulesOf = remember((port: PublishedPort, held: HeldAddresses, ...proxied: 
 
 type PortRules = ReturnType<typeof rulesOf>
 
-/** Returns the chains for one port number, which several containers can publish on different host addresses. */
+/**
+ * Merges the rules for one protocol and port number into shared nftables chains. There can be several sets of rules,
+ * because different containers can publish the same port on different host addresses.
+ */
 const chainsOf = remember((first: PortRules, ...others: readonly PortRules[]) => {
   const chainOf = (prefix: string, kind: 'translate' | 'refuse') => {
     const name = `sk_${prefix}-${first.name}` as const
@@ -67,8 +70,8 @@ const chainsOf = remember((first: PortRules, ...others: readonly PortRules[]) =>
 })
 
 /**
- * Returns the nftables match for the host addresses on which a port is reserved. Undefined if none is in this IP
- * family.
+ * Returns an nftables expression that matches packets sent to the host addresses on which a port is reserved. Returns
+ * undefined if none of those addresses belongs to the given IP family.
  */
 function reaches({ ip, nfproto, is }: Family, held: HeldAddresses): string | undefined {
   if (held === 'all' || held.filter(is).some(isWildcard)) return `meta nfproto ${nfproto}`
@@ -105,8 +108,9 @@ function translations(
 }
 
 /**
- * Returns a rule that restricts a port to the interfaces on which it is published, for example a VPN's. Linux would
- * otherwise accept their addresses on every interface. The host and its containers can still connect.
+ * For a port that is published only on certain interfaces, such as a VPN, returns a rule that drops packets from all
+ * other interfaces. Matching on the destination address is not enough, because Linux accepts packets for any local
+ * address on any interface. The host and its containers can still connect.
  */
 function onlyThrough(places: readonly string[]): readonly string[] {
   if (places.length === 0 || !places.every(isInterfaceName)) return []
@@ -115,8 +119,8 @@ function onlyThrough(places: readonly string[]): readonly string[] {
 }
 
 /**
- * Returns rules that reject connections to a port without containers. Otherwise they would reach the socket with which
- * skepd reserves the port.
+ * Returns rules that reject connections to a published port that has no containers behind it. Without these rules,
+ * clients would connect to the placeholder socket that skepd opens to reserve the port.
  */
 function refusals({ protocol, targets }: PublishedPort, held: HeldAddresses): readonly string[] {
   return families.flatMap((family) => {
@@ -126,7 +130,7 @@ function refusals({ protocol, targets }: PublishedPort, held: HeldAddresses): re
   })
 }
 
-/** Returns the timeout objects that the ports' chains refer to, possibly with duplicates. */
+/** Returns the nftables `ct timeout` objects for published ports that have an idle timeout. May contain duplicates. */
 export function publishedTimeouts(ports: readonly PublishedPort[]): readonly string[] {
   return ports
     .filter(({ idleMs }) => idleMs !== undefined)

@@ -38,7 +38,10 @@ export interface PublishedPort extends HostPortClaim {
 /** The host addresses, possibly wildcards, on which Skep has reserved a port to keep other programs from using it. */
 export type HeldAddresses = 'all' | readonly string[]
 
-/** The reserved ports, by `claimKey`. A claimed port that is missing here is in use by another program. */
+/**
+ * The host ports that Skep has reserved, by `claimKey`. If Skep wants a port but it is not in this map, another program
+ * is using it.
+ */
 export type HeldPorts = ReadonlyMap<string, HeldAddresses>
 
 export const claimKey = ({ protocol, port, at }: HostPortClaim): string =>
@@ -46,7 +49,10 @@ export const claimKey = ({ protocol, port, at }: HostPortClaim): string =>
 
 export interface PublishedInput extends Peers {
   readonly nodeId: string
-  /** The ingress network's table. Undefined if the swarm has none, or the managers have not sent it yet. */
+  /**
+   * The ingress network with its services and endpoints. Undefined if the swarm has no ingress network, or the managers
+   * have not sent it yet.
+   */
   readonly ingress: NetworkTable | undefined
   readonly gatewayEndpoints: readonly GatewayEndpoint[]
   readonly ipv6: boolean
@@ -130,8 +136,8 @@ const servicePorts = remember((service: DataPathService, joined: string): readon
 })
 
 /**
- * Returns the addresses to forward a service's published ports to: the host-facing addresses of local containers,
- * and the routing mesh addresses of remote ones.
+ * Returns the addresses that a service's published ports forward to. A container on this node is reached at its
+ * `docker_gwbridge` address, and one on another node at its routing mesh address.
  */
 function serviceTargets(
   input: PublishedInput,

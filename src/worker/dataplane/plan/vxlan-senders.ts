@@ -8,24 +8,25 @@ import { remember } from './remember.js'
 import type { Underlay } from './underlay.js'
 
 /**
- * Ensures that only nodes' VXLAN devices can send overlay traffic.
+ * Prevents forged overlay traffic: only the VXLAN devices of swarm nodes may send it.
  *
  * Filtering by VXLAN ID is not enough. With UDP segmentation offload, any user can send many datagrams as one packet,
- * and nftables sees only the first ID. All these datagrams share the IP header and the packet's metadata, so the rules
- * use those:
+ * and nftables sees only the ID of the first. So the rules rely on what all of these datagrams share, the IP header and
+ * the packet's metadata:
  *
  * 1. The sending host lowers the TTL of every packet to the VXLAN port that does not come from one of Skep's devices.
- * 2. The receiving host tags each packet with its sender: a node, a node inside the tunnel, or an unknown host. The tag
- * is stored as the packet's priority, because the kernel clears marks when a packet moves to another namespace.
- * 3. Behind its VXLAN device, each network accepts only the tags of its own nodes.
+ * 2. The receiving host tags each packet with its sender: a node (directly or through the encrypted tunnel) or an
+ * unknown host. The tag goes in the packet's priority field, because the kernel clears marks between namespaces.
+ * 3. In each overlay network's namespace, a rule accepts only packets tagged with one of that network's nodes.
  */
 
 /** The VXLAN device in the namespace of an overlay network. */
 export const overlayDevice = 'vx0'
 
 /**
- * Packets to the VXLAN port that do not come from Skep's devices get at most this TTL, and receivers trust only a
- * higher one. It is half the kernel's default, so trusted and untrusted packets can both cross about this many routers.
+ * The TTL cap for packets that other programs send to the VXLAN port. Receivers treat a higher TTL as proof that a
+ * packet came from one of Skep's VXLAN devices. The cap is half the kernel's default TTL of 64, so both kinds of
+ * packets can still travel about 32 hops.
  */
 const foreignTtl = 32
 
@@ -38,7 +39,10 @@ const strangerTag = '5b00:1'
  */
 const isNotOurDevice = `iifname != { "${overlayDevice}", "${meshDevice}" }`
 
-/** Returns the host rules that cap the TTL of other programs' VXLAN packets, and tag incoming ones by sender. */
+/**
+ * Returns the nftables rules for the host's namespace. They cap the TTL of VXLAN packets that other programs send, and
+ * tag each incoming VXLAN packet with its sender.
+ */
 export function vxlanSenderRules(tables: NetworkTables, underlay: Underlay): readonly string[] {
   const { port, nodes, nodeId } = tables
   const networks = [...tables.networks.values()].map(({ network }) => network)
@@ -57,8 +61,8 @@ export function vxlanSenderRules(tables: NetworkTables, underlay: Underlay): rea
       'type filter hook postrouting priority 105; policy accept;',
       `${isNotOurDevice} oifname "skwg*" drop`,
       ...lowerTtl.map((rule) => `${isNotOurDevice} ${rule}`),
-      // Drops masqueraded flows whose source port is the VXLAN port. Conntrack would treat other nodes' VXLAN packets
-      // as replies, and deliver them to the container.
+      // Drop a container's outgoing flow if masquerading gave it the VXLAN port as its source port. Otherwise conntrack
+      // would mistake other nodes' VXLAN packets for replies, and deliver them to that container.
       `udp sport ${port} ct direction original ct status snat oifname != { "skg*", "${meshDevice}" } drop`,
     ]),
     nftChain('sk_guard-vxlan-in', [
@@ -68,11 +72,12 @@ export function vxlanSenderRules(tables: NetworkTables, underlay: Underlay): rea
     ]),
     nftChain('sk_vxlan', [
       `meta priority set ${strangerTag}`,
-      // Also checks the input interface, because local containers and users can spoof a node's source address.
+      // Trust the source address only on the expected interfaces, because local containers and users can spoof it.
       'iifname "skwg*" jump sk_tag',
       ...(underlay.device === undefined ? [] : [`iifname "${underlay.device}" jump sk_tag`]),
       'iifname != "lo" fib saddr . iif oif exists jump sk_tag',
-      // Drops untrusted packets only for Skep's VXLAN IDs, because other programs on this port use lower ones.
+      // Packets that get here are untrusted. Drop them only if they carry one of Skep's VXLAN IDs, because other
+      // programs may share this port, using lower IDs.
       `@th,96,24 { ${[`${firstVxlanId}-${2 ** 24 - 1}`, ...lowIds].join(', ')} } drop`,
     ]),
     nftChain(
@@ -100,9 +105,9 @@ const tagMaps = remember((nodes: NetworkTables['nodes'], nodeId: string, hasTunn
 })
 
 /**
- * Returns the rules that make a network accept packets only from its own nodes, based on the sender tag that
- * `vxlanSenderRules` sets. If those host rules are missing, packets have no tag: an unencrypted network then accepts
- * them, and an encrypted one drops them.
+ * Returns the nftables rules that make an overlay network accept packets only from nodes that belong to it. They check
+ * the sender tag that the rules from `vxlanSenderRules` put on each packet. If those rules are missing, packets arrive
+ * untagged: an unencrypted network accepts such packets, and an encrypted one drops them.
  * @param peers the other nodes that may send to the network.
  */
 export function vxlanReceiverRules(

@@ -24,8 +24,8 @@ interface Holding {
 }
 
 /**
- * Retry timing for binding a port that skepd has just released. It may stay in use briefly, because a program that
- * another thread is starting holds copies of all sockets until its `exec`.
+ * Retry timing for binding a port that skepd has just released. The port can stay busy for a moment if another thread
+ * is spawning a child process, because the child holds copies of all sockets between `fork` and `exec`.
  */
 const release = { waitMs: 1000, pauseMs: 5 }
 
@@ -57,7 +57,7 @@ export class PortHolder {
     return this.#calls.run(() => this.#holdAll(claims))
   }
 
-  /** Returns the reason why a claimed port could not be reserved on any address, or undefined if it is reserved. */
+  /** If the port could not be bound on even one address, returns the reason. Otherwise returns undefined. */
   problem(claim: HostPortClaim): string | undefined {
     const holding = this.#holdings.get(claimKey(claim))
     return holding === undefined || holding.sockets.size > 0 ? undefined : [...holding.problems.values()][0]
@@ -72,7 +72,7 @@ export class PortHolder {
       if (sockets.size > 0) this.#releasedUntilMs.set(portOf(claim), this.#env.monotonicMs() + release.waitMs)
       this.#holdings.delete(key)
     }
-    // Lists the interfaces lazily, because that takes many milliseconds with hundreds of containers.
+    // List the interfaces only when needed, because listing takes many milliseconds with hundreds of containers.
     let listed: Interfaces | undefined
     const interfaces = () => (listed ??= this.#interfaces())
     const held = new Map<string, HeldAddresses>()
@@ -113,7 +113,7 @@ export class PortHolder {
       holding.problems = new Map()
       if ((await this.#open(holding, hasIpv6 ? any6 : any4, '127.0.0.1')) === undefined) return 'all'
     }
-    // Binds each address separately, because another program, such as a DNS server, may use the port on one of them.
+    // Bind each address separately: another program, such as a DNS server, may have the port on just one of them.
     const addresses = addressesOf(claim, interfaces)
     for (const [address, socket] of sockets) {
       if (addresses.includes(address)) continue
@@ -132,10 +132,11 @@ export class PortHolder {
   }
 
   /**
-   * Reserves a port on one address by binding a socket. Normally only connections to `::1` reach it, because nftables
-   * DNATs all others. It forwards them to the container, or else to `target`, a host address that nftables does DNAT.
-   * Other connections arrive only while the rules are missing, and are refused, because forwarding them would loop.
-   * @returns the reason if it fails.
+   * Reserves a port on one address by binding a socket to it. nftables normally DNATs connections before they reach the
+   * socket, except those to `::1`. The socket proxies these to the container if the port belongs to just one, and
+   * otherwise to `target`, a host address where DNAT does apply. Any other connection means that the nftables rules are
+   * missing. It is refused, because proxying it would cause a loop.
+   * @returns the reason if the port cannot be bound.
    */
   async #open(holding: Holding, address: string, target: string): Promise<string | undefined> {
     const { claim, sockets } = holding
@@ -165,13 +166,17 @@ const any6 = '::'
 const any4 = '0.0.0.0'
 
 /**
- * Returns the host addresses to bind. For a single container's port, the requested addresses are not checked against
- * `interfaces`, which omits valid ones such as 127.0.0.2 and the address of an idle `docker0`.
+ * Returns the host addresses to bind. If the port belongs to one container (`--publish 127.0.0.2:80:80`), the requested
+ * addresses are used as given. Checking them against `interfaces` would drop valid ones, such as 127.0.0.2 or the
+ * address of an idle `docker0`.
  */
 const addressesOf = ({ at, container }: HostPortClaim, interfaces: () => Interfaces): readonly string[] =>
   container === undefined ? localAddresses(interfaces(), at) : at
 
-/** Returns an SCTP port's addresses. Node.js has no SCTP sockets to reserve it with, so conflicts go undetected. */
+/**
+ * Returns the addresses on which to publish an SCTP port. Node.js has no SCTP sockets, so the port cannot be reserved,
+ * and conflicts go undetected.
+ */
 function sctpAddresses(holding: Holding, interfaces: () => Interfaces): HeldAddresses | undefined {
   const { at } = holding.claim
   if (existsSync('/proc/sys/net/netfilter/nf_conntrack_sctp_timeout_established')) {

@@ -1,9 +1,9 @@
-// The IPv6 proxy: a program that forwards IPv6 clients to containers that listen only on IPv4. It outlives skepd.
+// The IPv6 proxy: a separate program that forwards traffic from IPv6 clients to containers that listen only on IPv4. It
+// keeps running when skepd exits, so later versions of skepd must stay compatible with the protocol below.
 //
-// Its argument is the name of a control socket in its working directory. A request on that socket lists all targets,
-// such as `tcp/242.0.0.2/80 udp/242.0.0.3/53`. The response lists the proxy's port for each target, or is an error
-// text. Later versions of skepd must keep this format. After an empty request, the proxy exits when its last connection
-// closes.
+// Its argument is the name of a control socket in its working directory. On that socket, skepd sends the full list of
+// forwarding targets, such as `tcp/242.0.0.2/80 udp/242.0.0.3/53`. The proxy replies with its listening port for each
+// target, or with an error message. An empty list tells it to exit once its last connection has closed.
 import { once } from 'node:events'
 import { fstatSync, openSync } from 'node:fs'
 import { createServer, isIPv4 } from 'node:net'
@@ -16,7 +16,7 @@ import { openForwarding, type ForwardingSocket } from './sockets.js'
 
 const nobody = 65534
 const checkIntervalMs = 1000
-/** Maximum request size. It is enough to list every TCP and UDP port. */
+/** Size limit for a request on the control socket. It is large enough for a list of every TCP and UDP port. */
 const maxRequestLength = 4 * 1024 * 1024
 
 const env = systemEnv(silentLog)
@@ -69,7 +69,10 @@ const control = createServer({ allowHalfOpen: true }, (skepd) => {
   })
 })
 
-/** Exits once the working directory is deleted, because no skepd can reach the control socket after that. */
+/**
+ * Exits the proxy if its working directory is deleted. The control socket is in there, so skepd could never reach it
+ * again.
+ */
 function exitWithFolder(folderFd: number): void {
   if (fstatSync(folderFd).nlink === 0) process.exit(0)
   if (control.listening) env.after(checkIntervalMs, () => exitWithFolder(folderFd))

@@ -59,7 +59,7 @@ export class Ipv6Proxy {
     if (targets.size === 0 && this.#proxied?.length === 0 && this.#problem === undefined) return []
     try {
       const ports = await this.#setTargets([...targets.keys()])
-      // Reuses the objects of unchanged ports, because their nftables rules are cached by object identity.
+      // Keep the same object for each unchanged port, because its nftables rules are cached by object identity.
       const known = new Map(this.#proxied?.map((one) => [keyOf(one), one]))
       this.#proxied = [...targets.values()]
         .map((target, at) => ({ ...target, proxyPort: Number(ports[at]) }))
@@ -73,7 +73,8 @@ export class Ipv6Proxy {
   }
 
   /**
-   * False if an `update` is needed, because the last one failed or the proxy has died. Safe to call during an `update`.
+   * Returns false if the last `update` failed or the proxy has died, in which case the caller should run `update`
+   * again. Safe to call while an `update` is running.
    */
   async isIntact(): Promise<boolean> {
     if (this.#problem !== undefined) return false

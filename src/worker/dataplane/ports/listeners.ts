@@ -7,7 +7,7 @@ import { ProgramError } from '../apply/programs.js'
 import type { ProxyCandidate } from '../plan/mesh.js'
 import type { ListeningSocket } from './listening-sockets.js'
 
-/** The interval between checks of a container grows with its age, within these limits. */
+/** Bounds on the interval between checks of a container's listening ports. Older containers are checked less often. */
 const minPauseMs = 500
 const maxPauseMs = 30_000
 /** Number of containers that are checked per event loop turn. */
@@ -34,7 +34,7 @@ export class ContainerListeners {
   readonly #env: Env
   readonly #list: ListSockets
   readonly #onChange: () => void
-  /** The watched containers, by the device name of their gateway endpoint. */
+  /** The containers being polled for listening ports, keyed by the device name of their gateway interface. */
   readonly #watched = new Map<string, Watched>()
   #cancelTimer: () => void = () => undefined
 
@@ -46,7 +46,7 @@ export class ContainerListeners {
   }
 
   /**
-   * Makes the next call of `ipv4Only` check this task's container again.
+   * Marks the cached list of listening ports of this task's container as stale, so that `ipv4Only` reads it again.
    * @returns whether the container has published ports.
    */
   doubt(taskId: string): boolean {
@@ -130,8 +130,9 @@ export class ContainerListeners {
 }
 
 /**
- * Returns the ports on which a container listens only on IPv4.
- * @param before the previous result. Its closed ports are kept, so that a restarting server keeps its IPv6 proxy.
+ * Returns the ports on which a container listens only on IPv4. These need a proxy for IPv6 clients.
+ * @param before the previous result. A port stays in the result after the server closes it, so that its proxy survives
+ * a restart of the server.
  */
 function ipv4OnlyPorts(
   sockets: readonly ListeningSocket[],

@@ -44,7 +44,7 @@ export async function listeningSockets(
 }
 
 const SOCK_DIAG_BY_FAMILY = 20
-/** The states to list are `TCP_LISTEN` (10) and, for unconnected UDP sockets, `TCP_CLOSE` (7). */
+/** IP protocol numbers, and the socket state to list: `TCP_LISTEN` (10), or `TCP_CLOSE` (7) for unconnected UDP. */
 const tcp = { name: 'tcp', number: 6, state: 10 }
 const udp = { name: 'udp', number: 17, state: 7 }
 

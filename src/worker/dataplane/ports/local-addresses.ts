@@ -21,7 +21,8 @@ export function localAddresses(interfaces: Interfaces, places: readonly string[]
   const listed = Object.entries(interfaces).flatMap(([device, infos = []]) =>
     infos.map(({ address }) => address).filter((address) => isSelected(device, address)),
   )
-  // Adds requested loopback addresses, because the host owns all of 127.0.0.0/8 but lists only one address in it.
+  // Also include any 127.x.x.x address that the caller asked for. All of 127.0.0.0/8 is local, but the loopback
+  // interface normally lists only 127.0.0.1.
   return [...new Set([...listed, ...places.filter((place) => /^127(\.\d+){3}$/.test(place))])]
 }
 

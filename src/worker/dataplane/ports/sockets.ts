@@ -4,14 +4,14 @@ import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
 import type { Env } from '../../../env/env.js'
 import { isIpv6 } from '../addresses.js'
 
-/** Where a socket listens, and where it forwards its clients. */
+/** The address that a socket listens on, and the destination that it forwards traffic to. */
 export interface Forwarding {
   readonly protocol: 'tcp' | 'udp'
   readonly address: string
   /** The port to listen on, or 0 for any free port. */
   readonly port: number
   readonly to: { readonly host: string; readonly port: number }
-  /** If set, only clients with this address are forwarded, and all others are refused. */
+  /** If set, only traffic from this client address is forwarded. All other clients are refused. */
   readonly onlyFrom?: string
   /** If true, a socket bound to `::` leaves the port free for IPv4. */
   readonly ipv6Only?: boolean
@@ -77,7 +77,7 @@ async function forwardUdp(
   await once(server, 'listening')
   server.on('error', (error) => env.log.warn({ port, error: error.message }, 'ports: cannot answer a client'))
   server.on('message', (message, client) => {
-    // Sending a response to port 0 would throw.
+    // Ignore datagrams from source port 0, because replying to that port would throw.
     if (client.port === 0 || (onlyFrom !== undefined && client.address !== onlyFrom)) return
     const key = `${client.address} ${client.port}`
     let forwarded = clients.get(key)

@@ -12,22 +12,26 @@ import { LegacyIptables } from './legacy-iptables.js'
 import { NamespaceWatch, type ChangeTopic } from './namespace-watch.js'
 import { Paced, type Pace } from './paced.js'
 
-/** Interval of the sweep, which checks the state that the kernel does not report and retries failed changes. */
+/**
+ * Interval of the periodic sweep, which retries failed updates and polls for changes that the kernel does not report.
+ */
 const sweepMs = 5_000
 const legacyIptablesMs = 400
-/** Interval at which one part (namespace) is compared in full, in case a notification was missed. */
+/** How often one network namespace is fully compared with its desired state, in case a notification was missed. */
 const fullComparisonMs = 300_000
 /**
- * Maximum number of namespaces that one sweep polls, in rotation. A namespace needs polling if its update failed,
- * kernel notifications are unavailable, or the managers have not sent its configuration yet.
+ * Maximum number of network namespaces to poll per sweep. If there are more, they take turns. A namespace is polled if
+ * its last update failed, kernel notifications are unavailable, or the managers have not sent its configuration yet.
  */
 const partsAtOnce = 20
 
-/** Rate limit for evaluating kernel notifications. It is generous, because this work starts no process. */
+/** Rate limit for the drift checks that kernel notifications trigger. It is high, because they spawn no processes. */
 const judging: Pace = { delayMs: 50, burst: 1, perSecond: 1000 }
 /** Rate limit for repairs. If another program keeps undoing them, they slow down to one per `sweepMs`. */
 const repairing: Pace = { delayMs: 0, burst: 10, perSecond: 1000 / sweepMs }
-/** Rate limit for restoring sysctls, which is cheap. On some hosts, udev changes them for each new interface. */
+/**
+ * Rate limit for restoring sysctls. It is high because that is cheap, and udev may change them on every new interface.
+ */
 const restoringSysctls: Pace = { delayMs: 0, burst: 10, perSecond: 2 }
 const checkingIptables: Pace = { delayMs: 50, burst: 10, perSecond: 2 }
 const readingHost: Pace = { delayMs: 100, burst: 5, perSecond: 1000 / sweepMs }
@@ -44,9 +48,9 @@ export interface DriftTarget {
 }
 
 /**
- * The kind of drift to repair. Firewall rules and sysctls have their own quick repairs, because a full comparison takes
- * too long on a large host. Each kind has its own rate limit, so that a program that keeps changing one kind does not
- * delay repairs of the others.
+ * The kind of drift to repair. `anything` compares the whole namespace with its desired state. That is slow on a large
+ * host, so firewall rules and sysctls have faster repairs of their own. Each kind is rate-limited separately, so a
+ * program that keeps changing sysctls, for example, does not delay firewall repairs.
  */
 type Damage = 'nftables' | 'iptables' | 'sysctls' | 'anything'
 
@@ -91,7 +95,7 @@ export class DriftWatch implements PartObserver {
     this.#repeat('comparison', fullComparisonMs, fullComparisonMs, () => this.#compareNext())
   }
 
-  /** Schedules a new read of the host's addresses, because they may have changed. */
+  /** Schedules a refresh of the host's addresses. Call it when they may have changed. */
   doubtHost(): void {
     this.#hostRead.request()
   }
@@ -113,9 +117,9 @@ export class DriftWatch implements PartObserver {
     const part = this.#watched.get(id)
     if (part === undefined) return
     part.desired = { ...(iptables && { iptables }), isIncomplete: isIncomplete === true }
-    // Check now, even without a notification, to resync the count of skepd's nftables transactions with the kernel's.
-    // The kernel does not report no-op transactions, so one of ours could otherwise mask a later change by another
-    // program.
+    // We detect nftables changes by other programs by comparing our own transaction count with the kernel's. The kernel
+    // does not report no-op transactions, so one of ours could hide a later outside change. Check now to resync the two
+    // counts.
     part.judge.request()
   }
 
@@ -163,7 +167,7 @@ export class DriftWatch implements PartObserver {
 
   /**
    * Checks a network namespace for drift, and requests the necessary repairs.
-   * @param changes pass `silent` to also check for changes that trigger no kernel notification.
+   * @param changes `notified` checks only state for which the kernel sends notifications. `silent` checks the rest too.
    */
   async #judge(id: string, changes: 'notified' | 'silent'): Promise<void> {
     await this.#target.parts().between(id, ({ applied }) => {
@@ -202,7 +206,7 @@ export class DriftWatch implements PartObserver {
     try {
       parts.noteRepairs(id, (await parts.between(id, work)) ?? [])
     } catch (error) {
-      // Falls back to a full comparison, which reports its own failure and is retried periodically.
+      // Fall back to a full repair of the namespace. If that fails too, it reports the error and is retried.
       this.#doubt(id, 'anything', errorText(error))
     }
   }
@@ -212,8 +216,8 @@ export class DriftWatch implements PartObserver {
     const desired = this.#watched.get(id)?.desired.iptables
     if (desired === undefined) return []
     const found = await this.#iptables.repair(desired)
-    // Discard the cached hash of the iptables-legacy rules. Otherwise the same change would go unnoticed if it
-    // recurred.
+    // Discard the cached hash of the iptables-legacy rules, which predates the repair. If another program broke the
+    // rules in the same way again, the hash would match and we would miss it.
     this.#legacy?.doubt()
     return found
   }
@@ -227,7 +231,7 @@ export class DriftWatch implements PartObserver {
   async #checkIptables(): Promise<void> {
     const host = this.#watched.get(hostPart)
     if (host?.desired.iptables === undefined) return
-    // Treats an iptables failure as a difference, so that the repair reports it and is retried.
+    // If iptables fails, treat that as drift. The repair then reports the error and is retried.
     const differences = await this.#iptables
       .differences(host.desired.iptables)
       .catch((error: unknown) => [error])
@@ -247,7 +251,7 @@ export class DriftWatch implements PartObserver {
     const parts = this.#target.parts()
     const ids = this.#target.partIds()
     const refusing = new Set(parts.refused.map(({ networkId }) => networkId))
-    // Add the namespaces whose last update failed, because one that could not be deleted is no longer in `ids`.
+    // Include the failed namespaces explicitly: one that we failed to delete needs a retry, but is no longer in `ids`.
     const polled = [...new Set([...ids, ...parts.failures.keys()])].filter(
       (id) =>
         this.#watched.get(id)?.desired.isIncomplete !== false || parts.failures.has(id) || refusing.has(id),
@@ -262,9 +266,7 @@ export class DriftWatch implements PartObserver {
     await Promise.all([parts.repair(due), this.#target.tend()])
   }
 
-  /**
-   * Runs a full drift check on one namespace. Every other call checks the host; the rest cycle through the networks.
-   */
+  /** Runs a full drift check on one namespace. Calls alternate between the host and the next overlay network. */
   async #compareNext(): Promise<void> {
     const ids = this.#target.partIds()
     if (ids.length === 0) return

@@ -7,14 +7,17 @@ type Kind = Exclude<keyof Entries, 'sysctls'>
 interface Change {
   readonly kind: Kind
   readonly key: string
-  /** The entry's new value, or undefined if Skep's entry is no longer in the kernel. */
+  /**
+   * The entry's new value, or undefined if the address, route or other entry that Skep added is gone from the kernel.
+   */
   readonly value: string | undefined
   readonly device: string
 }
 
 /**
- * Collects the latest state of each address, route or other entry that the kernel reports as changed. A change is
- * harmless if the result matches what skepd applied. Checking only these entries is fast even in a large namespace.
+ * Collects the addresses, routes and other network entries that the kernel reports as changed, with their latest
+ * values. Comparing just these with what skepd configured detects outside changes without rereading the whole network
+ * namespace.
  */
 export class EntryChanges {
   readonly #isHost: boolean
@@ -31,7 +34,7 @@ export class EntryChanges {
     return this.#changes.size + this.#flushed.size === 0
   }
 
-  /** @param before the previous event for the same link. */
+  /** @param before the previous event for the same network device. */
   addLink(link: LinkEvent, before: LinkEvent | undefined): void {
     if (before !== undefined && before.name !== link.name)
       this.addLink({ ...before, isDeleted: true, isUp: false }, before)
@@ -53,11 +56,12 @@ export class EntryChanges {
     }
     const isCompared = origin === 'own' || (kind === 'routes' && origin === 'foreign' && !this.#isHost)
     if (isCompared) this.#set(event)
-    // Another program's route may have replaced Skep's route to the same destination.
+    // Another program added or changed this route, which may have replaced Skep's route to the same destination. Record
+    // Skep's route as missing.
     else if (kind === 'routes' && origin === 'foreign') this.#set({ ...event, value: undefined })
   }
 
-  /** Returns the ID of the first entry that differs from `applied`, if any. */
+  /** Returns the ID of the first changed entry that no longer matches what skepd configured (`applied`), if any. */
   firstDifference(applied: Entries): string | undefined {
     for (const [id, { kind, key, value }] of this.#changes) if (applied[kind].get(key) !== value) return id
     if (this.#flushed.size === 0) return undefined

@@ -34,12 +34,15 @@ export class LegacyIptables {
     this.#getsockopt = bind('int', 'getsockopt', 'int, int, int, void *, void *', constants.errno.EAGAIN)
   }
 
-  /** Whether the last `findTables` found a legacy `filter` table. */
+  /** Whether the host had an iptables-legacy `filter` table when `findTables` last ran. */
   get isUsed(): boolean {
     return this.#used.length > 0
   }
 
-  /** Finds the legacy tables that exist. Reading a missing one would create it, and make iptables-nft warn. */
+  /**
+   * Checks which iptables-legacy tables exist. Only those may be read: reading a missing table creates it, and
+   * iptables-nft then prints warnings.
+   */
   findTables(): void {
     this.#used = families.filter(({ names }) => {
       const path = `/proc/thread-self/net/${names}`

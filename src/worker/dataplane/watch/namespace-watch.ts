@@ -10,12 +10,13 @@ import { nftEventOf, nftGroups, notificationBytes, TransactionCounter } from './
 import { routeEventOf, routeGroups, type LinkEvent } from './route-events.js'
 import { deviceOfSysctl, isNotified, Sysctls } from './sysctls.js'
 
-/** What a kernel notification is about: Skep's own objects, or another program's rules or routes on the host. */
+/** What a kernel notification concerns: state that Skep manages (`own`), or the host's firewall or routing setup. */
 export type ChangeTopic = 'own' | 'iptables' | 'firewall' | 'routing'
 
 /**
- * Collects the kernel's notifications about one network namespace. Do not call the methods that take `Applied` while
- * skepd is changing the namespace. Methods throw if a system call fails.
+ * Collects the kernel's netlink notifications for one network namespace. Methods throw if a system call fails. Some
+ * methods compare the notifications with what skepd has configured (their `Applied` argument). Do not call those while
+ * skepd is changing the namespace.
  */
 export class NamespaceWatch {
   readonly #libc: Libc
@@ -35,8 +36,8 @@ export class NamespaceWatch {
   #isOverrun = false
 
   /**
-   * @param path undefined for the host's namespace.
-   * @param ownTransactions the current value of `Applied.transactions`.
+   * @param path the network namespace's file, or undefined for the host's namespace.
+   * @param ownTransactions how many nftables transactions skepd has run on its own tables so far.
    */
   constructor(
     libc: Libc,
@@ -75,8 +76,9 @@ export class NamespaceWatch {
   }
 
   /**
-   * Compares the link, address, route and similar changes reported since the last call with what skepd has applied.
-   * @returns why the namespace must be reread in full, or undefined if there is no need.
+   * Checks whether the links, addresses, routes and so on that changed since the last call still match what skepd
+   * configured.
+   * @returns the reason to reread the whole namespace from the kernel, or undefined if nothing has drifted.
    */
   findDrift({ entries: applied }: Applied): string | undefined {
     this.#readAll()
@@ -93,7 +95,8 @@ export class NamespaceWatch {
 
   /**
    * Whether another program has changed a sysctl since the last call. Call it after `findDrift`.
-   * @param changes `silent` also reads the sysctls for which the kernel sends no notifications.
+   * @param changes `notified` checks only sysctls that the kernel reported as changed. `silent` also checks those whose
+   * changes the kernel never reports.
    */
   hasForeignSysctls({ entries }: Applied, changes: 'notified' | 'silent'): boolean {
     const settings = this.#settings
@@ -104,7 +107,7 @@ export class NamespaceWatch {
     return this.#sysctls.differences(entries.sysctls, isChecked).length > 0
   }
 
-  /** Returns the settings that restore all changed sysctls, such as `net.ipv4.ip_forward=1`. */
+  /** Returns a `key=value` setting, such as `net.ipv4.ip_forward=1`, for each sysctl that needs to be restored. */
   changedSysctls({ entries }: Applied): readonly string[] {
     return entries === undefined ? [] : this.#sysctls.differences(entries.sysctls, () => true)
   }

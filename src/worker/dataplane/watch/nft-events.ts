@@ -19,7 +19,7 @@ export type NftEvent =
     }
 
 const NFT_MSG_NEWGEN = 15
-/** The kind of object for each message type `NFT_MSG_NEW…`, `NFT_MSG_DEL…` and `NFT_MSG_DESTROY…`. */
+/** Maps each nftables message type (`NFT_MSG_NEW…`, `…DEL…`, `…DESTROY…`) to the kind of object it is about. */
 const kinds: Readonly<Record<number, 'table' | 'chain' | 'rule'>> = {
   0: 'table',
   2: 'table',
@@ -72,7 +72,7 @@ export class TransactionCounter {
     this.#isTouched = false
   }
 
-  /** Returns the count and resets it to 0. */
+  /** Returns the number of transactions counted since the last call. */
   take(): number {
     const count = this.#count
     this.#count = 0

@@ -9,7 +9,7 @@ export interface Pace {
   readonly perSecond: number
 }
 
-/** Runs work on request, one run at a time, with a rate limit. */
+/** Runs a callback whenever a run is requested, but rate-limited, and never twice at the same time. */
 export class Paced {
   readonly #env: Env
   readonly #delayMs: number

@@ -17,7 +17,10 @@ import {
 } from '../netlink/constants.js'
 import { attributeIp, attributeText, decodeAttributes, type NetlinkMessage } from '../netlink/messages.js'
 
-/** Decodes rtnetlink notifications (`man 7 rtnetlink`) into the key and value format of `Entries`. */
+/**
+ * Decodes rtnetlink notifications (`man 7 rtnetlink`) into keys and values that can be compared with the network state
+ * that skepd configured (`Entries`).
+ */
 
 /** The `RTNLGRP_…` multicast groups for links, neighbours, and IPv4 and IPv6 addresses, routes, rules and sysctls. */
 export const routeGroups = [1, 3, 5, 7, 8, 24, 9, 11, 19, 25]

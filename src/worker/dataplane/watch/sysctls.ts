@@ -20,7 +20,7 @@ export class Sysctls {
   }
 
   /**
-   * Returns the settings that restore the sysctls that differ from `applied`, such as `net.ipv4.ip_forward=1`.
+   * Finds the sysctls whose values differ from `applied`. Returns the expected settings, e.g. `net.ipv4.ip_forward=1`.
    * @param isChecked selects the keys to read.
    */
   differences(applied: KernelEntry, isChecked: (key: string) => boolean): readonly string[] {

@@ -2,7 +2,7 @@ import type { Libc } from '../netlink/libc.js'
 import { NetlinkSocket } from '../netlink/socket.js'
 import { nftEventOf, nftGroups, notificationBytes, TransactionCounter } from './nft-events.js'
 
-/** Notices when another program changes one nftables table of the host. */
+/** Watches one of the host's nftables tables for changes made by other programs. */
 export class TableWatch {
   readonly #socket: NetlinkSocket
   readonly #transactions: TransactionCounter
@@ -26,8 +26,8 @@ export class TableWatch {
   }
 
   /**
-   * Whether another program may have changed the table since the last call.
-   * @param ownTransactions the number of transactions that the caller has made in that time.
+   * Whether another program may have changed the watched nftables table since the last call.
+   * @param ownTransactions how many nftables transactions the caller itself has committed since then.
    */
   mayHaveForeignChanges(ownTransactions: number): boolean {
     this.#read()

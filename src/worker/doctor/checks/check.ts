@@ -12,8 +12,8 @@ export interface Check {
 }
 
 /**
- * Defines a diagnostic check that evaluates one measurement, a field of `Facts`.
- * @param judge a pure function. If several objects can be at fault, it returns a verdict for each.
+ * Defines a `skep doctor` check that evaluates one measurement of the node. `fact` names that measurement.
+ * @param judge a pure function that turns the measured value into a verdict, or into one verdict per affected object.
  */
 export function check<K extends keyof Facts>(
   name: string,

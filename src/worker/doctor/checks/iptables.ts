@@ -8,7 +8,7 @@ import type { IptablesState } from '../facts.js'
 import { warn, type Verdict } from '../finding.js'
 import { check } from './check.js'
 
-/** Finds user firewall rules that were written for Docker's swarm mode, and do not match Skep's packets. */
+/** Finds the user's firewall rules that were written for Docker's swarm mode and no longer match traffic under Skep. */
 export const iptablesCheck = check('rules for Docker', 'iptables', (state) =>
   Object.entries(state.listings).flatMap(([program, listing]) => {
     const rules = parseRules(listing)
@@ -35,11 +35,11 @@ interface FilterRule {
 
 interface Mistake {
   readonly effect: string
-  /** A rule that does what the user meant. */
+  /** The corrected rule, which has the intended effect under Skep. */
   readonly corrected: string
   /**
-   * Set if `corrected` replaces the user's rule. Otherwise the original must stay too, because it still applies to
-   * other containers.
+   * Set if the user should replace their rule with `corrected`. Otherwise they should add `corrected` and keep the
+   * original, which still applies to other containers.
    */
   readonly replaces?: true
 }
@@ -101,7 +101,7 @@ function portMistakes({ text }: FilterRule, ports: IptablesState['ports']): read
 
 /**
  * Finds rules that refer to Docker's `docker_gwbridge`, by name or by address.
- * @param isFree true if no other network on the host uses that bridge's default subnet.
+ * @param isFree true if the default subnet of `docker_gwbridge` is not used by another network on this host.
  */
 function gatewayMistakes({ text }: FilterRule, isFree: boolean): readonly Mistake[] {
   const hasBridge = text.includes(' docker_gwbridge')

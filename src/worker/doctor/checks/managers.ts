@@ -5,7 +5,10 @@ import { check } from './check.js'
 
 const second = 1000
 const day = 24 * 3600 * second
-/** Clock offset above which logs and events of different nodes appear out of order. It is measured to about 1 s. */
+/**
+ * Warn if clocks differ by this much, because logs and events from different nodes then appear out of order. The
+ * measurement is accurate to about 1 s.
+ */
 const clockWarnMs = 5 * second
 /** Certificates are backdated by an hour, so a node whose clock lags by more rejects new ones as not yet valid. */
 const clockFailMs = 3600 * second

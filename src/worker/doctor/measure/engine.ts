@@ -4,7 +4,10 @@ import type { HostEngine } from '../../engine/interface.js'
 import { errorText } from '../../../model/errors.js'
 import type { EngineState } from '../facts.js'
 
-/** @param url empty for the simulated engine. */
+/**
+ * Collects the container engine's state for `skep doctor`.
+ * @param url the engine's URL, or an empty string if the engine is simulated.
+ */
 export async function engineState(engine: HostEngine, url: string): Promise<EngineState> {
   return { description: engine.description, url, response: await infoOf(engine) }
 }
@@ -21,7 +24,7 @@ async function infoOf(engine: HostEngine): Promise<EngineState['response']> {
 
 const nodeIdLabel = 'com.docker.swarm.node.id'
 
-/** Counts the task containers that belong to other nodes, by node ID. */
+/** Counts the task containers on this engine that are labelled with another node's ID, grouped by that ID. */
 export async function leftovers(engine: HostEngine, nodeId: string): Promise<ReadonlyMap<string, number>> {
   const filters = encodeURIComponent(JSON.stringify({ label: [nodeIdLabel] }))
   const { status, body } = await engine.call({

@@ -59,7 +59,7 @@ function askTime(env: Env, { host, port }: Address): Promise<number> {
       { host, port, path: '/', agent: false, rejectUnauthorized: false },
       (incoming) => {
         incoming.resume()
-        // Adds half a second, because the header is rounded down to whole seconds.
+        // The `Date` header is truncated to whole seconds, so add half a second to compensate.
         const theirMs = parseHttpDate(incoming.headers.date ?? '') + 500
         resolve(theirMs - (sentMs + env.nowMs()) / 2)
       },
@@ -108,7 +108,7 @@ function deviceOf(address: string): string {
   return found?.[0] ?? 'lo'
 }
 
-/** The MTU to assume for the loopback device, whose real MTU exceeds the maximum size of an IP packet. */
+/** The MTU to assume for the loopback device. Its real MTU is larger than any IP packet can be. */
 const usualMtu = 1500
 
 async function mtuOf(device: string): Promise<number> {

@@ -26,7 +26,10 @@ export async function portHolder(
   return undefined
 }
 
-/** Collects the host's iptables state. @param tables the network tables; undefined without overlay networks. */
+/**
+ * Collects the host's iptables state.
+ * @param tables the node's view of its overlay networks and their services, or undefined if it has no overlay support.
+ */
 export async function iptablesState(
   programs: Programs,
   tables: NetworkTables | undefined,
@@ -51,7 +54,9 @@ interface Route {
 /** Matches the names of Skep's own network devices. */
 const ownDevice = /^sk/
 
-/** Finds the networks that overlap with the host's routes, so that their containers cannot reach those addresses. */
+/**
+ * Finds networks whose subnet overlaps a host route. Containers on such a network cannot reach the routed addresses.
+ */
 export async function findClashes(
   programs: Programs,
   networks: readonly { readonly name: string; readonly subnets: readonly string[] }[],
@@ -72,7 +77,7 @@ export async function findClashes(
   )
 }
 
-/** @param route a subnet, or one address. */
+/** Whether a subnet overlaps a route's destination, which is either a CIDR or a single address. */
 function overlap(subnet: string, route: string): boolean {
   const a = parseIpSubnet(subnet)
   const b = parseIpSubnet(route.includes('/') ? route : `${route}/${route.includes(':') ? 128 : 32}`)

@@ -10,7 +10,8 @@ export interface EngineStream {
 }
 
 /**
- * Keeps the engine from closing the connection right after responding, which could fail the write that ends a request.
+ * Asks the engine to keep the connection open. Otherwise it may respond and close the connection before we have
+ * finished writing the request, which makes our last write fail.
  */
 export const keepOpen = { Connection: 'keep-alive' } as const
 
@@ -31,9 +32,10 @@ export class EngineConnection {
 }
 
 /**
- * Sends a request, whose path must include the version prefix, and resolves when the response headers arrive. Aborting
- * `signal` closes the connection, even after that.
- * @throws {SwarmError} Unavailable if the engine cannot be reached; the signal's reason.
+ * Sends a request, and resolves when the response headers arrive. The path must include the API version prefix.
+ * Aborting `signal` closes the connection, even while the body is being read.
+ * @throws {SwarmError} Unavailable if the engine cannot be reached.
+ * @throws the signal's reason if the request is aborted.
  */
 export function sendThrough(
   dialer: EngineDialer,

@@ -7,7 +7,7 @@ import { errorText, SwarmError } from '../../../model/errors.js'
 export interface EngineDialer {
   /** Opens a connection that supports half-close. @throws {Error} if the connection fails. */
   connect(): Promise<Duplex>
-  /** Returns the error for clients if `connect` fails, or if the connection ends before a response. */
+  /** Builds the error to report to API clients when `connect` fails or the connection closes without a response. */
   unreachable(error: unknown): SwarmError
 }
 

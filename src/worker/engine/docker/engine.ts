@@ -38,7 +38,9 @@ export class DockerEngine implements HostEngine {
    */
   #isStale = true
   #asking: Promise<void> | undefined
-  /** True until the engine has responded for the first time in this process. */
+  /**
+   * True while skepd is still waiting for the engine to come up, that is, until it first reads the engine's `/info`.
+   */
   #isExpected = true
   /**
    * The `GET /info` response saved by skepd's previous run. It is served at startup until the engine sends a new one.
@@ -57,9 +59,9 @@ export class DockerEngine implements HostEngine {
 
   /**
    * Connects to an engine, and reads its version and features. A slow engine counts as unavailable until it responds.
-   * @throws {SwarmError} Unavailable if it cannot be reached; FailedPrecondition if it is in Docker's swarm mode,
-   * shares no API version with Skep, or is not a container engine.
-   * @param awaitsMigration accepts an engine in swarm mode. It counts as unavailable until it has left that mode.
+   * @throws {SwarmError} Unavailable if the engine is unreachable; FailedPrecondition if it is in Docker's swarm mode,
+   * supports none of Skep's API versions, or is not a container engine.
+   * @param awaitsMigration if true, Docker's swarm mode is not an error. The engine is unavailable until it leaves it.
    */
   static async open(
     env: Env,
@@ -164,7 +166,9 @@ export class DockerEngine implements HostEngine {
     }
   }
 
-  /** `GET /info` for fields that rarely change. The response may come from skepd's previous run. */
+  /**
+   * Returns the engine's `/info`, possibly cached from before skepd restarted. Use it for fields that rarely change.
+   */
   async lastingInfo(): Promise<EngineResponse> {
     return this.#resumedInfo ?? this.ask('/info')
   }
@@ -277,8 +281,9 @@ export class DockerEngine implements HostEngine {
   }
 
   /**
-   * Identifies the engine at startup. If it is the same Podman as in the previous run, waits only for a ping. Podman's
-   * `/version` and `/info` run the package manager, which can take longer than managers wait for a restarting node.
+   * Detects the engine's type and version at startup. If it is the same Podman as in skepd's previous run, we wait only
+   * for a ping and fetch the details in the background. Podman runs the package manager to answer `/version` and
+   * `/info`, which can be so slow that the managers would give up on this restarting node.
    */
   async #resume(): Promise<void> {
     const info = this.#latest.last('/info')
@@ -300,7 +305,7 @@ export class DockerEngine implements HostEngine {
 
   /**
    * Reads the engine's versions and `/info`.
-   * @throws {SwarmError} the errors of `open`; DeadlineExceeded if the engine has never responded to `/info`.
+   * @throws {SwarmError} the same errors as `open`, or DeadlineExceeded if `/info` is slow and has no cached response.
    */
   async #ask(): Promise<void> {
     this.#facts = { ...this.#facts, ...(await askVersions(this.#connection, this.#closed.signal)) }

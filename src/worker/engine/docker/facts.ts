@@ -23,7 +23,7 @@ export const EngineFactsSchema = Type.Object({
   ownApi: Type.String(),
   /** The `Api-Version` header of the engine's responses. A different value means that the engine has changed. */
   headerVersion: Type.Optional(Type.String()),
-  /** `Builder-Version` of `/_ping`: 2 = BuildKit. */
+  /** The `Builder-Version` header of `/_ping`. Version 2 is BuildKit. */
   builderVersion: Type.String(),
   containerRoot: HostIdsSchema,
 })
@@ -38,7 +38,10 @@ export const KnownEngineSchema = Type.Object({
 })
 export type KnownEngine = Readonly<Static<typeof KnownEngineSchema>>
 
-/** Returns placeholder facts for an engine that has never responded. The first request replaces them. */
+/**
+ * Returns placeholder version information for an engine that has never responded. It is replaced with the real values
+ * on first contact.
+ */
 export function unknownEngine(socketPath: string): KnownEngine {
   const facts: EngineFacts = {
     kind: 'docker',
@@ -66,7 +69,10 @@ export async function askVersions(
   return factsOf(version, connection.socketPath, ping.headers)
 }
 
-/** Reads the `--userns-remap` IDs, which only the root folder's name reveals: `/var/lib/docker/165536.165536`. */
+/**
+ * Returns the host UID and GID of root in a container. With `--userns-remap`, Docker reveals them only in the name of
+ * its data directory, such as `/var/lib/docker/165536.165536`.
+ */
 export function containerRootOf(info: EngineInfo): HostIds {
   const isMapped = info.SecurityOptions?.includes('name=userns') === true
   const [, uid = 0, gid = 0] = (isMapped && /\/(\d+)\.(\d+)$/.exec(info.DockerRootDir ?? '')) || []

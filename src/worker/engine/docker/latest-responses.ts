@@ -3,9 +3,11 @@ import type { Env } from '../../../env/env.js'
 import { SwarmError } from '../../../model/errors.js'
 import type { EngineResponse, LatestResponse } from '../interface.js'
 
-/** How long to wait for the engine before using a cached response. A busy engine needs about a second for a list. */
+/** How long to wait for the engine before using a cached response. List requests take about 1 s on a busy engine. */
 const waitTimeoutMs = 2000
-/** Limits the cache, because paths contain object names and so are unbounded. */
+/**
+ * Maximum number of cached responses. Request paths contain object names, so the cache could otherwise grow forever.
+ */
 const maxRemembered = 32
 
 /** Makes GET requests with a deadline. If the engine is too slow, returns the path's previous response. */
@@ -22,8 +24,9 @@ export class LatestResponses {
   }
 
   /**
-   * @throws {SwarmError} DeadlineExceeded if there is no previous response; any error that `get` throws before the
-   * deadline.
+   * Requests `path` from the engine, and falls back to the cached response if the engine is too slow.
+   * @throws {SwarmError} DeadlineExceeded if the engine is too slow and nothing is cached. Also rethrows any error that
+   * the request fails with before the deadline.
    */
   async ask(path: string): Promise<LatestResponse> {
     if (!this.#late.has(path)) {

@@ -1,6 +1,6 @@
 /** One frame of Docker's multiplexed stream format, which attach and logs use. */
 export interface StreamFrame {
-  /** 0 stdin, 1 stdout, 2 stderr, 3 an error of the engine. */
+  /** 0 = stdin, 1 = stdout, 2 = stderr, 3 = an error message from the engine. */
   readonly stream: number
   readonly data: Buffer
 }

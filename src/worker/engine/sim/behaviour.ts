@@ -4,7 +4,10 @@ const baseName = (path: string): string => path.slice(path.lastIndexOf('/') + 1)
 
 const sleepUnitMs: Readonly<Record<string, number>> = { '': 1e3, s: 1e3, m: 60e3, h: 3600e3, d: 86400e3 }
 
-/** Returns how `true`, `false`, `sleep N` or `sh -c "exit N"` exits. Other commands run until they are stopped. */
+/**
+ * Returns the simulated exit code and run time of `true`, `false`, `sleep N` or `sh -c "exit N"`. Returns undefined for
+ * other commands, which run until they are stopped.
+ */
 function plainCommandExit(argv: readonly string[]): SimBehaviour['exit'] {
   const [command = '', ...args] = argv
   switch (baseName(command)) {

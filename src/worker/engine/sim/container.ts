@@ -20,7 +20,7 @@ export interface ContainerHost {
 /** Settings of a container. Kept small, because a process may hold a hundred thousand containers. */
 export interface SimContainerSpec {
   readonly id: string
-  /** The name has no leading slash. */
+  /** The container's name, without Docker's leading slash. */
   readonly name: string
   /** The image as the client wrote it, such as `nginx:latest`. */
   readonly image: string
@@ -29,7 +29,7 @@ export interface SimContainerSpec {
   readonly behaviour: SimBehaviour
   readonly hasHealthcheck: boolean
   readonly stopSignal: string
-  /** In seconds. Default: `defaultStopTimeoutSeconds`. */
+  /** Seconds between the stop signal and SIGKILL. Defaults to `defaultStopTimeoutSeconds`. */
   readonly stopTimeout: number | undefined
   readonly autoRemove: boolean
   /** The ports to publish. A `port` of 0 means any free host port. */
@@ -63,10 +63,10 @@ export interface SavedContainer {
 }
 
 const defaultStopTimeoutSeconds = 10
-/** Number of runs that are saved for a restarted container. The logs of older runs are lost. */
+/** How many of a container's most recent runs (start to exit) are saved. The logs of older runs are lost. */
 const savedRuns = 10
 
-/** One simulated container: Docker's states, driven by the timers of its `Env`. */
+/** A simulated container. It goes through the same states as a Docker container, driven by timers. */
 export class SimContainer {
   spec: SimContainerSpec
   readonly createdAtMs: number
@@ -84,7 +84,9 @@ export class SimContainer {
   #timers: (() => void)[] = []
   #starting: { promise: Promise<void>; cancel: () => void } | undefined
 
-  /** @param saved the state that an earlier daemon saved. A running container is treated as if it had kept running. */
+  /**
+   * @param saved the state from before a daemon restart. If the container was running, it acts as if it never stopped.
+   */
   constructor(host: ContainerHost, spec: SimContainerSpec, saved?: SavedContainer) {
     this.#host = host
     this.spec = spec
@@ -165,8 +167,8 @@ export class SimContainer {
   }
 
   /**
-   * Starts the container, unless it is running. A second call during a start waits for the first.
-   * @throws {SwarmError} Unknown if `skep.sim.start` makes the start fail; Internal if a port is taken.
+   * Starts the container, unless it is running. If a start is already in progress, waits for that one.
+   * @throws {SwarmError} Unknown if the `skep.sim.start` label asks for a failure; Internal if a port is taken.
    */
   start(): Promise<void> {
     if (this.state === 'running') return Promise.resolve()
@@ -249,7 +251,10 @@ export class SimContainer {
     this.#emit('stop')
   }
 
-  /** SIGKILL ends the container at once, a stop signal after `skep.sim.stop`. Other signals do nothing. */
+  /**
+   * SIGKILL ends the container at once. A stop signal ends it after the delay in its `skep.sim.stop` label. Other
+   * signals are ignored.
+   */
   signal(signal: string): void {
     if (this.state !== 'running') return
     this.#emit('kill', { signal })

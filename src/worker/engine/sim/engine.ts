@@ -17,16 +17,19 @@ import { simApiVersion, simMinApiVersion } from './api/system.js'
 import type { SimJournal } from './journal.js'
 import { simEngineVersion, type SimWorld } from './world.js'
 
-/** Size limit for request bodies. It is larger than any request that the simulated engine supports. */
+/** Size limit for request bodies. Every request that the simulated engine supports fits within it. */
 const maxBodyBytes = 4 << 20
 
-/** Serves Docker's API from a simulated world. */
+/** Implements Docker's Engine API on top of `SimWorld`, a simulation that runs no real containers. */
 export class SimulatedEngine implements HostEngine {
   readonly kind = 'simulated'
   readonly description = 'simulated engine (containers are not real)'
   readonly apiVersion = simApiVersion
   readonly minApiVersion = simMinApiVersion
-  /** Selects the classic builder, because it uses a plain request that this engine can refuse with a clear error. */
+  /**
+   * Tells the Docker CLI to use the classic builder instead of BuildKit. The simulated engine cannot build images, and
+   * a classic build is a plain HTTP request that it can reject with a clear error.
+   */
   readonly builderVersion = '1'
   readonly world: SimWorld
   readonly #env: Env
@@ -124,7 +127,8 @@ export class SimulatedEngine implements HostEngine {
       signal,
     })
       .then(({ status, body = Buffer.alloc(0) }) => {
-        // The simulated engine does not support HTTP upgrades. Respond with the request's own error if any, else 501.
+        // The simulated engine does not support HTTP upgrades. If the request failed, return its error; otherwise
+        // return 501.
         const refusal =
           status < 400
             ? json({ message: 'the simulated engine has no streams to take over' }, 501)

@@ -6,7 +6,7 @@ import { parseImageReference } from '../../../model/image-reference.js'
 import type { SimBehaviour } from '../../../model/sim-labels.js'
 import type { SimEvents } from './events.js'
 
-/** Every simulated image has this size, because different sizes would look meaningful. */
+/** All simulated images report this size. Varying it would mislead users into thinking that the sizes are real. */
 export const simImageSizeBytes = 1_000_000
 
 export interface SimImage {

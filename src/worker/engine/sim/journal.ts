@@ -27,8 +27,8 @@ const compactFromBytes = 16 << 20
 const sliceLength = 100
 
 /**
- * Persists a simulated world across daemon restarts, in a file of JSON lines that each hold the newest version of one
- * object. It does not fsync: a crash can only lose containers, which tasks must tolerate with a real engine too.
+ * Saves the simulated engine's state across daemon restarts. Each change appends the object's new version to a file as
+ * one line of JSON. There is no fsync: at worst a crash loses containers, which can happen with a real engine too.
  */
 export class SimJournal {
   readonly #env: Env

@@ -97,7 +97,7 @@ function changeOrTime(env: Env, container: SimContainer, ms: number, signal: Abo
   return changeUntil(env, container, ms, signal, () => true)
 }
 
-/** Resolves when the container changes and `done` returns true, after `ms`, or on abort, whichever comes first. */
+/** Waits for a change to the container that makes `done` return true. Also resolves after `ms`, or on abort. */
 function changeUntil(
   env: Env,
   container: SimContainer,

@@ -4,7 +4,7 @@ import { SwarmError } from '../../../model/errors.js'
 const firstEphemeral = 32768
 const lastEphemeral = 60999
 
-/** Tracks the simulated host's published ports. Nothing listens on them, but each is allocated only once. */
+/** Tracks the published ports of a simulated host. It opens no sockets, but does detect port conflicts. */
 export class SimPorts {
   readonly #taken = new Set<string>()
   #next = firstEphemeral

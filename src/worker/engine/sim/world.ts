@@ -60,7 +60,7 @@ export class SimWorld {
     return () => this.#startListeners.delete(listener)
   }
 
-  /** Created on first use, because most nodes of `skep sim` never need it. */
+  /** The engine's networks. Created lazily, because most `skep sim` nodes never use them. */
   get networks(): SimNetworks {
     this.#networks ??= new SimNetworks(this.env, this.events, this.options.hostname)
     return this.#networks
@@ -107,7 +107,7 @@ export class SimWorld {
   }
 
   /**
-   * Adds a container that an earlier run of the daemon saved, as if it had kept running.
+   * Restores a container that was saved before the daemon restarted, as if it had kept running.
    * @throws {SwarmError} NotFound if its image is missing.
    */
   restore(saved: SavedContainer, config: ContainerCreateBody): SimContainer {
@@ -179,7 +179,7 @@ export class SimWorld {
     return [...this.#byId.values()].filter(({ spec }) => spec.volumes.includes(name)).map(({ id }) => id)
   }
 
-  /** Returns the running and not yet started containers in a network. */
+  /** Returns the containers in a network that are running or have not been started yet. */
   usersOfNetwork({ id, name }: SimNetwork): readonly SimContainer[] {
     return [...this.#byId.values()].filter(
       ({ state, spec }) =>
@@ -233,7 +233,7 @@ export function signalName(text: string): string {
   return upper.startsWith('SIG') ? upper : `SIG${upper}`
 }
 
-/** The network of containers that name no network, or that name `default`. */
+/** The network that a container joins if it specifies none, or specifies `default`. */
 const defaultNetwork = 'bridge'
 
 function networksIn({ HostConfig: host, NetworkingConfig: networking }: ContainerCreateBody) {

@@ -3,9 +3,11 @@ import { join } from 'node:path'
 
 /** Settings for a dockerd that skepd starts, from flags and the configuration file. */
 export interface SpawnSettings {
-  /** Skep's folder for the engine's log, configuration and process record. Only root can access it. */
+  /** The folder where Skep keeps the engine's log, configuration and process details. Only root can access it. */
   readonly folder: string
-  /** A folder for files that need not survive a reboot. Its path is short, and unique to this data root. */
+  /**
+   * A folder for files that need not survive a reboot. Its path is short, and differs for each skepd data directory.
+   */
   readonly runtimeFolder: string
   readonly engineRoot: string
   readonly execRoot: string | undefined
@@ -31,8 +33,8 @@ export interface EngineCommand {
 const longestSocketPath = 107
 
 /**
- * Returns the engine's command line. Its private socket is in Skep's folder, or in the runtime folder if that path is
- * too long for a socket. dockerd writes no PID file, because Skep records the PID itself.
+ * Returns the command that starts dockerd. Its private socket goes in `settings.folder`, or in `settings.runtimeFolder`
+ * if the path would otherwise be too long for a Unix socket. dockerd writes no PID file, because Skep tracks the PID.
  */
 export function engineCommand(binary: string, settings: SpawnSettings): EngineCommand {
   const near = join(settings.folder, 'engine.sock')

@@ -55,7 +55,10 @@ export class EngineLog {
     }
   }
 
-  /** Returns why the engine ended: its final lines that are not in log format, or else its last log line. */
+  /**
+   * Returns the end of the log, to explain why the engine exited: any unstructured lines at the end, or else the last
+   * log message.
+   */
   logTail(): string {
     this.read()
     const after = this.#last.findLastIndex((line) => parseLine(line) !== undefined)
@@ -110,7 +113,7 @@ export function parseLine(line: string): LogLine | undefined {
   return { level: known, message: msg, fields }
 }
 
-/** Unquotes a Go string as JSON. If it has an escape that JSON lacks, such as `\x1b`, only the quotes are removed. */
+/** Unquotes a Go string literal by parsing it as JSON. If that fails, for example on `\x1b`, just strips the quotes. */
 function unquote(text: string): string {
   try {
     return JSON.parse(text) as string

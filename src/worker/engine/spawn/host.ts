@@ -26,7 +26,7 @@ const metricsTimeoutMs = 2000
 /** systemd variables for socket activation and readiness, which the engine must not inherit from skepd. */
 const privateVariables = ['LISTEN_FDS', 'LISTEN_PID', 'LISTEN_FDNAMES', 'NOTIFY_SOCKET', 'WATCHDOG_USEC']
 
-/** Processes, files and the private socket of a spawned engine. */
+/** Manages the process, files and private socket of a container engine that skepd starts itself. */
 export class SystemEngineHost implements EngineHost {
   readonly #socketPath: string
   readonly #recordPath: string
@@ -35,8 +35,8 @@ export class SystemEngineHost implements EngineHost {
   readonly #freePort: number | undefined
 
   /**
-   * @param freePort the metrics port for a newly started engine. It is kept out of `EngineCommand`, because a changed
-   * command restarts the engine, and the port differs each time skepd starts.
+   * @param freePort the port on which a newly started engine serves metrics. It is not part of `EngineCommand`, because
+   * it differs on every skepd start, and any change to the command would restart the engine.
    * @throws {Error} if the folders cannot be created.
    */
   constructor(env: Env, settings: SpawnSettings, socketPath: string, freePort: number | undefined) {
@@ -57,7 +57,7 @@ export class SystemEngineHost implements EngineHost {
     try {
       record = JSON.parse(readFileSync(this.#recordPath, 'utf8'))
     } catch {
-      // The record is missing or was only partly written, so no running engine is known.
+      // `engine.json` is missing or was only partly written, so assume that no engine is running.
       return undefined
     }
     return Check(Record, record) && this.isAlive(record.pid) ? record : undefined
@@ -107,7 +107,7 @@ export class SystemEngineHost implements EngineHost {
     this.#note(pid, command, this.running()?.metricsPort)
   }
 
-  /** Whether `pid` is the engine. PIDs are reused, so this looks for the private socket on the command line. */
+  /** Whether process `pid` is our engine. PIDs get reused, so this checks its command line for our socket path. */
   isAlive(pid: number): boolean {
     try {
       const args = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0')

@@ -7,9 +7,9 @@ import type { EngineCommand } from './command.js'
 export interface EngineHost {
   /** Returns the engine process that a previous skepd with this data root left running, if any. */
   running(): { readonly pid: number; readonly command: EngineCommand } | undefined
-  /** Starts the engine, records it for `running`, and returns its PID. @throws if the program is missing. */
+  /** Starts the engine, saves its details for `running()`, and returns its PID. @throws if the program is missing. */
   start(command: EngineCommand): number
-  /** Rewrites the running engine's configuration file, and records the new `command` so that `running` returns it. */
+  /** Rewrites the running engine's configuration file, and saves `command` for later calls to `running()`. */
   reconfigure(pid: number, command: EngineCommand): void
   /** Whether the process exists and is the engine. */
   isAlive(pid: number): boolean
@@ -26,7 +26,10 @@ const restartBackoff = { firstMs: 500, maxMs: 30_000 }
 /** An engine that ran this long counts as stable, which resets the restart backoff. */
 const steadyMs = 60_000
 
-/** Keeps an engine running: adopts one that a killed daemon left, restarts it, and stops it with the daemon. */
+/**
+ * Runs the container engine: restarts it if it dies, and stops it when skepd stops. If a previous skepd was killed and
+ * left its engine running, the supervisor takes that engine over.
+ */
 export class EngineSupervisor {
   readonly #env: Env
   readonly #host: EngineHost
@@ -46,8 +49,10 @@ export class EngineSupervisor {
   }
 
   /**
-   * Starts or adopts the engine, and resolves once it responds. From then on, it is restarted if it dies.
-   * @throws {SwarmError} Unavailable, with the end of the engine's log, if it exits first; the signal's reason.
+   * Starts the engine, or takes over one that is already running, and resolves once it responds. From then on, the
+   * engine is restarted whenever it dies.
+   * @throws {SwarmError} Unavailable, with the end of the engine's log, if the engine exits before it responds. If
+   * `signal` aborts, throws the abort reason instead.
    */
   async start(signal: AbortSignal): Promise<void> {
     const left = this.#host.running()

@@ -50,7 +50,7 @@ export class EngineApi {
     await this.#done({ method: 'GET', path: '/_ping' }, signal)
   }
 
-  /** Returns the engine's `/info`, or its previous response if the engine is slow. */
+  /** Returns the engine's `/info`. Falls back to the last cached response if the engine is slow. */
   async info(): Promise<EngineInfo> {
     const { status, body } = await this.engine.lastingInfo()
     if (status >= 400) throw refusal(status, body)

@@ -4,7 +4,7 @@ import type { AssignedTask, NetworkPlan } from '../interface.js'
 
 /** Connects task containers to their networks. Every method is idempotent. */
 export interface Attacher {
-  /** Prepares the task's networks on this node, and returns its container's settings. @throws {TaskError} */
+  /** Sets up the task's networks on this node, and returns the container's network settings. @throws {TaskError} */
   plan(task: AssignedTask, signal: AbortSignal): Promise<NetworkPlan>
   /** Connects a container to its networks before it starts, recreating missing ones. @throws {TaskError} */
   join(task: AssignedTask, container: ContainerInspect, signal: AbortSignal): Promise<void>

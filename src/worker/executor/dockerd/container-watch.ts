@@ -11,7 +11,10 @@ import type { HealthRunner } from './health-runner.js'
 
 /** How often to inspect the container without an event, in case an event was lost. */
 const pollIntervalMs = 60_000
-/** Maximum number of polls in a row to skip while dockerd is quiet. This is safe, as it loses events only in bursts. */
+/**
+ * While dockerd sends no events, up to this many consecutive polls of the container are skipped. This is safe because
+ * dockerd drops events only when it is sending many at once.
+ */
 const maxSkippedPolls = 9
 const engineRetryMs = 500
 const inBetweenMs = 1000
@@ -41,7 +44,9 @@ export class ContainerWatch {
     return !this.#isTracked
   }
 
-  /** Call this after starting the container, because it may exit before the first inspection. */
+  /**
+   * Call this after starting the container. Otherwise `hasMissedEnd` is true if it exits before the first inspection.
+   */
   noteStart(): void {
     this.#isTracked = true
   }

@@ -67,7 +67,7 @@ export class DockerController implements Controller {
   readonly #dependencies: Dependencies
   readonly #watch: ContainerWatch
   #task: AssignedTask
-  /** The container's state after the last step, cached for status reports. If undefined, it is inspected again. */
+  /** The container's state after the last life cycle step. Cached to save an inspect call for each status report. */
   #outcome: ContainerInspect | undefined
 
   constructor(host: ControllerHost, task: AssignedTask, dependencies: Dependencies) {
@@ -128,7 +128,8 @@ export class DockerController implements Controller {
         if (!isNotFound(error)) throw error
       }
     }
-    // The plugins of an engine that skepd runs mount cluster volumes within skepd's data root.
+    // Leave cluster volumes out of the bind mounts to check. If skepd spawned the engine, their plugins mount them
+    // inside skepd's own data root.
     const mounted = (this.#task.volumes ?? []).map(({ id }) => this.#dependencies.volumePath?.(id))
     const binds = sourcesOf('bind').filter((path) => !mounted.includes(path))
     return socketMounts.restrict(config, { binds, volumes })
@@ -203,7 +204,7 @@ export class DockerController implements Controller {
   }
 
   async #startCreated(container: ContainerInspect, signal: AbortSignal): Promise<void> {
-    // Set up networks and secret files again, because a reboot since `prepare` would have cleared the tmpfs.
+    // Set up the networks and secret files again. A reboot since `prepare` would have wiped them.
     const { api, networks } = this.#host
     await this.#engineStep(signal, () => networks.join(this.#task, container, signal))
     await this.#engineStep(signal, () => this.#writeFiles(planFiles(this.#task, this.#dependencies), signal))
@@ -219,7 +220,7 @@ export class DockerController implements Controller {
 
   async listening(signal: AbortSignal): Promise<void> {
     const container = this.#outcome ?? (await this.#engineStep(signal, () => this.#mustInspect(signal)))
-    // Prefer our own record: Podman reports no sandbox for a container that started in a namespace we created.
+    // Use the namespace path that we recorded, if any. Podman reports no `SandboxKey` if we created the namespace.
     const own = this.#host.networks.endpoints(this.#task.id)[0]?.sandbox
     const sandbox = own ?? container.NetworkSettings.SandboxKey ?? ''
     if (sandbox !== '' && !hasHealthCheck(container))
@@ -241,7 +242,10 @@ export class DockerController implements Controller {
     )
   }
 
-  /** Stops the container if it is unhealthy, then reports how it exited. @throws {TaskError} unless it succeeded. */
+  /**
+   * Stops the container if it is unhealthy, then checks how it exited.
+   * @throws {TaskError} if the container failed or was interrupted.
+   */
   async #reportEnd(container: ContainerInspect, signal: AbortSignal): Promise<void> {
     let ended = container
     const unhealthy = isUnhealthy(container)
@@ -259,14 +263,14 @@ export class DockerController implements Controller {
   }
 
   /**
-   * True if a reboot or an engine restart stopped the container. Many servers exit with 0 in that case, so the
-   * `on-failure` policy would not restart them. An engine restart is detected by the container's `die` event missing
-   * from the engine's event history.
+   * True if the container was stopped by a reboot or an engine restart. Many servers exit with 0 in that case, so the
+   * `on-failure` policy would not restart them. If the engine has no `die` event for the container, it must have
+   * restarted since.
    */
   async #wasInterrupted({ Id }: ContainerInspect, signal: AbortSignal): Promise<boolean> {
     if (this.#task.spec.RestartPolicy?.Condition !== 'on-failure' || !this.#watch.hasMissedEnd) return false
     const { api, env } = this.#host
-    // Podman keeps its events across reboots, so they prove nothing. Assume an interruption.
+    // Podman's event history survives a reboot, so it cannot reveal one. Assume that the container was interrupted.
     if (api.engine.kind === 'podman') return true
     return !(await this.#engineStep(signal, () => api.remembersEnd(Id, env.nowMs(), signal)))
   }

@@ -5,7 +5,10 @@ import { destroyedText } from '../task-errors.js'
 const hasCode = (error: unknown, code: SwarmError['code']): boolean =>
   error instanceof SwarmError && error.code === code
 
-/** True if the container does not exist. Podman responds with 500 if it is removed during an inspection. */
+/**
+ * True if the error means that the container does not exist. Also checks the message, because Podman returns 500 if a
+ * container is removed while it is being inspected.
+ */
 export const isNotFound = (error: unknown): boolean =>
   hasCode(error, 'NotFound') || (error instanceof SwarmError && /no such container/i.test(error.message))
 export const isUnavailable = (error: unknown): boolean => hasCode(error, 'Unavailable')

@@ -25,7 +25,7 @@ export interface DockerExecutorOptions extends ImagesOptions {
   readonly labels: readonly string[]
   readonly genericResources: readonly GenericResource[]
   readonly dataRoot: string
-  /** The network between containers on different nodes. Absent if this node has none. */
+  /** This node's overlay networking, which connects containers across nodes. Absent if the node has none. */
   readonly dataPath?: DataPath
   /** Redirects mounts of the engine's socket to Skep's API. If absent, such mounts reach the engine itself. */
   readonly socketMounts?: SocketMounts | undefined
@@ -49,7 +49,8 @@ export class DockerExecutor implements Executor {
       events: new ContainerEvents(env, api),
       health: new HealthRunner(env, api),
       files: new FileStore(env, options.dataRoot),
-      // Choose the attacher lazily: if the engine starts after skepd, we learn only then whether it is Podman.
+      // Docker and Podman attach containers to networks differently. Decide on each access, because we cannot tell
+      // which engine this is until it is up, and it may start after skepd.
       get networks() {
         const attacher = attachers.get(engine.kind) ?? openAttacher(env, api, options.dataPath)
         attachers.set(engine.kind, attacher)
@@ -145,8 +146,8 @@ export class DockerExecutor implements Executor {
       await this.#host.api.ping(signal)
       return await this.#host.networks.problem(signal)
     } catch (error) {
-      // The engine timed out, but it already has containers on Skep's overlay networks, so assume that it supports
-      // them.
+      // The check timed out. If the engine already runs containers on Skep's overlay networks, it evidently supports
+      // them, so report no problem.
       if (signal.aborted && (this.#options.dataPath?.endpoints().length ?? 0) > 0) return undefined
       throw error
     }
@@ -166,7 +167,10 @@ export class DockerExecutor implements Executor {
   }
 }
 
-/** Chooses how to attach containers. Podman has no network plugins, so it gets prepared namespaces. */
+/**
+ * Chooses how containers are attached to networks. Podman does not support Docker's network plugins, so Skep sets up
+ * the network namespace of a Podman container itself.
+ */
 function openAttacher(env: Env, api: EngineApi, dataPath: DataPath | undefined): Attacher {
   if (dataPath === undefined || dataPath.description.problem !== undefined)
     return new EngineNetworks(env, api)

@@ -29,7 +29,10 @@ export class FileStore {
   readonly #candidates: readonly string[]
   #root: Promise<string> | undefined
 
-  /** @param dataRoot identifies this daemon among others on the host. The files go there if there is no tmpfs. */
+  /**
+   * @param dataRoot the daemon's data directory. It keeps the files of several daemons on one host apart, and holds
+   * them if the host has no tmpfs.
+   */
   constructor(env: Env, dataRoot: string, candidates: readonly string[] = ['/dev/shm', '/run']) {
     this.#env = env
     this.#dataRoot = dataRoot
@@ -81,7 +84,9 @@ export class FileStore {
     for (const root of await this.#roots()) await rm(join(root, taskId), { recursive: true, force: true })
   }
 
-  /** Removes the files of all other tasks, which an earlier run of the daemon left behind. */
+  /**
+   * Deletes the files of every task that is not in `taskIds`. These are leftovers from an earlier run of the daemon.
+   */
   async keepOnly(taskIds: ReadonlySet<string>): Promise<void> {
     for (const root of await this.#roots()) {
       for (const name of (await readdir(root)).sort()) {
@@ -94,7 +99,10 @@ export class FileStore {
     return new Set([await this.#open(), ...(existsSync(this.#diskRoot) ? [this.#diskRoot] : [])])
   }
 
-  /** Returns a directory that allows executables. Hardened hosts mount their tmpfs with `noexec`. */
+  /**
+   * Returns a directory in which executable files can run. Normally this is the usual tmpfs directory, but hardened
+   * hosts mount that with `noexec`, so it falls back to the disk there.
+   */
   async #openForPrograms(): Promise<string> {
     const root = await this.#open()
     if (await allowsPrograms(root)) return root

@@ -8,10 +8,13 @@ import { gatewayNetworkName } from '../data-path-driver.js'
 import type { EngineApi } from './api.js'
 import { isUnavailable } from './engine-errors.js'
 
-/** How long to remember that the engine rejected Skep's network driver. Each new attempt would block for 15 seconds. */
+/**
+ * How long to wait before trying again after the engine rejects Skep's network driver. Each failed attempt blocks for
+ * 15 seconds.
+ */
 const refusalMs = 300_000
 
-/** Manages `docker_gwbridge`, the engine network that links containers to the host. The data path requires it. */
+/** Manages `docker_gwbridge`, the engine network that links containers to the host. Skep's networking depends on it. */
 export class GatewayNetwork {
   readonly #env: Env
   readonly #api: EngineApi
@@ -39,9 +42,9 @@ export class GatewayNetwork {
   }
 
   /**
-   * Creates the gateway network if it is missing, and replaces an unused one that this process did not create.
+   * Creates `docker_gwbridge` if it is missing. If it is unused and this process did not create it, recreates it.
    * @param isKnown whether Skep's network driver still knows the network that a previous skepd process created.
-   * @returns the reason why the engine's containers cannot use the data path, or undefined if they can.
+   * @returns the reason why the engine's containers cannot use Skep's networking, or undefined if they can.
    * @throws {SwarmError} Unavailable if the engine is unreachable.
    */
   async ensure(networks: readonly NetworkSummary[], isKnown: boolean): Promise<string | undefined> {
@@ -59,9 +62,9 @@ export class GatewayNetwork {
       } catch (error) {
         if (isUnavailable(error)) throw error
         if (made.Driver === driverName) {
-          // The network is still in use, so adopt it if Skep's driver knows it. Replacing it later is risky: if a
-          // container started between the removal and the creation, the engine would create its own bridge with this
-          // name.
+          // The removal failed because containers still use the network. Keep it for good if Skep's driver knows it.
+          // Replacing it later is risky: if a container started between the removal and the creation, the engine would
+          // create its own bridge with this name.
           this.#isOurs = isKnown
           return undefined
         }
@@ -69,14 +72,15 @@ export class GatewayNetwork {
       }
     }
     try {
-      // Never abort this call, even if the caller gives up, because later callers need its result too.
+      // Use a signal that never aborts. Even if this caller gives up, later callers still need the network.
       await this.#api.createNetwork(gatewayNetwork(hostHasIpv6()), new AbortController().signal)
       this.#isOurs = true
       return undefined
     } catch (error) {
       if (isUnavailable(error)) throw error
       const problem = `the container engine cannot use skepd's network driver: ${errorText(error)}`
-      // The engine has just created its own `docker_gwbridge`. Do not cache this error: the next call can replace it.
+      // The engine got there first and created its own `docker_gwbridge`. Do not cache this error, because the next
+      // call can replace that network.
       if (hasCode(error, 'AlreadyExists')) return problem
       this.#refusal = { problem, untilMs: this.#env.monotonicMs() + refusalMs }
       return problem

@@ -23,9 +23,10 @@ export interface CheckPlan {
 }
 
 /**
- * Computes when a container's health check is next due, or returns undefined if it has none. Adds `timerSlackMs` to let
- * the engine run the check first, unless skepd had to run the previous one, which shows that the engine will not.
- * @param ownEnd when the last check that skepd ran ended, as recorded by the engine.
+ * Computes when a container's next health check is due. Returns undefined if it has no health check.
+ * The due time includes `timerSlackMs`, to give the engine a chance to run the check first. The slack is left out if
+ * skepd had to run the previous check, because the engine's timer is then evidently not working.
+ * @param ownEnd the end time of the last check that skepd ran, as recorded by the engine.
  */
 export function planCheck(container: ContainerInspect, ownEnd: string | undefined): CheckPlan | undefined {
   const { Healthcheck: check } = container.Config
@@ -36,7 +37,7 @@ export function planCheck(container: ContainerInspect, ownEnd: string | undefine
   const isOurs = latest !== undefined && latest === ownEnd
   const intervalMs = orDefault(check.Interval, defaultIntervalMs)
   return {
-    // Ignore checks from before the container's latest start.
+    // Count the interval from the last check, or from the container's start if it has restarted since then.
     dueMs: Math.max(startedMs, afterMs) + intervalMs + (isOurs ? 0 : timerSlackMs),
     intervalMs,
     timeoutMs: orDefault(check.Timeout, defaultTimeoutMs),
@@ -101,7 +102,8 @@ export class HealthRunner {
       if (plan === undefined) return
       const latest = `${container?.State.StartedAt} ${container && latestEnd(container)}`
       const leftMs = Math.min(plan.dueMs - this.#env.nowMs(), plan.intervalMs + timerSlackMs)
-      // Wait only once for each check. Otherwise, setting the system clock back would keep postponing the check.
+      // If we have already waited for this check, run it now. Recomputing the delay could postpone the check again and
+      // again if the system clock has been set back.
       const waitMs = latest === waitedFor ? 0 : leftMs
       if (waitMs > 0 || container?.State.Status !== 'running') {
         // Inspect again after the wait, because a systemd timer may have run the check meanwhile.

@@ -84,8 +84,8 @@ export class KernelMeter implements Meter {
   }
 
   /**
-   * Returns the cgroup folders by container ID. Searches the hierarchy `tree` only if a container is not cached,
-   * starting with the parent folders of the known cgroups.
+   * Returns the cgroup folders by container ID. If a container is missing from the cache, searches next to the known
+   * cgroups first, and then the whole hierarchy under `tree`.
    */
   async #find(tree: string, tasks: readonly MeasuredTask[]): Promise<ReadonlyMap<string, string>> {
     const known = this.#folders.get(tree) ?? new Map<string, string>()

@@ -7,10 +7,13 @@ import { errorText } from '../../../model/errors.js'
 import type { PortConfig } from '../../../model/spec/index.js'
 import { listenTimeoutMs } from '../interface.js'
 
-/** Bounds of the interval for polling a container's sockets, until `listenTimeoutMs`. The interval grows over time. */
+/**
+ * While waiting for a container to listen, we poll its sockets. During the first `listenTimeoutMs`, the pause between
+ * polls grows from this minimum to `maxPauseMs`.
+ */
 const minPauseMs = 20
 const maxPauseMs = 500
-/** Upper limit of the poll interval after `listenTimeoutMs`. The interval then grows with the time already waited. */
+/** If a container is still not listening after `listenTimeoutMs`, polling keeps slowing down, up to this interval. */
 const maxLatePauseMs = 3600_000
 /** Start of Linux's default ephemeral port range. A UDP socket in this range is probably a client, not a server. */
 const firstEphemeralPort = 32_768
@@ -21,9 +24,10 @@ const isTcp = (port: string) => port.startsWith('tcp/')
 const isEphemeral = (port: string) => Number(port.split('/')[1]) >= firstEphemeralPort
 
 /**
- * Resolves when a container listens on all its published ports or, if it has none, on any TCP port. Starting shortly
- * before `listenTimeoutMs`, any TCP or UDP server socket is enough. Also resolves if the sockets cannot be listed.
- * @param sandbox path of the container's network namespace. A PID would not do, because the engine may be in another
+ * Waits until a container listens on all its published ports, or on any TCP port if it publishes none. Once
+ * `listenTimeoutMs` has almost passed, it settles for any TCP or UDP server socket. If the container's sockets cannot
+ * be listed, it stops waiting.
+ * @param sandbox path of the container's network namespace. A PID would not work, because the engine may be in another
  * PID namespace.
  */
 export async function untilListening(

@@ -59,7 +59,7 @@ async function* framedMessages(
   }
 }
 
-/** Engines split long log lines into parts of `partBytes`, each with a timestamp prefix of `timeBytes`. */
+/** Engines split a long log line into chunks of `partBytes` bytes, each after a timestamp of `timeBytes` bytes. */
 const longLines = {
   docker: { partBytes: 16 * 1024, timeBytes: '2006-01-02T15:04:05.000000000Z '.length },
   podman: { partBytes: 4095, timeBytes: '2006-01-02T15:04:05Z '.length },
@@ -74,7 +74,7 @@ async function* terminalMessages(
   { partBytes, timeBytes }: { readonly partBytes: number; readonly timeBytes: number },
 ): AsyncGenerator<LogMessage[], void, undefined> {
   let rest: Buffer = Buffer.alloc(0)
-  /** The timestamp and attributes of the current line, if its first part was already emitted. */
+  /** The timestamp and attributes of the current line. Set only in the middle of a long line that the engine split. */
   let lineHead: MessageHead | undefined
   const take = (isEnd: boolean): LogMessage[] => {
     const messages: LogMessage[] = []
@@ -109,7 +109,7 @@ interface MessageHead extends Pick<LogMessage, 'timestampNs' | 'attrs'> {
 const secondChars = 19
 const noAttrs: LogMessage['attrs'] = {}
 
-/** Parses the timestamp and attributes that precede each log message. Caches what repeats between messages. */
+/** Parses the timestamp and attributes before each log message. Caches them, because they often repeat. */
 class HeadReader {
   readonly #withDetails: boolean
   #second = ''
@@ -136,7 +136,7 @@ class HeadReader {
     return { timestampNs, attrs: this.#attrs, bytes: detailsEnd + 1 }
   }
 
-  /** True if `text` starts with a timestamp and a space that together are `timeBytes` long. */
+  /** Whether the first `timeBytes` bytes of `text` are a timestamp followed by a space. */
   isHead(text: Buffer, timeBytes: number): boolean {
     return (
       text[timeBytes - 1] === space && this.#time(text.toString('latin1', 0, timeBytes - 1)) !== undefined

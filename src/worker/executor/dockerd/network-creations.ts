@@ -17,7 +17,10 @@ export class NetworkCreations {
     this.#running.set(ended, networks)
   }
 
-  /** Returns a promise for the end of a running creation with the same name or subnet, if there is one. */
+  /**
+   * If the engine is still creating a network with the same name or subnet as one of `networks`, returns a promise that
+   * resolves when it has finished.
+   */
   conflictWith(networks: readonly Network[]): Promise<unknown> | undefined {
     for (const [ended, others] of this.#running)
       if (others.some((other) => networks.some((network) => collide(network, other)))) return ended

@@ -7,14 +7,14 @@ export class NetworkUsers {
     return this.#counts.has(network)
   }
 
-  /** Replaces the task's networks. */
+  /** Records which networks a task uses, replacing any earlier list. */
   set(taskId: string, networks: readonly string[]): void {
     this.delete(taskId)
     this.#networksOf.set(taskId, networks)
     for (const network of networks) this.#counts.set(network, (this.#counts.get(network) ?? 0) + 1)
   }
 
-  /** @returns whether the task was the last user of a network. */
+  /** Forgets a task. Returns true if one of its networks is now unused. */
   delete(taskId: string): boolean {
     const networks = this.#networksOf.get(taskId) ?? []
     this.#networksOf.delete(taskId)

@@ -33,7 +33,7 @@ import { SharedCall } from './shared-call.js'
 /** From this API version on, a container can be created with several networks. */
 const severalEndpointsApi = '1.44'
 
-/** The engine network that implements a swarm network on this node, and its driver. */
+/** The network in the local container engine that implements a swarm network, and the driver it uses. */
 interface Carrier {
   readonly name: string
   readonly driver: OverlayDriver
@@ -44,7 +44,7 @@ interface TaskCarriers {
   /** One engine network for each of the task's networks, in the same order. */
   readonly carriers: readonly Carrier[]
   readonly driver: OverlayDriver
-  /** Names of the node-local bridges that stood in for these networks before this node had overlay networking. */
+  /** Names of the local bridges that this node created in place of these networks while it lacked overlay support. */
   readonly earlier: readonly string[]
 }
 
@@ -65,7 +65,8 @@ export class EngineNetworks implements Attacher {
   readonly #dataPath: DataPath | undefined
   readonly #gateway: GatewayNetwork
   /**
-   * True if the data path restored endpoints at startup. Skep's network driver then already knows `docker_gwbridge`.
+   * True if container endpoints from before skepd's restart were restored at startup. If so, Skep's network driver
+   * still knows the existing `docker_gwbridge` network, and can keep using it.
    */
   readonly #hadEndpoints: boolean
   readonly #hostSubnets: () => readonly SubnetHolder[]
@@ -102,7 +103,8 @@ export class EngineNetworks implements Attacher {
   async plan(task: AssignedTask, signal: AbortSignal): Promise<NetworkPlan> {
     const { endpoints } = await this.#endpoints(task, signal)
     const [first] = endpoints
-    // True if the task also uses a predefined network such as `host`. The container is then created in that network.
+    // True if the task also uses a predefined network such as `host`. In that case, the container is created on the
+    // predefined network, and `join` connects it to the others afterwards.
     const begins = task.networks.filter(isNotIngress).length > carriedNetworks(task).length
     if (first === undefined || begins) return {}
     const takesAll = compareVersions(this.#api.engine.apiVersion, severalEndpointsApi) >= 0
@@ -148,7 +150,7 @@ export class EngineNetworks implements Attacher {
   async release(task: AssignedTask, signal: AbortSignal): Promise<void> {
     const wasLast = [this.#planned.delete(task.id), this.#seen.delete(task.id)].includes(true)
     this.#dataPath?.withdraw(task.id)
-    // If a cleanup (`tidy`) is in progress, run another, because it may have seen this container still running.
+    // If a cleanup is already in progress, queue another: the first may have seen this task's container still running.
     if (wasLast || this.#hasStrays || this.#isTidying) await abortable(signal, this.tidy())
   }
 
@@ -202,7 +204,7 @@ export class EngineNetworks implements Attacher {
     }
   }
 
-  /** The engine's networks that the task's container joins, by name. */
+  /** Returns the name and endpoint settings of each engine network that the task's container must join. */
   async #endpoints(task: AssignedTask, signal: AbortSignal) {
     const networks = carriedNetworks(task)
     const isGatewayOnly = networks.length === 0 && isPublished(task) && this.#dataPath !== undefined
@@ -226,16 +228,23 @@ export class EngineNetworks implements Attacher {
     return { endpoints, earlier }
   }
 
-  /** Creates any missing networks. A task whose networks exist does not wait while other networks are created. */
+  /**
+   * Creates any of these networks that the engine lacks. If they all exist, the call does not queue behind other tasks
+   * that are creating networks.
+   */
   async #ensure(networks: readonly AssignedNetwork[], signal: AbortSignal): Promise<TaskCarriers> {
-    // Wait for any network removal in progress. Later ones spare these networks, which are now marked as in use.
+    // Wait for any network removal in progress. A removal that starts later will skip these networks, because the
+    // caller has already marked them as in use.
     await this.#removal
     const known = this.#areOccupied(networks) ? this.#find(networks, this.#lastListed) : undefined
     const found = known ?? this.#find(networks, await this.#listing.run(signal))
     return found ?? (await this.#changes.run(() => this.#beginCreation(networks, signal))).outcome
   }
 
-  /** True if these networks and `docker_gwbridge` all have running containers, which proves that they still exist. */
+  /**
+   * True if containers are attached to each of these networks and to `docker_gwbridge`. A network that is in use cannot
+   * be removed, so there is then no need to ask the engine whether they still exist.
+   */
   #areOccupied(networks: readonly AssignedNetwork[]): boolean {
     const occupied = new Set(this.#dataPath?.endpoints().map(({ networkId }) => networkId))
     return occupied.has(gatewayNetworkId) && networks.every(({ network }) => occupied.has(network.id))
@@ -252,8 +261,8 @@ export class EngineNetworks implements Attacher {
   }
 
   /**
-   * Starts creating the missing networks. The promise is wrapped in `outcome` so that the `#changes` queue does not
-   * wait for it, which lets creations run in parallel.
+   * Starts creating the missing networks, without waiting for the result. The promise is returned inside an object so
+   * that the serial `#changes` queue does not await it. This lets several tasks create their networks in parallel.
    */
   async #beginCreation(
     networks: readonly AssignedNetwork[],
@@ -293,7 +302,9 @@ export class EngineNetworks implements Attacher {
     return { carriers, driver, earlier }
   }
 
-  /** Chooses the driver for overlay networks. Also recreates the gateway network if a prune removed it. */
+  /**
+   * Chooses the driver for overlay networks. Also recreates `docker_gwbridge` if it is gone, for example after a prune.
+   */
   async #chooseDriver(all: readonly NetworkSummary[]): Promise<OverlayDriver> {
     if (this.#dataPath === undefined) return bridgeDriver
     const problem = await this.#gateway.ensure(all, this.#hadEndpoints)
@@ -335,9 +346,10 @@ export class EngineNetworks implements Attacher {
   }
 
   /**
-   * Rejects a subnet that overlaps with another network or a host interface. The engine does not name the conflicting
-   * network, and does not detect conflicts that would cut the host off from its neighbours.
-   * @throws {TaskError} marked temporary if the conflicting network is about to be removed.
+   * Rejects a subnet that overlaps with another network or a host interface. The engine's own check is not enough: its
+   * error does not name the other network, and it misses overlaps that would cut the host off from its neighbours.
+   * @throws {TaskError} on an overlap. The error is marked as temporary if the other network is one that skepd created,
+   * because skepd removes those once they are unused.
    */
   #checkSubnets(
     { id, spec, ipam }: AssignedNetwork['network'],
@@ -385,7 +397,8 @@ export class EngineNetworks implements Attacher {
     const idOf = ({ Labels }: NetworkSummary) => Labels?.[swarmNetworkIdLabel] ?? ''
     const onDataPath = new Set(networks.filter(({ Driver }) => Driver === dataPathDriver.name).map(idOf))
     for (const network of networks) {
-      // True for a local bridge that stood in for an overlay network which now exists. New tasks use the overlay.
+      // True if this is a local bridge that the node used while it lacked overlay support, and the real overlay network
+      // has since been created. New tasks use the overlay, so only existing containers still need the bridge.
       const isSucceeded = network.Driver !== dataPathDriver.name && onDataPath.has(idOf(network))
       if ((this.#planned.isUsed(idOf(network)) && !isSucceeded) || this.#seen.isUsed(network.Name)) continue
       if (standalone.has(network.Name)) this.#hasStrays = true

@@ -5,12 +5,12 @@ import { errorText } from '../../../model/errors.js'
 import type { ContainerInspect } from '../../engine/responses.js'
 
 const exitCodeOfSigkill = 137
-/** Each read returns one record, and fails if the buffer is too small for it. */
+/** Buffer size for reading `/dev/kmsg`. Each read returns one log record, and fails if the record does not fit. */
 const maxRecordBytes = 8192
 
 /**
- * Whether the kernel has killed a process of the container for lack of memory. If the engine does not say so, this looks
- * in the kernel's log, because Podman 4 never does.
+ * Whether the kernel's OOM killer killed a process in the container. Podman 4 never sets `OOMKilled`, so this falls
+ * back to searching the kernel log.
  */
 export async function wasOomKilled(env: Env, { Id, State }: ContainerInspect): Promise<boolean> {
   if (State.OOMKilled === true) return true
@@ -35,7 +35,7 @@ function* kernelLog(): Generator<string> {
     for (let length = readSync(log, record); length > 0; length = readSync(log, record))
       yield record.toString('latin1', 0, length)
   } catch (error) {
-    // EAGAIN marks the end of the log.
+    // A non-blocking read fails with EAGAIN at the end of the kernel log.
     if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error
   } finally {
     closeSync(log)

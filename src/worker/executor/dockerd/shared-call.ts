@@ -2,7 +2,10 @@ import { inTime } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import { abortable } from '../../../env/abortable.js'
 
-/** How long a call waits for the previous one, which may hang forever (a pull from a stalled registry, for example). */
+/**
+ * The longest that a call waits for the previous one to finish. A call can hang forever, for example when it pulls from
+ * a stalled registry.
+ */
 const waitTimeoutMs = 10_000
 
 interface Round<T> {
@@ -23,7 +26,7 @@ export class SharedCall<T> {
   #next: Round<T> | undefined
   #callers = 0
 
-  /** @param call the shared call. Its signal aborts when all of its callers have aborted. */
+  /** @param call the operation to share. Its signal aborts only when every caller waiting for it has aborted. */
   constructor(env: Env, call: (signal: AbortSignal) => Promise<T>) {
     this.#env = env
     this.#call = call
@@ -33,7 +36,7 @@ export class SharedCall<T> {
     return this.#callers > 0
   }
 
-  /** Rejects with the error of the call, or with the signal's reason. */
+  /** Returns the result of the next shared call. Rejects if that call fails, or if `signal` aborts. */
   async run(signal: AbortSignal): Promise<T> {
     signal.throwIfAborted()
     if (this.#next === undefined || this.#next.abort.signal.aborted) this.#next = this.#newRound()

@@ -22,15 +22,18 @@ import { EngineNetworks } from './networks.js'
 const rootlessProblem =
   'Podman runs without root, so its containers cannot join networks between nodes: use its socket /run/podman/podman.sock'
 
-/** Gives each task with overlay networks or published ports a network namespace, which its container starts in. */
+/** Creates a network namespace for each task with overlay networks or published ports. Its container runs in it. */
 export class TaskNamespaces implements Attacher {
   readonly #env: Env
   readonly #api: EngineApi
   readonly #dataPath: DataPath
   readonly #namespaces: NamedNamespaces
-  /** Uses engine networks instead: under rootless Podman, or if a container predates overlay networking here. */
+  /**
+   * Fallback that uses the engine's own networks instead of a namespace. It is needed under rootless Podman, and for
+   * containers that were created before this node had overlay networking.
+   */
   readonly #onNode: EngineNetworks
-  /** Tasks whose namespace `tidy` must keep, because their container may not exist yet. */
+  /** Tasks whose container may not have been created yet. The cleanup in `tidy` must not delete their namespaces. */
   readonly #planned = new Set<string>()
   #isRootless: Promise<boolean> | undefined
 
@@ -56,17 +59,18 @@ export class TaskNamespaces implements Attacher {
       Dns: [resolverAddress],
       // The data path publishes the ports, so the engine must not.
       PortBindings: {},
-      // Add the container's own `/etc/hosts` entries. Podman omits them, because it does not know the address.
+      // Map the container's own names to its IP in `/etc/hosts`. Podman cannot, because it does not know the IP.
       ...(address !== undefined && {
         ExtraHosts: [name, Hostname].filter((host) => host !== '').map((host) => `${host}:${address}`),
       }),
     }
   }
 
-  /** Rebuilds the network namespace, because a reboot between create and start destroys it. */
+  /** Prepares the container's networking. Sets up the namespace again, in case the host rebooted since its creation. */
   async join(task: AssignedTask, container: ContainerInspect, signal: AbortSignal): Promise<void> {
     if (!isAttached(task)) return
-    // A container that was created without a data path, or by rootless Podman, uses engine networks instead.
+    // The container uses the engine's own networks instead of our namespace if it was created by rootless Podman, or
+    // while this node had no overlay networking.
     const isInNamespace = container.HostConfig?.NetworkMode?.endsWith(namespacePath(task.id)) === true
     if (isInNamespace) await this.#build(task, signal)
     else await this.#onNode.join(task, container, signal)
@@ -75,8 +79,8 @@ export class TaskNamespaces implements Attacher {
   }
 
   /**
-   * Adds the container's short ID, its default hostname, to DNS. It cannot go in `/etc/hosts`, which is specified
-   * before the ID exists, and the managers may distribute it only after the container has started.
+   * Makes the container's short ID (its default hostname) resolvable through this node's DNS. `/etc/hosts` won't do,
+   * because its entries are set before the ID exists, and the managers' DNS data may arrive after the container starts.
    */
   async #linkShortId(task: AssignedTask, { Id }: ContainerInspect): Promise<void> {
     const [endpoint] = this.endpoints(task.id)

@@ -3,7 +3,10 @@ import { join } from 'node:path'
 import type { HostIds } from '../../engine/docker/facts.js'
 import type { ShippedEntry } from '../../../model/shipped-files.js'
 
-/** Creates a file or a directory tree. @param root the host user and group of the container's root user. */
+/**
+ * Writes `entries` to `target`, as a single file or a directory tree.
+ * @param root the host UID and GID that the container's root user maps to. Each entry's owner is offset by these.
+ */
 export async function writeTree(
   target: string,
   entries: readonly ShippedEntry[],

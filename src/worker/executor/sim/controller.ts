@@ -45,7 +45,7 @@ export class SimController implements Controller {
     const task = this.#task
     const spec = containerSpecOf(task)
     const image = engineImageOf(task)
-    // The files are not used, but a missing secret or a bad template must fail as it does on a real engine.
+    // Called only for its errors: a missing secret or a bad template must fail the task, as with a real engine.
     planFiles(task, this.#dependencies)
     const { pull } = { ...defaultSimBehaviour, ...asTaskError(() => parseSimLabels(spec.Labels ?? {})) }
     if (pull === 'fail') throw new TaskError(`No such image: ${image}`)
@@ -93,7 +93,7 @@ export class SimController implements Controller {
     await this.#reportEnd(container, signal)
   }
 
-  /** Stops the container if it is unhealthy, then reports how it exited. @throws {TaskError} unless it succeeded. */
+  /** Stops the container if it is unhealthy, then checks how it exited. @throws {TaskError} if it failed. */
   async #reportEnd(container: SimContainer, signal: AbortSignal): Promise<void> {
     const unhealthy = container.state === 'running' && container.health === 'unhealthy'
     if (unhealthy) await this.shutdown(signal)

@@ -4,7 +4,10 @@ import type { Counters, DiskSpace, MeasuredTask, Meter, Reading } from '../meter
 const defaults = { NanoCPUs: 2e7, MemoryBytes: 32 * 2 ** 20 }
 const disk = { freeBytes: 80 * 2 ** 30, totalBytes: 100 * 2 ** 30 }
 
-/** A simulated task uses half of its reservation, or else half of its limit. A node uses what its tasks use. */
+/**
+ * Fakes CPU and memory usage. A simulated task uses half of its reservation, or half of its limit if it has no
+ * reservation. A node's usage is the sum over its tasks.
+ */
 export class SimMeter implements Meter {
   readonly #env: Env
   #last: Reading | undefined

@@ -3,7 +3,10 @@ import type { SimWorld } from '../../engine/sim/world.js'
 import type { AssignedTask, NetworkPlan } from '../interface.js'
 import { bridgeDriver, endpointSettings, engineNetwork, overlayNetworks } from '../task-networks.js'
 
-/** The simulated counterpart of `EngineNetworks`. It does not simulate subnet or name conflicts. */
+/**
+ * Creates a task's overlay networks on the simulated engine if they are missing, and returns the container's network
+ * settings. Unlike the real `EngineNetworks`, it ignores subnet and name conflicts.
+ */
 export function joinNetworks(world: SimWorld, task: AssignedTask): NetworkPlan {
   const endpoints = overlayNetworks(task).map((attachment) => {
     const { network } = attachment

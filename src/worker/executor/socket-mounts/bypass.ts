@@ -2,15 +2,16 @@ import { realpath, stat } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { controlFolders, hasDotDot } from '../../../model/discovery.js'
 
-/** Like `realpath`, but the last parts of the path need not exist. */
+/** Like `realpath`, but also works if the trailing components of the path do not exist. */
 export function resolveLinks(path: string): Promise<string> {
   return realpath(path).catch(async () => join(await resolveLinks(dirname(path)), basename(path)))
 }
 
 /**
- * Finds a mounted host path through which a container could reach an unrestricted API: a path that contains or lies
- * within a guarded one, or any socket, because there is no way to tell what listens on it.
- * @param guarded this node's API sockets and data root. The usual folders of engines are always guarded.
+ * Finds a bind mount that could give a container unrestricted access to the engine's or skepd's API. A path is unsafe
+ * if it contains, or is inside, a protected path. Any socket is unsafe too, because we cannot tell what listens on it.
+ * @param guarded the paths to protect: this node's API sockets and data root. Well-known directories such as
+ * `/run/docker` are always protected.
  */
 export async function findBypass(
   paths: readonly string[],

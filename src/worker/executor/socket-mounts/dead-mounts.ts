@@ -6,10 +6,11 @@ import { taskIdLabel } from '../container-config.js'
 import { mountsRelay, relaySocket } from './sources.js'
 
 /**
- * Restarts containers whose bind-mounted Docker API socket is dead, because only a restart refreshes a mount. This
- * happens if the relay behind the socket is killed, or if the engine starts before skepd after a reboot. A standalone
- * container without a restart policy may not be safe to run twice, so it only gets a warning in the log.
- * @throws {SwarmError} if the engine is down, or a container is removed meanwhile.
+ * Restarts containers whose bind-mounted Docker API socket no longer works, because only a restart renews a bind mount.
+ * The socket breaks if Skep's relay process that serves it is killed, or if the engine starts before skepd at boot.
+ *
+ * A standalone container with no restart policy may not be safe to run twice, so for that we only log a warning.
+ * @throws {SwarmError} if the engine is down, or a container is removed during the check.
  */
 export async function renewDeadMounts(env: Env, engine: HostEngine): Promise<void> {
   const get = async (path: string) => (await engine.call({ method: 'GET', path })).body
@@ -25,7 +26,7 @@ export async function renewDeadMounts(env: Env, engine: HostEngine): Promise<voi
       continue
     }
     env.log.warn(fields, 'a container has lost its API socket; restarting it')
-    // A task's container must not be restarted in place. Kill it instead, so that a new task replaces it.
+    // Swarm never restarts a task's container. Kill it instead, and the orchestrator replaces the task.
     const { status, body } = await engine.call({
       method: 'POST',
       path: `${path}/${isTask ? 'kill' : 'restart'}`,

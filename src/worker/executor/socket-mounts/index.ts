@@ -31,7 +31,7 @@ const checkIntervalMs = 2000
  * as root. On the host, the parent folder keeps other users out.
  */
 const discoveryAccess = { uid: 0, gid: 0, mode: 0o666 }
-/** Keeps a hostile task from using up the memory and the file descriptors of the relay and of skepd. */
+/** Connection limit for a discovery socket, so that a hostile task cannot exhaust memory or file descriptors. */
 export const maxDiscoveryClients = 64
 
 type WithHostConfig = Pick<ContainerCreateBody, 'HostConfig'>
@@ -75,7 +75,10 @@ export class SocketMounts {
     return mounts
   }
 
-  /** The path on which skepd must listen for API connections from the relay processes. Valid only in this process. */
+  /**
+   * The socket path where skepd listens for the API connections that the relays forward. The path goes through one of
+   * this process's file descriptors, so other processes cannot use it.
+   */
   get upstreamPath(): string {
     return pathThrough(this.#dataRootFd, join(mountsFolder, upstreamSocket))
   }
@@ -87,18 +90,19 @@ export class SocketMounts {
     return pathThrough(this.#dataRootFd, join(discoveryFolder, upstreamSocket))
   }
 
-  /** Whether any container on this node has ever had an API socket mount redirected to a relay. */
+  /** Whether any container on this node has ever mounted an API socket, and so been given a relay's socket instead. */
   get isUsed(): boolean {
     return this.#relays.size > 0
   }
 
-  /** Sets the engine. Until this is called, `redirect` changes nothing. */
+  /** Provides the container engine once it is available. Until then, `redirect` leaves all mounts unchanged. */
   useEngine(engine: DockerEngine): void {
     this.#engine = engine
   }
 
   /**
-   * Redirects a new container's mounts of an API socket to relays, and starts those relays.
+   * Rewrites a container create request so that each mount of an API socket gets the socket of a relay process instead,
+   * which forwards to skepd. Starts the relay if necessary.
    * @returns `body` itself if it has no such mount.
    * @throws {SwarmError} Unknown if a relay cannot start.
    */
@@ -109,15 +113,16 @@ export class SocketMounts {
     const sources = mountsShape.validate(hostConfig) ? bindSources(hostConfig) : []
     if (engine === undefined || sources.length === 0) return body
     const sockets = [engine.socketPath, ...this.#apiSockets]
-    // Stack files mount Docker's socket path even on Podman hosts. Redirect it too, unless something listens there.
+    // Stack files often mount docker.sock even on Podman hosts. Redirect that path too if there is no socket there.
     if ((await statSocket(dockerSocket)) === undefined) sockets.push(dockerSocket)
     return this.#withRelays(engine, body, await leadingTo(sockets, sources), mountsFolder)
   }
 
   /**
-   * Like `redirect`, for a task with `skep.api=discover`, which may use only the service discovery API.
-   * @param paths the host paths of the task's bind mounts and volumes, excluding Skep's own files for secrets.
-   * @throws {SwarmError} PermissionDenied if a path may expose an unrestricted API; Unknown if a relay cannot start.
+   * Like `redirect`, but for a task labelled `skep.api=discover`: its API socket mounts get the read-only service
+   * discovery API instead of the full API.
+   * @param paths the host paths of the task's bind mounts and volumes, except the secret files that Skep mounts.
+   * @throws {SwarmError} PermissionDenied if a mount could expose the full API; Unknown if a relay cannot start.
    */
   async restrict<T extends WithHostConfig>(
     body: T,
@@ -185,13 +190,14 @@ export class SocketMounts {
   async #reconcile(path: string): Promise<void> {
     const source = userSource(path)
     const isLimited = isForDiscovery(path)
-    // At boot, the original socket may not exist yet. Then use the owner and mode of the previous relay's socket.
+    // A relay's socket copies the owner and mode of the socket that the user asked to mount. At boot, that one may not
+    // exist yet, so fall back to the socket file that the previous relay left behind.
     const desired = isLimited
       ? discoveryAccess
       : ((await statSocket(source)) ?? (await statSocket(path)) ?? { uid: 0, gid: 0, mode: 0o660 })
     if (!(await isListening(path))) {
       await mkdir(dirname(path), { recursive: true })
-      // Remove the folder that an engine creates when the source of a mount is missing.
+      // If a container started while the socket was missing, the engine has created a directory in its place.
       if ((await statIfPresent(path))?.isDirectory()) await rmdir(path)
       await startRelay(this.#env, dirname(path), isLimited ? maxDiscoveryClients : Infinity)
       this.#env.log.info({ source }, 'started the relay for containers that mount this socket')

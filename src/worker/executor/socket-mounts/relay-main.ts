@@ -42,7 +42,8 @@ function pipe(from: Socket, to: Socket): void {
 
 // Create the socket as private. skepd sets its final owner and mode.
 process.umask(0o177)
-// Rename the socket into place. If the path were ever missing, an engine could create a folder there.
+// Listen under a temporary name, then rename the socket over the old one, so that the path always exists. If it were
+// missing when a container mounts it, the engine could create a directory in its place.
 const temporary = 'new.sock'
 rmSync(temporary, { force: true })
 const server = createServer({ allowHalfOpen: true }, (client) => void relay(client))

@@ -6,8 +6,9 @@ import type { Env } from '../../../env/env.js'
 const program = fileURLToPath(new URL('./relay-main.js', import.meta.url))
 
 /**
- * Starts a relay in `folder`, and waits until it listens. The relay exits when its socket is deleted or replaced.
- * @throws {Error} with the relay's output if it cannot start.
+ * Starts the helper process that relays containers' API connections to skepd, and waits until it listens on its socket
+ * in `folder`. The process exits when that socket is deleted or replaced.
+ * @throws {Error} with the process's output if it cannot start.
  */
 export function startRelay(env: Env, folder: string, maxClients: number): Promise<void> {
   return startDetached(env, {

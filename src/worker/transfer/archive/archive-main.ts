@@ -6,9 +6,9 @@ import { pack } from './pack.js'
 import { unpack } from './unpack.js'
 import { measure } from './walk.js'
 
-// The child process that packs, unpacks and measures directory trees for skepd. Its arguments are `pack DIR`, `unpack
-// DIR` or `measure`: see `process.ts`. It avoids `process.stdin` and `process.stdout`, which would make the descriptors
-// non-blocking.
+// The child process that packs, unpacks and measures directory trees for skepd. It is run with `pack DIR`, `unpack DIR`
+// or `measure` (see `process.ts`). It uses file descriptors 0 and 1 directly, because touching `process.stdin` or
+// `process.stdout` would make them non-blocking.
 
 const [stdin, stdout] = [0, 1]
 const [command, directory = ''] = process.argv.slice(2)
@@ -20,7 +20,7 @@ function printSizes(): void {
     try {
       size = String(measure(path))
     } catch {
-      // Leave `size` empty, which tells skepd that it is unknown.
+      // The path could not be measured. Print an empty line, which skepd reads as "size unknown".
     }
     writeFully(stdout, Buffer.from(`${size}\n`))
   }

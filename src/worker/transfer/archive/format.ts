@@ -16,7 +16,10 @@ const Count = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER })
 const position = {
   /** The entry's depth in the tree, 0 for the root. Its parent is the most recent directory one level up. */
   depth: Count,
-  /** The file name: not `.` or `..`, no `/` or NUL. Only Latin-1, because a wider character could truncate to `/`. */
+  /**
+   * The file name. It must not be `.` or `..`, or contain `/` or NUL. Characters above U+00FF are rejected too, because
+   * truncating one to a single byte could turn it into `/`.
+   */
   name: Type.String({ pattern: String.raw`^(?!\.\.?$)[\x01-\x2e\x30-\xff]+$` }),
 }
 
@@ -43,7 +46,7 @@ const recordShape = new Shape(
   Type.Union([
     EntrySchema,
     Type.Object({ type: Type.Literal('link'), ...position, linkId: Count }),
-    // A `data` record is followed by `length` bytes of the most recent entry's content.
+    // A `data` record is followed by `length` raw bytes, which belong to the file in the preceding `entry` record.
     Type.Object({
       type: Type.Literal('data'),
       offset: Count,

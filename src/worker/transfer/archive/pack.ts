@@ -74,8 +74,8 @@ const buffer = Buffer.alloc(blockBytes)
 const zeros = Buffer.alloc(blockBytes)
 
 /**
- * Emits a file's content and adds it to the checksum. The checksum uses aligned blocks and skips all-zero ones, because
- * file systems place holes differently.
+ * Emits a file's content and adds it to the checksum. The checksum covers aligned blocks and skips all-zero ones, so it
+ * does not depend on where a file system puts the holes in a sparse file.
  */
 function scanContent(path: string, checksum: Checksum, emit: Emit): void {
   const fd = openSync(bytesOf(path), constants.O_RDONLY | constants.O_NOFOLLOW)

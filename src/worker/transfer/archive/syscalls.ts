@@ -2,7 +2,7 @@ import { constants } from 'node:os'
 import { getSystemErrorName } from 'node:util'
 import koffi from 'koffi'
 
-/** File system calls of 64-bit Linux that Node.js lacks. None of them follows a symbolic link. */
+/** Linux file system calls that Node.js does not expose (64-bit only). None of them follows symbolic links. */
 
 const libc = koffi.load(null)
 const { ENOTSUP, ENXIO } = constants.errno
@@ -15,8 +15,9 @@ const SYNC_FILE_RANGE_WRITE = 2
 const XATTR_SIZE_MAX = 65_536
 
 /**
- * Binds a C function on first use, because glibc before 2.33 has no `mknod`, and few volumes need it.
- * @param expectedErrno the error for which the call returns -1. All other errors are thrown.
+ * Wraps a libc function. The symbol is looked up on the first call, so that a missing one only affects callers that
+ * need it: glibc before 2.33 does not export `mknod`, which few volumes require.
+ * @param expectedErrno if the call fails with this errno, the wrapper returns -1. It throws for any other error.
  */
 function bind(result: string, name: string, parameters: string, expectedErrno?: number) {
   let call: ((...args: unknown[]) => unknown) | undefined
@@ -88,7 +89,7 @@ export function setTimes(path: string, unixNs: bigint): void {
   utimensat(AT_FDCWD, cString(path), BigInt64Array.of(...time, ...time), AT_SYMLINK_NOFOLLOW)
 }
 
-/** Waits for the file's previous writeback, and starts the next one. */
+/** Starts flushing the file's dirty pages to disk, after waiting for any earlier flush to finish. */
 export function startWriteback(fd: number): void {
   syncFileRange(fd, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE)
 }

@@ -40,7 +40,8 @@ const pageBytes = 4096
  */
 export function unpack(fd: number, root: string): void {
   rmSync(bytesOf(root), { recursive: true, force: true })
-  // Opens the descriptor first, because `syncfs` reports only the write errors that happen after that.
+  // Open the directory before extracting: `syncfs` only reports write errors that occur after its descriptor was
+  // opened.
   const parent = openSync(bytesOf(dirname(root)), 'r')
   try {
     if (extract(new ArchiveReader(fd), root) !== scan(root)) {
@@ -79,8 +80,8 @@ function extract(reader: ArchiveReader, root: string): string {
 type Position = Pick<ArchiveEntry, 'depth' | 'name'>
 
 /**
- * Creates the files of an archive, and cannot write outside its root. It has created every parent directory itself, and
- * it refuses existing names, so no parent can be replaced by a symbolic link.
+ * Creates the files of an archive, and never writes outside the root directory. This holds because it creates every
+ * parent directory itself and never overwrites a name, so an archive cannot swap a directory for a symbolic link.
  */
 class TreeWriter {
   readonly #root: string
@@ -120,8 +121,8 @@ class TreeWriter {
   }
 
   /**
-   * Finishes the open entries at `depth` and deeper. Sets their metadata only now, because writes change times and
-   * clear capabilities, and children would inherit default ACLs.
+   * Finishes the open files and directories at `depth` and deeper. Their metadata is set last, because writing would
+   * change timestamps and clear file capabilities, and new children would inherit a directory's default ACL.
    */
   closeFrom(depth: number): void {
     for (const { path, entry, fd } of this.#open.splice(depth).toReversed()) {
@@ -133,7 +134,9 @@ class TreeWriter {
     }
   }
 
-  /** Returns the path for a new entry. */
+  /**
+   * Prepares for the next archive entry: finishes the open entries that are not its ancestors, and returns its path.
+   */
   #enter({ depth, name }: Position): string {
     const parent = this.#open[depth - 1]
     if (parent === undefined || (parent.entry.mode & S_IFMT) !== S_IFDIR) {
@@ -144,7 +147,9 @@ class TreeWriter {
     return `${parent.path}/${name}`
   }
 
-  /** Counts written bytes. After every `writebackBytes`, checks the free space and returns true. */
+  /**
+   * Counts the bytes written. Once per `writebackBytes`, checks free disk space and returns true to request writeback.
+   */
   #account(bytes: number): boolean {
     this.#uncheckedBytes += Math.max(bytes, pageBytes)
     if (this.#uncheckedBytes < writebackBytes) return false

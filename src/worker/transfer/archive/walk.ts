@@ -28,7 +28,7 @@ function namesIn(directory: string): readonly string[] {
   }
 }
 
-/** Returns an ID for a file that has several hard links, or undefined for any other file. */
+/** Returns a key that is the same for all hard links to a file, or undefined if the file has no other hard links. */
 export function sharedInode(stats: BigIntStats): string | undefined {
   return stats.nlink > 1n && !stats.isDirectory() ? `${stats.dev}:${stats.ino}` : undefined
 }

@@ -7,7 +7,7 @@ import { readTar, tarFile, type TarFile } from '../../engine/tar.js'
 import { collectBuffers } from '../../../env/buffer-garbage.js'
 import { Shape } from '../../../model/shape.js'
 
-/** Reads the archives of `docker save`. Their layout varies by engine, but config and layers are always files. */
+/** Reads `docker save` archives. The layout varies by engine, but the image config and each layer are always files. */
 
 const maxJsonBytes = 4 * 1024 * 1024
 const maxFiles = 10_000

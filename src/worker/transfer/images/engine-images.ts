@@ -67,7 +67,7 @@ export class EngineImages {
     const { Id, Os, Architecture, Metadata } = readResponse(imageShape, `GET ${path}`, body)
     return {
       id: fullId(Id),
-      // Uses the kernel's name for 32-bit ARM, because that is what nodes report.
+      // Nodes report 32-bit ARM by its kernel name, `armv7l`, so use that name for images too.
       platform: { Architecture: Architecture === 'arm' ? 'armv7l' : Architecture, OS: Os },
       lastTagTime: Metadata?.LastTagTime ?? '',
     }
@@ -85,7 +85,10 @@ export class EngineImages {
     }))
   }
 
-  /** True for Docker's classic image store and Podman. The containerd store uses a manifest or index digest as ID. */
+  /**
+   * Whether an image's ID is the digest of its config, as in Podman and Docker's classic image store. Docker's
+   * containerd store uses the manifest or index digest instead.
+   */
   async usesConfigDigestsAsIds(): Promise<boolean> {
     if (this.#engine.kind === 'simulated') return false
     if (this.#engine.kind === 'podman') return true

@@ -42,7 +42,7 @@ export class NodeImages {
   readonly #configDigests = new Map<string, string>()
   /** The monotonic time of each image's last use, by digest. */
   readonly #lastUseMs = new Map<string, number>()
-  /** The monotonic time since which each image has been unused, by image ID. */
+  /** When each image became unused (monotonic time), by image ID. Tagging an image again resets that time. */
   #unused = new Map<string, { readonly sinceMs: number; readonly lastTagTime: string }>()
 
   constructor(env: Env, engine: Pick<HostEngine, 'call' | 'stream' | 'kind'>) {
@@ -100,7 +100,7 @@ export class NodeImages {
 
   async #receive(digest: string, { input, signal }: CallContext): Promise<void> {
     const [tag, copyTag] = [localImageTag(digest), localImageTag(digest, 'copy')]
-    // Does not destroy the stream after reading, because the response uses the same tunnel.
+    // Keep the stream open after reading it, because the response is sent over the same tunnel.
     const chunks = input.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>
     const archive = writeTar(verifiedImage(chunks, digest, [copyTag]))
     // Ignores the event, because the catch block below reads the error from `archive.errored`.
@@ -114,8 +114,8 @@ export class NodeImages {
       archive.destroy()
     }
     this.#noteUse(digest)
-    // Tasks wait for this tag, so it is added only once the load has finished. It cannot be in the archive, because the
-    // containerd image store shows an archive's tags too early.
+    // Tasks start as soon as the image has its final tag, so add that tag only after the load has finished. If it were
+    // in the archive, the containerd image store would expose it too early.
     await this.#tagging.run(() => this.#images.tag(copyTag, tag))
   }
 

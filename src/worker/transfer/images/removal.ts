@@ -7,7 +7,7 @@ const latestBuildGraceMs = 5 * 60_000
 const undeployedGraceMs = 60 * 60_000
 
 export interface Removal {
-  /** How long the image must have been unused and not tagged again before it is removed. */
+  /** How long the image must stay unused before it is removed. Tagging it again restarts the wait. */
   readonly graceMs: number
   /** A placeholder tag to add first, so that removing the other tags does not delete the image. */
   readonly addTag?: string
@@ -32,15 +32,15 @@ export function planRemoval(image: ListedImage): Removal | undefined {
   const isBuilt = image.labels[builtImageLabel] === 'true'
   const digest = taggedDigest(image)
   if (digest === undefined) {
-    // Remove the image only if it is untagged. A tagged one may be the user's own, which inherited Skep's label through
-    // `FROM`.
+    // Remove the image only if it is untagged. A tagged image may belong to the user, and have the `skep.built` label
+    // only because it was built `FROM` one of ours.
     return isBuilt && image.tags.length === 0 ? { graceMs: undeployedGraceMs, remove: [image.id] } : undefined
   }
   const copyTag = localImageTag(digest, 'copy')
   const ours = [localImageTag(digest), copyTag].filter((tag) => image.tags.includes(tag))
   const others = image.tags.filter((tag) => !tag.startsWith(`${ownRegistry}/`))
   if (ours.includes(copyTag)) return { graceMs: 0, remove: ours }
-  // An image that Skep built has exactly one tag besides Skep's internal ones. More mean that a user wants to keep it.
+  // Skep gives an image that it builds one regular tag. If there are more, a user added them, so keep the image.
   if (isBuilt && others.length === 1) return { graceMs: latestBuildGraceMs, remove: [...others, ...ours] }
   if (isBuilt || others.length > 0) return { graceMs: 0, remove: ours }
   // Adds a placeholder tag, because engines delete an image when its last tag is removed.

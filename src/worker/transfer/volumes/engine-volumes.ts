@@ -82,7 +82,7 @@ export class EngineVolumes {
     const { body } = await this.#call({ method: 'GET', path: '/info' })
     const { SecurityOptions, DockerRootDir = '' } = readResponse(infoShape, 'GET /info', body)
     if (SecurityOptions?.includes('name=rootless') === true) return 'rootless'
-    // With userns-remap, the name of Docker's data root is `UID.GID`.
+    // With userns-remap, Docker's data directory is named after the mapping, as in `/var/lib/docker/UID.GID`.
     return SecurityOptions?.includes('name=userns') === true
       ? `userns-remap ${basename(DockerRootDir)}`
       : 'none'

@@ -19,7 +19,10 @@ const stagingName = ({ moveId, name }: Copy) => `skep-move-${moveId.slice(0, 12)
 const backupName = ({ moveId, name }: Copy) => `${name}-before-${moveId.slice(0, 12)}`
 const refusal = (message: string) => new SwarmError('FailedPrecondition', message)
 
-/** Handles the leader's calls to list and move this node's volumes. It deletes files only in staging volumes. */
+/**
+ * Handles the leader's RPCs to list and move this node's volumes. The only files it ever deletes are those in staging
+ * volumes, the temporary copies made during a move.
+ */
 export class NodeVolumes {
   readonly #env: Env
   readonly #volumes: EngineVolumes
@@ -129,7 +132,8 @@ export class NodeVolumes {
       await this.#mustBeUnused(args.name)
       const old = await this.#volumeToReplace(args)
       const { Mountpoint } = await this.#volumes.ensure(args.name, staging.Labels)
-      // Swaps the directories, because the engine cannot remove a volume that stopped containers refer to.
+      // Replace the volume's directory instead of recreating the volume, because the engine refuses to remove a volume
+      // that a stopped container still refers to.
       if (old !== undefined)
         await this.#files.setAside(Mountpoint, (await this.#volumes.ensure(backup, {})).Mountpoint)
       await this.#files.install(staging.Mountpoint, Mountpoint)
@@ -164,7 +168,8 @@ export class NodeVolumes {
   }
 
   /**
-   * Returns the non-empty local volume that the move would overwrite, if any. Throws if there is one without `replace`.
+   * Returns the local volume that the move would overwrite, or undefined if it is missing or empty. Throws if the
+   * volume has files and `replace` is not set.
    */
   async #volumeToReplace({ name, replace }: ArgsOf<'install'>): Promise<EngineVolume | undefined> {
     const volume = await this.#findPlain(name)
@@ -181,14 +186,15 @@ export class NodeVolumes {
     )
     if (users.length === 0) return
     const message = `volume ${name} is in use by container ${users.map((user) => user.name).join(', ')}`
-    // Use by tasks is temporary, because the agent is about to stop them. Standalone containers keep running.
+    // If only tasks use the volume, the error is temporary, because the agent is about to stop them. A standalone
+    // container has to be stopped by the user.
     if (users.every(({ isTask }) => isTask)) throw new SwarmError('Unavailable', message)
     throw refusal(`${message}: stop it first`)
   }
 
   /**
-   * Aborts any earlier RPC for the same staging volume, then runs `work`. An RPC from a leader that has died can
-   * otherwise stay open.
+   * Runs `work` as the only RPC on a staging volume (the temporary copy made during a move). Any earlier RPC is aborted
+   * first, because one from a leader that has since died could stay open.
    */
   async #alone<T>(
     copy: Copy,

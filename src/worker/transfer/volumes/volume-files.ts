@@ -10,14 +10,17 @@ export interface VolumeFiles {
   readonly measure: typeof measureDirectories
   readonly pack: typeof packDirectory
   isEmpty(path: string): Promise<boolean>
-  /** Returns the number of bytes that are available for a copy. */
+  /** Returns the free space on the file system of `path`, in bytes, minus a safety reserve. */
   room(path: string): Promise<number>
   /** Unpacks and verifies an archive in a staging volume, replacing any earlier attempt. */
   stage(archive: Readable, staging: string, signal: AbortSignal): Promise<void>
   stateOf(staging: string): Promise<'incomplete' | 'verified' | 'installed'>
   /** Moves the verified copy into an empty volume, in one atomic step. */
   install(staging: string, path: string): Promise<void>
-  /** Atomically moves a volume's files into the empty volume `backup`. `path` is missing until `install` is called. */
+  /**
+   * Atomically moves a volume's data directory to the empty volume `backup`. `path` then does not exist until `install`
+   * puts the new data there.
+   */
   setAside(path: string, backup: string): Promise<void>
 }
 
@@ -36,7 +39,7 @@ export const hostFiles: VolumeFiles = {
       for await (const _entry of await opendir(path)) return false
       return true
     } catch (error) {
-      // The directory is missing between `setAside` and `install`.
+      // While a volume's contents are being replaced, its directory is briefly missing. Treat that as empty.
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return true
       throw error
     }
@@ -46,7 +49,7 @@ export const hostFiles: VolumeFiles = {
     return Math.max(0, bavail * bsize - reservedBytes)
   },
   async stage(archive, staging, signal) {
-    // Blocks access by local users, because unpacked directories get their final owner before the copy is verified.
+    // Keep local users out. Unpacking restores file ownership, so they could otherwise modify the unverified copy.
     await chmod(staging, 0o700)
     await rm(join(staging, verifiedMarker), { recursive: true, force: true })
     await unpackDirectory(archive, join(staging, copyName), signal)

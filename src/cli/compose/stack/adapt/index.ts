@@ -15,12 +15,15 @@ import { adaptVolumesFrom } from './volumes-from.js'
 export interface Unused {
   /** The key's path, such as `web.cpu_shares`. */
   readonly key: string
-  /** Describes what the swarm does instead. Absent if it ignores the key. */
+  /** Tells the user how the swarm handles the key differently from Compose. Absent if the key is simply ignored. */
   readonly text?: string
   readonly position?: Position
 }
 
-/** `adaptPorts` must be first, because it needs the original networks. Renaming services must be last. */
+/**
+ * The steps that adapt a Compose project to a swarm, in order. `adaptPorts` must run first, because it reads the
+ * networks as the user wrote them. `adaptSwarmNames` renames services, so it must run last.
+ */
 const adaptations: readonly Adaptation[] = [
   adaptPorts,
   adaptNetworks,

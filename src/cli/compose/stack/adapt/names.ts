@@ -15,8 +15,8 @@ export const adaptNames: Adaptation = (model, report) => {
   for (const link of links) checkLink(link, links, model, report)
   const text = JSON.stringify(model.services)
   return mapServices(model, (service, key) => {
-    // Compose's generated container name becomes an alias only if the file mentions it. `docker stack deploy` does not
-    // add it, so always adding it would restart the tasks of existing stacks.
+    // Compose names a container `<project>-<service>-1`. Add that name as an alias only if the Compose file refers to
+    // it. Stacks from `docker stack deploy` lack the alias, so adding it to all of them would restart their tasks.
     const generated = `${model.name}-${key}-1`
     const own = [
       service.container_name ?? (text.includes(generated) ? generated : key),
@@ -88,8 +88,9 @@ function withHostname(service: ServiceModel, key: string, report: KeyReport): Se
 }
 
 /**
- * Sets the hostname to the service's name if its command or environment contains `NAME:PORT`. A program that listens on
- * `kafka:9092` cannot bind the service's virtual IP, but the container's hostname resolves to its own address.
+ * If a service refers to itself as `NAME:PORT` in its command or environment, makes NAME its hostname. For example, a
+ * program may listen on `kafka:9092`. Normally `kafka` resolves to the service's virtual IP, which the program cannot
+ * bind, but as the hostname it resolves to the container's own address.
  */
 function ownAddress(service: ServiceModel, key: string): Pick<ServiceModel, 'hostname'> {
   const { hostname, container_name: name = key, command, environment, scale, deploy = {} } = service

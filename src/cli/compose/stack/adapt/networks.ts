@@ -3,7 +3,9 @@ import { mapServices, type Adaptation, type KeyReport } from '../report.js'
 
 export const bridgeOptionPrefix = 'com.docker.network.bridge.'
 
-/** Bridge options that isolate containers when set to false. Skep refuses that, and suggests these alternatives. */
+/**
+ * Setting these bridge options to false isolates containers. Skep rejects that, and suggests the workaround given here.
+ */
 const isolatingOptions: Readonly<Record<string, string>> = {
   enable_icc: 'put the services into different networks',
   enable_ip_masquerade: 'use `internal: true`',
@@ -46,7 +48,7 @@ function toOverlay(
     const remedy = isolatingOptions[option]
     if (remedy !== undefined && /^(0|f|false)$/i.test(value))
       report.refuse(path, `a network between nodes lacks this option; remove it, and ${remedy}`)
-    // `host_binding_ipv4` is not reported as ignored, because `adaptPorts` has applied it.
+    // Tell the user that the option is ignored. `host_binding_ipv4` is an exception: `adaptPorts` applies it.
     if (remedy === undefined && option !== 'host_binding_ipv4') report.note(path)
     return false
   })

@@ -8,8 +8,8 @@ import { mapServices, withLabel, type Adaptation, type KeyReport } from '../repo
 type Refuse = (text: string) => never
 
 /**
- * Adapts ports to behave as in Compose: it honours host addresses, picks one port from a published range, and drops
- * ports that Compose would not publish.
+ * Makes a stack's ports behave as they do in Compose: honours host addresses, picks one port from a published range,
+ * and drops ports that Compose would not publish.
  */
 export const adaptPorts: Adaptation = (model, report) => {
   const owners = new Map<string, string>()
@@ -64,7 +64,7 @@ function portName(port: PortModel): string {
   return `${isNumbered(port) ? port.published : `:${port.target}`}/${port.protocol}`
 }
 
-/** Replaces a published port range with its first port that is not in `taken`, and adds that port to `taken`. */
+/** Narrows a published range such as `8000-8010` to its first free port, and adds that port to `taken`. */
 function withOneNumber(port: PortModel, taken: Set<string>, refuse: Refuse): PortModel {
   const [first = 0, last] = (port.published ?? '').split('-').map(Number)
   if (last === undefined) return port
@@ -114,8 +114,8 @@ function withAddresses(service: ServiceModel, ports: readonly PortModel[], refus
   const own = service.deploy?.labels?.[publishAddrLabel]
   const lists = new Set(places.map(({ addresses }) => addresses.join()))
   if (own === undefined && lists.size === 1) return withLabel(merged, publishAddrLabel, [...lists].join())
-  // In the `publishAddrLabel` label, an entry for a container port (`:80/tcp`) restricts the host addresses of every
-  // published port that maps to it, unless that port has its own entry. So unrestricted ports may need an entry too.
+  // The label can limit a port to certain host addresses. An entry like `:80/tcp=127.0.0.1` covers every published port
+  // that maps to container port 80 and has no entry of its own. So to stay open, such a port needs its own entry.
   const limited = new Set(places.flatMap(({ name, addresses }) => (addresses.length > 0 ? [name] : [])))
   const entries = places.flatMap(({ name, same, addresses }) => {
     const isCovered = same.some(({ target, protocol }) => limited.has(`:${target}/${protocol}`))

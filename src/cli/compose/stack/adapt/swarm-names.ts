@@ -5,7 +5,7 @@ import { mapServices, type Adaptation } from '../report.js'
 const longestName = 63
 const hashLength = 6
 
-/** Replaces dots in a name, and limits it to `longest` characters. A shortened name ends with a hash. */
+/** Replaces dots with hyphens. A name over `longest` characters is truncated and given a hash suffix. */
 function validName(name: string, longest: number): string {
   const plain = name.replaceAll('.', '-').replace(/[-_]+$/, '')
   if (plain.length <= longest) return plain

@@ -2,8 +2,8 @@ import { dummyTemplateContext, expandContainerSpec, TemplateError } from '../../
 import { mapServices, type Adaptation } from '../report.js'
 
 /**
- * Matches the start of a Go template action that must not be escaped: one that uses `.Service`, `.Node` or `.Task`, or
- * one that is itself an escaped `{{`.
+ * Matches the start of a Go template that is meant for Swarm, and so must not be escaped. That is one which uses
+ * `.Service`, `.Node` or `.Task`, or one which is already escaped, like `{{"{{"}}`.
  */
 const swarmAction = String.raw`\{\{(?:(?:(?!\}\}).)*?(?<![\w)])\.(?:Service|Node|Task)\b|\s*["\x60]\{\{)`
 const anySwarmAction = new RegExp(swarmAction, 's')
@@ -22,7 +22,7 @@ export const escapeTemplates: Adaptation = (model) =>
   }))
 
 function escaped(text: string): string {
-  // Leaves a valid Swarm template unchanged, because escaping actions such as `{{end}}` would break it.
+  // Leave a valid Swarm template alone. It may contain parts such as `{{end}}`, and escaping those would break it.
   if (anySwarmAction.test(text) && isTemplate(text)) return text
   return text.replace(actionStart, (_, own: string | undefined) => own ?? '{{"{{"}}')
 }

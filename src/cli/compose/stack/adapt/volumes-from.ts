@@ -15,7 +15,7 @@ export const adaptVolumesFrom: Adaptation = (model, report) => {
     volumes[source] = { name: `${model.name}_${source}` }
     return { ...mount, source }
   }
-  // The recursion ends, because `checkReferences` has refused cycles.
+  // This recursion terminates, because `checkReferences` has already rejected `volumes_from` cycles.
   const mountsOf = (key: string): readonly MountModel[] => {
     const { volumes: own = [], volumes_from: from = [] } = model.services[key] ?? {}
     const borrowed = from.flatMap((text) => {

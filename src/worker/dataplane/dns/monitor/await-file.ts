@@ -2,8 +2,8 @@ import { existsSync, watch } from 'node:fs'
 import { basename, dirname } from 'node:path'
 
 /**
- * Calls `listener` when the missing file `path` may have been created.
- * @returns a function that cancels this; undefined if the file exists, or if the kernel cannot watch its folder.
+ * Watches for a file to appear, and calls `listener` whenever it may have been created.
+ * @returns a function that stops watching, or undefined if the file already exists or its folder cannot be watched.
  */
 export function awaitFile(path: string, listener: () => void): (() => void) | undefined {
   if (existsSync(path)) return undefined

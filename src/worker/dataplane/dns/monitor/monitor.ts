@@ -14,10 +14,16 @@ import { ServedSandbox, type SandboxTools } from './sandbox.js'
 import { addressesIn, bindUdp, connectTcp, hostNamespace } from './sockets.js'
 import { upstreamsOf } from './upstreams.js'
 
-/** Number of containers to update at a time. Batches avoid queuing rule changes, which `standBy` could not cancel. */
+/**
+ * Number of containers to update at a time. If all were queued at once, their netfilter changes would keep running
+ * after `standBy` has handed over to a newer process.
+ */
 const batchSize = 8
 
-/** Does all privileged work on behalf of the DNS server. It never reads a DNS message. */
+/**
+ * The privileged helper of the unprivileged DNS server: it enters network namespaces, opens sockets and sets up the
+ * redirect rules. It runs as root, so it never parses DNS messages.
+ */
 export class DnsMonitor {
   readonly #tools: SandboxTools
   readonly #hostResolvers: HostResolvers
@@ -50,8 +56,8 @@ export class DnsMonitor {
 
   /** Applies a change. Resolves when it is in effect in all existing namespaces. */
   async change(change: DnsChange): Promise<void> {
-    // Records the new configuration before awaiting the DNS server process. Otherwise the server could be given an
-    // upstream socket for the old configuration, and would keep reusing it.
+    // Store the new configuration before waiting for the DNS server's reply. The server may ask us for an upstream
+    // socket in the meantime, and would keep reusing one that was opened with the old configuration.
     const changed = this.#tools.server.request({ type: 'change', change })
     for (const path of change.sandboxes.removed) this.#desire(path, undefined)
     for (const sandbox of change.sandboxes.put) this.#desire(sandbox.path, sandbox)
@@ -88,15 +94,16 @@ export class DnsMonitor {
   }
 
   /**
-   * Hands over to a newer monitor process: keeps serving queries, but stops changing the containers' netfilter rules.
+   * Lets a newer instance of this process take over. DNS queries are still served, but this instance stops changing the
+   * containers' netfilter rules.
    */
   standBy(): void {
     this.#isStandingBy = true
   }
 
   /**
-   * Opens a socket to one of a sandbox's upstream servers.
-   * @throws if the sandbox or the upstream server does not exist.
+   * Opens a socket to one of a container's upstream DNS servers.
+   * @throws if the container's sandbox or the upstream server is unknown.
    */
   async #dial(request: DialRequest): Promise<ChannelMessage<DialResponse>> {
     const sandbox = this.#sandboxes.get(request.sandbox)?.desired

@@ -6,9 +6,10 @@ import { commands, statements } from './nftables.js'
 export const dnsPort = 53
 
 /**
- * The source address of the DNS queries that Skep forwards to the engine's resolver. It exempts them from the redirect
- * that captures the container's own queries, which come from 127.0.0.1. A firewall in the container might block any
- * other address.
+ * The source address that Skep uses when it forwards a DNS query to the engine's resolver.
+ *
+ * The rules that redirect a container's queries to Skep skip this address, so forwarded queries do not loop back. (The
+ * container's own queries come from 127.0.0.1.) Any other address might be blocked by a firewall in the container.
  */
 export const forwarderAddress = resolverAddress
 
@@ -18,12 +19,12 @@ const table = 'skep_dns'
 export const removeRedirect = [commands.addTable(table), commands.deleteTable(table)]
 
 /**
- * Returns the commands that redirect a container's DNS queries to Skep's ports, ahead of the engine's own redirect.
- * Port 53 stays free for the container.
+ * Returns the nftables commands that redirect a container's DNS queries to Skep's DNS server on `ports`. They take
+ * precedence over the engine's own redirect, and leave port 53 free for the container.
  *
- * nginx and HAProxy use one UDP socket forever, and conntrack would keep sending its queries to the previous server. So
- * each server has its own conntrack zone. The zone applies only to queries, so late responses of the previous server
- * still arrive.
+ * nginx and HAProxy reuse one UDP socket forever. If Skep's server moves to a new port, conntrack would keep sending
+ * their queries to the old one, so each UDP port gets its own conntrack zone. The zone applies only to queries, so late
+ * responses from the old port still arrive.
  *
  * @param hasEngineResolver if false, queries to the gateway are redirected too, because it may be the container's DNS
  * server.

@@ -15,13 +15,14 @@ import { redirectRules, removeRedirect } from './redirect.js'
 import { bindUdp, isLoopbackUp, listenTcp, namespaceAt } from './sockets.js'
 
 /**
- * Poll interval while a namespace is being set up. Docker before 28 does that after calling Skep's plugin: it creates
- * the file, mounts the namespace on it, and brings up the loopback device. Only the first step causes an inotify event.
+ * How often to poll while Docker sets up a container's network namespace. Before version 28, Docker does this after it
+ * calls Skep's network plugin: it creates a file, mounts the namespace on it, and brings up the loopback device. Only
+ * the first of these steps triggers inotify, so the others need polling.
  */
 const pollEveryMs = 2
 /**
- * Fallback poll interval while inotify waits for the namespace's file, because inotify misses the event if the folder
- * is replaced.
+ * How often to poll for the network namespace's file while inotify is also watching for it. This is a safety net,
+ * because inotify misses the file if its folder is replaced.
  */
 const watchedPollEveryMs = 500
 const appearWithinMs = 60_000
@@ -30,7 +31,7 @@ export interface SandboxTools {
   readonly env: Env
   readonly libc: Libc
   readonly server: Channel<DnsServerRequest, unknown>
-  /** Returns false once a newer `DnsMonitor` has taken over the nftables rules in the containers. */
+  /** Returns false once this instance has been superseded, and must leave the containers' nftables rules alone. */
   readonly mayChangeRules: () => boolean
 }
 
@@ -38,16 +39,16 @@ export interface SandboxTools {
  * Sets up DNS in one container's network namespace: the server's sockets, and the rules that redirect queries to them.
  */
 export class ServedSandbox {
-  /** The container's desired DNS configuration. Undefined once it has left its last overlay network. */
+  /** The container's desired DNS configuration. Undefined once the container has left its last overlay network. */
   desired: DnsSandbox | undefined
   /** The error of the last `reconcile`, if it failed. */
   problem: string | undefined
   readonly path: string
   readonly #tools: SandboxTools
   readonly #work = new Coalescer(() => this.#reconcile())
-  /** The inode of the namespace in which the sockets are open. */
+  /** The inode number of the network namespace that holds the DNS sockets. Undefined if no sockets are open. */
   #served: number | undefined
-  /** Monotonic deadline for the namespace to appear. Undefined once it has. */
+  /** When to stop waiting for the network namespace to appear, on the monotonic clock. Undefined once it exists. */
   #appearByMs: number | undefined
   #cancelPoll: () => void = () => undefined
 
@@ -71,7 +72,10 @@ export class ServedSandbox {
     return this.desired !== undefined && this.#tools.env.monotonicMs() < (this.#appearByMs ?? 0)
   }
 
-  /** Makes the sockets and the redirect match `desired`. Does not wait for a missing namespace. Never rejects. */
+  /**
+   * Brings the DNS sockets and redirect rules in line with `desired`. Resolves without waiting if the network namespace
+   * does not exist yet, and never rejects.
+   */
   reconcile(): Promise<void> {
     return this.#work.run()
   }
@@ -122,7 +126,9 @@ export class ServedSandbox {
     }
   }
 
-  /** Opens a listening socket in the namespace, passes it to the server, and returns its port. */
+  /**
+   * Opens a listening socket in the container's network namespace, hands it to the DNS server, and returns its port.
+   */
   async #listen(open: typeof bindUdp | typeof listenTcp): Promise<number> {
     const socket = await open(this.path, resolverAddress)
     const { port } = socket.address() as AddressInfo

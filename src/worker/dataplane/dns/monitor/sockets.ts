@@ -41,7 +41,7 @@ function enter(path: string): void {
 export function namespaceAt(path: string): number | undefined {
   try {
     const stat = () => statSync(path, { throwIfNoEntry: false })
-    // Checks the file system type, because the engine creates an empty file before it mounts the namespace.
+    // The engine creates an empty file and then mounts the namespace on it, so check that the mount is really there.
     return stat() && statfsSync(path).type === NSFS_MAGIC ? stat()?.ino : undefined
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
@@ -75,8 +75,8 @@ export function bindUdp(namespace: string, address: string): Promise<UdpSocket> 
 }
 
 /**
- * Listens on a free TCP port in the namespace. Drops incoming connections until the socket is handed to another
- * process.
+ * Listens on a free TCP port in the namespace. The socket is meant to be passed to another process, so this process
+ * closes any connection that it accepts in the meantime.
  */
 export function listenTcp(namespace: string, address: string): Promise<Server> {
   return inNamespace(namespace, async () => {
@@ -100,7 +100,7 @@ export async function connectTcp(
   })
   await inNamespace(namespace, () => {
     socket.connect(target)
-    // Stays in the namespace until the next tick, which is when Node.js creates the socket.
+    // Node.js creates the socket on the next tick, so stay in the namespace until then.
     return new Promise((resolve) => process.nextTick(resolve))
   })
   return connected

@@ -20,9 +20,9 @@ export interface UpstreamFacts {
 const engineResolver: UpstreamServer = { address: resolverAddress, from: 'sandbox' }
 
 /**
- * Returns a container's upstream DNS servers, in order. Prefers the engine's resolver, which knows the local networks
- * and applies `--dns`, `daemon.json` and the host's settings. A container with only internal networks does not use it,
- * because that resolver could forward its queries to the outside from the host's namespace.
+ * Returns a container's upstream DNS servers, in order. The engine's resolver is preferred, because it knows the local
+ * networks and honours `--dns`, `daemon.json` and the host's settings. It is not used for a container that has only
+ * internal networks, because it could leak queries to the outside through the host's namespace.
  */
 export function upstreamsOf(sandbox: DnsSandbox, facts: UpstreamFacts): readonly UpstreamServer[] {
   const { hasEngineResolver, isInternal, servers } = sandbox

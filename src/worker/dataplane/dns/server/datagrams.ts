@@ -30,7 +30,7 @@ const sendto = libc.func('long sendto(int, void *, size_t, int, void *, int)')
 /** Limits the reads per event loop turn, so that one container cannot starve the others. */
 const maxReadsPerTurn = 32
 const scratch = Buffer.allocUnsafeSlow(65_536)
-/** The `sockaddr_in` of the current system call. Only its first 8 bytes matter. */
+/** A reusable `sockaddr_in` for `recvfrom` and `sendto`. Only the first 8 bytes (family, port, address) matter. */
 const peer = Buffer.alloc(16)
 const peerLength = Int32Array.of(peer.length)
 
@@ -51,7 +51,7 @@ export function takeDatagrams(socket: UdpSocket, listener: DatagramListener): Da
   }
   const read = () => {
     for (let count = 0; count < maxReadsPerTurn; count++) {
-      // The listener may have closed the socket.
+      // `listener.message` may have closed the socket in the previous iteration.
       if (fd === -1) return
       const length = Number(recvfrom(fd, scratch, scratch.length, 0, peer, peerLength))
       if (length === -1) {
@@ -69,7 +69,8 @@ export function takeDatagrams(socket: UdpSocket, listener: DatagramListener): Da
       })
     }
   }
-  // Defers the read, because Node.js does not run promise callbacks after a koffi callback.
+  // Read outside the poll callback. It is called through koffi (FFI), and Node.js does not run pending promise
+  // callbacks after such a call.
   const wake = () => void setImmediate(read)
   const poll = koffi.node.poll(fd, wake)
   return {
@@ -93,12 +94,12 @@ function descriptorOf(socket: UdpSocket): number {
 
 function throughNode(socket: UdpSocket, listener: DatagramListener): Datagrams {
   let isOpen = true
-  // Drop datagrams rather than queue them, or a container could exhaust our memory by throttling its loopback device.
+  // Never queue outgoing datagrams. A container could otherwise exhaust our memory by throttling its loopback device.
   const maySend = () => isOpen && socket.getSendQueueCount() === 0
   socket.on('error', () => listener.error())
   socket.on('message', (message, { address, port }) => {
     listener.message(message, (response) => {
-      // A raw socket can send from port 0, to which no response can be sent.
+      // Skip source port 0, which a raw socket can forge: it is not a valid destination for the response.
       if (maySend() && port !== 0) socket.send(response, port, address)
     })
   })

@@ -9,13 +9,13 @@ export interface Directory {
   /** PTR records, such as `5.1.0.10.in-addr.arpa` → `web.1.x8s….mynet`. */
   readonly pointers: ReadonlyMap<string, string>
   /**
-   * The names of each task's own `dnsrr` service, by task ID. A task looks them up to discover its peers, not to
-   * balance load.
+   * For each task of a `dnsrr` service, the names of that service, by task ID. When a task looks up its own service, we
+   * assume that it wants to discover its peers, and answer as for `tasks.<name>`.
    */
   readonly peerNames: ReadonlyMap<string, ReadonlySet<string>>
   /**
-   * For each starting task whose service has no healthy task yet, the service names that resolve to the task itself.
-   * Keyed by task ID. This lets a health check connect to its own service by name, as in Compose.
+   * Lets a starting task reach itself by its service's name while the service has no healthy task yet. Health checks
+   * written for Compose may rely on this. Keyed by task ID.
    */
   readonly ownNames: ReadonlyMap<string, OwnNames>
 }
@@ -27,7 +27,7 @@ interface OwnNames {
 
 const directories = new WeakMap<Zone, Directory>()
 
-/** Returns the index of a zone. The result is cached, because zones are immutable. */
+/** Builds the DNS lookup tables for a zone. The result is cached, because zones are immutable. */
 export function directoryOf(zone: Zone): Directory {
   const known = directories.get(zone)
   if (known !== undefined) return known
@@ -59,8 +59,8 @@ function namesIn({ endpoints, services }: Zone): Omit<Directory, 'pointers'> {
     for (const task of started.length === 0 ? tasks : [])
       if (task.phase === 'starting') ownNames.set(task.id, { names, addresses: task.addresses })
   }
-  // A service name overrides an identical container hostname, which would bypass the virtual IP and could resolve to
-  // containers that are shutting down.
+  // If a service and a container have the same name, the service wins. Otherwise clients would bypass the virtual IP,
+  // and could reach containers that are shutting down.
   for (const [name, containers] of ofContainers) {
     if ((addresses.get(name) ?? []).length === 0) addresses.set(name, containerAddresses(containers))
   }

@@ -8,7 +8,7 @@ import { SharedUpstream } from './shared-upstream.js'
 import { UpstreamSocket } from './upstream-socket.js'
 
 /**
- * Asks the DNS monitor process for a socket to an upstream DNS server.
+ * Asks the DNS server's privileged helper process for a socket to an upstream DNS server.
  * @throws if there is no such upstream server.
  */
 export type DialUpstream = (request: DialRequest) => Promise<ChannelMessage<DialResponse>>
@@ -16,7 +16,10 @@ export type DialUpstream = (request: DialRequest) => Promise<ChannelMessage<Dial
 /** Maximum pending queries per container, as in libnetwork's resolver. The limit also breaks forwarding loops. */
 const maxPending = 1024
 const nextServerAfterMs = 2000
-/** Timeout for the last upstream server. It gives the engine's resolver time to try three servers for 4 s each. */
+/**
+ * How long to wait for the last upstream server in the list. That may be the engine's own resolver, which needs time to
+ * try three servers for 4 s each.
+ */
 const lastServerTimeoutMs = 13_000
 
 /** Forwards one container's queries to its upstream servers, unchanged. Retrying a lost query is left to the client. */
@@ -24,9 +27,12 @@ export class DnsForwarder {
   readonly #env: Env
   readonly #sandbox: string
   readonly #dial: DialUpstream
-  /** Requests one socket at a time from the DNS monitor process, so that this container cannot starve the others. */
+  /**
+   * Queues this container's requests for UDP sockets. One privileged helper process opens the sockets for all
+   * containers, so sending it one request at a time keeps this container from starving the others.
+   */
   readonly #udpDials = new SerialQueue()
-  /** A socket that all queries reuse, because opening one costs much more than a query. */
+  /** An upstream socket that is kept open between queries, because opening one takes much longer than a query. */
   #shared: SharedUpstream | undefined
   /** Incremented when the upstream may have changed, so that older sockets are not reused. Undefined after `close`. */
   #generation: number | undefined = 0
@@ -54,7 +60,7 @@ export class DnsForwarder {
       this.#pending--
       reply(response ?? errorResponse(query, rcode.serverFailure))
     }
-    // Responds with SERVFAIL if dialing fails: the container may have no upstream server, or may have exited.
+    // Reply with SERVFAIL if we cannot get a socket: the container may have no upstream server, or may have exited.
     const askInTurn = () => void this.#askInTurn(transport, message).then(finish, () => finish())
     if (this.#shared?.accepts(message) !== true) {
       askInTurn()

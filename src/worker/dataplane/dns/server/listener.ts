@@ -18,7 +18,7 @@ const idleTimeoutMs = 8000
 /** Socket errors are ignored, because a container can cause them at will and they affect only its own queries. */
 const ignore = () => undefined
 
-/** @returns a function that closes the socket. */
+/** Serves DNS over UDP. Returns a function that closes the socket. */
 export function serveUdp(socket: UdpSocket, handle: DnsHandler): () => void {
   const datagrams = takeDatagrams(socket, {
     message(message, reply) {
@@ -31,7 +31,7 @@ export function serveUdp(socket: UdpSocket, handle: DnsHandler): () => void {
   return () => datagrams.close()
 }
 
-/** @returns a function that closes the socket and its connections. */
+/** Serves DNS over TCP. Returns a function that closes the socket and its connections. */
 export function serveTcp(env: Env, server: Server, handle: DnsHandler): () => void {
   const connections = new Set<Socket>()
   server.maxConnections = maxConnections

@@ -1,8 +1,8 @@
 import { parseIp } from '../../../../model/ip.js'
 
 /**
- * The part of RFC 1035 that the server needs. It reads only the question of a query and follows no compression pointers,
- * so the cost of a query does not depend on its size.
+ * Encodes and decodes the subset of DNS messages (RFC 1035) that the server needs. The parser reads only the question
+ * section and never follows compression pointers, so a large query takes no extra CPU time.
  */
 
 export const rcode = {
@@ -25,7 +25,7 @@ export interface DnsQuery {
   readonly head: Buffer
 }
 
-/** Maximum size of a query in bytes. Real queries have a few hundred at most. */
+/** Maximum size of a query in bytes. Real queries are a few hundred bytes at most. */
 export const maxQueryLength = 4096
 export const maxTcpLength = 65_535
 
@@ -49,13 +49,16 @@ const internetClass = 1
 /** A compression pointer to the name in the question. */
 const questionPointer = 0xc000 | headerLength
 
-/** TTL in seconds. It is zero, not Docker's 600, because a container's records are removed just before it stops. */
+/**
+ * The TTL of every record, in seconds. Docker uses 600, but Skep removes a container's records just before it stops, so
+ * clients must not cache them.
+ */
 const ttl = 0
 
 /**
  * Parses a DNS query.
- * @returns the query, or an error response if it is malformed. Returns undefined for a message that must be ignored,
- * because two servers could otherwise exchange errors forever.
+ * @returns the query, or an error response to send if it is malformed. Returns undefined if the message is itself a
+ * response or is too short for a header. Replying to those could make two servers exchange errors forever.
  */
 export function readQuery(message: Buffer): DnsQuery | Buffer | undefined {
   if (message.length < headerLength || isResponse(message)) return undefined
@@ -90,8 +93,8 @@ function udpSizeIn(record: Buffer): number {
 export const errorResponse = ({ head }: DnsQuery, code: number): Buffer => encodeResponse(head, code)
 
 /**
- * Builds a response with one record per value, marked as truncated if the records exceed `limit` bytes. Like Docker's,
- * it has no OPT record, which leaves room for one more address.
+ * Builds a response with one record per value, and sets the truncated flag if they do not all fit in `limit` bytes. As
+ * in Docker, the response omits the OPT record, which leaves room for one more address.
  */
 export function recordsResponse({ head, type }: DnsQuery, values: readonly string[], limit: number): Buffer {
   const records: Buffer[] = []
@@ -106,7 +109,7 @@ export function recordsResponse({ head, type }: DnsQuery, values: readonly strin
   return encodeResponse(head, rcode.noError, records)
 }
 
-/** @param records the data of each record. */
+/** Builds a DNS response. `records` holds the RDATA of each answer record. */
 function encodeResponse(head: Buffer, flags: number, records: readonly Buffer[] = []): Buffer {
   const response = Buffer.allocUnsafe(
     records.reduce((sum, data) => sum + recordHeaderLength + data.length, head.length),
@@ -144,7 +147,7 @@ function encodeName(name: string): Buffer | undefined {
 function encodeAddress(address: string): Buffer {
   if (address.includes(':'))
     return Buffer.from((parseIp(address)?.value ?? 0n).toString(16).padStart(32, '0'), 'hex')
-  // Parses by hand, because `split` would take as long as building the rest of the response.
+  // Parse the IPv4 address by hand: `split` alone would take as long as building the rest of the response.
   const bytes = Buffer.allocUnsafe(4)
   for (let at = 0, index = 0, value = 0; at <= address.length; at++) {
     if (at < address.length && address[at] !== '.') value = 10 * value + address.charCodeAt(at) - zeroCode

@@ -10,21 +10,22 @@ export interface DnsClient {
   readonly taskId?: string | undefined
   /** The container's links, each as `name:alias`. */
   readonly links?: readonly string[] | undefined
-  /** True if, since booting, this node has not received the DNS data for one of the container's networks. */
+  /** True if this node is still waiting for its first DNS records since boot for one of the container's networks. */
   readonly lacksZones?: boolean
 }
 
 /**
- * The result of a lookup: the values of the matching records, which are empty if the name exists only with other types,
- * or:
- * - `absent`: the name belongs to a service without containers.
- * - `unavailable`: the name may belong to a zone that is missing.
- * - `unknown`: an upstream server may know the name.
+ * The result of a DNS lookup. An array holds the values of the matching records, and is empty if the name exists but
+ * has no records of the requested type. The other results are:
+ * - `absent`: the name belongs to a service that has no containers.
+ * - `unavailable`: the name may be on a network whose DNS records this node has not received yet.
+ * - `unknown`: not a swarm name, but an upstream server may know it.
  */
 export type Resolution = readonly string[] | 'absent' | 'unavailable' | 'unknown'
 
 /**
- * Resolves a query in the client's zones. A name may end with a network's name (`web.mynet`).
+ * Answers a container's DNS query from the records of its networks. The name may be qualified with a network name, as
+ * in `web.mynet`.
  * Behaviour: libnetwork, `Sandbox.ResolveName`.
  */
 export function resolve(
@@ -34,7 +35,8 @@ export function resolve(
 ): Resolution {
   if (type === 'PTR') return pointer(client.zones, name)
   const looksLikeService = /^(tasks\.)?[^.]+$/.test(name)
-  // Forward other record types upstream: an alias can be a public domain, whose TXT records an ACME client may need.
+  // Leave record types such as TXT to the upstream server. A network alias can also be a public domain name, and an
+  // ACME client may need that domain's real TXT records.
   if (type === 'other' && !looksLikeService) return 'unknown'
 
   const linked = client.links?.find((link) => link.endsWith(`:${name}`))?.split(':')[0]
@@ -71,7 +73,10 @@ function lookUp({ zones, taskId = '' }: DnsClient, name: string): Resolution {
   return result
 }
 
-/** Yields each split into host and network: `a.b.c` in any network, `a.b` in network `c`, `a` in network `b.c`. */
+/**
+ * Yields every way to split a DNS name into a host and a network. For `a.b.c`, these are `a.b.c` on any network, `a.b`
+ * on network `c`, and `a` on network `b.c`.
+ */
 function* readings(name: string): Iterable<readonly [host: string, network?: string]> {
   yield [name]
   for (let dot = name.lastIndexOf('.'); dot > 0; dot = name.lastIndexOf('.', dot - 1)) {
@@ -79,7 +84,7 @@ function* readings(name: string): Iterable<readonly [host: string, network?: str
   }
 }
 
-/** Shuffles in place (Fisher-Yates), which spreads the clients that always use the first address. */
+/** Shuffles in place (Fisher-Yates). This balances the load from clients that always use the first address. */
 function shuffle(addresses: string[], env: Pick<Env, 'randomInt'>): readonly string[] {
   for (let last = addresses.length - 1; last > 0; last--) {
     const other = env.randomInt(last + 1)

@@ -32,7 +32,7 @@ export class DnsServer {
     for (const { path } of change.sandboxes.put) this.#forwarders.get(path)?.forgetUpstream()
   }
 
-  /** Serves a listening socket of a sandbox until `close`. */
+  /** Answers DNS queries on a socket in a container's network namespace (`sandbox`), until `close` is called. */
   listen(sandbox: string, socket: UdpSocket | Server): void {
     const close =
       socket instanceof UdpSocket

@@ -78,8 +78,8 @@ export class SharedUpstream {
       this.#cancelTimer = this.#env.after(leftMs, () => this.#expire())
       return
     }
-    // Closes the socket after a timeout, because conntrack may be sending its packets to a resolver that no longer
-    // exists. The other queries retry on a new socket.
+    // A query timed out, so close the socket: a stale conntrack entry may be steering its packets to a resolver that no
+    // longer exists. The other pending queries retry on a new socket.
     this.#pending.delete(oldest.query.readUInt16BE(0))
     oldest.settle('timeout')
     this.close()

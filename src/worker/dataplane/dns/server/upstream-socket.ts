@@ -6,7 +6,9 @@ import type { DialResponse } from '../protocol.js'
 import { isResponseTo, maxTcpLength } from './messages.js'
 import { readFrames, writeFrame } from './tcp-frames.js'
 
-/** A socket to an upstream DNS server, opened by the privileged monitor process. It carries one query. */
+/**
+ * A socket for sending one query to an upstream DNS server. The DNS server's privileged helper (`skep-dns`) opens it.
+ */
 export class UpstreamSocket {
   readonly isLast: boolean
   readonly #isReusable: boolean
@@ -52,7 +54,7 @@ export class UpstreamSocket {
   }
 
   /**
-   * Hands the connected socket over to the caller if it can be reused for more queries. Otherwise returns undefined.
+   * Returns the underlying UDP socket so that the caller can keep it for further queries, or undefined if not reusable.
    */
   takeReusable(): UdpSocket | undefined {
     return this.#isReusable && this.#socket instanceof UdpSocket

@@ -129,7 +129,7 @@ export async function start(world: SimWorld, { params }: SimRequest): Promise<Si
   return noContent
 }
 
-/** @throws {SwarmError} NotFound for a missing network. Like a real engine, checks only when the container starts. */
+/** Throws NotFound if one of the container's networks is missing. Like Docker, we check at start, not at create. */
 function checkNetworks({ networks }: SimWorld, { spec }: SimContainer): void {
   const missing = spec.networks.find((name) => !name.startsWith('container:') && !networks.find(name))
   if (missing !== undefined) throw new SwarmError('NotFound', `network ${missing} not found`)

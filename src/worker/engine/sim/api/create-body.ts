@@ -9,7 +9,7 @@ const text = Type.Optional(Type.String())
 const flag = Type.Optional(Type.Boolean())
 const texts = optional(Type.Array(Type.String()))
 
-/** The container settings that the simulation uses. It only stores and returns the others. */
+/** The container settings that the simulated engine acts on. Other settings are just stored and echoed back. */
 const CreateBodySchema = Type.Object({
   Image: Type.String({ minLength: 1 }),
   Hostname: text,

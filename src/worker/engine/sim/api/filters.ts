@@ -14,8 +14,8 @@ export class EngineFilters {
   }
 
   /**
-   * @param known the keys that the endpoint understands.
-   * @throws {SwarmError} InvalidArgument with Docker's texts.
+   * @param known the filter keys that the endpoint accepts.
+   * @throws {SwarmError} InvalidArgument, with the same error messages as Docker.
    */
   static parse(query: URLSearchParams, known: readonly string[]): EngineFilters {
     const text = query.get('filters') ?? ''
@@ -47,7 +47,10 @@ export class EngineFilters {
     return !this.has(key) || this.values(key).some(passes)
   }
 
-  /** Applies label filters (`k` or `k=v`). All of `label` must match, and at least one of `label!` must not. */
+  /**
+   * Whether `labels` passes the label filters (`k` or `k=v`). It must match every `label` filter. Negated filters
+   * (`label!`) exclude it only if it matches all of them.
+   */
   labels(labels: Readonly<Record<string, string>>): boolean {
     const matches = (desired: string) => {
       const at = desired.indexOf('=')

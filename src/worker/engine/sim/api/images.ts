@@ -69,7 +69,7 @@ export function inspect(world: SimWorld, { params }: SimRequest): SimResponse {
   })
 }
 
-/** `POST /images/create`: a pull, with the progress lines that clients read. */
+/** `POST /images/create`. Simulates a pull, including its progress output. */
 export function pull(world: SimWorld, { query, signal }: SimRequest): SimResponse {
   const from = query.get('fromImage') ?? ''
   if (from === '') throw new SwarmError('Unimplemented', 'the simulated engine cannot import images')

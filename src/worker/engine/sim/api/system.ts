@@ -113,7 +113,7 @@ export function info(world: SimWorld): SimResponse {
   })
 }
 
-/** Event filters that select an object. Events of other object types never match them. */
+/** Filters such as `container=web`, which select one object. They never match events about other object types. */
 const objectKeys = [
   'config',
   'container',
