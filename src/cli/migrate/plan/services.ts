@@ -78,10 +78,6 @@ export function revisionsFrom(service: NewObject<Service>): readonly NewObject<R
   return [{ ...meta, serviceId, number: 1, spec, specVersion, setAtMs, replacedBy: 'update' }]
 }
 
-/** Identifies the slot of a task, or its node if the service is global. */
-const slotOf = ({ ServiceID, Slot = 0, NodeID, JobIteration }: ApiTask): string =>
-  `${ServiceID}.${Slot === 0 && JobIteration === undefined ? NodeID : Slot}`
-
 /**
  * Converts Docker's tasks. A running task keeps its ID, node and addresses, and restarts on the same node. Ended tasks
  * are imported too, because Skep would otherwise run finished jobs again.
@@ -95,6 +91,11 @@ export function importTasks(
   const containerOf = containersIn(inventories)
   const dualStack = new Set(objects.networks.filter(hasIpv6).map(({ Id }) => Id))
   const kept = objects.tasks.filter(({ DesiredState }) => DesiredState !== 'remove')
+  // Global services and global jobs have one slot on each node.
+  const slotOf = ({ ServiceID = '', Slot = 0, NodeID }: ApiTask) => {
+    const { Global, GlobalJob } = serviceById.get(ServiceID)?.spec.Mode ?? {}
+    return `${ServiceID}.${(Global ?? GlobalJob) === undefined ? Slot : NodeID}`
+  }
   return [...groupBy(byAge(kept), slotOf).values()].flatMap((slot) =>
     slot.flatMap((found) => {
       const service = serviceById.get(found.ServiceID ?? '')

@@ -121,6 +121,19 @@ describe('the control loops after an import', () => {
     }
   })
 
+  it('run a global job that Docker has given up on no node again', async () => {
+    const swarm = new RecordedSwarm()
+    swarm.addNode('w1')
+    const task = swarm.task('sweep')
+    for (const spec of [swarm.template('sweep'), task.Spec])
+      spec.RestartPolicy = { Condition: 'on-failure', MaxAttempts: 2 }
+    task.DesiredState = 'shutdown'
+    task.Status.State = 'failed'
+    swarm.objects.tasks.push({ ...task, ID: 'sweep-w1', NodeID: 'w1' })
+    const { tasks } = await takeOver(swarm)
+    assert.equal(tasks.by('service', swarm.service('sweep').ID).length, 2)
+  })
+
   it('know where the data is, also that of a service without replicas', async () => {
     const swarm = new RecordedSwarm()
     swarm.addNode('w1')
