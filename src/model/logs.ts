@@ -28,7 +28,7 @@ export interface LogMessage {
   readonly data: Buffer
 }
 
-/** Selects the logs to read: those of all tasks of some services, or of single tasks. */
+/** Selects whose logs to read: entire services, individual tasks, or both. */
 export interface LogSelector {
   readonly serviceIds: readonly string[]
   readonly taskIds: readonly string[]

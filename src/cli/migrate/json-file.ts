@@ -5,8 +5,8 @@ import { SwarmError } from '../../model/errors.js'
 import type { Shape } from '../../model/shape.js'
 
 /**
- * @returns undefined if the file does not exist.
- * @throws {SwarmError} FailedPrecondition if its content does not have this shape.
+ * Reads and validates a JSON file. Returns undefined if the file does not exist.
+ * @throws {SwarmError} FailedPrecondition if its content does not match the schema.
  */
 export function readJsonFile<S extends TSchema>(
   files: Files,

@@ -5,7 +5,7 @@ import type { Project } from '../project.js'
 import { mountsOf } from './binds.js'
 import type { ComparePath } from './on-node.js'
 
-/** Ties a service to a node, because it uses a named volume that bind-mounts a project folder via `driver_opts`. */
+/** A service's named volume that bind-mounts a project folder via `driver_opts`. It ties the service to one node. */
 export interface DeviceVolume {
   readonly service: ServiceSpec
   /** The node that has the folder. */

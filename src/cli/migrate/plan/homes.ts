@@ -137,8 +137,8 @@ export const isSpread = ({ nodeIds, replicas }: ServiceHome): boolean =>
 
 /**
  * Constrains a Docker service spec so that its tasks restart only on the nodes that have their data.
- * @param replicas the replica count to set, if the service spans several nodes. Scaling up one replica at a time makes
- * Docker's scheduler place each new replica on the intended node.
+ * @param replicas the replica count to set, if the service spans several nodes. The caller raises it one at a time.
+ * Each call allows one more node, which the scheduler then prefers because it has no replica yet.
  * @param allNodeIds all nodes of the swarm. Constraints have no "or", so the only way to allow several nodes is to
  * exclude the rest.
  */

@@ -20,7 +20,7 @@ import {
 export interface RolloutView extends SlotContext {
   readonly tasksOf: (key: string) => readonly Task[]
   readonly fitsInsteadOf: FitsInsteadOf
-  /** True while nodes are still receiving the new image. No further slot starts its update until then. */
+  /** True while nodes are still receiving the new image. No further slot starts its update until they have it. */
   readonly awaitsImage: boolean
   readonly nowMs: number
   /** Wall-clock time, for the start and end times that users see. */

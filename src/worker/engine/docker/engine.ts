@@ -61,7 +61,7 @@ export class DockerEngine implements HostEngine {
    * Connects to an engine, and reads its version and features. A slow engine counts as unavailable until it responds.
    * @throws {SwarmError} Unavailable if the engine is unreachable; FailedPrecondition if it is in Docker's swarm mode,
    * supports none of Skep's API versions, or is not a container engine.
-   * @param awaitsMigration if true, Docker's swarm mode is not an error. The engine is unavailable until it leaves it.
+   * @param awaitsMigration if true, Docker's swarm mode is not an error. The engine is unavailable while in that mode.
    */
   static async open(
     env: Env,
