@@ -19,7 +19,7 @@ export interface Discovered extends Pick<DiscoveryResponse, 'managers'> {
 
 /** The minimum interval between refreshes, so that a task cannot flood the managers by sending many requests. */
 const freshMs = 1000
-/** How long a read waits for a refresh before it returns the previous copy. */
+/** Once a refresh has taken this long, reads stop waiting for it and return the previous copy. */
 const patienceMs = 1000
 /** How long a read waits while nothing is cached yet. This is long enough for all managers to restart. */
 const firstCopyMs = 20_000
@@ -43,8 +43,8 @@ export class DiscoveryCopy {
   }
 
   /**
-   * Returns the cached objects, after a refresh if one is due. If the refresh fails, returns stale objects instead of
-   * an error, because Traefik drops the routes of each service whose tasks it cannot list.
+   * Returns the cached objects, after a refresh if one is due. If the refresh fails or is slow, returns the stale
+   * objects, because Traefik drops the routes of each service whose tasks it cannot list.
    * @throws {SwarmError} only if nothing is cached yet: PermissionDenied if this node has no task labelled
    * `skep.api=discover`; Unavailable.
    */
@@ -55,7 +55,9 @@ export class DiscoveryCopy {
       if (env.monotonicMs() >= this.#dueMs) this.#refreshed = inTime(env, patienceMs, this.#refresh())
       await this.#refreshed
       if (this.#copy !== undefined) return this.#copy
-      if (hasCode(this.#failure, 'PermissionDenied')) throw this.#failure
+      // While a slow refresh is still running, the refusal is an earlier one. The node may have got its task since.
+      const isRefreshing = this.#dueMs === Infinity
+      if (!isRefreshing && hasCode(this.#failure, 'PermissionDenied')) throw this.#failure
       if (env.monotonicMs() >= endMs) {
         const text = "this node has not received the swarm's services from a manager yet: try again"
         throw new SwarmError('Unavailable', text, { cause: this.#failure })

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { Duplex } from 'node:stream'
 import { test } from 'node:test'
+import { sleep } from '../../../src/env/env.js'
 import { SwarmError } from '../../../src/model/errors.js'
 import type { Task } from '../../../src/model/objects.js'
 import { TaskState } from '../../../src/model/task-state.js'
@@ -348,6 +349,19 @@ test('without managers, a read waits for the first copy, and later gets the last
     await runFor(env, 1000)
     assert.deepEqual(await old, ['web'])
   }
+})
+
+test('a read waits for a slow manager, and does not repeat an earlier refusal', async () => {
+  const { env, link, send } = await setUp()
+  link.fault = () => Promise.reject(new SwarmError('PermissionDenied', 'no task'))
+  assert.equal((await send('GET /services')).status, 403)
+  link.fault = () => sleep(env, 5000).then(() => Promise.reject(new SwarmError('Unavailable', 'timeout')))
+  env.advance(1000)
+  const read = send('GET /services')
+  await runFor(env, 2000)
+  link.fault = undefined
+  await runFor(env, 5000)
+  assert.equal((await read).status, 200)
 })
 
 test('a task that has ended shows no labels, because they may be those of a previous spec', async () => {
