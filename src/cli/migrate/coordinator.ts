@@ -152,7 +152,7 @@ export class Coordinator {
   }
 
   async #drive(order: Order): Promise<void> {
-    const { plan, saved } = order
+    const { plan } = order
     const changes = plan.goal === 'switch' ? await runSwitch(order, this.#host) : []
     if (plan.goal === 'undo') await runUndo(order, this.#host)
     if (plan.goal === 'finish') await runClean(order)
@@ -160,7 +160,7 @@ export class Coordinator {
     const undo: SavedOrder = {
       ...emptyOrder,
       plan: { ...plan, id: newId(this.#host.env), goal: 'undo' },
-      skipped: saved.skipped,
+      skipped: order.saved.skipped,
       isEarly: true,
       failure: `nothing has switched, because the swarm changed meanwhile (${changes.join(', ')}): run the command again`,
     }
