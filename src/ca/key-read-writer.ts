@@ -29,8 +29,8 @@ export type LoadOutcome =
   | { readonly state: 'loaded'; readonly keys: KeyReadWriter }
 
 /**
- * The result of `setUnlockKey`. `locked` means that the key file was unencrypted until now, so the caller must rotate
- * the data key.
+ * The result of `setUnlockKey`. `locked` means that the key file was unencrypted until now, so the data key needs
+ * to be rotated. The `onLocked` listeners take care of that.
  */
 export type UnlockKeyChange = 'unchanged' | 'changed' | 'locked'
 

@@ -28,7 +28,7 @@ export function nonEmpty(text: string): string {
 }
 
 /**
- * Rejects a flag where an option's value is expected. Commander would otherwise read `--output $UNSET --stale` as an
+ * Rejects a command's own flags as option values. Commander would otherwise read `--output $UNSET --stale` as an
  * output file named `--stale`.
  */
 export function refuseFlagsAsValues(options: readonly Option[]): void {

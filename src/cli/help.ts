@@ -1,6 +1,6 @@
 import type { Argument, CommandUnknownOpts, HelpConfiguration, Option } from 'commander'
 
-/** Formats commander's help like that of Docker's CLI. Shell completion and the man page use the same formatting. */
+/** Formats commander's help like that of Docker's CLI. Shell completion and the man page use its terms, too. */
 export const helpStyle: HelpConfiguration = {
   helpWidth: 120,
   showGlobalOptions: true,

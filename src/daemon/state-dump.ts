@@ -20,9 +20,7 @@ export class StateDump {
     process.on('SIGUSR1', () => this.#dump())
   }
 
-  /**
-   * Sets the callback that returns the state to dump. Each entry is logged as one line, so it must not hold secrets.
-   */
+  /** Sets the callback that returns the state to dump. Each entry is one log line: keep it short, with no secrets. */
   of(parts: () => Readonly<Record<string, object>>): void {
     this.#parts = parts
   }

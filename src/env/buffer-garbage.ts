@@ -10,7 +10,7 @@ let collect: ((options: { type: 'minor' }) => void) | undefined
 /**
  * Triggers a minor garbage collection now and then while streaming bulk data. Call it for each chunk.
  *
- * A stream allocates large buffers but few objects, so V8 never starts a cheap minor collection by itself. It runs full
+ * A stream allocates large buffers but few objects, which does not trigger V8's cheap minor collection. V8 runs full
  * collections instead, which cost more as the heap grows. They once took half the CPU time of an image copy.
  */
 export function collectBuffers(streamedBytes: number): void {

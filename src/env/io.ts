@@ -59,9 +59,7 @@ export interface Files {
   syncFolder(path: string): Promise<void>
 }
 
-/**
- * Replaces a file atomically: a crash leaves either the old or the new content. Resolves once the new one is durable.
- */
+/** Replaces a file atomically: a crash leaves the old or the new content. Resolves once the new one is durable. */
 export async function replaceFile(files: Files, path: string, content: string, mode: number): Promise<void> {
   const temporary = join(dirname(path), `.${basename(path)}.new`)
   await files.write(temporary, content, mode)

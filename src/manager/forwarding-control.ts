@@ -41,7 +41,7 @@ export interface ForwardedWrite {
   readonly name: keyof Control
   readonly args: unknown
   /**
-   * The networks that the call refers to and that exist only on the follower's container engine. They are sent along
+   * The host-local networks that the call refers to, as found on the follower's container engine. They are sent along
    * because the leader cannot look them up.
    */
   readonly localNetworks: Readonly<Record<string, string>>

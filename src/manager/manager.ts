@@ -91,9 +91,7 @@ export class Manager {
   readonly #raft: RaftMember
   readonly #node: LeaderNode
   readonly #newCluster: NewCluster | undefined
-  /**
-   * Queues starting and stopping the leader's components, because leadership can change again before either is done.
-   */
+  /** Queues starting and stopping the leader's components, because leadership can change before either is done. */
   readonly #transitions = new SerialQueue()
   #loops: LoopRunner | undefined
   #roleManager: RoleManager | undefined
@@ -345,7 +343,7 @@ export class Manager {
 
   /**
    * Rejects a write that needs `feature` if the leader runs an older skepd that lacks it. The check has to happen here,
-   * because that leader does not know the feature and would accept the write.
+   * because that leader does not know the feature and might accept the write. A newer leader does its own check.
    */
   #requireOfLeader(feature: Feature): void {
     const leader = this.view.nodes.get(this.#leaderNodeId() ?? '')

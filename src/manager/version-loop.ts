@@ -27,8 +27,8 @@ export const versionLoop: LoopFactory = (env, store) => {
 
 /**
  * Raises the cluster version if all managers support a higher one. Managers that are down count too, with the version
- * that they last reported, because they must apply the log when they return. They cannot come back with an older skepd,
- * because skepd refuses a data directory in a newer format.
+ * that they last reported, because they must apply the log when they return. They cannot come back with a lower cluster
+ * version, because skepd refuses a data directory in a newer format.
  * @returns the new version; undefined if it is unchanged.
  */
 function raiseVersion(tx: Tx): number | undefined {

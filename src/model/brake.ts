@@ -40,8 +40,8 @@ function readDelayMs(labels: Readonly<Record<string, string>>): number | undefin
 
 /** Returns the time (Unix ms) until which the tasks of a down node are not rescheduled. Undefined if they may move. */
 export function heldUntil({ status, updatedAtMs }: Node): number | undefined {
-  // `sinceMs` and `tasksHeldUntilMs` use the cluster's clock, but we need Unix time. `sinceMs` (when the node went
-  // down) is the same moment as `updatedAtMs` (Unix time), so the two give the offset between the clocks.
+  // `sinceMs` and `tasksHeldUntilMs` use the cluster's clock, but we need Unix time. This assumes that the node has
+  // not changed since it went down, so that `sinceMs` is the same moment as `updatedAtMs` (Unix time).
   const { sinceMs = updatedAtMs, tasksHeldUntilMs } = status
   return tasksHeldUntilMs === undefined ? undefined : updatedAtMs + tasksHeldUntilMs - sinceMs
 }

@@ -80,7 +80,7 @@ export function nodeHasFeature(node: Pick<Node, 'build'>, feature: Feature): boo
 
 /**
  * Whether the node applies the Raft log, or will once its promotion completes. False for a witness, which only votes
- * and so can run any version.
+ * and so does not limit the cluster version.
  */
 export function appliesLog({ role, spec, witness }: Node): boolean {
   return (role === 'manager' || spec.Role === 'manager') && witness !== true

@@ -39,8 +39,8 @@ export function checkDiscovery({ Labels: labels = {}, TaskTemplate: task }: Serv
   if (value !== 'discover')
     throw new SwarmError('InvalidArgument', `invalid label ${apiLabel}=${value}: want ${apiLabel}=discover`)
   const mounts = task?.ContainerSpec?.Mounts ?? []
-  // A mount nested in a writable mount is unsafe: a task could swap its source for a symlink, and the next task would
-  // then mount the symlink's target.
+  // A mount whose host path is below that of a writable mount is unsafe: a task could swap the path for a symlink, and
+  // the next task would then mount the symlink's target.
   const writable = mounts.filter(({ ReadOnly }) => ReadOnly !== true).flatMap(hostPathOf)
   const [bypass] = [
     ...['skep.privileged=true', 'skep.pid=host']

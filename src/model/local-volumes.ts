@@ -66,8 +66,8 @@ export function declaredDataMounts(spec: TaskSpec | undefined): readonly DataMou
 }
 
 /**
- * Adds named mounts for the anonymous volumes of a container migrated from Docker, so that the new container keeps
- * their data. Existing mounts keep their positions in the list.
+ * Mounts the anonymous volumes of a container migrated from Docker by name, so that the new container keeps their data.
+ * Existing mounts keep their positions in the list.
  */
 export function withNamedVolumes(
   mounts: readonly Mount[],

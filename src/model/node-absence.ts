@@ -5,14 +5,12 @@ import { TaskState } from './task-state.js'
 export type StopScope = 'daemon' | 'engine' | 'host'
 
 /**
- * The longest that a disconnected node keeps its tasks while its containers are probably still running: the daemon
- * announced that it was stopping, or the host still answers probes.
+ * How long a disconnected node may keep its tasks while its containers are probably still running: the daemon announced
+ * that it was stopping, or the host still answers probes. It never shortens the normal heartbeat timeout.
  */
 export const restartGraceMs = 120_000
 
-/**
- * True if no traffic may be routed to the node's containers, regardless of the state that their tasks last reported.
- */
+/** True if the node's containers must get no new connections, whatever state their tasks last reported. */
 export function isOutOfService(node: Node | undefined): boolean {
   return node?.status.state === 'down' || node?.status.evidence === 'engine-stopped'
 }

@@ -122,8 +122,8 @@ export interface Task extends Meta {
   /** Set if the task replaces one that ended. Not in the API. */
   readonly restart?: TaskRestart
   /**
-   * Set if the task that this one replaces never listened on a port. In that case, the rolling update does not wait for
-   * this task to start listening. Not in the API.
+   * Set if the task that this one replaces never listened on a port, and the service publishes none. The rolling update
+   * then does not wait for this task to start listening. Not in the API.
    */
   readonly replacesPortless?: true
   /** The creation time in cluster time (see `ClusterClock`). Absent for standalone containers. Not in the API. */
@@ -177,7 +177,7 @@ export interface TaskStatus {
   readonly ports?: readonly PortConfig[]
   /** False if the container is running but not yet accepting connections, otherwise absent. Not in the API. */
   readonly serving?: false
-  /** Set if the agent timed out waiting for the container to listen on a port. Not in the API. */
+  /** Set if the agent timed out waiting for the container to listen on a port, until it does. Not in the API. */
   readonly portless?: true
   /** The indexes of the `Mounts` that keep data on the node's disks. Set from STARTING on. Not in the API. */
   readonly localMounts?: readonly number[]

@@ -7,7 +7,7 @@ const lookupTimeoutMs = 3000
 
 /**
  * Resolves the listen, advertise and data path addresses that the user gave. Besides IP addresses, these can be
- * interface names or empty, and the advertise address can be a DNS name.
+ * interface names. The advertise address can also be a DNS name, and all but the listen address can be empty.
  * @throws {SwarmError} InvalidArgument, with the same message as Docker.
  */
 export async function nodeAddresses(

@@ -21,7 +21,7 @@ export const relayPath = '/relay'
 const forwardTimeoutMs = 20_000
 /** Closes idle connections to the leader before the leader's own keep-alive timeout does. */
 const idleTimeoutMs = 15_000
-/** Timeout for connecting to the leader. It must not exceed the election timeout, after which the leader may change. */
+/** Timeout for opening a WebSocket to the leader. Kept short, as the leader may change after an election timeout. */
 const relayHandshakeTimeoutMs = 2000
 
 /** A follower's calls to the leader, over connections that stay open. */

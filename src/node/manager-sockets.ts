@@ -15,8 +15,8 @@ import { tunnelPath, type Tunnels } from './tunnels.js'
 
 const startingText = 'this manager is starting'
 /**
- * Streaming logs takes extra traffic, so a node's rate limit is raised for this long each time the manager asks it for
- * log data. During a stream, the manager asks many times per second.
+ * A node's log data counts less towards its rate limit for this long each time the manager asks it for logs.
+ * During a stream, the manager asks many times per second.
  */
 const wantsLogsMs = 5000
 /** Caps the send buffer of a witness's socket. Otherwise a witness that stops reading would exhaust our memory. */

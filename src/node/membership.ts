@@ -85,9 +85,7 @@ export class Membership<State extends Pick<SavedNodeState, 'managers'> = SavedNo
     this.#listeners.push(listener)
   }
 
-  /**
-   * Stops certificate renewal and waits for pending disk writes. Nothing is written later, but `managers` stays usable.
-   */
+  /** Stops certificate renewal and waits for pending writes. Nothing is written later, but `managers` stays usable. */
   async stop(): Promise<void> {
     this.#stopping.abort(new Error('this node stops'))
     await this.renewer.stop()
@@ -101,9 +99,7 @@ export class Membership<State extends Pick<SavedNodeState, 'managers'> = SavedNo
     return this.#write(() => this.#writeState(state))
   }
 
-  /**
-   * Adds the trusted root CA and the certificate's issuer to a node description, so the leader can track a CA rotation.
-   */
+  /** Adds the trusted root CA and the certificate's issuer, so that the leader can track a CA rotation. */
   describe(description: NodeDescription): NodeDescription {
     const { certificatePem, rootPem } = this.keys.credentials
     return { ...description, TLSInfo: tlsInfo(rootPem, issuerOf(certificatePem, rootPem)) }

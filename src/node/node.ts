@@ -65,7 +65,7 @@ export class Node {
   /** The reason for the state `error` or `locked`. */
   #error = ''
   #roles: Roles | undefined
-  /** The join in progress, if any. It continues in the background even if the API request has timed out. */
+  /** The latest join, which may have ended. A join continues in the background after its API request times out. */
   #joining: { readonly abort: AbortController; readonly ended: Promise<unknown> } | undefined
   #cancelRetry: () => void = () => undefined
   #settleByMs = 0
@@ -80,7 +80,7 @@ export class Node {
     return statusOf(this.#state, this.#error, this.#roles)
   }
 
-  /** This node's swarm membership, or undefined if it is not in a swarm. */
+  /** This node's swarm membership. Undefined if the node is in no swarm, is locked, or has not started. */
   get membership(): Roles['membership'] | undefined {
     return this.#roles?.membership
   }
@@ -266,7 +266,8 @@ export class Node {
 
   /**
    * Restores a backup. Once the restored node is unlocked, it is the only manager of its swarm.
-   * @throws {SwarmError} InvalidArgument if the backup is damaged, or this machine lacks the addresses saved in it.
+   * @throws {SwarmError} InvalidArgument if the backup is damaged, or if no advertise address is given and this
+   * machine lacks the one in the backup.
    */
   async restore(archive: AsyncIterable<Uint8Array>, request: RestoreRequest): Promise<BackupManifest> {
     const manifest = await this.#changes.run(async () => {
@@ -434,9 +435,7 @@ export class Node {
     this.#joining = undefined
   }
 
-  /**
-   * Waits for the node's first session with a manager, because Docker's commands return only once the node is ready.
-   */
+  /** Waits a limited time for the node's first session, because Docker's commands return once the node is ready. */
   async #awaitSession(): Promise<void> {
     const registered = this.membership?.registered.then(() => true)
     if (registered !== undefined && (await inTime(this.#env, joinTimeoutMs, registered)) !== true)
@@ -456,9 +455,7 @@ export class Node {
     )
   }
 
-  /**
-   * Stops the manager when the swarm's data requires a newer skepd. Tasks keep running. `docker info` shows the error.
-   */
+  /** Stops the manager when the swarm needs a newer skepd. Tasks keep running, and `docker info` shows the error. */
   #onUnsupported(error: Error): void {
     if (this.#error !== error.message) this.#fail(error)
     this.#changeLater('could not stop the manager', undefined, async () => this.#roles?.manager.stop())

@@ -29,9 +29,7 @@ export function serveTunnel(
 
 const greetingShape = new Shape(Type.Object({ tunnelId: Type.String() }))
 
-/**
- * How long to keep retrying if the node has no session. Long enough for it to reconnect or for the leader to change.
- */
+/** How long to retry while a node has no session. Enough for a session to move to another manager or leader. */
 const waitTimeoutMs = 3000
 const askAgainMs = 100
 /** Timeout for a node to open a requested tunnel. It is only reached if the node's session has died unnoticed. */

@@ -2,9 +2,7 @@ import type { MessageOf, Ready, SnapshotMetadata } from './core/index.js'
 import type { StagedState, StateMachine } from './interfaces.js'
 import type { LogStorage } from './log/log-storage.js'
 
-/**
- * Handles snapshots from the leader. `receive` stages the content, and `install` then replaces the state and the log.
- */
+/** Handles snapshots from the leader: `receive` stages the content, then `install` replaces the state and the log. */
 export class Snapshots {
   readonly #storage: LogStorage
   readonly #stateMachine: StateMachine

@@ -29,7 +29,7 @@ import { selectTasks } from './tasks.js'
 const allowedUrl =
   /^(?:\/v(?<version>\d+\.\d+))?\/(?<name>_ping|version|services|tasks|networks|nodes)(?:(?<=nodes)\/(?<id>\w[\w.-]*))?(?:\?(?<query>.*))?$/
 
-/** Limits discovery requests to 100 ms of event loop time per second, because this process may also be a manager. */
+/** Discovery gets 100 ms of event loop time per second on average, because this process may also be a manager. */
 const timeShare = { perSecond: 100, burst: 1000 }
 /** Estimated overhead in ms, per request and per object returned. Added to the measured time for rate limiting. */
 const costs = { request: 0.2, object: 0.005 }

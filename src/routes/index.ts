@@ -34,9 +34,7 @@ import { usageRoute } from './usage/index.js'
 import { volumeRoutes } from './volumes.js'
 import { watchRoute } from './watch/index.js'
 
-/**
- * Request bodies of this size or more take milliseconds to decode, so we yield to the event loop before handling them.
- */
+/** Bodies of this size or more take milliseconds to decode, so we yield to the event loop before handling them. */
 const longBodyBytes = 64 * 1024
 
 /**

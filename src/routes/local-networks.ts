@@ -38,9 +38,7 @@ export async function localNetwork(
   return response && asCurrent(contentOf(response) as NetworkInspect)
 }
 
-/**
- * The engine drivers that can back a swarm overlay network: Skep's own, or `bridge` on nodes without overlay support.
- */
+/** The engine drivers that can back an overlay network: Skep's own, or `bridge` on nodes without overlay support. */
 const overlayCarriers = new Set([driverName, 'bridge'])
 
 /**

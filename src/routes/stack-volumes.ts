@@ -50,8 +50,8 @@ export function volumeNotes(view: View, services: readonly ServiceSpec[]): reado
 }
 
 /**
- * Warns about services that share a host directory but may run on different nodes. The scheduler only places services
- * together if they mount exactly the same path read-write.
+ * Warns about services that share a host directory but may run on different nodes. A shared directory keeps services
+ * on the same node only if they mount exactly the same path read-write.
  */
 function looseMountNotes(
   writer: ServiceSpec,

@@ -89,9 +89,7 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
     }
   }
 
-  /**
-   * Returns a view of the store, or undefined if cluster volumes are unavailable (old API version, or not a manager).
-   */
+  /** Returns a view of the store, or undefined if this node cannot read it or the API version is too old. */
   async function viewFor({ apiVersion }: FastifyRequest): Promise<View | undefined> {
     const mayConcern = !isOlderThan(apiVersion, since) && swarm.status().controlAvailable
     return mayConcern ? viewIfManager(swarm) : undefined

@@ -27,8 +27,7 @@ export interface TableChange<K extends TableName> {
  */
 export function evaluate(tables: TableSet, index: number, action: Action): Change {
   switch (action.op) {
-    // The literals below put the spread last, because V8 takes about a microsecond for each field that follows a
-    // spread.
+    // When creating an object, put the spread last: V8 takes about a microsecond for each field that follows one.
     case 'create':
       return created(tables, action.table, { version: index, ...action.object })
     case 'create-sharing': {

@@ -63,7 +63,7 @@ export function awaitedImage(view: View, { id, spec }: Service): AwaitedImage | 
   const nodes = view.nodes
     .list()
     .filter((node) => !holders.has(node.id) && node.spec.Availability === 'active' && storesImages(node))
-    // Include `unknown` nodes, because every node has that state after a leader election until it reconnects.
+    // Include `unknown` nodes, because after a leader election, ready nodes have that state until they reconnect.
     .filter(({ status }) => status.state === 'ready' || status.state === 'unknown')
     .filter((node) => hasPlatform(node, [image.platform]) && nodeMatches(constraints, node))
   return nodes.length === 0 ? undefined : { image, nodes }

@@ -12,7 +12,7 @@ import type { Completer } from './transaction.js'
 export interface Loop extends Completer {
   /** The name in log messages, such as `replicated orchestrator`. */
   readonly name: string
-  /** Rebuilds the loop's state from the store. Called once, before the first `onCommit`. */
+  /** Rebuilds the loop's state from the store. Called once. `onCommit` then receives every later commit. */
   start(view: View): void
   /** Notes what the next tick must do because of this commit. Must not write to the store or block. */
   onCommit(commit: Commit): void

@@ -36,8 +36,8 @@ const snapshotChunk = 500
 export interface Companion {
   /**
    * Returns the SQL statements for the data not yet written. They are generated lazily, and run in the same transaction
-   * that commits the objects. `done` is called once that is on disk. If it fails, the next `take` must return the same
-   * statements again.
+   * that commits the objects. `done` is called once that is on disk. If the flush fails, the next `take` must
+   * include the same data again.
    */
   take(): { readonly ops: Iterable<SqlOp>; readonly done: () => void }
   /** The database column that holds this data, encrypted with the manager's data key. */
@@ -71,17 +71,13 @@ export class ObjectPersistence {
   /** IDs of the objects that have changed since the last flush. */
   #dirty = new Map<TableName, Set<string>>()
   #cancelTimer: (() => void) | undefined
-  /**
-   * A lock for writing segments to disk. It is held during a flush, and while a received snapshot awaits installation.
-   */
+  /** A lock for writing segments. A flush or `reseal` holds it, and so does a snapshot that is not yet installed. */
   #busy: Promise<void> = Promise.resolve()
   #discardStaged: (() => void) | undefined
   #state: SegmentState | undefined
   readonly #stop = new AbortController()
 
-  /**
-   * @param onPersisted called with a Raft log index once the state up to it is on disk, so the log can be compacted.
-   */
+  /** @param onPersisted called with a log index once the state up to it is on disk, so the log can be compacted. */
   constructor(
     env: Env,
     db: ObjectDatabase,
@@ -158,7 +154,7 @@ export class ObjectPersistence {
     }
   }
 
-  /** Re-encrypts old rows with the current data key, and blocks flushes meanwhile. It is safe to abort and run again. */
+  /** Re-encrypts old rows with the current data key, and blocks flushes meanwhile. Safe to abort and run again. */
   async reseal(signal: AbortSignal): Promise<void> {
     const release = await this.#acquire()
     try {
@@ -305,10 +301,7 @@ export class ObjectPersistence {
     await this.#deleteOutdated()
   }
 
-  /**
-   * Writes the statements in small batches, except for the last, partial batch, which it returns for the caller to
-   * write.
-   */
+  /** Writes the statements in short transactions. Returns the last, partial batch for the caller to commit. */
   async #writeAllButLast(ops: Iterable<SqlOp>): Promise<readonly SqlOp[]> {
     const some: SqlOp[] = []
     for (const op of ops) {

@@ -64,7 +64,7 @@ const indexes = {
     name: byName<Service>(),
     /** Finds the services that are attached to a network, by network ID. */
     network: indexBy(({ spec }: Service) => spec, targets),
-    /** Finds the services that mount a local volume or host path, by `volumeKey`, such as `volume db_data`. */
+    /** Finds the services that mount a local volume or host path, by `volumeKey`. Templated mounts are not indexed. */
     localVolume: indexBy(({ spec }: Service) => spec, commonVolumeKeys),
     /** Finds the services that publish a port, such as `8080/tcp`. */
     publishedPort: indexBy((service: Service) => service, publishedPorts),

@@ -262,8 +262,8 @@ async function* readSegments(
 }
 
 /**
- * Reads the range of valid segments from the encrypted manifest. The plain `segment_state` row is not used, because
- * corruption in it would go unnoticed and could cause the wrong segments to be deleted.
+ * Reads the range of valid segments from the authenticated manifest instead of the plain `segment_state` row, so that a
+ * corrupt row cannot cause the wrong segments to be deleted.
  */
 export async function readSegmentState(db: ObjectDatabase, sealer: Sealer): Promise<SegmentState> {
   return ((await readManifest(db, sealer, manifestName)) as SegmentState | undefined) ?? emptyState

@@ -14,9 +14,7 @@ import { TaskState } from '../model/task-state.js'
 import { mayRun } from './local-volumes.js'
 import type { View } from './schema.js'
 
-/**
- * Returns how strictly a task is tied to the node that holds its data, based on the service's and the swarm's labels.
- */
+/** Returns how strictly a task is tied to its data's node, based on the current service and swarm labels. */
 export function stickinessOf(view: View, task: Task): Stickiness {
   const spec = view.services.get(task.serviceId ?? '')?.spec
   const job = spec?.Mode?.ReplicatedJob
@@ -33,16 +31,14 @@ export function stickinessOf(view: View, task: Task): Stickiness {
 }
 
 /**
- * Whether the task's node has reported that it started. Nodes include `localMounts` in the status of a started task.
- * Older nodes (cluster version 1) do not, so this checks the task state as well.
+ * Whether the task's node has reported its start. A task with data mounts has `localMounts` from STARTING on. Other
+ * tasks, and those on older nodes (cluster version 1), do not, so this checks the task state as well.
  */
 export function hasStarted({ status: { state, localMounts } }: Task): boolean {
   return localMounts !== undefined || state === TaskState.Running || state === TaskState.Complete
 }
 
-/**
- * Whether the task may have written data to its node's disk that the store's `localVolumes` table does not list yet.
- */
+/** Whether the task may have written local data that the `localVolumes` table does not list yet. */
 export function isUnrecorded(view: View, task: Task): boolean {
   return (
     task.volumesRecorded !== true && (mayRun(task) || hasStarted(task)) && stickinessOf(view, task) !== 'off'
@@ -80,8 +76,8 @@ export function copyUsedBy(view: View, user: string, key: string): LocalVolume |
 }
 
 /**
- * Whether `task`, which has no data of its own, takes over the volumes of `user`, a replica (such as `db.3`) that was
- * removed by a scale-down. Only slot 1 does this. When scaling down, Docker and older Skep (cluster version 1) may keep
+ * Whether `task`, which has no data of its own, takes over the volumes of `user`, a replica (such as `db.3`) that its
+ * service no longer has. Only slot 1 does this. When scaling down, Docker and older Skep (cluster version 1) may keep
  * any slot, so the data can end up with `db.3`, while a redeployed service starts again at `db.1`.
  */
 export function inheritsData(view: View, task: Task, user: string): boolean {

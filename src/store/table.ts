@@ -18,10 +18,7 @@ export interface ReadTable<T extends Meta, I extends string = string> {
 
 /** Defines a secondary index: the keys of an object, and a cheap check that an update has not changed them. */
 export interface IndexRule<T> {
-  /**
-   * A fast check that two objects have the same index keys. If unsure, return false: the keys are then compared in
-   * full.
-   */
+  /** A fast check that two objects have the same keys. If unsure, return false: the keys are then compared. */
   readonly hasSameKeys: (a: T, b: T) => boolean
   /** Returns the object's keys in this index: none, one or several. */
   readonly keysOf: (object: T) => readonly string[]
@@ -44,9 +41,7 @@ export function indexBy<T, P>(
   return { hasSameKeys: (a, b) => partOf(a) === partOf(b), keysOf }
 }
 
-/**
- * A mutable wrapper around an object's current version. Indexes point to rows, so most updates leave them untouched.
- */
+/** Holds an object's current version. Indexes point to rows, so most updates leave the indexes untouched. */
 interface Row<T> {
   readonly id: string
   object: T

@@ -67,9 +67,7 @@ export class Draft implements Tx {
   readonly tasks: View['tasks']
   readonly #head: TableSet
   readonly #completers: Iterable<Completer>
-  /**
-   * IDs of the new objects that were passed to the `Completer` hooks, which must be notified if the transaction fails.
-   */
+  /** IDs of the objects passed to the `Completer` hooks. The hooks must be notified if the transaction fails. */
   readonly #completedIds: string[] = []
   #isOpen = true
 
@@ -118,9 +116,7 @@ export class Draft implements Tx {
     this.#write(table, { op: 'remove', table, id })
   }
 
-  /**
-   * Sets the version of the written objects to the log index. Mutating them is safe: no other code has seen them yet.
-   */
+  /** Sets the written objects' version to the log index. Mutating them is safe: no other code has seen them yet. */
   commitAs(index: number): void {
     for (const { after } of this.changes) {
       if (after?.version === unnumbered) (after as { version: number }).version = index
@@ -180,7 +176,7 @@ export class Draft implements Tx {
   }
 
   /**
-   * If a new task or revision has the same spec as its service, returns a create action that omits the spec, to keep
+   * If a new task or revision shares its service's spec object, returns a create action that omits the spec, to keep
    * the Raft log entry small.
    */
   #sharing(table: TableName, object: object): Action | undefined {

@@ -57,9 +57,9 @@ export class Work {
   }
 
   /**
-   * Splits a long job into batches: calls `batch` until `hasMore` or `canContinue` is false. It pauses between batches
-   * to let other work run and pending commits finish. The pauses depend on the number of objects processed, not on
-   * elapsed time as in `inSlices`, so they also happen under a simulated clock.
+   * Calls `batch` until `hasMore` or `canContinue` is false. Between batches, it waits if commits are lagging, and
+   * yields to other work. Unlike `inSlices`, it yields after a number of objects instead of an amount of time, so
+   * simulations interleave loops as a real manager does.
    * @param batch returns how many objects it has read or changed.
    */
   async inBatches(hasMore: () => boolean, batch: () => number): Promise<void> {

@@ -106,9 +106,7 @@ export function plain(schema: TSchema, value: unknown): unknown {
   return plainValue(schema, value)
 }
 
-/**
- * Sanitizes a value recursively. It copies only what it has to change, because nearly all messages are already clean.
- */
+/** Sanitizes a value recursively. It copies only what changes, because nearly all messages are already clean. */
 function plainValue(schema: SchemaNode, value: unknown): unknown {
   if (typeof value === 'string') {
     const pattern = unprintableIn(schema.multiline)

@@ -19,8 +19,8 @@ export function encodeMessage(message: AgentMessage | ManagerMessage): string {
 }
 
 /**
- * Whether an encoded message from a manager asks the node for logs. Checking the start of the text is enough, because
- * `type` is always the first JSON field.
+ * Whether an encoded message from a manager lets the node send logs (a subscription or more credit). Checking the start
+ * of the text is enough, because `type` is always the first JSON field.
  */
 export function asksForLogs(data: string | Uint8Array): boolean {
   return typeof data === 'string' && /^\{"type":"log-(subscribe|credit)"/.test(data.slice(0, 32))

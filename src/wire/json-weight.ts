@@ -5,8 +5,8 @@ import { SwarmError } from '../model/errors.js'
 /** The limit for JSON nesting. Valid messages from nodes are fewer than ten levels deep. */
 const maxDepth = 32
 /**
- * The highest `jsonWeight` that is accepted. For comparison, the largest valid task status weighs 82,000, and the
- * longest valid report 88,000.
+ * The default limit for `jsonWeight`. It must fit the heaviest valid messages: a task status with the most ports weighs
+ * 82,000, and the longest report 88,000.
  */
 export const maxJsonWeight = 100_000
 /** A new field name weighs more than a value, because V8 builds a hidden class for each new sequence of names. */
@@ -86,7 +86,8 @@ interface Names {
 }
 
 /**
- * Matches unprintable characters that JSON allows unescaped. They add to the weight, because stripping them takes time.
+ * Matches the ranges that contain the unprintable characters that JSON allows unescaped. They add to the weight,
+ * because `plain` removes each one separately.
  */
 const mayBeUnprintable = (code: number) =>
   (code >= 0x7f && code <= 0x9f) || (code >= 0x2028 && code <= 0x2069)

@@ -81,9 +81,7 @@ export function encodeLogFrame({ subscriptionId, messages, positions, absent }: 
   return Buffer.concat([length, head, records, ...messages.map(({ data }) => data)])
 }
 
-/**
- * The maximum number of log messages in one frame from an agent. A well-behaved agent sends a frame once it has 512.
- */
+/** The maximum number of messages in an agent's frame. A well-behaved agent sends a frame once it has 512. */
 const maxAgentMessages = 4096
 
 /** Returns the JSON header of a log frame, or as much of it as a truncated frame contains. */

@@ -46,8 +46,8 @@ export function tunnelStream(socket: WebSocket): Duplex {
 
 /**
  * Returns the raw socket underneath a `tunnelStream`, to be used instead of that stream. Skipping WebSocket framing
- * saves about a third of the CPU time in bulk transfers. Call this only when no incoming data is in flight. On the raw
- * socket, a broken connection can look like a normal end of stream.
+ * saves about a third of the CPU time in bulk transfers. Both ends must switch, each while no data is in flight to it.
+ * On the raw socket, a broken connection can look like a normal end of stream.
  */
 export function withoutFrames(tunnel: Duplex): Duplex {
   // `ws` has no public API to detach its socket, so read the private field. `ws` keeps handling the socket's `error`

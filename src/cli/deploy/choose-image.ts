@@ -53,8 +53,8 @@ export function chooseImage(
   const former = deployed !== undefined && isSameTag(imageOf(deployed), tag) ? deployed : undefined
   const wasLocal = usesLocalImage(former?.Labels)
   const isOwn = local !== undefined && !wasPulled(tag, local)
-  // A service that is pinned to a registry digest never falls back to a local image. If it did, a registry outage or an
-  // expired login would change its image, and so restart its tasks.
+  // If the tag is unchanged, a registry outage or an expired login must not switch the service to a local image, which
+  // would restart its tasks. So switch only if the registry refuses and the deployed image has no digest.
   const hasNoRegistry = registry.isRefusal && !imageOf(former).includes('@')
   if (wasLocal ? local !== undefined : isOwn && (former === undefined || hasNoRegistry)) {
     const warning = `${spec.Name} uses ${tag} from the manager's engine: ${registry.failure}`

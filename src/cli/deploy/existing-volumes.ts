@@ -84,7 +84,7 @@ export function compareVolume({ DriverConfig: config, Labels = {} }: Desired, co
   const desired = { Driver: driverName(config?.Name), Options: config?.Options ?? {} }
   const isSame = hasSameSettings(desired, copy)
   if (isSame === undefined) return 'driver and driver_opts'
-  // As in Compose, only warn if the file declares no settings and the volume was created outside this stack.
+  // As in Compose, a mismatch is just a warning if the file declares no settings and the volume may be someone else's.
   if (!isSame)
     return isPlain(desired) && copy.labels?.[stackLabel] !== stack ? 'driver and driver_opts' : 'conflict'
   return Object.entries(labels).every(([name, value]) => copy.labels?.[name] === value) ? 'same' : 'labels'

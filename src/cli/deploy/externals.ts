@@ -20,7 +20,7 @@ const checks = {
       ? undefined
       : `network ${name} belongs to one host; remove it, and create it again with ${create}`
   },
-  /** Checks that an external volume exists. Otherwise a node would silently create an empty one. */
+  /** Checks that an external volume exists. If it is missing, a node would silently create an empty one. */
   async volumes(api, name, mountTypes) {
     if (name.includes('{{')) return undefined
     const found = (await find(api, 'volumes', name)) as { readonly ClusterVolume?: object } | undefined

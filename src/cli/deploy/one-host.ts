@@ -60,9 +60,7 @@ export function onOneHost(
   }
 }
 
-/**
- * Returns why a service must be pinned to one node with the stack's other pinned services, or undefined if it need not.
- */
+/** Returns why a service must run on the stack's shared node, or undefined if it has no such need of its own. */
 function hostReasonOf(spec: ServiceSpec, services: readonly ServiceSpec[]): string | undefined {
   const { Mode, TaskTemplate: task } = spec
   const inMemory = mountsOf(spec).filter(

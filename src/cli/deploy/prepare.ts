@@ -95,7 +95,7 @@ export async function withPreparedStack<T>(
     keepsTags = !options.plan
     return result
   } finally {
-    // If nothing was deployed, remove the tags from the images we just built so that they can be garbage-collected.
+    // If nothing was deployed, put the tags back as they were, so that the new builds can be garbage-collected.
     // Image cleanup skips tagged images, because it assumes that they belong to the user.
     if (!keepsTags) await builder.restoreTags()
   }

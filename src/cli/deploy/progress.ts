@@ -8,9 +8,7 @@ export interface Expected {
   readonly name: string
   /** The revision that the deployment gave the service. Older daemons do not report it. */
   readonly revision?: number | undefined
-  /**
-   * True if the service must run to completion, not just start: it is a job, or another service waits for it to finish.
-   */
+  /** True if the service must complete, not just start: it is a job, or another service waits for it to finish. */
   readonly mustComplete: boolean
 }
 

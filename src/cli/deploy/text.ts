@@ -48,7 +48,8 @@ export function planText({ changes, volumeNotes = [], warnings = [], unplaced }:
 }
 
 /**
- * Returns one table row per change, with four columns: a diff-style sign, the object's kind, its name, and the change.
+ * Returns table rows with four columns: a diff-style sign, the object's kind, its name, and the change. Each object
+ * gets one row, or more if it has several changes.
  */
 export function changeRows(changes: readonly PlannedChange[]): readonly (readonly string[])[] {
   return changes.flatMap(({ kind, name, action, changes: details, note }) => {

@@ -111,9 +111,7 @@ export async function runUndo(order: Order, { env, dockerd }: OwnDaemons): Promi
   await runClean(order)
 }
 
-/**
- * Removes the migration's state from all hosts. The coordinator's host is last, because it holds the saved progress.
- */
+/** Removes the migration's state from all hosts. The coordinator is last, because it holds the saved progress. */
 export async function runClean(order: Order): Promise<void> {
   const isOwn = ({ nodeId }: PlannedHost) => nodeId === order.plan.coordinatorId
   await order.onEachHost(
@@ -128,7 +126,7 @@ export async function runClean(order: Order): Promise<void> {
 }
 
 /**
- * The key under which an undo records, in its saved progress, that it scaled a service to zero. It does that to
+ * The key under which an undo records, in its saved progress, that it will scale a service to zero. It does that to
  * services with data on several nodes, and later scales up only the services that it has recorded.
  */
 const emptyingOf = ({ serviceId }: ServiceHome) => `empty ${serviceId}`
@@ -146,8 +144,8 @@ async function changesDuring({ plan, saved }: Order, dockerd: DockerApi): Promis
   const objects = await readSwarmObjects(dockerd)
   const known = new Set(saved.taskIds)
   const newcomers = objects.tasks.filter((task) => isRunning(task) && !known.has(task.ID))
-  // Find services that keep data on their nodes and have started a new task since the migration was planned, because
-  // the plan may now point to the wrong data. For other services this is harmless: Skep just restarts the old task.
+  // Find services with local data where a new task runs on another node or has new anonymous volumes, because the plan
+  // now points to the wrong data. Other new tasks are harmless: Skep just restarts the task that they replaced.
   const moved = plan.homes.filter(
     ({ serviceId, nodeIds, volumes }) =>
       nodeIds.length > 0 &&
@@ -162,7 +160,7 @@ async function changesDuring({ plan, saved }: Order, dockerd: DockerApi): Promis
   ]
 }
 
-/** Whether a host has finished migrating: it has joined Skep's swarm, and its tasks are running again or have ended. */
+/** Whether a host is a full member of Skep's swarm, and its tasks are running again or have ended. */
 async function hasArrived(order: Order, host: PlannedHost, skepd: DockerApi, show: (state: string) => void) {
   // The coordinator's skepd cannot be queried until its `start-skep` step has bootstrapped the swarm.
   if (
@@ -222,9 +220,7 @@ class DockerServices {
     return true
   }
 
-  /**
-   * Whether Docker has finished replacing the pending tasks that still had their service's old placement constraints.
-   */
+  /** Whether Docker has replaced all pending tasks that had their service's old placement constraints. */
   async arePinned(): Promise<boolean> {
     const [services, waiting] = await Promise.all([readServices(this.#dockerd), this.#waitingTasks()])
     return waiting.every(({ ServiceID, Spec }) => {

@@ -55,9 +55,7 @@ const HomeSchema = Type.Object({
   replicas: Type.Integer(),
   /** The node that runs each slot, in slot order. Set only for replicated services with local data, otherwise empty. */
   nodeIds: texts,
-  /**
-   * The slot number for each entry of `nodeIds`. Filled in only if a mount source is a template that uses `.Task.Slot`.
-   */
+  /** The slot number for each entry of `nodeIds`. Empty unless a mount source uses the `.Task.Slot` template. */
   slots: Type.Array(Type.Integer()),
   /** The service's anonymous volumes. Empty unless it has exactly one task. */
   volumes: anonymousVolumes,
@@ -97,10 +95,7 @@ export const InventorySchema = Type.Object({
   release: text,
   clusterVersion: Type.Integer(),
   certificatePem: text,
-  /**
-   * `hostname` and `genericResources` come from skepd's configuration. After the migration, they replace dockerd's
-   * values.
-   */
+  /** `hostname` and `genericResources` are skepd's settings, which replace dockerd's after the migration. */
   hostname: text,
   genericResources: Type.Array(GenericResourceSchema),
   hasWireGuard: Type.Boolean(),
@@ -114,9 +109,7 @@ export const InventorySchema = Type.Object({
   phase: Type.Enum(['docker', 'prepared', 'switching', 'skep']),
   obstacles: Type.Array(ObstacleSchema),
   warnings: texts,
-  /**
-   * The task containers on this host. `imageId` is set if the container's image tag has since moved to another image.
-   */
+  /** This host's task containers. `imageId` is set if the container's image tag now points to another image. */
   taskContainers: listOf({ taskId: text, imageId: Type.Optional(text), volumes: anonymousVolumes }),
   /** The names of the volumes with the driver `local`. */
   volumes: texts,

@@ -138,8 +138,8 @@ export class MigrationService {
     const journal = this.#journal
     const ownId = await this.#ownNodeId()
     const ofDocker = journal === undefined ? await readInfo(dockerd) : undefined
-    // If dockerd is not in a swarm, ask skepd instead. This happens after `skep migrate --finish`: the host runs Skep
-    // and has no migration journal, but the coordinator may still retry its last request.
+    // Ask skepd if there is a journal, or if dockerd is not in a swarm. The latter happens after `--finish`: the host
+    // runs Skep and has no journal, but the coordinator may still retry its last request.
     const info =
       ofDocker !== undefined && ofDocker.Swarm.LocalNodeState !== 'inactive'
         ? ofDocker

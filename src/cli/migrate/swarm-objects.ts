@@ -111,7 +111,7 @@ export interface SwarmObjects {
   readonly services: readonly ApiService[]
   readonly tasks: readonly ApiTask[]
   readonly networks: readonly ApiNetwork[]
-  /** The swarm-scoped `host` and `bridge` networks, if a service uses them. Docker's network list omits them. */
+  /** The swarm-scoped `host` and `bridge` networks, if a current or previous spec names them. Lists omit them. */
   readonly predefinedNetworks: readonly ApiNetwork[]
   readonly secrets: readonly Spec<typeof SecretSchema>[]
   readonly configs: readonly Spec<typeof ConfigSchema>[]

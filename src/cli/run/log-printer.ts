@@ -61,9 +61,7 @@ export class LogPrinter {
     }
   }
 
-  /**
-   * Writes with backpressure. Ignores a stream once it has failed, so that stderr keeps working if stdout is closed.
-   */
+  /** Writes with backpressure. Skips a stream that has failed, so that stderr keeps working if stdout is closed. */
   async #write(out: Writable, data: Uint8Array): Promise<void> {
     if (this.#failed.has(out)) return
     await new Promise<void>((resolve) => {

@@ -33,9 +33,7 @@ interface Process {
   readonly worker: WorkerRole
 }
 
-/**
- * A worker with a simulated engine and a network that can be disconnected. It runs the real membership and agent code.
- */
+/** A worker with a simulated engine and a network that can be disconnected. Its membership and agent are real. */
 export class SimNode {
   readonly name: string
   readonly #env: IoEnv

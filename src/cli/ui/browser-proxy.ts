@@ -120,8 +120,7 @@ export class BrowserProxy {
     if (typeof secret !== 'string' || !isEqual(secret, this.#session))
       throw new SwarmError('PermissionDenied', 'Run skep ui, and open the address that it prints.')
     this.#options.anonymous.admitted(socket)
-    // Check on every request whether the dashboard is read-only, because skepd may have restarted with a different
-    // `--ui` setting.
+    // Never cache whether changes are allowed, because skepd may have restarted with a different `--ui` setting.
     if (isShownByDashboard(method, url) || (await this.#options.files.allowsChanges())) return
     throw new SwarmError(
       'PermissionDenied',

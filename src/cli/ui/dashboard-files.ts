@@ -24,8 +24,8 @@ interface Dashboard {
 const assetPaths = /\/ui\/assets\/[\w-]+\.\w+/g
 
 /**
- * Caches the dashboard files that the daemon serves. Any local user can request them, so requests are answered from the
- * cache and never forwarded to the daemon, and only one download runs at a time.
+ * Caches the dashboard files that the daemon serves, and refreshes them on each page load. Any local user can request
+ * them, so no part of such a request is passed on to the daemon, and only one download runs at a time.
  */
 export class DashboardFiles {
   readonly #download: DownloadFile

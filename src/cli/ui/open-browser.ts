@@ -9,7 +9,7 @@ const openers: Partial<Record<NodeJS.Platform, readonly [string, ...string[]]>> 
 }
 
 /**
- * Tries to open `url` in a browser. Failures are ignored, because the user can open the printed address by hand.
+ * Tries to open `url` in a browser. If no browser starts, the user can open the printed address by hand.
  * Command lines are visible to all users, so the browser gets the path of a private file that redirects to `url`.
  * @returns a function that deletes the file.
  */

@@ -6,7 +6,7 @@ import type { SqlOp, SqlRow, SqlValue } from './sql.js'
 
 /** The limit of the prepared statement cache. Only a safety bound: the program has far fewer statements. */
 const preparedStatements = 500
-/** How often to retry, 1 ms apart, while another connection runs a checkpoint. Then we give up and let the WAL grow. */
+/** How many times to try, 1 ms apart, while another connection runs a checkpoint. After that, we let the WAL grow. */
 const maxCheckpointWaits = 5000
 
 /** Keep the page cache small, because most rows are read only once, at startup. The default would waste 16 MB. */
@@ -22,9 +22,7 @@ const busyTimeoutMs = 5000
 export class DatabaseConnection {
   readonly #db: Database.Database
   readonly #statements = new Map<string, Database.Statement>()
-  /**
-   * The first error in each failed chain, by chain name. Once a write fails, all later ones in its `chain` fail too.
-   */
+  /** The first error in each failed chain, by name. Once a write fails, all later ones in its `chain` fail too. */
   readonly #broken = new Map<string, SqlFailure>()
 
   /** Opens or creates `path` (mode 0600) and runs `schema`, whose statements must be idempotent. */

@@ -14,7 +14,7 @@ export class RestingDatabase {
   readonly #open: () => Promise<Awake>
   readonly #path: string
   #awake: Promise<Awake> | undefined
-  /** Resolves when the most recent idle shutdown has finished and the database file is closed. */
+  /** Resolves when the most recently stopped thread has closed the database file. */
   #resting: Promise<void> = Promise.resolve()
   #calls = 0
   #cancelRest: () => void = () => undefined
@@ -28,9 +28,7 @@ export class RestingDatabase {
     this.#restLater()
   }
 
-  /**
-   * @throws if the first `open` fails. If a later reopen fails, the pending calls fail and the next call tries again.
-   */
+  /** @throws if the first `open` fails. If a later reopen fails, the pending calls fail and the next call retries. */
   static async open(env: Pick<Env, 'after'>, open: () => Promise<Awake>): Promise<RestingDatabase> {
     return new RestingDatabase(env, open, await open())
   }

@@ -47,13 +47,13 @@ export function blobColumn(row: SqlRow, column: string): Uint8Array {
 export interface Database {
   readonly path: string
   /**
-   * Runs `ops` in one transaction, and resolves once it is synced to disk. Until then, do not modify their parameters.
+   * Runs `ops` atomically, and resolves once they are synced to disk. Until then, do not modify their arrays or blobs.
    * Writes are applied in call order. A failed write is rolled back, and affects no others unless the disk has failed.
    * @param options.chain links writes that depend on each other. Once a write fails, all later writes with the same
    * chain name fail too, until the file is reopened.
    */
   write(ops: readonly SqlOp[], options?: { readonly chain?: string }): Promise<void>
-  /** Runs a query, which sees all completed writes. Reads hold up writes, so fetch large tables in pages. */
+  /** Sees every write that resolved before the call. Reads hold up writes, so fetch large tables in pages. */
   read(sql: string, params?: readonly SqlValue[]): Promise<readonly SqlRow[]>
   /** Copies all committed data into a new file, as of one moment. Commits continue meanwhile. */
   copyTo(path: string): Promise<void>

@@ -44,9 +44,7 @@ export function addressUseOf(view: AddressView, network: Network): readonly Subn
   })
 }
 
-/**
- * Returns the networks that are low on addresses, for `docker info`. A cheap estimate rules out most networks first.
- */
+/** Returns the networks that are low on addresses, for `docker info`. A cheap estimate rules out most first. */
 export function networksShortOfAddresses(view: AddressView): readonly Network[] {
   return view.networks.list().filter((network) => {
     const sizes = (network.ipam?.configs ?? []).flatMap(({ subnet, range }) => {
@@ -54,7 +52,7 @@ export function networksShortOfAddresses(view: AddressView): readonly Network[] 
       return parsed === undefined ? [] : Number(sizeOf(parsed))
     })
     const members = view.tasks.countBy('network', network.id) + servicesIn(view, network).length
-    // An upper bound on the addresses in use. The 3 is the gateway plus the subnet's first and last addresses.
+    // An upper bound on the addresses in use per subnet. The 3 is the gateway plus the first and last addresses.
     const most = members + auxiliaryIn(network).length + 3
     const mayBeShort = most > (1 - lowShare) * Math.min(...sizes, Infinity)
     return mayBeShort && addressUseOf(view, network).some(({ availableShare }) => availableShare < lowShare)

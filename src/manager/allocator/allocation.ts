@@ -141,7 +141,7 @@ export class Allocation {
    * @throws {AllocationError} without allocating anything.
    */
   allocateTask(view: View, task: NewObject<Task>, service: Service | undefined): readonly TaskNetwork[] {
-    // A task migrated from Docker already holds its addresses. Free them so that they can be reserved again below.
+    // A task migrated from Docker may already hold its addresses. Free them so that they can be reserved again below.
     if (task.migrated !== undefined) this.freeTask(task.id)
     const taken: Held[] = []
     try {
@@ -217,8 +217,8 @@ export class Allocation {
   }
 
   /**
-   * Rolls back the VIPs taken by an allocation that then failed. Unlike `#free`, this does not report the addresses as
-   * newly available, so it does not trigger a retry of other failed allocations.
+   * Rolls back the VIPs taken by an allocation that then failed. Unlike `#free`, this triggers no retry of other failed
+   * allocations, because none of them can have been waiting for these addresses.
    */
   #giveBack(virtualIps: readonly VirtualIP[]): void {
     for (const { networkId, addr } of virtualIps) this.#networks.freeAddress(networkId, addr)

@@ -21,7 +21,7 @@ export interface StackSpec {
 }
 
 export interface StackPlan {
-  /** A fingerprint of the plan: a SHA-256 hash (hex) over the planned changes and the service specs being replaced. */
+  /** The plan's fingerprint: a SHA-256 hash (hex) of each change's kind, name, action and old service spec. */
   readonly basis: string
   readonly changes: readonly StackChange[]
 }
@@ -70,7 +70,7 @@ export interface Control {
     readonly registryAuth?: string
     /**
      * For services labeled `skep.image=local`: the images that were found on the manager's engine. `pinningControl`
-     * sets this field; clients do not.
+     * sets this field here, in `updateService` and in `deployStack`.
      */
     readonly images?: readonly FoundImage[]
   }): Promise<{ readonly id: string }>
@@ -224,10 +224,10 @@ export interface Control {
    * @returns the action for each object, including unchanged ones.
    * @throws {SwarmError} the same errors as the methods for individual objects, and also:
    * - InvalidArgument if a stack label is missing, or a service dependency can never be met (a cycle, for example).
-   * - AlreadyExists if a name is taken outside the stack, or a config or secret changes its data but not its name.
+   * - AlreadyExists if a name is taken outside the stack, or an explicitly named config or secret has new data.
    * - NotFound if a network, config or secret is missing.
    * - FailedPrecondition if the settings of an existing network or volume would change.
-   * - Aborted if the changes differ from those of the dry run that returned `basis`.
+   * - Aborted if `basis` no longer matches the plan's fingerprint.
    */
   deployStack(args: {
     readonly name: string
@@ -243,7 +243,7 @@ export interface Control {
     readonly author?: string
     /** Runs all checks and returns the plan, but changes nothing. */
     readonly dryRun: boolean
-    /** The fingerprint (`StackPlan.basis`) from an earlier dry run. The call fails if the changes would now differ. */
+    /** The fingerprint (`StackPlan.basis`) from an earlier dry run. The call fails if it no longer matches. */
     readonly basis?: string
     /** Existing volumes that the swarm has no record of, each with its node. Services that mount one start there. */
     readonly foundVolumes?: readonly { readonly name: string; readonly nodeId: string }[]

@@ -11,9 +11,7 @@ export const probeIntervalMs = 1000
 export type HostProbe = (signal: AbortSignal) => Promise<boolean>
 
 export interface AbsenceFacts {
-  /**
-   * Why the node has no session: it has not connected to this leader yet (`unknown`), or its session ended (`lost`).
-   */
+  /** Why the node has no session: it has not connected to this leader (`unknown`), or its session ended (`lost`). */
   readonly cause: 'unknown' | 'lost'
   readonly evidence?: Evidence | undefined
   /** The minimum time before the node is marked as down. */
@@ -26,7 +24,7 @@ export interface AbsenceFacts {
 
 export interface AbsenceHost {
   readonly probe: HostProbe | undefined
-  /** The node is marked as down if this much time passes after a successful probe without another one succeeding. */
+  /** A successful probe moves the deadline to this far in the future, within the deadline's bounds. */
   readonly timeoutMs: number
   /** Called when the node is considered disconnected, and again when its host first responds to a probe. */
   onDisconnected(evidence: Evidence | undefined): void

@@ -5,9 +5,7 @@ import type { Session } from './session.js'
 const checkEveryMs = 1000
 /** Move only a tenth of the sessions to followers at a time, so that agents do not all reconnect at once. */
 const redirectOneIn = 10
-/**
- * How long to wait before asking the same node again to switch to a follower. It may have reconnected to the leader.
- */
+/** How long to wait before asking a node again to switch to a follower. It may have reconnected to the leader. */
 const redirectAgainMs = 10_000
 
 /**

@@ -45,7 +45,7 @@ export interface DispatcherOptions {
   readonly managerId: string
   /** Opens a connection to the leader's `acceptRelay`. Without it, only the leader serves sessions. */
   readonly dialLeader?: () => Promise<Connection>
-  /** Whether there are other managers, to which the leader can redirect agents. Default: false. */
+  /** Whether another manager is available to relay the sessions that the leader redirects. Default: false. */
   readonly hasRelays?: () => boolean
   /** Whether the agent in this manager's process is running. If so, its node counts as alive even without a session. */
   readonly isOwnAgentAlive?: () => boolean
@@ -127,7 +127,7 @@ export class Dispatcher {
     await this.#relay?.stop()
   }
 
-  /** Accepts an agent's connection and serves its session. */
+  /** Accepts an agent's connection, and serves its session or relays it to the leader. */
   accept(connection: Connection, identity: PeerIdentity, remoteAddress: string): void {
     if (this.#term !== undefined) this.#term.accept(connection, identity, remoteAddress)
     else if (this.#relay !== undefined)

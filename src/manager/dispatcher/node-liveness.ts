@@ -53,7 +53,7 @@ interface Watched {
 }
 
 export interface NodeLivenessHost {
-  /** True for the leader's own node, which is clearly alive and so keeps its tasks even if it misses heartbeats. */
+  /** True for the leader's own node while its agent runs. That node keeps its tasks even if it is slow to connect. */
   isAlive(nodeId: string): boolean
   /** The heartbeat period in the cluster's spec. */
   configuredPeriodMs(): number
@@ -234,9 +234,7 @@ export class NodeLiveness {
     })
   }
 
-  /**
-   * Builds the store update for what a node has reported about itself. An undefined `dataPath` clears the stored one.
-   */
+  /** Builds the store update for what a node reported about itself. An undefined `dataPath` clears the stored one. */
   #patchOf(node: Node, { description, dataPath }: NodeFacts) {
     const addr = dataPathAddress({ ...node, ...(dataPath !== undefined && { dataPath }) })
     const claims = dataPath === undefined || addr === undefined ? [] : claimsOf({ ...dataPath, addr })
@@ -249,8 +247,8 @@ export class NodeLiveness {
   }
 
   /**
-   * Starts the node's heartbeat timeout. Heartbeats do not reset the timer. Instead, when it fires, it checks when the
-   * node was last heard from and waits out any remaining time.
+   * Starts the node's heartbeat timeout. Heartbeats do not normally reset the timer. Instead, when it fires, it checks
+   * when the node was last heard from and waits out any remaining time.
    */
   #guard(nodeId: string, watched: Watched, delayMs: number): void {
     watched.timerDueMs = this.#env.monotonicMs() + delayMs
@@ -269,8 +267,8 @@ export class NodeLiveness {
   }
 
   /**
-   * How long a disconnected node has to reconnect before it is marked as down. As in Docker, this is a multiple of the
-   * heartbeat period.
+   * How long a disconnected node normally has to reconnect before it is marked as down. As in Docker, this is a
+   * multiple of the heartbeat period.
    */
   get #timeoutMs(): number {
     return Math.max(reconnectMs, missedHeartbeats * this.#host.configuredPeriodMs())
@@ -292,9 +290,7 @@ export class NodeLiveness {
     this.#absences.set(nodeId, absence)
   }
 
-  /**
-   * Marks a node as down once it has timed out. If many nodes fail at once, `Brake` delays rescheduling their tasks.
-   */
+  /** Marks a timed-out node as down. If many nodes fail at once, `Brake` delays rescheduling their tasks. */
   #vanished(nodeId: string, cause: Absence['cause'], evidence?: Evidence): void {
     if (this.#host.isAlive(nodeId) || this.#view.tasks.by('node', nodeId).some(awaitsMigration)) {
       this.#awaitReturn(nodeId, { cause, graceMs: reconnectMs })
@@ -315,7 +311,7 @@ export class NodeLiveness {
    * - connected nodes whose heartbeat is overdue;
    * - disconnected nodes with the same `evidence`, such as "skepd reported that it was stopping".
    *
-   * Nodes that never connected to this leader count only if the timed-out node never did either.
+   * Nodes that a new leader knows nothing about yet (cause `unknown`) count only if the timed-out node is one of them.
    */
   #suspects(cause: Absence['cause'], evidence: Evidence | undefined): readonly string[] {
     const nowMs = this.#env.monotonicMs()

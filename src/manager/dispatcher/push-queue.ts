@@ -12,9 +12,9 @@ export interface PushSource {
 }
 
 /**
- * After each round of messages to the agents, the queue pauses for this long per message sent. When thousands of tasks
- * are starting, the pause lets assignments accumulate into one message per node, which saves work for both the manager
- * and the agents. For comparison, Docker waits 100 ms before each message.
+ * After each round of messages, the queue pauses for this long per session in that round, up to `maxRestMs`. When
+ * thousands of tasks are starting, the pause lets assignments accumulate into one message per node, which saves work
+ * for both the manager and the agents. For comparison, Docker waits 100 ms before each message.
  */
 const restMsPerMessage = 1
 const maxRestMs = 100

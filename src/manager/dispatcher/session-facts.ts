@@ -10,9 +10,7 @@ const defaultHeartbeatMs = 5000
  */
 const heartbeatsPerMs = 0.4
 const managerWeight = 10
-/**
- * The leader's low weight steers agents away from it: it is the busiest manager, and fewer sessions break if it dies.
- */
+/** A low weight steers agents away from the leader: it is the busiest manager, and fewer sessions break if it dies. */
 const leaderWeight = 1
 /** The rate at which a manager can accept new sessions. */
 const sessionsPerMs = 1

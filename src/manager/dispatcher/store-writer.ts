@@ -42,7 +42,7 @@ export class StoreWriter {
     })
   }
 
-  /** Resolves when all writes queued so far are committed. Rejects like `write`. */
+  /** Resolves when the writes queued earlier in this event-loop turn are committed. Rejects like `write`. */
   committed(): Promise<void> {
     return this.write(() => undefined, 0)
   }

@@ -168,7 +168,7 @@ export class EventLog implements Companion {
     const takenCount = taken.length
     const rows = kinds.flatMap((kind) => {
       const isKind = ({ type }: SwarmEvent) => (type === 'task') === (kind === 'tasks')
-      // Write only the newest `keptEvents` events. Older ones would be pruned right away.
+      // Write only the newest `keptEvents` events of each kind. Older ones would be pruned right away.
       const events = taken.slice(0, takenCount).filter(isKind).slice(-keptEvents)
       return chunksOf(events, rowEvents).map((piece) => newRow(this.#nextSeq++, kind, piece))
     })

@@ -19,19 +19,17 @@ export class DirtySet {
   readonly services = new Set<string>()
   /** Slots to reconcile, by `placeKey`. */
   readonly slots = new Map<string, SlotRef>()
-  /** IDs of the services whose rolling update should be checked, because it may be ready for its next step. */
+  /** IDs of the services whose rollout should be checked, because it may be ready for its next step. */
   readonly rollouts = new Set<string>()
   readonly #view: View
   readonly #underWay: ReadonlyMap<string, Rollout>
   readonly #globalServices = new Set<string>()
-  /**
-   * How long each task had been RUNNING when it ended, by task ID. Kept until the service loop has handled the exit.
-   */
+  /** How long each task had been RUNNING when it ended, by task ID. Kept until the loop has handled the exit. */
   readonly #ranMs = new Map<string, number>()
 
   /**
    * @param view the committed state.
-   * @param underWay the rolling updates in progress, by service ID.
+   * @param underWay the rollouts (rolling updates, drains and task moves) in progress, by service ID.
    */
   constructor(view: View, underWay: ReadonlyMap<string, Rollout>) {
     this.#view = view
@@ -137,7 +135,7 @@ export class DirtySet {
   }
 
   /**
-   * Whether a task has just become unschedulable during a rolling update. With `start-first`, the cause may be the old
+   * Whether a task has just become unschedulable during a rollout. With `start-first`, the cause may be the old
    * task that it is meant to replace.
    */
   #isKeptOut(before: Task | undefined, { status }: Task, serviceId: string): boolean {

@@ -36,7 +36,7 @@ const tasksPerSlice = 1000
 const slotsPerStep = 100
 const costPerSlot = 5
 
-/** Whether `task` would fit on the node where `old` runs, once `old` is gone. Must depend only on its arguments. */
+/** Whether stopping `old` would let `task` be scheduled. Must depend only on its arguments. */
 export type PlacementCheck = (view: View, task: Task, old: Task) => boolean
 
 /**
@@ -102,9 +102,7 @@ class ServiceLoop implements Loop {
     await work.end()
   }
 
-  /**
-   * Scans the next batch of tasks for leftovers of removed services, which a previous leader may not have cleaned up.
-   */
+  /** Scans the next batch of tasks for those of removed services, which a previous leader may have left behind. */
   #scanSome(): number {
     for (const { serviceId } of this.#unscanned.slice(0, tasksPerSlice)) {
       if (serviceId === undefined || this.#store.view.services.get(serviceId) !== undefined) continue

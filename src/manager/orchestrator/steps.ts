@@ -24,7 +24,7 @@ export interface OwnedStep<Owner> {
 
 /**
  * Runs the steps in as few transactions as possible. The iterator is advanced only after the previous step has run.
- * @param retry called for each step that was taken from the iterator but not committed, with its service or slot.
+ * @param retry called with each service or slot that has a step that was taken from the iterator but not committed.
  */
 export async function writeSteps<Owner>(
   env: Env,

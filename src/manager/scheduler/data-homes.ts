@@ -96,8 +96,8 @@ export interface VolumeGroup {
 }
 
 /**
- * Returns the services that must run on the same node as the task's service, because they share volumes. Empty unless
- * the service has the label `skep.volume-copies=one`.
+ * Returns the volumes and constraints of the services that must run on one node with the task's service, its own
+ * included. Empty unless the service has the label `skep.volume-copies=one` and shares a volume with another that does.
  */
 export function volumeGroupOf(view: View, task: Task): VolumeGroup {
   const isMember = ({ spec }: Service) => wantsOneCopy(spec.Labels)
@@ -125,8 +125,8 @@ function wantsOneCopy(labels: Service['spec']['Labels']): boolean {
 
 /**
  * Whether, by default, the task should run on the node where other services already use this volume. If all replicas of
- * a service mount the same volume name, this applies only to replica 1, and the others spread out as in Docker. It
- * never applies to bind mounts, because unrelated services often mount the same path.
+ * a service mount the same volume name, this applies only to replica 1, and the others spread out as in Docker. For a
+ * job, it applies to every task. It never applies to bind mounts, as unrelated services often mount the same path.
  */
 function sharesByDefault(task: Task, { type, source, index }: DataMount): boolean {
   const isNamedAfterSlot = task.spec.ContainerSpec?.Mounts?.[index]?.Source !== source

@@ -18,10 +18,7 @@ export function fitsInsteadOf(view: View, task: Task, old: Task): boolean {
   return fitsOnNodeOf(view, task, old) || fitsWithVolumeOf(view, task, old)
 }
 
-/**
- * Whether stopping `old` would free a cluster volume that `task` needs in order to run on a different node. Cluster
- * volumes are the only way in which `old` can block its replacement on a node other than its own.
- */
+/** Whether stopping `old` would free a cluster volume that `task` needs in order to run on a different node. */
 function fitsWithVolumeOf(view: View, task: Task, old: Task): boolean {
   if (old.volumes === undefined || task.nodeId !== undefined) return false
   const [fitsNow, fitsThen] = [fitTest(view, task, []), fitTest(view, task, [old])]

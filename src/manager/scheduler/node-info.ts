@@ -80,7 +80,7 @@ export class NodeInfo {
   node: Node
   /** The node's position in the order in which nodes were added. Breaks ties when ranking nodes. */
   readonly order: number
-  /** A version counter, incremented on every change to the node that could affect the scheduler's filters. */
+  /** Incremented when a node property that a filter may read changes. Changes to the node's load do not count. */
   eligibility = 0
   removed = false
   freeNanoCpus = 0

@@ -73,7 +73,7 @@ export class Planner {
   readonly #infeasible = new Map<string, string>()
   #infeasibleAt = 0
   /**
-   * The value of the `NodeSet.improvements` counter when all pending tasks were last tried. The counter changes
+   * The value of the `NodeSet.improvements` counter when all queued groups were last tried. The counter changes
    * whenever a task that did not fit may fit now, and they are then tried again.
    */
   #triedAllAt: number | undefined

@@ -36,9 +36,9 @@ interface Ranked {
  * preferred affinities. After that, `binpack` prefers nodes with more reserved resources. Spreading prefers nodes with
  * fewer tasks of the service, then less loaded ones (by task count, or by reservations with the `spread` strategy).
  *
- * Nodes with no failures and no task of the service are already sorted by load, so they are used first. The rest are
- * put in a heap only when those run out. All tasks being placed have the same requirements, so a node that cannot fit
- * one of them is dropped from the ranking.
+ * The `fresh` nodes (see `freshNodes`) are already sorted by load, and are used first. The rest are put in a heap only
+ * when those run out. All tasks being placed have the same requirements, so a node that cannot fit one of them is
+ * dropped from the ranking.
  */
 class LeafRanking implements Ranking {
   readonly #view: RankingView

@@ -11,7 +11,7 @@ export interface Branch {
   /** Number of the service's active tasks in this branch. */
   tasks: number
   readonly children: Map<string, Branch>
-  /** Places tasks on this branch's nodes. Absent if none of them passes the scheduler's filters. */
+  /** Places tasks on this branch's nodes. Absent on inner branches, and if no node passes the scheduler's filters. */
   leaf?: SpreadLeaf
 }
 

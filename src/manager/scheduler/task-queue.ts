@@ -40,8 +40,8 @@ export class TaskQueue {
   }
 
   /**
-   * Returns the task groups that the scheduler should try to place, or whose placement error it may need to update on
-   * their tasks. The oldest group comes first.
+   * Returns the groups that may need a placement attempt or an error update, in the order in which they were woken.
+   * Some may have no work left; see `rest`.
    */
   awake(): Iterable<Group> {
     return this.#awake

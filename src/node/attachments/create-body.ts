@@ -40,8 +40,8 @@ export function splitEndpoints(
 }
 
 /**
- * Builds the container create request to send to Docker. Swarm networks may not exist on this engine until the
- * container starts, so they have no engine ID yet. The request refers to them by name, which Docker accepts.
+ * Builds the container create request to send to Docker. It refers to swarm networks by name, because their IDs in the
+ * engine are not known until the container starts. Docker accepts the names of networks that do not exist yet.
  */
 export function dockerBody(body: CreateBody, { requests, others }: SplitEndpoints): CreateBody {
   const main = requests.find(({ mode }) => mode !== undefined)

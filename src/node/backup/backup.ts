@@ -119,7 +119,7 @@ function certificateFiles(
 
 /**
  * Encrypts a plaintext key file with `key`. Also resets `kekVersion`, the version of the unlock key that protects the
- * file. A restored manager then always re-encrypts the file with the cluster's current unlock key.
+ * file. After a restore, any unlock key of the cluster then counts as newer than `key`, and replaces it.
  */
 function relocked(keyText: string, key: Buffer | undefined): string {
   const file = parseKeyFile(keyText, undefined)

@@ -7,7 +7,7 @@ export interface ConnectionLimits {
   readonly all: number
   /** Limit for connections that have not authenticated as a node of this swarm. */
   readonly anonymous: number
-  /** Limit per worker node. A worker needs one connection for its session, and one for each tunnel to its engine. */
+  /** Limit per worker or witness. A worker needs one connection for its session, and one per tunnel to its engine. */
   readonly perNode: number
 }
 

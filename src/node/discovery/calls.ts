@@ -37,9 +37,7 @@ export interface DiscoveredChange<K extends keyof Discoverable = keyof Discovera
 export interface DiscoveryResponse {
   /** The version of the store. */
   readonly version: number
-  /**
-   * Absent if the node is too far behind, or the changes do not fit in one page. It must then list all objects again.
-   */
+  /** Absent if the changes since the requested version are unknown or too many. The node must then list everything. */
   readonly changes?: readonly DiscoveredChange[]
   /** The status of each manager. It is sent in every response, because it can change while `version` stays the same. */
   readonly managers: readonly {

@@ -31,9 +31,7 @@ interface StartOptions {
   readonly onUnsupported: (error: Error) => void
 }
 
-/**
- * Timeout for network attachment calls to the managers. Longer than the leader waits for an address to be allocated.
- */
+/** Timeout for network attachment calls. It is longer than the leader's own wait for address allocation. */
 const attachTimeoutMs = 15_000
 
 /**
@@ -72,8 +70,7 @@ export async function startRoles(
   await membership.save(state)
   try {
     await manager.start(bootstrap)
-    // `swarm init` fails if the container engine is down. On a join or restart, the agent waits for it in the
-    // background.
+    // Only creating a new swarm fails if the engine is down. Otherwise, the agent waits for it in the background.
     await worker.agent.startInTime(bootstrap !== undefined, await host.isEngineQueued?.())
   } catch (error) {
     await membership.stop()

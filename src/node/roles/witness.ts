@@ -126,7 +126,7 @@ export class WitnessRole {
     this.#announce()
   }
 
-  /** Registers this witness with the leader. The response also tells the witness if it was removed from Raft. */
+  /** Registers this witness with the leader. A witness relies on the response to learn of its removal from Raft. */
   #announce(): void {
     const member = this.#member
     if (member === undefined || this.#isAnnouncing) return
@@ -169,7 +169,10 @@ export class WitnessRole {
     this.#changes.run(change).catch((error: unknown) => this.#options.onEnded(asError(error)))
   }
 
-  /** Whether a peer is a manager. A witness has no store, so it checks Raft's members and its own manager list. */
+  /**
+   * Whether a peer is a manager. A witness has no store, so it checks Raft's members and its own manager list. While it
+   * knows no Raft members, this is true for every peer.
+   */
   #isManager({ nodeId }: NodeIdentity): boolean {
     const members = this.#member?.nodeIds ?? []
     const isListed = this.#membership.managers.remotes.managers.some((manager) => manager.nodeId === nodeId)

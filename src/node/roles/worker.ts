@@ -19,9 +19,7 @@ export class WorkerRole {
   readonly #env: IoEnv
   readonly #membership: Membership
   readonly #options: WorkerRoleOptions
-  /**
-   * Created on first use, because most simulated nodes (`skep sim`) are never asked to open a tunnel to their engine.
-   */
+  /** Created on first use, because most simulated nodes (`skep sim`) are never asked to open a tunnel. */
   #proxy: EngineProxy | undefined
 
   constructor(env: IoEnv, membership: Membership, options: WorkerRoleOptions) {

@@ -21,7 +21,7 @@ const witnessTypes: ReadonlySet<Message['type']> = new Set([
 ])
 /**
  * How far a witness's term may be ahead of the receiver's. The limit stops a malicious witness from exhausting the term
- * numbers. An honest witness would reach it only after this many failed elections in a row.
+ * numbers. An honest witness stays below it, because in practice this many elections never fail in a row.
  */
 const maxWitnessTermLead = 1000
 

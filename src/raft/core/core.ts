@@ -315,9 +315,7 @@ export class RaftCore {
     return voters.length === 1 && voters[0] === this.id
   }
 
-  /**
-   * Starts an election. With `preVote`, it first checks whether it could win, without disrupting the current leader.
-   */
+  /** Starts an election. With `preVote`, first checks whether it could win, without disrupting the leader. */
   #campaign(preVote: boolean, force = false): void {
     this.#leader = undefined
     this.#leaderId = undefined

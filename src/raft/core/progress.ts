@@ -113,7 +113,7 @@ export class Progress {
   }
 
   /**
-   * Records that entries were sent, starting at index `next`. In the `probe` state, sending then pauses until the
+   * Records a sent append, possibly empty, that starts at `next`. In the `probe` state, sending then pauses until the
    * follower replies. In `replicate`, `next` advances right away.
    */
   sentAppend(entryCount: number, bytes: number): void {

@@ -21,9 +21,9 @@ export interface Rules {
    */
   mayCommit(entryTerm: number, leaderTerm: number): boolean
   /**
-   * If true, the leader sends an entry to the witness (a tie-breaking voter that never leads) only after all responsive
-   * managers have it. Otherwise, if the leader died, the witness could have a longer log than the surviving manager and
-   * refuse to vote for it.
+   * If true, the leader sends an entry to the witness (a tie-breaking voter that never leads) only after all voting
+   * managers that are keeping up have it on disk. Otherwise, if the leader died, the witness could have a longer log
+   * than the surviving manager and refuse to vote for it.
    */
   readonly witnessWaits: boolean
 }

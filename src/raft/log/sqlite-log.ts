@@ -35,9 +35,7 @@ const putSnapshot =
 
 const unstage: SqlOp = { sql: "DELETE FROM raft_snapshots WHERE slot = 'staged'", params: [] }
 
-/**
- * Rows to delete per transaction during compaction. 1,000 rows take about 2 ms; 10,000 would stall commits for 40 ms.
- */
+/** Rows to delete per compaction transaction. 1,000 take about 2 ms; 10,000 would stall commits for 40 ms. */
 const compactStep = 1000
 const loadPage = 1000
 

@@ -9,9 +9,7 @@ export interface Hello {
   readonly version: number
   readonly from: MemberId
   readonly to: MemberId
-  /**
-   * The sender's node ID and address, in case the receiver does not know this member yet or has an outdated address.
-   */
+  /** The sender's node ID and address, in case the receiver does not know it yet or has an outdated address. */
   readonly context: string
   readonly carries: 'messages' | 'snapshot'
 }

@@ -163,9 +163,7 @@ function copyOf(bytes: Buffer): Buffer {
   return copy
 }
 
-/**
- * Rejects a malformed membership change as soon as it arrives. If it got into the Raft log, it would stop every member.
- */
+/** Rejects a malformed membership change on arrival. If it got into the log, it would stop every member. */
 function checkMembershipEntry({ data }: Entry): void {
   try {
     decodeChange(data)

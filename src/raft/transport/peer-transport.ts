@@ -30,8 +30,8 @@ export interface PeerTransportOptions extends Listener {
 
 /**
  * Carries Raft messages between members. Each pair of members has one connection per direction, and each snapshot is
- * sent on a separate connection. The cluster port only checks that the caller is a manager or the witness (a vote-only
- * member). `refusalOf` then checks that the caller may act as the Raft member it claims to be.
+ * sent on a separate connection. The cluster port admits managers and the witness (a vote-only member).
+ * `refusalOf` then checks that the caller may act as the Raft member it claims to be.
  */
 export class PeerTransport implements Transport {
   readonly #env: Env

@@ -97,8 +97,8 @@ function shownEndpoint(
 }
 
 /**
- * Builds the network endpoints to show for a Podman container. Podman reports none itself, because Skep sets up the
- * container's network namespace.
+ * Builds the network endpoints to show for a container that runs in a network namespace prepared by Skep. Podman
+ * reports none for such a container.
  */
 function namespaceEndpoints(
   { endpoints }: ContainerRequest,

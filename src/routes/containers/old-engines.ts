@@ -22,7 +22,7 @@ export function needsEmulation(engine: HostEngine, body: Partial<ContainerCreate
 
 /**
  * Creates a container. Older engines accept only one network at creation, so there the container is created in its
- * first network and then connected to the others. If connecting fails, the container is removed.
+ * first network and connected to the others before this returns. If the engine refuses one, the container is removed.
  */
 export async function createContainer(
   engine: HostEngine,

@@ -4,7 +4,7 @@ import { zeroTime } from '../../model/time.js'
 import type { ManagerBackend } from '../backend.js'
 import { head } from './meta.js'
 
-/** The fields of the swarm's API response that come from the running manager rather than the stored cluster object. */
+/** The manager's properties that appear in the swarm's API response. */
 export type SwarmFacts = Pick<ManagerBackend, 'tlsInfo' | 'rootRotationInProgress'>
 
 /** The cluster as `GET /info` shows it, without the join tokens. Shape: moby api/types/swarm/swarm.go. */

@@ -92,9 +92,7 @@ async function streamEvents(
   stream.end()
   return reply
 
-  /**
-   * Ends the stream at the `until` time. Waits for the engine's last events, with a timeout in case the engine hangs.
-   */
+  /** Ends the stream at `until`. Waits for the engine's last events, with a timeout in case the engine hangs. */
   function atTime(untilNs: bigint): () => void {
     const delayMs = Math.max(0, Number(untilNs / 1_000_000n) - env.nowMs())
     return env.after(delayMs, () => void inTime(env, engineEndMs, engineDone).then(end))

@@ -10,7 +10,7 @@ export interface BrowserRules {
   /** True if the server's certificate is valid for this host name. */
   readonly isCertified: (host: string) => boolean
   /**
-   * Whether to also accept private host names: those without a dot, `*.internal` and `*.local`. True if the daemon
+   * Whether to also accept private host names: those without a dot, `*.internal` and `*.local`. True if the server
    * listens on a non-loopback address.
    */
   readonly acceptsPrivateNames: boolean
@@ -19,7 +19,7 @@ export interface BrowserRules {
 }
 
 /**
- * Placeholder `Host` values that Docker clients send. Over ssh, the CLI sends `docker.example.com` (or `docker` before
+ * Fixed `Host` values that Docker clients send. Over ssh, the CLI sends `docker.example.com` (or `docker` before
  * version 24). Containers in Docker Desktop reach their host as `host.docker.internal`.
  */
 const namesOfClients = ['docker.example.com', 'docker', 'host.docker.internal']

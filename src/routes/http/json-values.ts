@@ -5,10 +5,7 @@ const [quote, backslash, comma, bracket, brace] = Buffer.from('"\\,[{')
  */
 const escapeCost = 0.25
 
-/**
- * Estimates the number of values in JSON text as it arrives. That predicts parsing time better than the byte count
- * does.
- */
+/** Estimates the number of values in JSON text as it arrives. That predicts parsing time better than its size does. */
 export class JsonValueCounter {
   count = 0
   #isInString = false

@@ -2,9 +2,7 @@ import { Readable } from 'node:stream'
 import type { FastifyReply } from 'fastify'
 import { stringifyExact } from '../convert/json.js'
 
-/**
- * How many objects of a JSON array to encode per turn of the event loop. Encoding this many takes a few milliseconds.
- */
+/** How many objects to encode per turn of the event loop. This many take a few milliseconds, unless cached. */
 const sliceLength = 200
 
 /** Sends JSON as Docker does: no HTML escapes, a trailing newline, and no charset in the content type. */

@@ -60,7 +60,7 @@ function required(query: Query, name: string): string {
 }
 
 /**
- * Finds out which node has a volume by asking the nodes. The store knows only about volumes that a task has used.
+ * Asks the nodes which of them has a volume that the store has no record of, such as one that no task has used.
  * @returns the node's ID, or undefined if the store already knows the volume or the name is invalid.
  */
 async function findUnrecorded(context: RouteContext, view: View, name: string): Promise<string | undefined> {

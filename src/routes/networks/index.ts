@@ -59,7 +59,7 @@ export function networkRoutes(app: FastifyInstance, context: RouteContext): void
     if (view === undefined || stored?.ipam === undefined)
       return sendJson(reply, { ...network, Containers: own?.Containers ?? network.Containers })
     const members = membersOf(view, stored, swarm.status().nodeId, verbose)
-    // Prefer the local engine's container list to the store's: it has more detail, and includes standalone containers.
+    // Merge both lists. The engine's entries take precedence: they have more detail, and include standalone containers.
     const containers = { ...members.Containers, ...(own?.Containers as object | undefined) }
     const isHere = own !== undefined || Object.keys(containers).length > 0
     return sendJson(reply, {

@@ -10,8 +10,8 @@ export interface TaskContainer {
 }
 
 /**
- * The shortest ID prefix that is looked up across the cluster, as long as the IDs in `docker ps`. A shorter prefix
- * could also match a local container.
+ * The shortest ID prefix that is looked up across the cluster. It is the length that `docker ps` shows. A shorter
+ * prefix could also match a local standalone container.
  */
 const leastDigits = 12
 

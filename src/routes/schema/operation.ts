@@ -45,10 +45,7 @@ export type ResponseSpec =
       readonly description: string
       readonly schema: TSchema
       readonly mediaTypes?: readonly string[]
-      /**
-       * For a streaming response, the schema of each JSON value. Generated clients return the stream without parsing
-       * it.
-       */
+      /** For a streaming response, the schema of each JSON value. Generated clients return the stream unparsed. */
       readonly itemSchema?: TSchema
     }
 

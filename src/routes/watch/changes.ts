@@ -7,7 +7,7 @@ import { encodeObject } from './encode.js'
 const collectMs = 100
 /** An idle stream gets a line at this interval, so that the client can detect a lost connection. */
 const heartbeatMs = 5000
-/** How many objects go into one JSON line of the stream. This limits how long encoding blocks the event loop. */
+/** A soft limit on the objects per JSON line (see `takeFirst`), so that encoding does not block the event loop. */
 const objectsPerLine = 200
 
 const kinds: Readonly<Record<WatchedTable, string>> = {

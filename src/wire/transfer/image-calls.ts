@@ -6,7 +6,7 @@ import { defineCall } from './calls.js'
 const Digest = Type.String({ pattern: '^sha256:[0-9a-f]{64}$' })
 const Image = Type.Object({ digest: Digest })
 
-/** RPCs that the leader sends to nodes to distribute locally built images (see `NodeImages`). All are safe to retry. */
+/** RPCs that the leader sends to nodes about local images (see `NodeImages`). All are safe to retry. */
 export const imageCalls = {
   check: defineCall('check-image', Image, Type.Boolean()),
   send: defineCall('send-image', Image, Type.Null()),

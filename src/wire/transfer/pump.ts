@@ -1,7 +1,7 @@
 import type { Readable, Writable } from 'node:stream'
 import { collectBuffers } from '../../env/buffer-garbage.js'
 
-/** Maximum size of a batch of writes. It bounds a transfer's memory use, and its work per event loop turn. */
+/** Reading pauses once this much is buffered. This bounds a transfer's memory, and its work per event loop turn. */
 const batchBytes = 512 * 1024
 
 /**

@@ -67,10 +67,7 @@ const describeEveryMs = 20_000
 const applyRetryMs = 1000
 /** Limits how long the agent waits for the engine when it starts or describes the node. */
 const engineTimeoutMs = 3000
-/**
- * How long to wait for the agent to start when the container engine will not come up until skepd is ready. The agent
- * cannot finish starting in that case, so we wait only long enough to notice a corrupt database.
- */
+/** How long to wait for the agent to start when the container engine will not come up until skepd is ready. */
 const openMs = 300
 const untriedDriver = "the container engine has not tried skepd's network driver yet"
 /** Limits how long `stop` and `leave` wait for a start that is still running. */
@@ -341,8 +338,8 @@ export class Agent {
   }
 
   /**
-   * Handlers for CSI volume requests from the leader. Requests arrive over the manager session, which opens only after
-   * the worker has started, so the worker always exists.
+   * Handlers for the leader's calls about cluster volumes. Their tunnels are requested through the session, which opens
+   * only after the worker has started.
    */
   get csiHandlers(): readonly Handler[] {
     return this.#csi.handlers(async (volumeId, signal) => this.#parts?.worker.requireUnused(volumeId, signal))

@@ -21,9 +21,7 @@ export class ListeningWatch {
     return this.#stop !== undefined
   }
 
-  /**
-   * Starts watching the container. Does nothing if it is already being watched, or if the executor cannot list sockets.
-   */
+  /** Starts the watch. Does nothing if it is already running, or if the executor cannot list sockets. */
   start(controller: Controller): void {
     if (this.isWaiting || controller.listening === undefined) return
     const abort = new AbortController()

@@ -32,8 +32,8 @@ export async function findTail(
     const asked = tail + margin
     let firstNs: bigint | undefined
     /**
-     * The start timestamp: the second distinct one that we read. The first would be unsafe, because the engine's `tail`
-     * may have cut off some messages with that timestamp.
+     * The start timestamp: the first one we read that is later than `firstNs`. `firstNs` itself would be unsafe,
+     * because the engine's `tail` may have cut off some messages with that timestamp.
      */
     let markNs: bigint | undefined
     /**

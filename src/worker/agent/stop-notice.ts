@@ -25,7 +25,7 @@ export class StopNotice {
       env.log.info({}, 'no leader has confirmed that this node stops')
   }
 
-  /** Tells the leader that this daemon is stopping. Call it again whenever the agent reconnects. */
+  /** Tells the leader that this daemon is stopping. Call it again for each new session. */
   send(): void {
     this.#session.send({ type: 'stopping', scope: this.#scope })
   }

@@ -118,8 +118,8 @@ export class Worker implements TaskManagerHost {
   }
 
   /**
-   * Removes the containers and stored records of all tasks on this node. If `signal` aborts, any remaining containers
-   * are left behind.
+   * Removes the containers and stored records of all tasks on this node. If `signal` aborts, some containers may be
+   * left behind.
    */
   async removeAll(signal: AbortSignal): Promise<void> {
     this.#stopListening?.()
@@ -185,8 +185,8 @@ export class Worker implements TaskManagerHost {
     if (this.#lackRegistryAuth.has(task.id) || !this.#dependencies.has(task))
       await abortable(signal, this.#synced)
     if (task.volumes !== undefined) await mountVolumes(this.#csi, task, signal)
-    // If the task has data mounts or cluster volumes, wait until the old tasks that share them are removed. After a
-    // long partition, an old task may still be writing to the same volume.
+    // After a long partition, an old task may still be writing to this task's volumes. Wait for the pending removals of
+    // its predecessors, and of tasks that use one of its single-writer cluster volumes.
     if (!hasDataMounts(task) && task.volumes === undefined) return
     await this.#sets.idle()
     const predecessors = [...this.#removals.values()].filter(

@@ -151,8 +151,8 @@ export class KernelDataPath implements DataPath {
   }
 
   /**
-   * Validates the node list from the managers, and returns the nodes that this one can send traffic to. The result is
-   * cached, because a new Map on each call would force every network's desired state to be recomputed.
+   * Validates the node list from the managers, and returns it without the peers that have an invalid address. The
+   * result is cached, because a new Map on each call would recompute every network's desired state.
    */
   #usableNodes(sent: NetworkTables): NetworkTables['nodes'] {
     if (this.#usable?.of === sent.nodes) return this.#usable.nodes

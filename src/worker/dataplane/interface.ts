@@ -46,13 +46,13 @@ export interface DataPath {
   noteListening(taskId: string): Promise<void>
   /**
    * Removes what `attach` has added. Does nothing for an unknown endpoint.
-   * @param deleteDevice a callback that deletes the veth pair. If it is given, `detach` resolves as soon as the pair is
+   * @param deleteDevice a callback that deletes the veth pair. If it is given, `detach` resolves once the pair is
    * gone, and the rules and DNS are updated in the background.
    */
   detach(endpointId: string, deleteDevice?: () => Promise<void>): Promise<void>
   /** Adds a task to this node's DNS answers for `tasks.NAME` once it is attached, without waiting for the managers. */
   announce(taskId: string): Promise<void>
-  /** Removes an ended task from the DNS answers that `announce` added it to. */
+  /** Undoes `announce` for a task that has ended. This takes effect with the next DNS update. */
   withdraw(taskId: string): void
   endpoints(): readonly LocalEndpoint[]
   /** Returns the networks that have containers on this node. */
@@ -67,7 +67,7 @@ export interface DataPath {
 
   /** Number of differences that were repaired since skepd started. */
   readonly repaired: number
-  /** Everything that could not be set up on this host, such as a network or a peer. `diff` includes these too. */
+  /** Failures to set up parts of the data path on this host, such as a network or a peer. `diff` includes them too. */
   readonly failures: readonly Drift[]
   /**
    * Compares all desired state with the kernel and repairs it.

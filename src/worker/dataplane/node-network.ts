@@ -19,7 +19,7 @@ export class NodeNetwork {
   readonly dataPath: DataPath
   readonly #plugin: NetworkPlugin | undefined
   readonly #probes: PeerProbes
-  /** Makes this host respond to liveness probes. Undefined on a host without overlay networking. */
+  /** Makes this host respond to the managers' probes. Undefined on a host without overlay networking. */
   readonly #responder: ProbeResponder | undefined
   #tables: NetworkTables | undefined
 

@@ -55,7 +55,7 @@ export interface NetworkState {
 }
 
 export interface IptablesState {
-  /** The output of `iptables -S` and `ip6tables -S`, by program name. Empty if this node has no overlay networks. */
+  /** The output of `iptables -S` and `ip6tables -S`, by program. Empty if overlay networking is not running. */
   readonly listings: Readonly<Record<string, string>>
   /** The ports that the routing mesh publishes. */
   readonly ports: readonly {
@@ -63,7 +63,7 @@ export interface IptablesState {
     readonly published: number
     readonly target: number
   }[]
-  /** True if the default subnet of Docker's `docker_gwbridge` is not in use on this host. */
+  /** True if none of the host's networks contains the usual gateway address of Docker's `docker_gwbridge`. */
   readonly isDockerGatewayFree: boolean
 }
 

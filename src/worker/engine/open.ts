@@ -54,8 +54,8 @@ export async function openEngine(env: Env, options: OpenEngineOptions): Promise<
 
 /** Opens a specific engine. It is not an error if the engine is not running yet, which is common during boot. */
 async function openNamed(env: Env, known: KnownEngine, awaitsMigration: boolean): Promise<HostEngine> {
-  // Connecting to dockerd now would hang: systemd is listening on its socket, but does not start dockerd until skepd is
-  // ready.
+  // If systemd is about to start dockerd, a request would hang: systemd already listens on the socket, but does not
+  // start dockerd until skepd is ready.
   const isDocker = isDockerSocket(known.socketPath) || known.socketPath === movedDockerSocket
   if (isDocker && (await startingEngine()) === dockerSocket) return DockerEngine.expect(env, known)
   try {

@@ -18,7 +18,7 @@ import {
 } from './on-node.js'
 import { isWritten } from './writes.js'
 
-/** A Compose label. Skep sets it on services that mount project files, to record the project's folder on the node. */
+/** A Compose label. On services that mount project files from a node, Skep sets it to the project's folder there. */
 export const directoryLabel = 'com.docker.compose.project.working_dir'
 
 /** Access to the files of the machine that runs `skep deploy`, and to the state of the swarm. */
@@ -146,7 +146,7 @@ function temporaryFolderNotes(decisions: readonly Decision[]): readonly string[]
 
 /**
  * Returns the path of the Compose project's folder on the node. A redeployment keeps the previous path, so that
- * deploying from a different checkout still uses the same data.
+ * deploying from a different checkout still uses the same data, unless the manager itself has that checkout.
  */
 async function directoryOnNode({ directory }: Project, { deployed, compare }: BindFacts): Promise<string> {
   const [before = directory] = deployed.flatMap(({ spec }) => spec.Labels?.[directoryLabel] ?? [])

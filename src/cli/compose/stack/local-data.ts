@@ -2,8 +2,8 @@ import { declaredDataMounts } from '../../../model/local-volumes.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 
 /**
- * Adds labels that make a service's local volumes behave as in Compose: the data lives on one node, and tasks always
- * run on that node. Labels in the Compose file take precedence.
+ * Adds labels that make a service's local volumes behave as in Compose: there is one copy of the data, and tasks run
+ * on the node that has it. Labels in the Compose file take precedence.
  */
 export function withLocalDataLabels(spec: ServiceSpec): ServiceSpec {
   const { Mode, TaskTemplate, Labels } = spec

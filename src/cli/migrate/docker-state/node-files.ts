@@ -26,9 +26,7 @@ const AddressesSchema = Type.Object({
 export type DockerAddresses = Static<typeof AddressesSchema>
 const addressesShape = new Shape(AddressesSchema)
 
-/**
- * Reads the addresses that Docker saved during `docker swarm init` or `join`. Undefined if the node is not in a swarm.
- */
+/** Reads the addresses that Docker saved at `docker swarm init` or `join`. Undefined if the node is in no swarm. */
 export const readDockerAddresses = (files: Files, folder: string): DockerAddresses | undefined =>
   readJsonFile(files, join(folder, 'docker-state.json'), addressesShape)
 

@@ -26,7 +26,7 @@ const normalEntry = 0
 
 /**
  * Reads the Raft data in a Docker manager's swarm folder, even while dockerd runs. Also reads the entries after the
- * saved commit index, because that index lags behind the real one.
+ * saved commit index, which may be uncommitted, because that index lags behind the real one.
  * @param keys the keys that encrypt the Raft data.
  * @throws {SwarmError} FailedPrecondition for an unknown format.
  * Behaviour: moby/swarmkit manager/state/raft/storage.

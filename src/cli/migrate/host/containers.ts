@@ -90,7 +90,7 @@ export async function standaloneContainers(
   for (const { Id, Names, State, Mounts = [] } of await liveStandalone(engine)) {
     const inspected = await tolerating([404], engine.get(`/containers/${Id}/json`, inspectShape))
     const { AutoRemove, NetworkMode, PidMode, IpcMode } = inspected?.HostConfig ?? {}
-    // The containers whose namespaces this one shares. They are always older, so this loop has already classified them.
+    // The containers whose namespaces this one shares. They are always older, so they come earlier in the list.
     const ownerIds = [NetworkMode, PidMode, IpcMode].flatMap(
       (mode = '') => /^container:(.+)/.exec(mode)?.[1] ?? [],
     )

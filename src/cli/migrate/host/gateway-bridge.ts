@@ -25,9 +25,7 @@ export const GatewayBridgeSchema = Type.Partial(
 type GatewayBridge = Spec<typeof GatewayBridgeSchema>
 const shape = new Shape(GatewayBridgeSchema)
 
-/**
- * Reads the settings of `docker_gwbridge`. Returns undefined if it does not exist, or skepd has already replaced it.
- */
+/** Reads the settings of `docker_gwbridge`. Returns undefined if it does not exist, or skepd has replaced it. */
 export async function readGatewayBridge(engine: DockerApi): Promise<GatewayBridge | undefined> {
   const network = await tolerating([404], engine.get(`/networks/${gatewayNetworkName}`, shape))
   return network?.Driver === 'bridge' ? network : undefined

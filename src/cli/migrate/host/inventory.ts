@@ -51,7 +51,7 @@ async function containersFor({ dockerd }: HostContext, goal: Goal, phase: Invent
   if (goal === 'finish') return none
   try {
     const [data, { lost }] = await Promise.all([taskData(dockerd), standaloneContainers(dockerd)])
-    // Restarting the engine kills some standalone containers, but an undo only restarts it on hosts that run Skep.
+    // An undo does not restart the engine of a host that has not switched, so that host loses no containers.
     return { ...data, lostContainers: goal === 'undo' && phase !== 'skep' ? [] : lost }
   } catch (error) {
     // dockerd may be stopped in the middle of a migration. It then has no running containers to report.

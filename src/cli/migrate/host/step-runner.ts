@@ -13,9 +13,7 @@ export const stepCallMs = 2000
 export interface StepRunnerHost {
   /** Returns the migration plan that is recorded in this host's journal, if any. */
   currentPlan(): MigrationPlan | undefined
-  /**
-   * The IDs of the current managers. A caller's certificate is not enough, because it outlives a demotion or removal.
-   */
+  /** The IDs of the current managers. A caller's certificate is not enough: it outlives a demotion or removal. */
   managerIds(): Promise<readonly string[]>
   /** @returns the step's warnings for the user, if it has any. */
   perform(step: HostStep, plan: MigrationPlan): Promise<readonly string[] | void>

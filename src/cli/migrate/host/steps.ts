@@ -149,8 +149,8 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
   async clean({ env, settings, folders, dockerd }, { goal }) {
     await releaseVolumes(dockerd)
     if (goal === 'finish') await env.files.remove(folders.saved)
-    // Delete this host's migration journal first. If we crash before the next line, the coordinator's progress file in
-    // the same folder still exists, so this step will be run again.
+    // Delete this host's migration journal first. On the coordinator, the same folder holds the progress file, which
+    // makes this step run again after a crash.
     await env.files.remove(journalPath(settings.folder))
     await env.files.remove(settings.folder)
   },

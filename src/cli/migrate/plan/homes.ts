@@ -50,7 +50,7 @@ export function runningTasksIn({ tasks }: SwarmObjects): (service: ApiService) =
 
 /**
  * Returns a function that lists a service's running tasks, lowest slot first. If a replica with local data is waiting
- * to restart, the list has its previous task instead, because that task's node holds the data.
+ * to restart, the list has its last task that had a container instead, because that task's node holds the data.
  */
 export function placedTasksIn(objects: SwarmObjects): (service: ApiService) => readonly ApiTask[] {
   const runningOf = runningTasksIn(objects)
@@ -66,7 +66,7 @@ export function placedTasksIn(objects: SwarmObjects): (service: ApiService) => r
   }
 }
 
-/** Finds the nodes and volumes that hold each service's data. Skips services for which `tasksOf` returns no task. */
+/** Finds the nodes and volumes that hold each service's data. Skips jobs, and services with no task in `tasksOf`. */
 export function findHomes(
   objects: SwarmObjects,
   inventories: Inventories,
@@ -138,7 +138,7 @@ export const isSpread = ({ nodeIds, replicas }: ServiceHome): boolean =>
 /**
  * Constrains a Docker service spec so that its tasks restart only on the nodes that have their data.
  * @param replicas the replica count to set, if the service spans several nodes. The caller raises it one at a time.
- * Each call allows one more node, which the scheduler then prefers because it has no replica yet.
+ * Only the nodes of that many slots are allowed, which steers each new replica to its own node.
  * @param allNodeIds all nodes of the swarm. Constraints have no "or", so the only way to allow several nodes is to
  * exclude the rest.
  */
@@ -198,8 +198,8 @@ export function unconverged(
 }
 
 /**
- * Returns a warning for each replica that runs on a different node than its volumes. This can happen after a migration
- * is undone, because Docker then decides which slot runs where.
+ * For services with per-slot volumes, returns a warning for each replica that runs without the volumes of its slot.
+ * This can happen after a migration is undone, because Docker then chooses the slot numbers and their nodes.
  */
 export function misplaced({ homes, hosts }: MigrationPlan, tasks: readonly ApiTask[]): readonly string[] {
   const nameOf = (id = '') => hosts.find(({ nodeId }) => nodeId === id)?.hostname ?? id

@@ -78,9 +78,7 @@ function importCluster(
   }
 }
 
-/**
- * Converts a node. A manager's Raft address is left out, because it is set when the manager joins Skep's Raft cluster.
- */
+/** Converts a node. Leaves out a manager's Raft address, which is set when it joins Skep's Raft cluster. */
 function importNode(node: ApiNode, inventories: Inventories): NewObject<Node> {
   const role = node.Spec.Role === 'manager' ? 'manager' : 'worker'
   const certificatePem = inventories.get(node.ID)?.certificatePem ?? ''

@@ -91,7 +91,7 @@ async function find(
   keep: boolean,
 ): Promise<FoundImage> {
   // Docker's CLI appends the tag's digest from the registry, but the local image may have a different digest. So look
-  // the image up by digest first, and then by tag.
+  // the image up by digest first, and then by its tag, if it has one.
   const hasTag = parseImageReference(name)?.tag !== undefined
   const references = digest === undefined ? [name] : [digest, hasTag ? name : `${name}@${digest}`]
   for (const reference of references) {

@@ -137,9 +137,7 @@ function forceOf({ TaskTemplate: task }: ServiceSpec): number {
   return task?.ForceUpdate ?? 0
 }
 
-/**
- * Whether `next` merely retries an unfinished update, meaning it differs from the current spec only in `ForceUpdate`.
- */
+/** Whether `next` merely retries an unfinished update: it equals the current spec, ignoring `ForceUpdate`. */
 function isTriedAgain({ spec: current, previousSpec, updateStatus }: Service, next: ServiceSpec): boolean {
   const isUnfinished = updateStatus !== undefined && updateStatus.completedAtMs === undefined
   const unforced = (spec: ServiceSpec) => ({

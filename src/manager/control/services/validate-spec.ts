@@ -53,9 +53,7 @@ function invalid(description: string): SwarmError {
   return clusterError('InvalidArgument', description)
 }
 
-/**
- * Rejects negative replica and job counts. The HTTP API already rules them out, but other callers can pass any number.
- */
+/** Rejects negative replica and job counts. The HTTP API rules them out, but other callers can pass any number. */
 function validateMode({ Mode: mode }: ServiceSpec): void {
   if ((mode?.Replicated?.Replicas ?? 0) < 0) throw invalid('Number of replicas must be non-negative')
   if ((mode?.ReplicatedJob?.MaxConcurrent ?? 0) < 0) {

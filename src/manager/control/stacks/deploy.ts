@@ -48,8 +48,8 @@ export async function deployStack(context: ControlContext, args: Args): Promise<
 }
 
 /**
- * Hashes a deployment's list of changes, to detect whether the stack has changed since a dry run. IDs are left out,
- * because new objects get different ones each time.
+ * Hashes a deployment's list of changes, to detect whether the stack has changed since a dry run. The hash covers only
+ * kinds, names, actions and old specs, because new objects get different IDs in each run.
  */
 function basisOf(changes: readonly StackChange[]): string {
   const known = changes.map(({ kind, name, action, before = null }) => [kind, name, action, before])

@@ -86,7 +86,7 @@ function checkNameIsFree(
   )
 }
 
-/** Removes old versions of a stack's configs or secrets, unless a service uses them or would after a rollback. */
+/** Removes a stack's old configs or secrets with hashed names, unless a service or a rollback target uses them. */
 export function* dropUnusedFiles(
   tx: Tx,
   kind: 'config' | 'secret',
@@ -133,9 +133,7 @@ function hasSameData(a: SecretSpec, b: SecretSpec): boolean {
   return a.Data === b.Data && isDeepStrictEqual(a.Templating, b.Templating)
 }
 
-/**
- * Appends a hash of the data to the name. It uses an HMAC, so that nobody can brute-force a weak secret from its name.
- */
+/** Appends a hash of the data to the name. The hash is an HMAC, so that the name does not reveal a weak secret. */
 function hashedName(tx: Tx, stack: string, { Name: base = '', Data, Templating }: SecretSpec): string {
   const key = clusterOf(tx)?.joinTokens.manager ?? ''
   const hash = createHmac('sha256', key)

@@ -8,8 +8,8 @@ import type { Tx } from '../../../store/store.js'
 export function mustRunAgain(tx: Tx, service: Service): boolean {
   if (service.cron !== undefined) return false
   const { state, rollout: { slots = 1, idle = 0 } = {} } = service.updateStatus ?? {}
-  // Retry a paused update only if the service had no running tasks when the update began. In that case, replacing the
-  // tasks cannot take down any that were working.
+  // Retry a paused update only if none of the slots to update had a running task when it began, so that the retry does
+  // not take down tasks that were working.
   const isPausedOneShot = state === 'paused' && idle >= slots && !isFailureOver(tx, service)
   return isPausedOneShot || hasGivenUp(tx, service)
 }

@@ -1,6 +1,4 @@
-/**
- * The service spec fields that are lists in which order does not matter. `docker service update` sorts some of them.
- */
+/** The lists in a service spec whose order does not matter. `docker service update` sorts some of them. */
 const sets: ReadonlySet<string> = new Set([
   'Aliases',
   'CapabilityAdd',

@@ -18,8 +18,8 @@ interface Mark {
 
 /**
  * A reader's position in one log: a timestamp, plus the number of messages read from that timestamp on. The count keeps
- * the position exact when messages share a timestamp. The timestamp is advanced only now and then, and trails the
- * newest message by a few seconds at most.
+ * the position exact when messages share a timestamp. The timestamp is advanced in steps and trails the newest
+ * message, because messages can be slightly out of order.
  */
 class LogCursor {
   #mark: Mark

@@ -36,7 +36,7 @@ interface NodeStream {
 /** Total flow-control window of a subscription, divided among its nodes. `windowLimits` bounds each node's share. */
 const allWindowsBytes = 32 * 1024 * 1024
 const windowLimits = { leastBytes: 16 * 1024, mostBytes: 1024 * 1024 }
-/** Limit on the unread log data from one node, in flow-control windows. Beyond it, the node's stream is closed. */
+/** A node with more unread log data than this many windows is ignoring flow control, so its stream is closed. */
 const mostWindows = 64
 /** Approximate size limit of one batch for the reader. */
 const batchBytes = 64 * 1024

@@ -37,9 +37,7 @@ export class NetworkFeed {
   readonly #stopping = new AbortController()
   readonly #affected = new Set<string>()
   #cancelGathering: (() => void) | undefined
-  /**
-   * IDs of the tasks that were marked for shutdown before this leader had finished building its overlay network state.
-   */
+  /** IDs of the tasks that were marked for shutdown before this leader had built its overlay network state. */
   readonly #early = new Set<string>()
 
   constructor(env: Env, store: Store, listener: NetworkListener) {
@@ -98,8 +96,8 @@ export class NetworkFeed {
   }
 
   /**
-   * Builds the overlay network state from the store, in slices so as not to block the event loop. `onCommit` applies
-   * later changes.
+   * Builds the overlay network state in slices, so as not to block the event loop. Each slice reads the latest version
+   * of its objects from the store, and `onCommit` applies later changes.
    */
   async #build(): Promise<void> {
     const { signal } = this.#stopping

@@ -18,7 +18,7 @@ export interface Effect {
   readonly nodeIds: Set<string>
   /** Tasks that were serving traffic and have just been told to stop. */
   readonly draining: Task[]
-  /** New cases of two nodes claiming the same overlay address or WireGuard key. */
+  /** New cases of two nodes claiming the same data path address or WireGuard key. */
   readonly disputes: Dispute[]
 }
 
@@ -258,9 +258,7 @@ export class NetworkIndex {
     else this.#networksOf.set(id, networkIds)
   }
 
-  /**
-   * Records whether a node still has endpoints in this network. Call it after adding or removing one of its endpoints.
-   */
+  /** Records whether a node has endpoints in this network. Call it after adding or removing one of its endpoints. */
   #joinOrLeave(nodeId: string, { network: { id }, members }: TrackedTable): void {
     const networkIds = this.#networksOfNode.get(nodeId)
     if (members.has(nodeId)) {

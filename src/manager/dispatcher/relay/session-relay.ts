@@ -42,7 +42,7 @@ interface RelayedAgent {
   readonly peer: RelayedPeer
   /** The agent's `hello` message, which is resent to each new leader. */
   greeting: string | undefined
-  /** The session's channel on the shared connection to the leader. Undefined until the session is open there. */
+  /** The session's channel on the shared connection to the leader. Undefined while the session is not open there. */
   channel: number | undefined
   cancelTimer: () => void
 }
@@ -257,7 +257,7 @@ export class SessionRelay {
 
   /**
    * Periodically tells the leader how many bytes are queued for a slow agent, until the queue is empty. The leader
-   * holds back updates for that agent meanwhile.
+   * holds back updates for that agent while the backlog exceeds its own limit.
    */
   #watchDrain(agent: RelayedAgent): void {
     const { channel } = agent

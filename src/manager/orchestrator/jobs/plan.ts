@@ -207,8 +207,8 @@ function recheck({ notBeforeMs }: Task, nowMs: number): { readonly recheckAtMs?:
 }
 
 /**
- * Returns the IDs of the finished tasks that exceed the history limit. The current iteration's successful tasks and
- * each slot's newest task are always kept, because the job's progress is computed from them.
+ * Returns the IDs of the finished tasks that exceed the history limit. Of the current iteration, it keeps the
+ * successful tasks and each slot's newest task, because the job's progress is computed from them.
  */
 function surplusHistory({ service, tasks, historyLimit }: JobView, iteration: number): readonly string[] {
   if (historyLimit < 0) return []

@@ -107,7 +107,7 @@ class LocalDataLoop implements Loop {
   }
 
   /**
-   * Deletes the least recently used volume records if there are too many. To order them, it makes an empty update to
+   * Deletes the oldest records of unused volumes if there are too many. To order them, it makes an empty update to
    * each record when its volume becomes unused, so the lowest versions belong to the volumes unused the longest.
    */
   async #prune(signal: AbortSignal): Promise<void> {

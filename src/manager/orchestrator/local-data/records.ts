@@ -46,7 +46,7 @@ function volumesToRecord(view: View, task: Task): readonly VolumeName[] {
   const mounts = dataMountsOf(task)
   const { localMounts } = task.status
   if (localMounts !== undefined) return mounts.filter(({ index }) => localMounts.includes(index))
-  // The task was never reported as started, but its node may have started it just before going down. With
+  // Even if the task was never reported as started, its node may have started it just before going down. With
   // `skep.sticky=require`, play safe and assume that the task wrote data there.
   if (!hasStarted(task) && stickinessOf(view, task) !== 'require') return []
   return mounts.filter((mount) => !isNonLocal(view, volumeKey(mount)))

@@ -26,7 +26,7 @@ export function isOver(task: Task): boolean {
 
 export interface HistoryPlan {
   readonly removeTaskIds: readonly string[]
-  /** True if some of the slot's tasks are still stopping, so more may become deletable later. */
+  /** True if the slot exceeds the limit and several of its tasks have yet to end, so more may become deletable. */
   readonly waits: boolean
 }
 

@@ -66,7 +66,7 @@ function lastFailure(tasks: readonly Task[], task: Task): Task | undefined {
   return endedByItself(last) && last.status.state !== TaskState.Complete ? last : undefined
 }
 
-/** Whether the task is outdated and must be replaced. Global tasks on paused nodes are never replaced. */
+/** Whether the task is outdated and must be replaced. A global service's tasks on paused nodes are not updated. */
 function mustBeReplaced(task: Task, { service, nodeOf }: SlotFacts): boolean {
   const node = nodeOf(task.nodeId ?? '')
   const isLeft = modeOf(service.spec) === 'global' && node?.spec.Availability === 'pause'

@@ -6,8 +6,8 @@ import { newestTask } from '../slot.js'
 
 /**
  * Whether a task that exited with code 0 during an update counts as a success, as a database migration should. Docker
- * treats every early exit as a failure. Skep treats it as one only if the task replaced a task that was serving,
- * because then the exit leaves the service down.
+ * treats every early exit as a failure. Skep accepts it if the task is not restarted, and either the service was not
+ * serving before the update (so the exit does not take it down) or another service waits for it to complete.
  * @param slotTasks all tasks in the same slot.
  */
 export function hasDoneItsWork(

@@ -45,8 +45,8 @@ interface Found {
   readonly idle: RolloutSlot[]
   readonly running: RolloutSlot[]
   /**
-   * `updates` counts the slots that need an update. `needs` counts those plus the slots that only have to move to
-   * another node. Both include slots in progress.
+   * `updates` counts the slots that need an update. `needs` counts those plus the slots that only have to move or
+   * rejoin their overlay networks. Both include slots in progress.
    */
   updates: number
   needs: number
@@ -145,7 +145,7 @@ export class Rollout {
     this.#found = nothingFound()
   }
 
-  /** Scans a batch of slots for those that must be updated or moved to another node. */
+  /** Scans a batch of slots for those that need an update or a move (see `needOf`). */
   scan(
     view: Omit<RolloutView, 'tasksOf' | 'fitsInsteadOf' | 'awaitsImage'>,
     slots: readonly RolloutSlot[],
@@ -173,7 +173,7 @@ export class Rollout {
     }
   }
 
-  /** Whether the last `scan` found a slot that must be updated or moved to another node. */
+  /** Whether the last `scan` found a slot that needs an update or a move (see `needOf`). */
   get isNeeded(): boolean {
     return this.#found.needs > 0
   }

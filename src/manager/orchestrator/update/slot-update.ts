@@ -73,9 +73,7 @@ export function needOf(slot: RolloutSlot, context: SlotContext): 'update' | 'mov
   return filling.length > 1 ? 'update' : undefined
 }
 
-/**
- * Whether the slot is partway through an update or a move to another node, perhaps one that an earlier leader began.
- */
+/** Whether the slot is partway through an update or a move, perhaps one that an earlier leader began. */
 export function wasBegun(slot: RolloutSlot, context: TimedContext, failedAtMs: number | undefined): boolean {
   const { service, nowMs, nodeOf } = context
   const isNew = (task: Task) => task.specVersion === service.specVersion
@@ -93,7 +91,7 @@ export function wasBegun(slot: RolloutSlot, context: TimedContext, failedAtMs: n
 
 /**
  * If a task in this slot failed during the current update and was restarted, returns when the first replacement task
- * was created. Otherwise returns undefined.
+ * was created. Returns undefined if there is no replacement, or if none is still meant to run.
  */
 export function firstFailureMs({ tasks }: RolloutSlot, { service }: SlotContext): number | undefined {
   const successors = tasks.filter(
@@ -153,7 +151,7 @@ export function planSlotUpdate(
     return { place, shutdownTaskIds: others.map(({ id }) => id) }
   }
   // An update normally waits for the new task to listen on a port. Skip that wait if the old tasks never listened,
-  // unless the service publishes ports: in that case, the old tasks were probably just slow to start.
+  // unless the service publishes ports. It is then a server, and its node may just be late to notice that it listens.
   const isServer = (service.spec.EndpointSpec?.Ports ?? []).length > 0
   const isPortless = !isServer && live.length > 0 && live.every(({ status }) => status.portless === true)
   const past: Omit<NewTaskOptions, 'desiredState'> = {

@@ -125,7 +125,7 @@ function tryCopy(task: Task, copy: LocalVolume, context: ChoiceContext): Choice 
   const hold = holdOn(view, task, nodeId)
   if (hold !== undefined) return wait(hold)
 
-  // Renaming a service replaces it with a new one, so also wait for tasks of removed services that use the volume.
+  // Also wait for tasks of removed services that use the volume: this may be the same service under a new name.
   const removed = placed(volumeKey(copy)).filter(
     ({ serviceId = '' }) => view.services.get(serviceId) === undefined,
   )

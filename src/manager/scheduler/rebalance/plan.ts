@@ -25,7 +25,8 @@ export interface Move {
 export interface MoveRules {
   readonly nowMs: number
   /**
-   * A task is moved only after it has run this long, and only to a node that has been ready this long. 0 means no wait.
+   * A task is moved only after it has run this long. The target node must have been ready this long too, unless it
+   * already runs a task of the service. 0 means no wait.
    */
   readonly settleMs: number
 }

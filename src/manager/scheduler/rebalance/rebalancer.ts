@@ -14,7 +14,7 @@ import { NodeSet } from '../node-set.js'
 import { obstacleOf } from './obstacle.js'
 import { MovePlanner, type Move } from './plan.js'
 
-/** Automatic rebalancing moves a task only after it has been running, and the target node ready, for this long. */
+/** How long automatic rebalancing waits for tasks and nodes to settle. See `MoveRules.settleMs`. */
 export const settleMs = 30_000
 /** Maximum number of concurrent moves in the cluster. Each service moves one task at a time. */
 const maxMovesAtOnce = 4
@@ -48,7 +48,7 @@ class Rebalancer implements Loop {
   readonly #moving = new Map<string, string>()
   /** For each service whose last move failed, the monotonic time when its pause ends. */
   readonly #resting = new Map<string, number>()
-  /** Set when a task moves to another node. That may make further moves worthwhile, so we recheck the services. */
+  /** Set when a move begins. It may make other moves worthwhile, so `#automatic` is rechecked once all moves end. */
   #hasMoved = false
   #unread: readonly Task[] = []
   #cancelTimer: (() => void) | undefined

@@ -37,7 +37,7 @@ export function imageUse(view: View): ImageUse {
   }
 }
 
-/** Returns the digest of the image that a task is waiting for, if that image must be copied from another node. */
+/** Returns the digest of the local image that a task is waiting for, if any. Its node may already have the image. */
 export function awaitedDigest(task: Task): string | undefined {
   const { state } = task.status
   const isPreparing = state >= TaskState.Assigned && state <= TaskState.Preparing

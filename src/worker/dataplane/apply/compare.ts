@@ -1,11 +1,11 @@
 import { protocol, type Entries, type KernelEntry } from './entries.js'
 
 /**
- * The commands that take a network namespace from one state to another, listed in the order in which they run. The
- * nftables rules are not included; they are applied between `add` and `remove`.
+ * The commands that take a network namespace from one state to another. They run in this order: `sysctls`,
+ * `deletedLinks`, `newLinks`, `add`, `deviceSysctls`, the nftables rules (not included here), and `remove`.
  */
 export interface Changes {
-  /** Settings such as `net.ipv4.ip_forward=1`. Per-device settings are separate, because the device must exist first. */
+  /** Settings such as `net.ipv4.ip_forward=1`. Per-device settings are separate, as the device must exist first. */
   readonly sysctls: readonly string[]
   readonly deviceSysctls: readonly string[]
   /** Names of the links to delete. A link whose settings differ is deleted and created again. */
@@ -144,7 +144,7 @@ const deviceOf = (words: string) => / dev (\S+)/.exec(words)?.[1] ?? ''
 /** Whether a sysctl belongs to one device: true for `net.ipv4.conf.skmesh.rp_filter`, false for `…conf.all…`. */
 const ofDevice = (setting: string) => /^net\.ipv[46]\.(conf|neigh)\.(?!all\.|default\.)/.test(setting)
 
-/** Returns `[address]` for a /32 or /128 route such as `10.0.2.12/32 table main`, and `[]` for any other route. */
+/** Returns `[address]` for a /32 or /128 route in the main table, and `[]` for any other route. */
 export function addressOfHostRoute(key: string): readonly string[] {
   const address = /^(\S+)\/(32|128) table main$/.exec(key)?.[1]
   return address === undefined ? [] : [address]

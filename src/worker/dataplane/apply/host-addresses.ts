@@ -7,7 +7,7 @@ export interface HostAddresses {
   readonly underlay: Underlay
   /** Other local addresses that the host may use as the source address when it connects to other hosts. */
   readonly others: readonly string[]
-  /** True if none of the host's networks contains `dockerGateway`, the usual address of Docker's `docker_gwbridge`. */
+  /** True if no route other than the default covers `dockerGateway`, the usual address of `docker_gwbridge`. */
   readonly isDockerGatewayFree: boolean
 }
 
@@ -40,7 +40,7 @@ export async function findHostAddresses(
     ask<Interface>(programs, 'addr', 'show'),
     ask<Route>(programs, 'route', 'show', 'match', dockerGateway),
     ask<Route>(programs, '-6', 'route', 'show', 'default'),
-    // The route lookup fails if the peer is unreachable. In that case, continue as if no peer had been given.
+    // The route lookup fails if the host has no route to the peer. In that case, continue as if no peer had been given.
     peer === undefined ? [] : ask<Route>(programs, 'route', 'get', peer).catch(() => []),
   ])
   const defaults = covering.filter(({ dst }) => dst === 'default')

@@ -40,7 +40,7 @@ export class NamespaceFile {
       } else {
         await (await open(path, 'wx')).close()
         // Bind-mount the namespace from our open descriptor. `--no-canonicalize` stops `mount` from resolving the /proc
-        // symlink, which points to the deleted file.
+        // symlink, which points to no real path once the namespace has lost its name.
         const held = `/proc/${process.pid}/fd/${this.#handle.fd}`
         await this.#programs.run('mount', ['--no-canonicalize', '--bind', held, path])
       }

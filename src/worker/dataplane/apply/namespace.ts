@@ -62,9 +62,7 @@ export class Namespace {
   #known: KnownEntries | undefined
   /** Devices that the desired state refers to, but that no longer exist because their containers have exited. */
   #absent = new Set<string>()
-  /**
-   * True if a missing device has reappeared. Its entries must be added again, even if the desired state is the same.
-   */
+  /** True if a missing device has reappeared. Its entries must be re-added, even if the desired state is the same. */
   #isDeviceBack = false
   /** The `bridge fdb` commands that failed in the last `repair`, each with its error. */
   #refused: ReadonlyMap<string, string> = new Map()

@@ -11,9 +11,7 @@ import { ProgramError, type Programs } from './programs.js'
 export interface HostFacts {
   /** Whether IPv6 works in Skep's own network namespaces. */
   readonly ipv6: boolean
-  /**
-   * Whether IPv6 is enabled on new interfaces in the host's network namespace. Many administrators disable it there.
-   */
+  /** Whether IPv6 is enabled on new interfaces in the host's namespace. Many administrators disable it there. */
   readonly hostIpv6: boolean
   /** Whether nftables supports per-service idle timeouts for connections. */
   readonly idleTimeouts: boolean
@@ -66,9 +64,7 @@ function loadRules(features: Parameters<typeof sampleRules>[0]): string {
   return `printf %s '${tables.join('')}${redirectSample}' | nft -f -`
 }
 
-/**
- * A cached list of the feature tests that passed. It is valid only for the same process capabilities and `nft` version.
- */
+/** A cached list of the feature tests that passed. Valid only for the same process capabilities and `nft` version. */
 interface Passed {
   readonly capabilities: string
   readonly nft: string

@@ -29,9 +29,7 @@ export const taskOption = 'skep.task'
 export const publishedOption = 'skep.published'
 /** Endpoint option that sets the IP addresses if the engine assigns none. Comma-separated CIDRs, IPv4 first. */
 export const addressOption = 'skep.address'
-/**
- * Endpoint option for a user-specified MAC address. Docker 28 drops that address when connecting a stopped container.
- */
+/** Endpoint option for a user-specified MAC address, which Docker 28 drops when connecting a stopped container. */
 export const macOption = 'skep.mac'
 /** Endpoint option with the container's `--link name:alias` values, separated by commas. */
 export const linksOption = 'skep.links'

@@ -12,7 +12,7 @@ const first = 2
 const last = 0xfffe
 
 /**
- * Chooses a container's addresses in the gateway network (`docker_gwbridge`), for engines that do not assign them.
+ * Chooses the addresses of the interface that connects a container to the host, for engines that do not assign them.
  * @param taken the addresses of the other containers, without prefix length.
  * @returns addresses without prefix length, IPv4 first.
  */

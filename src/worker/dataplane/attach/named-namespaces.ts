@@ -46,9 +46,7 @@ export class NamedNamespaces {
   readonly #env: Env
   readonly #dataPath: DataPath
   readonly #programs: Programs
-  /**
-   * Runs one change at a time, so that removing a network's last container cannot tear it down while another one joins.
-   */
+  /** Runs one change at a time, so that a network is not torn down while a new container joins it. */
   readonly #changes = new SerialQueue()
 
   constructor(env: Env, dataPath: DataPath, programs: Programs) {
@@ -165,7 +163,7 @@ export class NamedNamespaces {
 
 /**
  * Whether the container gets an interface to the host. As in Docker, it gets none if all its networks are internal and
- * it has no published ports.
+ * it publishes no port through the routing mesh.
  */
 const hasGateway = ({ networks, isPublished }: NamespaceSpec): boolean =>
   isPublished || networks.length === 0 || networks.some(({ network }) => !network.internal)

@@ -19,7 +19,7 @@ export async function awaitTable(env: Env, endpoint: Joining, known: () => Known
 }
 
 function isExpected({ networkId, taskId = '' }: Joining, { tables, announced }: Known): boolean {
-  // Do not wait if this node has no network state at all. For example, a manager gets none while the swarm is locked.
+  // Do not wait if this node has no network state at all. For example, a locked manager gets none.
   if (tables === undefined || networkId === gatewayNetworkId) return false
   const table = tables.networks.get(networkId)
   return table === undefined || (announced.has(taskId) && !table.endpoints.has(taskId))

@@ -50,17 +50,15 @@ export interface DnsInput {
   /** The overlay networks that are set up on this node, by ID. */
   readonly networks: ReadonlyMap<string, DataPathNetwork>
   readonly endpoints: readonly LocalEndpoint[]
-  /**
-   * IDs of local tasks to add to DNS right away, before the managers learn that they started. See `DataPath.announce`.
-   */
+  /** IDs of local tasks to add to DNS before the managers learn that they started. See `DataPath.announce`. */
   readonly announced: ReadonlySet<string>
 }
 
 export const emptyDnsConfig: DnsConfig = { zones: [], sandboxes: [] }
 
 /**
- * Computes the DNS configuration. Zones and sandboxes that have not changed keep their object identity, so callers can
- * detect changes with `===`.
+ * Computes the DNS configuration. Zones and sandboxes with unchanged input usually keep their object identity, so a
+ * comparison can skip them. A new object does not imply a change.
  * @param previous the last result. If a network still has local containers but is missing from `input.tables`, its
  * previous zone is kept.
  */

@@ -9,9 +9,7 @@ import { chroot, trimMalloc } from './libc.js'
 import type { DialRequest, DialResponse, DnsServerRequest } from './protocol.js'
 import { DnsServer } from './server/server.js'
 
-/**
- * The unprivileged process that answers DNS queries. It can use only the sockets that its privileged helper sends it.
- */
+/** The unprivileged process that answers DNS queries. It can use only the sockets that its privileged helper sends. */
 
 const nobody = 65_534
 

@@ -44,8 +44,9 @@ export interface DialResponse {
   /** True if this is the last upstream server in the list. */
   readonly isLast: boolean
   /**
-   * True if the socket may be reused for all queries until the container's DNS configuration changes. This is the case
-   * for the engine's embedded resolver, because it handles all names and its responses cannot be spoofed.
+   * True if the socket may be reused for all queries until the container's DNS configuration changes. This applies
+   * only to UDP sockets to the engine's resolver, whose responses cannot be spoofed. Containers whose overlay networks
+   * are all internal never reuse a socket.
    */
   readonly isReusable: boolean
 }

@@ -8,9 +8,7 @@ export interface TunnelPeer {
   readonly publicKey: string
   /** The peer's address and UDP port, such as `10.77.0.2:51820`. */
   readonly endpoint: string
-  /**
-   * The peer's tunnel address, such as `243.0.0.2/32`. WireGuard routes it to the peer, and accepts no other source.
-   */
+  /** The peer's tunnel address, such as `243.0.0.2/32`. It is routed to the peer, and is its only valid source. */
   readonly allowedIps: string
 }
 

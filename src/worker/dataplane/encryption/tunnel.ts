@@ -26,7 +26,7 @@ export interface TunnelInput {
   readonly mtu: number
 }
 
-/** A WireGuard device's key pair, and the rotation period in which it was generated (undefined after a restart). */
+/** A device's key pair, and the rotation period in which it was created (undefined if by an earlier skepd). */
 interface SlotKey extends KeyPair {
   readonly period: number | undefined
 }
@@ -77,7 +77,7 @@ export class Tunnel {
     }
   }
 
-  /** The public keys of both WireGuard devices, for other nodes. Undefined if this host lacks WireGuard. */
+  /** Both devices' public keys, for other nodes. One changes per rotation period. Undefined without WireGuard. */
   get publicKeys(): readonly string[] | undefined {
     return this.#kind === undefined ? undefined : this.#keys.map(({ publicKey }) => publicKey)
   }
@@ -118,7 +118,10 @@ export class Tunnel {
     }
   }
 
-  /** Adds the tunnel's addresses and routes, and a rule that drops unencrypted packets, to the host's desired state. */
+  /**
+   * Adds the tunnel to the host's desired state if this node has encrypted networks. The rule that drops unencrypted
+   * packets is added even if WireGuard is unavailable.
+   */
   plan(host: DesiredNamespace): DesiredNamespace {
     const index = this.#kind === undefined ? undefined : this.#index
     return this.#isNeeded ? withTunnel(host, index, this.#routing) : host
@@ -164,10 +167,7 @@ export class Tunnel {
     this.#refused = refused
   }
 
-  /**
-   * Each node has two WireGuard devices. This rotates the key of the one not in use when rotation is due, unless some
-   * peer is still reachable only through that device.
-   */
+  /** Rotates the idle WireGuard device's key when due, unless a peer is reachable only through that device. */
   #renewKey(nowMs: number): void {
     const { preferred, strays } = this.#routing
     const idle: KeySlot = preferred === 0 ? 1 : 0

@@ -13,7 +13,7 @@ export interface GatewayEndpoint {
   readonly addresses: readonly string[]
   /** The container's task. Undefined if it is not a swarm task, or if its task is not known yet. */
   readonly taskId: string | undefined
-  /** True if all of the container's networks are internal. It then may not open connections through this interface. */
+  /** True if the container's overlay networks are all internal. It then may not open connections through this link. */
   readonly isolated: boolean
   readonly hostPorts: readonly PortMapping[]
 }

@@ -114,8 +114,8 @@ const peersOf = remember(
 )
 
 /**
- * Returns the tasks that publish ports, skipping those on simulated nodes, which run no real containers. A task on this
- * node is included only once its container has an interface to the host (its gateway endpoint).
+ * Returns the tasks that publish ports through the routing mesh, except those on simulated nodes. A task on this node
+ * is included only once its container has an interface to the host (its gateway endpoint).
  */
 function tasksOf(
   { nodes, nodeId }: NetworkTables,

@@ -36,9 +36,7 @@ export interface MeshInput {
   readonly ipv6: boolean
   /** Whether the kernel supports per-connection idle timeouts. */
   readonly idleTimeouts: boolean
-  /**
-   * True if the usual address of `docker_gwbridge` (`dockerGateway`) is outside all host networks, so Skep can use it.
-   */
+  /** True if none of the host's networks contains `dockerGateway`, the usual address of `docker_gwbridge`. */
   readonly isDockerGatewayFree?: boolean
 }
 
@@ -90,7 +88,7 @@ const publishedOf = remember(
   },
 )
 
-/** A container with published ports that may need the IPv6 proxy. `ports` lists its TCP and UDP ports. */
+/** A container, and those of its published TCP and UDP ports that may need the IPv6 proxy. */
 export interface ProxyCandidate {
   readonly gatewayEndpoint: GatewayEndpoint
   readonly ports: readonly Pick<ProxiedPort, 'protocol' | 'port'>[]

@@ -10,10 +10,7 @@ import { claimKey, type HeldAddresses, type HeldPorts, type PublishedPort } from
 import { remember } from './remember.js'
 import type { ProxiedPort, UdpDestination } from './desired.js'
 
-/**
- * The conntrack mark of connections that need SNAT, so that the container sees this node's address and not the
- * client's.
- */
+/** The conntrack mark of connections that get SNAT to hide the client's address from the container. */
 export const hiddenClientMark = '0x5c000000'
 
 /**

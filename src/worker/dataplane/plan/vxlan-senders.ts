@@ -17,7 +17,7 @@ import type { Underlay } from './underlay.js'
  * 1. The sending host lowers the TTL of every packet to the VXLAN port that does not come from one of Skep's devices.
  * 2. The receiving host tags each packet with its sender: a node (directly or through the encrypted tunnel) or an
  * unknown host. The tag goes in the packet's priority field, because the kernel clears marks between namespaces.
- * 3. In each overlay network's namespace, a rule accepts only packets tagged with one of that network's nodes.
+ * 3. From each network's VXLAN device, a rule accepts only packets tagged with one of that network's nodes.
  */
 
 /** The VXLAN device in the namespace of an overlay network. */

@@ -57,7 +57,7 @@ export class PortHolder {
     return this.#calls.run(() => this.#holdAll(claims))
   }
 
-  /** If the port could not be bound on even one address, returns the reason. Otherwise returns undefined. */
+  /** Returns why a claimed port could not be reserved. Undefined if it is reserved on at least one address. */
   problem(claim: HostPortClaim): string | undefined {
     const holding = this.#holdings.get(claimKey(claim))
     return holding === undefined || holding.sockets.size > 0 ? undefined : [...holding.problems.values()][0]

@@ -69,10 +69,7 @@ const control = createServer({ allowHalfOpen: true }, (skepd) => {
   })
 })
 
-/**
- * Exits the proxy if its working directory is deleted. The control socket is in there, so skepd could never reach it
- * again.
- */
+/** Exits once the working directory is deleted, because skepd can no longer reach the control socket in it. */
 function exitWithFolder(folderFd: number): void {
   if (fstatSync(folderFd).nlink === 0) process.exit(0)
   if (control.listening) env.after(checkIntervalMs, () => exitWithFolder(folderFd))

@@ -22,10 +22,7 @@ const keyOf = ({ protocol, address, port, proxyPort }: ProxiedPort) =>
 export class Ipv6Proxy {
   readonly #env: Env
   readonly #folder: string
-  /**
-   * The ports that the proxy serves. Undefined until the first update: a proxy from skepd's previous run may still be
-   * up.
-   */
+  /** The ports that the proxy serves. Undefined at first, because an earlier skepd's proxy may still run. */
   #proxied: readonly ProxiedPort[] | undefined
   #problem: string | undefined
 

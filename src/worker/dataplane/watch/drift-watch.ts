@@ -12,12 +12,10 @@ import { LegacyIptables } from './legacy-iptables.js'
 import { NamespaceWatch, type ChangeTopic } from './namespace-watch.js'
 import { Paced, type Pace } from './paced.js'
 
-/**
- * Interval of the periodic sweep, which retries failed updates and polls for changes that the kernel does not report.
- */
+/** Interval of the sweep, which retries failed updates and polls for changes that the kernel does not report. */
 const sweepMs = 5_000
 const legacyIptablesMs = 400
-/** How often one network namespace is fully compared with its desired state, in case a notification was missed. */
+/** Interval between full drift checks, which catch missed notifications. Each check covers one namespace. */
 const fullComparisonMs = 300_000
 /**
  * Maximum number of network namespaces to poll per sweep. If there are more, they take turns. A namespace is polled if
@@ -25,13 +23,11 @@ const fullComparisonMs = 300_000
  */
 const partsAtOnce = 20
 
-/** Rate limit for the drift checks that kernel notifications trigger. It is high, because they spawn no processes. */
+/** Rate limit for checking notifications. It is high, as a check runs no program and reads only what changed. */
 const judging: Pace = { delayMs: 50, burst: 1, perSecond: 1000 }
 /** Rate limit for repairs. If another program keeps undoing them, they slow down to one per `sweepMs`. */
 const repairing: Pace = { delayMs: 0, burst: 10, perSecond: 1000 / sweepMs }
-/**
- * Rate limit for restoring sysctls. It is high because that is cheap, and udev may change them on every new interface.
- */
+/** Rate limit for restoring sysctls, which is cheap. On some hosts, udev changes them for each new interface. */
 const restoringSysctls: Pace = { delayMs: 0, burst: 10, perSecond: 2 }
 const checkingIptables: Pace = { delayMs: 50, burst: 10, perSecond: 2 }
 const readingHost: Pace = { delayMs: 100, burst: 5, perSecond: 1000 / sweepMs }

@@ -7,9 +7,7 @@ type Kind = Exclude<keyof Entries, 'sysctls'>
 interface Change {
   readonly kind: Kind
   readonly key: string
-  /**
-   * The entry's new value, or undefined if the address, route or other entry that Skep added is gone from the kernel.
-   */
+  /** The entry's new value, or undefined if Skep's entry is no longer in the kernel. */
   readonly value: string | undefined
   readonly device: string
 }
@@ -56,8 +54,7 @@ export class EntryChanges {
     }
     const isCompared = origin === 'own' || (kind === 'routes' && origin === 'foreign' && !this.#isHost)
     if (isCompared) this.#set(event)
-    // Another program added or changed this route, which may have replaced Skep's route to the same destination. Record
-    // Skep's route as missing.
+    // Another program's route may have replaced Skep's route to the same destination, so record Skep's as missing.
     else if (kind === 'routes' && origin === 'foreign') this.#set({ ...event, value: undefined })
   }
 

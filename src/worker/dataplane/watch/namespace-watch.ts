@@ -95,8 +95,8 @@ export class NamespaceWatch {
 
   /**
    * Whether another program has changed a sysctl since the last call. Call it after `findDrift`.
-   * @param changes `notified` checks only sysctls that the kernel reported as changed. `silent` also checks those whose
-   * changes the kernel never reports.
+   * @param changes `notified` checks only the sysctls of devices for which the kernel reported a sysctl change.
+   * `silent` also checks the sysctls whose changes the kernel never reports.
    */
   hasForeignSysctls({ entries }: Applied, changes: 'notified' | 'silent'): boolean {
     const settings = this.#settings

@@ -101,7 +101,7 @@ function portMistakes({ text }: FilterRule, ports: IptablesState['ports']): read
 
 /**
  * Finds rules that refer to Docker's `docker_gwbridge`, by name or by address.
- * @param isFree true if the default subnet of `docker_gwbridge` is not used by another network on this host.
+ * @param isFree true if none of the host's networks contains the usual gateway address of `docker_gwbridge`.
  */
 function gatewayMistakes({ text }: FilterRule, isFree: boolean): readonly Mistake[] {
   const hasBridge = text.includes(' docker_gwbridge')

@@ -10,8 +10,8 @@ export interface EngineStream {
 }
 
 /**
- * Asks the engine to keep the connection open. Otherwise it may respond and close the connection before we have
- * finished writing the request, which makes our last write fail.
+ * Asks the engine to keep the connection open. Otherwise it may respond and close the connection before the final,
+ * empty write that ends our request, which would then fail.
  */
 export const keepOpen = { Connection: 'keep-alive' } as const
 

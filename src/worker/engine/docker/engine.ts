@@ -38,9 +38,7 @@ export class DockerEngine implements HostEngine {
    */
   #isStale = true
   #asking: Promise<void> | undefined
-  /**
-   * True while skepd is still waiting for the engine to come up, that is, until it first reads the engine's `/info`.
-   */
+  /** True while skepd waits for the engine to come up, until it first reads and accepts the engine's `/info`. */
   #isExpected = true
   /**
    * The `GET /info` response saved by skepd's previous run. It is served at startup until the engine sends a new one.

@@ -5,9 +5,7 @@ import type { EngineResponse, LatestResponse } from '../interface.js'
 
 /** How long to wait for the engine before using a cached response. List requests take about 1 s on a busy engine. */
 const waitTimeoutMs = 2000
-/**
- * Maximum number of cached responses. Request paths contain object names, so the cache could otherwise grow forever.
- */
+/** Maximum number of cached responses. Paths contain object names, so the cache could otherwise grow forever. */
 const maxRemembered = 32
 
 /** Makes GET requests with a deadline. If the engine is too slow, returns the path's previous response. */

@@ -5,9 +5,7 @@ import { join } from 'node:path'
 export interface SpawnSettings {
   /** The folder where Skep keeps the engine's log, configuration and process details. Only root can access it. */
   readonly folder: string
-  /**
-   * A folder for files that need not survive a reboot. Its path is short, and differs for each skepd data directory.
-   */
+  /** A folder for files that need not survive a reboot. Its path is short, and unique to skepd's data directory. */
   readonly runtimeFolder: string
   readonly engineRoot: string
   readonly execRoot: string | undefined

@@ -36,7 +36,7 @@ export class SystemEngineHost implements EngineHost {
 
   /**
    * @param freePort the port on which a newly started engine serves metrics. It is not part of `EngineCommand`, because
-   * it differs on every skepd start, and any change to the command would restart the engine.
+   * it can differ on every skepd start, and any change to the command would restart the engine.
    * @throws {Error} if the folders cannot be created.
    */
   constructor(env: Env, settings: SpawnSettings, socketPath: string, freePort: number | undefined) {

@@ -9,7 +9,7 @@ export const activeStates: ReadonlySet<string> = new Set(['running', 'paused', '
 export const isCreated = ({ State }: ContainerInspect): boolean =>
   State.Status === 'created' || State.Status === 'configured' || State.Status === 'initialized'
 
-/** True once the container has stopped and its exit code is final. Until then, engines report exit code 0. */
+/** True once the container has stopped and its exit code is final. Transitional states show exit code 0. */
 export const hasEnded = ({ State }: ContainerInspect): boolean => !State.Running && !isInBetween(State.Status)
 
 export const isInBetween = (status: string): boolean => ['removing', 'stopping', 'stopped'].includes(status)

@@ -119,7 +119,7 @@ export class DockerController implements Controller {
     const mounts = containerConfig(this.#task, this.#dependencies).HostConfig?.Mounts ?? []
     const sourcesOf = (type: string) => mounts.flatMap(({ Type, Source }) => (Type === type && Source) || [])
     const volumes: string[] = []
-    // Ask the engine for each volume's host path, because an existing volume ignores the options in the spec.
+    // Ask the engine for each volume's `device` option, because an existing volume ignores the options in the spec.
     for (const name of sourcesOf('volume')) {
       try {
         const { Driver, Options } = await api.inspectVolume(name, signal)
@@ -204,7 +204,7 @@ export class DockerController implements Controller {
   }
 
   async #startCreated(container: ContainerInspect, signal: AbortSignal): Promise<void> {
-    // Set up the networks and secret files again. A reboot since `prepare` would have wiped them.
+    // Set up the networks and secret files again, because a reboot since `prepare` may have wiped them.
     const { api, networks } = this.#host
     await this.#engineStep(signal, () => networks.join(this.#task, container, signal))
     await this.#engineStep(signal, () => this.#writeFiles(planFiles(this.#task, this.#dependencies), signal))
@@ -264,8 +264,8 @@ export class DockerController implements Controller {
 
   /**
    * True if the container was stopped by a reboot or an engine restart. Many servers exit with 0 in that case, so the
-   * `on-failure` policy would not restart them. If the engine has no `die` event for the container, it must have
-   * restarted since.
+   * `on-failure` policy would not restart them. If the engine still has the container's `die` event, the engine has
+   * not restarted since. If the event is gone, we assume that it has.
    */
   async #wasInterrupted({ Id }: ContainerInspect, signal: AbortSignal): Promise<boolean> {
     if (this.#task.spec.RestartPolicy?.Condition !== 'on-failure' || !this.#watch.hasMissedEnd) return false

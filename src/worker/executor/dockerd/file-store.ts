@@ -84,9 +84,7 @@ export class FileStore {
     for (const root of await this.#roots()) await rm(join(root, taskId), { recursive: true, force: true })
   }
 
-  /**
-   * Deletes the files of every task that is not in `taskIds`. These are leftovers from an earlier run of the daemon.
-   */
+  /** Deletes the files of every task that is not in `taskIds`. An earlier run of the daemon left them behind. */
   async keepOnly(taskIds: ReadonlySet<string>): Promise<void> {
     for (const root of await this.#roots()) {
       for (const name of (await readdir(root)).sort()) {

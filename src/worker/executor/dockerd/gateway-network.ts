@@ -14,7 +14,7 @@ import { isUnavailable } from './engine-errors.js'
  */
 const refusalMs = 300_000
 
-/** Manages `docker_gwbridge`, the engine network that links containers to the host. Skep's networking depends on it. */
+/** Manages `docker_gwbridge`, which links Docker's containers to the host. They need it to use Skep's networking. */
 export class GatewayNetwork {
   readonly #env: Env
   readonly #api: EngineApi
@@ -42,7 +42,7 @@ export class GatewayNetwork {
   }
 
   /**
-   * Creates `docker_gwbridge` if it is missing. If it is unused and this process did not create it, recreates it.
+   * Creates `docker_gwbridge` if it is missing. Recreates an unused one that this process did not create or adopt.
    * @param isKnown whether Skep's network driver still knows the network that a previous skepd process created.
    * @returns the reason why the engine's containers cannot use Skep's networking, or undefined if they can.
    * @throws {SwarmError} Unavailable if the engine is unreachable.
@@ -80,7 +80,7 @@ export class GatewayNetwork {
       if (isUnavailable(error)) throw error
       const problem = `the container engine cannot use skepd's network driver: ${errorText(error)}`
       // The engine got there first and created its own `docker_gwbridge`. Do not cache this error, because the next
-      // call can replace that network.
+      // call replaces that network if it is unused.
       if (hasCode(error, 'AlreadyExists')) return problem
       this.#refusal = { problem, untilMs: this.#env.monotonicMs() + refusalMs }
       return problem

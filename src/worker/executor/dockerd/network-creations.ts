@@ -18,8 +18,8 @@ export class NetworkCreations {
   }
 
   /**
-   * If the engine is still creating a network with the same name or subnet as one of `networks`, returns a promise that
-   * resolves when it has finished.
+   * If the engine is still creating a network whose name or subnet conflicts with one of `networks`, returns a promise
+   * that resolves when that creation has succeeded or failed.
    */
   conflictWith(networks: readonly Network[]): Promise<unknown> | undefined {
     for (const [ended, others] of this.#running)

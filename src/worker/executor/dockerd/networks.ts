@@ -103,7 +103,7 @@ export class EngineNetworks implements Attacher {
   async plan(task: AssignedTask, signal: AbortSignal): Promise<NetworkPlan> {
     const { endpoints } = await this.#endpoints(task, signal)
     const [first] = endpoints
-    // True if the task also uses a predefined network such as `host`. In that case, the container is created on the
+    // True if the task also uses a predefined network such as `bridge`. In that case, the container is created on the
     // predefined network, and `join` connects it to the others afterwards.
     const begins = task.networks.filter(isNotIngress).length > carriedNetworks(task).length
     if (first === undefined || begins) return {}
@@ -302,9 +302,7 @@ export class EngineNetworks implements Attacher {
     return { carriers, driver, earlier }
   }
 
-  /**
-   * Chooses the driver for overlay networks. Also recreates `docker_gwbridge` if it is gone, for example after a prune.
-   */
+  /** Chooses the driver for overlay networks. Also creates `docker_gwbridge` if it is missing, as after a prune. */
   async #chooseDriver(all: readonly NetworkSummary[]): Promise<OverlayDriver> {
     if (this.#dataPath === undefined) return bridgeDriver
     const problem = await this.#gateway.ensure(all, this.#hadEndpoints)
@@ -348,8 +346,8 @@ export class EngineNetworks implements Attacher {
   /**
    * Rejects a subnet that overlaps with another network or a host interface. The engine's own check is not enough: its
    * error does not name the other network, and it misses overlaps that would cut the host off from its neighbours.
-   * @throws {TaskError} on an overlap. The error is marked as temporary if the other network is one that skepd created,
-   * because skepd removes those once they are unused.
+   * @throws {TaskError} on an overlap. The error is marked as temporary if the other network backs a swarm network,
+   * because skepd removes such networks once they are unused.
    */
   #checkSubnets(
     { id, spec, ipam }: AssignedNetwork['network'],

@@ -8,7 +8,7 @@ export function resolveLinks(path: string): Promise<string> {
 }
 
 /**
- * Finds a bind mount that could give a container unrestricted access to the engine's or skepd's API. A path is unsafe
+ * Finds a host path that, if mounted, could give a container full access to the engine's or skepd's API. It is unsafe
  * if it contains, or is inside, a protected path. Any socket is unsafe too, because we cannot tell what listens on it.
  * @param guarded the paths to protect: this node's API sockets and data root. Well-known directories such as
  * `/run/docker` are always protected.

@@ -121,7 +121,7 @@ export class SocketMounts {
   /**
    * Like `redirect`, but for a task labelled `skep.api=discover`: its API socket mounts get the read-only service
    * discovery API instead of the full API.
-   * @param paths the host paths of the task's bind mounts and volumes, except the secret files that Skep mounts.
+   * @param paths the host paths of the task's bind mounts and volumes, except secret files and cluster volumes.
    * @throws {SwarmError} PermissionDenied if a mount could expose the full API; Unknown if a relay cannot start.
    */
   async restrict<T extends WithHostConfig>(

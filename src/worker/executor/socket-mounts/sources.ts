@@ -1,9 +1,9 @@
 import { join } from 'node:path'
 import { unescape } from 'node:querystring'
 
-// A container that mounts skepd's API socket gets the socket of a relay, a proxy process that outlives skepd restarts.
-// This folder holds the relays' sockets. Each path encodes the path that the user mounted, so any node can recover it
-// without extra state: DATA_ROOT/socket-mounts/%2Fvar%2Frun%2Fdocker.sock/api.sock.
+// A container that mounts the engine's or skepd's API socket gets the socket of a relay, a proxy process that outlives
+// skepd. This folder holds the relays' sockets. Each path encodes the path that the user mounted, so any node can
+// recover it without extra state: DATA_ROOT/socket-mounts/%2Fvar%2Frun%2Fdocker.sock/api.sock.
 
 export const mountsFolder = 'socket-mounts'
 /** Like `mountsFolder`, for tasks with `skep.api=discover`. Its sockets offer only the service discovery API. */
@@ -11,9 +11,7 @@ export const discoveryFolder = 'discovery-mounts'
 export const relayFolders: readonly string[] = [mountsFolder, discoveryFolder]
 /** The file name of the socket that containers mount. A relay process listens on it, and proxies to skepd. */
 export const relaySocket = 'api.sock'
-/**
- * The file name of the socket on which skepd accepts connections from the relay processes, in each of `relayFolders`.
- */
+/** The file name of the socket on which skepd accepts connections from the relays, in each of `relayFolders`. */
 export const upstreamSocket = 'skepd.sock'
 
 /** Returns the path of the relay socket that the engine mounts instead of `source`. */

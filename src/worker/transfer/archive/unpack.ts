@@ -40,8 +40,7 @@ const pageBytes = 4096
  */
 export function unpack(fd: number, root: string): void {
   rmSync(bytesOf(root), { recursive: true, force: true })
-  // Open the directory before extracting: `syncfs` only reports write errors that occur after its descriptor was
-  // opened.
+  // Open the directory before extracting: `syncfs` only reports write errors that occur after the open.
   const parent = openSync(bytesOf(dirname(root)), 'r')
   try {
     if (extract(new ArchiveReader(fd), root) !== scan(root)) {
@@ -134,9 +133,7 @@ class TreeWriter {
     }
   }
 
-  /**
-   * Prepares for the next archive entry: finishes the open entries that are not its ancestors, and returns its path.
-   */
+  /** Returns the path for a new entry, after finishing the open entries that are not its ancestors. */
   #enter({ depth, name }: Position): string {
     const parent = this.#open[depth - 1]
     if (parent === undefined || (parent.entry.mode & S_IFMT) !== S_IFDIR) {
@@ -147,9 +144,7 @@ class TreeWriter {
     return `${parent.path}/${name}`
   }
 
-  /**
-   * Counts the bytes written. Once per `writebackBytes`, checks free disk space and returns true to request writeback.
-   */
+  /** Counts written bytes. Once per `writebackBytes`, checks free disk space and returns true to request writeback. */
   #account(bytes: number): boolean {
     this.#uncheckedBytes += Math.max(bytes, pageBytes)
     if (this.#uncheckedBytes < writebackBytes) return false

@@ -85,9 +85,7 @@ export class NodeImages {
     return digest
   }
 
-  /**
-   * Whether this node has the image. Tags it as managed by Skep if needed, because a user may have loaded it by hand.
-   */
+  /** Whether this node has the image. Adds Skep's tag if it is missing, because a user may have loaded it by hand. */
   #check(digest: string): Promise<boolean> {
     this.#noteUse(digest)
     return this.#tagging.run(async () => {

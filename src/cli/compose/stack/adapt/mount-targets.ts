@@ -6,8 +6,7 @@ export const checkMountTargets: Adaptation = (model, report) => {
     const targets = { volumes: volumes.map(({ target }) => target), tmpfs }
     for (const [list, paths] of Object.entries(targets)) {
       for (const [at, path] of paths.entries()) {
-        // Accept absolute paths, and also paths that start with `{{`, because the template may expand to an absolute
-        // path.
+        // Also accept a path that starts with `{{`, because the template may expand to an absolute path.
         if (/^(\/|\{\{)/.test(path)) continue
         const remedy = /^[a-z]:\//i.test(path)
           ? 'one letter and a colon mean a Windows drive, so give the volume a longer name'

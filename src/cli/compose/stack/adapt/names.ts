@@ -88,9 +88,9 @@ function withHostname(service: ServiceModel, key: string, report: KeyReport): Se
 }
 
 /**
- * If a service refers to itself as `NAME:PORT` in its command or environment, makes NAME its hostname. For example, a
- * program may listen on `kafka:9092`. Normally `kafka` resolves to the service's virtual IP, which the program cannot
- * bind, but as the hostname it resolves to the container's own address.
+ * If a single-replica service refers to itself as `NAME:PORT` in its command or environment, its hostname defaults to
+ * NAME. For example, a program may listen on `kafka:9092`. Normally `kafka` resolves to the service's virtual IP, which
+ * the program cannot bind, but as the hostname it resolves to the container's own address.
  */
 function ownAddress(service: ServiceModel, key: string): Pick<ServiceModel, 'hostname'> {
   const { hostname, container_name: name = key, command, environment, scale, deploy = {} } = service

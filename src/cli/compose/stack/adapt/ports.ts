@@ -64,7 +64,7 @@ function portName(port: PortModel): string {
   return `${isNumbered(port) ? port.published : `:${port.target}`}/${port.protocol}`
 }
 
-/** Narrows a published range such as `8000-8010` to its first free port, and adds that port to `taken`. */
+/** Narrows a published range such as `8000-8010` to its first port that is not in `taken`, and adds it to `taken`. */
 function withOneNumber(port: PortModel, taken: Set<string>, refuse: Refuse): PortModel {
   const [first = 0, last] = (port.published ?? '').split('-').map(Number)
   if (last === undefined) return port

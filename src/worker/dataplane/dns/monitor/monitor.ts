@@ -14,10 +14,7 @@ import { ServedSandbox, type SandboxTools } from './sandbox.js'
 import { addressesIn, bindUdp, connectTcp, hostNamespace } from './sockets.js'
 import { upstreamsOf } from './upstreams.js'
 
-/**
- * Number of containers to update at a time. If all were queued at once, their netfilter changes would keep running
- * after `standBy` has handed over to a newer process.
- */
+/** Number of containers to update at a time. */
 const batchSize = 8
 
 /**

@@ -35,9 +35,7 @@ export interface SandboxTools {
   readonly mayChangeRules: () => boolean
 }
 
-/**
- * Sets up DNS in one container's network namespace: the server's sockets, and the rules that redirect queries to them.
- */
+/** Maintains the DNS server's sockets in one container's network namespace, and the rules that redirect to them. */
 export class ServedSandbox {
   /** The container's desired DNS configuration. Undefined once the container has left its last overlay network. */
   desired: DnsSandbox | undefined
@@ -126,9 +124,7 @@ export class ServedSandbox {
     }
   }
 
-  /**
-   * Opens a listening socket in the container's network namespace, hands it to the DNS server, and returns its port.
-   */
+  /** Opens a listening socket in the container's namespace, hands it to the DNS server, and returns its port. */
   async #listen(open: typeof bindUdp | typeof listenTcp): Promise<number> {
     const socket = await open(this.path, resolverAddress)
     const { port } = socket.address() as AddressInfo

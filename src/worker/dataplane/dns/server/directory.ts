@@ -9,8 +9,8 @@ export interface Directory {
   /** PTR records, such as `5.1.0.10.in-addr.arpa` → `web.1.x8s….mynet`. */
   readonly pointers: ReadonlyMap<string, string>
   /**
-   * For each task of a `dnsrr` service, the names of that service, by task ID. When a task looks up its own service, we
-   * assume that it wants to discover its peers, and answer as for `tasks.<name>`.
+   * For each started task of a `dnsrr` service, the names of that service, by task ID. When a task looks up its own
+   * service, we assume that it wants to discover its peers, and answer as for `tasks.<name>`.
    */
   readonly peerNames: ReadonlyMap<string, ReadonlySet<string>>
   /**

@@ -2,7 +2,7 @@ import { parseIp } from '../../../../model/ip.js'
 
 /**
  * Encodes and decodes the subset of DNS messages (RFC 1035) that the server needs. The parser reads only the question
- * section and never follows compression pointers, so a large query takes no extra CPU time.
+ * and the EDNS size, and never follows compression pointers, so a large query takes no extra CPU time.
  */
 
 export const rcode = {

@@ -6,9 +6,7 @@ import type { DialResponse } from '../protocol.js'
 import { isResponseTo, maxTcpLength } from './messages.js'
 import { readFrames, writeFrame } from './tcp-frames.js'
 
-/**
- * A socket for sending one query to an upstream DNS server. The DNS server's privileged helper (`skep-dns`) opens it.
- */
+/** A socket for sending one query to an upstream DNS server. The privileged helper (`skep-dns`) opens it. */
 export class UpstreamSocket {
   readonly isLast: boolean
   readonly #isReusable: boolean
@@ -53,9 +51,7 @@ export class UpstreamSocket {
     })
   }
 
-  /**
-   * Returns the underlying UDP socket so that the caller can keep it for further queries, or undefined if not reusable.
-   */
+  /** Hands the UDP socket over to the caller for further queries. Returns undefined if it is not reusable. */
   takeReusable(): UdpSocket | undefined {
     return this.#isReusable && this.#socket instanceof UdpSocket
       ? this.#socket.removeAllListeners()

@@ -43,7 +43,7 @@ function save(world: SimWorld, name: string): SimResponse {
 async function load(world: SimWorld, archive: Readable): Promise<SimResponse> {
   const files = new Map<string, string>()
   for await (const { name, size, content } of readTar(archive)) {
-    // A large archive must be a real image, not a simulated one. Reject it before it exhausts memory.
+    // A large file must belong to a real image, not a simulated one. Reject it before it exhausts memory.
     if (size > 1 << 20) throw realImage()
     files.set(name, await text(Readable.from(content)))
   }
