@@ -173,8 +173,15 @@ export class Namespace {
     if (desired.iptables !== undefined && before === undefined) {
       await prepareForwarding(this.#programs, this.#iptables, actual.sysctls)
     }
-    const iptables = desired.iptables === undefined ? [] : await this.#iptables.repair(desired.iptables)
+    // Repairs the rest even if iptables fails, as it does after `nft` has rewritten its tables.
+    const iptables =
+      desired.iptables === undefined ? [] : await this.#iptables.repair(desired.iptables).catch(asError)
     await this.#change(new KnownEntries(actual), desired, (lines) => this.#addPeersAlone(lines))
+    if (iptables instanceof Error) {
+      // `apply` skips iptables if it knows the kernel's state, so it must not succeed before the rules were added once.
+      if (before === undefined) this.#known = undefined
+      throw iptables
+    }
     if (before === undefined) return ruleset
     return [
       ...(file === 'found' ? [] : [`missing namespace ${this.#name}`]),

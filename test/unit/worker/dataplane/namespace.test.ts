@@ -352,6 +352,21 @@ test('a repair reports and fixes what others have changed, and a comparison only
   )
 })
 
+test('a failure of iptables is reported, but does not block the other repairs', async () => {
+  const plan = { ...desired([route(2)], 11), iptables: [] }
+  const broken = failure("table `filter' is incompatible, use 'nft' tool")
+  const programs = new ScriptedPrograms({ 'addr show': listing([{ ifname: 'skg1' }]), 'iptables -w': broken })
+  const namespace = new Namespace(undefined, programs, silentLog)
+  await assert.rejects(namespace.apply(plan), broken)
+  await assert.rejects(namespace.apply(plan), broken)
+  programs.outputs['iptables -w'] = ''
+  await namespace.apply(plan)
+  programs.take()
+  programs.outputs['iptables -w'] = broken
+  await assert.rejects(namespace.repair(plan), broken)
+  assert.equal(programs.take(/route replace 242\.0\.0\.2/).length, 1)
+})
+
 test('a repair that finds nothing changes nothing, even if the plan has dropped a sysctl', async () => {
   const plan = { ...desired([], 11), udpDestinations: [{ family: 'ipv4', port: 53 } as const] }
   const programs = new ScriptedPrograms({ 'sh net.a': 'net.a = 1', 'list table': plan.nftables })
