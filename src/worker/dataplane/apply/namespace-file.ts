@@ -1,3 +1,4 @@
+import { fstatSync, statSync } from 'node:fs'
 import { open, rm, statfs, type FileHandle } from 'node:fs/promises'
 import { namespacePath } from './kernel.js'
 import type { Programs } from './programs.js'
@@ -6,8 +7,8 @@ import type { Programs } from './programs.js'
 const nsfs = 0x6e736673
 
 /**
- * A network namespace's file in `/run/netns`. skepd holds it open, so if someone deletes the file, the namespace and
- * the containers' interfaces in it survive and the file can be restored.
+ * A network namespace's file in `/run/netns`. skepd holds it open, so if someone deletes or replaces the file, the
+ * namespace and the containers' interfaces in it survive and the file can be restored.
  */
 export class NamespaceFile {
   readonly #name: string
@@ -19,7 +20,14 @@ export class NamespaceFile {
     this.#programs = programs
   }
 
+  /** Whether the file exists, and still refers to the namespace that skepd holds open. */
   async exists(): Promise<boolean> {
+    if (!(await this.#isMounted())) return false
+    const inode = statSync(namespacePath(this.#name), { throwIfNoEntry: false })?.ino
+    return this.#handle === undefined || inode === fstatSync(this.#handle.fd).ino
+  }
+
+  async #isMounted(): Promise<boolean> {
     try {
       return (await statfs(namespacePath(this.#name))).type === nsfs
     } catch (error) {
@@ -28,11 +36,13 @@ export class NamespaceFile {
     }
   }
 
-  /** Creates the namespace, or restores its file if that was deleted. */
+  /** Creates the namespace, or restores its file if that was deleted or replaced. */
   async ensure(): Promise<'found' | 'created' | 'restored'> {
     const path = namespacePath(this.#name)
     const missing = !(await this.exists())
     if (missing) {
+      // Another program may have given the name to a new namespace.
+      if (await this.#isMounted()) await this.#programs.run('ip', ['netns', 'del', this.#name])
       // If someone unmounted the namespace without deleting its file, the empty mount point is still there. Remove it.
       await rm(path, { force: true })
       if (this.#handle === undefined) {

@@ -39,6 +39,7 @@ export function fakeRoot(t: TestContext) {
       fs.writeFileSync(root + path, text)
     },
     read: (path: string) => fs.readFileSync(root + path, 'utf8'),
+    link: (from: string, to: string) => fs.linkSync(root + from, root + to),
     move: (from: string, to: string) => fs.renameSync(root + from, root + to),
     remove: (path: string) => fs.rmSync(root + path, { recursive: true }),
     /** Returns the redirected files that this process has open. */

@@ -193,10 +193,18 @@ const hostRoute = (dst: string, dev: string) => ({ type: 'unicast', dst, dev })
 function named(t: TestContext, log = silentLog) {
   const [root, programs] = [fakeRoot(t), new ScriptedPrograms()]
   root.write('/run/netns/other')
+  let created = 0
   const run: Programs['run'] = (program, args, input) => {
-    if (args.join(' ') === 'netns add sk-a') root.write(path, 'namespace')
-    // Like `mount`, this fails if the file is missing.
-    if (program === 'mount') root.write(path, `${root.read(path)}namespace`)
+    if (args.join(' ') === 'netns add sk-a') {
+      root.write(path, 'namespace')
+      root.link(path, `/run/netns/held-${++created}`)
+    }
+    if (program === 'mount') {
+      // Like `mount`, this fails if the file is missing.
+      root.remove(path)
+      root.link(`/run/netns/held-${created}`, path)
+      root.write(path, 'namespace')
+    }
     return programs.run(program, args, input)
   }
   const namespace = new Namespace('sk-a', { run }, log)
@@ -279,6 +287,17 @@ test("a namespace's deleted or unmounted file is restored from the open one", as
   root.remove(path)
   root.write(`${path}/folder`)
   await assert.rejects(namespace.apply(emptyNamespace), { code: 'EISDIR' })
+})
+
+test('a namespace gets its name back from another one that has taken it', async (t) => {
+  const { root, programs, namespace } = named(t)
+  await namespace.apply(emptyNamespace)
+  programs.take()
+  root.remove(path)
+  root.write(path, 'namespace')
+  assert.deepEqual(await namespace.repair(emptyNamespace), ['missing namespace sk-a'])
+  assert.match(programs.take().join('\n'), /^ip netns del sk-a\nmount /)
+  assert.deepEqual(await namespace.repair(emptyNamespace), [])
 })
 
 test('a namespace is removed after its links, and a missing one needs no command', async (t) => {
