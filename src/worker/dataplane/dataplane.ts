@@ -5,7 +5,7 @@ import { SerialQueue } from '../../env/serial-queue.js'
 import type { DataPathDescription, DataPathNetwork, NetworkTables } from '../../model/data-path.js'
 import { errorText, SwarmError } from '../../model/errors.js'
 import { forgetUnaccepted } from './apply/connections.js'
-import { findHostAddresses, type HostAddresses } from './apply/host-addresses.js'
+import { findHostAddresses, isIpv6Enabled, type HostAddresses } from './apply/host-addresses.js'
 import { firewallWarning, foreignFirewalls, type HostFacts } from './apply/probe.js'
 import { firstError, type Programs } from './apply/programs.js'
 import { BootFile } from './boot-file.js'
@@ -68,6 +68,7 @@ export class KernelDataPath implements DataPath {
   readonly #release: () => Promise<void>
   readonly #hostReads = new SerialQueue()
   #addresses: HostAddresses
+  #hostIpv6 = false
   /** The arguments of the `findHostAddresses` call that produced `#addresses`. */
   #lastQuery: HostQuery | undefined
   #warnings: readonly string[] = []
@@ -185,7 +186,7 @@ export class KernelDataPath implements DataPath {
       const behind = [...endpoints.values()].filter(({ nodeId }) => lost.has(nodeId))
       if (behind.length === 0 || (!network.ingress && !this.#networks.has(id))) continue
       const addresses = behind.flatMap((endpoint) =>
-        network.ingress ? meshAddresses(network, endpoint, this.#facts.hostIpv6) : endpoint.addresses,
+        network.ingress ? meshAddresses(network, endpoint, this.#hostIpv6) : endpoint.addresses,
       )
       await forgetUnaccepted(this.#programs, network.ingress ? undefined : namespaceOf(id), addresses)
     }
@@ -413,6 +414,7 @@ export class KernelDataPath implements DataPath {
         foreignFirewalls(this.#programs),
       ])
       this.#addresses = addresses
+      this.#hostIpv6 = this.#facts.ipv6 && isIpv6Enabled()
       this.#lastQuery = query
       this.#tables = next ?? this.#tables
       this.#warnings = firewalls.map(firewallWarning)
@@ -473,7 +475,7 @@ export class KernelDataPath implements DataPath {
 
   /** Returns the desired state of the network namespace `part`, or undefined if it should not exist. */
   async #plan(part: string): Promise<DesiredNamespace | undefined> {
-    const { ipv6, hostIpv6, idleTimeouts } = this.#facts
+    const { ipv6, idleTimeouts } = this.#facts
     const { underlay } = this.#addresses
     const tables = this.#tables
     const isIncomplete = tables === undefined
@@ -484,7 +486,7 @@ export class KernelDataPath implements DataPath {
         tables,
         networks: this.#networks,
         endpoints: this.endpoints(),
-        ipv6: hostIpv6,
+        ipv6: this.#hostIpv6,
         isDockerGatewayFree: this.#addresses.isDockerGatewayFree,
       }
       await this.#tunnel.update({ tables, networks: this.#networks, mtu: tunnelMtu(underlay) })

@@ -2,6 +2,8 @@ import type { KernelEntry } from './entries.js'
 import type { Iptables } from './iptables.js'
 import type { Programs } from './programs.js'
 
+export const ipv6Forwarding = 'net.ipv6.conf.all.forwarding'
+
 /**
  * Prepares a host on which IP forwarding is about to be enabled. Sets the FORWARD policy to DROP, as engines do, so
  * that other machines cannot use the host as a router. Also keeps IPv6 router advertisements accepted, because a
@@ -14,7 +16,7 @@ export async function prepareForwarding(
   sysctls: KernelEntry,
 ): Promise<void> {
   if (sysctls.get('net.ipv4.ip_forward') === '0') await iptables.closeForwarding(4)
-  if (sysctls.get('net.ipv6.conf.all.forwarding') !== '0') return
+  if (sysctls.get(ipv6Forwarding) !== '0') return
   await iptables.closeForwarding(6)
   await programs.run('sh', ['-c', keepAdvertisements])
 }

@@ -1,3 +1,4 @@
+import { existsSync, readFileSync } from 'node:fs'
 import { dockerGateway } from '../addresses.js'
 import type { Underlay } from '../plan/underlay.js'
 import type { Programs } from './programs.js'
@@ -65,6 +66,12 @@ export async function findHostAddresses(
       .sort(),
     isDockerGatewayFree: covering.length === defaults.length,
   }
+}
+
+/** Whether new devices in the host's namespace get IPv6. Many administrators disable it, also while skepd runs. */
+export function isIpv6Enabled(): boolean {
+  const path = '/proc/sys/net/ipv6/conf/default/disable_ipv6'
+  return existsSync(path) && readFileSync(path, 'utf8').trim() === '0'
 }
 
 async function ask<T>(programs: Programs, ...args: readonly string[]): Promise<readonly T[]> {

@@ -13,7 +13,7 @@ import {
   type Changes,
 } from './compare.js'
 import { desiredEntries, type Entries } from './entries.js'
-import { prepareForwarding } from './forwarding.js'
+import { ipv6Forwarding, prepareForwarding } from './forwarding.js'
 import { Iptables } from './iptables.js'
 import { enter, inNamespace, isOurHostDevice, readKernel, type KernelState } from './kernel.js'
 import { KnownEntries } from './known-entries.js'
@@ -134,8 +134,8 @@ export class Namespace {
   }
 
   async apply(desired: DesiredNamespace): Promise<void> {
-    // Check that the namespace's file in /run/netns still exists, because creating container interfaces depends on it.
-    if (this.#known !== undefined && (await this.#file?.exists()) !== false) {
+    // Checks that the namespace's file still exists, because containers' interfaces are created through that name.
+    if (this.#known !== undefined && !this.#changesIpv6(desired) && (await this.#file?.exists()) !== false) {
       try {
         await this.#change(this.#known, desired, (lines) => this.#batch('bridge', [], lines))
         return
@@ -170,8 +170,9 @@ export class Namespace {
       [...devicesOf(planned)].filter((device) => !devices.has(device) && !planned.links.has(device)),
     )
     if (ruleset.length > 0) this.doubtRules()
-    if (desired.iptables !== undefined && before === undefined) {
-      await prepareForwarding(this.#programs, this.#iptables, actual.sysctls)
+    if (desired.iptables !== undefined) {
+      const unmanaged = new Map([...actual.sysctls].filter(([key]) => before?.sysctls.has(key) !== true))
+      await prepareForwarding(this.#programs, this.#iptables, unmanaged)
     }
     // Repairs the rest even if iptables fails, as it does after `nft` has rewritten its tables.
     const iptables =
@@ -234,6 +235,11 @@ export class Namespace {
   /** Closes the namespace's file without changing the kernel's state. */
   async close(): Promise<void> {
     await this.#file?.close()
+  }
+
+  /** Whether IPv6 was switched on or off. Only `repair` updates iptables and prepares the host for forwarding. */
+  #changesIpv6({ sysctls }: DesiredNamespace): boolean {
+    return this.#known?.entries.sysctls.has(ipv6Forwarding) !== ipv6Forwarding in sysctls
   }
 
   /** Returns the state of a newly created namespace, without reading the kernel. */

@@ -11,8 +11,6 @@ import { ProgramError, type Programs } from './programs.js'
 export interface HostFacts {
   /** Whether IPv6 works in Skep's own network namespaces. */
   readonly ipv6: boolean
-  /** Whether IPv6 is enabled on new interfaces in the host's namespace. Many administrators disable it there. */
-  readonly hostIpv6: boolean
   /** Whether nftables supports per-service idle timeouts for connections. */
   readonly idleTimeouts: boolean
   /** Whether nftables can copy broadcast and multicast packets. */
@@ -117,11 +115,9 @@ export async function probeHost(
   }
   const rules = works('ipv6') ? 'nftables6' : 'nftables'
   if (!works(rules)) return { problem: `${nft} cannot load Skep's rules on this kernel: ${reason(rules)}` }
-  const disabled = await run.run('sh', ['-c', 'sysctl -n net.ipv6.conf.default.disable_ipv6 || echo 1'])
   return {
     facts: {
       ipv6: works('ipv6'),
-      hostIpv6: works('ipv6') && disabled.trim() === '0',
       idleTimeouts: works('timeouts'),
       broadcast: works('broadcast'),
       wireguard: works('wireguard') ? 'kernel' : (await hasUserspaceWireguard(run)) ? 'userspace' : undefined,

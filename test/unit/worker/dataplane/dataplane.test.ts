@@ -29,6 +29,7 @@ import { DriftWatch } from '../../../../src/worker/dataplane/watch/drift-watch.j
 import { endpoint, networkTable, networkTables, service } from '../../../lib/network-tables.js'
 import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'
 import { shareBuiltinMocks } from './builtin-mocks.js'
+import { fakeRoot } from './fake-root.js'
 import { ScriptedPrograms } from './scripted-programs.js'
 
 const table = networkTable(
@@ -51,7 +52,7 @@ const local: LocalEndpoint = {
 }
 
 /** A data path whose commands reach no kernel. Each namespace has the devices `sko1` and `skg1`. */
-async function aHost(t: TestContext, { hasDns = false, wireguard = false, hostIpv6 = false } = {}) {
+async function aHost(t: TestContext, { hasDns = false, wireguard = false, ipv6 = false } = {}) {
   t.mock.method(NamespaceFile.prototype, 'ensure', () => Promise.resolve('found'))
   t.mock.method(NamespaceFile.prototype, 'exists', () => Promise.resolve(true))
   // This would look for the namespaces of the machine.
@@ -63,7 +64,7 @@ async function aHost(t: TestContext, { hasDns = false, wireguard = false, hostIp
     '-j addr show': JSON.stringify([{ ifname: 'eth0', mtu: 9000, addr_info: [{ local: '192.0.2.1' }] }]),
     '-d -batch': '[{"ifname":"sko1"},{"ifname":"skg1"}]',
   })
-  const facts = { ipv6: false, hostIpv6, idleTimeouts: true, broadcast: false, wireguard: undefined }
+  const facts = { ipv6, idleTimeouts: true, broadcast: false, wireguard: undefined }
   const release = t.mock.fn(() => Promise.resolve())
   const dns = new DnsSupervisor(env, stateDir)
   const dnsUpdate = t.mock.method(dns, 'update', () => Promise.resolve())
@@ -277,8 +278,27 @@ test('a container is refused if another container or program has its host port',
   )
 })
 
+const disableIpv6 = '/proc/sys/net/ipv6/conf/default/disable_ipv6'
+
+test("the host's plan follows when an administrator switches IPv6 on or off", async (t) => {
+  const root = fakeRoot(t)
+  const { env, programs, dataPath } = await aHost(t, { ipv6: true })
+  programs.outputs['sh net.ipv'] = 'net.ipv6.conf.all.forwarding = 0'
+  const commandsAfter = async (value: string) => {
+    root.write(disableIpv6, value)
+    programs.take()
+    await dataPath.reconcile()
+    await env.advanceAsync(0)
+    return programs.take().join('\n')
+  }
+  assert.doesNotMatch(await commandsAfter('1\n'), /addr replace fd73/)
+  assert.match(await commandsAfter('0\n'), /ip6tables .* FORWARD DROP.*all.forwarding=1.*addr replace fd73/s)
+  assert.doesNotMatch(await commandsAfter('1\n'), /addr replace fd73/)
+})
+
 test('a port gets the IPv6 proxy once it listens only on IPv4, and a restart without tables keeps the proxy', async (t) => {
-  const { env, programs, dataPath, start } = await aHost(t, { hostIpv6: true })
+  fakeRoot(t).write(disableIpv6, '0\n')
+  const { env, programs, dataPath, start } = await aHost(t, { ipv6: true })
   holdAll(t)
   const update = t.mock.method(Ipv6Proxy.prototype, 'update', async () => [])
   const proxied = () =>

@@ -371,6 +371,18 @@ test('a repair reports and fixes what others have changed, and a comparison only
   )
 })
 
+test('a plan that gains IPv6 closes its forwarding first', async () => {
+  const plan = { ...desired([], 11), iptables: [] }
+  const programs = new ScriptedPrograms({ 'sh net.ipv6': 'net.ipv6.conf.all.forwarding = 0' })
+  const namespace = new Namespace(undefined, programs, silentLog)
+  await namespace.apply(plan)
+  await namespace.apply({ ...plan, sysctls: { 'net.ipv6.conf.all.forwarding': '1' } })
+  assert.deepEqual(programs.take(/DROP|^sysctl/), [
+    'ip6tables -w 10 -P FORWARD DROP',
+    'sysctl -q -w net.ipv6.conf.all.forwarding=1',
+  ])
+})
+
 test('a failure of iptables is reported, but does not block the other repairs', async () => {
   const plan = { ...desired([route(2)], 11), iptables: [] }
   const broken = failure("table `filter' is incompatible, use 'nft' tool")

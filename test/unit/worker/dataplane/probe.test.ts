@@ -123,7 +123,6 @@ function probeWithout(failing: readonly string[], outputs: ScriptedPrograms['out
   const programs = {
     unshare: lines.join('\n'),
     'nft --version': 'nft 1\n',
-    'sh -c sysctl -n': '0\n',
     ...outputs,
   }
   return probeHost(new ScriptedPrograms(programs), bootFile())
@@ -146,12 +145,11 @@ test('a missing feature that Skep needs is a problem', async () => {
 
 test('a missing optional feature is a fact', async (t) => {
   const root = fakeRoot(t)
-  const all = { ipv6: true, hostIpv6: true, idleTimeouts: true, broadcast: true, wireguard: 'kernel' }
+  const all = { ipv6: true, idleTimeouts: true, broadcast: true, wireguard: 'kernel' }
   const check = async (changed: object, ...args: Parameters<typeof probeWithout>) =>
     assert.deepEqual(await probeWithout(...args), { facts: { ...all, ...changed } })
   await check({}, [])
-  await check({ ipv6: false, hostIpv6: false }, ['ipv6', 'nftables6'])
-  await check({ hostIpv6: false }, [], { 'sh -c sysctl -n': '1\n' })
+  await check({ ipv6: false }, ['ipv6', 'nftables6'])
   await check({ idleTimeouts: false }, ['timeouts'])
   await check({ broadcast: false }, ['broadcast'])
   await check({ wireguard: undefined }, ['wireguard'])
