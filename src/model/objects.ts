@@ -182,8 +182,8 @@ export interface TaskStatus {
   /** The indexes of the `Mounts` that keep data on the node's disks. Set from STARTING on. Not in the API. */
   readonly localMounts?: readonly number[]
   /**
-   * Set if the container started before overlay networking worked on its node, so it cannot reach other nodes. Not in
-   * the API.
+   * Set if the container started before overlay networking worked on its node, or has lost an interface. It then
+   * cannot reach other nodes. Not in the API.
    */
   readonly isolated?: true
   /** When (in cluster time) and by which manager this status was recorded. */

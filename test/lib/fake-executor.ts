@@ -43,6 +43,8 @@ export interface FakeContainer {
 
 /** An in-memory executor whose containers outlive the agents that use it. */
 export class FakeExecutor implements Executor {
+  /** IDs of the tasks whose containers have lost an interface. */
+  readonly lostInterfaces = new Set<string>()
   readonly containers = new Map<string, FakeContainer>()
   readonly behaviours = new Map<string, Behaviour>()
   /** The containers' logs, by task ID. */
@@ -188,6 +190,10 @@ class FakeController implements Controller {
   async listening(signal: AbortSignal): Promise<void> {
     const { listenMs = 0 } = this.#executor.behaviour(this.#task)
     if (listenMs > 0) await sleep(this.#env, listenMs, signal)
+  }
+
+  hasLostInterface(): boolean {
+    return this.#executor.lostInterfaces.has(this.#task.id)
   }
 
   isIsolated(): boolean {

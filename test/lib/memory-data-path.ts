@@ -29,6 +29,9 @@ export class MemoryDataPath implements DataPath {
   endpoints(): readonly LocalEndpoint[] {
     return [...this.attached.values()]
   }
+  isLost(): boolean {
+    return false
+  }
   networks(): readonly DataPathNetwork[] {
     return [...this.open.values()]
   }

@@ -60,7 +60,7 @@ interface Parts {
 }
 
 /**
- * How often the agent checks whether the node's description has changed.
+ * How often the agent checks whether the node's description has changed, and whether a container has lost an interface.
  * Behaviour: moby/swarmkit agent/agent.go.
  */
 const describeEveryMs = 20_000
@@ -449,6 +449,7 @@ export class Agent {
 
   #describeLater(session: SessionClient): void {
     this.#cancelDescribe = this.#env.after(describeEveryMs, () => {
+      for (const manager of this.#parts?.worker.managers.values() ?? []) manager.checkInterfaces()
       void this.#findPlugins()
       void this.#describeTo(session).finally(() => {
         if (this.#stopped === undefined) this.#describeLater(session)

@@ -94,6 +94,14 @@ export class TaskManager {
     this.#running ??= this.#run()
   }
 
+  /** Reports a running container as isolated if it has lost an interface, so that the managers replace it. */
+  checkInterfaces(): void {
+    if (this.#status.state !== TaskState.Running || this.#status.isolated === true) return
+    if (this.#controller?.hasLostInterface?.() !== true) return
+    this.#env.log.warn({ task: this.#task.id }, 'the container has lost a network interface; reporting it')
+    this.#amend({ isolated: true }, this.#status.timestampMs)
+  }
+
   /** Accepts a newer version of the task. The desired state never moves backwards. */
   update(task: AssignedTask): void {
     const known = this.#task

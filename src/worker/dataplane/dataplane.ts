@@ -326,6 +326,10 @@ export class KernelDataPath implements DataPath {
     return [...this.#endpoints.values()]
   }
 
+  isLost(endpoint: LocalEndpoint): boolean {
+    return this.#parts.lacks(partOf(endpoint), endpoint.device)
+  }
+
   networks(): readonly DataPathNetwork[] {
     return [...this.#networks.values()]
   }

@@ -55,6 +55,8 @@ export interface DataPath {
   /** Undoes `announce` for a task that has ended. This takes effect with the next DNS update. */
   withdraw(taskId: string): void
   endpoints(): readonly LocalEndpoint[]
+  /** Whether another program has deleted the endpoint's interface. Only a new container gets a new one. */
+  isLost(endpoint: LocalEndpoint): boolean
   /** Returns the networks that have containers on this node. */
   networks(): readonly DataPathNetwork[]
 

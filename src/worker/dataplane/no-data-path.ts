@@ -41,6 +41,10 @@ export class NoDataPath implements DataPath {
     return []
   }
 
+  isLost(): boolean {
+    return false
+  }
+
   networks(): readonly DataPathNetwork[] {
     return []
   }

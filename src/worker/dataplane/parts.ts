@@ -150,7 +150,7 @@ export class Parts {
 
   /** Whether a device in the namespace's desired state is missing from the kernel. */
   lacks(id: string, device: string): boolean {
-    return this.#part(id).namespace.lacks(device)
+    return this.#parts.get(id)?.namespace.lacks(device) === true
   }
 
   /** Waits for the changes in progress, and leaves the kernel's state as it is. */

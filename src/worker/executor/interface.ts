@@ -99,6 +99,8 @@ export interface Controller {
    * networking. If this method is absent, the answer is false.
    */
   isIsolated?(): boolean
+  /** True if another program has deleted an interface of the container. */
+  hasLostInterface?(): boolean
   /** Resolves when the container exits with 0. Rejects with a fatal `TaskError` if it fails. */
   wait(signal: AbortSignal): Promise<void>
   /** Stops the container with its stop signal and grace period. Resolves when it has stopped. */

@@ -20,6 +20,8 @@ export interface Attacher {
   noteListening(taskId: string): Promise<void>
   /** True if the task's running container is not connected to its overlay networks, although this node supports them. */
   isIsolated(task: AssignedTask): boolean
+  /** True if another program has deleted an interface of the task's container. */
+  hasLostInterface(taskId: string): boolean
   /** Returns the reason why this engine's containers cannot reach other nodes, or undefined if they can. */
   problem(signal: AbortSignal): Promise<string | undefined>
 }

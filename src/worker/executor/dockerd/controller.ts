@@ -232,6 +232,10 @@ export class DockerController implements Controller {
     return this.#host.networks.isIsolated(this.#task)
   }
 
+  hasLostInterface(): boolean {
+    return this.#host.networks.hasLostInterface(this.#task.id)
+  }
+
   async wait(signal: AbortSignal): Promise<void> {
     signal.throwIfAborted()
     const id = this.#outcome?.Id

@@ -138,6 +138,10 @@ export class EngineNetworks implements Attacher {
     return this.#dataPath !== undefined && isIsolated(task, this.#dataPath)
   }
 
+  hasLostInterface(taskId: string): boolean {
+    return this.endpoints(taskId).some((endpoint) => this.#dataPath?.isLost(endpoint))
+  }
+
   async problem(signal: AbortSignal): Promise<string | undefined> {
     await abortable(
       signal,

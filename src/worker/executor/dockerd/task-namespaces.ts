@@ -142,6 +142,10 @@ export class TaskNamespaces implements Attacher {
     return isIsolated(task, this.#dataPath)
   }
 
+  hasLostInterface(taskId: string): boolean {
+    return this.endpoints(taskId).some((endpoint) => this.#dataPath.isLost(endpoint))
+  }
+
   async problem(signal: AbortSignal): Promise<string | undefined> {
     this.#isRootless ??= this.#api.info().then(
       ({ SecurityOptions }) => SecurityOptions?.includes('name=rootless') === true,

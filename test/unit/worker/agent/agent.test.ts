@@ -34,6 +34,19 @@ test('the agent describes its node in the hello message, and again after a chang
   await node.stop()
 })
 
+test('a running task that loses an interface is reported as isolated, once', async () => {
+  const node = new Fixture()
+  const manager = await node.open([assignment('t'), assignment('intact'), assignment('ended')])
+  node.engine.ends('ended', 1)
+  await node.run(2000)
+  const earlier = manager.reported.length
+  node.engine.lostInterfaces.add('t').add('ended')
+  await node.run(60_000)
+  assert.deepEqual(manager.reported.slice(earlier), [running])
+  assert.equal(node.disk.rows.get('t')?.status.isolated, true)
+  await node.stop()
+})
+
 test('templates of a task see the platform of the node', async () => {
   const node = new Fixture()
   node.engine.description = { Platform: { Architecture: 'x86_64', OS: 'linux' } }

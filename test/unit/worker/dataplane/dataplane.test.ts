@@ -278,6 +278,16 @@ test('a container is refused if another container or program has its host port',
   )
 })
 
+test('an endpoint is lost once a repair finds its interface deleted', async (t) => {
+  const { programs, dataPath } = await aHost(t)
+  await dataPath.openNetwork(network)
+  await dataPath.attach(local)
+  assert.equal(dataPath.isLost(local), false)
+  programs.outputs['-d -batch'] = '[]'
+  await dataPath.reconcile()
+  assert.equal(dataPath.isLost(local), true)
+})
+
 const disableIpv6 = '/proc/sys/net/ipv6/conf/default/disable_ipv6'
 
 test("the host's plan follows when an administrator switches IPv6 on or off", async (t) => {
