@@ -1,4 +1,5 @@
 import { InvalidArgumentError, Option } from 'commander'
+import { parseBytes } from '../model/units.js'
 
 /** Creates `--host`, which selects the daemon. */
 export function hostOption() {
@@ -54,16 +55,13 @@ export function wholeNumber(least: number): (text: string) => number {
   }
 }
 
-const unitBytes: Readonly<Record<string, number>> = { '': 1, k: 2 ** 10, m: 2 ** 20, g: 2 ** 30, t: 2 ** 40 }
-
 /**
  * Parses `1073741824`, `512m` or `2GiB` into bytes. Units are powers of 1024, as in Docker's memory flags.
  * @throws {InvalidArgumentError} unless the value is a size above 0.
  */
 export function memorySize(text: string): number {
-  const [, digits = '', unit = ''] = /^(\d+(?:\.\d+)?)\s*([kmgt]?)(?:i?b)?$/i.exec(text.trim()) ?? []
-  const bytes = Math.round(Number(digits) * (unitBytes[unit.toLowerCase()] ?? 0))
-  if (!Number.isSafeInteger(bytes) || bytes <= 0) {
+  const bytes = parseBytes(text) ?? 0
+  if (bytes <= 0) {
     throw new InvalidArgumentError('It must be a size such as 536870912, 512m or 2g.')
   }
   return bytes

@@ -1,4 +1,5 @@
 import { asError } from '../../env/as-error.js'
+import { backoffMs } from '../../env/backoff.js'
 import type { Env } from '../../env/env.js'
 import type { Logger } from '../../env/log.js'
 import type { Member, Message } from '../core/index.js'
@@ -19,8 +20,7 @@ const maxQueuedMessages = 256
 const pingPeriodMs = 1000
 /** A peer that is silent for this long counts as down. TCP would take much longer to notice. */
 const silenceMs = 3000
-const firstBackoffMs = 50
-const maxBackoffMs = 1000
+const reconnectBackoff = { firstMs: 50, maxMs: 1000 }
 
 export interface PeerHost {
   readonly id: string
@@ -47,7 +47,7 @@ export class Peer {
   #connection: PeerConnection | undefined
   #isDialing = false
   #cancelBackoff: (() => void) | undefined
-  #backoffMs = 0
+  #failures = 0
   #queue: Message[] = []
   #queuedBytes = 0
   /** Bytes passed to the connection but not yet written to the network. */
@@ -82,7 +82,7 @@ export class Peer {
   retryNow(): void {
     this.#cancelBackoff?.()
     this.#cancelBackoff = undefined
-    this.#backoffMs = 0
+    this.#failures = 0
   }
 
   /** Queues messages without blocking. Drops those that it cannot send, and reports the member as unreachable. */
@@ -200,7 +200,7 @@ export class Peer {
       const { kind } = readFrame(data, { from: this.#member.id, to: this.#host.id })
       if (kind !== 'pong') throw new MalformedError(`unexpected ${kind}`)
       this.#lastHeardMs = this.#env.monotonicMs()
-      this.#backoffMs = 0
+      this.#failures = 0
     } catch (error) {
       if (!(error instanceof MalformedError)) throw error
       connection.close(PeerClose.BadMessage, error.message)
@@ -236,7 +236,7 @@ export class Peer {
 
   #reconnect(): void {
     this.#cancelBackoff?.()
-    this.#cancelBackoff = this.#env.after(firstBackoffMs / 2, () => {
+    this.#cancelBackoff = this.#env.after(reconnectBackoff.firstMs / 2, () => {
       this.#cancelBackoff = undefined
       this.#connect()
     })
@@ -246,8 +246,8 @@ export class Peer {
   #lost(): void {
     this.#clearQueue()
     if (this.#stopped) return
-    this.#backoffMs = Math.min(Math.max(firstBackoffMs, this.#backoffMs * 2), maxBackoffMs)
-    const delayMs = this.#backoffMs / 2 + this.#env.randomInt(Math.ceil(this.#backoffMs / 2))
+    const halfMs = backoffMs(reconnectBackoff, ++this.#failures) / 2
+    const delayMs = halfMs + this.#env.randomInt(Math.ceil(halfMs))
     this.#cancelBackoff = this.#env.after(delayMs, () => (this.#cancelBackoff = undefined))
     this.#host.onUnreachable(this.#member.id)
   }
