@@ -23,7 +23,7 @@ export interface CronRules {
   readonly schedule: string
   /** An IANA name, such as `Europe/Berlin`. */
   readonly timezone: string
-  /** What happens to a new run while the previous one is in progress. */
+  /** The policy for a run that is due while the previous one is in progress. */
   readonly overlap: 'skip' | 'replace'
   /** How long after its scheduled time a run may still start. */
   readonly catchUpMs: number
@@ -37,7 +37,7 @@ export interface TimeSpan {
   readonly untilMs: number
 }
 
-/** What the managers remember about a cron job. */
+/** The stored state of a cron job. */
 export interface CronStatus {
   /** The periods whose scheduled runs have been started or skipped, in order. Each ends at a scheduled run time. */
   readonly handled: readonly TimeSpan[]

@@ -1,4 +1,4 @@
-// What the hosts of a migration send each other, and keep in their journals.
+// The messages between the hosts of a migration, and the records in their journals.
 import Type, { type TProperties } from 'typebox'
 import { GenericResourceSchema, type Spec } from '../../model/spec/index.js'
 
@@ -90,7 +90,7 @@ export const InventoryCallSchema = Type.Object({ goal: GoalSchema, unlockKeys: t
 const ObstacleSchema = Type.Object({ problem: text, cure: text })
 export type MigrationObstacle = Spec<typeof ObstacleSchema>
 
-/** What a host reports about itself. */
+/** A host's report about itself. */
 export const InventorySchema = Type.Object({
   release: text,
   clusterVersion: Type.Integer(),
@@ -149,7 +149,7 @@ export interface MigrationStatus {
   readonly progress?: MigrationProgress
 }
 
-/** What skepd tells the migration service about this host. */
+/** The settings of this host that skepd passes to the migration service. */
 export interface MigrationSettings {
   readonly dataRoot: string
   /** The folder for the migration journal. It exists from the first step until the migration is finished or undone. */

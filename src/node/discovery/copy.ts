@@ -19,9 +19,9 @@ export interface Discovered extends Pick<DiscoveryResponse, 'managers'> {
 
 /** The minimum interval between refreshes, so that a task cannot flood the managers by sending many requests. */
 const freshMs = 1000
-/** Once a refresh has taken this long, reads stop waiting for it and return the previous copy. */
-const patienceMs = 1000
-/** How long a read waits while nothing is cached yet. This is long enough for all managers to restart. */
+/** How long a read waits for a refresh before it returns the previous copy. */
+const refreshTimeoutMs = 1000
+/** How long a read waits while there is no copy yet. It is long enough for all managers to restart. */
 const firstCopyMs = 20_000
 const pollMs = 100
 
@@ -52,7 +52,7 @@ export class DiscoveryCopy {
     const env = this.#env
     const endMs = env.monotonicMs() + firstCopyMs
     for (;;) {
-      if (env.monotonicMs() >= this.#dueMs) this.#refreshed = inTime(env, patienceMs, this.#refresh())
+      if (env.monotonicMs() >= this.#dueMs) this.#refreshed = inTime(env, refreshTimeoutMs, this.#refresh())
       await this.#refreshed
       if (this.#copy !== undefined) return this.#copy
       // While a slow refresh is still running, the refusal is an earlier one. The node may have got its task since.

@@ -5,7 +5,7 @@ import type { Cluster } from './cluster.js'
 import type { Machine } from './machine.js'
 import { pause } from './world.js'
 
-/** What the simulated engine reports for a task without reservations. */
+/** The usage that the simulated engine reports for a task without reservations. */
 const ofTask = { nanoCpus: 1e7, memoryBytes: 16 * 2 ** 20 }
 /** Longer than a node reuses a reading. */
 const freshMs = 2500

@@ -201,7 +201,7 @@ export class DispatchHarness {
     )
   }
 
-  /** What must be true once all is quiet: every end knows the same, and it is what was wanted. */
+  /** Checks that, once all is quiet, managers and agents agree on the desired state. */
   checkConverged(): void {
     assert.deepEqual(this.violations, [])
     const index = buildIndex(this.store)

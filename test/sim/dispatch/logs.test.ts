@@ -96,7 +96,7 @@ async function history(seed: number): Promise<void> {
   await runFor(env, 2000)
 
   const tail = pick([undefined, undefined, 0, 1, 7, 1000])
-  // Of both, engines look at the tail first: with times in disorder that would be another line.
+  // Engines apply `tail` before `since`, so unordered timestamps would select another line.
   const sinceMs = pick([
     undefined,
     tail === undefined ? Math.floor(env.nowMs() / 1000 - 3) * 1000 : undefined,

@@ -34,7 +34,7 @@ async function history(seed: number): Promise<void> {
     await runFor(env, env.randomInt(700))
   }
   cluster.losesIncrements = false
-  // Whoever missed the last increment finds out by the next one.
+  // An agent that missed the last increment notices that at the next one.
   for (const node of cluster.nodes) cluster.createTask(node)
   await runFor(env, 90_000)
   cluster.checkConverged()

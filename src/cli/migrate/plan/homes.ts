@@ -13,12 +13,9 @@ import {
 } from '../swarm-objects.js'
 
 const bySlot = (a: ApiTask, b: ApiTask) => (a.Slot ?? 0) - (b.Slot ?? 0)
-const isWanted = ({ DesiredState }: ApiTask) => ['ready', 'running'].includes(DesiredState)
-/**
- * Whether this is a past task that had a container. A task that is still waiting to start does not count, because its
- * container holds no data yet.
- */
-const hadContainer = (task: ApiTask) => !isWanted(task) && Boolean(task.Status.ContainerStatus?.ContainerID)
+const isDesired = ({ DesiredState }: ApiTask) => ['ready', 'running'].includes(DesiredState)
+/** True for an ended task that had a container. A task that is still waiting to start has one too, but no data yet. */
+const hadContainer = (task: ApiTask) => !isDesired(task) && Boolean(task.Status.ContainerStatus?.ContainerID)
 
 /**
  * Returns a function that finds a task's container. Only the inventory from the task's own host is trusted, so that a
@@ -60,7 +57,7 @@ export function placedTasksIn(objects: SwarmObjects): (service: ApiService) => r
     if (Mode?.Replicated === undefined || declaredDataMounts(TaskTemplate).length === 0)
       return runningOf(service)
     return [...groupBy(byService.get(service.ID) ?? [], ({ Slot }) => Slot).values()]
-      .filter((slot) => slot.some(isWanted))
+      .filter((slot) => slot.some(isDesired))
       .flatMap((slot) => slot.find(isRunning) ?? slot.findLast(hadContainer) ?? [])
       .sort(bySlot)
   }
@@ -187,7 +184,7 @@ export function unconverged(
   services: readonly ApiService[],
   tasks: readonly ApiTask[],
 ): readonly string[] {
-  const live = tasks.filter(isWanted)
+  const live = tasks.filter(isDesired)
   return homes.flatMap(({ serviceId, name }) => {
     const service = services.find(({ ID }) => ID === serviceId)
     const own = live.filter(({ ServiceID }) => ServiceID === serviceId)

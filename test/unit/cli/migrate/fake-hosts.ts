@@ -39,7 +39,7 @@ export class FakeHosts {
   /** Runs before and after each step of a host, and after each change of the coordinator's journal. */
   onMoment: (name: string, host?: FakeHost) => void = () => undefined
   order: Order | undefined
-  /** What `runSwitch` has returned. */
+  /** The result of `runSwitch`. */
   changes: readonly string[] = []
   readonly #plan: MigrationPlan
   readonly #exported: FakeDocker['objects']
