@@ -149,13 +149,14 @@ test('the sockets of a container that has exited are closed, and its namespace i
   )
 })
 
-test('a monitor on standby changes no rules', async (t) => {
+test('a monitor on standby changes no rules, and fails its pings', async (t) => {
   const { monitor, put, remove, mount, take } = aMonitor(t)
   mount()
   monitor.standBy()
   await put()
   await remove()
   assert.deepEqual(take(), ['change listen listen change close', ''])
+  await assert.rejects(monitor.ping(), /stand by/)
 })
 
 test('a namespace gets DNS as soon as it is mounted and its loopback device is up', async (t) => {
