@@ -161,6 +161,7 @@ const notified = {
   'a neighbour': 'ip neigh del 242.0.0.11 dev skg11',
   'an fdb entry': `${inside} bridge fdb del 02:53:00:00:00:02 dev vx0 self`,
   forwarding: 'sysctl -w net.ipv4.ip_forward=0',
+  "a device's forwarding": 'sysctl -w net.ipv4.conf.skg11.forwarding=0',
   "a device's reverse path filter": 'sysctl -w net.ipv4.conf.skg11.rp_filter=1',
 }
 for (const [what, damage] of Object.entries(notified))

@@ -190,8 +190,10 @@ function deviceSysctls(device: string, ipv6: boolean, hasTables: boolean): Desir
   return {
     // Use loose reverse path filtering, because client packets arrive on a device with no route back to the client.
     [`net.ipv4.conf.${device}.rp_filter`]: '2',
-    // Turn off `route_localnet`, which older versions of skepd enabled. The rules that they left behind need it, so
-    // wait until the network state has arrived from the managers and we can replace those rules.
+    // `ip_forward` stays 1 if someone switches forwarding off for one device, or for all new ones.
+    [`net.ipv4.conf.${device}.forwarding`]: '1',
+    // Older versions of skepd enabled `route_localnet`, and their rules depend on it. So it is turned off only once the
+    // managers' tables have arrived and those rules are replaced.
     ...(hasTables && { [`net.ipv4.conf.${device}.route_localnet`]: '0' }),
     // Ignore router advertisements. Otherwise a container with NET_RAW could make itself the host's router.
     ...(ipv6 && { [`net.ipv6.conf.${device}.accept_ra`]: '0' }),

@@ -183,6 +183,7 @@ test('a host without IPv6 gets only the IPv4 entries', () => {
 test('the host forwards packets, and its devices ignore router advertisements and loopback addresses', () => {
   const ofDevice = (device: string) => ({
     [`net.ipv4.conf.${device}.rp_filter`]: '2',
+    [`net.ipv4.conf.${device}.forwarding`]: '1',
     [`net.ipv4.conf.${device}.route_localnet`]: '0',
     [`net.ipv6.conf.${device}.accept_ra`]: '0',
   })
@@ -195,6 +196,7 @@ test('the host forwards packets, and its devices ignore router advertisements an
   assert.deepEqual(planOf({ ipv6: false, tables: undefined }).sysctls, {
     'net.ipv4.ip_forward': '1',
     'net.ipv4.conf.skg1.rp_filter': '2',
+    'net.ipv4.conf.skg1.forwarding': '1',
   })
 })
 
