@@ -196,11 +196,21 @@ export class DockerController implements Controller {
       signal,
       (state) => hasEnded(state) || (state.State.Running && !isHealthStarting(state)),
     )
+    if (this.#lacksSandbox(started)) {
+      await this.shutdown(signal)
+      throw startError('the engine ran the container without its networks')
+    }
     this.#outcome = started
     if (started.State.Running && !isUnhealthy(started)) return
     // A container without a health check counts as started even if it exited immediately. `wait` reports the exit.
     if (!started.State.Running && !hasCheck(started)) return
     await this.#reportEnd(started, signal)
+  }
+
+  /** If dockerd crashes during a start, it can run the container afterwards with only a loopback device. */
+  #lacksSandbox({ State, NetworkSettings }: ContainerInspect): boolean {
+    const isDocker = this.#host.api.engine.kind === 'docker'
+    return isDocker && State.Running && NetworkSettings.SandboxKey === '' && this.isIsolated()
   }
 
   async #startCreated(container: ContainerInspect, signal: AbortSignal): Promise<void> {

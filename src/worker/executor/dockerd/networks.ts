@@ -139,7 +139,11 @@ export class EngineNetworks implements Attacher {
   }
 
   hasLostInterface(taskId: string): boolean {
-    return this.endpoints(taskId).some((endpoint) => this.#dataPath?.isLost(endpoint))
+    return this.#lostEndpoints(taskId).length > 0
+  }
+
+  #lostEndpoints(taskId: string): readonly LocalEndpoint[] {
+    return this.endpoints(taskId).filter((endpoint) => this.#dataPath?.isLost(endpoint))
   }
 
   async problem(signal: AbortSignal): Promise<string | undefined> {
@@ -154,7 +158,16 @@ export class EngineNetworks implements Attacher {
   async release(task: AssignedTask, signal: AbortSignal): Promise<void> {
     const wasLast = [this.#planned.delete(task.id), this.#seen.delete(task.id)].includes(true)
     this.#dataPath?.withdraw(task.id)
-    // If a cleanup is already in progress, queue another: the first may have seen this task's container still running.
+    // An engine that crashed while it connected the container never detaches that endpoint.
+    for (const { id } of this.#lostEndpoints(task.id)) {
+      await this.#dataPath?.detach(id).catch((error: unknown) => {
+        this.#env.log.warn(
+          { task: task.id, err: errorText(error) },
+          'could not clean up after a lost interface',
+        )
+      })
+    }
+    // Tidy again if a `tidy` is in progress, because it may have seen this container still running.
     if (wasLast || this.#hasStrays || this.#isTidying) await abortable(signal, this.tidy())
   }
 

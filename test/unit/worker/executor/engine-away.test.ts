@@ -11,6 +11,7 @@ import { silentLog } from '../../../../src/env/log.js'
 import { systemEnv } from '../../../../src/env/system.js'
 import { DockerExecutor, TaskError } from '../../../../src/worker/executor/index.js'
 import type { ContainerSpec } from '../../../../src/model/spec/index.js'
+import { EngineNetworks } from '../../../../src/worker/executor/dockerd/networks.js'
 import { aTask, dependencies } from '../../../contract/executor-suite.js'
 import { eventually } from '../../../lib/eventually.js'
 
@@ -113,6 +114,14 @@ describe('an engine outage', () => {
       await (restarts ? assert.rejects(adopted, /its engine or its host restarted/) : adopted)
     })
   }
+
+  it('fails a task whose container it then runs without networks', async (t) => {
+    t.mock.method(EngineNetworks.prototype, 'isIsolated', () => true)
+    const controller = executor.controller(aTask({ Image: 'busybox' }), dependencies())
+    await controller.prepare(never)
+    await assert.rejects(controller.start(never), /ran the container without its networks/)
+    assert.equal((await controller.containerStatus())?.pid, 0)
+  })
 
   it('makes steps fail with a temporary error', async () => {
     const { controller } = await running({})

@@ -87,6 +87,21 @@ describe('networks of the swarm on an engine', () => {
     ])
   })
 
+  it('lose the endpoints of an ended task whose interfaces are gone', async (t) => {
+    const dataPath = new MemoryDataPath()
+    const task = taskIn(['web', 60, 2])
+    const shared = { networkId: 'n', sandbox: '/s', device: 'd', mac: '', addresses: [], taskId: task.id }
+    for (const id of ['lost', 'intact']) await dataPath.attach({ ...shared, id })
+    t.mock.method(dataPath, 'isLost', ({ id }: { id: string }) => id === 'lost')
+    const connected = new EngineNetworks(env, api, { dataPath })
+    assert.deepEqual(
+      [connected.hasLostInterface(task.id), connected.hasLostInterface('other')],
+      [true, false],
+    )
+    await connected.release(task, never)
+    assert.deepEqual([...dataPath.attached.keys()], ['intact'])
+  })
+
   it('are listed a few times for many tasks, and containers only after the last task', async (t) => {
     await networks.tidy()
     const [lists, containerLists] = [t.mock.method(api, 'listNetworks'), t.mock.method(api, 'listContainers')]
