@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 
 /**
  * Returns how much each process's peak memory grew during `work`, in MB. Garbage collection lags, so the test must move
@@ -8,6 +8,8 @@ export async function growthMb(
   pids: readonly number[],
   work: () => Promise<void>,
 ): Promise<readonly number[]> {
+  // Reset the peak, because a higher one from the start would hide the growth.
+  for (const pid of pids) writeFileSync(`/proc/${pid}/clear_refs`, '5')
   const before = pids.map(peakMb)
   await work()
   return pids.map((pid, index) => Math.round(peakMb(pid) - (before[index] ?? 0)))
