@@ -55,8 +55,12 @@ class CsiLoop implements Loop {
   }
 
   start(view: View): void {
-    for (const volume of view.volumes.list())
+    for (const volume of view.volumes.list()) {
       if (stepsOf(volume).length > 0) this.#note(volume.id, this.#env.monotonicMs() + takeOverMs)
+      // Only the former leader knew when a node was removed, so the wait for its containers starts again.
+      for (const { nodeId } of volume.publishStatus ?? [])
+        if (view.nodes.get(nodeId) === undefined) this.#noteLeaving(nodeId)
+    }
   }
 
   onCommit({ changes }: Commit): void {

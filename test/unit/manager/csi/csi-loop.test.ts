@@ -173,3 +173,14 @@ for (const state of ['ready', 'down'] as const) {
     await until(() => states() === '')
   })
 }
+
+test('a new leader also lets a removed node end its containers', async (t) => {
+  const { env, store, leader, change, until, states } = await setUp(t)
+  await store.update((tx) => tx.remove('nodes', 'silent'))
+  await change({ publishStatus: [on('silent', 'pending-node-unpublish')] })
+  leader.start()
+  await env.advanceAsync(25_000)
+  assert.equal(states(), 'silent pending-node-unpublish')
+  await env.advanceAsync(5000)
+  await until(() => states() === '')
+})
