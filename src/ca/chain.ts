@@ -29,7 +29,7 @@ export interface ChainOptions {
   readonly intermediates?: readonly Certificate[]
   /** The time to check validity against, in Unix milliseconds. It applies to every certificate in the chain. */
   readonly nowMs: number
-  /** What the leaf and its issuers must be valid for. By default, any purpose is accepted. */
+  /** The leaf and its issuers must be valid for this purpose. By default, any purpose is accepted. */
   readonly purpose?: CertificatePurpose
   /**
    * Skips the leaf's date check, so that a caller can recognize a certificate that has expired but is otherwise valid.

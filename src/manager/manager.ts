@@ -75,8 +75,8 @@ export class Manager {
   /** Writes directly to this manager's store, which works only on the leader. */
   readonly leaderControl: Control
   /**
-   * Like `leaderControl`, but for a write that a follower forwarded. `findLocalNetwork` lets it see the engine networks
-   * on the follower's host instead of this one.
+   * Like `leaderControl`, but for a write that a follower forwarded. `findLocalNetwork` looks up engine networks
+   * on the follower's host, not on the leader's.
    */
   readonly controlFor: (findLocalNetwork: ControlContext['findLocalNetwork']) => Control
   /** Network attachments of standalone containers. Works only on the leader. */

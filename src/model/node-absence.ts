@@ -1,7 +1,7 @@
 import type { Node, Task } from './objects.js'
 import { TaskState } from './task-state.js'
 
-/** What a graceful shutdown stops: just the daemon, the container engine and its containers too, or the whole host. */
+/** The scope of a graceful shutdown: just the daemon, also the engine and its containers, or the whole host. */
 export type StopScope = 'daemon' | 'engine' | 'host'
 
 /**

@@ -147,7 +147,7 @@ export interface Task extends Meta {
   readonly migrated?: FormerContainer
 }
 
-/** What a task's new container inherits from the one that Docker Swarm ran before `skep migrate`. */
+/** The image and volumes that a task's container had in Docker Swarm. Its new container keeps them. */
 export interface FormerContainer {
   /** The image ID of the container before `skep migrate`. Set only if the spec's image name now points elsewhere. */
   readonly imageId?: string
@@ -208,7 +208,7 @@ export type Role = 'worker' | 'manager'
 export type NodeState = 'unknown' | 'down' | 'ready' | 'disconnected'
 
 /**
- * What the managers know about whether a disconnected node's containers are still running.
+ * The latest sign of whether a disconnected node's containers are still running.
  * - `daemon-stopped`: skepd reported that it is stopping, and that its containers keep running.
  * - `engine-stopped`: skepd reported that its containers stop with it.
  * - `host-responds`: the host has responded to a probe since the session ended.
@@ -228,7 +228,7 @@ export interface Node extends Meta {
     readonly sinceMs?: number
     /** Set if this node went down along with many others. Its tasks are not rescheduled until then (cluster time). */
     readonly tasksHeldUntilMs?: number
-    /** What we know about whether the node's containers are still running. Set only while it is `disconnected`. */
+    /** Indicates whether the node's containers are still running. Set only while it is `disconnected`. */
     readonly evidence?: Evidence
   }
   readonly certificate?: NodeCertificate

@@ -8,7 +8,7 @@ export type Strategy = (typeof strategies)[number]
 
 export type RebalanceMode = 'auto' | 'off'
 
-/** What a task does if the node that holds its data cannot run it: move elsewhere (`prefer`) or wait (`require`). */
+/** If the node with a task's data cannot run it, the task moves elsewhere (`prefer`) or waits (`require`). */
 export type Stickiness = 'prefer' | 'require' | 'off'
 
 /** Selects services by their exact name or by a label. */

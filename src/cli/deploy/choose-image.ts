@@ -8,7 +8,7 @@ export interface RegistryPlatform {
   readonly os: string
 }
 
-/** What the registry and the manager's engine know about an image tag. */
+/** The results of looking up an image tag in the registry and on the manager's engine. */
 export interface ImageFacts {
   /** The registry's response. `isRefusal` is true if the registry was reachable, but lacks the tag or denies access. */
   readonly registry:

@@ -77,7 +77,7 @@ export function isStopping(task: Task, nodeOf: (id: string) => Node | undefined)
  * reaches its slot. False for a task that is not running yet, which can be stopped without downtime.
  */
 export function isLeaving(task: Task, nodeOf: (id: string) => Node | undefined): boolean {
-  const isMoving = task.moveTo !== undefined && isServing(task)
+  const isMoving = task.moveTo !== undefined && runsAsDesired(task)
   return isMoving || isDrained(task, nodeOf) || isReconnecting(task, nodeOf)
 }
 
@@ -86,14 +86,14 @@ export function isLeaving(task: Task, nodeOf: (id: string) => Node | undefined):
  * set up overlay networks, and the node now can.
  */
 export function isReconnecting(task: Task, nodeOf: (id: string) => Node | undefined): boolean {
-  return task.status.isolated === true && isServing(task) && canConnect(nodeOf(task.nodeId ?? ''))
+  return task.status.isolated === true && runsAsDesired(task) && canConnect(nodeOf(task.nodeId ?? ''))
 }
 
 /** Whether the task is running on a node that is being drained. */
 export function isDrained(task: Task, nodeOf: (id: string) => Node | undefined): boolean {
-  return isServing(task) && task.nodeId !== undefined && isDraining(nodeOf(task.nodeId))
+  return runsAsDesired(task) && task.nodeId !== undefined && isDraining(nodeOf(task.nodeId))
 }
 
-function isServing(task: Task): boolean {
+function runsAsDesired(task: Task): boolean {
   return task.desiredState === TaskState.Running && task.status.state === TaskState.Running
 }

@@ -10,7 +10,7 @@ export interface RevisionEntry {
   /** When the service got this spec, in Unix ms. */
   readonly setAtMs: number
   /**
-   * What caused this revision: `create`, `update`, `rollback`, or `failure` for an automatic rollback. Absent if that
+   * The cause of this revision: `create`, `update`, `rollback`, or `failure` for an automatic rollback. Absent if that
    * is no longer known.
    */
   readonly cause?: string

@@ -16,7 +16,7 @@ import { anonymousVolumesIn, findHomes, isSpread, moveHomes, placedTasksIn, runn
 import { addressOf, type DockerSwarm } from './objects.js'
 import { obstacleIf, obstaclesOf } from './obstacles.js'
 
-/** What the hosts in the migration reported about themselves, and which of them did not respond. */
+/** The reports of the hosts in the migration, and the errors of those that did not respond. */
 export interface HostResponses {
   readonly hosts: readonly PlannedHost[]
   readonly inventories: Inventories

@@ -6,7 +6,7 @@ export interface Filter {
   /** The name that `skep explain` and `GET /skep/v1/tasks/{id}/explain` show. */
   readonly name: string
   /**
-   * What the filter's result depends on. `node`: only the node's own properties, such as its labels, so the result can
+   * The data that the filter reads. `node`: only the node's own properties, such as its labels, so the result can
    * be cached (see `NodeClass`). `load`: the tasks already placed, so the filter runs again for every placement.
    */
   readonly dependsOn: 'node' | 'load'

@@ -58,7 +58,7 @@ export class Namespace {
   readonly #stale: StaleConnections
   readonly #broadcast: Ruleset
   readonly #iptables: Iptables
-  /** What the kernel should contain, given the commands run so far. Undefined if it must be read again. */
+  /** The kernel's expected state after the commands run so far. Undefined if it must be read again. */
   #known: KnownEntries | undefined
   /** Devices that the desired state refers to, but that no longer exist because their containers have exited. */
   #absent = new Set<string>()
