@@ -27,7 +27,6 @@ services:
     environment: { POSTGRES_PASSWORD: secret, ROUND: ${round} }
     volumes: [data:/var/lib/postgresql/data]
     ports: ['5432:5432']
-    stop_signal: SIGINT
     deploy: *deploy
   web:
     image: busybox

@@ -1,32 +1,24 @@
 // Images of real applications. Each holds BusyBox, a few programs and their libraries.
 import { execFileSync } from 'node:child_process'
-import {
-  appendFileSync,
-  cpSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs'
+import { appendFileSync, chownSync, cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import { importArchive } from './busybox.js'
 import { cachedFile, toolCaches } from './cache.js'
-import { ImageRoot } from './image.js'
+import { request } from './http-client.js'
+import { ImageRoot, type ImageConfig } from './image.js'
 import { condaProgram, unpackDebs } from './packages.js'
 
 const sources = join(process.cwd(), 'test/lib/app-images')
 
 interface Recipe {
-  /** Dockerfile instructions. They follow the application's official image, so that usual stack files work. */
-  readonly instructions: readonly string[]
+  /** Follows the application's official image, so that usual stack files work, and usual mistakes fail. */
+  readonly config: ImageConfig
   /** Adds the files. `scratch` is an empty folder. */
   readonly fill: (root: ImageRoot, scratch: string) => void
 }
 
 const recipes = {
   traefik: {
-    instructions: ['ENTRYPOINT ["traefik"]'],
+    config: { Entrypoint: ['traefik'] },
     fill(root) {
       root.add(condaProgram('traefik', '3.7'), '/bin/traefik')
       // This program has no libraries, so `ldd` does not list the loader that it needs.
@@ -34,38 +26,41 @@ const recipes = {
     },
   },
   prometheus: {
-    instructions: [
-      'USER nobody',
-      'CMD ["prometheus", "--config.file=/etc/prometheus/prometheus.yml", "--storage.tsdb.path=/dev/shm/data"]',
-    ],
+    config: {
+      User: 'nobody',
+      Volumes: { '/prometheus': {} },
+      Cmd: ['prometheus', '--config.file=/etc/prometheus/prometheus.yml', '--storage.tsdb.path=/prometheus'],
+    },
     fill(root, scratch) {
       addPrograms(root, unpackDebs(['prometheus'], scratch), ['/usr/bin/prometheus'])
-      addUser(root, 'nobody')
+      addUser(root, 'nobody', ['/prometheus'])
     },
   },
   nginx: {
-    instructions: ['CMD ["nginx", "-g", "daemon off;"]'],
+    config: { Cmd: ['nginx', '-g', 'daemon off;'] },
     fill(root, scratch) {
       addPrograms(root, unpackDebs(['nginx'], scratch), ['/usr/sbin/nginx'])
-      addUser(root, 'nginx')
+      addUser(root, 'nginx', ['/var/lib/nginx'])
       root.add(join(sources, 'nginx.conf'), '/etc/nginx/nginx.conf')
-      mkdirSync(join(root.path, 'var/lib/nginx'), { recursive: true })
     },
   },
   haproxy: {
-    instructions: ['CMD ["haproxy", "-W", "-db", "-f", "/usr/local/etc/haproxy/haproxy.cfg"]'],
+    config: { Cmd: ['haproxy', '-W', '-db', '-f', '/usr/local/etc/haproxy/haproxy.cfg'] },
     fill: (root, scratch) => addPrograms(root, unpackDebs(['haproxy'], scratch), ['/usr/sbin/haproxy']),
   },
   postgres: {
-    instructions: [
-      'ENTRYPOINT ["docker-entrypoint.sh"]',
-      'CMD ["postgres"]',
-      'ENV PGDATA=/var/lib/postgresql/data',
-    ],
+    config: {
+      Entrypoint: ['docker-entrypoint.sh'],
+      Cmd: ['postgres'],
+      Env: ['PGDATA=/var/lib/postgresql/data'],
+      Volumes: { '/var/lib/postgresql/data': {} },
+      ExposedPorts: { '5432/tcp': {} },
+      StopSignal: 'SIGINT',
+    },
     fill(root, scratch) {
       const tree = unpackDebs(['postgresql-15', 'postgresql-client-15'], scratch)
       const home = '/usr/lib/postgresql/15'
-      const programs = ['postgres', 'initdb', 'psql', 'pg_isready', 'pg_basebackup', 'pg_dump']
+      const programs = ['postgres', 'initdb', 'pg_ctl', 'psql', 'pg_isready', 'pg_basebackup', 'pg_dump']
       addPrograms(
         root,
         tree,
@@ -75,20 +70,28 @@ const recipes = {
         root.addFrom(tree, `${home}/lib/${name}.so`)
       cpSync(join(tree, 'usr/share/postgresql'), join(root.path, 'usr/share/postgresql'), { recursive: true })
       mkdirSync(join(root.path, 'usr/share/zoneinfo'))
-      addUser(root, 'postgres')
+      mkdirSync(join(root.path, 'docker-entrypoint-initdb.d'))
+      addUser(root, 'postgres', ['/var/lib/postgresql/data', '/var/run/postgresql'])
       root.add(join(sources, 'postgres.sh'), '/bin/docker-entrypoint.sh')
     },
   },
   redis: {
-    instructions: ['CMD ["redis-server", "--protected-mode", "no"]'],
+    config: {
+      Entrypoint: ['docker-entrypoint.sh'],
+      Cmd: ['redis-server', '--protected-mode', 'no'],
+      WorkingDir: '/data',
+      Volumes: { '/data': {} },
+    },
     fill(root, scratch) {
       const tree = unpackDebs(['redis-server', 'redis-tools'], scratch)
       addPrograms(root, tree, ['/usr/bin/redis-server', '/usr/bin/redis-cli'])
+      addUser(root, 'redis', ['/data'])
+      root.add(join(sources, 'redis.sh'), '/bin/docker-entrypoint.sh')
       root.add('/usr/bin/getent', '/bin/getent')
     },
   },
   etcd: {
-    instructions: ['CMD ["etcd"]'],
+    config: { Cmd: ['etcd'] },
     fill(root, scratch) {
       addPrograms(root, unpackDebs(['etcd-server', 'etcd-client'], scratch), [
         '/usr/bin/etcd',
@@ -99,7 +102,7 @@ const recipes = {
   },
   /** `lookup-glibc`, `lookup-musl` and `lookup-go`. Needs `musl` and `go`. */
   resolvers: {
-    instructions: ['CMD ["sh"]'],
+    config: { Cmd: ['sh'] },
     fill(root, scratch) {
       const options = { cwd: scratch, env: { ...process.env, ...toolCaches(), CGO_ENABLED: '0' } }
       execFileSync('gcc', ['-o', 'lookup-glibc', join(sources, 'lookup.c')], options)
@@ -117,17 +120,19 @@ export type AppImage = keyof typeof recipes
  * `apt` or `conda`. The image is rebuilt when the code that builds images changes.
  */
 export async function importAppImage(socketPath: string, name: AppImage): Promise<void> {
-  const { instructions, fill }: Recipe = recipes[name]
+  const { config, fill }: Recipe = recipes[name]
   const files = [...readdirSync(sources), '../app-images.ts', '../image.ts']
   const inputs = files.map((file) => readFileSync(join(sources, file), 'utf8'))
   const archive = cachedFile(`${name}.tar`, inputs, (scratch) => {
     const root = new ImageRoot()
     fill(root, scratch)
-    const path = join(scratch, 'image.tar')
-    writeFileSync(path, root.pack())
-    return path
+    return root.save(`${name}:latest`, config, scratch)
   })
-  await importArchive(socketPath, readFileSync(archive), `${name}:latest`, instructions)
+  const reply = await request({ socketPath }, 'POST', '/v1.41/images/load', {
+    body: readFileSync(archive),
+    headers: { 'Content-Type': 'application/x-tar' },
+  })
+  if (!reply.text.includes('Loaded image')) throw new Error(`import of ${name} failed: ${reply.text}`)
 }
 
 /**
@@ -141,7 +146,12 @@ function addPrograms(root: ImageRoot, tree: string, paths: readonly string[]): v
   }
 }
 
-function addUser(root: ImageRoot, name: string): void {
+/** Adds a user, and empty folders that it owns. */
+function addUser(root: ImageRoot, name: string, folders: readonly string[]): void {
   appendFileSync(join(root.path, 'etc/passwd'), `${name}:x:999:999::/tmp:/bin/sh\n`)
   appendFileSync(join(root.path, 'etc/group'), `${name}:x:999:\n`)
+  for (const folder of folders) {
+    mkdirSync(join(root.path, folder), { recursive: true })
+    chownSync(join(root.path, folder), 999, 999)
+  }
 }

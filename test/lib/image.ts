@@ -1,4 +1,5 @@
 import { spawnSync } from 'node:child_process'
+import { createHash } from 'node:crypto'
 import {
   chmodSync,
   copyFileSync,
@@ -12,6 +13,18 @@ import {
 import { machine, tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { findProgram } from './needs.js'
+
+/** The member `config` of an image's configuration. */
+export interface ImageConfig {
+  readonly Entrypoint?: readonly string[]
+  readonly Cmd?: readonly string[]
+  readonly Env?: readonly string[]
+  readonly User?: string
+  readonly WorkingDir?: string
+  readonly StopSignal?: string
+  readonly Volumes?: Readonly<Record<string, object>>
+  readonly ExposedPorts?: Readonly<Record<string, object>>
+}
 
 /** Builds an image's root file system from this machine's programs, because tests cannot reach a registry. */
 export class ImageRoot {
@@ -60,13 +73,37 @@ export class ImageRoot {
   /** Returns the file system as a tar archive, and deletes its folder. */
   pack(): Buffer {
     try {
-      const args = ['-C', this.path, '--owner=0', '--group=0', '-cf', '-', '.']
+      const args = ['-C', this.path, '--numeric-owner', '-cf', '-', '.']
       const done = spawnSync('tar', args, { maxBuffer: 1 << 30 })
       if (done.status !== 0) throw new Error(`tar: ${done.stderr.toString('utf8')}`)
       return done.stdout
     } finally {
       rmSync(this.path, { recursive: true })
     }
+  }
+
+  /**
+   * Like `pack`, but writes an archive for `docker load` into `folder`, and returns its path. Unlike `docker import`,
+   * that can set a stop signal on Docker 20.10, and gives the image the same ID on all engines.
+   */
+  save(tag: string, config: ImageConfig, folder: string): string {
+    const layer = this.pack()
+    const files = {
+      'layer.tar': layer,
+      'config.json': JSON.stringify({
+        created: new Date().toISOString(),
+        os: 'linux',
+        architecture: process.arch === 'x64' ? 'amd64' : process.arch,
+        config: { ...config, Env: ['PATH=/bin', ...(config.Env ?? [])] },
+        rootfs: { type: 'layers', diff_ids: [`sha256:${createHash('sha256').update(layer).digest('hex')}`] },
+        history: [{ created_by: 'ImageRoot' }],
+      }),
+      'manifest.json': JSON.stringify([{ Config: 'config.json', RepoTags: [tag], Layers: ['layer.tar'] }]),
+    }
+    for (const [name, content] of Object.entries(files)) writeFileSync(join(folder, name), content)
+    const path = join(folder, 'image.tar')
+    output('tar', '-C', folder, '-cf', path, ...Object.keys(files))
+    return path
   }
 }
 

@@ -34,7 +34,6 @@ services:
   db:
     image: postgres
     environment: { POSTGRES_PASSWORD_FILE: /run/secrets/password }
-    stop_signal: SIGINT
     secrets: [password]
     volumes: ['data:/var/lib/postgresql/data']
     networks: [back]

@@ -5,7 +5,7 @@ services:
     environment: { POSTGRES_PASSWORD_FILE: /run/secrets/password }
     secrets: [password]
     volumes: ['db:/var/lib/postgresql/data']
-    stop_signal: SIGINT
+    configs: [{ source: replication, target: /docker-entrypoint-initdb.d/replication.sh }]
     healthcheck: { test: pg_isready -U postgres, interval: 3s, start_period: 2m }
     deploy:
       placement:
@@ -34,6 +34,8 @@ services:
     deploy:
       placement:
         constraints: [node.labels.rack == 1]
+configs:
+  replication: { file: replication.sh }
 secrets:
   password: { file: password.txt }
   pgpass: { file: pgpass.txt }

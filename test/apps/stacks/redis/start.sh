@@ -9,4 +9,4 @@ peers | grep -qxF "$self" || { echo "tasks.redis does not list $self"; exit 1; }
 until [ "$(peers | wc -l)" = 3 ]; do sleep 1; done
 primary=$(peers | head -n 1)
 [ "$primary" = "$self" ] || set -- --replicaof "$primary" 6379
-exec redis-server --protected-mode no --repl-diskless-sync-delay 0 "$@"
+exec docker-entrypoint.sh redis-server --protected-mode no --repl-diskless-sync-delay 0 "$@"
