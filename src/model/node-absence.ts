@@ -1,4 +1,5 @@
 import type { Node, Task } from './objects.js'
+import { isDesired } from './task-predicates.js'
 import { TaskState } from './task-state.js'
 
 /** The scope of a graceful shutdown: just the daemon, also the engine and its containers, or the whole host. */
@@ -20,6 +21,6 @@ export function isOutOfService(node: Node | undefined): boolean {
  * host is never marked as down: the task would restart elsewhere without its data, while its old container might still
  * be running.
  */
-export function awaitsMigration({ migrated, status, desiredState }: Task): boolean {
-  return migrated !== undefined && status.state < TaskState.Running && desiredState <= TaskState.Complete
+export function awaitsMigration(task: Task): boolean {
+  return task.migrated !== undefined && task.status.state < TaskState.Running && isDesired(task)
 }

@@ -1,7 +1,8 @@
 import type { FastifyInstance } from 'fastify'
 import { findService, findTask } from '../manager/control/lookup.js'
 import { taskName, type Task } from '../model/objects.js'
-import { TaskState, taskStateName } from '../model/task-state.js'
+import { isRunning } from '../model/task-predicates.js'
+import { taskStateName } from '../model/task-state.js'
 import type { View } from '../store/store.js'
 import type { Plain, RouteContext, WithId } from './context.js'
 import { sendJson } from './http/response.js'
@@ -52,6 +53,6 @@ export function placementRoutes(app: FastifyInstance, context: RouteContext): vo
  */
 function withCurrentPlacement(view: View, task: Task): Task {
   const template = view.services.get(task.serviceId ?? '')?.spec.TaskTemplate
-  if (template === undefined || task.status.state !== TaskState.Running) return task
+  if (template === undefined || !isRunning(task)) return task
   return { ...task, spec: { ...task.spec, Placement: template.Placement ?? {} } }
 }

@@ -123,12 +123,12 @@ function selectByName<T extends Secret | Config>(objects: readonly T[], filters:
   const prefixes = filters.get('name').map((name) => name.toLowerCase())
   const selected = objects.filter(({ id, spec }) => {
     const name = spec.Name ?? ''
-    const isDesired =
+    const isSelected =
       !isNamed ||
       filters.get('id').some((prefix) => id.startsWith(prefix)) ||
       filters.get('names').includes(name) ||
       prefixes.some((prefix) => name.toLowerCase().startsWith(prefix))
-    return isDesired && filters.allowsLabels('label', spec.Labels)
+    return isSelected && filters.allowsLabels('label', spec.Labels)
   })
   return filters.has('name') || filters.has('names') ? selected.sort(byName) : selected
 }

@@ -3,7 +3,7 @@ import { nodeMatches, tryParseConstraints } from '../model/constraint.js'
 import { localDigestOf, localDigestOfTask, type FoundImage } from '../model/local-images.js'
 import type { LocalImage, Node, Service } from '../model/objects.js'
 import { hasPlatform } from '../model/platform.js'
-import { TaskState } from '../model/task-state.js'
+import { runsAsDesired } from '../model/task-predicates.js'
 import type { View } from './schema.js'
 import type { Tx } from './transaction.js'
 
@@ -51,12 +51,7 @@ export function awaitedImage(view: View, { id, spec }: Service): AwaitedImage | 
   if (image === undefined) return undefined
   const runsOtherImage = view.tasks
     .by('service', id)
-    .some(
-      (task) =>
-        task.desiredState === TaskState.Running &&
-        task.status.state === TaskState.Running &&
-        localDigestOfTask(task) !== digest,
-    )
+    .some((task) => runsAsDesired(task) && localDigestOfTask(task) !== digest)
   if (!runsOtherImage) return undefined
   const constraints = tryParseConstraints(spec.TaskTemplate?.Placement?.Constraints) ?? []
   const holders = new Set(image.holders)

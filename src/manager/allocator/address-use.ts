@@ -1,6 +1,6 @@
 import { isInSubnet, lastValueOf, parseIp, parseIpSubnet, sizeOf, type IpSubnet } from '../../model/ip.js'
 import type { Network } from '../../model/objects.js'
-import { TaskState } from '../../model/task-state.js'
+import { isDead } from '../../model/task-predicates.js'
 import type { View } from '../../store/schema.js'
 
 type AddressView = Pick<View, 'networks' | 'services' | 'tasks'>
@@ -65,7 +65,7 @@ function heldIn(view: AddressView, network: Network): readonly string[] {
   )
   const ofTasks = view.tasks
     .by('network', network.id)
-    .filter(({ status }) => status.state <= TaskState.Running)
+    .filter((task) => !isDead(task))
     .flatMap(({ networks }) => networks.filter(({ networkId }) => networkId === network.id))
     .flatMap(({ addresses }) => addresses)
   return [...virtualIps, ...ofTasks]

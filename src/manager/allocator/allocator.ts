@@ -4,6 +4,7 @@ import { clusterOf } from '../../model/cluster-of.js'
 import type { Network, Node, Service, Task } from '../../model/objects.js'
 import { heldPorts } from '../../model/held-ports.js'
 import type { PortConfig } from '../../model/spec/index.js'
+import { isDead, isDesired } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import type { NewObject } from '../../store/action.js'
 import type { Change, TableChange } from '../../store/apply.js'
@@ -239,7 +240,7 @@ export class Allocator implements Loop {
   }
 
   #onTask(id: string, task: Task | undefined): void {
-    if (task === undefined || task.status.state > TaskState.Running) this.#allocation.freeTask(id)
+    if (task === undefined || isDead(task)) this.#allocation.freeTask(id)
     if (task === undefined || !needsGrant(task)) this.#forget('tasks', id)
     else if (this.#waiting.tasks.reasonOf(id) === undefined) this.#dirty.tasks.add(id)
   }
@@ -364,9 +365,9 @@ export class Allocator implements Loop {
     if (service?.endpoint === undefined) return
     const { id, endpoint } = service
     const held = heldPorts(service)
-    const isDesired = ({ PublishedPort, Protocol = 'tcp' }: PortConfig) =>
+    const isRequested = ({ PublishedPort, Protocol = 'tcp' }: PortConfig) =>
       tx.services.by('publishedPort', `${PublishedPort}/${Protocol}`).some((other) => other.id !== id)
-    const ports = endpoint.ports.filter((port) => held.includes(port) || !isDesired(port))
+    const ports = endpoint.ports.filter((port) => held.includes(port) || !isRequested(port))
     if (ports.length === endpoint.ports.length) return
     this.#allocation.keepPorts(id, ports)
     tx.update('services', id, { endpoint: { ...endpoint, ports } })
@@ -454,8 +455,8 @@ export class Allocator implements Loop {
 }
 
 /** Whether the task is in state NEW and is still meant to run. */
-function needsGrant({ status, desiredState }: NewObject<Task>): boolean {
-  return status.state === TaskState.New && desiredState <= TaskState.Complete
+function needsGrant(task: NewObject<Task>): boolean {
+  return task.status.state === TaskState.New && isDesired(task)
 }
 
 /**

@@ -256,8 +256,8 @@ function desiredConfigs({ spec }: Network) {
   }))
   return families.flatMap((family) => {
     const own = given.filter((one) => one.family === family)
-    const isDesired = family === 4 || spec.EnableIPv6 === true
-    return own.length === 0 && isDesired ? [{ family, config: {} }] : own
+    const isEnabled = family === 4 || spec.EnableIPv6 === true
+    return own.length === 0 && isEnabled ? [{ family, config: {} }] : own
   })
 }
 

@@ -2,6 +2,7 @@ import { newId } from '../../env/id.js'
 import type { Env } from '../../env/env.js'
 import { clusterError } from '../../model/errors.js'
 import type { Task } from '../../model/objects.js'
+import { isRunning } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import type { Store, View } from '../../store/store.js'
 import { findNetwork } from './lookup.js'
@@ -119,7 +120,7 @@ export class Attachments {
   #allocated(id: string): Promise<Task | undefined> {
     const { view } = this.#store
     const isSettled = (task: Task | undefined) =>
-      task === undefined || task.status.state === TaskState.Running || task.status.err !== undefined
+      task === undefined || isRunning(task) || task.status.err !== undefined
     if (isSettled(view.tasks.get(id))) return Promise.resolve(view.tasks.get(id))
     return new Promise((resolve) => {
       const end = () => {

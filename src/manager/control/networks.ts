@@ -1,7 +1,7 @@
 import { newId } from '../../env/id.js'
 import { SwarmError, clusterError } from '../../model/errors.js'
 import { predefinedNetworkLabel, type Network } from '../../model/objects.js'
-import { TaskState } from '../../model/task-state.js'
+import { isDead, isLive } from '../../model/task-predicates.js'
 import type { Tx } from '../../store/store.js'
 import type { ControlContext } from './context.js'
 import type { Control } from './interface.js'
@@ -69,10 +69,10 @@ export function obstacleToRemoval(tx: Tx, { id, spec }: Network): string | undef
   const task = tx.tasks
     .by('network', id)
     .find(
-      ({ serviceId, desiredState, status }) =>
-        desiredState <= TaskState.Running &&
-        status.state <= TaskState.Running &&
-        (serviceId === undefined || tx.services.get(serviceId) !== undefined),
+      (user) =>
+        isLive(user) &&
+        !isDead(user) &&
+        (user.serviceId === undefined || tx.services.get(user.serviceId) !== undefined),
     )
   return task && `network ${id} is in use by task ${task.id}`
 }

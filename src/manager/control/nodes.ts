@@ -4,6 +4,7 @@ import { nodeVersion, requireManagerVersion } from '../../model/cluster-version.
 import { SwarmError, clusterError } from '../../model/errors.js'
 import type { Cluster, Node } from '../../model/objects.js'
 import { canonical, NodeSpecSchema, type NodeSpec } from '../../model/spec/index.js'
+import { isDead } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import { nanosPerMs } from '../../model/duration.js'
 import type { Tx } from '../../store/store.js'
@@ -131,7 +132,7 @@ function certificateEndMs(nowMs: number, cluster: Cluster, { certificate }: Node
 
 function orphanTasks(tx: Tx, nodeId: string): void {
   for (const task of tx.tasks.by('node', nodeId)) {
-    if (task.status.state >= TaskState.Complete) continue
+    if (isDead(task)) continue
     tx.update('tasks', task.id, {
       status: {
         ...task.status,

@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { nodeHasFeature } from '../../model/cluster-version.js'
 import { usesDiscovery } from '../../model/discovery.js'
 import type { Config, Secret, Task } from '../../model/objects.js'
+import { isAssigned, isDead } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import type { View } from '../../store/store.js'
 import type { AssignedTask } from '../../model/assigned-task.js'
@@ -143,13 +144,9 @@ export function concernsNode(before: Task | undefined, after: Task | undefined):
   return !isSame || !isAlreadySent(before, after)
 }
 
-function isAssigned({ status }: Task): boolean {
-  return status.state >= TaskState.Assigned
-}
-
 /** Whether the task still needs its secrets and configs, which it does until it has ended. */
 function needsFiles(task: Task): boolean {
-  return task.status.state <= TaskState.Running
+  return !isDead(task)
 }
 
 /**

@@ -1,6 +1,7 @@
 import type { Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
 import type { Node } from '../../model/objects.js'
+import { mayRun } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import type { Store } from '../../store/store.js'
 import type { StoreWriter } from './store-writer.js'
@@ -44,11 +45,11 @@ export class Orphans {
 
   #orphan(nodeId: string): void {
     for (const { id, status } of this.#store.view.tasks.by('node', nodeId)) {
-      if (!canBeOrphan(status.state)) continue
+      if (!mayRun({ status })) continue
       this.#writer
         .write((tx) => {
           const task = tx.tasks.get(id)
-          if (task === undefined || !canBeOrphan(task.status.state) || !this.#timers.has(nodeId)) return
+          if (task === undefined || !mayRun(task) || !this.#timers.has(nodeId)) return
           const message = 'Task belonged to a node that was down for 24 hours'
           tx.update('tasks', id, {
             status: { ...task.status, state: TaskState.Orphaned, timestampMs: tx.nowMs, message },
@@ -59,8 +60,4 @@ export class Orphans {
         })
     }
   }
-}
-
-function canBeOrphan(state: TaskState): boolean {
-  return state >= TaskState.Assigned && state <= TaskState.Running
 }

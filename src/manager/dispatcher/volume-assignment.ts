@@ -1,13 +1,13 @@
 import type { AssignedTask } from '../../model/assigned-task.js'
 import type { AttachedVolume } from '../../model/cluster-volumes.js'
 import type { Task } from '../../model/objects.js'
-import { TaskState } from '../../model/task-state.js'
+import { isDead } from '../../model/task-predicates.js'
 import { csiVolumeOf, publishStatusOn } from '../../store/cluster-volumes.js'
 import type { View } from '../../store/store.js'
 
 /** Returns the cluster volumes to send to a task's node. They include secrets, so a task that has ended gets none. */
 export function volumeAssignment(view: View, task: Task): AssignedTask['clusterVolumes'] {
-  if (task.volumes === undefined || task.status.state > TaskState.Running) return undefined
+  if (task.volumes === undefined || isDead(task)) return undefined
   const attached: AttachedVolume[] = []
   for (const { id, source } of task.volumes) {
     const volume = view.volumes.get(id)

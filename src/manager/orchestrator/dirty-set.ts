@@ -1,10 +1,12 @@
 import type { Node, Service, Task } from '../../model/objects.js'
+import { modeOf } from '../../model/service-mode.js'
+import { isDead, isLive, isMarkedForRemoval, isRunning, isServing } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import type { Change } from '../../store/apply.js'
 import { slotKey, type View } from '../../store/schema.js'
 import { canConnect, isDraining, isInvalidNode, isLostNode, mayChangeEligibility } from './node.js'
 import { placeKey, placeOf } from './slot.js'
-import { isDead, isLive, isPaused, isServing, isUpdating, modeOf, statusTimeMs } from './spec.js'
+import { isPaused, isUpdating, statusTimeMs } from './spec.js'
 import type { Place } from './task.js'
 import type { Rollout } from './update/rollout.js'
 
@@ -103,7 +105,7 @@ export class DirtySet {
       const waits = after.desiredState === TaskState.Ready || this.#isKeptOut(before, after, serviceId)
       if (waits || this.#isOnInvalidNode(after)) this.#markSlotOf(after)
     } else {
-      if (isDead(after) && before.status.state === TaskState.Running && isLive(after)) {
+      if (isDead(after) && isRunning(before) && isLive(after)) {
         this.#ranMs.set(after.id, ranFor(before, after))
       }
       if (this.#concernsSlot(before, after, serviceId)) this.#markSlotOf(after)
@@ -126,7 +128,7 @@ export class DirtySet {
 
   #concernsSlot(before: Task, after: Task, serviceId: string): boolean {
     if (isDead(after) !== isDead(before)) return true
-    if (isLive(before) && !isLive(after)) return after.desiredState < TaskState.Remove
+    if (isLive(before) && !isLive(after)) return !isMarkedForRemoval(after)
     if (before.nodeId !== after.nodeId && this.#isOnInvalidNode(after)) return true
     if (isServing(after) && !isServing(before)) {
       return this.#underWay.has(serviceId) || this.#sharesSlot(after)

@@ -3,6 +3,7 @@ import { sameContainerOptions } from '../../model/container-options.js'
 import { usesDiscovery } from '../../model/discovery.js'
 import type { Node, Service, Task } from '../../model/objects.js'
 import type { EndpointSpec, TaskSpec } from '../../model/spec/index.js'
+import { isLive } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import { sameValue } from './equal.js'
 
@@ -46,7 +47,7 @@ function authDiffers(service: DirtyService, task: DirtyTask): boolean {
   if (service.registryAuth === task.registryAuth) return false
   const { state } = task.status
   const hasImage = state >= TaskState.Ready && state <= TaskState.Running
-  return !(task.desiredState <= TaskState.Running && hasImage)
+  return !(isLive(task) && hasImage)
 }
 
 /** Caches comparisons, because every task of a service compares the same two spec objects. */

@@ -1,6 +1,6 @@
 import type { Task } from '../../model/objects.js'
+import { isDead } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
-import { isDead } from './spec.js'
 
 /** Asks the scheduler whether `task` would fit if `old` were gone. */
 export type FitsInsteadOf = (task: Task, old: Task) => boolean

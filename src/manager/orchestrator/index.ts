@@ -20,7 +20,7 @@ export function createOrchestratorLoops(fitsInsteadOf: PlacementCheck): readonly
   ]
 }
 
-export { modeOf, isJob, replicasOf } from './spec.js'
+export { replicasOf } from './spec.js'
 export { isTaskDirty } from './dirty.js'
 export { isSeenRunning } from './status/slot-state.js'
 export { isSettled, serviceState, serviceStateNames, type ServiceState } from './status/service-state.js'

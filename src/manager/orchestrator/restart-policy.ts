@@ -1,7 +1,8 @@
 import { cronLabel } from '../../model/cron.js'
 import { madeAtMs, type Service, type Task, type TaskRestart } from '../../model/objects.js'
+import { hasCompleted, isDead } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
-import { isDead, restartRules, statusTimeMs } from './spec.js'
+import { restartRules, statusTimeMs } from './spec.js'
 
 /**
  * Whether the restart policy replaces a task that has ended, or is about to.
@@ -12,7 +13,7 @@ import { isDead, restartRules, statusTimeMs } from './spec.js'
 export function shouldRestart(task: Task): boolean {
   const rules = restartRules(task.spec.RestartPolicy)
   if (rules.condition === 'none') return false
-  const succeeded = task.status.state === TaskState.Complete
+  const succeeded = hasCompleted(task)
   if (succeeded && (rules.condition === 'on-failure' || task.jobIteration !== undefined)) return false
   // A cron task restarts only up to an explicit `MaxAttempts`, because endless restarts would block all later runs.
   if (cronLabel in task.serviceAnnotations.labels) return (task.restart?.attempts ?? 0) < rules.maxAttempts
@@ -62,7 +63,7 @@ export function nextRestart(
   const sameSpec = task.specVersion === service.specVersion
   const before = sameSpec ? task.restart : undefined
   const ran = ranMs ?? statusTimeMs(task) - madeAtMs(task)
-  const failed = isDead(task) && task.status.state !== TaskState.Complete
+  const failed = isDead(task) && !hasCompleted(task)
   const quick = failed && ran < Math.max(stableMs, rules.delayMs)
   const quickFailures = quick ? (before?.quickFailures ?? 0) + 1 : 0
   const factor = 2 ** Math.min(Math.max(0, quickFailures - failuresBeforeBackOff), 30)

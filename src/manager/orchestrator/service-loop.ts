@@ -3,6 +3,8 @@ import { clusterOf } from '../../model/cluster-of.js'
 import { declaredDataMounts } from '../../model/local-volumes.js'
 import type { Service, Task } from '../../model/objects.js'
 import { placementOf } from '../../model/placement.js'
+import { isJob, modeOf } from '../../model/service-mode.js'
+import { isDead, isLive, isMarkedForRemoval } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import { awaitedImage } from '../../store/local-images.js'
 import type { Loop, LoopFactory } from '../../store/loop.js'
@@ -16,8 +18,8 @@ import { DirtySet, type SlotRef } from './dirty-set.js'
 import { isInvalidNode } from './node.js'
 import { planReplicated } from './replicated/plan.js'
 import { isDue, planSlot, waitsToLeave, type SlotView } from './restart/plan-slot.js'
-import { fillingTasks, groupByNode, groupBySlot, isStopping, placeKey } from './slot.js'
-import { isDead, isJob, isLive, isRollingBack, isUpdating, modeOf } from './spec.js'
+import { fillingTasks, groupByNode, groupBySlot, blocksSuccessor, placeKey } from './slot.js'
+import { isRollingBack, isUpdating } from './spec.js'
 import { costPerTransaction, writeSteps, type OwnedStep, type PlanStep } from './steps.js'
 import type { Place } from './task.js'
 import { KeyedTimers } from './timers.js'
@@ -140,7 +142,7 @@ class ServiceLoop implements Loop {
     if (service === undefined) {
       this.#rollouts.delete(id)
       this.#timers.clear(id)
-      const left = tasks.filter((task) => task.desiredState < TaskState.Remove)
+      const left = tasks.filter((task) => !isMarkedForRemoval(task))
       return left.map((task) => ({ cost: 1, run: (_, write) => write.raise([task.id], TaskState.Remove) }))
     }
     switch (modeOf(service.spec)) {
@@ -269,7 +271,7 @@ class ServiceLoop implements Loop {
     const tasks = tx.tasks.by('slot', key)
     const found = tx.services.get(ref.serviceId)
     if (found === undefined) {
-      if (tasks.some((task) => task.desiredState < TaskState.Remove)) this.#marks.services.add(ref.serviceId)
+      if (tasks.some((task) => !isMarkedForRemoval(task))) this.#marks.services.add(ref.serviceId)
       return
     }
     if (isJob(found.spec)) return
@@ -379,7 +381,7 @@ function fillSlot(tx: Tx, write: TaskWriter, serviceId: string, place: Place): v
   if (service === undefined) return
   const tasks = tx.tasks.by('slot', placeKey(serviceId, place))
   if (fillingTasks(service, tasks).length > 0) return
-  const waits = tasks.some((task) => isStopping(task, (id) => tx.nodes.get(id)))
+  const waits = tasks.some((task) => blocksSuccessor(task, (id) => tx.nodes.get(id)))
   write.create(service, place, { desiredState: waits ? TaskState.Ready : TaskState.Running })
 }
 

@@ -1,9 +1,14 @@
 import { groupBy } from '../../env/group-by.js'
 import { madeAtMs, type Node, type Service, type Task } from '../../model/objects.js'
-import { TaskState } from '../../model/task-state.js'
+import {
+  endedByItself,
+  isLive,
+  isMarkedForRemoval,
+  isStopping,
+  runsAsDesired,
+} from '../../model/task-predicates.js'
 import { canConnect, isDraining, isLostNode } from './node.js'
 import { shouldRestart } from './restart-policy.js'
-import { isDead, isLive } from './spec.js'
 import type { Place } from './task.js'
 
 /** Returns the key of a slot in indexes and dirty sets. */
@@ -53,23 +58,15 @@ export function fillingTasks(service: Service, tasks: readonly Task[]): readonly
  * (drain, lost node) is replaced even if the restart condition is `none`.
  */
 function isHeld(service: Service, last: Task): boolean {
-  if (last.desiredState >= TaskState.Remove) return false
+  if (isMarkedForRemoval(last)) return false
   const rollsBack = service.updateStatus?.state === 'rollback_started'
   if (rollsBack && last.specVersion !== service.specVersion) return false
   return endedByItself(last) && !shouldRestart(last)
 }
 
-/** Whether the task completed, failed or was rejected, rather than being stopped or lost with its node. */
-export function endedByItself(task: Task): boolean {
-  const { state } = task.status
-  return state === TaskState.Complete || state === TaskState.Failed || state === TaskState.Rejected
-}
-
-/** Whether the task was told to stop but may still be running. The next task in its slot must wait for it. */
-export function isStopping(task: Task, nodeOf: (id: string) => Node | undefined): boolean {
-  if (task.desiredState < TaskState.Shutdown || isDead(task)) return false
-  if (task.status.state < TaskState.Assigned) return false
-  return task.nodeId !== undefined && !isLostNode(nodeOf(task.nodeId))
+/** Whether the next task in the slot must wait for this one: it is stopping, and its node can still report its end. */
+export function blocksSuccessor(task: Task, nodeOf: (id: string) => Node | undefined): boolean {
+  return isStopping(task) && task.nodeId !== undefined && !isLostNode(nodeOf(task.nodeId))
 }
 
 /**
@@ -92,8 +89,4 @@ export function isReconnecting(task: Task, nodeOf: (id: string) => Node | undefi
 /** Whether the task is running on a node that is being drained. */
 export function isDrained(task: Task, nodeOf: (id: string) => Node | undefined): boolean {
   return runsAsDesired(task) && task.nodeId !== undefined && isDraining(nodeOf(task.nodeId))
-}
-
-function runsAsDesired(task: Task): boolean {
-  return task.desiredState === TaskState.Running && task.status.state === TaskState.Running
 }

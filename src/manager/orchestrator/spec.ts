@@ -2,25 +2,8 @@ import { nanosPerMs } from '../../model/duration.js'
 import { monitorPeriodMs } from '../../model/monitor-period.js'
 import type { Service, Task } from '../../model/objects.js'
 import type { RestartPolicy, ServiceSpec } from '../../model/spec/index.js'
-import { TaskState } from '../../model/task-state.js'
 
 /** Defaults for missing parts of a spec. Source: moby/swarmkit api/defaults/service.go. */
-
-export type ServiceModeName = 'replicated' | 'global' | 'replicated-job' | 'global-job'
-
-/** A service without a mode is replicated. */
-export function modeOf(spec: ServiceSpec): ServiceModeName {
-  const mode = spec.Mode ?? {}
-  if (mode.Global !== undefined) return 'global'
-  if (mode.ReplicatedJob !== undefined) return 'replicated-job'
-  if (mode.GlobalJob !== undefined) return 'global-job'
-  return 'replicated'
-}
-
-export function isJob(spec: ServiceSpec): boolean {
-  const mode = modeOf(spec)
-  return mode === 'replicated-job' || mode === 'global-job'
-}
 
 /** Returns the desired number of replicas of a replicated service. */
 export function replicasOf(spec: ServiceSpec): number {
@@ -84,24 +67,6 @@ export function isPaused({ updateStatus }: Pick<Service, 'updateStatus'>): boole
 
 export function isUpdating({ updateStatus }: Pick<Service, 'updateStatus'>): boolean {
   return updateStatus?.state === 'updating' || updateStatus?.state === 'rollback_started'
-}
-
-/** Whether the task's observed state is past RUNNING, so it has ended or will never start. */
-export function isDead(task: Pick<Task, 'status'>): boolean {
-  return task.status.state > TaskState.Running
-}
-
-/**
- * Whether the task is running and accepts connections. If it replaces a task that never listened on a port, running is
- * enough, because the new task is not expected to listen either.
- */
-export function isServing({ status, replacesPortless }: Pick<Task, 'status' | 'replacesPortless'>): boolean {
-  return status.state === TaskState.Running && (status.serving !== false || replacesPortless === true)
-}
-
-/** Whether the task is meant to run, now or after a delay. */
-export function isLive(task: Pick<Task, 'desiredState'>): boolean {
-  return task.desiredState <= TaskState.Running
 }
 
 /** Returns the time of the task's status, by the leader's clock if known, otherwise by the node's. */

@@ -3,6 +3,8 @@ import { inSlices } from '../../env/turns.js'
 import { userOf } from '../../model/local-volumes.js'
 import { madeAtMs, type Service, type Task } from '../../model/objects.js'
 import type { Strategy } from '../../model/placement.js'
+import { isGlobal } from '../../model/service-mode.js'
+import { isDesired, isRunning } from '../../model/task-predicates.js'
 import { TaskState, taskStateName } from '../../model/task-state.js'
 import type { View } from '../../store/schema.js'
 import { dataLeftBy, stickinessOf, type LeftData } from '../../store/stickiness.js'
@@ -96,8 +98,7 @@ export async function obstaclesOn(
 
 /** Whether the task is tied to one node, as the tasks of global services are. */
 function isBound({ slot, nodeId }: Task, service: Service | undefined): boolean {
-  const { Global, GlobalJob } = service?.spec.Mode ?? {}
-  return nodeId !== undefined && slot === 0 && (Global !== undefined || GlobalJob !== undefined)
+  return nodeId !== undefined && slot === 0 && service !== undefined && isGlobal(service.spec)
 }
 
 function byName(a: NodeVerdict, b: NodeVerdict): number {
@@ -113,12 +114,12 @@ function summaryOf(task: Task, view: View, nowMs: number): string {
   const { waitsFor, specVersion } = view.services.get(task.serviceId ?? '') ?? {}
   if (status.state === TaskState.New) return `waits for its addresses and ports${why && `: ${why}`}`
   if (status.state === TaskState.Pending) {
-    if (desiredState > TaskState.Complete) return 'is not to run any more'
+    if (!isDesired(task)) return 'is not to run any more'
     return waitsFor ?? `waits for a node${why && `: ${why}`}`
   }
-  const what = status.state === TaskState.Running ? 'runs' : `is ${taskStateName(status.state)}`
+  const what = isRunning(task) ? 'runs' : `is ${taskStateName(status.state)}`
   if (desiredState === TaskState.Ready && why === '') return `${what}${where} ${startOf(task, view, nowMs)}`
-  const isOutdated = status.state === TaskState.Running && task.specVersion !== specVersion
+  const isOutdated = isRunning(task) && task.specVersion !== specVersion
   if (waitsFor !== undefined && isOutdated) return `${what}${where}, and its update ${waitsFor}`
   const more = [status.message, why].filter((text) => text !== '' && text !== 'started').join(': ')
   return `${what}${where}${more === '' ? '' : ` (${more})`}`

@@ -1,6 +1,6 @@
 import type { Node, Task } from '../../model/objects.js'
 import type { GenericResource } from '../../model/spec/index.js'
-import { TaskState } from '../../model/task-state.js'
+import { isDesired, mayRun } from '../../model/task-predicates.js'
 import { poolOf, remainingPool, type GenericPool, genericCount } from './generic-resources.js'
 import { hostPortsOf, type HostModePort } from './requirements.js'
 
@@ -26,8 +26,7 @@ const none: readonly never[] = []
  * its node reports that it stopped, regardless of its desired state.
  */
 export function loadOf(task: Task): Load | undefined {
-  if (task.nodeId === undefined) return undefined
-  if (task.status.state < TaskState.Assigned || task.status.state > TaskState.Running) return undefined
+  if (task.nodeId === undefined || !mayRun(task)) return undefined
   return loadOn(task, task.nodeId, task.assignedGenericResources ?? none)
 }
 
@@ -38,7 +37,7 @@ export function loadOn(task: Task, nodeId: string, generics: readonly GenericRes
     taskId: task.id,
     nodeId,
     serviceId: task.serviceId,
-    active: task.desiredState <= TaskState.Complete,
+    active: isDesired(task),
     nanoCpus: reservations?.NanoCPUs ?? 0,
     memoryBytes: reservations?.MemoryBytes ?? 0,
     generics,

@@ -1,6 +1,7 @@
 import { hasDataMounts } from '../../model/local-volumes.js'
 import type { Node, Task, TaskVolume } from '../../model/objects.js'
 import type { GenericResource } from '../../model/spec/index.js'
+import { awaitsScheduling } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import type { Change } from '../../store/apply.js'
 import type { ClusterFacts } from './cluster-facts.js'
@@ -110,7 +111,7 @@ export class Planner {
     const isPending = task.status.state === TaskState.Pending
     const hasData = hasDataMounts(task)
     if (hasData) this.#dataTasks.set(task)
-    const isQueued = isPending && task.desiredState <= TaskState.Complete && !hasData
+    const isQueued = awaitsScheduling(task) && !hasData
     if (isQueued && task.nodeId === undefined) this.#queue.set(task)
     else this.#queue.delete(task.id)
     if (isQueued && task.nodeId !== undefined) this.#setPreassigned(task)

@@ -2,6 +2,7 @@ import type { Env } from '../../env/env.js'
 import { inSlices } from '../../env/turns.js'
 import { isExclusive, pluginOn, reclaimed } from '../../model/cluster-volumes.js'
 import type { Node, Task, Volume } from '../../model/objects.js'
+import { awaitsScheduling, hasFailed, isDesired } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import type { NewObject } from '../../store/action.js'
 import type { Change } from '../../store/apply.js'
@@ -49,8 +50,7 @@ export class Scheduler implements Loop {
   }
 
   completeTask(tx: Tx, task: NewObject<Task>): NewObject<Task> {
-    const isDesired = task.status.state === TaskState.Pending && task.desiredState <= TaskState.Complete
-    if (!isDesired || this.#unread !== undefined) return task
+    if (!awaitsScheduling(task) || this.#unread !== undefined) return task
     const { waitsFor } = tx.services.get(task.serviceId ?? '') ?? {}
     if (waitsFor !== undefined) return { ...task, status: { ...task.status, err: waitsFor } }
     const decision = this.#planner.decideAtOnce({ version: 0, ...task }, this.#env.monotonicMs())
@@ -147,9 +147,7 @@ export class Scheduler implements Loop {
   }
 
   #noteFailure(before: Task | undefined, after: Task | undefined): void {
-    const hasFailed = (task: Task | undefined) =>
-      task?.status.state === TaskState.Failed || task?.status.state === TaskState.Rejected
-    if (after !== undefined && hasFailed(after) && !hasFailed(before))
+    if (after !== undefined && hasFailed(after) && (before === undefined || !hasFailed(before)))
       this.#planner.recordFailure(after, this.#env.monotonicMs())
   }
 
@@ -158,8 +156,7 @@ export class Scheduler implements Loop {
       this.#planner.removeTask(taskId)
       return
     }
-    const isWaiting = task.status.state === TaskState.Pending && task.desiredState <= TaskState.Complete
-    const service = isWaiting ? this.#store.view.services.get(task.serviceId ?? '') : undefined
+    const service = awaitsScheduling(task) ? this.#store.view.services.get(task.serviceId ?? '') : undefined
     if (service?.waitsFor === undefined) this.#planner.setTask(task)
     else this.#planner.holdTask(task, service.waitsFor)
   }
@@ -234,7 +231,7 @@ function assign(tx: Tx, task: Task, decision: Assignment): void {
   const { nodeId, volumes, preassigned } = decision
   const node = tx.nodes.get(nodeId)
   const isStillFree = task.nodeId === (preassigned ? nodeId : undefined)
-  if (!isStillFree || task.desiredState > TaskState.Complete || node === undefined || !isReady(node)) return
+  if (!isStillFree || !isDesired(task) || node === undefined || !isReady(node)) return
   if (holdOn(tx, task, nodeId) !== undefined) return
   if (!volumes.every(({ id }) => canPublish(tx.volumes.get(id), nodeId))) return
   tx.update('tasks', task.id, { nodeId, ...assignment(tx, decision) })

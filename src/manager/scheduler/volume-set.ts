@@ -1,7 +1,7 @@
 import { isExclusive, isReleasing, pluginOn } from '../../model/cluster-volumes.js'
 import type { Node, Task, TaskVolume, Volume, VolumePublishStatus } from '../../model/objects.js'
 import type { Topology } from '../../model/spec/index.js'
-import { TaskState } from '../../model/task-state.js'
+import { isDead } from '../../model/task-predicates.js'
 import { hostnameOf } from '../../store/local-images.js'
 import type { View } from '../../store/schema.js'
 
@@ -52,7 +52,7 @@ export class VolumeSet {
   /** Records the volumes that a task currently uses. */
   setTask(task: Task): void {
     const { volumes, nodeId } = task
-    const isThere = task.status.state <= TaskState.Running && nodeId !== undefined
+    const isThere = !isDead(task) && nodeId !== undefined
     if (isThere && volumes !== undefined) this.#use(task, volumes, nodeId)
     else this.removeTask(task.id)
   }

@@ -4,7 +4,7 @@ import { apiLabel, usesDiscovery } from '../../model/discovery.js'
 import { clusterError } from '../../model/errors.js'
 import type { Task } from '../../model/objects.js'
 import { Shape } from '../../model/shape.js'
-import { TaskState } from '../../model/task-state.js'
+import { isDesired, mayRun } from '../../model/task-predicates.js'
 import type { View } from '../../store/store.js'
 import { redact, type Discoverable } from './redact.js'
 
@@ -79,9 +79,8 @@ export function discover(
  * Whether this task entitles its node to use the discovery API: it must have the discovery label and still be active.
  * The desired state counts too, because a malicious node might never report that the task has ended.
  */
-function mayDiscover({ serviceAnnotations, desiredState, status: { state } }: Task): boolean {
-  const isLive = state >= TaskState.Assigned && state <= TaskState.Running
-  return usesDiscovery(serviceAnnotations.labels) && isLive && desiredState < TaskState.Shutdown
+function mayDiscover(task: Task): boolean {
+  return usesDiscovery(task.serviceAnnotations.labels) && mayRun(task) && isDesired(task)
 }
 
 function page(view: View, { table, afterId }: Extract<DiscoveryRequest, { table: string }>) {

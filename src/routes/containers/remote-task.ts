@@ -1,6 +1,6 @@
+import { isRunning } from '../../model/task-predicates.js'
 import { protocolOf } from '../../worker/dataplane/plan/published.js'
 import { predefinedNetworkLabel, type Task } from '../../model/objects.js'
-import { TaskState } from '../../model/task-state.js'
 import { chosenOptions } from '../../node/attachments/requests.js'
 import type { View } from '../../store/store.js'
 import { withBindings } from './host-ports.js'
@@ -17,7 +17,7 @@ export function withTaskNetworking(
 ): InspectedContainer {
   const task = view?.tasks.get(taskId)
   if (view === undefined || task === undefined) return container
-  const published = task.status.state === TaskState.Running ? (task.status.ports ?? []) : []
+  const published = isRunning(task) ? (task.status.ports ?? []) : []
   const ports = published.map(({ Protocol, PublishedPort = 0, TargetPort = 0 }) => ({
     protocol: protocolOf(Protocol),
     hostPort: PublishedPort,

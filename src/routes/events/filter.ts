@@ -24,7 +24,7 @@ export function wantsTasks(filters: Filters): boolean {
  * True if the event matches the filters. Unknown keys are ignored. Task events also match by their node and service.
  * Behaviour: moby daemon/events/filter.go.
  */
-export function isDesired(event: SwarmEvent, filters: Filters): boolean {
+export function matchesEventFilters(event: SwarmEvent, filters: Filters): boolean {
   return (
     filters.allows('event', event.action) &&
     filters.allows('type', event.type) &&

@@ -12,7 +12,7 @@ import { timestampNs } from '../http/timestamps.js'
 import { systemOperations } from '../schema/system.js'
 import { withEngineNetworks } from '../swarm-filters.js'
 import { engineEvents } from './engine.js'
-import { isDesired, wantsTasks } from './filter.js'
+import { matchesEventFilters, wantsTasks } from './filter.js'
 import { EventFormat } from './format.js'
 import { networkEventRewriter } from './networks.js'
 import { LineQueue } from './queue.js'
@@ -50,7 +50,7 @@ async function streamEvents(
   const tasks = wantsTasks(filters)
   const offer = (event: SwarmEvent) => {
     if (event.type === 'task' && !tasks) return
-    if (isWithin(event, range) && isDesired(event, filters)) queue.push(encodeEvent(event))
+    if (isWithin(event, range) && matchesEventFilters(event, filters)) queue.push(encodeEvent(event))
   }
   // Buffer live events while the past events are read, so that the client gets them in order.
   let waiting: SwarmEvent[] | undefined = []

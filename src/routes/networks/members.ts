@@ -2,7 +2,7 @@ import { addressUseOf } from '../../manager/allocator/address-use.js'
 import { dataPathAddress } from '../../manager/dispatcher/networks/rows.js'
 import { withoutPrefix } from '../../model/ip.js'
 import { taskName, type Network, type Node, type Task } from '../../model/objects.js'
-import { TaskState } from '../../model/task-state.js'
+import { isRunning } from '../../model/task-predicates.js'
 import type { View } from '../../store/store.js'
 
 /** The containers, peers and services that `docker network inspect` shows for a cluster network. */
@@ -21,7 +21,7 @@ export interface NetworkMembers {
 export function membersOf(view: View, network: Network, nodeId: string, verbose: boolean): NetworkMembers {
   const tasks = view.tasks
     .by('network', network.id)
-    .filter((task) => task.status.state === TaskState.Running && containerIdOf(task) !== '')
+    .filter((task) => isRunning(task) && containerIdOf(task) !== '')
   const own = tasks.filter((task) => task.nodeId === nodeId)
   const peers = peersOf(view, network, tasks)
   return {

@@ -43,7 +43,9 @@ async function pruneSwarm(
   untilMs: number,
 ): Promise<readonly string[]> {
   const deleted: string[] = []
-  for (const network of visibleNetworks(view).filter((candidate) => isDesired(candidate, filters, untilMs))) {
+  for (const network of visibleNetworks(view).filter((candidate) =>
+    matchesFilters(candidate, filters, untilMs),
+  )) {
     try {
       await control.removeNetwork({ id: network.id })
       deleted.push(network.spec.Name ?? '')
@@ -55,7 +57,7 @@ async function pruneSwarm(
   return deleted
 }
 
-function isDesired({ spec, createdAtMs }: Network, filters: Filters, untilMs: number): boolean {
+function matchesFilters({ spec, createdAtMs }: Network, filters: Filters, untilMs: number): boolean {
   const labels = spec.Labels ?? {}
   const unwanted = filters.get('label!')
   return (

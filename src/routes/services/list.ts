@@ -1,7 +1,8 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { isOlderThan } from '../../model/api-version.js'
 import type { Node, Service, Task } from '../../model/objects.js'
-import type { ServiceSpec } from '../../model/spec/index.js'
+import { isGlobal, modeOf } from '../../model/service-mode.js'
+import { hasCompleted } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import { isSeenRunning } from '../../manager/orchestrator/status/slot-state.js'
 import type { View } from '../../store/store.js'
@@ -66,12 +67,6 @@ export function selectServices(services: readonly Service[], filters: Filters): 
   return filters.has('name') ? selected.sort(byName) : selected
 }
 
-function modeOf({ Mode: mode = {} }: ServiceSpec): string {
-  if (mode.Global !== undefined) return 'global'
-  if (mode.ReplicatedJob !== undefined) return 'replicated-job'
-  return mode.GlobalJob === undefined ? 'replicated' : 'global-job'
-}
-
 function byName(a: Service, b: Service): number {
   const left = a.spec.Name ?? ''
   const right = b.spec.Name ?? ''
@@ -86,23 +81,22 @@ function byName(a: Service, b: Service): number {
 function statusOf(service: Service, tasks: readonly Task[], view: View): ServiceStatus {
   const nodeOf = (id: string) => view.nodes.get(id)
   const mode = service.spec.Mode ?? {}
-  const isGlobal = mode.Global !== undefined || mode.GlobalJob !== undefined
   const iteration = service.jobStatus?.iteration
   let running = 0
   let completed = 0
   let desiredGlobal = 0
   for (const task of tasks) {
-    const { jobIteration, status, desiredState } = task
+    const { jobIteration, desiredState } = task
     if (iteration !== undefined && jobIteration !== iteration) continue
     if (isSeenRunning(task, nodeOf)) running++
-    if (status.state === TaskState.Complete) completed++
+    if (hasCompleted(task)) completed++
     if (desiredState === TaskState.Running) desiredGlobal++
-    if (desiredState === TaskState.Complete && status.state !== TaskState.Complete) desiredGlobal++
+    if (desiredState === TaskState.Complete && !hasCompleted(task)) desiredGlobal++
   }
   const desired = mode.ReplicatedJob?.MaxConcurrent ?? mode.Replicated?.Replicas ?? 0
   return {
     RunningTasks: running,
-    DesiredTasks: isGlobal ? desiredGlobal : desired,
+    DesiredTasks: isGlobal(service.spec) ? desiredGlobal : desired,
     CompletedTasks: completed,
   }
 }

@@ -1,6 +1,6 @@
 import { reservedOn } from '../../manager/scheduler/index.js'
 import type { Node } from '../../model/objects.js'
-import { TaskState } from '../../model/task-state.js'
+import { isDead, isDesired, isRunning } from '../../model/task-predicates.js'
 import type { View } from '../../store/schema.js'
 import type { UsageReport } from '../../wire/transfer/usage-call.js'
 import type { ResourceUsage, Usage } from '../schema/usage.js'
@@ -27,13 +27,13 @@ export function nodeRow(view: View, node: Node, report: UsageReport | undefined)
  */
 export function taskRows(view: View, node: Node, report: UsageReport | undefined): readonly TaskRow[] {
   const uses = new Map(report?.tasks.map((use) => [use.id, use]))
-  return view.tasks.by('node', node.id).flatMap(({ id, serviceId, slot, spec, status, desiredState }) => {
+  return view.tasks.by('node', node.id).flatMap((task) => {
+    const { id, serviceId, slot, spec } = task
     const service = view.services.get(serviceId ?? '')
     const use = uses.get(id)
     // Check the desired state too, because a task on an unreachable node stays RUNNING after it was told to shut down.
-    const shouldRun = status.state === TaskState.Running && desiredState < TaskState.Shutdown
-    if (service === undefined || status.state > TaskState.Running || (use === undefined && !shouldRun))
-      return []
+    const shouldRun = isRunning(task) && isDesired(task)
+    if (service === undefined || isDead(task) || (use === undefined && !shouldRun)) return []
     const { Reservations, Limits } = spec.Resources ?? {}
     return {
       taskId: id,

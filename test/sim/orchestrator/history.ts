@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
 import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
 import type { Service } from '../../../src/model/objects.js'
+import { isJob } from '../../../src/model/service-mode.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { allocatorLoop } from '../../../src/manager/allocator/index.js'
-import { isJob, isTaskDirty } from '../../../src/manager/orchestrator/index.js'
+import { isTaskDirty } from '../../../src/manager/orchestrator/index.js'
 import { schedulerLoop } from '../../../src/manager/scheduler/index.js'
 import { Harness, ms, replicated, withImage } from './harness.js'
 

@@ -3,6 +3,7 @@ import { mustAllowOptions } from '../../../model/allow.js'
 import { clusterError } from '../../../model/errors.js'
 import { randomName } from '../../../model/names.js'
 import type { Service } from '../../../model/objects.js'
+import { isJob } from '../../../model/service-mode.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { recordImages } from '../../../store/local-images.js'
 import type { Tx } from '../../../store/store.js'
@@ -13,7 +14,7 @@ import { normaliseServiceSpec } from './normalise.js'
 import { resolveNetworks } from './resolve-networks.js'
 import { checkIngressPresent, checkNoIngressAttachment, checkPortConflicts } from './validate-cluster.js'
 import { checkReferencesExist } from './validate-references.js'
-import { isJob, validateServiceSpec } from './validate-spec.js'
+import { validateServiceSpec } from './validate-spec.js'
 
 /** Number of random names to try before appending a number to make the name unique. */
 const nameAttempts = 20

@@ -3,6 +3,7 @@ import { mustAllowOptions } from '../../../model/allow.js'
 import { SwarmError, clusterError } from '../../../model/errors.js'
 import { randomName } from '../../../model/names.js'
 import type { RevisionCause, Service } from '../../../model/objects.js'
+import { isJob } from '../../../model/service-mode.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import type { Patch } from '../../../store/action.js'
 import { recordImages } from '../../../store/local-images.js'
@@ -16,7 +17,7 @@ import { normaliseServiceSpec } from './normalise.js'
 import { resolveNetworks } from './resolve-networks.js'
 import { checkIngressPresent, checkNoIngressAttachment, checkPortConflicts } from './validate-cluster.js'
 import { checkReferencesExist } from './validate-references.js'
-import { isJob, validateServiceSpec } from './validate-spec.js'
+import { validateServiceSpec } from './validate-spec.js'
 
 type Args = Parameters<Control['updateService']>[0]
 type RollbackArgs = Parameters<Control['rollbackService']>[0]

@@ -2,6 +2,7 @@ import { checkDiscovery } from '../../../model/discovery.js'
 import { cronLabel, cronRulesOf } from '../../../model/cron.js'
 import { clusterError, SwarmError } from '../../../model/errors.js'
 import { checkServiceOrNetworkName } from '../../../model/names.js'
+import { isJob } from '../../../model/service-mode.js'
 import { checkSkepLabels } from '../../../model/skep-labels.js'
 import type { ServiceSpec, UpdateConfig } from '../../../model/spec/index.js'
 import { checkTimetable } from '../../../model/timetable.js'
@@ -43,10 +44,6 @@ function validateCron(spec: ServiceSpec): void {
       'InvalidArgument',
       `label ${cronLabel} needs a job: set the mode replicated-job or global-job`,
     )
-}
-
-export function isJob({ Mode: mode }: ServiceSpec): boolean {
-  return mode?.ReplicatedJob !== undefined || mode?.GlobalJob !== undefined
 }
 
 function invalid(description: string): SwarmError {

@@ -1,8 +1,8 @@
 import type { Service } from '../../../model/objects.js'
+import { isJob } from '../../../model/service-mode.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
-import { TaskState } from '../../../model/task-state.js'
+import { hasCompleted } from '../../../model/task-predicates.js'
 import type { View } from '../../../store/store.js'
-import { isJob } from '../services/validate-spec.js'
 
 /**
  * Defaults a service's restart policy to `on-failure`, a compromise between Compose (never) and Swarm (always): a
@@ -16,5 +16,5 @@ export function withDefaultRestart(spec: ServiceSpec): ServiceSpec {
 }
 
 export function hasCompletedTask(view: View, { id }: Service): boolean {
-  return view.tasks.by('service', id).some(({ status }) => status.state === TaskState.Complete)
+  return view.tasks.by('service', id).some(hasCompleted)
 }

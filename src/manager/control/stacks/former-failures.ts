@@ -1,6 +1,8 @@
 import { groupBy } from '../../../env/group-by.js'
 import { monitorPeriodMs } from '../../../model/monitor-period.js'
-import { madeAtMs, type Service, type Task } from '../../../model/objects.js'
+import { madeAtMs, type Service } from '../../../model/objects.js'
+import { isGlobal } from '../../../model/service-mode.js'
+import { hasFailed, isDesired } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import type { Tx } from '../../../store/store.js'
 
@@ -19,11 +21,10 @@ function hasGivenUp(tx: Tx, service: Service): boolean {
   const tasks = tx.tasks
     .by('service', service.id)
     .filter((task) => task.jobIteration === service.jobStatus?.iteration)
-  const slots = groupBy(tasks, ({ slot, nodeId = '' }) => (isPerNode(service) ? nodeId : String(slot)))
+  const slots = groupBy(tasks, ({ slot, nodeId = '' }) => (isGlobal(service.spec) ? nodeId : String(slot)))
   return [...slots.values()].some((slotTasks) => {
     const last = slotTasks.reduce((a, b) => (madeAtMs(b) > madeAtMs(a) ? b : a))
-    const hasFailed = last.status.state === TaskState.Failed || last.status.state === TaskState.Rejected
-    return hasFailed && last.desiredState === TaskState.Shutdown && !slotTasks.some(isDesired)
+    return hasFailed(last) && last.desiredState === TaskState.Shutdown && !slotTasks.some(isDesired)
   })
 }
 
@@ -43,12 +44,4 @@ export function isFailureOver(tx: Tx, service: Service): boolean {
       ({ status: { state, appliedAtMs, timestampMs } }) =>
         state === TaskState.Running && (appliedAtMs ?? timestampMs) <= stableSinceMs,
     )
-}
-
-function isDesired({ desiredState }: Task): boolean {
-  return desiredState <= TaskState.Complete
-}
-
-function isPerNode({ spec: { Mode: mode } }: Service): boolean {
-  return mode?.Global !== undefined || mode?.GlobalJob !== undefined
 }

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { Service } from '../../../model/objects.js'
 import { hasPlatform } from '../../../model/platform.js'
 import type { ServiceSpec, TaskSpec } from '../../../model/spec/index.js'
-import { TaskState } from '../../../model/task-state.js'
+import { isDesired } from '../../../model/task-predicates.js'
 import type { View } from '../../../store/store.js'
 
 /**
@@ -21,8 +21,8 @@ export function isOnWrongPlatform(view: View, service: Service, next: ServiceSpe
   const platforms = next.TaskTemplate?.Placement?.Platforms ?? []
   const former = service.spec.TaskTemplate?.Placement?.Platforms
   if (platforms.length === 0 || isDeepStrictEqual(platforms, former)) return false
-  return view.tasks.by('service', service.id).some(({ desiredState, nodeId = '' }) => {
-    const node = view.nodes.get(nodeId)
-    return desiredState <= TaskState.Complete && node !== undefined && !hasPlatform(node, platforms)
+  return view.tasks.by('service', service.id).some((task) => {
+    const node = view.nodes.get(task.nodeId ?? '')
+    return isDesired(task) && node !== undefined && !hasPlatform(node, platforms)
   })
 }

@@ -3,6 +3,7 @@ import { newId } from '../../../env/id.js'
 import { SwarmError, clusterError } from '../../../model/errors.js'
 import type { LogBatch, LogRequest, LogSelector, LogSource, TaskLocation } from '../../../model/logs.js'
 import type { Task } from '../../../model/objects.js'
+import { isAssigned } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import type { Commit, View } from '../../../store/store.js'
 import { logMessageBytes, type LogFrame, type ManagerMessage } from '../../../wire/index.js'
@@ -139,7 +140,7 @@ export class LogBroker {
   #include(subscription: LogSubscription, task: Task): void {
     const { options, selector } = subscription.request
     const isChosen = selector.taskIds.includes(task.id)
-    if (task.nodeId === undefined || task.status.state < TaskState.Assigned) {
+    if (task.nodeId === undefined || !isAssigned(task)) {
       if (isChosen && !options.follow) subscription.missing(`task ${task.id} has not been scheduled`)
       return
     }

@@ -4,7 +4,7 @@ import { networkLabelsOf } from '../../../model/network-labels.js'
 import type { Task } from '../../../model/objects.js'
 import type { Commit, Store, View } from '../../../store/store.js'
 import { Drains } from './drains.js'
-import { isStopping, NetworkIndex } from './network-index.js'
+import { needsDrain, NetworkIndex } from './network-index.js'
 import { NetworkSet } from './network-set.js'
 
 /**
@@ -57,7 +57,7 @@ export class NetworkFeed {
   /** Whether the task is still draining, in which case its node must not be told to stop it yet. */
   holds(task: Task): boolean {
     if (this.#index.isBuilt) return this.#drains.holds(task.id)
-    return task.networks.length > 0 && isStopping(task)
+    return task.networks.length > 0 && needsDrain(task)
   }
 
   acknowledged(nodeId: string, revision: number): void {
@@ -113,13 +113,13 @@ export class NetworkFeed {
     await inSlices(this.#env, tasks.unsorted(), setTask, signal)
     if (signal.aborted) return
     index.isBuilt = true
-    this.#drain([...this.#early].flatMap((id) => tasks.get(id) ?? []).filter(isStopping))
+    this.#drain([...this.#early].flatMap((id) => tasks.get(id) ?? []).filter(needsDrain))
     this.#early.clear()
     this.#markAffected(index.nodes.keys())
   }
 
   #noteEarly(id: string, task: Task): void {
-    if (task.networks.length > 0 && isStopping(task)) this.#early.add(id)
+    if (task.networks.length > 0 && needsDrain(task)) this.#early.add(id)
   }
 
   /** Starts draining tasks that the network tables have just taken out of load balancing. */
@@ -140,7 +140,7 @@ export class NetworkFeed {
    */
   #drainReturned(nodeId: string): void {
     const tasks = [...this.#view.tasks.by('node', nodeId)]
-    const left = tasks.filter((task) => task.networks.length > 0 && isStopping(task))
+    const left = tasks.filter((task) => task.networks.length > 0 && needsDrain(task))
     if (left.length > 0) this.#beginDrain(left, new Set([nodeId]))
   }
 

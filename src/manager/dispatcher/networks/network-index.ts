@@ -5,11 +5,11 @@ import type { DataPathNetwork, DataPathNode } from '../../../model/data-path.js'
 import { isOutOfService } from '../../../model/node-absence.js'
 import type { Network, Node, Service, Task } from '../../../model/objects.js'
 import { peerAddress } from '../../../model/peer-checks.js'
-import { TaskState } from '../../../model/task-state.js'
+import { isDesired, isRunning, mayRun } from '../../../model/task-predicates.js'
 import type { Commit, View } from '../../../store/store.js'
 import { ChangeLog } from './change-log.js'
 import { Claims, type Dispute } from './claims.js'
-import { endpointRow, networkRow, networksOfService, nodeRow, serviceRow, usesAddresses } from './rows.js'
+import { endpointRow, networkRow, networksOfService, nodeRow, serviceRow } from './rows.js'
 import { TrackedTable } from './tracked-table.js'
 
 /** How a commit affects the overlay network state that is sent to nodes. */
@@ -184,8 +184,7 @@ export class NetworkIndex {
 
   setTask(id: string, task: Task | undefined): void {
     const before = this.#networksOf.get(id) ?? []
-    const now =
-      task === undefined || !usesAddresses(task) ? [] : task.networks.map(({ networkId }) => networkId)
+    const now = task === undefined || !mayRun(task) ? [] : task.networks.map(({ networkId }) => networkId)
     if (before.length === 0 && now.length === 0) return
     const node = this.#view.nodes.get(task?.nodeId ?? '')
     let hasServed = false
@@ -202,7 +201,7 @@ export class NetworkIndex {
       this.#markAffected(networkId)
     }
     this.#setNetworksOf(id, now)
-    if (hasServed && task !== undefined && isStopping(task)) this.#effect.draining.push(task)
+    if (hasServed && task !== undefined && needsDrain(task)) this.#effect.draining.push(task)
   }
 
   setNode(id: string, node: Node | undefined): void {
@@ -285,7 +284,7 @@ export class NetworkIndex {
   }
 }
 
-/** Whether the task is running and serving, but has been told to stop. */
-export function isStopping({ status, desiredState }: Task): boolean {
-  return status.state === TaskState.Running && status.serving !== false && desiredState > TaskState.Complete
+/** Whether other nodes must stop sending connections to the task: it accepts them, but has been told to stop. */
+export function needsDrain(task: Task): boolean {
+  return !isDesired(task) && isRunning(task) && task.status.serving !== false
 }

@@ -21,7 +21,7 @@ import {
 import { statusAddress } from '../../../model/node-address.js'
 import { checkedDataPath, hostAddress } from '../../../model/peer-checks.js'
 import type { PortConfig } from '../../../model/spec/index.js'
-import { TaskState } from '../../../model/task-state.js'
+import { isDesired, isRunning, mayRun } from '../../../model/task-predicates.js'
 import { expandContainerSpec, taskTemplateContext, TemplateError } from '../../../model/template.js'
 
 /**
@@ -83,11 +83,10 @@ export function endpointRow(
   { addresses, aliases }: TaskNetwork,
   node: Node | undefined,
 ): DataPathEndpoint | undefined {
-  const { id, nodeId, serviceId, status, desiredState } = task
-  if (nodeId === undefined || addresses.length === 0 || !usesAddresses(task)) return undefined
-  const isDesired = desiredState <= TaskState.Complete && status.isolated !== true && !isOutOfService(node)
-  const isRunning = status.state === TaskState.Running
-  const serving = isDesired && isRunning && status.serving !== false
+  const { id, nodeId, serviceId, status } = task
+  if (nodeId === undefined || addresses.length === 0 || !mayRun(task)) return undefined
+  const isWanted = isDesired(task) && status.isolated !== true && !isOutOfService(node)
+  const serving = isWanted && isRunning(task) && status.serving !== false
   return {
     id,
     nodeId,
@@ -96,12 +95,8 @@ export function endpointRow(
     // For a standalone container, the DNS names are already in the attachment's aliases.
     names: task.spec.NetworkAttachmentSpec === undefined ? endpointNames(task, node) : aliases,
     serving,
-    ...(isDesired && !serving && { phase: isRunning ? 'started' : 'starting' }),
+    ...(isWanted && !serving && { phase: isRunning(task) ? 'started' : 'starting' }),
   }
-}
-
-export function usesAddresses({ status }: Pick<Task, 'status'>): boolean {
-  return status.state >= TaskState.Assigned && status.state <= TaskState.Running
 }
 
 /**

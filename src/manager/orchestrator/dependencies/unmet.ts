@@ -1,9 +1,9 @@
 import type { Dependency } from '../../../model/dependencies.js'
 import type { Service, Task } from '../../../model/objects.js'
+import { isLive } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import { currentRevision } from '../../../store/revisions.js'
 import type { View } from '../../../store/schema.js'
-import { isLive } from '../spec.js'
 import { serviceState } from '../status/service-state.js'
 import { isSeenRunning } from '../status/slot-state.js'
 

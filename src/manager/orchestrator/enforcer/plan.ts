@@ -1,7 +1,7 @@
 import { nodeMatches, tryParseConstraints } from '../../../model/constraint.js'
 import { madeAtMs, type Node, type Service, type Task } from '../../../model/objects.js'
 import type { GenericResource } from '../../../model/spec/index.js'
-import { TaskState } from '../../../model/task-state.js'
+import { isActiveTask, isRunning } from '../../../model/task-predicates.js'
 
 /**
  * Returns the IDs of tasks that must leave the node, because it fails their constraints or lacks resources for all of
@@ -17,19 +17,15 @@ export function planEnforcement(
   if ((node.spec.Availability ?? 'active') !== 'active' || node.status.state === 'down') return []
   const free = freeResources(node)
   const victims: string[] = []
-  for (const task of tasks.filter(mayBeMoved).sort(inOrderOfKeeping)) {
+  for (const task of tasks.filter(isActiveTask).sort(inOrderOfKeeping)) {
     const fits = constraintsHold(node, task, serviceOf) && (free === undefined || take(free, task))
     if (!fits) victims.push(task.id)
   }
   return victims.sort()
 }
 
-function mayBeMoved(task: Task): boolean {
-  return task.desiredState <= TaskState.Complete && task.status.state < TaskState.Complete
-}
-
 function inOrderOfKeeping(a: Task, b: Task): number {
-  const runs = (task: Task) => Number(task.status.state === TaskState.Running)
+  const runs = (task: Task) => Number(isRunning(task))
   return runs(b) - runs(a) || madeAtMs(a) - madeAtMs(b) || (a.id < b.id ? -1 : 1)
 }
 

@@ -1,11 +1,10 @@
 import { released } from '../../../model/cluster-volumes.js'
 import type { Task, Volume, VolumePublishStatus } from '../../../model/objects.js'
-import { TaskState } from '../../../model/task-state.js'
+import { isActiveTask, isDead } from '../../../model/task-predicates.js'
 import type { Loop, LoopFactory } from '../../../store/loop.js'
 import type { View } from '../../../store/schema.js'
 import type { Commit, Store } from '../../../store/store.js'
 import type { Tx } from '../../../store/transaction.js'
-import { isDead } from '../spec.js'
 import { Work } from '../../../store/work.js'
 import { stopTask } from './stop.js'
 
@@ -68,11 +67,7 @@ function enforce(tx: Tx, volumeId: string): void {
 /** Returns the IDs of the tasks that must stop because their volume is being drained. */
 export function tasksToStop({ spec }: Volume, tasks: readonly Task[]): readonly string[] {
   if (spec.Availability !== 'drain') return []
-  return tasks
-    .filter(
-      ({ desiredState, status }) => desiredState <= TaskState.Complete && status.state < TaskState.Complete,
-    )
-    .map(({ id }) => id)
+  return tasks.filter(isActiveTask).map(({ id }) => id)
 }
 
 /**

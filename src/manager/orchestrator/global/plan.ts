@@ -1,10 +1,10 @@
 import { nodeMatches, tryParseConstraints } from '../../../model/constraint.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
+import { isDead, isLive, isMarkedForRemoval } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import { isInvalidNode } from '../node.js'
 import { planSlot, type SlotPlan, type SlotView } from '../restart/plan-slot.js'
-import { fillingTasks, isStopping } from '../slot.js'
-import { isDead, isLive } from '../spec.js'
+import { fillingTasks, blocksSuccessor } from '../slot.js'
 import type { NewTaskOptions } from '../task.js'
 
 export interface GlobalPlan extends SlotPlan {
@@ -25,7 +25,7 @@ export function planGlobalSlot(view: SlotView, node: Node | undefined): GlobalPl
   const { service, tasks, nodeOf } = view
   const live = tasks.filter(isLive)
   if (node === undefined) {
-    const removed = tasks.filter((task) => task.desiredState < TaskState.Remove)
+    const removed = tasks.filter((task) => !isMarkedForRemoval(task))
     return { ...nothing, removeTaskIds: removed.map(({ id }) => id) }
   }
   if (isInvalidNode(node) || !satisfies(service, node)) return stopAll(live)
@@ -42,7 +42,7 @@ export function planGlobalSlot(view: SlotView, node: Node | undefined): GlobalPl
   if (fillingTasks(service, tasks).length > 0) return { ...planSlot(view), removeTaskIds: [] }
   // Skip a disconnected node. If it went down, Docker's CLI would be stuck waiting for the new task to start.
   if (node.status.state === 'disconnected') return nothing
-  const waits = tasks.some((task) => isStopping(task, nodeOf))
+  const waits = tasks.some((task) => blocksSuccessor(task, nodeOf))
   return { ...nothing, create: { desiredState: waits ? TaskState.Ready : TaskState.Running } }
 }
 

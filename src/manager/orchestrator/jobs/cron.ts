@@ -1,14 +1,14 @@
 import type { Logger } from '../../../env/log.js'
 import { cronRulesOf, nextRunMs, type RunOutcome } from '../../../model/cron.js'
 import { formatDuration, nanosPerMs } from '../../../model/duration.js'
-import type { Node, Service, Task } from '../../../model/objects.js'
-import { TaskState } from '../../../model/task-state.js'
+import type { Node, Service } from '../../../model/objects.js'
+import { modeOf } from '../../../model/service-mode.js'
+import { endedByItself, hasCompleted } from '../../../model/task-predicates.js'
 import { formatTime } from '../../../model/time.js'
 import { timetableOf } from '../../../model/timetable.js'
 import { startRun, withEndedRun } from '../../../store/cron-runs.js'
 import type { Tx } from '../../../store/transaction.js'
-import { endedByItself, groupByNode, groupBySlot, newestTask } from '../slot.js'
-import { modeOf } from '../spec.js'
+import { groupByNode, groupBySlot, newestTask } from '../slot.js'
 import { endText } from '../status/slot-state.js'
 import type { JobView } from './plan.js'
 import { dueRun } from './schedule.js'
@@ -76,8 +76,7 @@ function outcomeOf(view: JobView, iteration: number): RunOutcome {
       error: isGlobal ? 'no active node meets its constraints' : 'the job has 0 replicas',
     }
   const slots = [...(isGlobal ? groupByNode(tasks) : groupBySlot(tasks)).values()]
-  const isComplete = (task: Task) => task.status.state === TaskState.Complete
-  const failed = newestTask(slots.filter((slot) => !slot.some(isComplete)).flat())
+  const failed = newestTask(slots.filter((slot) => !slot.some(hasCompleted)).flat())
   if (failed === undefined) return { result: 'succeeded', exitCode: 0 }
   const exitCode = failed.status.container?.exitCode ?? 0
   return {

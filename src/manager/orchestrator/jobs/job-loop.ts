@@ -1,5 +1,7 @@
 import type { Env } from '../../../env/env.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
+import { isJob, modeOf } from '../../../model/service-mode.js'
+import { isDead, isDesired } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import type { Loop, LoopFactory } from '../../../store/loop.js'
 import type { View } from '../../../store/schema.js'
@@ -7,7 +9,6 @@ import type { Commit, Store } from '../../../store/store.js'
 import type { Tx } from '../../../store/transaction.js'
 import { isInvalidNode, isLostNode, mayChangeEligibility } from '../node.js'
 import { historyLimit } from '../reaper/plan.js'
-import { isDead, isJob, modeOf } from '../spec.js'
 import { KeyedTimers } from '../timers.js'
 import { Work } from '../../../store/work.js'
 import { TaskWriter } from '../write.js'
@@ -152,10 +153,6 @@ class JobLoop implements Loop {
     }
     return tasks.length + nodes.length + write.changes
   }
-}
-
-function isDesired({ desiredState }: Task): boolean {
-  return desiredState <= TaskState.Complete
 }
 
 export const jobLoop: LoopFactory = (env, store, wake) => new JobLoop(env, store, wake)

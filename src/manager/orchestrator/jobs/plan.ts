@@ -1,13 +1,23 @@
 import { nodeMatches, tryParseConstraints } from '../../../model/constraint.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
+import { modeOf } from '../../../model/service-mode.js'
+import {
+  endedByItself,
+  hasCompleted,
+  hasPlacementError,
+  isActiveTask,
+  isAssigned,
+  isDead,
+  isDesired,
+  isMarkedForRemoval,
+} from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import { isTaskDirty } from '../dirty.js'
 import { isInvalidNode } from '../node.js'
 import { isDue, promotionDelayMs } from '../restart/plan-slot.js'
 import { movedRestart, nextRestart, shouldRestart } from '../restart-policy.js'
-import { endedByItself, groupByNode, groupBySlot, isStopping, newestTask } from '../slot.js'
-import { isDead, modeOf, statusTimeMs } from '../spec.js'
-import { hasPlacementError } from '../status/slot-state.js'
+import { groupByNode, groupBySlot, blocksSuccessor, newestTask } from '../slot.js'
+import { statusTimeMs } from '../spec.js'
 import type { NewTaskOptions, Place } from '../task.js'
 
 export interface JobView {
@@ -68,11 +78,11 @@ export function planJob(view: JobView): JobPlan {
   const due = outcomes.flatMap(({ recheckAtMs }) => recheckAtMs ?? [])
   // A replicated job keeps the finished tasks of earlier iterations, so that users can still see them.
   const keeps = modeOf(view.service.spec) === 'replicated-job'
-  const stale = old.filter((task) => task.desiredState < TaskState.Remove && !(keeps && isDead(task)))
+  const stale = old.filter((task) => !isMarkedForRemoval(task) && !(keeps && isDead(task)))
   // The runs of a cron job never overlap, so a run waits until the tasks of the previous one have stopped.
   const waits =
     view.service.cron !== undefined &&
-    old.some((task) => isStopping({ ...task, desiredState: TaskState.Remove }, view.nodeOf))
+    old.some((task) => blocksSuccessor({ ...task, desiredState: TaskState.Remove }, view.nodeOf))
   return {
     replacements,
     create: waits ? [] : create,
@@ -98,7 +108,7 @@ function plannerOf({ spec, cron }: Service): typeof planReplicatedJob {
 
 /** Plans a cron job between runs: creates no tasks, and stops any left over from a run that timed out. */
 function planIdleJob(_view: JobView, tasks: readonly Task[]): ModePlan {
-  const shutdown = tasks.filter((task) => task.desiredState <= TaskState.Complete && !isDead(task))
+  const shutdown = tasks.filter(isActiveTask)
   return { outcomes: [{ state: 'given up', shutdown }], replacements: [], create: [] }
 }
 
@@ -154,10 +164,10 @@ function planGlobalJob(view: JobView, tasks: readonly Task[], jobIteration: numb
 
 function planSlot(tasks: readonly Task[], view: JobView, jobIteration: number): SlotOutcome {
   const { service, nowMs, nodeOf } = view
-  if (tasks.some((task) => task.status.state === TaskState.Complete)) {
+  if (tasks.some(hasCompleted)) {
     return { state: 'complete', shutdown: [] }
   }
-  const desired = tasks.filter((task) => task.desiredState <= TaskState.Complete)
+  const desired = tasks.filter(isDesired)
   const task = newestTask(desired)
   if (task === undefined) {
     const last = newestTask(tasks)
@@ -189,10 +199,7 @@ function needsNewSpec(task: Task, service: Service): boolean {
   if (service.cron === undefined || task.specVersion === service.specVersion) return false
   // Replace a task that no node accepts even if its own spec is unchanged, because the update may have fixed a service
   // label that prevented its placement.
-  return (
-    hasPlacementError(task) ||
-    (task.status.state < TaskState.Assigned && isTaskDirty(service, task, undefined))
-  )
+  return hasPlacementError(task) || (!isAssigned(task) && isTaskDirty(service, task, undefined))
 }
 
 function waitOrRun(task: Task, view: JobView): SlotOutcome {
@@ -220,7 +227,7 @@ function surplusHistory({ service, tasks, historyLimit }: JobView, iteration: nu
     const last = newestTask(slotTasks.filter((task) => task.jobIteration === iteration))
     const over = slotTasks
       .filter((task) => task !== last && isDead(task))
-      .filter((task) => task.jobIteration !== iteration || task.status.state !== TaskState.Complete)
+      .filter((task) => task.jobIteration !== iteration || !hasCompleted(task))
       .sort((a, b) => statusTimeMs(a) - statusTimeMs(b))
     surplus.push(...over.slice(0, count).map(({ id }) => id))
   }

@@ -1,9 +1,10 @@
 import { clusterOf } from '../../../model/cluster-of.js'
 import type { Service, Task } from '../../../model/objects.js'
+import { isAssigned, isDead, isLive, isMarkedForRemoval } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import type { View } from '../../../store/schema.js'
 import { newestTask } from '../slot.js'
-import { isDead, isLive, restartRules, statusTimeMs } from '../spec.js'
+import { restartRules, statusTimeMs } from '../spec.js'
 
 /** Default number of tasks kept per slot, including the current one. */
 export const defaultHistoryLimit = 5
@@ -16,12 +17,12 @@ export function historyLimit(view: Pick<View, 'clusters'>): number {
 /** Whether the task can be deleted regardless of the history limit. */
 export function isRemovable(task: Task): boolean {
   if (task.serviceId === undefined) return task.status.state === TaskState.Orphaned
-  return task.desiredState === TaskState.Remove && isOver(task)
+  return isMarkedForRemoval(task) && isOver(task)
 }
 
 /** Whether the task has ended, or was stopped before it got a node. */
 export function isOver(task: Task): boolean {
-  return isDead(task) || (task.status.state < TaskState.Assigned && !isLive(task))
+  return isDead(task) || (!isAssigned(task) && !isLive(task))
 }
 
 export interface HistoryPlan {

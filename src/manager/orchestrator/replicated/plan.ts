@@ -1,8 +1,8 @@
 import type { Node, Service, Task } from '../../../model/objects.js'
 import { spreadDescriptors, spreadValue, type Strategy } from '../../../model/placement.js'
-import { TaskState } from '../../../model/task-state.js'
+import { isMarkedForRemoval, runsAsDesired } from '../../../model/task-predicates.js'
 import { fillingTasks } from '../slot.js'
-import { isLive, replicasOf } from '../spec.js'
+import { replicasOf } from '../spec.js'
 
 /** The current state of one replica. */
 export interface Slot {
@@ -62,15 +62,11 @@ export function planReplicated(
   return {
     createSlots,
     removeTaskIds: surplus
-      .filter(isNotRemoved)
+      .filter((task) => !isMarkedForRemoval(task))
       .map(({ id }) => id)
       .sort(),
     slots,
   }
-}
-
-function isNotRemoved(task: Task): boolean {
-  return task.desiredState < TaskState.Remove
 }
 
 /** The `count` lowest slot numbers that are not filled. */
@@ -102,7 +98,7 @@ function inOrderOfKeeping(
   const packs = strategy === 'binpack'
   const ranked = placed.toSorted(
     (a, b) =>
-      Number(b.slot.filling.some(isRunning)) - Number(a.slot.filling.some(isRunning)) ||
+      Number(b.slot.filling.some(runsAsDesired)) - Number(a.slot.filling.some(runsAsDesired)) ||
       Number(takesTasks(b.node)) - Number(takesTasks(a.node)) ||
       (packs ? (onNode.get(b.nodeId) ?? 0) - (onNode.get(a.nodeId) ?? 0) : 0) ||
       a.slot.slot - b.slot.slot,
@@ -157,8 +153,4 @@ function countByNode(slots: readonly PlacedSlot[]): ReadonlyMap<string | undefin
   const counts = new Map<string | undefined, number>()
   for (const { nodeId } of slots) counts.set(nodeId, (counts.get(nodeId) ?? 0) + 1)
   return counts
-}
-
-function isRunning(task: Task): boolean {
-  return isLive(task) && task.status.state === TaskState.Running
 }

@@ -1,17 +1,10 @@
 import { nanosPerMs } from '../../../model/duration.js'
 import { madeAtMs, type Node, type Service, type Task } from '../../../model/objects.js'
+import { endedByItself, isDead, isLive, isServing } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import { isInvalidNode } from '../node.js'
-import {
-  endedByItself,
-  fillingTasks,
-  isDrained,
-  isLeaving,
-  isReconnecting,
-  isStopping,
-  newestTask,
-} from '../slot.js'
-import { isDead, isLive, isPaused, isServing, isUpdating } from '../spec.js'
+import { fillingTasks, isDrained, isLeaving, isReconnecting, blocksSuccessor, newestTask } from '../slot.js'
+import { isPaused, isUpdating } from '../spec.js'
 import type { NewTaskOptions } from '../task.js'
 import { isTaskDirty } from '../dirty.js'
 import { isInTheWay, type FitsInsteadOf } from '../in-the-way.js'
@@ -169,7 +162,7 @@ export function promotionDelayMs(
   { tasks, nowMs, nodeOf }: Pick<SlotView, 'tasks' | 'nowMs' | 'nodeOf'>,
 ): number {
   const waits = tasks
-    .filter((other) => isStopping(other, nodeOf))
+    .filter((other) => blocksSuccessor(other, nodeOf))
     .map((other) =>
       remainingMs(stopBeginsMs(task, nodeOf(other.nodeId ?? ''), nowMs) + stopTimeoutMs(other), nowMs),
     )

@@ -1,11 +1,13 @@
 import type { CronStatus } from '../../../model/cron.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
+import { isGlobal, isJob, modeOf } from '../../../model/service-mode.js'
+import { hasPlacementError, isDesired } from '../../../model/task-predicates.js'
 import { imageWaitText } from '../../../store/local-images.js'
 import { revisionsOf } from '../../../store/revisions.js'
 import type { View } from '../../../store/store.js'
 import { groupByNode, groupBySlot } from '../slot.js'
-import { isJob, isPaused, isRollingBack, isUpdating, modeOf, replicasOf } from '../spec.js'
-import { hasPlacementError, isDesired, slotState, waitingReason, type SlotState } from './slot-state.js'
+import { isPaused, isRollingBack, isUpdating, replicasOf } from '../spec.js'
+import { slotState, waitingReason, type SlotState } from './slot-state.js'
 
 /** Service states, ordered from best to worst. */
 export const serviceStateNames = [
@@ -88,11 +90,7 @@ function determine(view: View, service: Service, nowMs: number): ServiceState {
 export function slotsOf(view: View, service: Service): readonly (readonly Task[])[] {
   const iteration = service.jobStatus?.iteration
   const tasks = view.tasks.by('service', service.id).filter((task) => task.jobIteration === iteration)
-  return [...(isGlobal(service) ? groupByNode(tasks) : groupBySlot(tasks)).values()]
-}
-
-function isGlobal({ spec }: Service): boolean {
-  return ['global', 'global-job'].includes(modeOf(spec))
+  return [...(isGlobal(service.spec) ? groupByNode(tasks) : groupBySlot(tasks)).values()]
 }
 
 function desiredSlots({ spec }: Service, present: number): number {
@@ -139,7 +137,7 @@ function judge(
     const done = isRollingBack(service) ? 'rolled back' : 'updated'
     return underWay(`${desired - Math.min(outdated, desired)} of ${desired} replicas are ${done}`, trouble)
   }
-  if (desired === 0 && isGlobal(service))
+  if (desired === 0 && isGlobal(service.spec))
     return { state: 'pending', reason: 'no active node meets its constraints' }
   if (desired === 0) return { state: 'stopped', reason: '' }
   if (running === desired) return settled(view, service, slots)

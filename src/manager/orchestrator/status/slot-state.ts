@@ -1,9 +1,18 @@
 import { isOutOfService } from '../../../model/node-absence.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
-import { TaskState, taskStateName } from '../../../model/task-state.js'
+import { modeOf } from '../../../model/service-mode.js'
+import {
+  endedByItself,
+  hasCompleted,
+  hasFailed,
+  hasPlacementError,
+  isDesired,
+  isLive,
+  isRunning,
+} from '../../../model/task-predicates.js'
+import { taskStateName } from '../../../model/task-state.js'
 import { isUnstable } from '../restart-policy.js'
-import { endedByItself, fillingTasks, newestTask } from '../slot.js'
-import { isLive, modeOf } from '../spec.js'
+import { fillingTasks, newestTask } from '../slot.js'
 import { isTaskDirty } from '../dirty.js'
 
 /** The state of one replica. */
@@ -34,8 +43,7 @@ export function slotState(tasks: readonly Task[], facts: SlotFacts): SlotState |
   const task = running ?? newestTask(filling)
   if (task === undefined) return undefined
   const isOutdated = mustBeReplaced(task, facts)
-  if (task.status.state === TaskState.Complete && !isLive(task))
-    return { state: 'done', reason: '', isOutdated }
+  if (hasCompleted(task) && !isLive(task)) return { state: 'done', reason: '', isOutdated }
   const failed = lastFailure(tasks, task)
   if (running !== undefined && (failed === undefined || !isUnstable(running, facts.nowMs))) {
     return { state: 'running', reason: '', isOutdated }
@@ -49,12 +57,7 @@ export function slotState(tasks: readonly Task[], facts: SlotFacts): SlotState |
 
 /** Whether the task is known to be running. The last status from a node that is down does not count. */
 export function isSeenRunning(task: Task, nodeOf: SlotFacts['nodeOf']): boolean {
-  return task.status.state === TaskState.Running && !isOutOfService(nodeOf(task.nodeId ?? ''))
-}
-
-/** Whether the task is meant to run, either indefinitely or to completion. */
-export function isDesired({ desiredState }: Task): boolean {
-  return desiredState <= TaskState.Complete
+  return isRunning(task) && !isOutOfService(nodeOf(task.nodeId ?? ''))
 }
 
 /**
@@ -63,7 +66,7 @@ export function isDesired({ desiredState }: Task): boolean {
 function lastFailure(tasks: readonly Task[], task: Task): Task | undefined {
   const last = endedByItself(task) ? task : newestTask(tasks.filter((other) => !isDesired(other)))
   if (last === undefined || last.specVersion !== task.specVersion) return undefined
-  return endedByItself(last) && last.status.state !== TaskState.Complete ? last : undefined
+  return hasFailed(last) ? last : undefined
 }
 
 /** Whether the task is outdated and must be replaced. A global service's tasks on paused nodes are not updated. */
@@ -71,11 +74,6 @@ function mustBeReplaced(task: Task, { service, nodeOf }: SlotFacts): boolean {
   const node = nodeOf(task.nodeId ?? '')
   const isLeft = modeOf(service.spec) === 'global' && node?.spec.Availability === 'pause'
   return !isLeft && isTaskDirty(service, task, node)
-}
-
-/** Whether the task has no node yet, and the allocator or scheduler has reported why. */
-export function hasPlacementError({ status }: Task): boolean {
-  return status.state < TaskState.Assigned && (status.err ?? '') !== ''
 }
 
 /** Explains why a task is not yet running or accepting connections, such as `web.1: no suitable node (…)`. */

@@ -1,12 +1,13 @@
 import { monitorPeriodMs } from '../../../model/monitor-period.js'
 import { madeAtMs, type Service, type Task } from '../../../model/objects.js'
+import { endedByItself, hasPlacementError, isDesired } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import type { View } from '../../../store/store.js'
 import { isUnstable } from '../restart-policy.js'
-import { endedByItself, newestTask } from '../slot.js'
+import { newestTask } from '../slot.js'
 import { statusTimeMs } from '../spec.js'
 import { slotsOf, type ServiceState } from './service-state.js'
-import { hasPlacementError, isSeenRunning, isDesired, slotState, type SlotFacts } from './slot-state.js'
+import { isSeenRunning, slotState, type SlotFacts } from './slot-state.js'
 
 /** Stability levels, ordered from best to worst. */
 export const stabilityNames = ['stable', 'monitoring', 'starting', 'restarting', 'given-up'] as const

@@ -1,7 +1,8 @@
 import type { Service, Task, UpdateStatus } from '../../../model/objects.js'
+import { isDead, isLive } from '../../../model/task-predicates.js'
 import type { Patch } from '../../../store/action.js'
 import { TaskState } from '../../../model/task-state.js'
-import { isDead, isRollingBack, isUpdating, updateRules } from '../spec.js'
+import { isRollingBack, isUpdating, updateRules } from '../spec.js'
 
 /**
  * Whether an ended task counts as a failure of the current update. It does if it has the new spec and ended within the
@@ -11,7 +12,7 @@ import { isDead, isRollingBack, isUpdating, updateRules } from '../spec.js'
  */
 export function isUpdateFailure(service: Service, task: Task, ranMs: number | undefined): boolean {
   if (!isUpdating(service) || task.specVersion !== service.specVersion) return false
-  if (!isDead(task) || task.desiredState > TaskState.Running) return false
+  if (!isDead(task) || !isLive(task)) return false
   if (task.status.state === TaskState.Orphaned || task.restart?.failedUpdate === true) return false
   return ranMs === undefined || ranMs < updateRules(service).monitorMs
 }

@@ -1,5 +1,5 @@
 import { madeAtMs, type Service, type Task } from '../../../model/objects.js'
-import { TaskState } from '../../../model/task-state.js'
+import { hasCompleted } from '../../../model/task-predicates.js'
 import type { View } from '../../../store/schema.js'
 import { shouldRestart, stableMs } from '../restart-policy.js'
 import { newestTask } from '../slot.js'
@@ -16,7 +16,7 @@ export function hasDoneItsWork(
   task: Task,
   slotTasks: readonly Task[],
 ): boolean {
-  if (task.status.state !== TaskState.Complete || shouldRestart(task)) return false
+  if (!hasCompleted(task) || shouldRestart(task)) return false
   const { slots = 1, idle = 0 } = service.updateStatus?.rollout ?? {}
   return idle >= slots || (slots === 1 && replacesFailing(task, slotTasks)) || isAwaited(view, service)
 }

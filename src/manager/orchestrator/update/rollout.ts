@@ -1,12 +1,12 @@
 import { madeAtMs, type Service, type Task, type UpdateStatus } from '../../../model/objects.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
+import { isLive, servesAsDesired } from '../../../model/task-predicates.js'
 import { isReconnecting, placeKey } from '../slot.js'
-import { isLive, isPaused, isRollingBack, isUpdating, statusTimeMs, updateRules } from '../spec.js'
+import { isPaused, isRollingBack, isUpdating, statusTimeMs, updateRules } from '../spec.js'
 import type { Place } from '../task.js'
 import { isInTheWay, isRefused, type FitsInsteadOf } from '../in-the-way.js'
 import {
   firstFailureMs,
-  isRunning,
   leavingTasks,
   needOf,
   planSlotUpdate,
@@ -168,7 +168,7 @@ export class Rollout {
       if (need === 'update') this.#found.updates++
       if (this.#active.has(key) || (this.#failedAtMs.has(key) && !leaves)) continue
       const { idle, running } = this.#found
-      if (slot.tasks.some(isRunning)) running.push(slot)
+      if (slot.tasks.some(servesAsDesired)) running.push(slot)
       else idle.push(slot)
     }
   }
@@ -294,7 +294,7 @@ export class Rollout {
     if (refused.length === 0) return undefined
     // Estimate how many of the unschedulable slots were already down before the update: take all slots that were down
     // then, and subtract those that are still queued and so have no new task yet.
-    const queuedIdle = [...this.#idleInQueue].filter((key) => !view.tasksOf(key).some(isRunning)).length
+    const queuedIdle = [...this.#idleInQueue].filter((key) => !view.tasksOf(key).some(servesAsDesired)).length
     const refusedIdle = Math.min(refused.length, Math.max(1, idle - queuedIdle))
     if (this.#active.size - refusedIdle >= limit) return undefined
     const at = this.#queue
@@ -386,7 +386,7 @@ export class Rollout {
 
   #noteStarts(tasks: readonly Task[], { service }: Pick<RolloutView, 'service'>): void {
     for (const task of tasks) {
-      if (task.specVersion !== service.specVersion || !isRunning(task)) continue
+      if (task.specVersion !== service.specVersion || !servesAsDesired(task)) continue
       this.#lastStartMs = Math.max(this.#lastStartMs, statusTimeMs(task))
     }
   }

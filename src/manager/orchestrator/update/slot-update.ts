@@ -1,8 +1,9 @@
 import { madeAtMs, type Node, type Service, type Task } from '../../../model/objects.js'
+import { isDead, isLive, isServing, servesAsDesired } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import { movedRestart } from '../restart-policy.js'
-import { fillingTasks, isDrained, isLeaving, isReconnecting, isStopping } from '../slot.js'
-import { isDead, isLive, isPaused, isServing, isUpdating, statusTimeMs, updateRules } from '../spec.js'
+import { fillingTasks, isDrained, isLeaving, isReconnecting, blocksSuccessor } from '../slot.js'
+import { isPaused, isUpdating, statusTimeMs, updateRules } from '../spec.js'
 import type { NewTaskOptions, Place } from '../task.js'
 import { isTaskDirty } from '../dirty.js'
 
@@ -32,11 +33,6 @@ export type SlotProgress =
   | { readonly kind: 'dirty' | 'busy' | 'done' }
   /** The slot is updated, but still counts as in progress until the update delay ends. */
   | { readonly kind: 'settling'; readonly untilMs: number }
-
-/** Whether the task is meant to run, is running, and accepts connections. */
-export function isRunning(task: Task): boolean {
-  return isLive(task) && isServing(task)
-}
 
 function isDirty(task: Task, { service, nodeOf }: SlotContext): boolean {
   return isTaskDirty(service, task, task.nodeId === undefined ? undefined : nodeOf(task.nodeId))
@@ -102,7 +98,7 @@ export function firstFailureMs({ tasks }: RolloutSlot, { service }: SlotContext)
 
 /** Whether the task is stopping or has stopped, and its node's availability is still `drain`. */
 function isStoppedByDrain(task: Task, nodeOf: SlotContext['nodeOf']): boolean {
-  const stopped = isStopping(task, nodeOf) || task.status.state === TaskState.Shutdown
+  const stopped = blocksSuccessor(task, nodeOf) || task.status.state === TaskState.Shutdown
   return stopped && nodeOf(task.nodeId ?? '')?.spec.Availability === 'drain'
 }
 
@@ -147,7 +143,8 @@ export function planSlotUpdate(
   const updated = live.find((task) => !isDead(task) && isGood(task) && !leaves(place, task, context))
   if (updated !== undefined) {
     // With start-first, the old tasks stop only once the new one runs.
-    const others = order === 'stop-first' || isRunning(updated) ? live.filter((task) => task !== updated) : []
+    const others =
+      order === 'stop-first' || servesAsDesired(updated) ? live.filter((task) => task !== updated) : []
     return { place, shutdownTaskIds: others.map(({ id }) => id) }
   }
   // An update normally waits for the new task to listen on a port. Skip that wait if the old tasks never listened,
@@ -159,7 +156,7 @@ export function planSlotUpdate(
     ...(moved !== undefined && movedRestart(service, moved)),
     ...(moveTo !== undefined && { nodeId: moveTo.nodeId }),
   }
-  const serving = order === 'start-first' ? live.filter(isRunning) : []
+  const serving = order === 'start-first' ? live.filter(servesAsDesired) : []
   if (serving.length > 0) {
     // Tasks that are not accepting connections, such as one still starting from an earlier update, can stop now.
     const idle = live.filter((task) => !serving.includes(task))
@@ -169,7 +166,7 @@ export function planSlotUpdate(
       create: { ...past, desiredState: TaskState.Running },
     }
   }
-  const waits = live.length > 0 || tasks.some((task) => isStopping(task, nodeOf))
+  const waits = live.length > 0 || tasks.some((task) => blocksSuccessor(task, nodeOf))
   return {
     place,
     shutdownTaskIds: live.map(({ id }) => id),

@@ -1,8 +1,9 @@
 import { declaredDataMounts, type DataMount } from '../../../model/local-volumes.js'
 import type { Service, Task } from '../../../model/objects.js'
 import { placementOf } from '../../../model/placement.js'
+import { isJob } from '../../../model/service-mode.js'
 import type { TaskSpec } from '../../../model/spec/index.js'
-import { TaskState } from '../../../model/task-state.js'
+import { isLive, isRunning } from '../../../model/task-predicates.js'
 import type { ClusterFacts } from '../cluster-facts.js'
 
 /** The reason why a service is not rebalanced. */
@@ -27,7 +28,7 @@ export function obstacleOf(
 ): Obstacle | undefined {
   const { Mode, TaskTemplate } = service.spec
   if (Mode?.Global !== undefined) return never('runs on every node')
-  if (Mode?.ReplicatedJob !== undefined || Mode?.GlobalJob !== undefined) return never('is a job')
+  if (isJob(service.spec)) return never('is a job')
   const { strategy = facts.defaultStrategy } = placementOf(service.spec.Labels)
   if (strategy === 'binpack') return never('is packed on purpose (binpack)')
   if (strategy === 'random') return never('is placed at random on purpose')
@@ -35,8 +36,8 @@ export function obstacleOf(
   if (volume !== undefined) return never(`keeps data on its nodes (${volume})`)
   const state = service.updateStatus?.state ?? 'completed'
   if (state !== 'completed' && state !== 'rollback_completed') return notNow(`is not up to date (${state})`)
-  const live = tasks.filter(({ desiredState }) => desiredState <= TaskState.Running)
-  const running = live.filter(({ status }) => status.state === TaskState.Running).length
+  const live = tasks.filter(isLive)
+  const running = live.filter(isRunning).length
   const replicas = Mode?.Replicated?.Replicas ?? 1
   if (running < replicas) return notNow(`has ${running} of ${replicas} replicas running`)
   if (live.length !== running || running !== replicas) return notNow('is in the middle of a change')
@@ -48,7 +49,7 @@ export function obstacleOf(
  * are node-local. If no task is running, every data mount in the spec counts as node-local.
  */
 function keptOnNode(spec: TaskSpec | undefined, tasks: readonly Task[]): string | undefined {
-  const running = tasks.filter(({ status }) => status.state === TaskState.Running)
+  const running = tasks.filter(isRunning)
   const isLocal = ({ index }: DataMount) =>
     running.length === 0 || running.some(({ status }) => status.localMounts?.includes(index) !== false)
   const named = declaredDataMounts(spec).find(isLocal)

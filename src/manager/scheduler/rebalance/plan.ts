@@ -1,5 +1,5 @@
 import { taskName, type Service, type Task } from '../../../model/objects.js'
-import { TaskState } from '../../../model/task-state.js'
+import { runsAsDesired } from '../../../model/task-predicates.js'
 import type { ClusterFacts } from '../cluster-facts.js'
 import { hasRoom, suits } from '../filters/index.js'
 import { branchPath } from '../node-class.js'
@@ -95,11 +95,11 @@ export class MovePlanner {
 
   /** Whether each of the service's running tasks has been running for at least `settleMs`. */
   hasSettled(tasks: readonly Task[]): boolean {
-    return tasks.every((task) => !isRunning(task) || this.#hasRun(task))
+    return tasks.every((task) => !runsAsDesired(task) || this.#hasRun(task))
   }
 
   #isMovable(task: Task): boolean {
-    return isRunning(task) && task.moveTo === undefined && !this.#moved.has(task.id) && this.#hasRun(task)
+    return runsAsDesired(task) && task.moveTo === undefined && !this.#moved.has(task.id) && this.#hasRun(task)
   }
 
   #hasRun({ status }: Task): boolean {
@@ -110,10 +110,6 @@ export class MovePlanner {
   #isSettled({ node }: NodeInfo): boolean {
     return this.#rules.nowMs - (node.status.sinceMs ?? 0) >= this.#rules.settleMs
   }
-}
-
-function isRunning({ status, desiredState }: Task): boolean {
-  return status.state === TaskState.Running && desiredState === TaskState.Running
 }
 
 interface Gain {

@@ -3,7 +3,7 @@ import { inSlices } from '../../../env/turns.js'
 import { clusterOf } from '../../../model/cluster-of.js'
 import { madeAtMs, type Node, type Service, type Task } from '../../../model/objects.js'
 import { placementOf } from '../../../model/placement.js'
-import { TaskState } from '../../../model/task-state.js'
+import { isDead, isLive, runsAsDesired } from '../../../model/task-predicates.js'
 import type { Change } from '../../../store/apply.js'
 import type { Loop, LoopFactory } from '../../../store/loop.js'
 import { slotKey } from '../../../store/schema.js'
@@ -169,13 +169,13 @@ class Rebalancer implements Loop {
       const task = view.tasks.get(taskId)
       // Stop tracking the move if it was cancelled, or if the old task has been told to shut down. The latter also
       // happens when its container exits.
-      if (task?.moveTo === undefined || task.desiredState > TaskState.Running) {
+      if (task?.moveTo === undefined || !isLive(task)) {
         this.#moving.delete(taskId)
         this.#mark(serviceId, 0)
         continue
       }
       const isLate = this.#store.clock.nowMs() - task.moveTo.sinceMs >= moveTimeoutMs
-      if (isLate || hasFailed(task, task.moveTo, view)) failed.push(taskId)
+      if (isLate || hasMoveFailed(task, task.moveTo, view)) failed.push(taskId)
     }
     if (failed.length === 0) return
     await this.#store.update((tx) => {
@@ -322,13 +322,10 @@ function isBetterNow(before: Node | undefined, after: Node | undefined): boolean
 }
 
 /** Whether the replacement task on the target node has ended. */
-function hasFailed(task: Task, { nodeId, sinceMs }: NonNullable<Task['moveTo']>, view: View): boolean {
+function hasMoveFailed(task: Task, { nodeId, sinceMs }: NonNullable<Task['moveTo']>, view: View): boolean {
   return view.tasks
     .by('slot', slotKey(task) ?? '')
-    .some(
-      (other) =>
-        other.nodeId === nodeId && madeAtMs(other) >= sinceMs && other.status.state > TaskState.Running,
-    )
+    .some((other) => other.nodeId === nodeId && madeAtMs(other) >= sinceMs && isDead(other))
 }
 
 /** Starts a move by marking the task, unless the task or the target node has changed since it was planned. */
@@ -337,9 +334,8 @@ function begin(tx: Tx, { taskId, serviceId, fromNodeId, toNodeId }: Move): void 
   const node = tx.nodes.get(toNodeId)
   const service = tx.services.get(serviceId)
   if (task === undefined || node === undefined || service === undefined) return
-  if (task.nodeId !== fromNodeId || task.moveTo !== undefined || task.desiredState !== TaskState.Running)
+  if (task.nodeId !== fromNodeId || task.moveTo !== undefined || !runsAsDesired(task) || !isReady(node))
     return
-  if (task.status.state !== TaskState.Running || !isReady(node)) return
   tx.update('tasks', taskId, { moveTo: { nodeId: toNodeId, sinceMs: tx.clusterMs } })
 }
 

@@ -1,6 +1,7 @@
 import { localDigestOf, localDigestOfTask } from '../../../model/local-images.js'
 import type { LocalImage, Node, Task } from '../../../model/objects.js'
 import { hasPlatform } from '../../../model/platform.js'
+import { isDesired } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import { awaitedImage, acceptsImageCalls } from '../../../store/local-images.js'
 import type { View } from '../../../store/store.js'
@@ -41,7 +42,7 @@ export function imageUse(view: View): ImageUse {
 export function awaitedDigest(task: Task): string | undefined {
   const { state } = task.status
   const isPreparing = state >= TaskState.Assigned && state <= TaskState.Preparing
-  return isPreparing && task.desiredState <= TaskState.Complete ? localDigestOfTask(task) : undefined
+  return isPreparing && isDesired(task) ? localDigestOfTask(task) : undefined
 }
 
 /**

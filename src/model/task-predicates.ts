@@ -1,0 +1,95 @@
+import type { Task } from './objects.js'
+import { TaskState } from './task-state.js'
+
+/** The questions that managers ask about a task's desired state, its observed state, or both. */
+
+type Desired = Pick<Task, 'desiredState'>
+type Observed = Pick<Task, 'status'>
+
+/** Whether the task is meant to run, either indefinitely or to completion. */
+export function isDesired({ desiredState }: Desired): boolean {
+  return desiredState <= TaskState.Complete
+}
+
+/** Whether the task is meant to run indefinitely, now or after a delay. Differs from `isDesired` only for jobs. */
+export function isLive({ desiredState }: Desired): boolean {
+  return desiredState <= TaskState.Running
+}
+
+/** Whether the task will be deleted once it has stopped. */
+export function isMarkedForRemoval({ desiredState }: Desired): boolean {
+  return desiredState >= TaskState.Remove
+}
+
+/** Whether the task has been given to a node. This stays true after it has ended. */
+export function isAssigned({ status }: Observed): boolean {
+  return status.state >= TaskState.Assigned
+}
+
+/** Whether the task may have a running container: a node has it, and has not reported that it has ended. */
+export function mayRun(task: Observed): boolean {
+  return isAssigned(task) && !isDead(task)
+}
+
+/** Whether the task's node last reported it as running. */
+export function isRunning({ status }: Observed): boolean {
+  return status.state === TaskState.Running
+}
+
+/**
+ * Whether the task is running and accepts connections. If it replaces a task that never listened on a port, running is
+ * enough, because the new task is not expected to listen either.
+ */
+export function isServing(task: Pick<Task, 'status' | 'replacesPortless'>): boolean {
+  return isRunning(task) && (task.status.serving !== false || task.replacesPortless === true)
+}
+
+/** Whether the task has ended, or will never start. */
+export function isDead({ status }: Observed): boolean {
+  return status.state > TaskState.Running
+}
+
+/** Whether the task's container exited with code 0. */
+export function hasCompleted({ status }: Observed): boolean {
+  return status.state === TaskState.Complete
+}
+
+/** Whether the task's container failed, or its node rejected it. */
+export function hasFailed({ status }: Observed): boolean {
+  return status.state === TaskState.Failed || status.state === TaskState.Rejected
+}
+
+/** Whether the task completed or failed, rather than being stopped or lost with its node. */
+export function endedByItself(task: Observed): boolean {
+  return hasCompleted(task) || hasFailed(task)
+}
+
+/** Whether the task has no node yet, and the allocator or scheduler has reported why. */
+export function hasPlacementError(task: Observed): boolean {
+  return !isAssigned(task) && (task.status.err ?? '') !== ''
+}
+
+/** Whether the task is meant to run and has not ended. */
+export function isActiveTask(task: Desired & Observed): boolean {
+  return isDesired(task) && !isDead(task)
+}
+
+/** Whether the task is meant to run and waits for the scheduler. */
+export function awaitsScheduling(task: Desired & Observed): boolean {
+  return isDesired(task) && task.status.state === TaskState.Pending
+}
+
+/** Whether the task is meant to run indefinitely, and does. */
+export function runsAsDesired(task: Desired & Observed): boolean {
+  return isLive(task) && isRunning(task)
+}
+
+/** Whether the task is meant to run indefinitely, does, and accepts connections. */
+export function servesAsDesired(task: Desired & Pick<Task, 'status' | 'replacesPortless'>): boolean {
+  return isLive(task) && isServing(task)
+}
+
+/** Whether the task was told to stop, but may still be running. */
+export function isStopping(task: Desired & Observed): boolean {
+  return !isDesired(task) && mayRun(task)
+}
