@@ -1,18 +1,14 @@
 import type { Control } from './control/interface.js'
-import { labelFeatures, type Feature } from '../model/cluster-version.js'
-import { publishAddrLabel } from '../model/network-labels.js'
+import { features, featuresOfLabels, requireFeature, type VersionView } from '../model/cluster-version.js'
 import { clusterError } from '../model/errors.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 
-/**
- * The `Control` methods that a follower can forward to the leader. Each maps to the cluster feature that it requires,
- * or to `true` if it requires none.
- */
-const names: Readonly<Record<keyof Control, true | Feature>> = {
+/** The `Control` methods that a follower can forward to the leader. */
+const names: Readonly<Record<keyof Control, true>> = {
   createService: true,
   updateService: true,
   rollbackService: true,
-  runJob: 'cron',
+  runJob: true,
   removeService: true,
   requestRebalance: true,
   updateNode: true,
@@ -25,12 +21,12 @@ const names: Readonly<Record<keyof Control, true | Feature>> = {
   createConfig: true,
   updateConfig: true,
   removeConfig: true,
-  createVolume: 'clusterVolumes',
+  createVolume: true,
   updateVolume: true,
   removeVolume: true,
-  moveVolume: 'volumeMoves',
-  cancelVolumeMove: 'volumeMoves',
-  forgetVolume: 'volumeMoves',
+  moveVolume: true,
+  cancelVolumeMove: true,
+  forgetVolume: true,
   deployStack: true,
   noteBackup: true,
   updateSwarm: true,
@@ -61,29 +57,18 @@ export function forwardingControl(
   return controlOf((name, args) => (leads() ? writeOf(local, name)(args) : forward(name, args)))
 }
 
-/** Calls `check` before each write, once for each feature that the write uses. `check` throws to refuse it. */
-export function gatedControl(control: Control, check: (feature: Feature) => void): Control {
+/** Returns a `Control` that refuses a write whose method or labels need a higher cluster version than `view` has. */
+export function gatedControl(control: Control, view: VersionView): Control {
   return controlOf(async (name, args) => {
-    for (const feature of featuresOfWrite(name, args)) check(feature)
+    const needed = [
+      ...features.filter(({ writes }) => writes?.includes(name)),
+      ...labelledSpecsIn(name, args).flatMap(({ Labels, TaskTemplate }) =>
+        featuresOfLabels({ ...Labels, ...TaskTemplate?.ContainerSpec?.Labels }),
+      ),
+    ]
+    for (const feature of needed) requireFeature(view, feature)
     return writeOf(control, name)(args)
   })
-}
-
-/** Returns the version-gated features that a write needs, because of its method or the labels in its specs. */
-export function featuresOfWrite(name: keyof Control, args: unknown): readonly Feature[] {
-  const own = names[name]
-  const specs = labelledSpecsIn(name, args)
-  const labels = specs.flatMap(({ Labels, TaskTemplate }) =>
-    Object.keys({ ...Labels, ...TaskTemplate?.ContainerSpec?.Labels }),
-  )
-  // A `=` in this label sets the publish address of an individual port. An older leader does not understand that
-  // syntax, and would publish the ports on all addresses.
-  const namesPorts = specs.some(({ Labels }) => String(Labels?.[publishAddrLabel]).includes('='))
-  return [
-    ...(own === true ? [] : [own]),
-    ...labels.flatMap((label) => labelFeatures.get(label) ?? []),
-    ...(namesPorts ? (['portAddresses'] as const) : []),
-  ]
 }
 
 /**

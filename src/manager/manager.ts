@@ -14,7 +14,6 @@ import { SerialQueue } from '../env/serial-queue.js'
 import { ChangeFeed } from './events/change-feed.js'
 import type { EventLog } from './events/event-log.js'
 import { clusterOf } from '../model/cluster-of.js'
-import { hasFeature, requireFeature, requireNodeFeature, type Feature } from '../model/cluster-version.js'
 import { SwarmError, errorText } from '../model/errors.js'
 import type { LogBatch, LogOptions, LogRequest, LogSelector } from '../model/logs.js'
 import type { Cluster, Node } from '../model/objects.js'
@@ -28,13 +27,7 @@ import { volumeMoverLoop } from './transfer/volumes/mover.js'
 import type { Connection } from '../wire/index.js'
 import { CaServer } from './ca-server.js'
 import { bootstrap, type LeaderNode, type NewCluster } from './bootstrap.js'
-import {
-  featuresOfWrite,
-  forwardingControl,
-  gatedControl,
-  serviceSpecIn,
-  type Forward,
-} from './forwarding-control.js'
+import { forwardingControl, gatedControl, serviceSpecIn, type Forward } from './forwarding-control.js'
 import { hasNotReachedLeader, LeaderAccess, noLeaderText } from './leader-access.js'
 import { readLogs, type LogReaderHost } from './log-reader.js'
 import { ManagerMembers, type MemberLog } from './manager-members.js'
@@ -153,7 +146,7 @@ export class Manager {
           members: this.members,
           credentials: options.credentials,
         }),
-        (feature) => requireFeature(store.view, feature),
+        store.view,
       )
     this.attachments = new Attachments(env, store)
     this.leaderControl = this.controlFor(options.findLocalNetwork)
@@ -162,13 +155,14 @@ export class Manager {
       this.leaderControl,
       () => this.members.leads,
       async (name, args) => {
-        for (const feature of featuresOfWrite(name, args)) this.#requireOfLeader(feature)
         const { findLocalNetwork } = options
         const localNetworks = await localNetworksIn({ store, findLocalNetwork }, serviceSpecIn(name, args))
         return this.#leader.persist(() => options.forward({ name, args, localNetworks }), hasNotReachedLeader)
       },
     )
-    this.control = pinningControl(forwarding, { view: store.view, ...own })
+    // A follower checks too, because an older leader does not know which of its writes are new.
+    const gated = gatedControl(forwarding, store.view)
+    this.control = pinningControl(gated, { view: store.view, ...own })
     this.caServer = new CaServer(env, store, options.credentials)
     this.#relay = options.leader
     this.dispatcher = new Dispatcher(env, store, {
@@ -339,15 +333,6 @@ export class Manager {
     this.#leader.stop()
     await this.#transitions.run(() => this.#stopLeading())
     await this.dispatcher.close()
-  }
-
-  /**
-   * Rejects a write that needs `feature` if the leader runs an older skepd that lacks it. The check has to happen here,
-   * because that leader does not know the feature and might accept the write. A newer leader does its own check.
-   */
-  #requireOfLeader(feature: Feature): void {
-    const leader = this.view.nodes.get(this.#leaderNodeId() ?? '')
-    if (leader !== undefined && !hasFeature(this.view, feature)) requireNodeFeature(leader, feature)
   }
 
   #leaderNodeId(): string | undefined {

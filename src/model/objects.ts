@@ -236,7 +236,7 @@ export interface Node extends Meta {
   readonly managerAddr?: string
   /** Set for a manager that only votes in Raft. It has no cluster state, serves no requests and runs no tasks. */
   readonly witness?: true
-  /** The skepd version that the node last reported. Absent for old builds that support only cluster version 1. */
+  /** The skepd version that the node last reported. Absent until its first session. */
   readonly build?: Build
   /** The node's own report of its overlay networking. Not in the API. */
   readonly dataPath?: DataPathDescription

@@ -1,4 +1,3 @@
-import { nodeHasFeature } from '../model/cluster-version.js'
 import { nodeMatches, tryParseConstraints } from '../model/constraint.js'
 import { localDigestOf, localDigestOfTask, type FoundImage } from '../model/local-images.js'
 import type { LocalImage, Node, Service } from '../model/objects.js'
@@ -25,13 +24,13 @@ export function setHolder(tx: Tx, digest: string, nodeId: string, holds: boolean
   tx.update('localImages', digest, { holders: holds ? [...others, nodeId] : others, failures })
 }
 
-/** Whether the leader can ask this node to send or receive an image: it must be ready and support local images. */
+/** Whether the leader can ask this node to send or receive an image. */
 export function acceptsImageCalls(node: Node): boolean {
   return node.status.state === 'ready' && storesImages(node)
 }
 
 function storesImages(node: Node): boolean {
-  return node.witness !== true && nodeHasFeature(node, 'localImages')
+  return node.witness !== true
 }
 
 interface AwaitedImage {

@@ -1,5 +1,4 @@
 import { clusterOf } from '../model/cluster-of.js'
-import { hasFeature } from '../model/cluster-version.js'
 import {
   dataMountsOf,
   serviceOfUser,
@@ -19,7 +18,7 @@ export function stickinessOf(view: View, task: Task): Stickiness {
   const spec = view.services.get(task.serviceId ?? '')?.spec
   const job = spec?.Mode?.ReplicatedJob
   const isGlobal = task.slot === 0 && job === undefined
-  if (isGlobal || !hasFeature(view, 'localData')) return 'off'
+  if (isGlobal) return 'off'
   const { sticky, volumeCopies } = placementOf(
     spec === undefined ? task.serviceAnnotations.labels : spec.Labels,
   )
@@ -32,7 +31,7 @@ export function stickinessOf(view: View, task: Task): Stickiness {
 
 /**
  * Whether the task's node has reported its start. A task with data mounts has `localMounts` from STARTING on. Other
- * tasks, and those on older nodes (cluster version 1), do not, so this checks the task state as well.
+ * tasks do not, so this checks the task state as well.
  */
 export function hasStarted({ status: { state, localMounts } }: Task): boolean {
   return localMounts !== undefined || state === TaskState.Running || state === TaskState.Complete
@@ -77,7 +76,7 @@ export function copyUsedBy(view: View, user: string, key: string): LocalVolume |
 
 /**
  * Whether `task`, which has no data of its own, takes over the volumes of `user`, a replica (such as `db.3`) that its
- * service no longer has. Only slot 1 does this. When scaling down, Docker and older Skep (cluster version 1) may keep
+ * service no longer has. Only slot 1 does this. When scaling down, Docker may keep
  * any slot, so the data can end up with `db.3`, while a redeployed service starts again at `db.1`.
  */
 export function inheritsData(view: View, task: Task, user: string): boolean {

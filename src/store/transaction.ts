@@ -1,5 +1,5 @@
 import type { Env } from '../env/env.js'
-import { requireFeature, tableFeatures } from '../model/cluster-version.js'
+import { features, requireFeature } from '../model/cluster-version.js'
 import { clusterError } from '../model/errors.js'
 import type { Node, Revision, Service, TableName, Tables, Task } from '../model/objects.js'
 import type { Action, NewObject, Patch, TableAction } from './action.js'
@@ -150,8 +150,7 @@ export class Draft implements Tx {
   /** @throws {SwarmError} if the action is not valid in the current state. */
   #write<K extends TableName>(table: K, action: Action): Tables[K] {
     this.#mustBeOpen()
-    const feature = tableFeatures[table]
-    if (feature !== undefined) requireFeature(this, feature)
+    for (const feature of features) if (feature.tables?.includes(table)) requireFeature(this, feature)
     const change = evaluate(this.#head, unnumbered, action)
     if (change.after !== undefined) this.#checkName(table, change.after)
     put(this.#head, table, change.id, change.after)

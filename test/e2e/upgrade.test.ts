@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
@@ -12,62 +11,9 @@ import { eventually } from '../lib/eventually.js'
 import { Hosts } from '../lib/hosts.js'
 import { needs } from '../lib/needs.js'
 import { skepdPath } from '../lib/programs.js'
-import { skep } from '../lib/skep-cli.js'
 import { isSoak } from '../sim/seeds.js'
 
 const create = 'service create -d --no-resolve-image'
-
-test(
-  'a rolling upgrade from the data of cluster version 1',
-  { skip: needs('cli', 'nftables') },
-  async (t) => {
-    const cluster = await startCluster(t, { program: buildOfVersion(1) })
-    const [first, last, worker] = [cluster.node(1), cluster.node(3), cluster.node(4)]
-    await Promise.all(cluster.nodes.map(restoreVersion1))
-    await allReady(cluster)
-    const before = await containers(cluster)
-
-    await t.test('new features wait for the last manager, even while it is down', async () => {
-      for (const node of [first, cluster.node(2)]) await upgrade(cluster, node, skepdPath)
-      const refused = async () => {
-        const error = await first.docker.fails(`${create} --label skep.sticky=require whoami`)
-        assert.match(error, /needs cluster version 2: upgrade skepd on node-3\b/)
-      }
-      await refused()
-      const { stdout } = await skep(first, ['status'])
-      assert.match(stdout, /mixed versions at cluster version 1: \S+ \(supports 1\) on node-3, node-4; /)
-      await last.skepd.terminate()
-      await eventually('a leader', () => cluster.list())
-      await refused()
-      await upgrade(cluster, last, skepdPath)
-      await versionIs(first, latestClusterVersion)
-    })
-
-    await t.test('the swarm has its objects and containers', async () => {
-      assert.equal(before.length, 8)
-      assert.deepEqual(await containers(cluster), before)
-      for (const { docker } of cluster.nodes.slice(0, 3)) {
-        assert.equal(
-          await docker.ok('service ls --format {{.Name}}={{.Replicas}}'),
-          'agent=4/4\ndb=1/1\nweb=3/3\n',
-        )
-        assert.match(await docker.ok('config inspect --pretty greeting'), /hello/)
-      }
-    })
-
-    await t.test('an older worker is not promoted, and gets no task that needs a newer one', async () => {
-      assert.match(await first.docker.fails('node promote node-4'), /node node-4 cannot become a manager/)
-      const mount = '--mount type=bind,src=/var/run/docker.sock,dst=/docker.sock'
-      await first.docker.ok(`${create} --name proxy ${mount} --constraint node.hostname==node-4 whoami`)
-      const shows = (text: string) =>
-        eventually(text, async () => (await first.docker.ok('service ps --no-trunc proxy')).includes(text))
-      await shows('skepd needs an upgrade on 1 node')
-      await upgrade(cluster, worker, skepdPath)
-      await shows('node-4')
-      assert.doesNotMatch((await skep(first, ['status'])).stdout, /mixed versions/)
-    })
-  },
-)
 
 // The soak run uses real engines, and keeps each skepd down for 30 s.
 test(
@@ -146,14 +92,6 @@ async function startCluster(
   const engines = hasEngines ? hosts.all.map(({ socketPath }) => `unix://${socketPath}`) : []
   started.cluster = await TestCluster.start(4, [], { ...options, sites: hosts.all, port: 2377, engines })
   return started.cluster
-}
-
-/** Restores a node's data from cluster version 1. See `version-1/README.md`. */
-async function restoreVersion1({ name, skepd }: ClusterNode): Promise<void> {
-  await skepd.terminate()
-  const archive = 'test/e2e/version-1/data-roots.tar.gz'
-  execFileSync('tar', ['-xzf', archive, '-C', skepd.dataRoot, '--strip-components=1', name])
-  await skepd.restart()
 }
 
 /** One step of the upgrade in docs/install.md. */

@@ -6,7 +6,7 @@ export type Outcome = 'converged' | 'failed'
 /** A service that the deployment waits for. */
 export interface Expected {
   readonly name: string
-  /** The revision that the deployment gave the service. Older daemons do not report it. */
+  /** The revision that the deployment gave the service. */
   readonly revision?: number | undefined
   /** True if the service must complete, not just start: it is a job, or another service waits for it to finish. */
   readonly mustComplete: boolean
@@ -66,7 +66,7 @@ export class DeployProgress {
   }
 
   #judge({ name, revision, mustComplete }: Expected, service: ServiceState, nowMs: number): Verdict {
-    const { state, stability = olderStability(state), revision: current = 0, lastChange } = service
+    const { state, stability, revision: current, lastChange } = service
     if (revision !== undefined && current !== 0 && current !== revision) {
       if (current < revision) return 'open'
       if (current > revision + 1 || lastChange?.cause !== 'failure') return 'replaced'
@@ -86,11 +86,6 @@ export class DeployProgress {
     this.#failingSince.set(name, sinceMs)
     return nowMs - sinceMs >= failingTimeoutMs ? 'failed' : 'open'
   }
-}
-
-/** Fallback for older daemons, which report a service's `state` but not its `stability`. */
-function olderStability(state: string): string {
-  return state === 'failing' ? 'restarting' : 'stable'
 }
 
 function describe(service: ServiceState | undefined, verdict: Verdict): string {

@@ -8,7 +8,7 @@ import { table } from '../table.js'
 export interface DeployPlan {
   readonly basis: string
   readonly changes: readonly PlannedChange[]
-  /** Notes for the user about volumes. Older daemons do not send this field. */
+  /** Notes for the user about volumes. */
   readonly volumeNotes?: readonly string[]
   readonly warnings?: readonly string[]
   readonly unplaced: readonly {

@@ -2,12 +2,8 @@ import { byteText, cpuText } from '../../model/units.js'
 import type { NodeVerdict, TaskExplanation } from '../../manager/scheduler/index.js'
 import { table } from '../table.js'
 
-/** Fields of the explain response that may be missing, because older versions of skepd do not send them. */
-type DataFields = 'localData' | 'dataLeftBehind'
-
 /** The response of `/skep/v1/tasks/{id}/explain`. */
-export interface Explanation
-  extends Omit<TaskExplanation, DataFields>, Partial<Pick<TaskExplanation, DataFields>> {
+export interface Explanation extends TaskExplanation {
   readonly taskId: string
   readonly taskName: string
   readonly nodeId?: string
@@ -19,7 +15,7 @@ export interface Explanation
 
 /** Formats an explanation as a summary and a table of nodes. */
 export function explanationText(explanation: Explanation): string {
-  const { taskName, summary, strategy, nodes, nodeId, localData = [], dataLeftBehind = [] } = explanation
+  const { taskName, summary, strategy, nodes, nodeId, localData, dataLeftBehind } = explanation
   const rows = nodes.map((node) => [
     nodeName(node, nodes),
     verdictText(node, nodeId),

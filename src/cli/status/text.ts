@@ -14,9 +14,8 @@ export interface SwarmState {
     readonly reason: string
     readonly running: number
     readonly desired: number
-    /** Older daemons send neither `revision` nor `stability`. */
-    readonly revision?: number
-    readonly stability?: string
+    readonly revision: number
+    readonly stability: string
     readonly dataLeftBehind?: readonly LeftData[]
     readonly cron?: CronState
     readonly lastChange?: {

@@ -4,13 +4,11 @@ import {
   createSigner,
   crossSign,
   ExternalCa,
-  isSelfSigned,
   normalizePem,
   parseCertificate,
   type Certificate,
 } from '../../ca/index.js'
 import type { Env } from '../../env/env.js'
-import { requireNodeFeature } from '../../model/cluster-version.js'
 import { SwarmError, clusterError, errorText } from '../../model/errors.js'
 import type { RootCa } from '../../model/objects.js'
 import type { CAConfig } from '../../model/spec/index.js'
@@ -90,10 +88,6 @@ export async function nextRootCa(context: ControlContext, rootCa: RootCa, sent: 
     throw invalid(
       'the desired CA certificate has the subject of the current one, which has no subject key identifier: choose another subject',
     )
-  }
-  // Nodes on an older Skep version can only use a self-signed root, so check that every node supports this one.
-  if (!isSelfSigned(desired)) {
-    for (const node of context.store.view.nodes.list()) requireNodeFeature(node, 'intermediateRoot')
   }
   const { rotation } = rootCa
   if (rotation !== undefined && normalizePem(rotation.certPem) === certPem) {

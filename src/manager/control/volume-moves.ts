@@ -1,6 +1,5 @@
 import { newId } from '../../env/id.js'
 import { clusterOf } from '../../model/cluster-of.js'
-import { requireNodeFeature } from '../../model/cluster-version.js'
 import { nodeMatches, tryParseConstraints } from '../../model/constraint.js'
 import { SwarmError } from '../../model/errors.js'
 import {
@@ -187,7 +186,6 @@ function checkNodes(source: Node, target: Node): void {
     if (node.status.state !== 'ready') {
       throw refusal(`node ${nameOf(node)} is ${node.status.state}: a move needs both nodes`)
     }
-    requireNodeFeature(node, 'volumeMoves')
   }
   if (isActive(target)) return
   const name = nameOf(target)

@@ -2,7 +2,6 @@ import { withAnySignal } from '../../env/any-signal.js'
 import { backoffMs } from '../../env/backoff.js'
 import { withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
-import { hasFeature } from '../../model/cluster-version.js'
 import { errorText, SwarmError } from '../../model/errors.js'
 import type { Volume } from '../../model/objects.js'
 import { publishStatusOn } from '../../store/cluster-volumes.js'
@@ -69,15 +68,12 @@ class CsiLoop implements Loop {
       if (table === 'nodes' && change.after === undefined && change.before?.status.state !== 'down')
         this.#noteLeaving(id)
       if (table === 'volumes') this.#note(id, 0)
-      // Pending volumes wait until the cluster version supports cluster volumes, so recheck when it may have changed.
-      if (table === 'clusters') this.hasWork ||= this.#pending.size > 0
     }
   }
 
   tick(signal: AbortSignal): Promise<void> {
     this.hasWork = false
     this.#cancelTimer()
-    if (!hasFeature(this.#store.view, 'clusterVolumes')) return Promise.resolve()
     let nextMs = Infinity
     for (const [id, progress] of this.#pending)
       if (!progress.isRunning) nextMs = Math.min(nextMs, this.#startDue(id, progress, signal))

@@ -1,6 +1,4 @@
 import { isDeepStrictEqual } from 'node:util'
-import { nodeHasFeature } from '../../model/cluster-version.js'
-import { usesDiscovery } from '../../model/discovery.js'
 import type { Config, Secret, Task } from '../../model/objects.js'
 import { isAssigned, isDead } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
@@ -182,18 +180,6 @@ function fileAssignment(view: View, { kind, id }: FileRef): FileAssignment | und
   return { id, name, data, ...(templating?.Name === undefined ? {} : { templating: templating.Name }) }
 }
 
-/**
- * Returns the task spec to send to the node. An old skepd that does not know the `skep.api` label would mount the full
- * API socket instead of the restricted one, so it is sent a deliberately invalid spec that fails the task. The
- * scheduler avoids such nodes, but a node can be restored from an older backup after the task was assigned.
- */
-function safeSpec(view: View, { spec, serviceAnnotations, nodeId = '' }: Task): Task['spec'] {
-  if (!usesDiscovery(serviceAnnotations.labels) || nodeHasFeature(view.nodes.get(nodeId) ?? {}, 'discovery'))
-    return spec
-  const Mounts = [{ Type: 'discovery socket, which needs a newer skepd', Target: '/' }]
-  return { ...spec, ContainerSpec: { ...spec.ContainerSpec, Mounts } }
-}
-
 export function taskAssignment(view: View, task: Task): AssignedTask {
   const {
     createdAtMs: _created,
@@ -205,7 +191,6 @@ export function taskAssignment(view: View, task: Task): AssignedTask {
   const clusterVolumes = volumeAssignment(view, task)
   return {
     ...rest,
-    spec: safeSpec(view, task),
     ...(clusterVolumes !== undefined && { clusterVolumes }),
     networks: task.networks.flatMap(({ networkId, addresses, aliases }) => {
       const network = view.networks.get(networkId)

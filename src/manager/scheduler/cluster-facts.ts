@@ -1,5 +1,4 @@
 import { clusterOf } from '../../model/cluster-of.js'
-import { hasFeature, type Feature } from '../../model/cluster-version.js'
 import type { Network, Service } from '../../model/objects.js'
 import {
   placementLabelNames,
@@ -39,10 +38,6 @@ export class ClusterFacts {
   /** Returns a network's driver and options, or undefined if the network is not allocated yet. */
   networkDriver(networkId: string): Network['driverState'] {
     return this.view.networks.get(networkId)?.driverState
-  }
-
-  hasFeature(feature: Feature): boolean {
-    return hasFeature(this.view, feature)
   }
 
   service(serviceId: string | undefined): Service | undefined {

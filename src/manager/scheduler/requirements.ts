@@ -1,11 +1,7 @@
-import { isDockerSocket } from '../../model/docker-socket.js'
-import type { Feature } from '../../model/cluster-version.js'
+import { featuresOfLabels, type Feature } from '../../model/cluster-version.js'
 import { tryParseConstraints, type Constraint } from '../../model/constraint.js'
-import { usesDiscovery } from '../../model/discovery.js'
-import { usesLocalImage } from '../../model/local-images.js'
 import type { Task } from '../../model/objects.js'
 import { placementOf, spreadDescriptors, type AffinityTerm, type Strategy } from '../../model/placement.js'
-import { shippedFilesLabel } from '../../model/shipped-files.js'
 import type { Platform } from '../../model/spec/index.js'
 import type { ClusterFacts } from './cluster-facts.js'
 import { clusterMountsOf, type ClusterMount, type VolumeSet } from './volume-set.js'
@@ -86,7 +82,7 @@ export function requirementsOf(task: Task, facts: ClusterFacts): Requirements {
     plugins: requiredPlugins(task, facts),
     constraints,
     platforms: Placement?.Platforms ?? [],
-    features: featuresOf(task).filter((feature) => facts.hasFeature(feature)),
+    features: featuresOf(task),
     overlay: overlayOf(task, facts),
     hostPorts: hostPortsOf(task),
     maxReplicas: Placement?.MaxReplicas ?? 0,
@@ -100,14 +96,8 @@ export function requirementsOf(task: Task, facts: ClusterFacts): Requirements {
 
 /** Returns the skepd features that a node must support to run this task correctly. */
 function featuresOf({ spec, serviceAnnotations }: Task): readonly Feature[] {
-  const mounts = spec.ContainerSpec?.Mounts ?? []
-  const needed: Feature[] = []
-  if (mounts.some(({ Source = '' }) => isDockerSocket(Source))) needed.push('socketMounts')
-  if (usesDiscovery(serviceAnnotations.labels)) needed.push('discovery')
-  if (usesLocalImage(serviceAnnotations.labels)) needed.push('localImages')
-  if (spec.ContainerSpec?.Labels?.[shippedFilesLabel] !== undefined) needed.push('shippedFiles')
-  if (mounts.some(({ Type }) => Type === 'cluster')) needed.push('clusterVolumes')
-  return needed
+  const labels = { ...serviceAnnotations.labels, ...spec.ContainerSpec?.Labels }
+  return featuresOfLabels(labels).filter(({ needsWorker }) => needsWorker)
 }
 
 type AffinityRequirements = Pick<

@@ -1,6 +1,5 @@
 import type { FastifyInstance } from 'fastify'
 import { findMove, onlyCopy } from '../../manager/control/volume-moves.js'
-import { requireFeature } from '../../model/cluster-version.js'
 import { SwarmError } from '../../model/errors.js'
 import { userOf, volumeKey } from '../../model/local-volumes.js'
 import { TaskState } from '../../model/task-state.js'
@@ -65,7 +64,6 @@ function required(query: Query, name: string): string {
  */
 async function findUnrecorded(context: RouteContext, view: View, name: string): Promise<string | undefined> {
   if (!volumeNamePattern.test(name) || copiesOf(view, namedVolume(name)).length > 0) return undefined
-  requireFeature(view, 'volumeMoves')
   const { volumes } = await listVolumes(context, view)
   return onlyCopy(
     name,

@@ -1,5 +1,4 @@
 import { withDeadline } from '../../env/deadline.js'
-import { nodeHasFeature } from '../../model/cluster-version.js'
 import { errorText } from '../../model/errors.js'
 import { isTemplate, userOf, type VolumeName } from '../../model/local-volumes.js'
 import type { LocalVolume, Node } from '../../model/objects.js'
@@ -69,7 +68,6 @@ async function askNode({ env, backend }: RouteContext, node: Node): Promise<Node
   const hostname = node.description?.Hostname || node.id
   const report = { nodeId: node.id, hostname, volumes: [] }
   if (node.status.state !== 'ready') return { ...report, warning: `${hostname} is ${node.status.state}` }
-  if (!nodeHasFeature(node, 'volumeMoves')) return { ...report, warning: `${hostname} needs a newer skepd` }
   const peer = { name: hostname, openTunnel: () => backend.swarm.connectToEngine(node.id, 'skep volume ls') }
   const invocation = { peer, call: volumeCalls.list, args: null }
   try {

@@ -1,5 +1,4 @@
 import { withDeadline } from '../../env/deadline.js'
-import { hasFeature, nodeHasFeature } from '../../model/cluster-version.js'
 import { errorText } from '../../model/errors.js'
 import { declaredDataMounts, isTemplate, volumeKey } from '../../model/local-volumes.js'
 import type { Node } from '../../model/objects.js'
@@ -31,7 +30,7 @@ export async function searchVolumes(
   view: View,
   services: readonly ServiceSpec[],
 ): Promise<VolumeSearch> {
-  const names = hasFeature(view, 'localData') ? unknownVolumes(view, services) : []
+  const names = unknownVolumes(view, services)
   const nodes = names.length === 0 ? [] : view.nodes.list().filter(({ witness }) => witness !== true)
   const responses = await Promise.all(inTurns(nodes, nodesAtOnce, (node) => findOn(context, node, names)))
   const found = []
@@ -72,7 +71,7 @@ async function findOn(
   node: Node,
   names: string[],
 ): Promise<readonly string[] | undefined> {
-  if (node.status.state !== 'ready' || !nodeHasFeature(node, 'volumeMoves')) return undefined
+  if (node.status.state !== 'ready') return undefined
   const peer = { name: node.id, openTunnel: () => backend.swarm.connectToEngine(node.id, 'skep deploy') }
   try {
     return await withDeadline(env, nodeTimeoutMs, (signal) =>

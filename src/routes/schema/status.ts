@@ -76,9 +76,7 @@ const ServiceStateSchema = responseStruct(
 const BuildSchema = responseStruct(
   'SwarmBuild',
   {
-    release: optional(
-      text('Version of skepd. Absent if the nodes, or the leader, support only cluster version 1.'),
-    ),
+    release: text('Version of skepd.'),
     clusterVersion: int64('The highest cluster version that these nodes support.'),
     hostnames: list(text('Hostname of a node.'), 'The nodes that run this build.'),
   },

@@ -1,7 +1,6 @@
 import { inTime } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
 import { groupBy } from '../../env/group-by.js'
-import { nodeHasFeature } from '../../model/cluster-version.js'
 import { errorText } from '../../model/errors.js'
 import type { Node } from '../../model/objects.js'
 import type { View } from '../../store/schema.js'
@@ -68,7 +67,6 @@ async function ask(
 ): Promise<{ readonly report?: UsageReport; readonly warning?: string }> {
   const name = hostnameOf(node)
   if (node.status.state !== 'ready') return { warning: `${name} is ${node.status.state}` }
-  if (!nodeHasFeature(node, 'usage')) return { warning: `${name} needs a newer skepd` }
   // The empty second argument (`purpose`) tells the node not to log this connection. Otherwise, an open dashboard would
   // flood the node's log with its polling.
   const peer = { name, openTunnel: () => swarm.connectToEngine(node.id, '') }

@@ -4,7 +4,7 @@ import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { build } from 'esbuild'
-import { features, latestClusterVersion, tableFeatures } from '../../../src/model/cluster-version.js'
+import { latestClusterVersion, type Feature } from '../../../src/model/cluster-version.js'
 import type * as program from './program.js'
 
 /** One release of Skep. */
@@ -16,13 +16,21 @@ export type Patch = readonly [file: string, text: string | RegExp, replacement: 
 /** The engine outlives an upgrade, so all builds share it, and the classes that cross to it. */
 const shared = /\/src\/(env\/|ca\/|worker\/engine\/|model\/errors\.js)/
 
-/** Bundles and loads the node's code. An older build supports fewer tables, as an older release does. */
+/** The simulation pretends that the next cluster version adds a table and a label which exist already. */
+const invented: Feature = {
+  since: latestClusterVersion + 1,
+  title: 'an invented feature',
+  tables: ['volumeMoves'],
+  labels: ['skep.api'],
+  needsWorker: true,
+}
+
+/** Bundles and loads the node's code. A build that lacks the invented feature does not know its tables. */
 export async function loadBuild(clusterVersion: number, patches: readonly Patch[]): Promise<Build> {
-  const newer = Object.entries(tableFeatures).flatMap(([table, name]) =>
-    features[name].since > clusterVersion ? table : [],
-  )
+  const newer = clusterVersion < invented.since ? (invented.tables ?? []) : []
   const pending = new Set<Patch>([
     ...patches,
+    ['model/cluster-version.js', 'features = [', `features = [${JSON.stringify(invented)},`],
     [
       'model/cluster-version.js',
       `latestClusterVersion = ${latestClusterVersion}`,

@@ -61,14 +61,10 @@ const pastFaults: Readonly<Record<string, { patch: Patch; until: RegExp; from: n
     until: /does not converge: host\d is down/,
     from: 61,
   },
-  'the leader writes a table that an older manager does not know': {
-    patch: [
-      'model/cluster-version.js',
-      'return clusterVersion(view) >= features[feature].since',
-      'return latestClusterVersion >= features[feature].since',
-    ],
-    until: /the swarm uses the table/,
-    from: 35,
+  'a new label reaches a node that is too old for it': {
+    patch: ['model/cluster-version.js', 'Object.hasOwn(labels, label)', 'false'],
+    until: /which is too old/,
+    from: 1,
   },
   'join returns before the manager has its vote': {
     patch: ['node/node.js', '.replica.hasVote === false', '.replica.hasVote === null'],

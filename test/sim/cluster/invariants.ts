@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { Manager } from '../../../src/manager/manager.js'
-import { features } from '../../../src/model/cluster-version.js'
+import { latestClusterVersion } from '../../../src/model/cluster-version.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import type { RaftStatus } from '../../../src/raft/index.js'
 import type { View } from '../../../src/store/schema.js'
@@ -54,7 +54,7 @@ export class Invariants {
 
   watchEngine(machine: Machine): void {
     machine.engine.onStart(({ spec }) => {
-      if (spec.name.startsWith(proxyName) && machine.build.clusterVersion < features.discovery.since)
+      if (spec.name.startsWith(proxyName) && machine.build.clusterVersion === latestClusterVersion)
         this.#cluster.world.fail(
           new Error(`the proxy starts on ${machine.name}, which is too old to limit its socket`),
         )

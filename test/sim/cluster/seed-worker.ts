@@ -20,7 +20,10 @@ const {
   search,
   printsTrace = false,
 } = workerData as SeedShare & WorkerOptions
-const builds = { old: await loadBuild(1, patches), current: await loadBuild(latestClusterVersion, patches) }
+const builds = {
+  old: await loadBuild(latestClusterVersion, patches),
+  current: await loadBuild(latestClusterVersion + 1, patches),
+}
 
 for (let seed = first; seed < end && search?.found[0] !== 1; seed += step) {
   const outcome = await simulate(seed, builds, printsTrace ? (line) => writeSync(1, `${line}\n`) : undefined)

@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { nodeHasFeature } from '../../../src/model/cluster-version.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import type { Cluster } from './cluster.js'
 import type { Machine } from './machine.js'
@@ -30,7 +29,7 @@ export async function readUsage(cluster: Cluster, { name, node, build, env }: Ma
   return outcome?.result
 }
 
-/** In a swarm that has converged, a manager knows the use of every running task on a node that can report it. */
+/** In a swarm that has converged, a manager knows the use of every running task. */
 export async function checkUsage(cluster: Cluster): Promise<void> {
   await pause(cluster.world, freshMs)
   const machine = cluster.world.chance.pick(cluster.machines.filter(({ manager }) => manager))
@@ -38,7 +37,7 @@ export async function checkUsage(cluster: Cluster): Promise<void> {
   const view = machine.manager?.view
   const expected = view?.tasks.list().filter(({ nodeId = '', status }) => {
     const node = view.nodes.get(nodeId)
-    return status.state === TaskState.Running && node !== undefined && nodeHasFeature(node, 'usage')
+    return status.state === TaskState.Running && node !== undefined
   })
   assert.deepEqual(
     usage?.tasks.flatMap(({ taskId, memoryBytes }) => (memoryBytes.used === undefined ? [] : taskId)).sort(),

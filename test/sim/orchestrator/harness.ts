@@ -25,7 +25,7 @@ export interface Behaviour {
   readonly startMs?: number
   /** How long the running container takes to accept connections. */
   readonly listenMs?: number
-  /** The node reports these mounts from STARTING on. If absent, it reports none, like a node of cluster version 1. */
+  /** The node reports these mounts from STARTING on. If absent, it reports none. */
   readonly localMounts?: readonly number[]
   readonly stopMs?: number
   /** The container exits by itself after this time, with `endState`. */

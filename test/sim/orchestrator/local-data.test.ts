@@ -28,14 +28,13 @@ interface Options extends Partial<ServiceSpec> {
 class World extends Harness {
   #images = 1
 
-  static async create(clusterVersion = 2, seed = 1): Promise<World> {
+  static async create(seed = 1): Promise<World> {
     const world = new World({
       seed,
       placement: false,
       loops: [...orchestratorLoops, allocatorLoop, schedulerLoop],
     })
     await world.cluster()
-    await world.write((tx) => void tx.update('clusters', 'cluster', { clusterVersion }))
     for (const id of await world.addNodes(3))
       await world.updateNode(id, { description: { Hostname: id, Resources: { MemoryBytes: 8 * 2 ** 30 } } })
     return world
@@ -109,8 +108,8 @@ function specOf(name: string, { replicas = 1, sources = ['data'], task, ...more 
 }
 
 /** A service `db` on a node that the scheduler would not choose again. */
-async function database(options: Options = {}, clusterVersion = 2) {
-  const world = await World.create(clusterVersion)
+async function database(options: Options = {}) {
+  const world = await World.create()
   const db = await world.deploy('db', options)
   const home = world.where(db)
   await world.loadNode(home)
@@ -148,18 +147,9 @@ test('nothing is recorded for sticky=off, global services, sockets and volumes n
   assert.deepEqual(world.store.view.localVolumes.list(), [])
 })
 
-test('running tasks are bound when the cluster version or a label turns the feature on', async () => {
-  const { world, db, home } = await database({}, 1)
+test('running tasks are bound when a label turns stickiness on', async () => {
+  const world = await World.create()
   const { localVolumes } = world.store.view
-  assert.equal(localVolumes.size, 0)
-  await world.settled(world.write((tx) => void tx.update('clusters', 'cluster', { clusterVersion: 2 })))
-  assert.deepEqual(
-    localVolumes.by('user', 'db.1').map(({ nodeId }) => nodeId),
-    [home],
-  )
-  await world.update(db)
-  assert.equal(world.where(db), home)
-
   const late = await world.deploy('late', { sources: ['other'], Labels: { 'skep.sticky': 'off' } })
   await world.settled(world.updateService(late, (spec) => ({ ...spec, Labels: {} })))
   assert.equal(localVolumes.by('user', 'late.1')[0]?.nodeId, world.where(late))
@@ -414,7 +404,7 @@ test('the records of removed services are limited, and the least recently used a
 
 for (let seed = firstSeed; seed < firstSeed + seedCount(5); seed++) {
   test(`with require, random faults never cause a second copy or a second writer (seed ${seed})`, async () => {
-    const world = await World.create(2, seed)
+    const world = await World.create(seed)
     const random = seededRandom(seed)
     const spec = specOf('db', { Labels: composed })
     for (const image of ['app:0', 'app:1']) world.behaviours.set(image, { stopMs: 400, localMounts: [0] })

@@ -11,7 +11,6 @@ const path = join(dataRoot, 'format.json')
 after(() => rmSync(dataRoot, { recursive: true }))
 
 test('skepd marks older data with its own format', async () => {
-  writeFileSync(path, '{"format":2,"since":"0.1.0"}')
   await claimDataFormat(dataRoot, '0.1.0')
   assert.deepEqual(JSON.parse(readFileSync(path, 'utf8')), {
     format: dataFormat,

@@ -67,7 +67,7 @@ test('an invalid join is refused with the reason', async () => {
   await assert.rejects(join('gone', 'm9', '1.1.1.1:1'), { code: 'NotFound', message: /node gone not found/ })
   await assert.rejects(join('w', 'm9', '1.1.1.1:1'), { code: 'FailedPrecondition' })
   await assert.rejects(join('n2', 'old', '1.1.1.1:1'), /raft: member was removed from the cluster/)
-  await assert.rejects(join('n2', 'm9', '1.1.1.1:1', '1.1.1.1', 1), /supports only 1\. Upgrade its skepd/)
+  await assert.rejects(join('n2', 'm9', '1.1.1.1:1', '1.1.1.1', 0), /supports only 0\. Upgrade its skepd/)
   await assert.rejects(join('n2', 'm1', '1.1.1.1:1'), { code: 'AlreadyExists' })
   await assert.rejects(
     join('n2', 'm2', 'unreachable:1'),

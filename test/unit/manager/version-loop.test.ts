@@ -5,12 +5,15 @@ import { clusterVersion, latestClusterVersion, requireFeature } from '../../../s
 import { LoopRunner } from '../../../src/store/loop.js'
 import { Fixture } from './control/fixture.js'
 
+// This build cannot raise the version beyond its own, so the swarm starts one below.
+const previous = latestClusterVersion - 1
 const build = { release: '9.0.0', clusterVersion: latestClusterVersion + 1 }
+const feature = { since: latestClusterVersion, title: 'an invented feature' }
 
 test('the version waits for managers that are down or being promoted, but not for workers and witnesses', async () => {
   const f = new Fixture()
-  await f.addCluster({ clusterVersion: 1 })
-  const old = { release: '0.1.0', clusterVersion: 1 }
+  await f.addCluster({ clusterVersion: previous })
+  const old = { release: '0.1.0', clusterVersion: previous }
   await f.addNode('leader', { role: 'manager', build })
   await f.addNode('away', { role: 'manager', build: old, status: { state: 'down', message: '', addr: '' } })
   await f.addNode('promoted', { spec: { Role: 'manager' }, build: old })
@@ -23,13 +26,10 @@ test('the version waits for managers that are down or being promoted, but not fo
     return clusterVersion(f.store.view)
   }
 
-  assert.throws(
-    () => requireFeature(f.store.view, 'socketMounts'),
-    /upgrade skepd on away \(down\), promoted$/,
-  )
-  assert.equal(await versionAfter((tx) => tx.update('nodes', 'promoted', { build })), 1)
+  assert.throws(() => requireFeature(f.store.view, feature), /upgrade skepd on away \(down\), promoted$/)
+  assert.equal(await versionAfter((tx) => tx.update('nodes', 'promoted', { build })), previous)
   assert.equal(await versionAfter((tx) => tx.remove('nodes', 'away')), latestClusterVersion)
-  requireFeature(f.store.view, 'socketMounts')
+  requireFeature(f.store.view, feature)
   assert.equal(
     await versionAfter((tx) => tx.update('nodes', 'promoted', { build: old })),
     latestClusterVersion,

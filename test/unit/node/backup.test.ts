@@ -12,7 +12,7 @@ import { newNode, newRoot, temporaryFolder } from '../ca/helpers.js'
 
 const manifest: BackupManifest = {
   format: 'skep-backup',
-  version: 2,
+  version: 6,
   createdAt: '2026-01-02T03:04:05Z',
   clusterId: 'cluster',
   nodeId: 'node',

@@ -137,6 +137,8 @@ test('the status text shows the last change below the reason', () => {
           reason: 'web.1 failed on a: exit code 1',
           running: 1,
           desired: 3,
+          revision: 2,
+          stability: 'stable',
           lastChange: {
             revision: 12,
             setAt: '2026-12-01T10:00:00Z',

@@ -117,20 +117,15 @@ test('a node without a report has no values, and a warning says why', async (t) 
   const { warnings, nodes, tasks, services } = await setUp(t, {
     nodes: [
       aNode({ id: 'down', status: { state: 'down', message: '', addr: '' } }),
-      aNode({ id: 'old', build: { release: '0.0.1', clusterVersion: 3 } }),
       aNode({ id: 'silent' }),
       aNode({ id: 'witness', witness: true }),
     ],
     tasks: [
       running('web', 3, 'down', { desiredState: TaskState.Shutdown }),
-      running('web', 4, 'old', { spec: {} }),
+      running('web', 4, 'silent', { spec: {} }),
     ],
   }).top('web')
-  assert.deepEqual(warnings, [
-    'down is down',
-    'old needs a newer skepd',
-    'silent cannot be reached: it has no session',
-  ])
+  assert.deepEqual(warnings, ['down is down', 'silent cannot be reached: it has no session'])
   assert.deepEqual(nodes.at(-1)?.memoryBytes, { reserved: 0, limit: 8192 * mib })
   assert.deepEqual(tasks.map(({ taskName, nanoCpus }) => `${taskName} ${nanoCpus.used}`).slice(2), [
     'web.4 undefined',

@@ -100,15 +100,13 @@ test('tasks prefer their data, except those of global services and parallel jobs
   assert.equal(stickinessOf((await aStore()).view, dbTask({ serviceAnnotations })), 'require')
 })
 
-test('the label of the swarm is the default, and nothing is sticky in cluster version 1', async () => {
+test('the label of the swarm is the default', async () => {
   const store = await aStore({ services: [db({ Labels: { 'skep.sticky': 'prefer' } })] })
   const stickiness = () =>
     [dbTask(), aTask({ id: 'unlabelled' })].map((task) => stickinessOf(store.view, task))
   const cluster = aCluster({ spec: { Labels: { 'skep.sticky': 'require' } } })
   await store.update((tx) => tx.create('clusters', newObject(cluster)))
   assert.deepEqual(stickiness(), ['prefer', 'require'])
-  await store.update((tx) => tx.update('clusters', cluster.id, { clusterVersion: 1 }))
-  assert.deepEqual(stickiness(), ['off', 'off'])
 })
 
 test('a copy on a node without a description is named by the node ID', async () => {

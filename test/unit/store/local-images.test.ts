@@ -23,7 +23,6 @@ const service = aService({
 })
 const inState = (state: Node['status']['state']) => ({ status: { state, message: '', addr: '' } })
 const running = { state: TaskState.Running, timestampMs: 0, message: '' }
-const oldBuild = { release: '0.0.1', clusterVersion: 2 }
 
 /** The node `builder` has the new image of `web`, and a task runs another one. */
 async function aStore(nodes: readonly Node[], task: Partial<Task> = {}) {
@@ -60,10 +59,10 @@ test('a report of a node changes the holders of an image, and clears its failure
 })
 
 test('only ready nodes that can store images accept calls about them', () => {
-  const nodes: Partial<Node>[] = [{}, inState('unknown'), { witness: true }, { build: oldBuild }]
+  const nodes: Partial<Node>[] = [{}, inState('unknown'), { witness: true }]
   assert.deepEqual(
     nodes.map((fields) => acceptsImageCalls(aNode({ id: 'n', ...fields }))),
-    [true, false, false, false],
+    [true, false, false],
   )
 })
 
@@ -72,7 +71,6 @@ test('an update waits for the nodes that could run the service and lack its imag
     aNode({ id: 'excluded' }),
     aNode({ id: 'down', ...inState('down') }),
     aNode({ id: 'drained', spec: { Availability: 'drain' } }),
-    aNode({ id: 'old', build: oldBuild }),
     aNode({ id: 'arm', description: { Platform: { ...platform, Architecture: 'aarch64' } } }),
   ]
   assert.equal(imageWaitText((await aStore(others)).view, service), undefined)

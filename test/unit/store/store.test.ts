@@ -7,6 +7,7 @@ import { decodeActions, encodeActions } from '../../../src/store/action.js'
 import { stateHash } from '../../../src/store/state-hash.js'
 import { Store, type Commit, type Tx } from '../../../src/store/store.js'
 import { aCluster, aNode, aService, aTask, newObject } from '../../lib/builders.js'
+import { inventFeature } from '../../lib/invented-feature.js'
 import { memoryStore } from '../../lib/memory-log.js'
 import { seededRandom, settle, SimulatedEnv, withWallClock } from '../../lib/simulated-env.js'
 
@@ -531,12 +532,13 @@ test('objects without a name do not conflict', async () => {
   assert.equal(store.view.services.size, 2)
 })
 
-test('a table cannot be written before the cluster version has its feature', async () => {
+test('a table cannot be written before the cluster version has its feature', async (t) => {
+  inventFeature(t, { tables: ['localImages'] })
   const { store } = open()
-  await store.update((tx) => tx.create('clusters', newObject(aCluster({ clusterVersion: 2 }))))
+  await store.update((tx) => tx.create('clusters', newObject(aCluster())))
   await assert.rejects(
     store.update((tx) => tx.create('localImages', { id: 'i', platform: {}, holders: [], failures: {} })),
-    /needs cluster version 3/,
+    /an invented feature needs cluster version/,
   )
 })
 

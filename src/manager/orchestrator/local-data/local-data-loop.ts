@@ -83,7 +83,7 @@ class LocalDataLoop implements Loop {
         if (before !== undefined && before.spec !== after?.spec) this.#mark(view.tasks.by('service', id))
         break
       case 'clusters':
-        if (before?.spec !== after?.spec || before?.clusterVersion !== after?.clusterVersion) this.start(view)
+        if (before?.spec !== after?.spec) this.start(view)
         break
       case 'localVolumes':
         if (after?.hold !== undefined) this.#mark(tasksUsing(view, after, after.nodeId))

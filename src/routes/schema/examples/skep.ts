@@ -81,8 +81,8 @@ export const skepExamples: Examples = {
       converged: true,
       summary: '1 of 1 services converged · managers 1 of 1, can lose none',
       versions: {
-        clusterVersion: 2,
-        builds: [{ release: '0.1.0', clusterVersion: 2, hostnames: ['node-1'] }],
+        clusterVersion: 1,
+        builds: [{ release: '0.1.0', clusterVersion: 1, hostnames: ['node-1'] }],
       },
       hasLeader: true,
       managers: { total: 1, reachable: 1, spare: 0 },

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { featuresOfWrite } from '../../../../src/manager/forwarding-control.js'
 import { checkSkepLabels } from '../../../../src/model/skep-labels.js'
 import { dummyTemplateContext, expandContainerSpec } from '../../../../src/model/template.js'
 import { stackOfText } from './stack-of.js'
@@ -29,8 +28,6 @@ for (const [written, published, addresses] of ports) {
     const numbers = endpoint?.Ports?.map((port) => `${port.PublishedPort ?? ''}:${port.TargetPort}`)
     assert.deepEqual([numbers?.join(' '), Labels['skep.publish-addr']], [published, addresses])
     checkSkepLabels(Labels, {})
-    const features = featuresOfWrite('createService', { spec: { Labels } })
-    assert.deepEqual(features, addresses?.includes('=') ? ['portAddresses'] : [])
   })
 }
 

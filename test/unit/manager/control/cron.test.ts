@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { featuresOfWrite } from '../../../../src/manager/forwarding-control.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { aTask, newObject } from '../../../lib/builders.js'
 import { aSpec, Fixture } from './fixture.js'
@@ -77,10 +76,4 @@ test('deploying the same stack leaves a failed cron job alone', async () => {
   const failed = aTask({ id: 't', serviceId, jobIteration: 0, status, desiredState: TaskState.Shutdown })
   await fixture.write((tx) => tx.create('tasks', newObject(failed)))
   assert.equal((await deploy()).changes[0]?.action, 'keep')
-})
-
-test('schedules, manual runs and deadlines need their cluster version', () => {
-  const spec = aJob({ ...daily, 'skep.update.deadline': '1m' })
-  assert.deepEqual(featuresOfWrite('createService', { spec }), ['cron', 'updateDeadline'])
-  assert.deepEqual(featuresOfWrite('runJob', { id: 'web' }), ['cron'])
 })

@@ -14,7 +14,6 @@ import { silentLog } from '../../../../src/env/log.js'
 import { systemEnv } from '../../../../src/env/system.js'
 import type { RootCa } from '../../../../src/model/objects.js'
 import type { CAConfig } from '../../../../src/model/spec/index.js'
-import { aNode } from '../../../lib/builders.js'
 import { newImportedRoot, newIntermediate, type Root } from '../../../lib/certificates.js'
 import { CfsslServer } from '../../../lib/cfssl-server.js'
 import { instantStore } from '../../../lib/instant-store.js'
@@ -165,17 +164,11 @@ test('a certificate that a user supplies is stored in normalised form', async ()
   }
 })
 
-test('an intermediate CA becomes the root, unless a node is too old for it', async () => {
+test('an intermediate CA becomes the root', async () => {
   const { certPem, keyPem } = newIntermediate(rsa, 'swarm')
   const sent = { SigningCACert: certPem, SigningCAKey: keyPem }
   const context = contextOf(first)
   assertCrossSigned(await nextRootCa(context, initial, sent))
-  const old = aNode({ id: 'old', build: { release: '0.0.1', clusterVersion: 1 } })
-  await context.store.update((tx) => void tx.create('nodes', old))
-  await assert.rejects(
-    nextRootCa(context, initial, sent),
-    /an intermediate CA as the root needs cluster version 3/,
-  )
 })
 
 test('a rotation is refused if the current root may not sign a CA', async () => {

@@ -1,19 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  AssignmentSet,
-  concernsNode,
-  taskAssignment,
-} from '../../../../src/manager/dispatcher/assignment-set.js'
+import { AssignmentSet, concernsNode } from '../../../../src/manager/dispatcher/assignment-set.js'
 import type { Task } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import type { Store } from '../../../../src/store/store.js'
 import type { AssignmentChange } from '../../../../src/wire/index.js'
-import { containerConfig } from '../../../../src/worker/executor/container-config.js'
-import { aNetwork, aNode, aTask, newObject } from '../../../lib/builders.js'
+import { aNetwork, aTask, newObject } from '../../../lib/builders.js'
 import { instantStore } from '../../../lib/instant-store.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
-import { dependencies } from '../../worker/executor/builders.js'
 
 const at = (state: TaskState) => ({ state, timestampMs: 0, message: '' })
 const assigned = at(TaskState.Assigned)
@@ -176,17 +170,4 @@ test('a change affects a node if a task is added or removed, or no longer needs 
   assert.equal(concernsNode(pending, { ...pending, status: assigned }), true)
   assert.equal(concernsNode(task, { ...task, status: at(TaskState.Running) }), false)
   assert.equal(concernsNode(task, { ...task, status: at(TaskState.Failed) }), true)
-})
-
-test('a node that was downgraded after it got a task with skep.api must reject that task', async () => {
-  const { store } = await setup()
-  const serviceAnnotations = { name: 'proxy', labels: { 'skep.api': 'discover' } }
-  const task = aTask({ id: 'a', nodeId: 'n1', serviceAnnotations })
-  await store.update((tx) => tx.create('nodes', newObject(aNode({ id: 'n1' }))))
-  assert.equal(taskAssignment(store.view, task).spec, task.spec)
-  await store.update((tx) => tx.update('nodes', 'n1', { build: { release: '0.1.0', clusterVersion: 3 } }))
-  assert.throws(
-    () => containerConfig(taskAssignment(store.view, task), dependencies),
-    /invalid mount type: .*newer skepd/,
-  )
 })

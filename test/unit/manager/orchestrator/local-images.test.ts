@@ -28,7 +28,6 @@ const nodes: readonly Node[] = [
   aNode({ id: 'a' }),
   aNode({ id: 'b' }),
   aNode({ id: 'excluded' }),
-  aNode({ id: 'old', build: { release: '0', clusterVersion: 2 } }),
   aNode({ id: 'arm', description: { Platform: { Architecture: 'aarch64', OS: 'linux' } } }),
   aNode({ id: 'down', status: { state: 'down', message: '', addr: '' } }),
   aNode({ id: 'drained', spec: { Availability: 'drain' } }),

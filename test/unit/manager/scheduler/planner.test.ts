@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { latestClusterVersion } from '../../../../src/model/cluster-version.js'
+import { inventFeature } from '../../../lib/invented-feature.js'
 import type { Node, Task } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { ClusterFacts } from '../../../../src/manager/scheduler/cluster-facts.js'
@@ -193,15 +195,10 @@ test('9.5 plugins: log and volume drivers must be there, unless the node does no
   ])
 })
 
-test('a task with shipped files gets no node that would mount their archive', () => {
-  const nodes = manyNodes(2, (at) => ({ build: { release: '', clusterVersion: 2 + at } }))
-  const tasks = manyTasks(2, { spec: { ContainerSpec: { Labels: { 'skep.files': '["/a"]' } } } })
-  assert.deepEqual(tasksPerNode(decideAll(planner(nodes, tasks))), { n00001: 2 })
-})
-
-test('a task with skep.api gets no node that would give it the full socket, not even as a global task', () => {
-  const nodes = manyNodes(2, (at) => ({ build: { release: '', clusterVersion: 3 + at } }))
-  const serviceAnnotations = { name: 's', labels: { 'skep.api': 'discover' } }
+test('a task gets no node that is too old for one of its labels, not even as a global task', (t) => {
+  inventFeature(t, { labels: ['skep.next'], needsWorker: true })
+  const nodes = manyNodes(2, (at) => ({ build: { release: '', clusterVersion: latestClusterVersion + at } }))
+  const serviceAnnotations = { name: 's', labels: { 'skep.next': '' } }
   const global = aTask({ id: 'global', serviceId: 'g', slot: 0, nodeId: 'n00000', serviceAnnotations })
   const tasks = [...manyTasks(2, { serviceAnnotations }), global]
   assert.deepEqual(tasksPerNode(decideAll(planner(nodes, tasks))), { n00001: 2 })

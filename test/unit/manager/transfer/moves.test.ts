@@ -56,9 +56,8 @@ async function setUp(t: TestContext) {
   const start = async (args: Partial<Parameters<typeof control.moveVolume>[0]> = {}) =>
     (await control.moveVolume({ name: 'data', to: 'b', replace: false, ...args })).id
   await store.update((tx) => {
-    const build = { release: '1', clusterVersion: 2 }
     for (const id of ['a', 'b', 'c'])
-      tx.create('nodes', newObject(aNode({ id, build, description: { Hostname: id } })))
+      tx.create('nodes', newObject(aNode({ id, description: { Hostname: id } })))
   })
   await record('data', 'a', 'db.1')
   a.write('data', 'new')

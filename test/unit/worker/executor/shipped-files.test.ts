@@ -16,7 +16,6 @@ import { test, type TestContext } from 'node:test'
 import { readPath } from '../../../../src/cli/deploy/read-path.js'
 import { FileStore } from '../../../../src/worker/executor/dockerd/file-store.js'
 import { withCreatedSources } from '../../../../src/worker/executor/dockerd/old-engines.js'
-import { featuresOfWrite } from '../../../../src/manager/forwarding-control.js'
 import {
   emptyFolder,
   packFiles,
@@ -126,11 +125,6 @@ test('an archive cannot write outside its root', async () => {
   ]
   for (const entries of attacks)
     await assert.rejects(unpackFiles(packFiles(entries)), /outside/, entries.at(-1)?.path)
-})
-
-test('a swarm accepts shipped files only when all managers support them', () => {
-  const spec = { TaskTemplate: { ContainerSpec: { Labels: { 'skep.files': '["/a"]' } } } }
-  assert.deepEqual(featuresOfWrite('deployStack', { stack: { services: [spec] } }), ['shippedFiles'])
 })
 
 test('an engine without CreateMountpoint gets such mounts as Binds', () => {
