@@ -5,6 +5,7 @@ import attentionIcon from './icons/attention.svg'
 import calmIcon from './icons/skep.svg'
 import { listenToKeys, Help } from './keys.js'
 import { pages } from './menu.js'
+import { count } from './model/format.js'
 import { ChangesPage } from './pages/changes.js'
 import { NetworkPage, NetworksPage } from './pages/networks.js'
 import { NodePage } from './pages/node.js'
@@ -18,7 +19,7 @@ import { Command } from './parts/copy.js'
 import { Dialogs } from './parts/dialog.js'
 import { Drawer } from './parts/drawer.js'
 import { openPalette, Palette } from './parts/palette.js'
-import { Sentence, unsettled } from './parts/sentence.js'
+import { Sentence } from './parts/sentence.js'
 import { followLinks, route } from './router.js'
 
 function Page() {
@@ -128,12 +129,9 @@ function Denied({ reason }: { readonly reason: string }) {
 function followTitle(): void {
   const icon = document.querySelector<HTMLLinkElement>('link[rel=icon]')
   effect(() => {
-    const state = swarm.value
-    const troubles = state === undefined ? [] : unsettled(state).map(([name, number]) => `${number} ${name}`)
-    document.title = [...troubles, 'Skep'].join(' · ')
-    const isCalm =
-      state === undefined || (troubles.length === 0 && state.hasLeader && state.downNodes.length === 0)
-    if (icon !== null) icon.href = isCalm ? calmIcon : attentionIcon
+    const { length = 0 } = swarm.value?.problems ?? {}
+    document.title = length === 0 ? 'Skep' : `${count(length, 'problem')} · Skep`
+    if (icon !== null) icon.href = length === 0 ? calmIcon : attentionIcon
   })
 }
 

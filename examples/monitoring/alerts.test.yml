@@ -18,7 +18,9 @@ tests:
       - { series: 'skep_network_free_addresses{network="n",subnet="10.0.1.0/24"}', values: 206x30 }
       - { series: 'skep_certificate_expiry_timestamp_seconds{instance="a"}', values: 7776000x30 }
       - { series: 'skep_last_backup_timestamp_seconds{instance="a"}', values: 1x200 }
+      - { series: 'skep_problems{instance="a",kind="service"}', values: 1x4 0x26 }
     alert_rule_test:
+      - { eval_time: 20m, alertname: SwarmNeedsAttention }
       - { eval_time: 200m, alertname: BackupIsOld }
       - { eval_time: 20m, alertname: SwarmHasNoLeader }
       - { eval_time: 20m, alertname: SwarmHasNoSpareManager }
@@ -45,10 +47,12 @@ tests:
       - { series: 'skep_certificate_expiry_timestamp_seconds{instance="a"}', values: 86400x90 }
       - { series: 'skep_last_backup_timestamp_seconds{instance="a"}', values: 1x1600 }
       - { series: 'skep_last_backup_timestamp_seconds{instance="worker"}', values: 0x1600 }
+      - { series: 'skep_problems{instance="a",kind="data-left-behind"}', values: 1x30 }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples:
+          - { labels: '{alertname="SwarmNeedsAttention"}', value: 1 }
           - { labels: '{alertname="SwarmHasNoLeader"}', value: 1 }
           - { labels: '{alertname="SwarmHasNoSpareManager"}', value: 1 }
           - { labels: '{alertname="SwarmNodeDown"}', value: 1 }

@@ -3,6 +3,14 @@
 groups:
   - name: skep
     rules:
+      - alert: SwarmNeedsAttention
+        expr: max by (kind) (skep_problems) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The swarm has a problem of the kind {{ $labels.kind }}.'
+          action: '`skep status` names it, and the ways out.'
+
       - alert: SwarmHasNoLeader
         expr: max(swarm_manager_leader) == 0
         for: 1m

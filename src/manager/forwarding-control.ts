@@ -28,6 +28,7 @@ const names: Readonly<Record<keyof Control, true>> = {
   cancelVolumeMove: true,
   forgetVolume: true,
   deployStack: true,
+  acknowledgeProblem: true,
   noteBackup: true,
   updateSwarm: true,
 }

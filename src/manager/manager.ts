@@ -31,6 +31,7 @@ import { forwardingControl, gatedControl, serviceSpecIn, type Forward } from './
 import { hasNotReachedLeader, LeaderAccess, noLeaderText } from './leader-access.js'
 import { readLogs, type LogReaderHost } from './log-reader.js'
 import { ManagerMembers, type MemberLog } from './manager-members.js'
+import { acknowledgementLoop } from './problems/acknowledgement-loop.js'
 import { orchestratorLoops } from './orchestrator-loops.js'
 import { nodesWithOtherRoles, presentRole } from './present-role.js'
 import { resign } from './resign.js'
@@ -373,6 +374,7 @@ export class Manager {
       rebalancerLoop,
       ...this.#transferLoops,
       versionLoop,
+      acknowledgementLoop((node) => this.managerStatus(node)),
     ])
     this.#loops.start()
     this.dispatcher.start(this.#formerLeaderId)

@@ -46,6 +46,16 @@ export interface CronStatus {
   readonly lastRun?: EndedRun
   /** When the last successful run ended. */
   readonly lastSuccessMs?: number
+  /** The latest scheduled run that did not start. Cleared when a later run succeeds. */
+  readonly skipped?: SkippedRun
+}
+
+export interface SkippedRun {
+  readonly scheduledMs: number
+  /** `overlap`: the previous run was still in progress. `late`: the catch-up window had passed. */
+  readonly cause: 'overlap' | 'late'
+  /** The last run that started before it, or 0. */
+  readonly afterIteration: number
 }
 
 export interface CronRun {

@@ -410,6 +410,17 @@ export interface Cluster extends Meta {
   readonly blacklistedCertificates: Readonly<Record<string, number>>
   /** When a complete backup was last taken from a manager. */
   readonly lastBackupMs?: number
+  /** The problems that a user has accepted. Never empty. Not in Docker's API. */
+  readonly acknowledgements?: readonly Acknowledgement[]
+}
+
+/** A user's word that one occurrence of a problem needs no action. The leader deletes it when the problem ends. */
+export interface Acknowledgement {
+  /** The problem's ID. */
+  readonly id: string
+  /** The names of the affected services. They tell the leader where to look for the problem. */
+  readonly services: readonly string[]
+  readonly atMs: number
 }
 
 export interface RootCa {

@@ -26,7 +26,7 @@ import { runRoute } from './services/cron.js'
 import { historyRoutes } from './services/history.js'
 import { serviceRoutes } from './services/index.js'
 import { stackRoutes } from './stacks.js'
-import { statusRoute } from './status.js'
+import { statusRoutes } from './status.js'
 import { swarmRoutes } from './swarm.js'
 import { systemRoutes } from './system.js'
 import { taskRoutes } from './tasks.js'
@@ -98,7 +98,7 @@ export function dockerRoutes(app: FastifyInstance, context: RouteContext): void 
   placementRoutes(app, context)
   localVolumeRoutes(app, context)
   stackRoutes(app, context)
-  statusRoute(app, context)
+  statusRoutes(app, context)
   watchRoute(app, context)
   doctorRoute(app, context)
   usageRoute(app, context)

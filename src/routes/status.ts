@@ -1,6 +1,8 @@
 import type { FastifyInstance } from 'fastify'
 import { findService } from '../manager/control/lookup.js'
-import { hasCode } from '../model/errors.js'
+import { findProblems, type Problems, type ProblemScope } from '../manager/problems/index.js'
+import type { ProblemFacts } from '../manager/problems/problem.js'
+import { hasCode, SwarmError } from '../model/errors.js'
 import type { NodeState, Service } from '../model/objects.js'
 import { stackOf } from '../model/stack.js'
 import { formatTime } from '../model/time.js'
@@ -12,10 +14,9 @@ import {
 } from '../manager/orchestrator/status/service-state.js'
 import { stabilityOf } from '../manager/orchestrator/status/stability.js'
 import { currentRevision } from '../store/revisions.js'
-import { dataLeftBy } from '../store/stickiness.js'
 import type { View } from '../store/store.js'
 import type { ManagerBackend, SwarmBackend } from './backend.js'
-import type { Plain, RouteContext } from './context.js'
+import type { Plain, RouteContext, WithId } from './context.js'
 import { sendJson } from './http/response.js'
 import { countManagers, type ManagerCount } from './manager-count.js'
 import { mixedVersionsText, nodeVersions } from './node-versions.js'
@@ -23,15 +24,18 @@ import { statusOperations as operations } from './schema/status.js'
 import { cronStateOf } from './services/cron.js'
 import { revisionEntries } from './services/revision-entries.js'
 
-/** The route behind `skep status`: reports whether the swarm is healthy. Works on any manager, even without a leader. */
-export function statusRoute(app: FastifyInstance, { backend: { swarm }, env }: RouteContext): void {
+/** The routes behind `skep status`. They work on any manager, and the status itself even without a leader. */
+export function statusRoutes(app: FastifyInstance, { backend: { swarm }, env }: RouteContext): void {
   app.get<Plain>('/skep/v1/status', { schema: operations.status }, async ({ query }, reply) => {
     const { manager, hasLeader } = await lastKnown(swarm)
-    const { view, clock } = manager
+    const { view } = manager
     const { name = '' } = query
     const versions = nodeVersions(view)
-    const nowMs = clock.nowMs()
-    const states = selectServices(view, name)
+    const facts = problemFacts(manager, hasLeader)
+    const { nowMs } = facts
+    const services = selectServices(view, name)
+    const problems = findProblems(facts, name === '' ? undefined : scopeOf(view, name, services))
+    const states = services
       .map((service) => {
         const state = serviceState(view, service, nowMs)
         // Compute stability only if the request names a service or stack: it is too slow for a whole swarm.
@@ -44,11 +48,17 @@ export function statusRoute(app: FastifyInstance, { backend: { swarm }, env }: R
     const downNodes = nodesIn(view, 'down')
     const disconnectedNodes = nodesIn(view, 'disconnected')
     return sendJson(reply, {
-      converged: hasLeader && states.every(isSettled),
+      converged: problems.open.length === 0,
       summary: [
+        ...problemCounts(problems),
         summarise(states, { hasLeader, managers, downNodes, disconnectedNodes }),
         ...mixedVersionsText(versions),
       ].join(' · '),
+      problems: problems.open,
+      acknowledged: problems.acknowledged.map(({ acknowledgedAtMs, ...problem }) => ({
+        ...problem,
+        acknowledgedAt: formatTime(acknowledgedAtMs),
+      })),
       hasLeader,
       managers,
       downNodes,
@@ -57,6 +67,42 @@ export function statusRoute(app: FastifyInstance, { backend: { swarm }, env }: R
       versions,
     })
   })
+  app.post<WithId>(
+    '/skep/v1/problems/:id/acknowledge',
+    { schema: operations.acknowledge },
+    async ({ params: { id } }, reply) => {
+      const manager = await swarm.manager()
+      const { open, acknowledged } = findProblems(problemFacts(manager, true))
+      const problem = [...open, ...acknowledged].find((other) => other.id === id)
+      if (problem === undefined) {
+        throw new SwarmError('NotFound', `problem ${id} not found: 'skep status' lists the current problems`)
+      }
+      const { kind, text, advice, services } = problem
+      await manager.control.acknowledgeProblem({ id, services })
+      return sendJson(reply, { id, kind, text, advice, services })
+    },
+  )
+}
+
+export function problemFacts(manager: ManagerBackend, hasLeader: boolean): ProblemFacts {
+  const { view, clock } = manager
+  return { view, nowMs: clock.nowMs(), hasLeader, managerStatus: (node) => manager.managerStatus(node) }
+}
+
+/** A stack's scope includes its removed services, because they may have left data behind. */
+function scopeOf(view: View, name: string, services: readonly Service[]): ProblemScope {
+  const names = new Set(services.map(({ spec }) => spec.Name))
+  const isStack = services.some((service) => stackOf(service) === name)
+  const wasInStack = (other: string) =>
+    isStack && other.startsWith(`${name}_`) && view.services.countBy('name', other.toLowerCase()) === 0
+  return { hasService: (other) => names.has(other) || wasInStack(other), hasSwarm: false }
+}
+
+function problemCounts({ open, acknowledged }: Problems): readonly string[] {
+  return [
+    ...(open.length === 0 ? [] : [`${open.length} ${open.length === 1 ? 'problem' : 'problems'}`]),
+    ...(acknowledged.length === 0 ? [] : [`${acknowledged.length} acknowledged`]),
+  ]
 }
 
 /**
@@ -85,7 +131,6 @@ export function selectServices(view: View, name: string): readonly Service[] {
 function describe(view: View, service: Service, state: ServiceState) {
   const { Name = '' } = service.spec
   const stack = stackOf(service)
-  const dataLeftBehind = dataLeftBy(view, Name)
   const [last] = isSettled(state) ? [] : revisionEntries(view, service)
   return {
     serviceId: service.id,
@@ -93,7 +138,6 @@ function describe(view: View, service: Service, state: ServiceState) {
     ...(stack !== undefined && { stack }),
     revision: currentRevision(view, service).number,
     ...state,
-    ...(dataLeftBehind.length > 0 && { dataLeftBehind }),
     ...(last !== undefined && {
       lastChange: {
         revision: last.number,
@@ -136,7 +180,6 @@ function summarise(
   { hasLeader, managers, downNodes, disconnectedNodes }: SwarmFacts,
 ): string {
   const settled = states.filter(isSettled).length
-  const leftData = states.filter(({ dataLeftBehind }) => dataLeftBehind !== undefined).length
   const others = serviceStateNames
     .map((name) => ({ name, count: states.filter(({ state }) => state === name).length }))
     .filter(({ name, count }) => count > 0 && !isSettled({ state: name }))
@@ -145,7 +188,6 @@ function summarise(
     ...(hasLeader ? [] : ['the swarm has no leader, and accepts no changes']),
     states.length === 0 ? 'no services' : `${settled} of ${states.length} services converged`,
     ...others.map(({ name, count }) => `${count} ${name}`),
-    ...(leftData > 0 ? [`${leftData} left data behind`] : []),
     ...nodeTexts(downNodes, 'down'),
     ...nodeTexts(disconnectedNodes, 'disconnected'),
     `managers ${managers.reachable} of ${managers.total}${hasLeader ? `, ${spareText(managers.spare)}` : ''}`,

@@ -19,10 +19,14 @@ export function startRun(tx: Tx, { id, jobStatus }: Service, cron: CronStatus): 
 }
 
 /** Returns the cron status with its current run, if any, recorded as having ended at `nowMs` (Unix time). */
-export function withEndedRun({ run, ...rest }: CronStatus, outcome: RunOutcome, nowMs: number): CronStatus {
-  if (run === undefined) return rest
+export function withEndedRun(cron: CronStatus, outcome: RunOutcome, nowMs: number): CronStatus {
+  const { run, skipped, ...rest } = cron
+  if (run === undefined) return cron
+  // A run that started before the skipped one does not make up for it: a backup would lack the newer data.
+  const makesUp = outcome.result === 'succeeded' && run.iteration !== skipped?.afterIteration
   return {
     ...rest,
+    ...(skipped && !makesUp && { skipped }),
     lastRun: { iteration: run.iteration, startedAtMs: run.startedAtMs, endedAtMs: nowMs, ...outcome },
     ...(outcome.result === 'succeeded' && { lastSuccessMs: nowMs }),
   }

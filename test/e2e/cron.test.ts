@@ -42,7 +42,8 @@ test(
     assert.match(failed.stderr, /^run 1 of shop_fails did not succeed: .*non-zero exit \(3\)\n$/)
 
     const deployed = await run(`deploy -c ${file} shop`)
-    assert.equal(deployed.code, 0, deployed.stderr)
+    assert.equal(deployed.code, 4, deployed.stderr)
+    assert.match(deployed.stderr, /^! service shop_fails is failing: run 1 did not succeed/m)
     assert.match(deployed.stdout, /^shop_fails +scheduled +next run \d+-02-29T00:00:00Z$/m)
     const status = await run('status')
     assert.equal(status.code, 1)

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { promisify } from 'node:util'
+import type { SwarmState } from '../../src/cli/status/text.js'
 import type { Usage } from '../../src/routes/schema/usage.js'
 import { TestCluster } from '../lib/cluster.js'
 import { Dockerd } from '../lib/dockerd.js'
@@ -38,7 +39,7 @@ const session = words(`
   VolumeCreate VolumeList VolumeInspect VolumeUpdate VolumeDelete
   NetworkDelete NetworkPrune SecretDelete ConfigDelete StackPlan StackDeploy StackHistory SwarmBackup SwarmRecover
   SwarmJoin NodeVolumeList VolumeMoveCreate VolumeMoveInspect VolumeMoveCancel NodeVolumeForget
-  ServiceRun PathCompare NodeDelete SwarmLeave SwarmRestore SwarmUnlock
+  ServiceRun PathCompare ProblemAcknowledge NodeDelete SwarmLeave SwarmRestore SwarmUnlock
 `)
 
 /** The operations that need a real engine, in the order in which they run. */
@@ -155,6 +156,10 @@ test('the examples of the API work when they are pasted into a shell in their or
       const body = { Name: 'shared', Driver: 'csi', ClusterVolumeSpec }
       const created = await one.skepd.request('POST', '/volumes/create', { body })
       assert.equal(created.status, 201, created.text)
+      // The failure changes the volume's version, so it must come before the example reads that.
+      await eventually('the missing plugin', async () =>
+        JSON.stringify(await get('/skep/v1/status')).includes('cannot create volume shared'),
+      )
     },
     NodeVolumeList: async () => {
       await one.docker.ok('node update --availability active node-1')
@@ -174,7 +179,7 @@ test('the examples of the API work when they are pasted into a shell in their or
         'service create --no-resolve-image --name backup --mode replicated-job -l skep.cron=@yearly busybox',
       ),
     NodeVolumeForget: () => one.docker.ok('node update --availability drain node-1'),
-    NodeDelete: async () => {
+    ProblemAcknowledge: async () => {
       await two.skepd.request('POST', '/swarm/leave')
       await eventually('the node to be down', async () =>
         JSON.stringify(await get('/nodes')).includes('"State":"down"'),
@@ -188,6 +193,10 @@ test('the examples of the API work when they are pasted into a shell in their or
   assert.deepEqual(promisedTooMuch, {})
 
   async function callOf(id: string): Promise<Parameters<Run>> {
+    if (id === 'ProblemAcknowledge') {
+      const { problems } = (await get('/skep/v1/status')) as SwarmState
+      return [one.skepd, id, ['3f9c1b7e20', problems[0]?.id ?? '']]
+    }
     if (id !== 'SwarmJoin') return [one.skepd, id, ['0.0.0.0:2377', one.clusterAddr]]
     // The join example is the only one that needs values from another machine.
     const { JoinTokens } = (await get('/swarm')) as { readonly JoinTokens: { readonly Worker: string } }

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import { DockerCli, type CliResult } from '../lib/docker-cli.js'
-import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
 import { skep } from '../lib/skep-cli.js'
 import { Skepd } from '../lib/skepd.js'
@@ -153,11 +152,10 @@ describe('updates with the stock CLI', { skip: needs('cli'), concurrency: 4 }, (
     }
     assert.deepEqual(await env(), ['N=2'])
     const response = await skep({ skepd }, ['history', 'past', '--rollback', '1'])
-    assert.deepEqual(response, { code: 0, stdout: 'service past goes back to revision 1\n', stderr: '' })
+    assert.deepEqual([response.code, response.stderr], [0, ''])
+    assert.match(response.stdout, /^service past goes back to revision 1\n[^]*^past +converged .*\n$/m)
     assert.deepEqual(await env(), ['N=1'])
-    await eventually('the rollback to be completed', async () => {
-      return (await statusOf('past')).State === 'rollback_completed'
-    })
+    assert.equal((await statusOf('past')).State, 'rollback_completed')
     const listed = await skep({ skepd }, ['history', 'past', '--format', 'json'])
     const { revisions } = JSON.parse(listed.stdout) as {
       readonly revisions: readonly { readonly revision: number; readonly cause: string }[]

@@ -125,11 +125,6 @@ export interface ServiceState {
     readonly run?: { readonly startedAt: string }
     readonly lastRun?: { readonly endedAt: string; readonly result: string }
   }
-  readonly dataLeftBehind?: readonly {
-    readonly source: string
-    readonly hostname: string
-    readonly text: string
-  }[]
   readonly lastChange?: {
     readonly revision: number
     readonly setAt: string
@@ -138,8 +133,20 @@ export interface ServiceState {
   }
 }
 
+export interface Problem {
+  readonly id: string
+  readonly kind: string
+  readonly text: string
+  readonly advice: readonly { readonly text: string; readonly command?: string }[]
+  readonly services: readonly string[]
+  /** Set if a user has accepted the problem. */
+  readonly acknowledgedAt?: string
+}
+
 export interface SwarmState {
   readonly converged: boolean
+  readonly problems: readonly Problem[]
+  readonly acknowledged: readonly Problem[]
   readonly summary: string
   readonly hasLeader: boolean
   readonly managers: { readonly total: number; readonly reachable: number; readonly spare: number }

@@ -1,15 +1,14 @@
-import { hostname, lastChange, nodes, now, reservedOn } from '../api/derived.js'
+import { hostname, lastChange, nodes, reservedOn } from '../api/derived.js'
 import { eventsSince } from '../api/events.js'
 import { swarm, tables } from '../api/live.js'
-import type { Node, ServiceState } from '../api/types.js'
+import type { Node } from '../api/types.js'
 import { useLoaded } from '../api/use.js'
-import { ago, count } from '../model/format.js'
-import { isSettled, markOfState } from '../model/marks.js'
+import { count } from '../model/format.js'
 import { isActive } from '../model/slots.js'
 import { momentOf, timeline } from '../model/timeline.js'
-import { Changes } from '../parts/changes.js'
 import { CpuBar, MemoryBar } from '../parts/node-bars.js'
 import { MarkIcon, State } from '../parts/mark.js'
+import { Problems } from '../parts/problems.js'
 import { Table, type Column } from '../parts/table.js'
 import { Timeline } from '../parts/timeline.js'
 
@@ -20,13 +19,15 @@ const busiestNodes = 8
 /** The home page, which shows current problems and their causes. */
 export function NowPage() {
   const state = swarm.value
-  const troubled = (state?.services ?? []).filter((service) => !isSettled(service.state))
   return (
     <>
       <h1>Now</h1>
       {state?.converged === true && (
         <p class="calm">
-          <MarkIcon mark="ok" /> Everything runs as you asked.
+          <MarkIcon mark="ok" />{' '}
+          {state.acknowledged.length === 0
+            ? 'Everything runs as you asked.'
+            : 'Every problem is acknowledged.'}
         </p>
       )}
       {state?.services.length === 0 && (
@@ -34,13 +35,7 @@ export function NowPage() {
           To start your first service, run <code>docker service create --name web nginx</code>
         </p>
       )}
-      {troubled.length > 0 && (
-        <ul class="troubles">
-          {troubled.map((service) => (
-            <Trouble key={service.serviceId} {...service} />
-          ))}
-        </ul>
-      )}
+      <Problems />
       <section aria-labelledby="capacity">
         <h2 id="capacity">Capacity</h2>
         <TaskCounts />
@@ -51,37 +46,6 @@ export function NowPage() {
         <LastChanges />
       </section>
     </>
-  )
-}
-
-function Trouble({
-  serviceId,
-  serviceName,
-  state,
-  reason,
-  running,
-  desired,
-  lastChange: last,
-}: ServiceState) {
-  return (
-    <li>
-      <div class="head">
-        <State mark={markOfState[state]}>{state}</State>
-        <a href={`/ui/services/${serviceId}`}>{serviceName}</a>
-        <span class="quiet">
-          {running} of {desired} running
-        </span>
-      </div>
-      <p>{reason}</p>
-      {last !== undefined && (
-        <div class="last">
-          <span class="quiet">
-            {last.cause === 'create' ? 'Created' : 'Last change'} {ago(last.setAt, now.value)}
-          </span>
-          {last.changes !== null && <Changes changes={last.changes} most={1} />}
-        </div>
-      )}
-    </li>
   )
 }
 

@@ -18,7 +18,8 @@ import { showLogs } from '../parts/drawer.js'
 import { State } from '../parts/mark.js'
 import { Slots } from '../parts/slots.js'
 import { Timeline } from '../parts/timeline.js'
-import { DataLeftBehind, Why } from '../parts/why.js'
+import { Problems } from '../parts/problems.js'
+import { Why } from '../parts/why.js'
 import { navigate } from '../router.js'
 import { stackOf } from './services.js'
 
@@ -81,7 +82,9 @@ function Details({ service }: { readonly service: Service }) {
       {state !== undefined && !isSettled(state.state) && (
         <Why service={service} revisions={revisions} state={state} slots={slots} />
       )}
-      {state?.dataLeftBehind !== undefined && <DataLeftBehind data={state.dataLeftBehind} />}
+      <Problems
+        matches={({ kind, services }) => kind !== 'service' && services.includes(serviceName(service))}
+      />
       <Charts of={usageOfService.value.get(id)} limitName="limit" />
       <section aria-labelledby="tasks">
         <h2 id="tasks">Tasks</h2>

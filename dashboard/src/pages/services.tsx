@@ -1,6 +1,7 @@
 import { now, serviceName, services, stateOf, tasksByService } from '../api/derived.js'
 import type { Service } from '../api/types.js'
 import { usageOfService, useUsage } from '../api/usage.js'
+import { swarm } from '../api/live.js'
 import { cronSummary } from '../model/cron.js'
 import { shortImage } from '../model/format.js'
 import { markOfState } from '../model/marks.js'
@@ -36,10 +37,11 @@ const columns: readonly Column<Service>[] = [
   {
     title: 'Reason',
     kind: 'wide',
-    cell: ({ ID }) => {
-      const state = stateOf.value.get(ID)
+    cell: (service) => {
+      const state = stateOf.value.get(service.ID)
+      const problem = swarm.value?.problems.find(({ services }) => services.includes(serviceName(service)))
       const cron = state?.cron && cronSummary(state.cron, now.value)
-      const reason = state?.reason || cron || (state?.dataLeftBehind?.[0]?.text ?? '')
+      const reason = state?.reason || (problem?.text ?? cron)
       return <span title={reason}>{reason}</span>
     },
   },

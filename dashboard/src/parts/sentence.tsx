@@ -11,11 +11,13 @@ const namedNodes = 3
 export function Sentence() {
   const state = swarm.value
   if (state === undefined) return <p class="sentence">Asking the managers…</p>
-  const { services, hasLeader, managers, downNodes, disconnectedNodes } = state
+  const { services, problems, acknowledged, hasLeader, managers, downNodes, disconnectedNodes } = state
   const settled = services.filter((service) => isSettled(service.state)).length
   return (
     <p class="sentence" role="status">
       <MarkIcon mark={worstMark(state)} />
+      {problems.length > 0 && <Part href="/ui">{count(problems.length, 'problem')}</Part>}
+      {acknowledged.length > 0 && <Part href="/ui">{`${acknowledged.length} acknowledged`}</Part>}
       {!hasLeader && <Part href="/ui/swarm">the swarm has no leader, and accepts no changes</Part>}
       <Part href="/ui/services">
         {services.length === 0
@@ -47,7 +49,7 @@ function nodeParts(nodes: SwarmState['downNodes'], state: string) {
 const spareText = (spare: number) => (spare <= 0 ? 'can lose none' : `can lose ${spare}`)
 
 /** Counts the services in each state that needs attention, worst first. */
-export function unsettled({ services }: SwarmState): readonly (readonly [StateName, number])[] {
+function unsettled({ services }: SwarmState): readonly (readonly [StateName, number])[] {
   const worstFirst: readonly StateName[] = ['failing', 'paused', 'rolled-back', 'pending', 'updating']
   return worstFirst
     .map((name) => [name, services.filter(({ state }) => state === name).length] as const)
@@ -55,8 +57,9 @@ export function unsettled({ services }: SwarmState): readonly (readonly [StateNa
 }
 
 function worstMark(state: SwarmState) {
+  if (state.converged) return state.disconnectedNodes.length > 0 ? 'wait' : 'ok'
   const [worst] = unsettled(state)
-  if (!state.hasLeader || worst?.[0] === 'failing' || state.downNodes.length > 0) return 'fail'
-  if (worst !== undefined) return markOfState[worst[0]]
-  return state.managers.reachable < state.managers.total || state.disconnectedNodes.length > 0 ? 'wait' : 'ok'
+  return worst === undefined || state.problems.some(({ kind }) => kind !== 'service')
+    ? 'fail'
+    : markOfState[worst[0]]
 }

@@ -48,20 +48,6 @@ export function Why({ service, revisions, state, slots }: WhyProps) {
   )
 }
 
-/** Data that stayed on a node when a replica started on another one. */
-export function DataLeftBehind({ data }: { readonly data: NonNullable<ServiceState['dataLeftBehind']> }) {
-  return (
-    <section class="why" aria-labelledby="left-behind">
-      <h2 id="left-behind">Data left behind</h2>
-      {data.map(({ text, source, hostname }) => (
-        <p key={text}>
-          {text}. If you do not need it, run <code>{`skep volume forget ${source} --node ${hostname}`}</code>.
-        </p>
-      ))}
-    </section>
-  )
-}
-
 /** The last change before the trouble began, with a button to undo it. */
 function LatestChange({ service, revisions }: Pick<WhyProps, 'service' | 'revisions'>) {
   const [current, previous] = revisions

@@ -4,6 +4,7 @@ import type { Stack } from '../compose/stack/stack.js'
 import { parseDurationMs } from '../../model/duration.js'
 import { errorText } from '../../model/errors.js'
 import type { DaemonClient } from '../daemon-client.js'
+import type { SwarmState } from '../status/text.js'
 import { commit } from './commit.js'
 import { follow } from './follow.js'
 import { OutOfTime, DeployTimeout } from './timeout.js'
@@ -26,7 +27,7 @@ export interface ApplyOptions {
   readonly notes?: readonly string[]
 }
 
-const exitCodes = { converged: 0, failed: 2, late: 3, changes: 10 } as const
+const exitCodes = { converged: 0, failed: 2, late: 3, troubled: 4, changes: 10 } as const
 /** Requests need a timeout, because a connection to a dead host reports no error. */
 const responseTimeoutMs = 120_000
 const clock = { nowMs: () => performance.now(), sleep: (ms: number) => wait(ms) }
@@ -73,7 +74,8 @@ export async function applyStack(
     }
     if (options.detach) return 0
     const outcome = await follow(api, name, expectedServices(stack, changes), timeout)
-    if (outcome === 'converged' && options.prune) await removeLeftNetworks(api, changes)
+    const isDeployed = outcome === 'converged' || outcome === 'troubled'
+    if (isDeployed && options.prune) await removeLeftNetworks(api, changes)
     return exitCodes[outcome]
   } catch (error) {
     // A thrown error means exit code 1, "nothing has changed". So rethrow only if the stack was not stored.
@@ -82,6 +84,26 @@ export async function applyStack(
     console.error(`stack ${name} ${stored}, but its state is unknown: ${errorText(error)}`)
     return exitCodes.late
   }
+}
+
+/**
+ * Waits until a service that has just been changed runs with its new spec.
+ * @returns the exit code, as that of `applyStack`.
+ */
+export async function followService(
+  api: DaemonClient,
+  id: string,
+  { timeout, format }: Pick<ApplyOptions, 'timeout' | 'format'>,
+): Promise<number> {
+  const deadline = new DeployTimeout(clock, parseDurationMs(timeout))
+  const { services } = (await deadline.ask(() => api.json('GET', `/skep/v1/status?name=${id}`))) as SwarmState
+  const expected = services.map(({ serviceName: name, revision }) => ({
+    name,
+    revision,
+    mustComplete: false,
+  }))
+  const print = format === 'json' ? console.error : console.log
+  return exitCodes[await follow(api, expected[0]?.name ?? id, expected, deadline, print)]
 }
 
 /**

@@ -14,7 +14,8 @@ export const deployCommand = new Command('deploy')
 or nothing, and waits until every service runs as it should. Without STACK, the stack gets the name of the Compose
 project.
 
-Exits with 0 if every service has converged, with 2 if one failed or was rolled back, and with 3 if time ran out.`,
+Exits with 0 if every service has converged, with 2 if one failed or was rolled back, with 3 if time ran out, and with
+4 if the stack runs but has a problem that 'skep status' lists.`,
   )
   .argument('[STACK]')
   .option(

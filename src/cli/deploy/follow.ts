@@ -1,6 +1,6 @@
 import { errorText } from '../../model/errors.js'
 import { DaemonError, type DaemonClient } from '../daemon-client.js'
-import type { SwarmState } from '../status/text.js'
+import { problemLines, type SwarmState } from '../status/text.js'
 import { logTail } from './log-tail.js'
 import type { DeployTimeout } from './timeout.js'
 import { DeployProgress, type Expected, type Outcome } from './progress.js'
@@ -10,42 +10,57 @@ const responseTimeoutMs = 15_000
 
 /**
  * Prints the progress of a deployment's services until all are stable or one has failed.
+ * @param name the stack, or a single service.
+ * @returns `troubled` if the services run, but a problem of theirs still needs a person.
  * @throws {OutOfTime} if the swarm is still unreachable at the timeout.
  */
 export async function follow(
   api: Pick<DaemonClient, 'json' | 'open'>,
-  stack: string,
+  name: string,
   expected: readonly Expected[],
   timeout: DeployTimeout,
-): Promise<Outcome | 'late'> {
+  print = console.log,
+): Promise<Outcome | 'troubled' | 'late'> {
   const progress = new DeployProgress(expected)
   do {
     await timeout.pause()
-    const services = await timeout.ask(() => servicesOf(api, stack))
+    const { services, problems } = await timeout.ask(() => statusOf(api, name))
     const { lines, outcome, failed } = progress.step(services, timeout.nowMs)
-    for (const line of lines) console.log(line)
-    for (const name of failed) {
-      const unreadable = (error: unknown) => [`${name}: cannot read the log: ${errorText(error)}`]
-      for (const line of await logTail(api, name).catch(unreadable)) console.error(line)
+    for (const line of lines) print(line)
+    for (const service of failed) {
+      const unreadable = (error: unknown) => [`${service}: cannot read the log: ${errorText(error)}`]
+      for (const line of await logTail(api, service).catch(unreadable)) console.error(line)
     }
-    if (outcome !== undefined) return outcome
+    if (outcome === 'failed') return outcome
+    if (outcome === undefined) continue
+    // The deployment has just seen its services become stable, while the status remembers a failure for a while.
+    const isWatched = (service: string) =>
+      expected.some(({ name }) => name === service) &&
+      services.some(({ serviceName, cron }) => serviceName === service && cron === undefined)
+    const left = problems.filter(({ kind, services: names }) => kind !== 'service' || !names.some(isWatched))
+    if (left.length === 0) return outcome
+    console.error([...problemLines(left), '', `${name} is deployed, but needs attention`].join('\n'))
+    return 'troubled'
   } while (!timeout.isOver)
-  console.error(`stack ${stack} has not converged in time; 'skep status ${stack}' says why`)
+  console.error(`${name} has not converged in time; 'skep status ${name}' says why`)
   return 'late'
 }
 
-async function servicesOf(api: Pick<DaemonClient, 'json'>, stack: string): Promise<SwarmState['services']> {
-  const path = `/skep/v1/status?name=${encodeURIComponent(stack)}`
+async function statusOf(
+  api: Pick<DaemonClient, 'json'>,
+  name: string,
+): Promise<Pick<SwarmState, 'services' | 'problems'>> {
+  const path = `/skep/v1/status?name=${encodeURIComponent(name)}`
   try {
     const signal = AbortSignal.timeout(responseTimeoutMs)
-    const { hasLeader, services } = (await api.json('GET', path, undefined, {}, signal)) as SwarmState & {
+    const state = (await api.json('GET', path, undefined, {}, signal)) as SwarmState & {
       readonly hasLeader: boolean
     }
     // Without a leader, the response holds only the manager's last known state, which may be stale.
-    if (!hasLeader) throw new Error('the swarm has no leader')
-    return services
+    if (!state.hasLeader) throw new Error('the swarm has no leader')
+    return state
   } catch (error) {
-    if (error instanceof DaemonError && error.status === 404) return []
+    if (error instanceof DaemonError && error.status === 404) return { services: [], problems: [] }
     throw error
   }
 }

@@ -1,6 +1,6 @@
 import { Command } from 'commander'
 import { DaemonClient } from '../daemon-client.js'
-import { applyStack, defaultTimeout } from '../deploy/apply.js'
+import { applyStack, defaultTimeout, followService } from '../deploy/apply.js'
 import { formatOption, hostOption, wholeNumber } from '../flags.js'
 import { findStackHistory, stackAt, stackHistoryText } from './stack.js'
 import { historyText, type History } from '../change-text.js'
@@ -11,9 +11,9 @@ export const historyCommand = new Command('history')
     `Lists the specs that a service had, or the deployments of a stack, the newest first: when, why or by whom, and what
 was changed. The values of environment variables are not shown.
 
-With --rollback, goes back to one of them. A service gets the rollback settings of that spec, and 'docker service ps
-SERVICE' shows how far that is. A stack gets all its services, networks, configs and secrets back at once, as with
-'skep deploy --prune': the plan is shown, and the exit codes are the same.`,
+With --rollback, goes back to one of them. A service gets the rollback settings of that spec. A stack gets all its
+services, networks, configs and secrets back at once, as with 'skep deploy --prune'. The command waits for the
+services, and has the exit codes of 'skep deploy'.`,
   )
   .argument('<SERVICE|STACK>')
   .option('--rollback <N>', 'Go back to revision or deployment N instead of listing them', wholeNumber(1))
@@ -23,8 +23,8 @@ SERVICE' shows how far that is. A stack gets all its services, networks, configs
     'For a stack: send your registry logins to the nodes, so that they can pull the images',
     false,
   )
-  .option('-d, --detach', 'For a stack: do not wait for the services', false)
-  .option('--timeout <DURATION>', 'For a stack: how long to wait', defaultTimeout)
+  .option('-d, --detach', 'Do not wait for the services', false)
+  .option('--timeout <DURATION>', 'How long to wait', defaultTimeout)
   .addOption(hostOption())
   .addOption(
     formatOption(
@@ -50,6 +50,9 @@ SERVICE' shows how far that is. A stack gets all its services, networks, configs
       return
     }
     if (values.plan) throw new Error(`--plan works only with stacks, and ${name} is a service`)
-    const response = await api.json('POST', `${path}/rollback?revision=${number}`)
+    const response = (await api.json('POST', `${path}/rollback?revision=${number}`)) as {
+      readonly serviceId: string
+    }
     print(response, `service ${name} goes back to revision ${number}`)
+    if (!values.detach) process.exitCode = await followService(api, response.serviceId, values)
   })

@@ -6,10 +6,12 @@ import type { CronState } from '../../routes/schema/cron.js'
 import { DaemonClient } from '../daemon-client.js'
 import { DeployTimeout } from '../deploy/timeout.js'
 import { formatOption, hostOption } from '../flags.js'
-import type { SwarmState } from '../status/text.js'
+import { problemLines, type SwarmState } from '../status/text.js'
 import { LogPrinter } from './log-printer.js'
 
-type EndedRun = NonNullable<CronState['lastRun']>
+interface Outcome extends Pick<SwarmState, 'problems'> {
+  readonly ended: NonNullable<CronState['lastRun']>
+}
 
 interface StartedRun {
   readonly serviceId: string
@@ -36,18 +38,19 @@ export const runCommand = new Command('run')
   .summary('Run a cron job now, and print its logs')
   .description(
     `Starts a run of a job that has the label skep.cron, prints its logs, and exits with the exit code of its container.
-Exits with 124 after the job's timeout, and with 125 if the run failed without an exit code or was replaced. Ctrl+C
-does not stop the run.`,
+Exits with 124 after the job's timeout, and with 125 if the run failed without an exit code, was replaced, or succeeded
+while the job has a problem that 'skep status' lists. Ctrl+C does not stop the run.`,
   )
   .argument('<SERVICE>')
   .option('-d, --detach', 'Do not wait for the run', false)
+  .option('--replace', 'Stop a run that is in progress', false)
   .addOption(hostOption())
   .addOption(formatOption('The logs as they are, or the result as JSON with all logs on stderr'))
-  .action(async (name, { detach, host, format }) => {
+  .action(async (name, { detach, replace, host, format }) => {
     const api = new DaemonClient(host)
     const started = (await api.json(
       'POST',
-      `/skep/v1/services/${encodeURIComponent(name)}/run`,
+      `/skep/v1/services/${encodeURIComponent(name)}/run?replace=${replace}`,
     )) as StartedRun
     const title = `run ${started.iteration} of ${name}`
     if (detach) {
@@ -56,18 +59,23 @@ does not stop the run.`,
     }
     const logs = new Map<string, LogPrinter>()
     const stdout = format === 'json' ? process.stderr : process.stdout
-    let ended: EndedRun
+    let outcome: Outcome
     try {
-      ended = await watch(api, started, (id) => {
+      outcome = await watch(api, started, (id) => {
         if (!logs.has(id)) logs.set(id, new LogPrinter(api, id, stdout, process.stderr))
       })
     } finally {
       await Promise.all([...logs.values()].map((log) => log.finish()))
     }
+    const { ended, problems } = outcome
     if (format === 'json') console.log(JSON.stringify(ended, undefined, 2))
     else if (ended.error !== undefined) console.error(`${title} did not succeed: ${ended.error}`)
     process.exitCode =
       ended.exitCode ?? (ended.result === 'timed-out' ? exitCodes.timedOut : exitCodes.failed)
+    // For example, a backup that ran on another node than its data has succeeded, but saved nothing.
+    if (ended.result !== 'succeeded' || problems.length === 0) return
+    console.error([...problemLines(problems), '', `${title} has succeeded, but needs attention`].join('\n'))
+    process.exitCode = exitCodes.failed
   })
 
 /**
@@ -78,13 +86,14 @@ async function watch(
   api: DaemonClient,
   { serviceId, iteration }: StartedRun,
   onContainer: (taskId: string) => void,
-): Promise<EndedRun> {
+): Promise<Outcome> {
   const filters = encodeURIComponent(JSON.stringify({ service: [serviceId] }))
   let stopping: DeployTimeout | undefined
   for (let shown = ''; ;) {
     const retries = new DeployTimeout(clock, reconnectTimeoutMs)
     const get = (path: string) => retries.ask(() => api.json('GET', path))
-    const [service] = ((await get(`/skep/v1/status?name=${serviceId}`)) as SwarmState).services
+    const { services, problems } = (await get(`/skep/v1/status?name=${serviceId}`)) as SwarmState
+    const [service] = services
     const all = (await get(`/tasks?filters=${filters}`)) as readonly JobTask[]
     const tasks = all.filter(({ JobIteration }) => JobIteration?.Index === iteration)
     for (const { ID, Status } of tasks) if (Status.ContainerStatus?.ContainerID) onContainer(ID)
@@ -93,7 +102,7 @@ async function watch(
       stopping ??= new DeployTimeout(clock, stopTimeoutMs)
       const isStopping =
         lastRun.result === 'timed-out' && tasks.some(({ Status }) => onNode.includes(Status.State))
-      if (!isStopping || stopping.isOver) return lastRun
+      if (!isStopping || stopping.isOver) return { ended: lastRun, problems }
     }
     if (service?.cron === undefined || (lastRun?.iteration ?? 0) > iteration)
       throw new Error(`the result of run ${iteration} is unknown, because the job has changed or run again`)

@@ -1,5 +1,6 @@
 import { setTimeout as wait } from 'node:timers/promises'
 import { Command } from 'commander'
+import type { Problem } from '../../manager/problems/problem.js'
 import { DaemonClient } from '../daemon-client.js'
 import { formatOption, hostOption } from '../flags.js'
 import { isStdoutOpen } from '../output.js'
@@ -8,17 +9,27 @@ import { statusText, type SwarmState } from './text.js'
 const watchIntervalMs = 1000
 
 export const statusCommand = new Command('status')
-  .summary('Say whether every service runs as it should, and if not, why')
+  .summary('Say whether anybody has to act, and what to do')
   .description(
-    `Says in one sentence whether the swarm runs as it should. Then lists the services that have not converged, each
-with the reason and the last change before it. Exits with 0 only if every service has converged.`,
+    `Says in one sentence whether the swarm runs as it should. Then lists the services that have not converged, and
+every problem with its ways out. The first way out keeps the data. Exits with 0 only if nobody has to act.`,
   )
   .argument('[SERVICE|STACK]')
   .option('-w, --watch', 'Stay, and print the status again whenever it changes')
+  .option('--acknowledge <ID>', 'Accept a problem until it ends, instead of printing the status')
   .addOption(hostOption())
   .addOption(formatOption('Text for people, or what /skep/v1/status answers'))
-  .action(async (name = '', { watch, host, format }) => {
+  .action(async (name = '', { watch, acknowledge, host, format }) => {
     const api = new DaemonClient(host)
+    if (acknowledge !== undefined) {
+      if (watch || name !== '') throw new Error('--acknowledge takes neither --watch nor a service')
+      const problem = (await api.json(
+        'POST',
+        `/skep/v1/problems/${encodeURIComponent(acknowledge)}/acknowledge`,
+      )) as Problem
+      console.log(format === 'json' ? JSON.stringify(problem, undefined, 2) : `Acknowledged: ${problem.text}`)
+      return
+    }
     const path = `/skep/v1/status?name=${encodeURIComponent(name)}`
     for (let shown = ''; isStdoutOpen(); await wait(watchIntervalMs)) {
       const state = (await api.json('GET', path)) as SwarmState

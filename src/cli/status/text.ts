@@ -1,5 +1,5 @@
+import type { Problem } from '../../manager/problems/problem.js'
 import type { CronState } from '../../routes/schema/cron.js'
-import type { LeftData } from '../../store/stickiness.js'
 import { changeText, timeText, type FieldChange } from '../change-text.js'
 import { table } from '../table.js'
 import { cronLines } from './cron.js'
@@ -8,6 +8,8 @@ import { cronLines } from './cron.js'
 export interface SwarmState {
   readonly converged: boolean
   readonly summary: string
+  readonly problems: readonly Problem[]
+  readonly acknowledged: readonly (Problem & { readonly acknowledgedAt: string })[]
   readonly services: readonly {
     readonly serviceName: string
     readonly state: string
@@ -16,7 +18,6 @@ export interface SwarmState {
     readonly desired: number
     readonly revision: number
     readonly stability: string
-    readonly dataLeftBehind?: readonly LeftData[]
     readonly cron?: CronState
     readonly lastChange?: {
       readonly revision: number
@@ -28,30 +29,39 @@ export interface SwarmState {
 }
 
 /**
- * Formats the status: a one-sentence summary, then a row for each service that has not converged, then the cron jobs.
+ * Formats the status: a one-sentence summary, a row for each service that has not converged, the cron jobs, and the
+ * problems with their advice.
  * @param all whether to list converged services too.
  */
-export function statusText({ summary, services }: SwarmState, all: boolean): string {
-  const shown = services.filter(
-    ({ lastChange, cron }) => (all && cron === undefined) || lastChange !== undefined,
-  )
-  const leftData = services.flatMap(({ dataLeftBehind = [] }) => dataLeftBehind.flatMap(leftDataLines))
-  if (shown.length === 0) return [summary, ...cronLines(services), ...leftData].join('\n')
-  const rows = shown.flatMap(({ serviceName, state, reason, running, desired, lastChange }) => {
-    const first = [serviceName, state, `${running} of ${desired}`, reason]
-    return lastChange === undefined ? [first] : [first, ['', '', '', lastChangeText(lastChange)]]
-  })
+export function statusText({ summary, services, problems, acknowledged }: SwarmState, all: boolean): string {
+  const rows = services
+    .filter(({ lastChange, cron }) => (all && cron === undefined) || lastChange !== undefined)
+    .flatMap(({ serviceName, state, reason, running, desired, lastChange }) => {
+      const first = [serviceName, state, `${running} of ${desired}`, reason]
+      return lastChange === undefined ? [first] : [first, ['', '', '', lastChangeText(lastChange)]]
+    })
+  const header = ['SERVICE', 'STATE', 'RUNNING', 'REASON, AND THE LAST CHANGE']
+  const accepted = acknowledged.map(({ acknowledgedAt, text }) => [timeText(acknowledgedAt), text])
   return [
     summary,
-    '',
-    ...table([['SERVICE', 'STATE', 'RUNNING', 'REASON, AND THE LAST CHANGE'], ...rows]),
+    ...(rows.length === 0 ? [] : ['', ...table([header, ...rows])]),
     ...cronLines(services),
-    ...leftData,
+    ...(accepted.length === 0 ? [] : ['', ...table([['ACKNOWLEDGED', 'PROBLEM'], ...accepted])]),
+    ...problemLines(problems),
   ].join('\n')
 }
 
-function leftDataLines({ text, source, hostname }: LeftData): readonly string[] {
-  return ['', `! ${text}`, `  If you do not need it, run 'skep volume forget ${source} --node ${hostname}'`]
+/** Formats each problem as a blank line, its text, and its ways out with their commands. */
+export function problemLines(problems: readonly Problem[]): readonly string[] {
+  return problems.flatMap(({ id, kind, text, advice }) => {
+    const accept = { text: 'Or accept it.', command: `skep status --acknowledge ${id}` }
+    // An acknowledgement is a write, which needs a leader.
+    const ways = kind === 'no-leader' ? advice : [...advice, accept]
+    const lines = ways.flatMap(({ text: what, command }) =>
+      command === undefined || what.includes(command) ? [`  ${what}`] : [`  ${what}`, `      ${command}`],
+    )
+    return ['', `! ${text}`, ...lines]
+  })
 }
 
 const verbs: Readonly<Record<string, string>> = {

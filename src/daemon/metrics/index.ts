@@ -8,6 +8,7 @@ import { cronMetrics } from './cron.js'
 import { durationHistograms } from './durations.js'
 import { engineMetrics } from './engine.js'
 import { mergePages } from './merge.js'
+import { problemMetrics } from './problems.js'
 import { serviceSeries } from './service-series.js'
 import { nodeMetrics, skepMetrics, subnetMetrics } from './skep.js'
 import { swarmMetrics } from './swarm.js'
@@ -33,6 +34,7 @@ export class Metrics {
       nodeMetrics,
       subnetMetrics,
       cronMetrics,
+      problemMetrics,
       usageMetrics,
     ]
     this.#collects = collectors.map((collector) => collector(newGauge, countersOf(this.#registry)))
@@ -41,8 +43,10 @@ export class Metrics {
   /** Returns all metrics in the Prometheus text format, merged with the engine's own (`enginePage`). */
   text(env: Env, backend: Backend, enginePage?: () => Promise<string | undefined>): Promise<string> {
     return this.#scrapes.run(async () => {
+      // This comes first, because it computes the services' states in slices. The problems then find them cached.
+      const ofServices = await serviceSeries(env, backend.swarm.localManager())
       for (const collect of this.#collects) await collect(env, backend)
-      const page = (await this.#registry.metrics()) + (await serviceSeries(env, backend.swarm.localManager()))
+      const page = (await this.#registry.metrics()) + ofServices
       const ofEngine = await enginePage?.()
       return ofEngine === undefined ? page : mergePages(page, ofEngine)
     })

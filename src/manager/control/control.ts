@@ -18,7 +18,7 @@ import { removeService } from './services/remove.js'
 import { rollbackService, updateService } from './services/update.js'
 import { requestRebalance } from './rebalance.js'
 import { deployStack } from './stacks/deploy.js'
-import { noteBackup, updateSwarm } from './swarm.js'
+import { acknowledgeProblem, noteBackup, updateSwarm } from './swarm.js'
 import { cancelVolumeMove, forgetVolume, moveVolume } from './volume-moves.js'
 import { createVolume, removeVolume, updateVolume } from './volumes.js'
 
@@ -63,6 +63,7 @@ export function createControl(
     cancelVolumeMove: (args) => cancelVolumeMove(context, args),
     forgetVolume: (args) => forgetVolume(context, args),
     deployStack: (args) => deployStack(context, args),
+    acknowledgeProblem: (args) => acknowledgeProblem(context, args),
     noteBackup: () => noteBackup(context),
     updateSwarm: (args) => updateSwarm(context, args),
   }

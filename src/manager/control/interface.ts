@@ -1,6 +1,6 @@
 import type { Dependency } from '../../model/dependencies.js'
 import type { FoundImage } from '../../model/local-images.js'
-import type { Cluster, MoveEnd } from '../../model/objects.js'
+import type { Acknowledgement, Cluster, MoveEnd } from '../../model/objects.js'
 import type {
   ConfigSpec,
   NetworkSpec,
@@ -104,9 +104,9 @@ export interface Control {
    * Runs a cron job now, regardless of its schedule. Docker has no such call.
    * @returns the `JobIteration` of the new tasks.
    * @throws {SwarmError} FailedPrecondition if the service is not a cron job; AlreadyExists if the job is already
-   *   running, unless it is configured to replace the running instance.
+   *   running, unless `replace` or its labels say to replace that run.
    */
-  runJob(args: { readonly id: string }): Promise<{ readonly iteration: number }>
+  runJob(args: { readonly id: string; readonly replace?: boolean }): Promise<{ readonly iteration: number }>
   /**
    * Removes a service and its revisions. The orchestrator stops its tasks afterwards.
    * Behaviour: moby/swarmkit manager/controlapi/service.go, RemoveService.
@@ -282,6 +282,10 @@ export interface Control {
     readonly name: string
     readonly node?: string | undefined
   }): Promise<{ readonly forgotten: readonly MoveEnd[] }>
+  /**
+   * Records that a user accepts a problem. The caller must have found it with `findProblems`. Docker has no such call.
+   */
+  acknowledgeProblem(args: Omit<Acknowledgement, 'atMs'>): Promise<void>
   /** Records that a backup has just completed. Docker has no such call. */
   noteBackup(args: Readonly<Record<string, never>>): Promise<void>
   /**

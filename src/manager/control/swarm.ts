@@ -87,6 +87,17 @@ export async function noteBackup({ store }: ControlContext): Promise<void> {
   })
 }
 
+export async function acknowledgeProblem(
+  { store }: ControlContext,
+  { id, services }: Parameters<Control['acknowledgeProblem']>[0],
+): Promise<void> {
+  await store.update((tx) => {
+    const { id: clusterId, acknowledgements: known = [] } = existingCluster(tx)
+    if (known.some((other) => other.id === id)) return
+    tx.update('clusters', clusterId, { acknowledgements: [...known, { id, services, atMs: tx.nowMs }] })
+  })
+}
+
 /** @throws {SwarmError} InvalidArgument. Behaviour: moby/swarmkit manager/controlapi/cluster.go, validateClusterSpec. */
 export function validateSwarmSpec(spec: SwarmSpec): void {
   const expiry = spec.CAConfig?.NodeCertExpiry ?? 0

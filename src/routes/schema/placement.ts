@@ -4,7 +4,19 @@ import { example, flag, int64, list, text } from '../../model/spec/schema.js'
 import { responseStruct, oneOf, optional } from './response.js'
 import { nodeId, serviceId, taskId, taskStates } from './objects.js'
 import { flagArgument, idParams, operation } from './operation.js'
-import { LeftDataSchema } from './status.js'
+
+const LeftDataSchema = responseStruct(
+  'LeftData',
+  {
+    type: oneOf(['volume', 'bind'], 'The type of the mount.'),
+    source: text('Name of the volume, or path on the host.'),
+    nodeId: text('ID of the node that has the data.'),
+    hostname: text('Hostname of that node.'),
+    replica: text('Service and slot, such as `db.1`.'),
+    text: text('The same in a sentence.'),
+  },
+  'Local data that stayed on a node when its replica started on another one.',
+)
 
 const use = {
   total: int64('Amount that the node has.'),

@@ -2,6 +2,7 @@ import { Type } from 'typebox'
 import { flag, int64, list, text } from '../../model/spec/schema.js'
 import { serviceStateNames } from '../../manager/orchestrator/status/service-state.js'
 import { stabilityNames } from '../../manager/orchestrator/status/stability.js'
+import { problemKinds } from '../../manager/problems/problem.js'
 import { responseStruct, nullable, oneOf, optional, time } from './response.js'
 import { CronStateSchema } from './cron.js'
 import { SpecChangeSchema } from './history.js'
@@ -20,19 +21,6 @@ const LastChangeSchema = responseStruct(
     ),
   },
   'The update that gave a service its current spec.',
-)
-
-export const LeftDataSchema = responseStruct(
-  'LeftData',
-  {
-    type: oneOf(['volume', 'bind'], 'The type of the mount.'),
-    source: text('Name of the volume, or path on the host.'),
-    nodeId: text('ID of the node that has the data.'),
-    hostname: text('Hostname of that node.'),
-    replica: text('Service and slot, such as `db.1`.'),
-    text: text('The same in a sentence.'),
-  },
-  'Local data that stayed on a node when its replica started on another one.',
 )
 
 const ServiceStateSchema = responseStruct(
@@ -63,9 +51,6 @@ const ServiceStateSchema = responseStruct(
           '`restarting`: its task has ended, and the next one has not started. `given-up`: it has failed, and its ' +
           'restart policy does not start it again.',
       ),
-    ),
-    dataLeftBehind: optional(
-      list(LeftDataSchema, 'Data that replicas left on other nodes. Absent if there is none.'),
     ),
     lastChange: optional(LastChangeSchema),
     cron: optional(CronStateSchema),
@@ -115,13 +100,41 @@ const DownNodeSchema = responseStruct(
   'A node that the managers cannot reach.',
 )
 
+const AdviceSchema = responseStruct(
+  'ProblemAdvice',
+  {
+    text: text('What to do, in one sentence.'),
+    command: optional(text('The shell command that does it, on a manager. Absent if no command can.')),
+  },
+  'A way out of a problem.',
+)
+
+const problemFields = {
+  id: text('Identifies this occurrence of the problem.'),
+  kind: oneOf(problemKinds, 'What is wrong. `service`: the service is not in a settled state.'),
+  text: text('The problem in one sentence.'),
+  advice: list(AdviceSchema, 'The ways out. The first one keeps the data.'),
+  services: list(text('Name of a service.'), 'The affected services. They may no longer exist.'),
+}
+
+const ProblemSchema = responseStruct('Problem', problemFields, 'Something that needs attention.')
+
+const AcknowledgedProblemSchema = responseStruct(
+  'AcknowledgedProblem',
+  { ...problemFields, acknowledgedAt: time('When a user accepted the problem.') },
+  'A problem that lasts, but that a user has accepted.',
+)
+
 export const SwarmStateSchema = responseStruct(
   'SwarmState',
   {
-    converged: flag(
-      'Every service is `converged`, `complete`, `scheduled` or `stopped`, and the swarm has a leader.',
-    ),
+    converged: flag('Nobody has to act: `problems` is empty.'),
     summary: text('The state of the swarm in one sentence.'),
+    problems: list(
+      ProblemSchema,
+      'What needs attention. With `name`, only the problems of those services, and a missing leader.',
+    ),
+    acknowledged: list(AcknowledgedProblemSchema, 'The problems that users have accepted.'),
     hasLeader: flag(
       'The swarm has a leader. Without one, the other members show the last state that this manager knows.',
     ),
@@ -143,7 +156,7 @@ export const statusOperations = {
     id: 'SwarmStatus',
     summary: 'Say whether the swarm runs as it should',
     description:
-      'Returns the state of every service. For services that have not converged, also the reason and the last change.',
+      'Returns the problems, and the state of every service. For services that have not converged, also the reason and the last change.',
     query: {
       name: Type.String({
         description: 'ID or name of a service, or name of a stack. If absent, all services are returned.',
@@ -151,5 +164,15 @@ export const statusOperations = {
     },
     responses: { 200: { description: 'The state of the swarm.', schema: SwarmStateSchema } },
     errors: [400, 404, 500, 503],
+  }),
+  acknowledge: operation({
+    tag: 'Skep',
+    id: 'ProblemAcknowledge',
+    summary: 'Accept a problem',
+    description:
+      'Moves a problem from `problems` to `acknowledged` in the status, until it ends. If it occurs again, it is a new problem.',
+    params: Type.Object({ id: Type.String({ description: 'ID of the problem.' }) }),
+    responses: { 200: { description: 'The accepted problem.', schema: ProblemSchema } },
+    errors: [404, 500, 503],
   }),
 }

@@ -4,16 +4,22 @@ import { cronRulesOf, nextRunMs, type EndedRun } from '../../model/cron.js'
 import type { Service } from '../../model/objects.js'
 import { formatTime } from '../../model/time.js'
 import type { RouteContext, WithId } from '../context.js'
+import { strictBoolean } from '../http/query.js'
 import { sendJson } from '../http/response.js'
 import { cronOperations as operations, type CronState } from '../schema/cron.js'
 
 /** The route behind `skep run`. */
 export function runRoute(app: FastifyInstance, { backend: { swarm } }: RouteContext): void {
-  app.post<WithId>('/skep/v1/services/:id/run', { schema: operations.run }, async ({ params }, reply) => {
-    const { view, control } = await swarm.manager()
-    const { id } = findService(view, params.id)
-    return sendJson(reply, { serviceId: id, ...(await control.runJob({ id })) })
-  })
+  app.post<WithId>(
+    '/skep/v1/services/:id/run',
+    { schema: operations.run },
+    async ({ params, query }, reply) => {
+      const replace = strictBoolean(query, 'replace')
+      const { view, control } = await swarm.manager()
+      const { id } = findService(view, params.id)
+      return sendJson(reply, { serviceId: id, ...(await control.runJob({ id, replace })) })
+    },
+  )
 }
 
 /** Describes a cron job for `/skep/v1/status`. Undefined for other services. @param nowMs Unix time. */

@@ -41,7 +41,7 @@ test('completion offers the subcommands of skep volume, each with its own flags 
 })
 
 test('completion offers flags and their values', async () => {
-  assert.deepEqual(await values('status', '--'), ['--watch', '--host', '--format', '--help'])
+  assert.deepEqual(await values('status', '--'), ['--watch', '--acknowledge', '--host', '--format', '--help'])
   assert.deepEqual(await values('status', '--format', ''), ['text', 'json'])
   assert.deepEqual(await values('history', '--rollback', '2', 'we'), ['web'])
   assert.deepEqual(await values('history', 'web', '--format', 'j'), ['json'])

@@ -110,7 +110,7 @@ test('a deployment keeps waiting through a restart of the daemon, and ignores a 
     away,
     new DaemonError(503, 'This node is not a swarm manager.'),
     { hasLeader: false, services: [] },
-    { hasLeader: true, services: [service('converged', 'stable')] },
+    { hasLeader: true, services: [service('converged', 'stable')], problems: [] },
   )
   const open = responding<never>(away)
   assert.equal(await follow({ json, open }, 'shop', [web], aMinute()), 'converged')

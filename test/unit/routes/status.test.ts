@@ -52,7 +52,7 @@ test('the status names what has not converged, the reason, and the last change',
   assert.equal(converged, false)
   assert.equal(
     summary,
-    '1 of 2 services converged · 1 pending · node b is down · managers 1 of 1, can lose none',
+    '2 problems · 1 of 2 services converged · 1 pending · node b is down · managers 1 of 1, can lose none',
   )
   const [first, second] = services
   assert.deepEqual(
@@ -99,7 +99,10 @@ test("without a leader, the status reports that and shows this manager's last kn
   tested.swarm.refusal = new SwarmError('Unknown', 'The swarm does not have a leader.')
   const { converged, summary, services } = await statusOf(tested)
   assert.equal(converged, false)
-  assert.match(summary, /^the swarm has no leader, and accepts no changes · 2 of 2 services converged · /)
+  assert.match(
+    summary,
+    /^1 problem · the swarm has no leader, and accepts no changes · 2 of 2 services converged · /,
+  )
   assert.equal(services.length, 2)
 })
 
@@ -130,6 +133,8 @@ test('the status text shows the last change below the reason', () => {
     {
       converged: false,
       summary: '0 of 1 services converged · 1 failing',
+      problems: [],
+      acknowledged: [],
       services: [
         {
           serviceName: 'web',

@@ -38,7 +38,7 @@ export function scheduleJob(
 /** Implements `Control.runJob`. */
 export function runJob(
   { store }: ControlContext,
-  { id }: Parameters<Control['runJob']>[0],
+  { id, replace = false }: Parameters<Control['runJob']>[0],
 ): ReturnType<Control['runJob']> {
   return store.update((tx) => {
     const service = findService(tx, id)
@@ -49,10 +49,10 @@ export function runJob(
         `service ${spec.Name} has no label ${cronLabel}; to run another job again, use 'docker service update --force'`,
       )
     }
-    if (cron.run !== undefined && cronRulesOf(spec.Labels)?.overlap === 'skip') {
+    if (cron.run !== undefined && !replace && cronRulesOf(spec.Labels)?.overlap === 'skip') {
       throw clusterError(
         'AlreadyExists',
-        `run ${cron.run.iteration} of ${spec.Name} is still in progress; wait for it, or set the label ${cronLabel}.overlap=replace`,
+        `run ${cron.run.iteration} of ${spec.Name} is still in progress; wait for it, or stop it with 'skep run --replace ${spec.Name}'`,
       )
     }
     return { iteration: startRun(tx, service, cron) }

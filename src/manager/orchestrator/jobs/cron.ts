@@ -50,7 +50,11 @@ export function followSchedule(tx: Tx, service: Service, leadsSinceMs: number, l
   if (due.isMissed || (cron.run !== undefined && rules.overlap === 'skip')) {
     const reason = due.isMissed ? 'its catch-up window has passed' : 'the previous run is still in progress'
     log.warn({ service: spec.Name, scheduled: formatTime(due.scheduledMs) }, `skipping a cron run: ${reason}`)
-    tx.update('services', id, { cron: next })
+    const cause = due.isMissed ? 'late' : 'overlap'
+    const afterIteration = service.jobStatus?.iteration ?? 0
+    tx.update('services', id, {
+      cron: { ...next, skipped: { scheduledMs: due.scheduledMs, cause, afterIteration } },
+    })
   } else startRun(tx, service, next)
   return clusterMs
 }

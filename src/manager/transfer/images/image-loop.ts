@@ -85,7 +85,7 @@ class ImageLoop implements Loop {
     this.#cancelTimer = env.after(tickEveryMs, this.#wake)
     const use = (this.#use ??= imageUse(view))
     this.#startCopies(use)
-    this.#sweeper.startDue(use.digests)
+    this.#sweeper.startDue(use)
     await this.#dropRecords(use)
   }
 

@@ -1,6 +1,7 @@
 import { localDigestOf, localDigestOfTask } from '../../../model/local-images.js'
 import type { LocalImage, Node, Task } from '../../../model/objects.js'
 import { hasPlatform } from '../../../model/platform.js'
+import { isJob } from '../../../model/service-mode.js'
 import { isDesired } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import { awaitedImage, acceptsImageCalls } from '../../../store/local-images.js'
@@ -13,6 +14,8 @@ const minCopies = 2
 export interface ImageUse {
   readonly digests: ReadonlySet<string>
   readonly serviceIds: ReadonlySet<string>
+  /** The current images of jobs and of services without replicas. No container protects them from a prune. */
+  readonly exposed: ReadonlySet<string>
 }
 
 export interface DesiredCopy {
@@ -32,9 +35,13 @@ export function imageUse(view: View): ImageUse {
   ].filter(({ spec }) => localDigestOf(spec) !== undefined)
   const deployed = view.deployments.unsorted().flatMap(({ services }) => services)
   const all = [...specs.map(({ spec }) => spec), ...deployed]
+  const idle = view.services
+    .unsorted()
+    .filter(({ spec }) => isJob(spec) || spec.Mode?.Replicated?.Replicas === 0)
   return {
     digests: new Set(all.flatMap((spec) => localDigestOf(spec) ?? [])),
     serviceIds: new Set(specs.map(({ serviceId }) => serviceId)),
+    exposed: new Set(idle.flatMap(({ spec }) => localDigestOf(spec) ?? [])),
   }
 }
 

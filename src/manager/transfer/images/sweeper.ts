@@ -5,11 +5,12 @@ import type { Node } from '../../../model/objects.js'
 import { setHolder, acceptsImageCalls } from '../../../store/local-images.js'
 import { invoke } from '../../../wire/transfer/calls.js'
 import { calleeOf, callTimeoutMs, type ImageContext } from './copy.js'
+import type { ImageUse } from './plan.js'
 import { imageCalls } from '../../../wire/transfer/image-calls.js'
 
 export const sweepEveryMs = 60_000
-/** A node that has an unused image is cleaned up at this shorter interval instead of every `sweepEveryMs`. */
-const cleanUpEveryMs = 10_000
+/** The interval for a node with an image that is unused, or that a prune would delete unnoticed. */
+const soonMs = 10_000
 const maxSweeps = 4
 
 /** Periodically sends nodes the list of images in use, and records which images they still have. */
@@ -31,11 +32,13 @@ export class Sweeper {
    * Starts an image cleanup (sweep) on each node that is due for one. Covers the nodes known to have images, and all
    * managers, because images are built there.
    */
-  startDue(used: ReadonlySet<string>): void {
+  startDue({ digests: used, exposed }: ImageUse): void {
     const { env, store } = this.#context
     const images = store.view.localImages.unsorted()
     const holders = new Set(images.flatMap((image) => image.holders))
-    const untidy = new Set(images.flatMap((image) => (used.has(image.id) ? [] : image.holders)))
+    const urgent = new Set(
+      images.flatMap(({ id, holders }) => (used.has(id) && !exposed.has(id) ? [] : holders)),
+    )
     const nowMs = env.monotonicMs()
     for (const node of store.view.nodes.unsorted()) {
       const { id, role } = node
@@ -43,7 +46,7 @@ export class Sweeper {
         this.#sweptAtMs.delete(id)
         continue
       }
-      const dueMs = (this.#sweptAtMs.get(id) ?? -Infinity) + (untidy.has(id) ? cleanUpEveryMs : sweepEveryMs)
+      const dueMs = (this.#sweptAtMs.get(id) ?? -Infinity) + (urgent.has(id) ? soonMs : sweepEveryMs)
       if (nowMs < dueMs || this.#running.has(id) || this.#running.size >= maxSweeps) continue
       this.#running.add(id)
       void this.#sweep(node, [...used])

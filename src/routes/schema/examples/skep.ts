@@ -80,6 +80,8 @@ export const skepExamples: Examples = {
     response: {
       converged: true,
       summary: '1 of 1 services converged · managers 1 of 1, can lose none',
+      problems: [],
+      acknowledged: [],
       versions: {
         clusterVersion: 1,
         builds: [{ release: '0.1.0', clusterVersion: 1, hostnames: ['node-1'] }],
@@ -148,7 +150,7 @@ export const skepExamples: Examples = {
               check: 'disk space',
               result: 'warn',
               measured: '812 MB free in /var/lib/skep',
-              fix: 'Delete unused containers and images with `docker system prune`, or enlarge the disk',
+              fix: 'Enlarge the disk, or delete the build cache and untagged images: `docker builder prune -f; docker image prune -f`',
             },
           ],
         },
@@ -177,6 +179,16 @@ export const skepExamples: Examples = {
           spec: storedSpecOf(2),
         },
       ],
+    },
+  },
+  ProblemAcknowledge: {
+    id: '3f9c1b7e20',
+    response: {
+      id: '3f9c1b7e20',
+      kind: 'node-down',
+      text: 'node node-2 is down',
+      advice: [{ text: 'Start node-2, its engine and its skepd.' }],
+      services: [],
     },
   },
   ServiceRollback: { id: 'web', query: { revision: 1 }, response: { serviceId: ids.service, revision: 1 } },

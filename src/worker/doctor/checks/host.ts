@@ -19,7 +19,9 @@ export const hostChecks = [
   check('disk space', 'space', ({ path, freeBytes }) => {
     const measured = `${Math.floor(freeBytes / megabyte)} MB free in ${path}`
     if (freeBytes >= spaceWarnBytes) return ok(measured)
-    const fix = 'Delete unused containers and images with `docker system prune`, or enlarge the disk'
+    // `docker system prune` would also delete stopped containers, with the files that they have written.
+    const fix =
+      'Enlarge the disk, or delete the build cache and untagged images: `docker builder prune -f; docker image prune -f`'
     return freeBytes >= spaceFailBytes
       ? warn(measured, fix)
       : fail(`${measured}: skepd stops when the disk is full`, fix)

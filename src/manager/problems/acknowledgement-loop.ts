@@ -1,0 +1,45 @@
+import { clusterOf } from '../../model/cluster-of.js'
+import type { LoopFactory } from '../../store/loop.js'
+import type { Tx } from '../../store/store.js'
+import { findProblems } from './index.js'
+import type { ProblemFacts } from './problem.js'
+
+/** A problem can end without a commit, for example when a manager responds again. */
+const recheckMs = 1000
+
+/** Deletes an acknowledgement as soon as its problem has ended, so that it never hides a later occurrence. */
+export function acknowledgementLoop(managerStatus: ProblemFacts['managerStatus']): LoopFactory {
+  return (env, store, wake) => {
+    let cancelTimer: () => void = () => undefined
+    const hasAny = () => clusterOf(store.view)?.acknowledgements !== undefined
+    return {
+      name: 'acknowledgements',
+      get hasWork() {
+        return hasAny()
+      },
+      start: () => undefined,
+      onCommit: () => undefined,
+      stop: () => cancelTimer(),
+      async tick() {
+        cancelTimer()
+        if (!hasAny()) return
+        cancelTimer = env.after(recheckMs, wake)
+        await store.update((tx) => dropEnded(tx, managerStatus))
+      },
+    }
+  }
+}
+
+function dropEnded(tx: Tx, managerStatus: ProblemFacts['managerStatus']): void {
+  const cluster = clusterOf(tx)
+  if (cluster?.acknowledgements === undefined) return
+  const names = new Set(cluster.acknowledgements.flatMap(({ services }) => services))
+  const { acknowledged } = findProblems(
+    { view: tx, nowMs: tx.clusterMs, hasLeader: true, managerStatus },
+    { hasService: (name) => names.has(name), hasSwarm: true },
+  )
+  const lasting = new Set(acknowledged.map(({ id }) => id))
+  const kept = cluster.acknowledgements.filter(({ id }) => lasting.has(id))
+  if (kept.length === cluster.acknowledgements.length) return
+  tx.update('clusters', cluster.id, { acknowledgements: kept.length === 0 ? undefined : kept })
+}

@@ -1,0 +1,128 @@
+import { declaredDataMounts, isTemplate, serviceOfUser, volumeKey } from '../../model/local-volumes.js'
+import type { LocalVolume, Service, VolumeMove } from '../../model/objects.js'
+import { hasEnded } from '../../model/volume-move.js'
+import { copiesOf } from '../../store/local-volumes.js'
+import type { View } from '../../store/schema.js'
+import { copyUsedBy, dataLeftBy, hostnameOfCopy } from '../../store/stickiness.js'
+import { namedVolume } from '../../store/volume-moves.js'
+import { nodeArgument, problemId, shell, type Advice, type Problem } from './problem.js'
+
+type Copy = Pick<LocalVolume, 'type' | 'source' | 'nodeId' | 'hostname'>
+
+/** Finds the data that replicas left on other nodes, even if their service has no tasks or was removed. */
+export function leftDataProblems(view: View): readonly Problem[] {
+  const names = new Set(view.localVolumes.unsorted().flatMap(({ leftBy }) => leftBy.map(serviceOfUser)))
+  return [...names].flatMap((name) =>
+    dataLeftBy(view, name).map((left): Problem => {
+      const { replica, nodeId, hostname, text } = left
+      const current = copyUsedBy(view, replica, volumeKey(left))
+      const use = {
+        text: `Return ${replica} to the data on ${hostname}. Skep deletes neither copy.`,
+        command: shell`skep volume use ${left.source} ${nodeArgument(view, nodeId, hostname)}`,
+      }
+      return {
+        id: problemId('left', volumeKey(left), nodeId, replica, current?.nodeId),
+        kind: 'data-left-behind',
+        text,
+        advice: [view.nodes.get(nodeId) === undefined ? rejoin(view, left) : use, forget(view, left)],
+        services: [name],
+      }
+    }),
+  )
+}
+
+/** Finds the data of an idle service that is on a dead or removed node. No waiting task reveals it. */
+export function unreachableDataProblems(view: View, { spec }: Service): readonly Problem[] {
+  const { Name: name = '' } = spec
+  const mounts = declaredDataMounts(spec.TaskTemplate)
+  const copies = mounts.some(isTemplate)
+    ? view.localVolumes.unsorted()
+    : [...new Set(mounts.flatMap((mount) => copiesOf(view, mount)))]
+  return copies.flatMap((copy): Problem | readonly [] => {
+    const node = view.nodes.get(copy.nodeId)
+    if (node !== undefined && node.status.state !== 'down') return []
+    if (!copy.users.some((user) => serviceOfUser(user) === name)) return []
+    const hostname = hostnameOfCopy(view, copy)
+    const fate = node === undefined ? 'was removed from the swarm' : 'is down'
+    const keep = node === undefined ? rejoin(view, copy) : { text: `Bring ${hostname} back.` }
+    return {
+      id: problemId('unreachable', name, copy.id, node?.status.sinceMs),
+      kind: 'data-unreachable',
+      text: `${name} has its data in ${volumeKey(copy)} on ${hostname}, which ${fate}`,
+      advice: [keep, forget(view, { ...copy, hostname })],
+      services: [name],
+    }
+  })
+}
+
+/** The way back to the data of a removed node. A host that joins again is a new node with the old hostname. */
+function rejoin(view: View, { source, hostname }: Copy): Advice {
+  const namesake = view.nodes
+    .by('name', hostname.toLowerCase())
+    .find(({ status }) => status.state === 'ready')
+  if (namesake === undefined) return { text: `Join the host ${hostname} to the swarm again.` }
+  return {
+    text: `If the new node ${hostname} is the same host, use the data there.`,
+    command: shell`skep volume use ${source} ${nodeArgument(view, namesake.id, hostname)}`,
+  }
+}
+
+function forget(view: View, { source, nodeId, hostname }: Copy): Advice {
+  return {
+    text: 'If you do not need that data, let Skep forget it. This deletes no files.',
+    command: shell`skep volume forget ${source} --node ${nodeArgument(view, nodeId, hostname)}`,
+  }
+}
+
+/** Finds the volume moves that must retry a step, and those that failed and were not tried again. */
+export function moveProblems(view: View): readonly Problem[] {
+  const moves = view.volumeMoves.unsorted()
+  const isRetried = ({ volumes, createdAtMs }: VolumeMove) =>
+    moves.some((other) => other.createdAtMs > createdAtMs && other.volumes.some((v) => volumes.includes(v)))
+  return moves.flatMap((move): Problem | readonly [] => {
+    const { id, volumes, from, to, state, error, replace } = move
+    const isStuck = !hasEnded(move) && error !== undefined
+    if (!isStuck && (state !== 'failed' || isRetried(move))) return []
+    const [name = ''] = volumes
+    const users = volumes
+      .flatMap((volume) => copiesOf(view, namedVolume(volume)))
+      .flatMap(({ users }) => users)
+    const [source, target] = [from, to].map(({ nodeId, hostname }) => nodeArgument(view, nodeId, hostname))
+    const again = shell`skep volume move ${name} ${target ?? ''} --from ${source ?? ''}`
+    return {
+      id: problemId('move', id, isStuck ? 'stuck' : state),
+      kind: isStuck ? 'move-stuck' : 'move-failed',
+      text: `the move of volume ${name} from ${from.hostname} to ${to.hostname} ${isStuck ? 'is stuck' : 'failed'}: ${error}`,
+      advice: isStuck
+        ? [
+            {
+              text: `Cancel the move. The data stays on ${from.hostname}.`,
+              command: shell`skep volume move ${name} --cancel`,
+            },
+            { text: 'Remove the cause. The move then continues by itself.' },
+          ]
+        : [
+            {
+              text: `The data is still on ${from.hostname}. Remove the cause, and try again.`,
+              command: replace ? `${again} --replace` : again,
+            },
+          ],
+      services: [...new Set(users.map(serviceOfUser))],
+    }
+  })
+}
+
+/** Finds the cluster volumes that their plugin cannot create or delete. The user's command has succeeded before. */
+export function clusterVolumeProblems(view: View): readonly Problem[] {
+  return view.volumes.unsorted().flatMap(({ id, spec, error, pendingDelete }): Problem | readonly [] => {
+    if (error === undefined) return []
+    const verb = pendingDelete === true ? 'delete' : 'create'
+    return {
+      id: problemId('cluster-volume', id, verb),
+      kind: 'cluster-volume',
+      text: `plugin ${spec.Driver.Name} cannot ${verb} volume ${spec.Name}: ${error}`,
+      advice: [{ text: 'Repair the plugin or its storage. Skep retries by itself.' }],
+      services: [],
+    }
+  })
+}

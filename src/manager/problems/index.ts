@@ -1,0 +1,46 @@
+import { clusterOf } from '../../model/cluster-of.js'
+import { clusterVolumeProblems, leftDataProblems, moveProblems } from './data.js'
+import { nodeProblems, noLeader } from './nodes.js'
+import { problemKinds, type Problem, type ProblemFacts } from './problem.js'
+import { serviceProblems } from './services.js'
+
+/** Which problems to find. A missing leader is a problem in every scope. */
+export interface ProblemScope {
+  readonly hasService: (name: string) => boolean
+  /** Whether to include the problems that belong to no service, such as a dead node. */
+  readonly hasSwarm: boolean
+}
+
+export interface Problems {
+  /** Nobody has to act if this is empty. */
+  readonly open: readonly Problem[]
+  readonly acknowledged: readonly (Problem & { readonly acknowledgedAtMs: number })[]
+}
+
+const everything: ProblemScope = { hasService: () => true, hasSwarm: true }
+
+/**
+ * Finds everything that needs a person's attention. This is the only definition of "converged": `skep status`, the
+ * dashboard, the metrics and the exit codes of `skep deploy` and `skep run` all follow from it.
+ */
+export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = everything): Problems {
+  const { view, hasLeader } = facts
+  const services = view.services.unsorted().filter(({ spec }) => hasService(spec.Name ?? ''))
+  const found = [
+    ...nodeProblems(facts),
+    ...leftDataProblems(view),
+    ...moveProblems(view),
+    ...clusterVolumeProblems(view),
+    ...services.flatMap((service) => serviceProblems(facts, service)),
+  ]
+    .filter(({ services: names }) => (names.length === 0 ? hasSwarm : names.some(hasService)))
+    .sort((a, b) => problemKinds.indexOf(a.kind) - problemKinds.indexOf(b.kind) || (a.text < b.text ? -1 : 1))
+  const times = new Map(clusterOf(view)?.acknowledgements?.map(({ id, atMs }) => [id, atMs]))
+  return {
+    open: [...(hasLeader ? [] : [noLeader]), ...found.filter(({ id }) => !times.has(id))],
+    acknowledged: found.flatMap((problem) => {
+      const acknowledgedAtMs = times.get(problem.id)
+      return acknowledgedAtMs === undefined ? [] : { ...problem, acknowledgedAtMs }
+    }),
+  }
+}

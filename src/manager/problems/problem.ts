@@ -1,0 +1,70 @@
+import { createHash } from 'node:crypto'
+import type { Node } from '../../model/objects.js'
+import type { View } from '../../store/schema.js'
+
+/** The kinds of problems, in the order in which the status lists them. `docs/status.md` describes each. */
+export const problemKinds = [
+  'no-leader',
+  'node-down',
+  'manager-unreachable',
+  'data-left-behind',
+  'data-unreachable',
+  'move-stuck',
+  'move-failed',
+  'cluster-volume',
+  'image-missing',
+  'cron-hung',
+  'cron-skipped',
+  'service',
+] as const
+
+export interface Advice {
+  /** One sentence. */
+  readonly text: string
+  /** A shell command for a manager. Absent if no command can do it. */
+  readonly command?: string
+}
+
+/** Something that needs a person's attention. */
+export interface Problem {
+  /** Identifies one occurrence. It is the same on every manager. */
+  readonly id: string
+  readonly kind: (typeof problemKinds)[number]
+  readonly text: string
+  /** The ways out. The first one keeps the data. */
+  readonly advice: readonly Advice[]
+  /** The names of the affected services. They may no longer exist. */
+  readonly services: readonly string[]
+}
+
+/** What a manager knows about the swarm. */
+export interface ProblemFacts {
+  readonly view: View
+  /** Cluster time. */
+  readonly nowMs: number
+  /** False if `view` may be stale. */
+  readonly hasLeader: boolean
+  /** Returns whether a manager responds to the leader. Undefined if it is not a Raft member. */
+  readonly managerStatus: (node: Node) => { readonly reachability: string } | undefined
+}
+
+/** Returns a problem's ID. @param occurrence the values that change if the problem goes away and returns. */
+export function problemId(...occurrence: readonly (string | number | undefined)[]): string {
+  return createHash('sha256').update(JSON.stringify(occurrence)).digest('hex').slice(0, 10)
+}
+
+/** A template tag that quotes each value for the shell. */
+export function shell(parts: TemplateStringsArray, ...values: readonly string[]): string {
+  const quote = (word: string) =>
+    /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
+  return String.raw(parts, ...values.map(quote))
+}
+
+/**
+ * Returns how a command names a node: by its hostname, or by its ID if another node has that hostname or the hostname
+ * could pass for an option. A worker chooses its own hostname.
+ */
+export function nodeArgument(view: View, nodeId: string, hostname: string): string {
+  const isTaken = view.nodes.by('name', hostname.toLowerCase()).some(({ id }) => id !== nodeId)
+  return isTaken || !/^\w[\w.-]*$/.test(hostname) ? nodeId : hostname
+}

@@ -1,0 +1,149 @@
+import { localDigestOf } from '../../model/local-images.js'
+import type { Service } from '../../model/objects.js'
+import { stackOf } from '../../model/stack.js'
+import { hasPlacementError } from '../../model/task-predicates.js'
+import { formatTime } from '../../model/time.js'
+import { hostnameOf } from '../../store/local-images.js'
+import type { View } from '../../store/schema.js'
+import { isSettled, serviceState, stabilityOf, type ServiceState } from '../orchestrator/index.js'
+import { unreachableDataProblems } from './data.js'
+import { problemId, shell, type Advice, type Problem, type ProblemFacts } from './problem.js'
+
+/** Finds the problems of one service: its state, its image, its schedule, and its data while it has no tasks. */
+export function serviceProblems(facts: ProblemFacts, service: Service): readonly Problem[] {
+  const { view, nowMs } = facts
+  const state = serviceState(view, service, nowMs)
+  const isIdle = state.state === 'stopped' || state.state === 'scheduled'
+  return [
+    ...(isSettled(state) ? [] : [unsettled(facts, service, state)]),
+    ...(isIdle ? unreachableDataProblems(view, service) : []),
+    ...missingImage(view, service),
+    ...skippedRun(service),
+  ]
+}
+
+function unsettled(facts: ProblemFacts, service: Service, current: ServiceState): Problem {
+  const { id, spec, specVersion, cron } = service
+  const { Name: name = '' } = spec
+  const { state, reason, running } = current
+  // Only the scheduler's reasons become advice. A worker writes the other errors, and must not recommend commands.
+  const waysOut = facts.view.tasks
+    .by('service', id)
+    .filter(hasPlacementError)
+    .map(({ status }) => adviceIn(status.err ?? ''))
+    .find((advice) => advice.length > 0)
+  return {
+    id: problemId('service', id, specVersion, state, running, cron?.lastRun?.iteration, waysOut?.[0]?.text),
+    kind: 'service',
+    text: `service ${name} is ${state}: ${reason}`,
+    advice: waysOut ?? usualAdvice(facts, service, current),
+    services: [name],
+  }
+}
+
+const quotedCommand = /'((?:skep|docker) [\w@%+=:,./ -]+)'/g
+
+/**
+ * Extracts the ways out from a reason of the form `CAUSE: do this, or run 'COMMAND'`, in their order. Returns none if
+ * the reason names no command.
+ */
+function adviceIn(reason: string): readonly Advice[] {
+  const firstAt = reason.search(quotedCommand)
+  if (firstAt === -1) return []
+  const cause = reason.lastIndexOf(': ', firstAt)
+  return reason
+    .slice(cause === -1 ? 0 : cause + 2)
+    .split(/[,;] or /)
+    .map((clause) => {
+      const command = [...clause.matchAll(quotedCommand)].map(([, words]) => words).join(' && ')
+      return { text: `${clause.charAt(0).toUpperCase()}${clause.slice(1)}.`, ...(command && { command }) }
+    })
+}
+
+function usualAdvice(
+  { view, nowMs }: ProblemFacts,
+  service: Service,
+  state: ServiceState,
+): readonly Advice[] {
+  const { Name: name = '' } = service.spec
+  const logs = { text: 'Read its logs.', command: shell`docker service logs --tail 50 ${name}` }
+  const history = {
+    text: 'See what the update changed, and deploy a correction.',
+    command: shell`skep history ${name}`,
+  }
+  switch (state.state) {
+    case 'pending':
+      return [{ text: 'See what it waits for.', command: shell`skep explain ${name}` }]
+    case 'rolled-back':
+      return [history]
+    case 'paused':
+      return [history, { text: 'Undo the update.', command: shell`docker service rollback ${name}` }]
+    case 'updating':
+      return [{ text: 'Wait until it is done.' }]
+    default:
+      if (service.cron !== undefined)
+        return [{ text: 'Run it again.', command: shell`skep run ${name}` }, logs]
+      if (stabilityOf(view, service, state, nowMs) !== 'given-up') return [logs]
+      return [
+        { text: 'Start it again.', command: shell`docker service update --detach --force ${name}` },
+        logs,
+      ]
+  }
+}
+
+/** Finds an image without a registry that no live node has. A service needs it even while it has no tasks. */
+function missingImage(view: View, { id, spec }: Service): readonly Problem[] {
+  const digest = localDigestOf(spec)
+  if (digest === undefined) return []
+  const holders = (view.localImages.get(digest)?.holders ?? []).flatMap((node) => view.nodes.get(node) ?? [])
+  if (holders.some(({ status }) => status.state !== 'down')) return []
+  const { Name: name = '' } = spec
+  const [image = ''] = spec.TaskTemplate?.ContainerSpec?.Image?.split('@') ?? []
+  const stack = stackOf({ spec })
+  const down = holders.map(hostnameOf).sort().join(' or ')
+  const load = {
+    text: `Build or load ${image} on a manager, and update the service there.`,
+    command: shell`docker service update --detach --image ${image} ${name}`,
+  }
+  const deploy = (to: string) => ({
+    text: "Deploy again from the project's folder, which builds the image.",
+    command: shell`skep deploy ${to}`,
+  })
+  return [
+    {
+      id: problemId('image', id, digest, down),
+      kind: 'image-missing',
+      text: `${name} needs the image ${image}, which ${down ? 'only nodes that are down have' : 'no node has any longer'}`,
+      advice: [
+        ...(down ? [{ text: `Bring ${down} back.` }] : []),
+        ...(stack === undefined ? [] : [deploy(stack)]),
+        load,
+      ],
+      services: [name],
+    },
+  ]
+}
+
+/** Finds a scheduled run that did not start, unless a later run has succeeded. */
+function skippedRun({ id, spec, cron }: Service): readonly Problem[] {
+  if (cron?.skipped === undefined) return []
+  const { Name: name = '' } = spec
+  const { scheduledMs, cause, afterIteration } = cron.skipped
+  const skipped = `${name} skipped its run of ${formatTime(scheduledMs)}`
+  const problem = { id: problemId('cron', id, scheduledMs), services: [name] }
+  if (cron.run?.iteration === afterIteration) {
+    const text = `${skipped}, and run ${afterIteration} is still in progress since ${formatTime(cron.run.startedAtMs)}`
+    const advice = [
+      { text: 'If that run hangs, replace it with a new one.', command: shell`skep run --replace ${name}` },
+      { text: 'To stop such runs automatically, set the label skep.cron.timeout.' },
+    ]
+    return [{ ...problem, kind: 'cron-hung', text, advice }]
+  }
+  const because =
+    cause === 'overlap' ? `run ${afterIteration} took too long` : 'its catch-up window had passed'
+  const advice =
+    cron.run === undefined
+      ? { text: 'Run it now.', command: shell`skep run ${name}` }
+      : { text: `Wait for run ${cron.run.iteration}.` }
+  return [{ ...problem, kind: 'cron-skipped', text: `${skipped}, because ${because}`, advice: [advice] }]
+}
