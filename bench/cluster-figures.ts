@@ -2,6 +2,7 @@ import { allocatorLoop } from '../src/manager/allocator/index.js'
 import { Dispatcher } from '../src/manager/dispatcher/index.js'
 import { sleep, type Env } from '../src/env/env.js'
 import { orchestratorLoops } from '../src/manager/orchestrator-loops.js'
+import { epoch } from '../src/model/data-format.js'
 import type { Node } from '../src/model/objects.js'
 import { ClusterFacts } from '../src/manager/scheduler/cluster-facts.js'
 import { schedulerLoop } from '../src/manager/scheduler/index.js'
@@ -9,7 +10,7 @@ import { Planner } from '../src/manager/scheduler/planner.js'
 import { LoopRunner } from '../src/store/loop.js'
 import { emptyTables } from '../src/store/schema.js'
 import type { Store } from '../src/store/store.js'
-import { encodeMessage, protocolVersion, type AgentMessage, type Connection } from '../src/wire/index.js'
+import { encodeMessage, type AgentMessage, type Connection } from '../src/wire/index.js'
 import { nodeCount, nodes, services, storeOf, taskCount, tasks, taskSpec } from './large-cluster.js'
 
 /** The cost of one part of a manager in a large cluster. Less is better, and the goal is the only comparison. */
@@ -149,7 +150,7 @@ class QuietWorker implements Connection {
 
   open(dispatcher: Dispatcher, { id, description }: Node): void {
     dispatcher.accept(this, { nodeId: id }, '10.0.0.1')
-    if (description !== undefined) this.#say({ type: 'hello', protocol: protocolVersion, description })
+    if (description !== undefined) this.#say({ type: 'hello', protocol: epoch, description })
   }
 
   /**

@@ -2,13 +2,13 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { Dispatcher } from '../src/manager/dispatcher/index.js'
 import { sleep, type Env } from '../src/env/env.js'
+import { epoch } from '../src/model/data-format.js'
 import { vxlanIdsOption, type Network, type Node, type Service, type Task } from '../src/model/objects.js'
 import { TaskState } from '../src/model/task-state.js'
 import type { Store } from '../src/store/store.js'
 import {
   decodeManagerMessage,
   encodeMessage,
-  protocolVersion,
   type Connection,
   type ManagerMessage,
 } from '../src/wire/index.js'
@@ -132,7 +132,7 @@ class Agent implements Connection {
 
   greet(): void {
     const dataPath = { addr: '', simulated: true } as const
-    this.#say(encodeMessage({ type: 'hello', protocol: protocolVersion, description: {}, dataPath }))
+    this.#say(encodeMessage({ type: 'hello', protocol: epoch, description: {}, dataPath }))
   }
 
   send(data: string | Uint8Array): void {

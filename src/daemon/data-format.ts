@@ -3,17 +3,20 @@ import Type from 'typebox'
 import Value from 'typebox/value'
 import { replaceFile } from '../env/io.js'
 import { systemFiles } from '../env/system-files.js'
-import { dataFormat, formatProblem } from '../model/data-format.js'
+import { latestClusterVersion } from '../model/cluster-version.js'
+import { epoch, formatProblem } from '../model/data-format.js'
 import { OptionError } from './options.js'
 
 const FormatSchema = Type.Object({
+  /** The writer's `epoch`. */
   format: Type.Integer({ minimum: 1 }),
-  /** Version of the skepd that upgraded the data to this format. */
+  clusterVersion: Type.Optional(Type.Integer()),
+  /** Version of the skepd that wrote this file. */
   release: Type.Optional(Type.String()),
 })
 
 /**
- * Checks that this skepd can read the data root, and records the current data format in `format.json`.
+ * Checks that this skepd can read the data root, and records its cluster version in `format.json`.
  * @param version the version of this skepd
  * @throws {OptionError} if the data is too new or too old, or `format.json` is damaged.
  */
@@ -21,17 +24,14 @@ export async function claimDataFormat(dataRoot: string, version: string): Promis
   const path = join(dataRoot, 'format.json')
   const text = systemFiles.read(path)
   const found = text === undefined ? undefined : parseMark(path, text)
-  if (found?.format === dataFormat) return
-  const problem = found && formatProblem(found.format)
+  if (found?.format === epoch && found.clusterVersion === latestClusterVersion) return
+  const problem = found && formatProblem(found.format, found.clusterVersion)
   if (problem !== undefined) {
-    // Mention the skepd version that wrote the data, unless it equals ours and would only confuse. That can happen with
-    // development builds, which may share a version number but use different data formats.
+    // Development builds share a version number, so ours would only confuse.
     const release = (found?.release ?? version) === version ? '' : ` (${found?.release})`
     throw new OptionError(`cannot use the data in ${dataRoot}: ${problem}${release}`)
   }
-  // `since` is only for older skepd versions (data format 2). When they find newer data, they insert it into the error
-  // "install skepd <since> or newer".
-  const mark = { format: dataFormat, since: `with data format ${dataFormat}`, release: version }
+  const mark = { format: epoch, clusterVersion: latestClusterVersion, release: version }
   await replaceFile(systemFiles, path, `${JSON.stringify(mark)}\n`, 0o600)
 }
 

@@ -16,6 +16,7 @@ import {
   type NodeIdentity,
   type Signer,
 } from '../ca/index.js'
+import { epochProblem } from '../model/data-format.js'
 import { externalCaUrls } from './control/root-ca.js'
 import type { Env } from '../env/env.js'
 import { newId } from '../env/id.js'
@@ -36,6 +37,8 @@ export const CertificateRequestSchema = Type.Object({
   ),
   /** The new node joins as a witness. Requires the manager token. */
   witness: Type.Optional(Type.Literal(true)),
+  /** The new node's `epoch`. */
+  epoch: Type.Optional(Type.Integer()),
   /** The highest cluster version that the node supports. */
   clusterVersion: Type.Optional(Type.Integer()),
   /** The error, if the new node cannot listen on the cluster port. The node then cannot join as a manager. */
@@ -216,6 +219,8 @@ function requesterIn(
   if (role === undefined) {
     throw clusterError('InvalidArgument', 'A valid join token is necessary to join this cluster')
   }
+  const problem = epochProblem(request.epoch)
+  if (problem !== undefined) throw clusterError('FailedPrecondition', problem)
   const isWitness = request.witness === true
   // If a node with this CSR already exists, this is a retry of a request whose response was lost.
   const [asked] = view.nodes.by('csr', request.csrPem)

@@ -1,18 +1,26 @@
 import { latestClusterVersion } from './cluster-version.js'
 
 /**
- * The format version of the files in a data root or a backup. It increases with every cluster version, which blocks
- * downgrades: once a node has reported that it supports a cluster version, it must not run a skepd that does not.
+ * Builds of different epochs share no data, no backups and no swarm. All lower epochs belong to development builds.
+ * Until the first release, raise it if a change would make this build misread what earlier builds wrote or send.
  */
-export const dataFormat = latestClusterVersion + 5
+export const epoch = 6
 
-const oldestDataFormat = 6
+/** Explains why this build cannot work with a node of another epoch, and what to do. Undefined if it can. */
+export function epochProblem(nodeEpoch = 0): string | undefined {
+  if (nodeEpoch === epoch) return undefined
+  return `this node runs ${nodeEpoch < epoch ? 'an earlier' : 'a later'} build of skepd, which cannot work with this swarm: install the build of the managers`
+}
 
-/** Explains why this build cannot read data in `format`, and what to do. Returns undefined if it can. */
-export function formatProblem(format: number): string | undefined {
-  if (format > dataFormat) {
-    return `a newer skepd wrote it in data format ${format}, but this one reads only up to ${dataFormat}. Install the newer skepd`
-  }
-  if (format >= oldestDataFormat) return undefined
-  return `a development build wrote it in data format ${format}, which this skepd no longer reads. Create a new swarm in an empty data root`
+/**
+ * Explains why this build cannot read a data root or a backup, and what to do. Undefined if it can.
+ * @param clusterVersion the highest one that the writer supported. A node that has reported a cluster version must not
+ * go back to a skepd that lacks it.
+ */
+export function formatProblem(dataEpoch: number, clusterVersion = 1): string | undefined {
+  if (dataEpoch < epoch)
+    return 'a development build wrote it, and this skepd cannot read it. Create a new swarm in an empty data root'
+  if (dataEpoch > epoch || clusterVersion > latestClusterVersion)
+    return 'a newer skepd wrote it, and this one cannot read it. Install the newer skepd'
+  return undefined
 }

@@ -14,6 +14,7 @@ import Value from 'typebox/value'
 import { sleep, type Env } from '../env/env.js'
 import type { IoEnv } from '../env/io.js'
 import { latestClusterVersion } from '../model/cluster-version.js'
+import { epoch } from '../model/data-format.js'
 import { SwarmError, clusterError, errorText, isTransient } from '../model/errors.js'
 import { IssuedCertificateSchema, type IssuedCertificate } from '../wire/index.js'
 import { defaultClusterPort, formatHostPort, parseHostPort, type HostPort } from './addresses.js'
@@ -73,6 +74,7 @@ export async function joinCluster(
   const cannotListen = state && (await whyNotListen(env, state.listenAddr))
   const request = {
     csrPem: createCsr(key),
+    epoch,
     clusterVersion: latestClusterVersion,
     token,
     availability,

@@ -1,7 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import {
   type Database,
-  manifestSchema,
   putManifest,
   readManifest,
   textColumn,
@@ -10,7 +9,7 @@ import {
 } from '../env/db/index.js'
 import type { IoEnv } from '../env/io.js'
 import { EventLog, eventSchema } from '../manager/events/event-log.js'
-import { formatProblem } from '../model/data-format.js'
+import { epoch, formatProblem } from '../model/data-format.js'
 import { SwarmError } from '../model/errors.js'
 import { raftLogSchema, SqliteLog } from '../raft/index.js'
 import { loadObjects, objectSchema, type StoredState } from '../store/persistence.js'
@@ -24,14 +23,12 @@ export interface ManagerDatabase {
 }
 
 const schema = [...new Set([...raftLogSchema, ...objectSchema, ...eventSchema])]
-/** The schema of data format 2, which has no `manifests` table. */
-const schemaWithoutManifests = schema.filter((sql) => sql !== manifestSchema)
 
 /**
  * Opens `manager.db`, and verifies all of it before anything is written, deleted or served.
  * @param mayCreate true only for a new Raft member. For an existing member, an empty database means lost votes and
  * entries.
- * @throws {SwarmError} Internal if the file is missing or damaged; FailedPrecondition if its format is too old.
+ * @throws {SwarmError} Internal if the file is missing or damaged; FailedPrecondition if a development build wrote it.
  * @throws {DatabaseError} if the disk fails.
  */
 export async function openManagerDatabase(
@@ -43,15 +40,15 @@ export async function openManagerDatabase(
   let db: Database | undefined
   try {
     if (!mayCreate) checkSize(env, path)
-    db = await env.openDatabase(path, mayCreate ? schemaWithoutManifests : [])
-    const hasManifests = await checkStructure(db)
+    db = await env.openDatabase(path, mayCreate ? schema : [])
+    const isNew = await checkStructure(db, mayCreate)
     const stored = await loadObjects(db, sealer)
     const events = await EventLog.open(env, db, sealer)
     const log = new SqliteLog(db, sealer)
     const { snapshot } = await log.load()
     if (stored.appliedIndex < snapshot.index) throw new Error('the objects are older than the raft log')
     const loaded = [stored.manifest, log.manifest, events.manifest]
-    await (hasManifests ? checkManifests : addManifests)(db, sealer, loaded)
+    await (isNew ? addManifests : checkManifests)(db, sealer, loaded)
     return { db, stored, events }
   } catch (error) {
     await db?.close()
@@ -72,28 +69,30 @@ function checkSize({ files }: IoEnv, path: string): void {
 /**
  * Runs SQLite's integrity check and verifies the schema. With a damaged index or free list, reads may all succeed while
  * later writes corrupt the data.
- * @returns whether the database has the `manifests` table, according to both the file header and the schema.
+ * @returns whether the database is new, and has no manifests yet.
  */
-async function checkStructure(db: Database): Promise<boolean> {
+async function checkStructure(db: Database, mayBeNew: boolean): Promise<boolean> {
   const [check = {}] = await db.read('PRAGMA integrity_check(1)')
   const result = textColumn(check, 'integrity_check')
   if (result !== 'ok') throw new Error(result.split('\n').at(-1))
 
-  const tables = await db.read("SELECT name, sql FROM sqlite_schema WHERE type = 'table'")
-  // This table identifies a database in the obsolete data format 1. `format.json` normally tells us the format, but a
-  // swarm folder that was copied by hand lacks that file.
-  if (tables.some(({ name }) => name === 'stored_objects')) {
-    throw new SwarmError('FailedPrecondition', `cannot use ${db.path}: ${formatProblem(1)}`)
-  }
+  // `format.json` normally tells the epoch, but a backup that was unpacked by hand lacks that file.
   const [header] = await db.read('PRAGMA user_version')
-  const hasManifests = header?.['user_version'] !== 0
+  const dataEpoch = Number(header?.['user_version'])
+  const isNew = mayBeNew && dataEpoch === 0
+  // Development builds wrote 0 or 1. Any other number is a damaged one.
+  if (!isNew && [0, 1].includes(dataEpoch))
+    throw new SwarmError('FailedPrecondition', `cannot use ${db.path}: ${formatProblem(dataEpoch)}`)
+  if (!isNew && dataEpoch !== epoch) throw new Error(`its header names the epoch ${dataEpoch}, not ${epoch}`)
+
+  const tables = await db.read("SELECT sql FROM sqlite_schema WHERE type = 'table'")
   const found = new Set(tables.map((table) => canonical(textColumn(table, 'sql'))))
   for (const sql of schema) {
-    if (found.has(canonical(sql)) !== (hasManifests || sql !== manifestSchema)) {
+    if (!found.has(canonical(sql))) {
       throw new Error(`the table ${canonical(sql).split(' ')[2]} is missing or has changed`)
     }
   }
-  return hasManifests
+  return isNew
 }
 
 const canonical = (sql: string): string => sql.replace('IF NOT EXISTS ', '').replace(/\s+/g, ' ')
@@ -110,8 +109,7 @@ async function checkManifests(db: Database, sealer: Sealer, loaded: readonly Man
 
 function addManifests(db: Database, sealer: Sealer, loaded: readonly Manifest[]): Promise<void> {
   return db.write([
-    { sql: manifestSchema, params: [] },
-    { sql: 'PRAGMA user_version = 1', params: [] },
+    { sql: `PRAGMA user_version = ${epoch}`, params: [] },
     ...loaded.map((manifest) => putManifest(sealer, manifest)),
   ])
 }

@@ -47,7 +47,7 @@ export const CloseCode = {
   NodeRemoved: 4410,
   /** The node should connect to another manager. */
   Elsewhere: 4421,
-  /** The two sides have no protocol version in common. */
+  /** The two sides belong to different epochs. */
   Version: 4426,
   /** The node has opened too many sessions in a short time. */
   RateLimit: 4429,

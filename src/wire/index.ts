@@ -25,7 +25,6 @@ export {
   maxLogErrors,
   maxStatusTextLength,
   maxUpdatesPerReport,
-  protocolVersion,
   type AgentMessage,
   type AssignmentChange,
   type AssignmentsMessage,

@@ -12,11 +12,9 @@ import { DataPathDescriptionSchema, networkAgentSchemas, networkManagerSchemas }
  * Messages between managers and agents.
  *
  * Each message is one text frame of JSON with a `type`. Only log data uses binary frames (log-frame.ts). A receiver
- * ignores unknown types, so that either side can be newer. A change that cannot be ignored must raise
- * `protocolVersion`.
+ * ignores unknown types, so that either side can be newer.
  * Behaviour: moby/swarmkit api/dispatcher.proto, api/logbroker.proto.
  */
-export const protocolVersion = 1
 
 /** The maximum length of an explanation, such as a status's `err`. Agents truncate theirs to this many bytes. */
 export const maxStatusTextLength = 4096
@@ -198,6 +196,7 @@ export const agentMessageSchemas = {
   /** The first message of a session. */
   hello: Type.Object({
     type: Type.Literal('hello'),
+    /** The node's `epoch`. */
     protocol: WholeNumber,
     build: Type.Optional(
       Type.Object({ release: Type.String({ maxLength: 64 }), clusterVersion: WholeNumber }),

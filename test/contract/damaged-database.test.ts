@@ -16,7 +16,6 @@ import { realEnv } from '../lib/real-env.js'
 const pageBytes = 4096
 const clearRefusal =
   /manager\.db of this manager is damaged: .*restore a backup$|manager\.db: attempt to write a readonly/s
-const toFormat2 = 'DROP TABLE manifests; PRAGMA user_version = 0'
 const lostFlush = 'UPDATE segment_state SET flush = flush & (flush - 1)'
 
 test('the database of a manager that stopped cleanly', async (t) => {
@@ -73,7 +72,6 @@ test('the database of a manager that stopped cleanly', async (t) => {
   await t.test('is refused if a row is lost or an unsealed column changes', async () => {
     for (const sql of [
       lostFlush,
-      `${toFormat2}; ${lostFlush}`,
       'UPDATE segment_state SET applied_index = applied_index - 1',
       'DELETE FROM segments WHERE flush = 2 AND number = 0',
       'DELETE FROM segment_state',
@@ -86,18 +84,10 @@ test('the database of a manager that stopped cleanly', async (t) => {
       'DELETE FROM manifests',
       'DROP TABLE manifests',
       'DROP TABLE raft_snapshots',
-      'PRAGMA user_version = 0',
     ]) {
       put(good, sql)
       assert.ok(await isRefused(sql), sql)
     }
-  })
-
-  await t.test('gets its manifests if it has data format 2', async () => {
-    put(good, toFormat2)
-    assert.equal(await isRefused(toFormat2), false)
-    put(readFileSync(path), 'UPDATE raft_hard_state SET voted_for = NULL')
-    assert.ok(await isRefused('damage after the upgrade'))
   })
 
   await t.test('is exact or refused after a bit flip, a truncation or a lost page', async (t) => {

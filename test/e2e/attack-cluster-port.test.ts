@@ -6,6 +6,7 @@ import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { clientTlsOptions, privateKeyPem } from '../../src/ca/index.js'
 import { remoteHost } from '../../src/cli/migrate/port.js'
+import { epoch } from '../../src/model/data-format.js'
 import type { HostPort } from '../../src/node/addresses.js'
 import { stolenCredentials } from '../lib/attacker.js'
 import { TestCluster } from '../lib/cluster.js'
@@ -27,7 +28,7 @@ const probe = { line: 'POST /call/probe', body: {} }
 const description = { Hostname: 'evil', Resources: { NanoCPUs: 1e9 } }
 const status = { state: 512, timestampMs: 0, message: 'started' }
 const session = [
-  { type: 'hello', protocol: 1, description },
+  { type: 'hello', protocol: epoch, description },
   { type: 'heartbeat' },
   { type: 'description', description },
   { type: 'status', report: 1, updates: [{ taskId: 't', status }] },

@@ -6,11 +6,12 @@ import { setTimeout } from 'node:timers/promises'
 import { latestClusterVersion } from '../../src/model/cluster-version.js'
 import type { Versions } from '../../src/routes/node-versions.js'
 import { buildOfVersion } from '../lib/builds.js'
-import { TestCluster, type ClusterNode, type ClusterOptions } from '../lib/cluster.js'
+import { TestCluster, type ClusterNode } from '../lib/cluster.js'
 import { eventually } from '../lib/eventually.js'
 import { Hosts } from '../lib/hosts.js'
 import { needs } from '../lib/needs.js'
 import { skepdPath } from '../lib/programs.js'
+import { skep } from '../lib/skep-cli.js'
 import { isSoak } from '../sim/seeds.js'
 
 const create = 'service create -d --no-resolve-image'
@@ -20,7 +21,7 @@ test(
   'a rolling upgrade to the next cluster version',
   { skip: needs('cli', 'engine', 'nftables') },
   async (t) => {
-    const cluster = await startCluster(t, {}, isSoak)
+    const cluster = await startCluster(t, isSoak)
     const [first, last, worker] = [cluster.node(1), cluster.node(3), cluster.node(4)]
     const nextVersion = latestClusterVersion + 1
     const nextBuild = buildOfVersion(nextVersion)
@@ -32,13 +33,41 @@ test(
     await first.docker.ok(`${create} --network app --replicas 8 whoami`)
     await eventually('all replicas', async () => (await first.docker.ok('service ls')).includes('8/8'))
 
-    await t.test('replaces no container', async () => {
-      const before = await containers(cluster)
-      for (const node of cluster.nodes) await upgrade(cluster, node, nextBuild, isSoak ? 30_000 : 0)
+    const before = await containers(cluster)
+    const awayMs = isSoak ? 30_000 : 0
+    const createProxy = `${create} --name proxy --label skep.api=discover --constraint node.hostname==node-4 whoami`
+
+    await t.test('a new feature waits for the last manager, even while it is down', async () => {
+      for (const node of [first, cluster.node(2)]) await upgrade(cluster, node, nextBuild, awayMs)
+      const refusal = /an invented feature needs cluster version \d+: upgrade skepd on node-3\b/
+      assert.match(await first.docker.fails(createProxy), refusal)
+      assert.match((await skep(first, ['status'])).stdout, /mixed versions at .* on node-3, node-4; /)
+      await last.skepd.terminate()
+      await eventually('a leader', () => cluster.list())
+      assert.match(await first.docker.fails(createProxy), refusal)
+      await upgrade(cluster, last, nextBuild, awayMs)
       await versionIs(first, nextVersion)
+    })
+
+    await t.test('an older worker is not promoted, and gets no task that needs a newer one', async () => {
+      assert.match(await first.docker.fails('node promote node-4'), /node node-4 cannot become a manager/)
+      await first.docker.ok(createProxy)
+      const shows = (text: string) =>
+        eventually(text, async () => (await first.docker.ok('service ps --no-trunc proxy')).includes(text))
+      await shows('skepd needs an upgrade on 1 node')
+      await upgrade(cluster, worker, nextBuild, awayMs)
+      await shows('node-4')
+      assert.doesNotMatch((await skep(first, ['status'])).stdout, /mixed versions/)
+      await first.docker.ok('service rm proxy')
+    })
+
+    await t.test('replaces no container', async () => {
+      await eventually(
+        'the proxy to go',
+        async () => ((await first.skepd.request('GET', '/tasks')).json() as unknown[]).length === 8,
+      )
       assert.equal(before.length, 8)
       assert.deepEqual(await containers(cluster), before)
-      assert.equal(((await first.skepd.request('GET', '/tasks')).json() as unknown[]).length, 8)
     })
 
     await t.test('an older skepd refuses newer data, and a newer log stops only its manager', async () => {
@@ -77,11 +106,7 @@ test(
   },
 )
 
-async function startCluster(
-  t: TestContext,
-  options: ClusterOptions,
-  hasEngines = false,
-): Promise<TestCluster> {
+async function startCluster(t: TestContext, hasEngines: boolean): Promise<TestCluster> {
   const hosts = await Hosts.create(Array.from({ length: 4 }, () => (hasEngines ? { engine: 'docker' } : {})))
   const started: { cluster?: TestCluster } = {}
   t.after(async () => {
@@ -90,7 +115,7 @@ async function startCluster(
   })
   if (hasEngines) await Promise.all(hosts.all.map((host) => host.startEngine()))
   const engines = hasEngines ? hosts.all.map(({ socketPath }) => `unix://${socketPath}`) : []
-  started.cluster = await TestCluster.start(4, [], { ...options, sites: hosts.all, port: 2377, engines })
+  started.cluster = await TestCluster.start(4, [], { sites: hosts.all, port: 2377, engines })
   return started.cluster
 }
 

@@ -1,12 +1,21 @@
 import assert from 'node:assert/strict'
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { latestClusterVersion } from '../../src/model/cluster-version.js'
+import { latestClusterVersion, type Feature } from '../../src/model/cluster-version.js'
 import { skepdPath } from './programs.js'
 
+/** Tests pretend that the next cluster version adds a table and a label which exist already. */
+export const invented: Feature = {
+  since: latestClusterVersion + 1,
+  title: 'an invented feature',
+  tables: ['volumeMoves'],
+  labels: ['skep.api'],
+  needsWorker: true,
+}
+
 /**
- * Copies this build of skepd, and changes the highest cluster version that it supports. The copy lasts until the test
- * process ends.
+ * Copies this build of skepd, and gives it a higher cluster version and the invented feature. The copy lasts until the
+ * test process ends.
  * @returns the path of its program.
  */
 export function buildOfVersion(clusterVersion: number): string {
@@ -14,12 +23,16 @@ export function buildOfVersion(clusterVersion: number): string {
   const folder = mkdtempSync(`${dirname(skepdPath)}-`)
   process.once('exit', () => rmSync(folder, { recursive: true }))
   cpSync(dirname(skepdPath), folder, { recursive: true, filter: (path) => !path.endsWith('.map') })
-  const definition = new RegExp(`(?<=\\blatestClusterVersion=\\s*)${latestClusterVersion}\\b`)
+  const definition = /(?<=\blatestClusterVersion=\s*)\d+/
   const files = readdirSync(folder)
     .map((name) => join(folder, name))
     .filter((path) => path.endsWith('.js') && definition.test(readFileSync(path, 'utf8')))
   assert.notDeepEqual(files, [], 'the bundle defines no latestClusterVersion')
-  for (const path of files)
-    writeFileSync(path, readFileSync(path, 'utf8').replace(definition, String(clusterVersion)))
+  for (const path of files) {
+    const text = readFileSync(path, 'utf8')
+      .replace(definition, String(clusterVersion))
+      .replace(/\bvar features\d*=\s*\[(?=\])/, `$&${JSON.stringify(invented)}`)
+    writeFileSync(path, text)
+  }
   return join(folder, 'skepd.js')
 }

@@ -1,3 +1,4 @@
+import { epoch } from '../../src/model/data-format.js'
 import { Reporter } from '../../src/worker/agent/reporter.js'
 import { allocatorLoop } from '../../src/manager/allocator/index.js'
 import { createControl, type Control } from '../../src/manager/control/index.js'
@@ -122,7 +123,11 @@ class QuickNode implements Connection {
   onMessage(listener: (data: string | Buffer) => void): void {
     this.#receive = listener
     setImmediate(() =>
-      this.#say({ type: 'hello', protocol: 1, description: aNode({ id: this.#nodeId }).description ?? {} }),
+      this.#say({
+        type: 'hello',
+        protocol: epoch,
+        description: aNode({ id: this.#nodeId }).description ?? {},
+      }),
     )
   }
 

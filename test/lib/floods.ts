@@ -1,5 +1,6 @@
 import { setTimeout } from 'node:timers/promises'
 import type { WebSocket } from 'ws'
+import { epoch } from '../../src/model/data-format.js'
 import { encodeLogFrame } from '../../src/wire/index.js'
 import { closed, type Attacker } from './attacker.js'
 
@@ -8,7 +9,7 @@ export type Flood = (attacker: Attacker, signal: AbortSignal) => Promise<void>
 
 export const evilHello = {
   type: 'hello',
-  protocol: 1,
+  protocol: epoch,
   description: { Hostname: 'evil', Resources: { NanoCPUs: 1e9 } },
 }
 

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
+import { epochProblem } from '../../model/data-format.js'
 import { clusterError, errorText, hasCode } from '../../model/errors.js'
 import type { LogBatch, LogRequest } from '../../model/logs.js'
 import type { StopScope } from '../../model/node-absence.js'
@@ -11,7 +12,6 @@ import type { TableChange } from '../../store/apply.js'
 import type { Commit, Store, Tx } from '../../store/store.js'
 import {
   CloseCode,
-  protocolVersion,
   type AgentMessage,
   type Connection,
   type LogFrame,
@@ -329,9 +329,9 @@ class Term implements SessionHost {
   #hello(session: Session, hello: Hello): void {
     const { nodeId } = session
     session.greeted()
-    if (hello.protocol !== protocolVersion) {
-      const text = `this manager speaks version ${protocolVersion} of the protocol, not ${hello.protocol}`
-      session.close(CloseCode.Version, text)
+    const problem = epochProblem(hello.protocol)
+    if (problem !== undefined) {
+      session.close(CloseCode.Version, problem)
     } else if (this.#isBlacklisted(nodeId)) {
       session.close(CloseCode.NodeRemoved, `node ${nodeId} was removed from swarm`)
     } else if (this.#store.view.nodes.get(nodeId) === undefined) {

@@ -174,7 +174,7 @@ export class NodeLiveness {
     const node = this.#view.nodes.get(nodeId)
     const lost = { cause: 'lost', graceMs: this.#timeoutMs } as const
     if (closeCode === CloseCode.GoingAway) {
-      // An older skepd (cluster version 1) sends no `stopping` message, so this close code is how it announces a stop.
+      // The agent has closed the session itself, so its host is alive, even if no `stopping` message has arrived.
       // A witness (a vote-only Raft member) runs no tasks, so it is marked as down without a grace period.
       if (node?.witness === true) this.left(nodeId, 'the witness has stopped')
       else this.stopping(nodeId, 'daemon')

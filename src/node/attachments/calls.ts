@@ -3,9 +3,8 @@ import type { NetworkIdentity } from '../../manager/control/attachments.js'
 import { taskAssignment } from '../../manager/dispatcher/assignment-set.js'
 import type { Manager } from '../../manager/manager.js'
 import type { AssignedTask } from '../../model/assigned-task.js'
-import { clusterError, hasCode } from '../../model/errors.js'
+import { clusterError } from '../../model/errors.js'
 import { Shape } from '../../model/shape.js'
-import { networkNameOf, ownerOf } from './memberships.js'
 
 /** Names of the RPCs to the leader that attach standalone containers to swarm networks. */
 const findCall = 'find-network'
@@ -17,12 +16,11 @@ const attachmentsCall = 'network-attachments'
 /** The length is limited because every manager stores these names. */
 const Name = Type.String({ maxLength: 255 })
 const Names = Type.Array(Name, { maxItems: 256 })
-/** Nodes with an older skepd omit `containerId` and `names` here, and send them later with `nameAttachmentCall`. */
 const AttachSchema = Type.Object({
-  containerId: Type.Optional(Name),
+  containerId: Name,
   network: Name,
   addresses: Type.Array(Name, { maxItems: 2 }),
-  names: Type.Optional(Names),
+  names: Names,
 })
 const NameSchema = Type.Object({ id: Type.String(), containerId: Name, names: Names })
 const FindSchema = Type.Object({ network: Name })
@@ -35,41 +33,20 @@ const ListSchema = Type.Object({ containerId: Type.Optional(Name) })
  */
 export interface AttachmentClient {
   find(network: string): Promise<NetworkIdentity>
-  attach(args: Required<Static<typeof AttachSchema>>): Promise<AssignedTask>
+  attach(args: Static<typeof AttachSchema>): Promise<AssignedTask>
   rename(id: string, containerId: string, names: readonly string[]): Promise<unknown>
   detach(id: string): Promise<unknown>
   list(containerId?: string): Promise<readonly AssignedTask[]>
 }
 
-/**
- * Creates the client. It also works with a leader that runs an older skepd, which does not implement `findCall` and
- * accepts `containerId` only in `nameAttachmentCall`.
- */
 export function attachmentClient(call: (name: string, args: unknown) => Promise<unknown>): AttachmentClient {
-  const client: AttachmentClient = {
-    async find(network) {
-      try {
-        return (await call(findCall, { network })) as NetworkIdentity
-      } catch (error) {
-        if (!hasCode(error, 'Unimplemented')) throw error
-        const probe = await client.attach({ containerId: '', network, addresses: [], names: [] })
-        await client.detach(probe.id)
-        return { id: probe.networks[0]?.network.id ?? '', name: networkNameOf(probe) }
-      }
-    },
-    async attach(args) {
-      const task = (await call(attachCall, args)) as AssignedTask
-      if (ownerOf(task) !== args.containerId) await client.rename(task.id, args.containerId, args.names)
-      return task
-    },
+  return {
+    find: (network) => call(findCall, { network }) as Promise<NetworkIdentity>,
+    attach: (args) => call(attachCall, args) as Promise<AssignedTask>,
     rename: (id, containerId, names) => call(nameAttachmentCall, { id, containerId, names }),
     detach: (id) => call(detachCall, { id }),
-    async list(containerId) {
-      const tasks = (await call(attachmentsCall, { containerId })) as readonly AssignedTask[]
-      return tasks.filter((task) => containerId === undefined || ownerOf(task) === containerId)
-    },
+    list: (containerId) => call(attachmentsCall, { containerId }) as Promise<readonly AssignedTask[]>,
   }
-  return client
 }
 
 type AttachmentHandler = (manager: Manager, nodeId: string, args: unknown) => Promise<unknown>
@@ -80,10 +57,7 @@ export const attachmentHandlers: Readonly<Record<string, AttachmentHandler>> = {
     Promise.resolve(attachments.find(network)),
   ),
   [attachCall]: checked(AttachSchema, async (manager, nodeId, args) =>
-    taskAssignment(
-      manager.view,
-      await manager.attachments.attach({ containerId: '', names: [], ...args, nodeId }),
-    ),
+    taskAssignment(manager.view, await manager.attachments.attach({ ...args, nodeId })),
   ),
   [nameAttachmentCall]: checked(NameSchema, (manager, nodeId, { id, containerId, names }) =>
     manager.attachments.rename(nodeId, id, containerId, names),

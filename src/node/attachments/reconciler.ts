@@ -58,11 +58,7 @@ export class Reconciler {
     const desired = isActive ? membershipsOf(container, await engine.networks()) : []
     const attachments = await managers.list(this.#containerId)
     const kept = desired.map((membership) => attachments.find((task) => covers(task, membership)))
-    // Podman containers created by an older skepd have no saved network settings. To tell whether one uses an
-    // attachment, check its network namespace, which is named after the attachment's ID.
-    const isInUse = ({ id }: AssignedTask) =>
-      isActive && container.HostConfig?.NetworkMode?.endsWith(id) === true
-    for (const task of attachments) if (!kept.includes(task) && !isInUse(task)) await managers.detach(task.id)
+    for (const task of attachments) if (!kept.includes(task)) await managers.detach(task.id)
     if (isActive || container === undefined || stopped === 'release') await this.#releaseExcept(desired)
     if (!isActive) return false
     for (const [index, membership] of desired.entries()) {

@@ -1,7 +1,8 @@
 import { certificateIdentity, formatKeyFile, parseKeyFile, type KeyReadWriter } from '../../ca/index.js'
 import type { Files, IoEnv } from '../../env/io.js'
 import { newId } from '../../env/id.js'
-import { dataFormat } from '../../model/data-format.js'
+import { latestClusterVersion } from '../../model/cluster-version.js'
+import { epoch } from '../../model/data-format.js'
 import { SwarmError } from '../../model/errors.js'
 import { formatTime } from '../../model/time.js'
 import type { SavedNodeState, SwarmDirectory } from '../state-file.js'
@@ -46,7 +47,8 @@ export async function createBackup(
     const certificates = await copyTogether(env.files, source, copy, backupKey)
     const manifest: BackupManifest = {
       format: 'skep-backup',
-      version: dataFormat,
+      version: epoch,
+      clusterVersion: latestClusterVersion,
       createdAt: formatTime(env.nowMs()),
       clusterId,
       nodeId,

@@ -12,8 +12,10 @@ import { readTar, tarEnd, tarHeader, tarPadding } from './tar.js'
 
 const ManifestSchema = Type.Object({
   format: Type.Literal('skep-backup'),
-  /** The data format version of the files in the backup. */
+  /** The writer's `epoch`. */
   version: Type.Integer(),
+  /** The highest cluster version that the writer supported. */
+  clusterVersion: Type.Optional(Type.Integer()),
   /** The time of the backup, in RFC 3339 format. */
   createdAt: Type.String(),
   clusterId: Type.String(),
@@ -145,7 +147,7 @@ function parseManifest(bytes: Buffer): BackupManifest {
   }
   if (!Value.Check(ManifestSchema, manifest))
     throw invalid(`its ${manifestName} is none that this version reads`)
-  const problem = formatProblem(manifest.version)
+  const problem = formatProblem(manifest.version, manifest.clusterVersion)
   if (problem !== undefined) throw invalid(problem)
   return manifest
 }

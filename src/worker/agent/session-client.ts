@@ -1,13 +1,13 @@
 import { sleep, type Env } from '../../env/env.js'
 import { packageVersion } from '../../env/package-version.js'
 import { latestClusterVersion } from '../../model/cluster-version.js'
+import { epoch } from '../../model/data-format.js'
 import { SwarmError, errorText } from '../../model/errors.js'
 import type { NodeFacts } from '../../model/node-facts.js'
 import {
   CloseCode,
   decodeManagerMessage,
   encodeMessage,
-  protocolVersion,
   type AgentMessage,
   type AssignmentsMessage,
   type Connection,
@@ -220,7 +220,7 @@ export class SessionClient {
       connection.onClose(end)
       this.#expectResponse(live, 'the manager does not answer the greeting', this.#connectTimeoutMs)
       connection.onMessage((data) => this.#decode(live, data))
-      const hello: AgentMessage = { type: 'hello', protocol: protocolVersion, build, ...live.greeting }
+      const hello: AgentMessage = { type: 'hello', protocol: epoch, build, ...live.greeting }
       connection.send(encodeMessage(hello))
     })
   }

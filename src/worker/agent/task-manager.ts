@@ -255,7 +255,7 @@ export class TaskManager {
 
   /**
    * Whether the task has yet to report which of its mounts keep data on this node. This normally happens before the
-   * start, but a task that an older skepd started is already running without having reported them.
+   * start, but an adopted container may be running already.
    */
   #lacksLocalMounts({ action }: Act): boolean {
     const mayWrite = action === 'start' || action === 'wait'

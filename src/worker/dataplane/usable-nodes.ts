@@ -8,8 +8,8 @@ export interface UsableNodes {
 }
 
 /**
- * Drops nodes that have an invalid address, and strips duplicate WireGuard keys. Older managers validate neither. One
- * bad address makes `nft` reject all rules, and WireGuard needs unique keys because it identifies peers by key.
+ * Drops nodes that have an invalid address, and strips duplicate WireGuard keys. One bad address
+ * makes `nft` reject all rules, and WireGuard needs unique keys because it identifies peers by key.
  */
 export function usableNodes({ nodes: all, nodeId }: Pick<NetworkTables, 'nodes' | 'nodeId'>): UsableNodes {
   const nodes = new Map<string, DataPathNode>()

@@ -4,7 +4,8 @@ import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { build } from 'esbuild'
-import { latestClusterVersion, type Feature } from '../../../src/model/cluster-version.js'
+import { latestClusterVersion } from '../../../src/model/cluster-version.js'
+import { invented } from '../../lib/builds.js'
 import type * as program from './program.js'
 
 /** One release of Skep. */
@@ -15,15 +16,6 @@ export type Patch = readonly [file: string, text: string | RegExp, replacement: 
 
 /** The engine outlives an upgrade, so all builds share it, and the classes that cross to it. */
 const shared = /\/src\/(env\/|ca\/|worker\/engine\/|model\/errors\.js)/
-
-/** The simulation pretends that the next cluster version adds a table and a label which exist already. */
-const invented: Feature = {
-  since: latestClusterVersion + 1,
-  title: 'an invented feature',
-  tables: ['volumeMoves'],
-  labels: ['skep.api'],
-  needsWorker: true,
-}
 
 /** Bundles and loads the node's code. A build that lacks the invented feature does not know its tables. */
 export async function loadBuild(clusterVersion: number, patches: readonly Patch[]): Promise<Build> {

@@ -74,8 +74,8 @@ const pastFaults: Readonly<Record<string, { patch: Patch; until: RegExp; from: n
   'a leader that leaves stays as a dead voter': {
     patch: [
       'node/roles/manager.js',
-      'if (manager === undefined ||',
-      'if (manager === undefined || manager.isLeading ||',
+      '|| manager.members.list().every(',
+      '|| manager.isLeading || manager.members.list().every(',
     ],
     until: /has left, but stays a voter/,
     from: 9,

@@ -4,29 +4,31 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { claimDataFormat } from '../../../src/daemon/data-format.js'
-import { dataFormat } from '../../../src/model/data-format.js'
+import { latestClusterVersion } from '../../../src/model/cluster-version.js'
+import { epoch } from '../../../src/model/data-format.js'
 
 const dataRoot = mkdtempSync(join(tmpdir(), 'skep-format-'))
 const path = join(dataRoot, 'format.json')
 after(() => rmSync(dataRoot, { recursive: true }))
 
-test('skepd marks older data with its own format', async () => {
+test('skepd records its cluster version in data of an older one', async () => {
+  writeFileSync(path, JSON.stringify({ format: epoch, clusterVersion: latestClusterVersion - 1 }))
   await claimDataFormat(dataRoot, '0.1.0')
   assert.deepEqual(JSON.parse(readFileSync(path, 'utf8')), {
-    format: dataFormat,
-    since: `with data format ${dataFormat}`,
+    format: epoch,
+    clusterVersion: latestClusterVersion,
     release: '0.1.0',
   })
 })
 
 test('skepd rejects data that it cannot read, suggests a fix, and leaves format.json unchanged', async () => {
   for (const [mark, message] of [
+    [`{"format":${epoch},"clusterVersion":99,"release":"2.0.0"}`, /Install the newer skepd \(2\.0\.0\)$/],
+    ['{"format":99,"release":"0.1.0"}', /a newer skepd wrote it, .* Install the newer skepd$/],
     [
-      '{"format":99,"release":"2.0.0"}',
-      /wrote it in data format 99, .* Install the newer skepd \(2\.0\.0\)$/,
+      '{"format":5,"release":"0.1.0"}',
+      /a development build wrote it, .* Create a new swarm in an empty data root$/,
     ],
-    ['{"format":99,"release":"0.1.0"}', /wrote it in data format 99, .* Install the newer skepd$/],
-    ['{"format":1,"since":"0.1.0"}', /data format 1, which this skepd no longer reads\. Create a new swarm/],
     ['', /format\.json is damaged: delete it if/],
   ] as const) {
     writeFileSync(path, mark)

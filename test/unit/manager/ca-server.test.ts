@@ -15,6 +15,7 @@ import { silentLog } from '../../../src/env/log.js'
 import { systemEnv } from '../../../src/env/system.js'
 import { CaServer, type CertificateRequest } from '../../../src/manager/ca-server.js'
 import { defaultSwarmSpec } from '../../../src/model/cluster-defaults.js'
+import { epoch } from '../../../src/model/data-format.js'
 import type { Cluster } from '../../../src/model/objects.js'
 import { newImportedRoot, signCertificate } from '../../lib/certificates.js'
 import { CfsslServer } from '../../lib/cfssl-server.js'
@@ -60,7 +61,15 @@ async function newSwarm(root = createRootCa(env), fields: Partial<Cluster> = {})
 
 const newRequest = (fields: Partial<CertificateRequest> = {}): CertificateRequest => ({
   csrPem: createCsr(generateKey(realEnv)),
+  epoch,
   ...fields,
+})
+
+test('a node of a development build cannot join', async () => {
+  const { store, ca, cluster } = await newSwarm()
+  const { epoch: _, ...request } = newRequest({ token: cluster().joinTokens.manager, clusterVersion: 4 })
+  await assert.rejects(ca.issue(request, undefined), /an earlier build of skepd, .* install the build/)
+  assert.equal(store.view.nodes.size, 0)
 })
 
 test('the token decides the role of a node, and a repeated request gets the same node', async () => {
@@ -68,7 +77,7 @@ test('the token decides the role of a node, and a repeated request gets the same
   const { worker, manager } = cluster().joinTokens
   for (const [role, token] of [['worker', worker] as const, ['manager', manager] as const]) {
     const key = generateKey(realEnv)
-    const request = { csrPem: createCsr(key), token, availability: 'drain' as const }
+    const request = { csrPem: createCsr(key), epoch, token, availability: 'drain' as const }
     const issued = await ca.issue(request, undefined)
     const certificate = parseCertificate(issued.certificatePem)
     assert.deepEqual(certificateIdentity(certificate), { nodeId: issued.nodeId, role, clusterId })
@@ -90,7 +99,7 @@ test('a request without a valid token is refused', async () => {
   await assert.rejects(ca.issue(newRequest(), undefined), expected)
   const cut = cluster().joinTokens.worker.slice(0, -1)
   await assert.rejects(ca.issue(newRequest({ token: cut }), undefined), expected)
-  await assert.rejects(ca.issue({ csrPem: 'zz', token: cluster().joinTokens.worker }, undefined), {
+  await assert.rejects(ca.issue({ csrPem: 'zz', epoch, token: cluster().joinTokens.worker }, undefined), {
     code: 'InvalidArgument',
   })
 })

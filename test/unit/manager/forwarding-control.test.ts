@@ -2,7 +2,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createControl } from '../../../src/manager/control/index.js'
 import { localNetworksIn } from '../../../src/manager/control/services/resolve-networks.js'
-import { applyForwarded, forwardingControl, serviceSpecIn } from '../../../src/manager/forwarding-control.js'
+import {
+  applyForwarded,
+  forwardingControl,
+  gatedControl,
+  serviceSpecIn,
+} from '../../../src/manager/forwarding-control.js'
+import { inventFeature } from '../../lib/invented-feature.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 import { instantStore } from '../../lib/instant-store.js'
 
@@ -66,4 +72,21 @@ test('only known writes can be forwarded', async () => {
   const control = createControl(new SimulatedEnv(1), store)
   for (const call of [undefined, {}, { name: 'toString' }, { name: 3 }])
     assert.throws(() => applyForwarded(() => control, call), { code: 'Unimplemented' })
+})
+
+test('the writes and labels of the next cluster version are refused until the swarm has it', async (t) => {
+  inventFeature(t, { writes: ['requestRebalance'], labels: ['next'] })
+  const env = new SimulatedEnv(1)
+  const store = instantStore(env)
+  const control = gatedControl(createControl(env, store, {}), store.view)
+  const create = (Labels: Record<string, string>, ofContainer: Record<string, string>) =>
+    control.createService({
+      spec: { Name: 'web', Labels, TaskTemplate: { ContainerSpec: { Image: 'a', Labels: ofContainer } } },
+    })
+  const refusal = /an invented feature needs cluster version/
+  await assert.rejects(control.requestRebalance({ ids: [] }), refusal)
+  await assert.rejects(create({ next: '' }, {}), refusal)
+  await assert.rejects(create({}, { next: '' }), refusal)
+  await create({ other: '' }, {})
+  assert.equal(store.view.services.size, 1)
 })

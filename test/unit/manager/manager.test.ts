@@ -4,6 +4,7 @@ import { createRootCa, createSigner } from '../../../src/ca/index.js'
 import { Sealer } from '../../../src/env/db/index.js'
 import { EventLog } from '../../../src/manager/events/event-log.js'
 import { Manager } from '../../../src/manager/manager.js'
+import { epoch } from '../../../src/model/data-format.js'
 import { aNode, newObject } from '../../lib/builders.js'
 import { instantStore } from '../../lib/instant-store.js'
 import { runFor } from '../../lib/run-for.js'
@@ -92,7 +93,7 @@ test('a single manager does not count its own node as lost, however long its age
   assert.ok(states.includes('n2 down'))
   const agent = new FakeAgent('n1')
   manager.dispatcher.accept(agent.far, { nodeId: 'n1' }, '10.0.0.1')
-  agent.say({ type: 'hello', protocol: 1, description })
+  agent.say({ type: 'hello', protocol: epoch, description })
   await runFor(env, 10)
   assert.equal(stateOf('n1'), 'ready')
   // The node also stays up if its connection breaks, as it may on a busy machine.

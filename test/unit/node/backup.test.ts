@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { dirname } from 'node:path'
+import { epoch } from '../../../src/model/data-format.js'
 import { collect, readBackup, writeBackup, type BackupManifest } from '../../../src/node/backup/format.js'
 import { readTar, tarEnd, tarHeader, tarPadding } from '../../../src/node/backup/tar.js'
 import { unpackBackup } from '../../../src/node/backup/restore.js'
@@ -12,7 +13,7 @@ import { newNode, newRoot, temporaryFolder } from '../ca/helpers.js'
 
 const manifest: BackupManifest = {
   format: 'skep-backup',
-  version: 6,
+  version: epoch,
   createdAt: '2026-01-02T03:04:05Z',
   clusterId: 'cluster',
   nodeId: 'node',
@@ -86,10 +87,10 @@ test('other files, and backups of another version, are refused', async () => {
   const content = Buffer.from('something')
   const other = [tarHeader('file', content.length, 0o600, 0), content, tarPadding(content.length), tarEnd]
   await assert.rejects(read(Buffer.concat(other)), /it is none/)
-  const newer = await collect(writeBackup({ ...manifest, version: 99 }, files, 0))
-  await assert.rejects(read(newer), /a newer skepd wrote it in data format 99/)
-  const older = await collect(writeBackup({ ...manifest, version: 1 }, files, 0))
-  await assert.rejects(read(older), /data format 1, which this skepd no longer reads/)
+  const newer = await collect(writeBackup({ ...manifest, clusterVersion: 99 }, files, 0))
+  await assert.rejects(read(newer), /a newer skepd wrote it/)
+  const older = await collect(writeBackup({ ...manifest, version: epoch - 1 }, files, 0))
+  await assert.rejects(read(older), /a development build wrote it/)
 })
 
 test('files can be listed without reading them', async () => {

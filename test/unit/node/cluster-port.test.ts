@@ -3,13 +3,14 @@ import { readFileSync } from 'node:fs'
 import { after, before, describe, test } from 'node:test'
 import { certificateIdentity, createCsr, generateKey, parseCertificate } from '../../../src/ca/index.js'
 import type { IoEnv } from '../../../src/env/io.js'
+import { epoch } from '../../../src/model/data-format.js'
 import { SwarmError } from '../../../src/model/errors.js'
 import { readIssued } from '../../../src/node/certificates.js'
 import { callPrefix } from '../../../src/node/cluster-port/cluster-calls.js'
 import type { ManagerServer } from '../../../src/node/manager-server.js'
 import { encodeMemberContext } from '../../../src/raft/index.js'
 import { helloFrame, messagesFrame, transportVersion } from '../../../src/raft/transport/frames.js'
-import { CloseCode, protocolVersion } from '../../../src/wire/index.js'
+import { CloseCode } from '../../../src/wire/index.js'
 import { agentMessageSchemas } from '../../../src/wire/messages.js'
 import { ClusterServer } from '../../../src/node/cluster-port/cluster-server.js'
 import { latestClusterVersion } from '../../../src/model/cluster-version.js'
@@ -56,7 +57,7 @@ async function called(peer: ClusterPeer, name: string): Promise<string> {
   return 'yes'
 }
 
-const hello = { type: 'hello', protocol: protocolVersion, description: { Hostname: 'a', Resources: {} } }
+const hello = { type: 'hello', protocol: epoch, description: { Hostname: 'a', Resources: {} } }
 
 async function opened(peer: ClusterPeer, path: string): Promise<string> {
   let socket
@@ -156,6 +157,7 @@ describe('the cluster port', () => {
   test('a demoted manager exchanges its old certificate for a worker certificate', async () => {
     const response = await peerOf('demoted manager').call('certificate', {
       csrPem: createCsr(generateKey(env)),
+      epoch,
     })
     const { certificatePem } = readIssued(response)
     assert.equal(certificateIdentity(parseCertificate(certificatePem)).role, 'worker')

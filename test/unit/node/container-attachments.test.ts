@@ -204,24 +204,6 @@ test('on Podman, a container in a prepared namespace cannot publish a port on on
   assert.throws(() => body('127.0.0.1'), /can only publish single ports on all addresses/)
 })
 
-test('the calls also work with an older leader', async () => {
-  const calls: string[] = []
-  const client = attachmentClient((name) => {
-    calls.push(name)
-    if (name === 'find-network') return Promise.reject(new SwarmError('Unimplemented', 'no such call'))
-    return Promise.resolve(
-      name === 'network-attachments'
-        ? [attachment('a2', 'other', '10.0.1.3')]
-        : attachment('a1', '', '10.0.1.2'),
-    )
-  })
-  assert.deepEqual(await client.find('net'), { id: 'net1', name: 'web' })
-  assert.equal(calls.at(-1), 'detach-network')
-  await client.attach({ containerId: 'box', network: 'web', addresses: [], names: [] })
-  assert.equal(calls.at(-1), 'name-attachment')
-  assert.deepEqual(await client.list('box'), [])
-})
-
 test('containers without swarm networks are left to the engine', async (t) => {
   const { attachments, managers, run } = await aNode(t)
   const never = () => assert.fail('the caller must do this')
@@ -788,21 +770,6 @@ test('a removed container releases its network at once', async (t) => {
   await node.reconciler.prepareStart()
   assert.equal(await node.reconciler.reconcile('keep'), false)
   assert.deepEqual([node.managers.addresses, node.planned], [[], []])
-})
-
-test('a container of an older release keeps the attachment of its namespace while it runs', async (t) => {
-  const older = { HostConfig: { NetworkMode: `ns:${namespacePath('own')}` }, NetworkSettings: {} }
-  const cases: readonly (readonly [Partial<ContainerInspect>, readonly string[]])[] = [
-    [{ ...older, ...running }, ['own']],
-    [older, []],
-    [{ ...older, ...running, HostConfig: {} }, []],
-  ]
-  for (const [fields, kept] of cases) {
-    const { managers, reconciler } = aRecordingNode(t, fields, 'podman')
-    for (const id of ['own', 'stale']) managers.tasks.set(id, attachment(id, 'box', '10.0.1.2'))
-    await reconciler.reconcile('keep')
-    assert.deepEqual([...managers.tasks.keys()], kept)
-  }
 })
 
 test('a container in two networks releases only the one that it has left', async (t) => {

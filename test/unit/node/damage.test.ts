@@ -93,9 +93,9 @@ test('only errors that mean damage are reported as damage', () => {
 
 test("a manager's database is refused if its tables or manifests were changed", async (t) => {
   const cases = [
-    ['CREATE TABLE stored_objects (id)', /cannot use .*data format 1/],
+    ['PRAGMA user_version = 1', /cannot use .*a development build wrote it/],
     ['DROP TABLE manifests', /the table manifests is missing or has changed/],
-    ['PRAGMA user_version = 0', /the table manifests is missing or has changed/],
+    ['PRAGMA user_version = 0', /cannot use .*a development build wrote it/],
     ['DELETE FROM manifests', /is damaged: the content of the .* is not what this manager wrote/],
   ] as const
   for (const [index, [sql, text]] of cases.entries()) {

@@ -478,17 +478,11 @@ history(
       await assert.rejects(call(name, {}), /malformed request about an attachment/)
     await assert.rejects(call('find-network', { network: 'x'.repeat(256) }), /malformed request/)
     await assert.rejects(
-      call('attach-network', { network: 'web', addresses: ['', '', ''] }),
+      call('attach-network', { containerId: 'c', names: [], network: 'web', addresses: ['', '', ''] }),
       /malformed request/,
     )
     const names = Array.from({ length: 257 }, () => 'a')
     await assert.rejects(call('name-attachment', { id: '', containerId: '', names }), /malformed request/)
-    // An older node names its container only in a second call.
-    await call('attach-network', { network: 'web', addresses: [] })
-    assert.deepEqual(
-      (await client.list('')).map(({ networks }) => networks[0]?.aliases),
-      [[]],
-    )
     await assert.rejects(call('network-attachments', { containerId: 7 }), /malformed request/)
 
     // Only managers may name the origin of a call, and a forwarded call is not forwarded again.

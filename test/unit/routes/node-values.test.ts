@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { TSchema } from 'typebox'
+import { epoch } from '../../../src/model/data-format.js'
 import type { Node, Task, TableName, Tables } from '../../../src/model/objects.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { parseTime } from '../../../src/model/time.js'
@@ -48,7 +49,7 @@ const hostile: readonly unknown[] = [...numbers, ...texts, null, [], {}, true, [
 
 const hello = {
   type: 'hello',
-  protocol: 1,
+  protocol: epoch,
   description: {
     Hostname: 'h',
     Platform: { Architecture: 'x86_64', OS: 'linux' },

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { epoch } from '../../../src/model/data-format.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import {
   closeReason,
@@ -15,7 +16,7 @@ const status = { state: TaskState.Running, timestampMs: 5.5, message: 'started' 
 
 test('each message is decoded as it was encoded', () => {
   const toManager: AgentMessage[] = [
-    { type: 'hello', protocol: 1, description: { Hostname: 'h', Resources: { NanoCPUs: 1e9 } } },
+    { type: 'hello', protocol: epoch, description: { Hostname: 'h', Resources: { NanoCPUs: 1e9 } } },
     { type: 'heartbeat' },
     { type: 'resync' },
     { type: 'leave' },
@@ -77,7 +78,7 @@ test('nodes may have long labels, and tasks thousands of ports', () => {
   const description = { Engine: { Labels: { notes: 'x'.repeat(10_000) } } }
   const ports = Array.from({ length: 8000 }, (_, n) => ({ PublishedPort: 20_000 + n, PublishMode: 'host' }))
   const messages: AgentMessage[] = [
-    { type: 'hello', protocol: 1, description },
+    { type: 'hello', protocol: epoch, description },
     { type: 'status', report: 1, updates: [{ taskId: 't', status: { ...status, ports } }] },
   ]
   for (const message of messages) assert.deepEqual(decodeAgentMessage(encodeMessage(message)), message)
@@ -125,7 +126,7 @@ test('malformed messages are refused, and the error quotes nothing', () => {
 test('nodes can announce only valid addresses and keys, because other nodes write them into packet filters', () => {
   const key = `${'A'.repeat(43)}=`
   const hello = (dataPath: object) =>
-    JSON.stringify({ type: 'hello', protocol: 1, description: {}, dataPath: { addr: '', ...dataPath } })
+    JSON.stringify({ type: 'hello', protocol: epoch, description: {}, dataPath: { addr: '', ...dataPath } })
   for (const good of [
     { addr: '192.0.2.7' },
     { addr: 'fd00::7', otherAddrs: ['::1'], publicKeys: [key, key] },

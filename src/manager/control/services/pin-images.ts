@@ -27,7 +27,7 @@ interface ImageFinder {
 
 interface Pinned {
   readonly specs: readonly ServiceSpec[]
-  /** The pinned images. `images` is omitted if empty, because a leader on an older skepd does not know that field. */
+  /** The pinned images. `images` is omitted if empty. */
   readonly found: { readonly images?: readonly FoundImage[] }
 }
 

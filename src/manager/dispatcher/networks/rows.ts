@@ -19,7 +19,7 @@ import {
   type TaskNetwork,
 } from '../../../model/objects.js'
 import { statusAddress } from '../../../model/node-address.js'
-import { checkedDataPath, hostAddress } from '../../../model/peer-checks.js'
+import { hostAddress } from '../../../model/peer-checks.js'
 import type { PortConfig } from '../../../model/spec/index.js'
 import { isDesired, isRunning, mayRun } from '../../../model/task-predicates.js'
 import { expandContainerSpec, taskTemplateContext, TemplateError } from '../../../model/template.js'
@@ -51,8 +51,7 @@ export function nodeRow(node: Node): DataPathNode | undefined {
   if (witness === true) return undefined
   const addr = dataPathAddress(node)
   if (addr === undefined) return undefined
-  // Validate again, because a leader running an older version may have stored the node's report without validation.
-  const { otherAddrs, publicKeys, simulated } = checkedDataPath(dataPath).dataPath
+  const { otherAddrs, publicKeys, simulated } = dataPath
   return {
     id,
     index,

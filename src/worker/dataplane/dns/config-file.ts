@@ -50,8 +50,7 @@ export class DnsConfigFile {
   }
 
   /**
-   * Rewrites the file as a single full configuration, so that it is also readable by older skepd versions, which do not
-   * understand appended changes.
+   * Rewrites the file as a single full configuration, which also repairs a failed write.
    * @param config the configuration that was last passed to `write`.
    */
   async compact(config: DnsConfig): Promise<void> {

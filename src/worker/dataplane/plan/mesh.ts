@@ -114,14 +114,13 @@ export function planMesh(
   const mesh =
     tables === undefined ? undefined : meshOf(tables, ingress, gatewayEndpoints, input.underlay, ipv6)
   const serves = mesh?.tasks.some(isLocalTask) === true
-  const hasTables = tables !== undefined
   return {
     name: undefined,
     links: [{ kind: 'bridge', name: gatewayDevice }, ...(mesh === undefined ? [] : [mesh.link])],
     sysctls: {
       'net.ipv4.ip_forward': '1',
       ...(ipv6 && { 'net.ipv6.conf.all.forwarding': '1' }),
-      ...(mesh !== undefined && deviceSysctls(meshDevice, ipv6, hasTables)),
+      ...(mesh !== undefined && deviceSysctls(meshDevice, ipv6)),
     },
     addresses: gatewayAddresses(gatewayDevice, ipv6),
     routes: [],
@@ -129,7 +128,7 @@ export function planMesh(
     forwarding: [],
     rules: [],
     groups: [
-      ...gatewayEndpoints.map((endpoint) => endpointEntries(endpoint, ipv6, hasTables)),
+      ...gatewayEndpoints.map((endpoint) => endpointEntries(endpoint, ipv6)),
       ...(mesh === undefined ? [] : meshEntries(mesh, ipv6)),
       ...(serves ? [replyRoutes(mesh.peers, ipv6)] : []),
     ],
@@ -156,12 +155,8 @@ const gatewayAddresses = (device: string, ipv6: boolean) =>
   }))
 
 const endpointEntries = remember(
-  (
-    { device, mac, addresses }: GatewayEndpoint,
-    ipv6: boolean,
-    hasTables: boolean,
-  ): Partial<DesiredEntries> => ({
-    sysctls: deviceSysctls(device, ipv6, hasTables),
+  ({ device, mac, addresses }: GatewayEndpoint, ipv6: boolean): Partial<DesiredEntries> => ({
+    sysctls: deviceSysctls(device, ipv6),
     // Each veth gets the gateway address too: with arp_ignore=1, a device replies to ARP only for its own address.
     addresses: gatewayAddresses(device, ipv6),
     routes: addresses.map((address) => routeTo(address, device)),
@@ -186,15 +181,14 @@ const withoutIdleTimeout = remember((service: DataPathService): DataPathService 
   return { ...service, options }
 })
 
-function deviceSysctls(device: string, ipv6: boolean, hasTables: boolean): DesiredEntries['sysctls'] {
+function deviceSysctls(device: string, ipv6: boolean): DesiredEntries['sysctls'] {
   return {
     // Use loose reverse path filtering, because client packets arrive on a device with no route back to the client.
     [`net.ipv4.conf.${device}.rp_filter`]: '2',
     // `ip_forward` stays 1 if someone switches forwarding off for one device, or for all new ones.
     [`net.ipv4.conf.${device}.forwarding`]: '1',
-    // Older versions of skepd enabled `route_localnet`, and their rules depend on it. So it is turned off only once the
-    // managers' tables have arrived and those rules are replaced.
-    ...(hasTables && { [`net.ipv4.conf.${device}.route_localnet`]: '0' }),
+    // Otherwise a container could reach the host's services on 127.0.0.1.
+    [`net.ipv4.conf.${device}.route_localnet`]: '0',
     // Ignore router advertisements. Otherwise a container with NET_RAW could make itself the host's router.
     ...(ipv6 && { [`net.ipv6.conf.${device}.accept_ra`]: '0' }),
   }

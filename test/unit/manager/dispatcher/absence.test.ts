@@ -58,7 +58,7 @@ test('after a long time without a leader, a stopped daemon has time to find the 
   await isDownAfter(20_000)
 })
 
-test('an older daemon announces a graceful stop by closing its session', async (t) => {
+test('a daemon that closes its session counts as stopping, even without a notice', async (t) => {
   const { agent, isDownAfter } = await start(t, false)
   agent.near.close(CloseCode.GoingAway, 'the agent stops')
   await isDownAfter(120_000)

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { Dispatcher, type DispatcherOptions } from '../../../../src/manager/dispatcher/index.js'
+import { epoch } from '../../../../src/model/data-format.js'
 import type { DataPathDescription } from '../../../../src/model/data-path.js'
 import type { NodeDescription } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/task-state.js'
@@ -90,7 +91,7 @@ export class Fixture {
   /** Opens a session, sends `hello`, and waits for the assignments. */
   async open(nodeId = 'n1', dataPath?: DataPathDescription): Promise<FakeAgent> {
     const agent = this.accept(nodeId)
-    agent.say({ type: 'hello', protocol: 1, description, ...(dataPath !== undefined && { dataPath }) })
+    agent.say({ type: 'hello', protocol: epoch, description, ...(dataPath !== undefined && { dataPath }) })
     await this.run(10)
     return agent
   }

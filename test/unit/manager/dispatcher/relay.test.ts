@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { epoch } from '../../../../src/model/data-format.js'
 import { Agent } from '../../../../src/worker/agent/index.js'
 import { Dispatcher } from '../../../../src/manager/dispatcher/index.js'
 import { RelayLink } from '../../../../src/manager/dispatcher/relay/relay-link.js'
@@ -87,7 +88,7 @@ class Managers {
 
   async open(index: number, nodeId = 'n1'): Promise<FakeAgent> {
     const agent = this.connect(index, nodeId)
-    agent.say({ type: 'hello', protocol: 1, description })
+    agent.say({ type: 'hello', protocol: epoch, description })
     await this.run(300)
     return agent
   }
@@ -221,7 +222,7 @@ test('a manager that becomes the leader serves the sessions that it relayed', as
   assert.equal(agent.of('session').length, 2)
   assert.equal(managers.state(), 'ready')
   // The agent that has not sent its `hello` yet sends it now.
-  waiting.say({ type: 'hello', protocol: 1, description })
+  waiting.say({ type: 'hello', protocol: epoch, description })
   agent.say({ type: 'heartbeat' })
   await managers.run(300)
   assert.equal(managers.state('n2'), 'ready')
@@ -357,7 +358,7 @@ test('a manager does not relay a malformed or oversized first message', async ()
   const honest = await managers.open(1, 'n2')
   const Labels = { long: 'x'.repeat(300_000) }
   const greedy = managers.connect(1)
-  greedy.say({ type: 'hello', protocol: 1, description: { Engine: { Labels } } })
+  greedy.say({ type: 'hello', protocol: epoch, description: { Engine: { Labels } } })
   const binary = managers.connect(1)
   binary.near.send(Buffer.alloc(10))
   const silent = managers.connect(1)

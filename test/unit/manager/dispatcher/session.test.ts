@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { epoch } from '../../../../src/model/data-format.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { Store } from '../../../../src/store/store.js'
 import { description, type FakeAgent, Fixture } from './fixture.js'
@@ -263,11 +264,15 @@ test('a node that is refused learns why', async () => {
     return other.near.closed
   }
   const agent = cluster.accept()
-  assert.deepEqual(await refused('n9', { type: 'hello', protocol: 1, description }), {
+  assert.deepEqual(await refused('n9', { type: 'hello', protocol: epoch, description }), {
     code: 4404,
     reason: 'node n9 not found',
   })
-  assert.equal((await refused('n1', { type: 'hello', protocol: 2, description }))?.code, 4426)
+  assert.deepEqual(await refused('n1', { type: 'hello', protocol: 1, description }), {
+    code: 4426,
+    reason:
+      'this node runs an earlier build of skepd, which cannot work with this swarm: install the build of the managers',
+  })
   assert.equal((await refused('n1', { type: 'heartbeat' }))?.code, 4400)
   const noise = cluster.accept()
   noise.near.send('"noise"')

@@ -197,6 +197,7 @@ test('the host forwards packets, and its devices ignore router advertisements an
     'net.ipv4.ip_forward': '1',
     'net.ipv4.conf.skg1.rp_filter': '2',
     'net.ipv4.conf.skg1.forwarding': '1',
+    'net.ipv4.conf.skg1.route_localnet': '0',
   })
 })
 

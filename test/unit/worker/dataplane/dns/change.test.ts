@@ -100,7 +100,7 @@ test(
 )
 
 test(
-  'a file that cannot be written fails no container, and a stop leaves a file that an older skepd can read',
+  'a file that cannot be written fails no container, and a stop repairs it',
   { skip: process.platform !== 'linux' },
   async (t) => {
     const { path, file } = newFile(t)
