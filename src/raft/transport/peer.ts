@@ -93,7 +93,8 @@ export class Peer {
       this.#queuedBytes += payloadBytes(message)
     }
     if (this.#queuedBytes > maxQueuedBytes) this.#dropAppends()
-    if (this.#queue.length > maxQueuedMessages) this.#queue.splice(0, this.#queue.length - maxQueuedMessages)
+    for (const dropped of this.#queue.splice(0, this.#queue.length - maxQueuedMessages))
+      this.#queuedBytes -= payloadBytes(dropped)
     this.#scheduleFlush()
   }
 

@@ -230,6 +230,17 @@ describe('PeerTransport', () => {
     assert.equal(appends.length, 1)
   })
 
+  test('does not count the bytes of appends that a long queue has dropped', async () => {
+    const { net, a, b } = pair()
+    const big = (index: number) => append(index, [entry(index + 1, 1e6)])
+    a.transport.send('b', [...[1, 2, 3, 4].map(big), ...Array.from({ length: 256 }, () => heartbeat)])
+    await settle()
+    a.unreachable.length = 0
+    a.transport.send('b', [big(1)])
+    await settle()
+    assert.deepEqual([a.unreachable, b.received.at(-1)?.type, net.dials], [[], 'append', 1])
+  })
+
   test('resumes the queued appends when the peer reads more', async () => {
     const { net, a, b } = pair()
     a.transport.send('b', [heartbeat])
