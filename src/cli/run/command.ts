@@ -62,7 +62,7 @@ while the job has a problem that 'skep status' lists. Ctrl+C does not stop the r
     let outcome: Outcome
     try {
       outcome = await watch(api, started, (id) => {
-        if (!logs.has(id)) logs.set(id, new LogPrinter(api, id, stdout, process.stderr))
+        if (!logs.has(id)) logs.set(id, new LogPrinter(env, api, id, stdout, process.stderr))
       })
     } finally {
       await Promise.all([...logs.values()].map((log) => log.finish()))

@@ -1,8 +1,11 @@
 import type { Writable } from 'node:stream'
+import { sleep, type Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
 import { absenceText } from '../../model/logs.js'
 import { readFrames } from '../../worker/engine/docker/multiplexed.js'
 import type { DaemonClient } from '../daemon-client.js'
+
+const reopenDelayMs = 1000
 
 /** Follows the log of one task and prints it. Never prints the same output twice, even if it is fetched again. */
 export class LogPrinter {
@@ -16,13 +19,21 @@ export class LogPrinter {
   readonly #stop = new AbortController()
   readonly #following: Promise<void>
 
-  constructor(api: Pick<DaemonClient, 'open'>, taskId: string, stdout: Writable, stderr: Writable) {
+  constructor(env: Env, api: Pick<DaemonClient, 'open'>, taskId: string, stdout: Writable, stderr: Writable) {
     this.#api = api
     this.#taskId = taskId
     this.#stdout = stdout
     this.#stderr = stderr
-    // Errors while following the log can be ignored: `finish` fetches the rest again, and reports it if that fails.
-    this.#following = this.#print(this.#stop.signal).catch(() => undefined)
+    this.#following = this.#follow(env, this.#stop.signal)
+  }
+
+  /** Follows the log until `signal` aborts. The stream breaks when the manager restarts, so it is opened again. */
+  async #follow(env: Env, signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      // Errors can be ignored here: `finish` fetches the rest again, and reports it if that fails.
+      await this.#print(signal).catch(() => undefined)
+      await sleep(env, reopenDelayMs, signal).catch(() => undefined)
+    }
   }
 
   /**

@@ -4,6 +4,7 @@ import { PassThrough, Readable } from 'node:stream'
 import { test } from 'node:test'
 import { LogPrinter } from '../../../src/cli/run/log-printer.js'
 import { absenceText } from '../../../src/model/logs.js'
+import { settle, SimulatedEnv } from '../../lib/simulated-env.js'
 
 function frame(stream: number, text: string): Buffer {
   return Buffer.concat([Buffer.from([stream, 0, 0, 0, 0, 0, 0, text.length]), Buffer.from(text)])
@@ -22,7 +23,7 @@ async function printed(
       Object.assign(Readable.from(path.endsWith('true') ? followed : whole), { headers }) as IncomingMessage,
     )
   const stderr = new PassThrough()
-  await new LogPrinter({ open }, 't1', stdout, stderr).finish()
+  await new LogPrinter(new SimulatedEnv(), { open }, 't1', stdout, stderr).finish()
   return [stdout, stderr].map((stream) => String(stream.read() ?? ''))
 }
 
@@ -51,4 +52,25 @@ test('a closed stdout does not end the log on stderr', async () => {
 test('the notice of an absent node does not hide the end of the log', async () => {
   const notice = `skep: node a${absenceText}`
   assert.deepEqual(await printed('multiplexed', [frame(2, notice)], [frame(2, 'x')]), ['', `${notice}x`])
+})
+
+test('the log is followed again after the manager has restarted', async () => {
+  const env = new SimulatedEnv()
+  const headers = { 'content-type': 'application/vnd.docker.multiplexed-stream' }
+  // The first stream ends, and the second request is refused.
+  const streams = [[frame(1, 'a')], undefined, [frame(1, 'a'), frame(1, 'b')]]
+  const open = () => {
+    const frames = streams.shift()
+    if (frames === undefined) return Promise.reject(new Error('connection refused'))
+    return Promise.resolve(Object.assign(Readable.from(frames), { headers }) as IncomingMessage)
+  }
+  const stdout = new PassThrough()
+  const printer = new LogPrinter(env, { open }, 't1', stdout, new PassThrough())
+  for (let second = 0; second < 3; second++) {
+    await settle()
+    await env.advanceAsync(1000)
+  }
+  await settle()
+  assert.equal(String(stdout.read()), 'ab')
+  await printer.finish()
 })
