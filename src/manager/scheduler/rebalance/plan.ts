@@ -25,8 +25,8 @@ export interface Move {
 export interface MoveRules {
   readonly nowMs: number
   /**
-   * A task is moved only after it has run this long. The target node must have been ready this long too, unless it
-   * already runs a task of the service. 0 means no wait.
+   * A task is moved only after it has run this long. The target node must have been ready this long too.
+   * 0 means no wait.
    */
   readonly settleMs: number
 }
@@ -74,10 +74,10 @@ export class MovePlanner {
     const sources = new BestOf(view, (a, b) => view.isFuller(a, b))
     const targets = new BestOf(view, (a, b) => view.isFuller(b, a))
     for (const state of this.#nodes.nodes()) {
-      if (state.activeOf(service.id) === 0 && !this.#isSettled(state)) continue
       // Move tasks only off ready nodes, because an unreachable node cannot be told to stop its task.
       if (taskOn.has(state.node.id) && state.node.status.state === 'ready') sources.offer(state)
-      if (suits(state, requirements) && hasRoom(state, requirements)) targets.offer(state)
+      if (this.#isSettled(state) && suits(state, requirements) && hasRoom(state, requirements))
+        targets.offer(state)
     }
     let best: { readonly gain: Gain; readonly from: NodeInfo; readonly to: NodeInfo } | undefined
     for (const from of sources.nodes()) {
@@ -93,9 +93,12 @@ export class MovePlanner {
     return moveOf(service, task, best.from, best.to, best.gain.reason)
   }
 
-  /** Whether each of the service's running tasks has been running for at least `settleMs`. */
+  /** Whether each of the service's running tasks has been running, and each ready node ready, for `settleMs`. */
   hasSettled(tasks: readonly Task[]): boolean {
-    return tasks.every((task) => !runsAsDesired(task) || this.#hasRun(task))
+    return (
+      tasks.every((task) => !runsAsDesired(task) || this.#hasRun(task)) &&
+      [...this.#nodes.nodes()].every((state) => state.node.status.state !== 'ready' || this.#isSettled(state))
+    )
   }
 
   #isMovable(task: Task): boolean {

@@ -65,6 +65,21 @@ test('a service is rebalanced automatically only with the label, and only after 
   }
 })
 
+test('a flapping node gets no task until it has settled, even if it runs the service', async () => {
+  const { store, run } = await uneven(web({}, { 'skep.rebalance': 'auto' }))
+  await run(30_000)
+  for (const state of ['disconnected', 'ready'] as const)
+    await store.update((tx) =>
+      tx.update('nodes', 'n2', { status: { state, message: '', addr: '', sinceMs: tx.clusterMs } }),
+    )
+  await finishMove(store)
+  await run()
+  await run(29_000)
+  assert.deepEqual(moves(store), [])
+  await run(6000)
+  assert.deepEqual(moves(store), ['n2'])
+})
+
 test('a request waits for an update, and expires after ten minutes', async () => {
   const updating = { updateStatus: { state: 'updating', message: '' } } as const
   const request = (store: Store) =>
