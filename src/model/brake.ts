@@ -38,17 +38,9 @@ function readDelayMs(labels: Readonly<Record<string, string>>): number | undefin
   )
 }
 
-/** Returns the time (Unix ms) until which the tasks of a down node are not rescheduled. Undefined if they may move. */
-export function heldUntil({ status, updatedAtMs }: Node): number | undefined {
-  // `sinceMs` and `tasksHeldUntilMs` use the cluster's clock, but we need Unix time. This assumes that the node has
-  // not changed since it went down, so that `sinceMs` is the same moment as `updatedAtMs` (Unix time).
-  const { sinceMs = updatedAtMs, tasksHeldUntilMs } = status
-  return tasksHeldUntilMs === undefined ? undefined : updatedAtMs + tasksHeldUntilMs - sinceMs
-}
-
 /** Returns the warning that `/info` shows while the rescheduling of tasks from down nodes is delayed. */
 export function brakeWarnings(nodes: readonly Node[]): readonly string[] {
-  const held = nodes.flatMap((node) => heldUntil(node) ?? [])
+  const held = nodes.flatMap(({ status }) => status.tasksHeldUntilUnixMs ?? [])
   if (held.length === 0) return []
   const until = formatTime(Math.max(...held))
   return [

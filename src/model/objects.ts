@@ -228,6 +228,8 @@ export interface Node extends Meta {
     readonly sinceMs?: number
     /** Set if this node went down along with many others. Its tasks are not rescheduled until then (cluster time). */
     readonly tasksHeldUntilMs?: number
+    /** The same moment in Unix time, for users. */
+    readonly tasksHeldUntilUnixMs?: number
     /** Indicates whether the node's containers are still running. Set only while it is `disconnected`. */
     readonly evidence?: Evidence
   }

@@ -332,7 +332,7 @@ export class NodeLiveness {
         .write((tx) => {
           const node = tx.nodes.get(id)
           if (node?.status.tasksHeldUntilMs === undefined) return
-          const { tasksHeldUntilMs: _over, ...rest } = node.status
+          const { tasksHeldUntilMs: _over, tasksHeldUntilUnixMs: _shown, ...rest } = node.status
           tx.update('nodes', id, { status: rest })
         })
         .catch((error: unknown) => {
@@ -351,7 +351,7 @@ export class NodeLiveness {
   }
 
   #write(nodeId: string, status: Omit<Node['status'], 'addr' | 'sinceMs'>): void {
-    const { state } = status
+    const { state, tasksHeldUntilMs } = status
     this.#writer
       .write((tx) => {
         const before = tx.nodes.get(nodeId)?.status
@@ -359,7 +359,10 @@ export class NodeLiveness {
         if (before === undefined || before.state === 'down' || this.#watched.has(nodeId)) return
         if (before.state === state && before.evidence === status.evidence) return
         const sinceMs = before.state === state ? (before.sinceMs ?? tx.clusterMs) : tx.clusterMs
-        tx.update('nodes', nodeId, { status: { ...status, addr: before.addr, sinceMs } })
+        const held = tasksHeldUntilMs !== undefined && {
+          tasksHeldUntilUnixMs: tx.nowMs + tasksHeldUntilMs - tx.clusterMs,
+        }
+        tx.update('nodes', nodeId, { status: { ...status, ...held, addr: before.addr, sinceMs } })
       })
       .then(() => {
         const node = this.#view.nodes.get(nodeId)

@@ -1,4 +1,3 @@
-import { heldUntil } from '../../model/brake.js'
 import { serviceOfUser } from '../../model/local-volumes.js'
 import { taskName, type LocalVolume, type Node, type Service, type Task } from '../../model/objects.js'
 import { taskStateName } from '../../model/task-state.js'
@@ -175,7 +174,7 @@ function nodeChanges(before: Node | undefined, after: Node | undefined): Attribu
  */
 function brakeChanges(before: Node, after: Node): Attributes {
   if (after.status.tasksHeldUntilMs === before.status.tasksHeldUntilMs) return {}
-  const untilMs = heldUntil(after)
+  const untilMs = after.status.tasksHeldUntilUnixMs
   return untilMs === undefined
     ? { 'skep.brake': 'released' }
     : { 'skep.brake': 'held', 'skep.brake.until': formatTime(untilMs) }

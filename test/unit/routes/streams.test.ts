@@ -436,7 +436,9 @@ describe('events', () => {
       tx.create('nodes', { id: 'n1', spec: { Name: 'one' }, role: 'worker', status })
     })
     await store.update((tx) => {
-      tx.update('nodes', 'n1', { status: { ...status, state: 'down', tasksHeldUntilMs: untilMs } })
+      tx.update('nodes', 'n1', {
+        status: { ...status, state: 'down', tasksHeldUntilMs: 1, tasksHeldUntilUnixMs: untilMs },
+      })
     })
     await store.update((tx) => {
       tx.update('nodes', 'n1', { status: { ...status, state: 'down' } })

@@ -55,6 +55,19 @@ test('the brake does not act if a third of the nodes vanish', async () => {
   await nodes.cluster.dispatcher.stop()
 })
 
+test('an update of a down node does not change the reported end of the brake', async () => {
+  const nodes = await nine()
+  const gone = ['n1', 'n2', 'n3', 'n4']
+  nodes.cut(...gone)
+  await nodes.beatFor(16_000, ...gone)
+  const before = nodes.warnings()
+  assert.equal(before.length, 1)
+  await nodes.beatFor(10_000, ...gone)
+  await nodes.cluster.store.update((tx) => tx.update('nodes', 'n1', { spec: { Availability: 'drain' } }))
+  assert.deepEqual(nodes.warnings(), before)
+  await nodes.cluster.dispatcher.stop()
+})
+
 test('if more than a third of the nodes vanish at once, their tasks stay for a minute', async () => {
   const nodes = await nine()
   const gone = ['n1', 'n2', 'n3', 'n4']
