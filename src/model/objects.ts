@@ -126,6 +126,11 @@ export interface Task extends Meta {
    * then does not wait for this task to start listening. Not in the API.
    */
   readonly replacesPortless?: true
+  /**
+   * Set by a deployment on a task that does not run. The orchestrator then replaces it without a delay, whatever its
+   * restart policy says. Not in the API.
+   */
+  readonly retry?: true
   /** The creation time in cluster time (see `ClusterClock`). Absent for standalone containers. Not in the API. */
   readonly madeAtMs?: number
   /** When the restart delay of a task with desired state READY ends, in cluster time. Not in the API. */

@@ -166,7 +166,7 @@ function serviceChanges(
   })
 }
 
-function described({ kind, name, action, before, after, revision, note }: StackChange) {
+function described({ kind, name, action, before, after, revision, note, keepsTasks }: StackChange) {
   const changes = before !== undefined && after !== undefined ? specChanges(before, after) : []
   return {
     kind,
@@ -174,6 +174,7 @@ function described({ kind, name, action, before, after, revision, note }: StackC
     action,
     changes,
     ...(revision !== undefined && { revision }),
+    ...(keepsTasks && { keepsTasks }),
     ...(note !== undefined && { note }),
   }
 }

@@ -52,6 +52,21 @@ test('skep deploy on the simulated engine', async (t) => {
     assert.equal(code, 2, stderr)
   })
 
+  await t.test('a service that exits with 0 fails until it is declared as the output says', async () => {
+    const other = join(folder, 'other.yaml')
+    const deployWith = (more: string) => {
+      writeFileSync(other, `services: { init: { image: busybox, command: 'true', ${more} } }`)
+      return skep({ skepd }, ['deploy', 'once', '-c', other])
+    }
+    const { code, stdout, stderr } = await deployWith('')
+    assert.equal(code, 2, stderr)
+    assert.match(stdout, /once_init +exited +0 of 1 +once_init\.1 exited with code 0 on /)
+    assert.match(stderr, /`deploy: { mode: replicated-job }`, and run 'docker service rm once_init'/)
+    assert.equal((await skep({ skepd }, ['status', 'once'])).code, 1)
+    await skepd.request('DELETE', '/services/once_init')
+    assert.equal((await deployWith('deploy: { mode: replicated-job }')).code, 0)
+  })
+
   await t.test('a deployment survives a crash of skepd', async () => {
     const other = join(folder, 'other.yaml')
     writeFileSync(other, 'services: { app: { image: busybox, deploy: { update_config: { monitor: 2s } } } }')

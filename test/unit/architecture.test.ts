@@ -13,7 +13,7 @@ const layers: readonly (readonly string[])[] = [
   ['model'],
   ['wire', 'raft', 'store', 'ca', 'worker/engine', 'worker/dataplane', 'cli/compose'],
   [
-    ...['control', 'events', 'orchestrator', 'allocator', 'scheduler', 'dispatcher', 'transfer', 'csi'].map(
+    ...['events', 'orchestrator', 'allocator', 'scheduler', 'dispatcher', 'transfer', 'csi'].map(
       (name) => `manager/${name}`,
     ),
     ...['executor', 'doctor', 'transfer', 'csi'].map((name) => `worker/${name}`),

@@ -108,6 +108,7 @@ export type StateName =
   | 'pending'
   | 'rolled-back'
   | 'paused'
+  | 'exited'
   | 'failing'
 
 export interface ServiceState {

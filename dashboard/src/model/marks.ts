@@ -13,6 +13,7 @@ export const markOfState: Readonly<Record<StateName, Mark>> = {
   pending: 'wait',
   'rolled-back': 'back',
   paused: 'pause',
+  exited: 'fail',
   failing: 'fail',
 }
 

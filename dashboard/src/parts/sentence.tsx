@@ -50,7 +50,14 @@ const spareText = (spare: number) => (spare <= 0 ? 'can lose none' : `can lose $
 
 /** Counts the services in each state that needs attention, worst first. */
 function unsettled({ services }: SwarmState): readonly (readonly [StateName, number])[] {
-  const worstFirst: readonly StateName[] = ['failing', 'paused', 'rolled-back', 'pending', 'updating']
+  const worstFirst: readonly StateName[] = [
+    'failing',
+    'exited',
+    'paused',
+    'rolled-back',
+    'pending',
+    'updating',
+  ]
   return worstFirst
     .map((name) => [name, services.filter(({ state }) => state === name).length] as const)
     .filter(([, number]) => number > 0)

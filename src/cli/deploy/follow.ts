@@ -30,6 +30,8 @@ export async function follow(
     for (const service of failed) {
       const unreadable = (error: unknown) => [`${service}: cannot read the log: ${errorText(error)}`]
       for (const line of await logTail(api, service).catch(unreadable)) console.error(line)
+      if (services.some(({ serviceName, state }) => serviceName === service && state === 'exited'))
+        console.error(oneShotText(service))
     }
     if (outcome === 'failed') return outcome
     if (outcome === undefined) continue
@@ -44,6 +46,15 @@ export async function follow(
   } while (!timeout.isOver)
   console.error(`${name} has not converged in time; 'skep status ${name}' says why`)
   return 'late'
+}
+
+/** Explains how to declare a one-shot service. Without that, exit code 0 may just as well be a server's fatal error. */
+function oneShotText(name: string): string {
+  return [
+    `${name}: if this service is meant to end, declare that in one of two ways:`,
+    '  Let another service depend on it with `condition: service_completed_successfully`.',
+    `  Give it \`deploy: { mode: replicated-job }\`, and run 'docker service rm ${name}' before you deploy again.`,
+  ].join('\n')
 }
 
 async function statusOf(

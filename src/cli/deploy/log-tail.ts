@@ -8,7 +8,7 @@ interface FailedTask {
 
 const tail = 20
 
-/** Returns the error of a service's last failed task, followed by the last lines of its log. */
+/** Returns the error of a service's last task that ended by itself, followed by the last lines of its log. */
 export async function logTail(
   api: Pick<DaemonClient, 'json' | 'open'>,
   serviceName: string,
@@ -16,7 +16,7 @@ export async function logTail(
   const filters = encodeURIComponent(JSON.stringify({ service: [serviceName] }))
   const tasks = (await api.json('GET', `/tasks?filters=${filters}`)) as readonly FailedTask[]
   const [last] = tasks
-    .filter(({ Status }) => ['failed', 'rejected'].includes(Status.State))
+    .filter(({ Status }) => ['failed', 'rejected', 'complete'].includes(Status.State))
     .sort((a, b) => (a.UpdatedAt < b.UpdatedAt ? 1 : -1))
   if (last === undefined) return []
   const response = await api.open('GET', `/tasks/${last.ID}/logs?stdout=1&stderr=1&tail=${tail}`)
@@ -25,7 +25,7 @@ export async function logTail(
   const text = isTerminal ? log.toString() : withoutHeaders(log)
   const lines = text.split('\n').filter((line) => line !== '')
   return [
-    `${serviceName}: task ${last.ID} ${last.Status.State}: ${last.Status.Err ?? ''}`,
+    `${serviceName}: task ${last.ID} ${last.Status.State}: ${last.Status.Err ?? 'exit code 0'}`,
     ...lines.map((line) => `  ${line}`),
   ]
 }

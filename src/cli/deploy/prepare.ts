@@ -129,9 +129,5 @@ function withImageLabel(spec: ServiceSpec, local: readonly string[]): ServiceSpe
 
 function keepsTasks({ changes }: DeployPlan, service: string): boolean {
   const own = changes.filter(({ kind, name }) => kind === 'service' && name === service)
-  // A change under `TaskTemplate` restarts the service's tasks. `Placement` and `Placement.Platforms` are exceptions:
-  // tasks keep running as long as their node still matches.
-  return own
-    .flatMap((change) => change.changes)
-    .every(({ path }) => !/^TaskTemplate\.(?!Placement$|Placement\.Platforms)/.test(path))
+  return own.every((change) => change.changes.length === 0 || change.keepsTasks === true)
 }

@@ -23,6 +23,7 @@ export interface PlannedChange {
   readonly action: 'create' | 'update' | 'keep' | 'remove' | 'leave'
   readonly changes: readonly FieldChange[]
   readonly revision?: number
+  readonly keepsTasks?: boolean
   readonly note?: string
 }
 

@@ -33,7 +33,7 @@ export async function serviceSeries(
     never,
   )
   return [
-    '# HELP skep_service_state The state of each service, always 1: converged, complete, scheduled, stopped, updating, pending, rolled-back, paused or failing',
+    '# HELP skep_service_state The state of each service, always 1: converged, complete, scheduled, stopped, updating, pending, rolled-back, paused, exited or failing',
     '# TYPE skep_service_state gauge',
     ...states,
     '# HELP skep_service_running_tasks Replicas that run',

@@ -31,10 +31,12 @@ export interface StackChange {
   readonly name: string
   /** `leave`: the stack no longer lists the object, but it stays because `prune` is off or it is in use. */
   readonly action: 'create' | 'update' | 'keep' | 'remove' | 'leave'
-  /** The service's old spec. Set for `update`, `remove` and `leave`. */
+  /** The service's old spec. Set for `remove` and `leave`, and for an `update` that changes the spec. */
   readonly before?: ServiceSpec
-  /** The service's new spec. Set for `create` and `update`. */
+  /** The service's new spec. Set for `create`, and for an `update` that changes the spec. */
   readonly after?: ServiceSpec
+  /** Set if the service has tasks, and its new spec replaces none of them. */
+  readonly keepsTasks?: true
   /** The service's revision number after the deployment. */
   readonly revision?: number
   /** Explains the action to users. */

@@ -127,7 +127,7 @@ export class DirtySet {
   }
 
   #concernsSlot(before: Task, after: Task, serviceId: string): boolean {
-    if (isDead(after) !== isDead(before)) return true
+    if (isDead(after) !== isDead(before) || after.retry !== before.retry) return true
     if (isLive(before) && !isLive(after)) return !isMarkedForRemoval(after)
     if (before.nodeId !== after.nodeId && this.#isOnInvalidNode(after)) return true
     if (isServing(after) && !isServing(before)) {

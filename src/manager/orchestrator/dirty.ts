@@ -2,6 +2,7 @@ import { nodeMatches, tryParseConstraints } from '../../model/constraint.js'
 import { sameContainerOptions } from '../../model/container-options.js'
 import { usesDiscovery } from '../../model/discovery.js'
 import type { Node, Service, Task } from '../../model/objects.js'
+import { hasPlatform } from '../../model/platform.js'
 import type { EndpointSpec, TaskSpec } from '../../model/spec/index.js'
 import { isLive } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
@@ -24,7 +25,7 @@ type DirtyService = Pick<Service, 'spec' | 'specVersion' | 'registryAuth'>
  * Whether a task must be replaced to match its service's spec. `node` is the task's node, or undefined if it has none.
  *
  * Unlike Docker, this detects an endpoint change even if the same update also changes the placement constraints and the
- * node still meets them.
+ * node still meets them. It also replaces a task whose node has none of the new platforms.
  * Behaviour: moby/swarmkit manager/orchestrator/task.go.
  */
 export function isTaskDirty(service: DirtyService, task: DirtyTask, node: Node | undefined): boolean {
@@ -37,7 +38,7 @@ export function isTaskDirty(service: DirtyService, task: DirtyTask, node: Node |
   if (task.spec === desired) return authDiffers(service, task)
   if (sameButPlacement(desired, task.spec)) {
     if (authDiffers(service, task)) return true
-    return !sameValue(desired.Placement, task.spec.Placement) && !satisfiesConstraints(desired, node)
+    return !sameValue(desired.Placement, task.spec.Placement) && !mayStay(task.spec, desired, node)
   }
   return true
 }
@@ -64,9 +65,13 @@ function sameButPlacement(a: TaskSpec, b: TaskSpec): boolean {
   return same
 }
 
-function satisfiesConstraints(spec: TaskSpec, node: Node | undefined): boolean {
+/** Whether the node meets the new placement of a task that it has. */
+function mayStay(before: TaskSpec, { Placement: placement }: TaskSpec, node: Node | undefined): boolean {
   if (node === undefined) return false
-  return nodeMatches(tryParseConstraints(spec.Placement?.Constraints) ?? [], node)
+  const { Constraints, Platforms = [] } = placement ?? {}
+  const hasNewPlatforms = Platforms.length > 0 && !sameValue(Platforms, before.Placement?.Platforms)
+  if (hasNewPlatforms && !hasPlatform(node, Platforms)) return false
+  return nodeMatches(tryParseConstraints(Constraints) ?? [], node)
 }
 
 /** Compares the mode and ports of two endpoint specs, after filling in their defaults. */

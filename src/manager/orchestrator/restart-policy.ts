@@ -28,7 +28,7 @@ function withinWindow(timesMs: readonly number[], endMs: number, windowMs: numbe
 }
 
 /** A task counts as stable after running this long, or for its restart delay if that is longer. */
-export const stableMs = 60_000
+const stableMs = 60_000
 /** The restart backoff limit is low, so that an app that crashes until its database is up recovers soon. */
 const maxBackOffMs = 20_000
 /**

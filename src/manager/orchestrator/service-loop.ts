@@ -1,8 +1,5 @@
 import type { Env } from '../../env/env.js'
-import { clusterOf } from '../../model/cluster-of.js'
-import { declaredDataMounts } from '../../model/local-volumes.js'
 import type { Service, Task } from '../../model/objects.js'
-import { placementOf } from '../../model/placement.js'
 import { isJob, modeOf } from '../../model/service-mode.js'
 import { isDead, isLive, isMarkedForRemoval } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
@@ -10,13 +7,14 @@ import { awaitedImage } from '../../store/local-images.js'
 import type { Loop, LoopFactory } from '../../store/loop.js'
 import { keepRevision } from '../../store/revisions.js'
 import type { View } from '../../store/schema.js'
-import { followsData } from '../../store/stickiness.js'
 import type { Commit, Store } from '../../store/store.js'
 import type { Tx } from '../../store/transaction.js'
-import { planGlobalSlot, type GlobalPlan } from './global/plan.js'
+import { hasDoneItsWork } from './completion.js'
+import { belongsOn, planGlobalSlot, type GlobalPlan } from './global/plan.js'
 import { DirtySet, type SlotRef } from './dirty-set.js'
 import { isInvalidNode } from './node.js'
 import { planReplicated } from './replicated/plan.js'
+import { replicatedView } from './replicated/view.js'
 import { isDue, planSlot, waitsToLeave, type SlotView } from './restart/plan-slot.js'
 import { fillingTasks, groupByNode, groupBySlot, blocksSuccessor, placeKey } from './slot.js'
 import { isRollingBack, isUpdating } from './spec.js'
@@ -25,7 +23,6 @@ import type { Place } from './task.js'
 import { KeyedTimers } from './timers.js'
 import { enforceDeadline } from './update/deadline.js'
 import { afterUpdateFailure, isUpdateFailure } from './update/failure.js'
-import { hasDoneItsWork } from './update/one-shot.js'
 import { Rollout, type RolloutView } from './update/rollout.js'
 import { TaskWriter, tasksPerTransaction } from './write.js'
 import { Work } from '../../store/work.js'
@@ -162,12 +159,9 @@ class ServiceLoop implements Loop {
   }
 
   #planReplicated(tx: Tx, service: Service, tasks: readonly Task[]): readonly PlanStep[] {
-    const { strategy = placementOf(clusterOf(tx)?.spec.Labels).strategy } = placementOf(service.spec.Labels)
     const slots = this.#slotsOf(tasks)
     this.#slots = undefined
-    const hasLocalData =
-      declaredDataMounts(service.spec.TaskTemplate).length > 0 && tasks.some((task) => followsData(tx, task))
-    const plan = planReplicated(service, slots, { nodeOf: (id) => tx.nodes.get(id), strategy, hasLocalData })
+    const plan = planReplicated(service, slots, replicatedView(tx, service, tasks))
     const places = plan.slots.map(({ slot }) => ({ slot }))
     const ifCurrent = (run: (now: Tx, write: TaskWriter) => void): PlanStep => ({
       cost: 1,
@@ -191,7 +185,8 @@ class ServiceLoop implements Loop {
     for (const [nodeId, slotTasks] of groupByNode(tasks)) {
       const place = { nodeId }
       this.#marks.markSlot({ serviceId, place })
-      if (fillingTasks(service, slotTasks).length > 0) places.push(place)
+      if (belongsOn(service, tx.nodes.get(nodeId)) && fillingTasks(service, slotTasks).length > 0)
+        places.push(place)
     }
     return this.#planRollout(service, places)
   }
@@ -311,7 +306,7 @@ class ServiceLoop implements Loop {
     let current = service
     for (const task of tasks) {
       if (!isUpdateFailure(current, task, this.#marks.ranMs(task)) || !isDue(task, tx.clusterMs)) continue
-      if (hasDoneItsWork(tx, current, task, tasks)) continue
+      if (hasDoneItsWork(tx, current, task)) continue
       failed.add(task.id)
       this.#rollouts.get(service.id)?.noteFailure(key, tx.clusterMs)
       const patch = afterUpdateFailure(current, task)
@@ -386,12 +381,13 @@ function fillSlot(tx: Tx, write: TaskWriter, serviceId: string, place: Place): v
 }
 
 /**
- * Whether a slot needs reconciling: it has several tasks, or its task has ended, is waiting to start, or is on a node
- * that is down, drained or removed.
+ * Whether a slot needs reconciling: it has several tasks, or its task has ended, must be retried, is waiting to start, or
+ * is on a node that is down, drained or removed.
  */
 function needsAttention(filling: readonly Task[], tx: Tx): boolean {
   if (filling.length > 1) return true
   return filling.some((task) => {
+    if (task.retry === true) return true
     if (!isLive(task)) return false
     if (isDead(task) || task.desiredState === TaskState.Ready) return true
     return task.nodeId !== undefined && isInvalidNode(tx.nodes.get(task.nodeId))

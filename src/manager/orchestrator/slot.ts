@@ -2,7 +2,7 @@ import { groupBy } from '../../env/group-by.js'
 import { madeAtMs, type Node, type Service, type Task } from '../../model/objects.js'
 import {
   endedByItself,
-  isLive,
+  isDesired,
   isMarkedForRemoval,
   isStopping,
   runsAsDesired,
@@ -47,8 +47,8 @@ function isNewer(a: Task, b: Task): boolean {
  */
 export function fillingTasks(service: Service, tasks: readonly Task[]): readonly Task[] {
   // Most slots have only one task, so avoid allocating a new list.
-  const live = tasks.every(isLive) ? tasks : tasks.filter(isLive)
-  if (live.length > 0) return live
+  const desired = tasks.every(isDesired) ? tasks : tasks.filter(isDesired)
+  if (desired.length > 0) return desired
   const last = newestTask(tasks)
   return last !== undefined && isHeld(service, last) ? [last] : []
 }

@@ -61,10 +61,11 @@ const StackChangeSchema = responseStruct(
     name: example('shop_web', text('Name of the object.')),
     action: oneOf(
       ['create', 'update', 'keep', 'remove', 'leave'],
-      'What happens to the object. `leave`: the stack no longer has it, but `prune` is not set, or the object is in use.',
+      'What happens to the object. `update` of a service without `changes`: replicas that are down start again, or a paused update continues. `leave`: the stack no longer has it, but `prune` is not set, or the object is in use.',
     ),
     changes: list(SpecChangeSchema, 'What changes in the spec of a service that is updated.'),
     revision: optional(int64('The revision that a service has after the deployment.')),
+    keepsTasks: optional(flag('True if the spec of a service changes, but all its tasks stay.')),
     note: optional(text('More about the action, such as why an object stays.')),
   },
   'What a deployment does to an object.',

@@ -32,9 +32,9 @@ const ServiceStateSchema = responseStruct(
     revision: int64('Number of the current revision in the history of the service.'),
     state: oneOf(
       serviceStateNames,
-      '`converged`: every replica runs with the current spec. `complete`: all tasks of a job are done. `stopped`: the service ' +
+      '`converged`: every replica runs with the current spec. `complete`: all tasks of a job, or of a service that another one waits for, are done. `stopped`: the service ' +
         'wants no tasks. `updating`: an update, a rollback or a job is under way. `pending`: tasks are missing, and ' +
-        'none of them has failed. `failing`: tasks end soon after their start. `paused`: an update failed and waits ' +
+        'none of them has failed. `failing`: tasks end soon after their start. `exited`: a task of any other service exited with 0 or was stopped, and is not restarted. `paused`: an update failed and waits ' +
         'for you. `rolled-back`: the last update failed, and the service has its former spec again. ' +
         '`scheduled`: a cron job runs or waits for its time. It is `failing` if its last run did not succeed.',
     ),
@@ -48,7 +48,7 @@ const ServiceStateSchema = responseStruct(
         stabilityNames,
         'Only with `name`. The worst replica decides. `stable`: it has completed, or has run for the monitor period. ' +
           '`monitoring`: it runs, but not yet for that long. `starting`: it does not run with the current spec yet. ' +
-          '`restarting`: its task has ended, and the next one has not started. `given-up`: it has failed, and its ' +
+          '`restarting`: its task has ended, and the next one has not started. `given-up`: it has ended before its work was done, and its ' +
           'restart policy does not start it again.',
       ),
     ),

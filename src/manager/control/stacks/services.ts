@@ -5,11 +5,12 @@ import { SwarmError } from '../../../model/errors.js'
 import { isSameTag, parseImageReference } from '../../../model/image-reference.js'
 import { usesLocalImage } from '../../../model/local-images.js'
 import type { Service } from '../../../model/objects.js'
-import { isJob } from '../../../model/service-mode.js'
+import { isJob, modeOf } from '../../../model/service-mode.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
 import { currentRevision } from '../../../store/revisions.js'
 import type { Tx } from '../../../store/store.js'
+import { effectOfSpec } from '../../orchestrator/index.js'
 import type { ControlContext } from '../context.js'
 import type { Control, StackChange, StackSpec } from '../interface.js'
 import { findService } from '../lookup.js'
@@ -18,11 +19,10 @@ import { normaliseServiceSpec } from '../services/normalise.js'
 import { changeService } from '../services/update.js'
 import { checkPortConflicts } from '../services/validate-cluster.js'
 import { validateServiceSpec } from '../services/validate-spec.js'
-import { hasCompletedTask, withDefaultRestart } from './default-restart.js'
-import { mustRunAgain, isFailureOver } from './former-failures.js'
+import { keepsCompleting, withDefaultRestart } from './default-restart.js'
 import { keepOrder } from './keep-order.js'
 import { nameConflict } from './ownership.js'
-import { isOnWrongPlatform, withoutPlatforms } from './platforms.js'
+import { retrySlots } from './retry.js'
 
 interface PlannedService {
   readonly name: string
@@ -39,21 +39,22 @@ export function applyServices(
 ): readonly StackChange[] {
   const planned = specs.map((sent) => naming(sent.Name, () => planService(tx, stack, sent)))
   checkDependencies(tx, planned, dependencies)
-  const renewed = new Set(planned.filter(getsNewTasks).map(({ name }) => name))
+  const renewed = renewedServices(tx, planned, dependencies)
   const changes = planned.map((service) => {
     const dependsOn = dependencies.filter(({ serviceName }) => serviceName === service.name)
     const mustRestart = dependsOn.some(({ dependsOn: other, restart }) => restart && renewed.has(other))
-    const isForced = mustRestart && service.existing !== undefined && !getsNewTasks(service)
+    const isForced = mustRestart && !replacesAllTasks(tx, service)
     const desired = isForced ? { ...service, spec: forced(service.spec) } : service
     const registryAuth = registryAuths[registryOf(service.spec)]
     return naming(service.name, () => applyService(context, tx, desired, { dependsOn, registryAuth }))
   })
   // Check for port conflicts only after all services are updated, because a port may move from one service to another.
+  // Retries come last too, because they depend on which services are awaited.
   return changes.map((change) => {
     const service = findService(tx, change.name)
     if (!isDeepStrictEqual(change.after?.EndpointSpec, change.before?.EndpointSpec))
       naming(change.name, () => checkPortConflicts(tx, service.spec, service.id))
-    return { ...change, revision: currentRevision(tx, service).number }
+    return { ...change, ...retrySlots(tx, service), revision: currentRevision(tx, service).number }
   })
 }
 
@@ -74,24 +75,48 @@ function planService(tx: Tx, stack: string, sent: ServiceSpec): PlannedService {
   const spec =
     existing === undefined ? normaliseServiceSpec(withDefaultRestart(sent)) : nextSpec(tx, sent, existing)
   validateServiceSpec(spec)
+  if (existing !== undefined && modeOf(spec) !== modeOf(existing.spec)) {
+    throw new SwarmError(
+      'InvalidArgument',
+      `its mode cannot change from ${modeOf(existing.spec)} to ${modeOf(spec)}: run 'docker service rm ${spec.Name}', and deploy again`,
+    )
+  }
   return { name: spec.Name ?? '', existing, spec }
 }
 
 function nextSpec(tx: Tx, sent: ServiceSpec, existing: Service): ServiceSpec {
   const complete = (spec: ServiceSpec) =>
     keepOrder(normaliseServiceSpec(asBefore(spec, existing)), existing.spec)
-  const keepsTasks = (spec: ServiceSpec) => !getsNewTasks({ existing, spec })
   const plain = complete(sent)
-  // If the deployment would otherwise keep the service's tasks, and none has completed, leave out Skep's default
-  // restart policy. Adding it would needlessly restart a long-running service created by `docker stack deploy`.
-  const spec =
-    keepsTasks(plain) && !hasCompletedTask(tx, existing) ? plain : complete(withDefaultRestart(sent))
-  const needsNewTasks = mustRunAgain(tx, existing) || isOnWrongPlatform(tx, existing, spec)
-  return keepsTasks(spec) && needsNewTasks ? forced(spec) : spec
+  // Adding Skep's default restart policy would needlessly restart a server that `docker stack deploy` created. So wait
+  // for a deployment that replaces its tasks anyway.
+  const staysPlain =
+    existing.spec.TaskTemplate?.RestartPolicy === undefined &&
+    !replacesTasks(tx, { existing, spec: plain }) &&
+    !keepsCompleting(tx, existing)
+  return staysPlain ? plain : complete(withDefaultRestart(sent))
 }
 
-function getsNewTasks({ existing, spec }: Omit<PlannedService, 'name'>): boolean {
-  return existing !== undefined && !isDeepStrictEqual(withoutPlatforms(spec), withoutPlatforms(existing.spec))
+function replacesTasks(tx: Tx, { existing, spec }: Omit<PlannedService, 'name'>): boolean {
+  return existing !== undefined && effectOfSpec(tx, existing, spec).replaced > 0
+}
+
+function replacesAllTasks(tx: Tx, { existing, spec }: PlannedService): boolean {
+  return existing === undefined || effectOfSpec(tx, existing, spec).kept === 0
+}
+
+/** Returns the names of the services whose tasks the deployment replaces, directly or through `restart: true`. */
+function renewedServices(
+  tx: Tx,
+  planned: readonly PlannedService[],
+  dependencies: StackSpec['dependencies'],
+): ReadonlySet<string> {
+  const renewed = new Set(planned.filter((service) => replacesTasks(tx, service)).map(({ name }) => name))
+  for (const name of renewed) {
+    for (const { serviceName, dependsOn, restart } of dependencies)
+      if (restart && dependsOn === name) renewed.add(serviceName)
+  }
+  return renewed
 }
 
 function forced(spec: ServiceSpec): ServiceSpec {
@@ -160,22 +185,29 @@ function applyService(
   }
   const { id, version, spec: before } = existing
   if (isDeepStrictEqual(spec, before)) {
-    const { registryAuth, updateStatus } = existing
+    const { registryAuth } = existing
     // An unchanged service does not wait for its dependencies. New registry credentials are still stored, because other
     // nodes may need to pull the image later.
     const next = {
       dependsOn: waits.dependsOn,
       registryAuth: more.registryAuth ?? registryAuth,
-      updateStatus: isFailureOver(tx, existing) ? undefined : updateStatus,
     }
-    if (!isDeepStrictEqual(next, { dependsOn: existing.dependsOn, registryAuth, updateStatus })) {
+    if (!isDeepStrictEqual(next, { dependsOn: existing.dependsOn, registryAuth })) {
       tx.update('services', id, next)
     }
     return { kind: 'service', name, action: 'keep' }
   }
+  const { replaced, kept } = effectOfSpec(tx, existing, spec)
   changeService(tx, { id, version, spec, ...auth, registryAuthFrom: 'spec', rollback: 'none' }, checkedLater)
   tx.update('services', id, waits)
-  return { kind: 'service', name, action: 'update', before, after: spec }
+  return {
+    kind: 'service',
+    name,
+    action: 'update',
+    before,
+    after: spec,
+    ...(replaced === 0 && kept > 0 && { keepsTasks: true }),
+  }
 }
 
 /** Keeps values that a Compose file cannot set: `ForceUpdate`, and the digest and platforms resolved for a tag. */

@@ -31,7 +31,8 @@ function isMet(
   const { state } = serviceState(view, other, nowMs)
   const wasUndone = state === 'paused' || state === 'rolled-back'
   if (state === 'stopped' || state === 'complete') return true
-  if (!required && (state === 'failing' || wasUndone)) return true
+  if (state === 'exited' && condition === 'started') return true
+  if (!required && (state === 'failing' || state === 'exited' || wasUndone)) return true
   // Deploying a cron job does not run it, so there is normally nothing to wait for. The exception is the `completed`
   // condition, which waits until the job has succeeded at least once.
   if (other.cron !== undefined) return condition !== 'completed' || other.cron.lastSuccessMs !== undefined

@@ -28,7 +28,7 @@ export function planGlobalSlot(view: SlotView, node: Node | undefined): GlobalPl
     const removed = tasks.filter((task) => !isMarkedForRemoval(task))
     return { ...nothing, removeTaskIds: removed.map(({ id }) => id) }
   }
-  if (isInvalidNode(node) || !satisfies(service, node)) return stopAll(live)
+  if (!belongsOn(service, node)) return stopAll(live)
   if (node.spec.Availability === 'pause') {
     const { promoteTaskIds, recheckAtMs } = planSlot(view)
     const dead = live.filter(isDead)
@@ -59,6 +59,8 @@ function stopAll(tasks: readonly Task[]): GlobalPlan {
   return { ...nothing, shutdownTaskIds: tasks.map(({ id }) => id) }
 }
 
-function satisfies({ spec }: Service, node: Node): boolean {
+/** Whether a global service or job has a slot on the node. */
+export function belongsOn({ spec }: Service, node: Node | undefined): boolean {
+  if (node === undefined || isInvalidNode(node)) return false
   return nodeMatches(tryParseConstraints(spec.TaskTemplate?.Placement?.Constraints) ?? [], node)
 }

@@ -88,7 +88,8 @@ class JobLoop implements Loop {
     const stopped = after !== undefined && before !== undefined && isDesired(before) && !isDesired(after)
     const waits = before === undefined && after?.desiredState === TaskState.Ready
     const lost = after?.nodeId !== undefined && after.nodeId !== before?.nodeId && this.#isInvalid(after)
-    if (ended || gone || stopped || waits || lost) this.#dirty.add(serviceId)
+    const retried = after?.retry === true && before?.retry !== true
+    if (ended || gone || stopped || waits || lost || retried) this.#dirty.add(serviceId)
   }
 
   #noteNode(id: string, before: Node | undefined, after: Node | undefined): void {

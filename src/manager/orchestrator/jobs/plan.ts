@@ -171,7 +171,7 @@ function planSlot(tasks: readonly Task[], view: JobView, jobIteration: number): 
   const task = newestTask(desired)
   if (task === undefined) {
     const last = newestTask(tasks)
-    const isOver = last !== undefined && endedByItself(last) && !shouldRestart(last)
+    const isOver = last !== undefined && endedByItself(last) && !shouldRestart(last) && last.retry !== true
     return { state: isOver ? 'given up' : 'empty', shutdown: [] }
   }
   if (needsNewSpec(task, service)) return { state: 'empty', shutdown: desired }

@@ -56,6 +56,10 @@ export function planSlot(view: SlotView): SlotPlan {
   const due: number[] = []
   const ended: Task[] = []
   for (const task of live) {
+    if (task.retry === true) {
+      ended.push(task)
+      continue
+    }
     if (!isDead(task) && (!isOnInvalidNode(task, view) || isLeaving(task, view.nodeOf))) continue
     // A replacement task can fail while it is still waiting out the restart delay. Let that delay finish before
     // replacing it again, to avoid a tight restart loop.
@@ -134,14 +138,15 @@ function replacementFor(
   left: readonly Task[],
   view: SlotView,
 ): NewTaskOptions | undefined {
+  const { service, tasks, nowMs } = view
+  const desiredState = TaskState.Ready
+  if (left.length === 0 && fillingTasks(service, tasks).some(({ retry }) => retry)) return { desiredState }
   const last = newestTask(ended)
   if (last === undefined) return undefined
-  const { service, nowMs } = view
   const upToDate = left.some((task) => !isLeaving(task, view.nodeOf) && !isDirtyTask(task, view))
   // Create no task if the slot already has an up-to-date one, or if it still has an old one and the service's rolling
   // update is paused.
   if (upToDate || (left.length > 0 && isPaused(service))) return undefined
-  const desiredState = TaskState.Ready
   if (!endedByItself(last)) return { desiredState, ...movedRestart(service, last) }
   if (!shouldRestart(last)) return undefined
   const next = nextRestart(service, last, view.ranMs(last), nowMs, view.failedUpdate.has(last.id))

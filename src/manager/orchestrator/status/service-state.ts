@@ -5,9 +5,10 @@ import { hasPlacementError, isDesired } from '../../../model/task-predicates.js'
 import { imageWaitText } from '../../../store/local-images.js'
 import { revisionsOf } from '../../../store/revisions.js'
 import type { View } from '../../../store/store.js'
+import { belongsOn } from '../global/plan.js'
 import { groupByNode, groupBySlot } from '../slot.js'
 import { isPaused, isRollingBack, isUpdating, replicasOf } from '../spec.js'
-import { slotState, waitingReason, type SlotState } from './slot-state.js'
+import { slotFacts, slotState, waitingReason, type SlotFacts, type SlotState } from './slot-state.js'
 
 /** Service states, ordered from best to worst. */
 export const serviceStateNames = [
@@ -19,6 +20,7 @@ export const serviceStateNames = [
   'pending',
   'rolled-back',
   'paused',
+  'exited',
   'failing',
 ] as const
 
@@ -28,12 +30,13 @@ export type ServiceStateName = (typeof serviceStateNames)[number]
 export interface ServiceState {
   /**
    * - `converged`: every replica runs with the current spec.
-   * - `complete`: a job, or a service that is not restarted, has done all its work.
+   * - `complete`: a job, or a service that another one waits for, has done all its work.
    * - `scheduled`: a cron job runs or waits for its time, and its last run did not fail.
    * - `stopped`: the service is scaled to zero.
    * - `updating`: an update, a rollback or a job is in progress.
    * - `pending`: tasks are missing, but none has failed.
    * - `failing`: tasks end soon after they start.
+   * - `exited`: a server exited with code 0 or was stopped, and is not restarted.
    * - `paused`: an update failed and waits for an operator.
    * - `rolled-back`: an update failed and was undone. This state lasts until the next update.
    */
@@ -53,6 +56,7 @@ export function isSettled({ state }: Pick<ServiceState, 'state'>): boolean {
 interface Known {
   readonly service: Service
   readonly nodes: readonly Node[]
+  readonly mustComplete: boolean
   readonly state: ServiceState
 }
 
@@ -69,17 +73,22 @@ const known = new WeakMap<readonly Task[], Known>()
 export function serviceState(view: View, service: Service, nowMs: number): ServiceState {
   const tasks = view.tasks.by('service', service.id)
   const nodes = view.nodes.list()
+  const facts = slotFacts(view, service, nowMs)
   const last = known.get(tasks)
   // Always recompute a `failing` state, because it is the only one that can change merely because time has passed.
-  const isCurrent = last?.service === service && last.nodes === nodes && last.state.state !== 'failing'
+  const isCurrent =
+    last?.service === service &&
+    last.nodes === nodes &&
+    last.mustComplete === facts.mustComplete &&
+    last.state.state !== 'failing'
   if (isCurrent) return last.state
-  const state = determine(view, service, nowMs)
-  known.set(tasks, { service, nodes, state })
+  const state = determine(view, facts)
+  known.set(tasks, { service, nodes, mustComplete: facts.mustComplete, state })
   return state
 }
 
-function determine(view: View, service: Service, nowMs: number): ServiceState {
-  const facts = { service, nodeOf: (id: string) => view.nodes.get(id), nowMs }
+function determine(view: View, facts: SlotFacts): ServiceState {
+  const { service } = facts
   const slots = slotsOf(view, service).flatMap((tasks) => slotState(tasks, facts) ?? [])
   const desired = desiredSlots(service, slots.length)
   const running = Math.min(slots.filter(isJob(service.spec) ? isDone : isSatisfied).length, desired)
@@ -90,7 +99,11 @@ function determine(view: View, service: Service, nowMs: number): ServiceState {
 export function slotsOf(view: View, service: Service): readonly (readonly Task[])[] {
   const iteration = service.jobStatus?.iteration
   const tasks = view.tasks.by('service', service.id).filter((task) => task.jobIteration === iteration)
-  return [...(isGlobal(service.spec) ? groupByNode(tasks) : groupBySlot(tasks)).values()]
+  if (!isGlobal(service.spec)) return [...groupBySlot(tasks).values()]
+  // An ended task on a node that the service has left is only history.
+  return [...groupByNode(tasks)]
+    .filter(([nodeId, own]) => own.some(isDesired) || belongsOn(service, view.nodes.get(nodeId)))
+    .map(([, own]) => own)
 }
 
 function desiredSlots({ spec }: Service, present: number): number {
@@ -124,8 +137,12 @@ function judge(
 ): Judgement {
   if (service.cron !== undefined) return judgeCron(view, service, service.cron)
   const failing = slots.find(({ state }) => state === 'failing')
+  const exited = slots.find(({ state }) => state === 'exited')
   if (isPaused(service)) {
-    return { state: 'paused', reason: withTrouble(service.updateStatus?.message ?? '', failing?.reason) }
+    return {
+      state: 'paused',
+      reason: withTrouble(service.updateStatus?.message ?? '', (failing ?? exited)?.reason),
+    }
   }
   const trouble =
     (failing ?? slots.find(({ state }) => state === 'waiting'))?.reason ??
@@ -142,6 +159,7 @@ function judge(
   if (desired === 0) return { state: 'stopped', reason: '' }
   if (running === desired) return settled(view, service, slots)
   if (failing !== undefined) return { state: 'failing', reason: failing.reason }
+  if (exited !== undefined) return { state: 'exited', reason: exited.reason }
   if (isJob(service.spec)) return underWay(`${running} of ${desired} tasks are complete`, trouble)
   return { state: 'pending', reason: trouble ?? 'tasks are about to be created' }
 }

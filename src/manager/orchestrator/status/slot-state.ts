@@ -11,6 +11,8 @@ import {
   isRunning,
 } from '../../../model/task-predicates.js'
 import { taskStateName } from '../../../model/task-state.js'
+import type { View } from '../../../store/schema.js'
+import { mustComplete } from '../completion.js'
 import { isUnstable } from '../restart-policy.js'
 import { fillingTasks, newestTask } from '../slot.js'
 import { isTaskDirty } from '../dirty.js'
@@ -19,10 +21,11 @@ import { isTaskDirty } from '../dirty.js'
 export interface SlotState {
   /**
    * `failing`: the replica's last task failed, and no replacement has stayed up long enough to count as stable.
-   * `done`: its task completed and will not be restarted.
+   * `done`: its task completed, as it was meant to.
+   * `exited`: the task of a server exited with code 0, and will not be restarted.
    */
-  readonly state: 'running' | 'done' | 'waiting' | 'failing'
-  /** Why the slot is failing or waiting. Empty otherwise. */
+  readonly state: 'running' | 'done' | 'exited' | 'waiting' | 'failing'
+  /** Why the slot is neither running nor done. */
   readonly reason: string
   /** True if the slot's task must still be replaced by one with the current spec. */
   readonly isOutdated: boolean
@@ -31,19 +34,30 @@ export interface SlotState {
 export interface SlotFacts {
   readonly service: Service
   readonly nodeOf: (id: string) => Node | undefined
+  /** True if the service is meant to end (see `mustComplete`). */
+  readonly mustComplete: boolean
   /** The current cluster time. */
   readonly nowMs: number
 }
 
+/** Reads the facts that the states of a service's slots depend on. @param nowMs cluster time. */
+export function slotFacts(view: View, service: Service, nowMs: number): SlotFacts {
+  return { service, nodeOf: (id) => view.nodes.get(id), mustComplete: mustComplete(view, service), nowMs }
+}
+
 /** Returns a slot's state, or undefined if the slot is about to get a new task or be removed. */
 export function slotState(tasks: readonly Task[], facts: SlotFacts): SlotState | undefined {
-  const desired = tasks.filter(isDesired)
-  const filling = desired.length > 0 ? desired : fillingTasks(facts.service, tasks)
+  const filling = fillingTasks(facts.service, tasks)
   const running = filling.find((task) => isSeenRunning(task, facts.nodeOf))
   const task = running ?? newestTask(filling)
   if (task === undefined) return undefined
   const isOutdated = mustBeReplaced(task, facts)
-  if (hasCompleted(task) && !isLive(task)) return { state: 'done', reason: '', isOutdated }
+  if (task.retry === true) return { state: 'waiting', reason: `${nameOf(task)} starts again`, isOutdated }
+  if (hasCompleted(task) && !isLive(task)) {
+    return facts.mustComplete
+      ? { state: 'done', reason: '', isOutdated }
+      : { state: 'exited', reason: exitReason(task, facts), isOutdated }
+  }
   const failed = lastFailure(tasks, task)
   if (running !== undefined && (failed === undefined || !isUnstable(running, facts.nowMs))) {
     return { state: 'running', reason: '', isOutdated }
@@ -61,9 +75,10 @@ export function isSeenRunning(task: Task, nodeOf: SlotFacts['nodeOf']): boolean 
 }
 
 /**
- * Returns `task` if it failed. Otherwise returns the slot's previous task, if that one failed and had the same spec.
+ * Returns `task` if it failed. Otherwise returns the task that it restarts, if that one failed with the same spec.
  */
 function lastFailure(tasks: readonly Task[], task: Task): Task | undefined {
+  if (!endedByItself(task) && task.restart === undefined) return undefined
   const last = endedByItself(task) ? task : newestTask(tasks.filter((other) => !isDesired(other)))
   if (last === undefined || last.specVersion !== task.specVersion) return undefined
   return hasFailed(last) ? last : undefined
@@ -101,6 +116,12 @@ function failureReason(failed: Task, current: Task, facts: SlotFacts): string {
   if (!isDesired(current)) return `${text}; its restart policy does not start it again`
   const { quickFailures = 0 } = current.restart ?? {}
   return quickFailures > 1 ? `${text} (${quickFailures} failures in a row)` : text
+}
+
+function exitReason(task: Task, { nodeOf }: SlotFacts): string {
+  const node = nodeOf(task.nodeId ?? '')
+  const place = node === undefined ? '' : ` on ${hostnameOf(node)}`
+  return `${nameOf(task)} exited with code 0${place} and is not restarted: start it with 'skep deploy', or make it a job if it is meant to end`
 }
 
 function nameOf({ serviceAnnotations, slot, nodeId }: Task): string {

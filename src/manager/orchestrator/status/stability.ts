@@ -7,7 +7,7 @@ import { isUnstable } from '../restart-policy.js'
 import { newestTask } from '../slot.js'
 import { statusTimeMs } from '../spec.js'
 import { slotsOf, type ServiceState } from './service-state.js'
-import { isSeenRunning, slotState, type SlotFacts } from './slot-state.js'
+import { slotFacts, isSeenRunning, slotState, type SlotFacts } from './slot-state.js'
 
 /** Stability levels, ordered from best to worst. */
 export const stabilityNames = ['stable', 'monitoring', 'starting', 'restarting', 'given-up'] as const
@@ -19,7 +19,7 @@ export const stabilityNames = ['stable', 'monitoring', 'starting', 'restarting',
  * - `monitoring`: it is running, but not yet for that long, or its node has no session.
  * - `starting`: it is not running with the current spec yet.
  * - `restarting`: its task has ended, and the next one has not started.
- * - `given-up`: its task has failed, and the restart policy does not start it again.
+ * - `given-up`: its task has ended before its work was done, and the restart policy does not start it again.
  */
 export type Stability = (typeof stabilityNames)[number]
 
@@ -28,7 +28,7 @@ export type Stability = (typeof stabilityNames)[number]
  * @param nowMs the current time on the `ClusterClock`.
  */
 export function stabilityOf(view: View, service: Service, state: ServiceState, nowMs: number): Stability {
-  const facts = { service, nodeOf: (id: string) => view.nodes.get(id), nowMs }
+  const facts = slotFacts(view, service, nowMs)
   const slots = slotsOf(view, service).flatMap((tasks) => slotStability(tasks, facts) ?? [])
   const found = new Set(slots)
   if (slots.length < state.desired || state.state === 'pending') found.add('starting')
@@ -42,7 +42,7 @@ function slotStability(tasks: readonly Task[], facts: SlotFacts): Stability | un
   const task = newestTask(tasks.filter(isDesired))
   if (slot.isOutdated && task?.specVersion !== facts.service.specVersion) return 'starting'
   if (slot.state === 'done') return 'stable'
-  if (task === undefined) return 'given-up'
+  if (task === undefined) return slot.state === 'waiting' ? 'starting' : 'given-up'
   if (isSeenRunning(task, facts.nodeOf)) {
     // If the node is not connected, the task may have ended unnoticed, so it cannot count as stable.
     if (facts.nodeOf(task.nodeId ?? '')?.status.state !== 'ready') return 'monitoring'

@@ -6,6 +6,7 @@ import { isPaused, isRollingBack, isUpdating, statusTimeMs, updateRules } from '
 import type { Place } from '../task.js'
 import { isInTheWay, isRefused, type FitsInsteadOf } from '../in-the-way.js'
 import {
+  isPausedNode,
   firstFailureMs,
   leavingTasks,
   needOf,
@@ -418,9 +419,4 @@ function completed(service: Service, wallMs: number): UpdateStatus {
 /** Whether stopping the `old` tasks would let one of the unschedulable tasks fit. */
 function makesRoom(old: readonly Task[], refused: readonly Task[], { fitsInsteadOf }: RolloutView): boolean {
   return old.some((task) => refused.some((desired) => isInTheWay(task, desired, fitsInsteadOf)))
-}
-
-/** Whether this is a global service's slot on a paused node. Rollouts skip such slots. */
-function isPausedNode(place: Place, { nodeOf }: RolloutView): boolean {
-  return 'nodeId' in place && nodeOf(place.nodeId)?.spec.Availability === 'pause'
 }

@@ -46,6 +46,11 @@ function leaves(place: Place, task: Task, { nodeOf }: SlotContext): boolean {
   return 'slot' in place ? isLeaving(task, nodeOf) : isReconnecting(task, nodeOf)
 }
 
+/** Whether this is a global service's slot on a paused node. Rollouts skip such slots. */
+export function isPausedNode(place: Place, { nodeOf }: Pick<SlotContext, 'nodeOf'>): boolean {
+  return 'nodeId' in place && nodeOf(place.nodeId)?.spec.Availability === 'pause'
+}
+
 /** Returns the slot's tasks that run on a draining node and wait for a replacement elsewhere. */
 export function leavingTasks({ place, tasks }: RolloutSlot, { nodeOf }: SlotContext): readonly Task[] {
   return 'slot' in place ? tasks.filter((task) => isDrained(task, nodeOf)) : []

@@ -234,20 +234,17 @@ function webOf(fixture: Fixture) {
   return web
 }
 
-test('with restart, a service gets new tasks when its dependency does', async () => {
+test('a deployment that changes the mode of a service names the way out', async () => {
   const fixture = new StackFixture()
-  const deploy = (db: string) =>
-    fixture.deploy(
-      stack({
-        services: [service('web'), service('db', { Args: [db] })],
-        dependencies: [{ ...waitsForDb, restart: true }],
-      }),
-    )
-  await deploy('1')
-  assert.equal(webOf(fixture).spec.TaskTemplate?.ForceUpdate, 0)
-  await deploy('2')
-  assert.equal(webOf(fixture).spec.TaskTemplate?.ForceUpdate, 1)
-  assert.deepEqual(actions(await deploy('2')).slice(1), ['keep service shop_web', 'keep service shop_db'])
+  await fixture.deploy(stack())
+  const asJob = stack({ services: [service('web', {}, { Mode: { ReplicatedJob: {} } })] })
+  await assert.rejects(fixture.deploy(asJob), {
+    code: 'InvalidArgument',
+    message:
+      "service shop_web: its mode cannot change from replicated to replicated-job: run 'docker service rm shop_web', and deploy again",
+  })
+  await fixture.control.removeService({ id: 'shop_web' })
+  assert.equal(actions(await fixture.deploy(asJob)).at(-1), 'create service shop_web')
 })
 
 test('dependencies that would keep a service waiting forever are refused', async () => {
@@ -393,14 +390,10 @@ test('new platforms replace the tasks only if they exclude a node that runs one'
     tx.create('nodes', aNode('intel', { description: { Platform: { OS: 'linux', Architecture: 'x86_64' } } }))
     tx.create('tasks', aTask(webOf(fixture), { nodeId: 'intel' }))
   })
-  const deploy = async (architecture: string) => {
-    await fixture.deploy(onPlatform('busybox:latest', architecture))
-    const { ForceUpdate, RestartPolicy } = webOf(fixture).spec.TaskTemplate ?? {}
-    return [ForceUpdate, RestartPolicy]
-  }
-  assert.deepEqual(await deploy('amd64'), [0, undefined])
-  assert.deepEqual(await deploy('arm64'), [1, undefined])
-  assert.deepEqual(await deploy('arm64'), [1, undefined])
+  const keepsTasks = async (architecture: string) =>
+    (await fixture.deploy(onPlatform('busybox:latest', architecture))).changes.at(-1)?.keepsTasks
+  assert.equal(await keepsTasks('amd64'), true)
+  assert.equal(await keepsTasks('arm64'), undefined)
 })
 
 test('a network gets new labels, and any other change is refused', async () => {

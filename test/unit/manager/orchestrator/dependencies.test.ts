@@ -1,109 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { allocatorLoop } from '../../../../src/manager/allocator/index.js'
-import { createControl } from '../../../../src/manager/control/index.js'
-import { orchestratorLoops } from '../../../../src/manager/orchestrator-loops.js'
-import type { Dependency } from '../../../../src/model/dependencies.js'
-import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/task-state.js'
-import { serviceState, stabilityOf } from '../../../../src/manager/orchestrator/index.js'
-import { explainTask, schedulerLoop } from '../../../../src/manager/scheduler/index.js'
-import { Harness, ms, type Behaviour } from '../../../sim/orchestrator/harness.js'
-
-const loops = [...orchestratorLoops, allocatorLoop, schedulerLoop]
-
-/** A stack in which `web` waits for `db`, on one node. Images are `db:VERSION` and `web:VERSION`. */
-class Shop {
-  readonly h = new Harness({ loops, placement: false })
-  readonly #dependency: Dependency
-
-  private constructor(how: Partial<Dependency>) {
-    this.#dependency = {
-      serviceName: 'web',
-      dependsOn: 'db',
-      condition: 'healthy',
-      required: true,
-      restart: false,
-      ...how,
-    }
-  }
-
-  static async open(
-    behaviours: Readonly<Record<string, Behaviour>>,
-    how: Partial<Dependency> = {},
-  ): Promise<Shop> {
-    const shop = new Shop(how)
-    for (const [image, behaviour] of Object.entries(behaviours)) shop.h.behaviours.set(image, behaviour)
-    await shop.h.addNodes(1)
-    return shop
-  }
-
-  async deploy(db: string, web: string, dbSpec: ServiceSpec = {}, webSpec: ServiceSpec = {}): Promise<void> {
-    const service = (Name: string, tag: string, more: ServiceSpec = {}): ServiceSpec => ({
-      Name,
-      Labels: { 'com.docker.stack.namespace': 'shop' },
-      ...more,
-      TaskTemplate: { ContainerSpec: { Image: `${Name}:${tag}` }, ...more.TaskTemplate },
-    })
-    const done = createControl(this.h.env, this.h.store).deployStack({
-      name: 'shop',
-      stack: {
-        networks: [],
-        configs: [],
-        secrets: [],
-        services: [service('web', web, webSpec), service('db', db, dbSpec)],
-        dependencies: [this.#dependency],
-      },
-      prune: false,
-      dryRun: false,
-    })
-    await this.h.run(5)
-    await done
-  }
-
-  id(name: string): string {
-    return this.h.store.view.services.by('name', name)[0]?.id ?? ''
-  }
-
-  /** Returns the images of the service's running tasks. */
-  running(name: string): readonly (string | undefined)[] {
-    return this.h.running(this.id(name)).map(({ spec }) => spec.ContainerSpec?.Image)
-  }
-
-  /** Returns the states of the service's tasks, oldest first. */
-  states(name: string): readonly TaskState[] {
-    const tasks = this.h.tasks(this.id(name)).toSorted((a, b) => a.createdAtMs - b.createdAtMs)
-    return tasks.map(({ status }) => status.state)
-  }
-
-  state(name: string) {
-    return serviceState(this.h.store.view, this.h.service(this.id(name)), this.h.store.clock.nowMs())
-  }
-
-  /** Returns the sequence of stability values that a service has during `forMs`. */
-  async stabilities(name: string, forMs: number): Promise<readonly string[]> {
-    const seen: string[] = []
-    for (let passedMs = 0; passedMs < forMs; passedMs += 250) {
-      const { view, clock } = this.h.store
-      const now = stabilityOf(view, this.h.service(this.id(name)), this.state(name), clock.nowMs())
-      if (now !== seen.at(-1)) seen.push(now)
-      await this.h.run(250)
-    }
-    return seen
-  }
-
-  /** Output of `skep explain`. */
-  async explain(name: string): Promise<string> {
-    const [task] = this.h.live(this.id(name))
-    assert.ok(task)
-    const { signal } = new AbortController()
-    return (await explainTask(this.h.env, this.h.store.view, task, signal)).summary
-  }
-
-  until(name: string, image: string): Promise<void> {
-    return this.h.until(`${image} to run`, () => this.running(name).includes(image))
-  }
-}
+import { ms, type Behaviour } from '../../../sim/orchestrator/harness.js'
+import { fails, once, Shop, succeeds } from './shop.js'
 
 const slow: Behaviour = { startMs: 10_000 }
 
@@ -213,10 +112,6 @@ test('a service does not wait for a dependency without replicas, or an optional 
   await failing.h.stop()
 })
 
-const succeeds: Behaviour = { endsAfterMs: 1000, endState: TaskState.Complete }
-const fails: Behaviour = { endsAfterMs: 1000, endState: TaskState.Failed }
-const once: ServiceSpec = { TaskTemplate: { RestartPolicy: { Condition: 'none' } } }
-
 test('updating a migration that exits with 0 immediately succeeds, and its dependents wait for it', async () => {
   const shop = await Shop.open({ 'db:1': succeeds, 'db:2': succeeds }, { condition: 'completed' })
   await shop.deploy('1', '1', once)
@@ -230,11 +125,11 @@ test('updating a migration that exits with 0 immediately succeeds, and its depen
 })
 
 test('a completed task of a former spec does not make its service complete', async () => {
-  const shop = await Shop.open({ 'web:1': succeeds, 'db:2': slow })
+  const shop = await Shop.open({ 'db:1': succeeds, 'db:2': slow }, { condition: 'completed' })
   await shop.deploy('1', '1')
-  await shop.h.until('web', () => shop.state('web').state === 'complete')
+  await shop.becomes('db', 'complete')
   await shop.deploy('2', '2')
-  assert.equal(shop.state('web').state, 'updating')
+  assert.equal(shop.state('db').state, 'updating')
   await shop.h.stop()
 })
 
@@ -256,19 +151,22 @@ for (const [kind, spec] of Object.entries({ service: once, job: { ...once, Mode:
   })
 }
 
-test('a service without a restart policy runs until it succeeds, and once more after each change', async () => {
-  const shop = await Shop.open({ 'web:1': fails, 'web:2': succeeds, 'web:3': succeeds })
+test('an awaited service without a restart policy runs until it succeeds, and once more after each change', async () => {
+  const shop = await Shop.open(
+    { 'db:1': fails, 'db:2': succeeds, 'db:3': succeeds },
+    { condition: 'completed' },
+  )
   await shop.deploy('1', '1')
   await shop.h.until(
     'a restart',
-    () => shop.states('web').join() === [TaskState.Failed, TaskState.Running].join(),
+    () => shop.states('db').join() === [TaskState.Failed, TaskState.Running].join(),
   )
   for (const tag of ['2', '2', '3']) {
-    await shop.deploy('1', tag)
+    await shop.deploy(tag, '1')
     await shop.h.run(60_000)
-    assert.equal(shop.state('web').state, 'complete')
+    assert.equal(shop.state('db').state, 'complete')
   }
-  assert.deepEqual(shop.states('web').slice(2), [TaskState.Complete, TaskState.Complete])
+  assert.deepEqual(shop.states('db').slice(2), [TaskState.Complete, TaskState.Complete])
   await shop.h.stop()
 })
 
@@ -299,15 +197,20 @@ test('a deployment continues a paused update only after its new tasks have recov
   await shop.h.stop()
 })
 
-test('a one-shot service that keeps failing gets a new task at the next deployment', async () => {
-  const shop = await Shop.open({ 'web:1': succeeds, 'web:2': fails })
+test('an awaited service that keeps failing gets a new task at the next deployment, without a delay', async () => {
+  const shop = await Shop.open(
+    { 'db:1': succeeds, 'db:2': { refuses: 'rejected' } },
+    { condition: 'completed' },
+  )
   await shop.deploy('1', '1')
-  await shop.h.until('web', () => shop.state('web').state === 'complete')
-  await shop.deploy('1', '2')
-  await shop.h.until('the pause', () => shop.state('web').state === 'paused')
-  shop.h.behaviours.set('web:2', succeeds)
-  await shop.deploy('1', '2')
-  await shop.h.until('web', () => shop.state('web').state === 'complete')
+  await shop.becomes('db', 'complete')
+  await shop.deploy('2', '1')
+  await shop.h.run(600_000)
+  assert.equal(shop.state('db').state, 'paused')
+  shop.h.behaviours.set('db:2', succeeds)
+  await shop.deploy('2', '1')
+  await shop.h.run(2000)
+  assert.equal(shop.state('db').state, 'complete')
   await shop.h.stop()
 })
 
@@ -342,7 +245,7 @@ test('after a failure, a task is stable when it has outlasted its predecessor', 
 })
 
 test('a service whose failed task is not restarted is given-up until a deployment replaces the task', async () => {
-  const shop = await Shop.open({ 'db:1': fails, 'db:2': succeeds })
+  const shop = await Shop.open({ 'db:1': fails, 'db:2': succeeds }, { condition: 'completed' })
   await shop.deploy('1', '1', once)
   assert.equal((await shop.stabilities('db', 2000)).at(-1), 'given-up')
   await shop.deploy('2', '1', once)

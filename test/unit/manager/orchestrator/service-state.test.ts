@@ -83,12 +83,18 @@ test('a service whose tasks end soon after their start is failing, also while on
   await h.stop()
 })
 
-test('a service that is not restarted is complete if its tasks succeeded, and otherwise failing', async () => {
+test('a service that is not restarted has exited if its tasks ended with 0, and otherwise failing', async () => {
   const RestartPolicy = { Condition: 'none' }
   const withTask = (Image: string) =>
     withService(replicated('once', 2, { TaskTemplate: { RestartPolicy, ContainerSpec: { Image } } }))
   const good = await withTask('app:ends')
-  assert.deepEqual(await good.becomes('complete'), { state: 'complete', reason: '', running: 2, desired: 2 })
+  await good.becomes('exited')
+  await good.h.run(60_000)
+  assert.equal(good.now().running, 0)
+  assert.match(
+    good.now().reason,
+    /^once\.\d exited with code 0 on node\d+ and is not restarted: start it with 'skep deploy'/,
+  )
   const bad = await withTask('app:crashes')
   await bad.becomes('failing')
   await bad.h.run(60_000)

@@ -1,0 +1,22 @@
+import { waitingText } from '../../../model/dependencies.js'
+import type { Service } from '../../../model/objects.js'
+import type { Tx } from '../../../store/store.js'
+import { isPaused, planRetry } from '../../orchestrator/index.js'
+import type { StackChange } from '../interface.js'
+
+/**
+ * Has the orchestrator start the service's slots that are down, and ends a failed update if it can. The spec stays as
+ * it is, so the other slots keep their tasks.
+ * @returns how this shows in the deployment's plan.
+ */
+export function retrySlots(tx: Tx, service: Service): Partial<StackChange> {
+  const { tasks, clearsFailure } = planRetry(tx, service, tx.clusterMs)
+  if (clearsFailure) tx.update('services', service.id, { updateStatus: undefined })
+  if (tasks.length === 0)
+    return clearsFailure && isPaused(service) ? { action: 'update', note: 'continues its paused update' } : {}
+  for (const { id } of tasks) tx.update('tasks', id, { retry: true })
+  const waitsFor = waitingText(service.dependsOn ?? [])
+  if (waitsFor !== undefined) tx.update('services', service.id, { waitsFor })
+  const replicas = tasks.length === 1 ? '1 replica that is' : `${tasks.length} replicas that are`
+  return { action: 'update', note: `starts ${replicas} down` }
+}

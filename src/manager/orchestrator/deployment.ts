@@ -1,0 +1,110 @@
+import { isDeepStrictEqual } from 'node:util'
+import { monitorPeriodMs } from '../../model/monitor-period.js'
+import type { Service, Task } from '../../model/objects.js'
+import { isGlobal, isJob, modeOf } from '../../model/service-mode.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
+import { isActiveTask, isDead, isDesired, isLive, isRunning } from '../../model/task-predicates.js'
+import { TaskState } from '../../model/task-state.js'
+import type { View } from '../../store/schema.js'
+import { hasDoneItsWork } from './completion.js'
+import { planReplicated } from './replicated/plan.js'
+import { replicatedView } from './replicated/view.js'
+import { fillingTasks, groupBySlot, placeOf } from './slot.js'
+import { isPaused, statusTimeMs } from './spec.js'
+import { slotsOf } from './status/service-state.js'
+import { isPausedNode, needOf, type RolloutSlot } from './update/slot-update.js'
+
+/** What a deployment asks the orchestrator. The answers come from the planners of the loops, and write nothing. */
+
+/** How many of a service's slots get a new task because of a new spec, and how many keep their task. */
+export interface SpecEffect {
+  readonly replaced: number
+  readonly kept: number
+}
+
+/** Predicts what the orchestrator does once the service has `spec`. An update in progress does not count. */
+export function effectOfSpec(view: View, service: Service, spec: ServiceSpec): SpecEffect {
+  const next = { ...withoutUpdateStatus(service), spec, specVersion: service.version }
+  const slots = slotsToKeep(view, next)
+  if (isDeepStrictEqual(spec, service.spec)) return { replaced: 0, kept: slots.length }
+  // Every change runs a job again, unless it has a schedule.
+  const replaced = isJob(spec)
+    ? slots.filter(() => service.cron === undefined)
+    : slots.filter((slot) => needsUpdate(view, next, slot))
+  return { replaced: replaced.length, kept: slots.length - replaced.length }
+}
+
+/** What a deployment must do for a service besides storing its spec. */
+export interface RetryPlan {
+  /** The tasks to replace now (see `Task.retry`). None of them runs. */
+  readonly tasks: readonly Task[]
+  /** True if the status of a failed update must be cleared. A paused update then continues. */
+  readonly clearsFailure: boolean
+}
+
+/**
+ * Plans how to start the slots that are down and would stay down, as `docker compose up` does. Other slots keep their
+ * tasks. Deployments leave the runs of a cron job alone.
+ * @param nowMs cluster time.
+ */
+export function planRetry(view: View, service: Service, nowMs: number): RetryPlan {
+  if (service.cron !== undefined) return { tasks: [], clearsFailure: false }
+  const slots = slotsToKeep(view, service)
+  const resumed = withoutUpdateStatus(service)
+  const { state, rollout: { slots: total = 1, idle = 0 } = {} } = service.updateStatus ?? {}
+  const isDown = (task: Task) => !isDesired(task) && !hasDoneItsWork(view, service, task)
+  // If a paused update continued while its new tasks fail, each deployment would stop one more healthy task. So it is
+  // retried only if no old task is left to stop.
+  const retriesUpdate =
+    isPaused(service) &&
+    (idle >= total || slots.some(({ filling }) => filling.some(isDown))) &&
+    !slots.some((slot) => slot.filling.some(isActiveTask) && needsUpdate(view, resumed, slot))
+  const hasRecovered = (task: Task) =>
+    task.specVersion !== service.specVersion ||
+    runsStably(service, task, nowMs) ||
+    hasDoneItsWork(view, service, task)
+  const clearsFailure = isPaused(service)
+    ? retriesUpdate || slots.every(({ filling }) => filling.every(hasRecovered))
+    : state === 'rollback_completed'
+  const tasks = slots
+    .filter(
+      (slot) => slot.filling.length === 1 && !needsUpdate(view, clearsFailure ? resumed : service, slot),
+    )
+    .flatMap(({ filling }) => filling)
+    .filter((task) => task.retry !== true && (isDown(task) || (retriesUpdate && awaitsRestart(task))))
+  return { tasks, clearsFailure }
+}
+
+/** Whether the task has been running for its service's monitor period. @param nowMs cluster time. */
+export function runsStably({ spec }: Service, task: Task, nowMs: number): boolean {
+  return isRunning(task) && nowMs - statusTimeMs(task) >= monitorPeriodMs(spec.UpdateConfig)
+}
+
+function withoutUpdateStatus({ updateStatus: _, ...service }: Service): Service {
+  return service
+}
+
+function awaitsRestart(task: Task): boolean {
+  return isLive(task) && (isDead(task) || task.desiredState === TaskState.Ready)
+}
+
+/** Whether a rollout replaces the slot's task, now or once the service no longer waits for others. */
+function needsUpdate(view: View, { waitsFor: _, ...service }: Service, slot: RolloutSlot): boolean {
+  return !isJob(service.spec) && needOf(slot, { service, nodeOf: (id) => view.nodes.get(id) }) === 'update'
+}
+
+/** Returns the filled slots that the orchestrator neither removes nor skips. */
+function slotsToKeep(view: View, service: Service): readonly (RolloutSlot & { filling: readonly Task[] })[] {
+  if (modeOf(service.spec) === 'replicated') {
+    const tasks = view.tasks.by('service', service.id)
+    const { slots } = planReplicated(service, groupBySlot(tasks), replicatedView(view, service, tasks))
+    return slots.map((slot) => ({ ...slot, place: { slot: slot.slot } }))
+  }
+  return slotsOf(view, service).flatMap((tasks) => {
+    const filling = fillingTasks(service, tasks)
+    const [task] = filling
+    if (task === undefined) return []
+    const place = isGlobal(service.spec) ? placeOf(task) : { slot: task.slot }
+    return isPausedNode(place, { nodeOf: (id) => view.nodes.get(id) }) ? [] : { place, tasks, filling }
+  })
+}
