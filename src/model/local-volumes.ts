@@ -112,8 +112,12 @@ const memoryFileSystem = /^(tmpfs|ramfs|devtmpfs|devpts|proc|sysfs|cgroup2?|mque
  * @param type as `mount` shows it: `ext4`, `nfs4`, `fuse.glusterfs`.
  */
 export function keepsLocalData(type: string): boolean {
-  const name = type.replace(/^fuse\./, '')
-  return !networkFileSystem.test(name) && !memoryFileSystem.test(name)
+  return !isNetworkFileSystem(type) && !memoryFileSystem.test(type)
+}
+
+/** Whether a file system needs a server. @param type as for `keepsLocalData`. */
+export function isNetworkFileSystem(type: string): boolean {
+  return networkFileSystem.test(type.replace(/^fuse\./, ''))
 }
 
 const anyTaskId = '{{.Task.ID}}'

@@ -479,11 +479,20 @@ export interface Deployment extends Meta {
   readonly dependencies: readonly Dependency[]
 }
 
+/** What the store remembers of a stack's removed service, while its data remains. The ID is its name in lower case. */
+export interface RemovedService extends Meta {
+  /** See `ServiceData.spec`. */
+  readonly spec: ServiceSpec
+  /** The targets of the mounts that hold data, although `localVolumes` had no record of them. */
+  readonly unrecordedTargets: readonly string[]
+}
+
 /** Maps each table of the store to the type of its objects. */
 export interface Tables {
   readonly services: Service
   readonly revisions: Revision
   readonly deployments: Deployment
+  readonly removedServices: RemovedService
   readonly tasks: Task
   readonly nodes: Node
   readonly networks: Network
@@ -511,6 +520,7 @@ export const tableNames = [
   'services',
   'revisions',
   'deployments',
+  'removedServices',
   'tasks',
 ] as const satisfies readonly TableName[]
 

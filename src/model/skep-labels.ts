@@ -8,6 +8,7 @@ import { checkImageSourceLabel, imageSourceLabel } from './local-images.js'
 import { networkLabelNames, parseNetworkLabels } from './network-labels.js'
 import { parsePlacementLabels, placementLabelNames, swarmLabelNames } from './placement.js'
 import { checkRemoteAccessLabel, remoteAccessLabel } from './remote-access.js'
+import { projectPathsLabel } from './service-data.js'
 import { shippedFilesLabel, shippedTargets } from './shipped-files.js'
 import { parseSimLabels, simLabelNames } from './sim-labels.js'
 import { updateDeadlineLabel, updateDeadlineMs } from './update-deadline.js'
@@ -23,6 +24,7 @@ export const serviceLabelNames: readonly string[] = [
   apiLabel,
   ...networkLabelNames,
   imageSourceLabel,
+  projectPathsLabel,
   updateDeadlineLabel,
   ...cronLabelNames,
 ]

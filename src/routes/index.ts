@@ -17,7 +17,7 @@ import { networkDiffRoute } from './networks/diff.js'
 import { networkRoutes } from './networks/index.js'
 import { nodeRoutes } from './nodes.js'
 import { localVolumeRoutes } from './local-volumes/index.js'
-import { pathRoute } from './path.js'
+import { pathRoutes } from './path.js'
 import { placementRoutes } from './placement.js'
 import { pruneRoutes } from './prune.js'
 import { recoveryRoutes } from './recovery.js'
@@ -102,7 +102,7 @@ export function dockerRoutes(app: FastifyInstance, context: RouteContext): void 
   watchRoute(app, context)
   doctorRoute(app, context)
   usageRoute(app, context)
-  pathRoute(app, context)
+  pathRoutes(app, context)
   eventRoutes(app, context)
   containerRoutes(app, context)
   buildRoute(app, context)

@@ -11,10 +11,11 @@ import type { Task } from '../model/objects.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { TaskState } from '../model/task-state.js'
 import { formatTime } from '../model/time.js'
+import { servicesWithData } from '../store/service-data.js'
 import type { View } from '../store/store.js'
 import type { RouteContext, WithId } from './context.js'
 import { sendJson } from './http/response.js'
-import { strictBoolean, type Query } from './http/query.js'
+import { lines, strictBoolean, type Query } from './http/query.js'
 import { registryAuths } from './registry-auths.js'
 import { stackOperations as operations, type StackBody } from './schema/stacks.js'
 import { specChanges } from './services/spec-changes.js'
@@ -61,6 +62,10 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
     },
   )
 
+  app.get('/skep/v1/service-data', { schema: operations.data }, async (_request, reply) =>
+    sendJson(reply, { services: servicesWithData((await swarm.manager()).view) }),
+  )
+
   app.post<StackRequest>(
     '/skep/v1/stacks/:id/plan',
     { schema: operations.plan },
@@ -71,6 +76,7 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
         name: params.id,
         stack: completed(body),
         prune,
+        leaveData: lines(query, 'leaveData'),
         dryRun: true,
         networkPlugins: await checkNewNetworks(context, view, body.networks ?? []),
       })
@@ -96,6 +102,7 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
       name: params.id,
       stack: completed(body),
       prune,
+      leaveData: lines(query, 'leaveData'),
       dryRun: false,
       networkPlugins: await checkNewNetworks(context, view, body.networks ?? []),
       foundVolumes: found,

@@ -80,6 +80,7 @@ const indexes = {
   },
   revisions: { service: indexBy(({ serviceId }: Revision) => serviceId, itself) },
   deployments: { stack: indexBy(({ stack }: Deployment) => stack, itself) },
+  removedServices: {},
   tasks: {
     service: indexBy(({ serviceId }: Task) => serviceId, itself),
     node: indexBy(({ nodeId }: Task) => nodeId, itself),
@@ -122,7 +123,14 @@ export type TableSet = { readonly [K in TableName]: Table<Tables[K], IndexName<K
 
 type UniquelyNamed = Exclude<
   TableName,
-  'nodes' | 'revisions' | 'deployments' | 'tasks' | 'localVolumes' | 'volumeMoves' | 'localImages'
+  | 'nodes'
+  | 'revisions'
+  | 'deployments'
+  | 'removedServices'
+  | 'tasks'
+  | 'localVolumes'
+  | 'volumeMoves'
+  | 'localImages'
 >
 
 /** Whether names in this table must be unique, ignoring case. */
@@ -131,6 +139,7 @@ export function isUniquelyNamed(table: TableName): table is UniquelyNamed {
     table !== 'nodes' &&
     table !== 'revisions' &&
     table !== 'deployments' &&
+    table !== 'removedServices' &&
     table !== 'tasks' &&
     table !== 'localVolumes' &&
     table !== 'volumeMoves' &&
@@ -165,6 +174,7 @@ export function emptyTables(): TableSet {
     services: new Table(indexes.services),
     revisions: new Table(indexes.revisions),
     deployments: new Table(indexes.deployments),
+    removedServices: new Table(indexes.removedServices),
     tasks: new Table(indexes.tasks),
   }
 }

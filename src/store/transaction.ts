@@ -64,6 +64,7 @@ export class Draft implements Tx {
   readonly services: View['services']
   readonly revisions: View['revisions']
   readonly deployments: View['deployments']
+  readonly removedServices: View['removedServices']
   readonly tasks: View['tasks']
   readonly #head: TableSet
   readonly #completers: Iterable<Completer>
@@ -88,6 +89,7 @@ export class Draft implements Tx {
     this.services = head.services
     this.revisions = head.revisions
     this.deployments = head.deployments
+    this.removedServices = head.removedServices
     this.tasks = head.tasks
   }
 

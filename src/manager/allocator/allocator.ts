@@ -209,6 +209,7 @@ export class Allocator implements Loop {
       case 'localImages':
       case 'revisions':
       case 'deployments':
+      case 'removedServices':
       case 'localVolumes':
       case 'clusters':
         break

@@ -99,9 +99,14 @@ export interface Control {
    * Rolls a service back to the spec with the given revision number. Docker has no such call.
    * @throws {SwarmError} NotFound if the revision is not kept; FailedPrecondition if it is the current one, or needs
    *   the missing ingress network; InvalidArgument if its ports are in use, or its secrets or configs are gone;
-   *   PermissionDenied for a container option that the swarm forbids.
+   *   PermissionDenied for a container option that the swarm forbids; FailedPrecondition if the service would lose
+   *   data that `leaveData` does not name.
    */
-  rollbackService(args: { readonly id: string; readonly revision: number }): Promise<void>
+  rollbackService(args: {
+    readonly id: string
+    readonly revision: number
+    readonly leaveData?: readonly string[]
+  }): Promise<void>
   /**
    * Runs a cron job now, regardless of its schedule. Docker has no such call.
    * @returns the `JobIteration` of the new tasks.
@@ -228,7 +233,8 @@ export interface Control {
    * - InvalidArgument if a stack label is missing, or a service dependency can never be met (a cycle, for example).
    * - AlreadyExists if a name is taken outside the stack, or an explicitly named config or secret has new data.
    * - NotFound if a network, config or secret is missing.
-   * - FailedPrecondition if the settings of an existing network or volume would change.
+   * - FailedPrecondition if the settings of an existing network or volume would change, or a service would lose
+   *   data that `leaveData` does not name.
    * - Aborted if `basis` no longer matches the plan's fingerprint.
    */
   deployStack(args: {
@@ -236,6 +242,8 @@ export interface Control {
     readonly stack: StackSpec
     /** Removes the stack's services and networks that `stack` no longer lists. */
     readonly prune: boolean
+    /** The mounts whose data the services may stop using, such as `shop_db:/data`. */
+    readonly leaveData?: readonly string[]
     /** `X-Registry-Auth` values by registry, such as `docker.io`. Nodes use them to pull images. */
     readonly registryAuths?: Readonly<Record<string, string>>
     readonly images?: readonly FoundImage[]

@@ -58,6 +58,7 @@ export function toEvent(change: Change, nowMs: number): SwarmEvent | undefined {
     case 'localImages':
     case 'revisions':
     case 'deployments':
+    case 'removedServices':
       return undefined
     default:
       return change satisfies never

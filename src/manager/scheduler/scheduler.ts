@@ -135,6 +135,7 @@ export class Scheduler implements Loop {
       case 'localImages':
       case 'revisions':
       case 'deployments':
+      case 'removedServices':
         break
       case 'volumes':
       case 'localVolumes':

@@ -46,6 +46,11 @@ export function rotateFlag(query: Query, name: string): boolean {
   return parsed
 }
 
+/** Parses a parameter that has one item per line. */
+export function lines(query: Query, name: string): readonly string[] {
+  return (query[name] ?? '').split('\n').filter((line) => line !== '')
+}
+
 function parseGoBoolean(value: string): boolean | undefined {
   if (strictlyTrue.has(value)) return true
   return strictlyFalse.has(value) ? false : undefined

@@ -61,6 +61,11 @@ const ServiceRollbackResultSchema = responseStruct(
   'The revision to which a service returns.',
 )
 
+export const leaveData = Type.String({
+  description:
+    'The mounts whose data the services may stop using, one per line, such as `shop_db:/data`. The request is refused if a service would lose other data.',
+})
+
 export const historyOperations = {
   history: operation({
     tag: 'Skep',
@@ -78,7 +83,10 @@ export const historyOperations = {
     description:
       'Replaces the tasks as the `RollbackConfig` of that revision says. The restored spec becomes the newest revision.',
     params: idParams('service'),
-    query: { revision: Type.String({ description: '`revision` from the history of the service.' }) },
+    query: {
+      revision: Type.String({ description: '`revision` from the history of the service.' }),
+      leaveData,
+    },
     responses: { 200: { description: 'The rollback has started.', schema: ServiceRollbackResultSchema } },
     errors: [400, 404, 500, 503],
   }),

@@ -1,9 +1,9 @@
 import { Type } from 'typebox'
-import { flag, text } from '../../model/spec/schema.js'
-import { responseStruct } from './response.js'
+import { flag, list, text } from '../../model/spec/schema.js'
+import { optional, responseStruct } from './response.js'
 import { operation } from './operation.js'
 
-export const pathOperation = operation({
+const compare = operation({
   tag: 'Skep',
   id: 'PathCompare',
   summary: 'Check whether this node has a file of the client',
@@ -32,3 +32,34 @@ export const pathOperation = operation({
   },
   errors: [400, 500],
 })
+
+const NodePathsSchema = responseStruct(
+  'NodePaths',
+  {
+    nodeId: text('ID of the node.'),
+    hostname: text('Host name of the node.'),
+    paths: optional(list(text('A path.'), 'The paths that the node has. Absent if it did not answer.')),
+  },
+  'The paths that a node has.',
+)
+
+const find = operation({
+  tag: 'Skep',
+  id: 'PathFind',
+  summary: 'Ask all nodes which paths they have',
+  description: '`skep deploy` keeps a service away from the nodes that lack a path that it reads.',
+  query: { paths: Type.String({ description: 'Absolute paths, one per line.' }) },
+  responses: {
+    200: {
+      description: 'The answers.',
+      schema: responseStruct(
+        'PathSearch',
+        { nodes: list(NodePathsSchema, 'All nodes.') },
+        'Where paths exist.',
+      ),
+    },
+  },
+  errors: [400, 500, 503],
+})
+
+export const pathOperations = { compare, find }

@@ -9,7 +9,7 @@ import {
 } from '../../model/spec/index.js'
 import { example, flag, int64, list, struct, text } from '../../model/spec/schema.js'
 import { responseStruct, oneOf, optional, time } from './response.js'
-import { SpecChangeSchema } from './history.js'
+import { leaveData, SpecChangeSchema } from './history.js'
 import { flagArgument, operation } from './operation.js'
 
 const DependencySchema = struct(
@@ -110,7 +110,52 @@ const DeploymentSchema = responseStruct(
   'A stack as one of its deployments left it.',
 )
 
+const StoredDataSchema = responseStruct(
+  'StoredData',
+  {
+    type: oneOf(['volume', 'bind', 'cluster'], 'Type of the mount.'),
+    source: example('shop_data', text('Name of the volume, or path on the node.')),
+    target: example('/data', text('Path in the container.')),
+    nodes: list(
+      responseStruct(
+        'DataNode',
+        { nodeId: text('ID of the node.'), hostname: text('Host name of the node.') },
+        'A node that has data of a service.',
+      ),
+      'Empty if the swarm keeps no record, as for NFS or a global service.',
+    ),
+  },
+  'A mount in which a service has stored data.',
+)
+
+const ServiceDataSchema = responseStruct(
+  'ServiceData',
+  {
+    spec: ServiceSpecSchema,
+    isRemoved: flag('The service was removed, but its data remains.'),
+    data: list(StoredDataSchema, 'The mounts that hold data.'),
+  },
+  'A service with data. Its spec has only the name, the mode, the image, the mounts, the placement and the labels of Skep.',
+)
+
 export const stackOperations = {
+  data: operation({
+    tag: 'Skep',
+    id: 'ServiceDataList',
+    summary: 'List the services that have data',
+    description: '`skep deploy` reads this list to keep each service with its data and its image.',
+    responses: {
+      200: {
+        description: 'The services.',
+        schema: responseStruct(
+          'ServiceDataList',
+          { services: list(ServiceDataSchema, 'Existing services, and removed services of stacks.') },
+          'The services that have data.',
+        ),
+      },
+    },
+    errors: [500, 503],
+  }),
   history: operation({
     tag: 'Skep',
     id: 'StackHistory',
@@ -139,7 +184,7 @@ export const stackOperations = {
     summary: 'Preview the deployment of a stack',
     description: 'Makes all checks of a deployment and changes nothing.',
     params,
-    query: { prune },
+    query: { prune, leaveData },
     body: StackSpecSchema,
     responses: {
       200: {
@@ -171,6 +216,7 @@ export const stackOperations = {
     params,
     query: {
       prune,
+      leaveData,
       basis: Type.String({
         description: '`basis` of a plan. The request is refused if the stack has changed since then.',
       }),

@@ -3,6 +3,7 @@ import { findService } from '../../manager/control/lookup.js'
 import { SwarmError } from '../../model/errors.js'
 import { formatTime } from '../../model/time.js'
 import type { RouteContext, WithId } from '../context.js'
+import { lines } from '../http/query.js'
 import { sendJson } from '../http/response.js'
 import { historyOperations as operations } from '../schema/history.js'
 import { revisionEntries } from './revision-entries.js'
@@ -37,7 +38,7 @@ export function historyRoutes(app: FastifyInstance, { backend }: RouteContext): 
       const revision = revisionNumber(request.query)
       const { view, control } = await swarm.manager()
       const { id } = findService(view, request.params.id)
-      await control.rollbackService({ id, revision })
+      await control.rollbackService({ id, revision, leaveData: lines(request.query, 'leaveData') })
       return sendJson(reply, { serviceId: id, revision })
     },
   )

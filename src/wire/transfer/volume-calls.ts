@@ -21,6 +21,7 @@ export type NodeVolume = Static<typeof NodeVolumeSchema>
 export const volumeCalls = {
   list: defineCall('list-volumes', Nothing, Type.Array(NodeVolumeSchema)),
   find: defineCall('find-volumes', Type.Array(Type.String()), Type.Array(Type.String())),
+  findPaths: defineCall('find-paths', Type.Array(Type.String()), Type.Array(Type.String())),
   checkSource: defineCall(
     'check-volume-source',
     Type.Object({ name: Name }),

@@ -97,6 +97,8 @@ describe('the OpenAPI document', async () => {
       'GET /skep/v1/doctor',
       'GET /skep/v1/network/diff',
       'GET /skep/v1/path',
+      'GET /skep/v1/paths',
+      'GET /skep/v1/service-data',
       'GET /skep/v1/services/{id}/history',
       'GET /skep/v1/stacks/{id}/history',
       'GET /skep/v1/status',

@@ -1,5 +1,6 @@
 import type { ControlContext } from '../context.js'
 import { removeRevisions } from '../../../store/revisions.js'
+import { rememberService } from '../../../store/service-data.js'
 import type { Tx } from '../../../store/store.js'
 import { findService } from '../lookup.js'
 import { stackOf } from '../../../model/stack.js'
@@ -19,6 +20,7 @@ export async function removeService(
 
 /** Removes a service and its revisions inside an existing transaction. Leaves the stack's history unchanged. */
 export function deleteService(tx: Tx, id: string): void {
+  rememberService(tx, findService(tx, id))
   removeRevisions(tx, id)
   tx.remove('services', id)
 }

@@ -8,8 +8,10 @@ import type { ServiceSpec } from '../../../model/spec/index.js'
 import type { Patch } from '../../../store/action.js'
 import { recordImages } from '../../../store/local-images.js'
 import { currentRevision, keepRevision, revisionsOf } from '../../../store/revisions.js'
+import { dataOf } from '../../../store/service-data.js'
 import type { Tx } from '../../../store/store.js'
 import { checkVersion, type ControlContext } from '../context.js'
+import { checkDataIsKept } from '../dropped-data.js'
 import type { Control } from '../interface.js'
 import { findService } from '../lookup.js'
 import { scheduleJob } from './cron.js'
@@ -89,6 +91,8 @@ export async function rollbackService({ store }: ControlContext, args: RollbackA
     checkPortConflicts(tx, spec, service.id)
     checkIngressPresent(tx, spec)
     mustAllowOptions(tx, spec, service.spec)
+    const before = [{ spec: service.spec, isRemoved: false, data: dataOf(tx, service) }]
+    checkDataIsKept({ before, after: [spec], created: [], prune: false, leaveData: args.leaveData ?? [] })
     const message = `manually requested rollback to revision ${args.revision}`
     replace(tx, service, { ...rolledBack(tx, service, message), spec, specVersion }, 'rollback')
   })

@@ -15,7 +15,7 @@ import { keepState } from '../stack-history.js'
 import { applyNetwork, dropNetworks } from './networks.js'
 import { checkLabelled } from './ownership.js'
 import { applyServices } from './services.js'
-import { checkVolumes } from './volumes.js'
+import { checkData, checkVolumes } from './volumes.js'
 
 type Args = Parameters<Control['deployStack']>[0]
 
@@ -60,6 +60,7 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
   const { name, stack } = args
   checkLabelled(name, stack)
   checkVolumes(tx, name, stack.services)
+  checkData(tx, args)
   // If the stack was modified after its last deployment, save its current state in the history, so that users can roll
   // back to it.
   keepState(tx, name)

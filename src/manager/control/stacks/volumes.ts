@@ -2,7 +2,10 @@ import { isDeepStrictEqual } from 'node:util'
 import { SwarmError } from '../../../model/errors.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { stackLabel } from '../../../model/stack.js'
+import { servicesWithData } from '../../../store/service-data.js'
 import type { View } from '../../../store/store.js'
+import { checkDataIsKept } from '../dropped-data.js'
+import type { Control } from '../interface.js'
 import { isNamedAfter, nameConflict } from './ownership.js'
 
 /** A named volume of a stack, with the driver and options that a service's mount specifies for it. */
@@ -33,6 +36,16 @@ export function checkVolumes(view: View, stack: string, services: readonly Servi
       `volume ${name} cannot get another driver or other driver_opts: give it a new \`name\`. Or remove its services, and then run 'docker volume rm ${name}' on each node that has it`,
     )
   }
+}
+
+/** @throws {SwarmError} FailedPrecondition if a deployment separates a service from its data without the user's word. */
+export function checkData(
+  view: View,
+  { name, stack, prune, leaveData = [] }: Parameters<Control['deployStack']>[0],
+): void {
+  const after = stack.services
+  const created = after.filter(({ Name = '' }) => view.services.countBy('name', Name.toLowerCase()) === 0)
+  checkDataIsKept({ before: servicesWithData(view, name), after, created, prune, leaveData })
 }
 
 function declaredVolumes({ TaskTemplate: task }: ServiceSpec): readonly DeclaredVolume[] {

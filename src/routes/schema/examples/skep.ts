@@ -59,6 +59,18 @@ export const skepExamples: Examples = {
     body: shop,
     response: { changes: shopChanges },
   },
+  ServiceDataList: {
+    response: {
+      services: [
+        {
+          spec: { Name: 'shop_db' },
+          isRemoved: false,
+          data: [{ type: 'volume', source: 'shop_data', target: '/data', nodes: [node1] }],
+        },
+      ],
+    },
+  },
+  PathFind: { query: { paths: '/mnt/media' }, response: { nodes: [{ ...node1, paths: ['/mnt/media'] }] } },
   StackHistory: {
     id: 'shop',
     response: {

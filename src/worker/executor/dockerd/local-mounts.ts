@@ -1,5 +1,6 @@
 import { readFile, realpath, stat } from 'node:fs/promises'
 import type { VolumeInspect } from '../../engine/responses.js'
+import { fileSystemOf } from '../../../env/mount-table.js'
 import { declaredDataMounts, keepsLocalData, type DataMount } from '../../../model/local-volumes.js'
 import type { ContainerSpec } from '../../../model/spec/index.js'
 
@@ -38,18 +39,4 @@ async function isLocalPath(path: string, mountInfo: string): Promise<boolean> {
     // The path may be visible to the engine but not to skepd, so decide from the mount table alone.
     return keepsLocalData(fileSystemOf(path, mountInfo))
   }
-}
-
-/** Returns the type of the file system that contains a path. @param mountInfo see proc_pid_mountinfo(5). */
-export function fileSystemOf(path: string, mountInfo: string): string {
-  let best = { mountPoint: '', type: '' }
-  for (const [, escaped = '', type = ''] of mountInfo.matchAll(/^(?:\S+ ){4}(\S+) .*? - (\S+)/gm)) {
-    const mountPoint = escaped.replace(/\\([0-7]{3})/g, (_, code: string) =>
-      String.fromCodePoint(Number.parseInt(code, 8)),
-    )
-    const contains = mountPoint === '/' || `${path}/`.startsWith(`${mountPoint}/`)
-    // A later mount hides an earlier one at the same mount point.
-    if (contains && mountPoint.length >= best.mountPoint.length) best = { mountPoint, type }
-  }
-  return best.type
 }

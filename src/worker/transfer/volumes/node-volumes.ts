@@ -33,6 +33,7 @@ export class NodeVolumes {
   readonly handlers: readonly Handler[] = [
     handle(volumeCalls.list, async () => ({ result: await this.#list() })),
     handle(volumeCalls.find, async (names) => ({ result: await this.#find(names) })),
+    handle(volumeCalls.findPaths, async (paths) => ({ result: await this.#files.existing(paths) })),
     handle(volumeCalls.checkSource, async ({ name }, { signal }) => ({
       result: await this.#checkSource(name, signal),
     })),

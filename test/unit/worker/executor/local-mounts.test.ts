@@ -4,7 +4,8 @@ import { execFileSync } from 'node:child_process'
 import { join, resolve } from 'node:path'
 import { test } from 'node:test'
 import type { VolumeInspect } from '../../../../src/worker/engine/responses.js'
-import { fileSystemOf, findLocalMounts } from '../../../../src/worker/executor/dockerd/local-mounts.js'
+import { fileSystemOf } from '../../../../src/env/mount-table.js'
+import { findLocalMounts } from '../../../../src/worker/executor/dockerd/local-mounts.js'
 import { keepsLocalData } from '../../../../src/model/local-volumes.js'
 
 test('the innermost and latest mount decides whether a path is local', () => {

@@ -1,0 +1,13 @@
+/** Returns the type of the file system that contains a path. @param mountInfo see proc_pid_mountinfo(5). */
+export function fileSystemOf(path: string, mountInfo: string): string {
+  let best = { mountPoint: '', type: '' }
+  for (const [, escaped = '', type = ''] of mountInfo.matchAll(/^(?:\S+ ){4}(\S+) .*? - (\S+)/gm)) {
+    const mountPoint = escaped.replace(/\\([0-7]{3})/g, (_, code: string) =>
+      String.fromCodePoint(Number.parseInt(code, 8)),
+    )
+    const contains = mountPoint === '/' || `${path}/`.startsWith(`${mountPoint}/`)
+    // A later mount hides an earlier one at the same mount point.
+    if (contains && mountPoint.length >= best.mountPoint.length) best = { mountPoint, type }
+  }
+  return best.type
+}

@@ -1,0 +1,56 @@
+import { posix } from 'node:path'
+import { declaredDataMounts } from './local-volumes.js'
+import type { Mount, ServiceSpec } from './spec/index.js'
+
+/**
+ * The service label in which `skep deploy` records where the project's files are on the node, as JSON:
+ * `{"./data":"/home/ann/shop/data"}`. A deployment from another folder reads it, and so mounts the same data.
+ */
+export const projectPathsLabel = 'skep.project-paths'
+
+/** A mount in which a service has stored data. */
+export interface StoredData {
+  /** The mount's `Type`: `volume`, `bind` or `cluster`. */
+  readonly type: string
+  readonly source: string
+  readonly target: string
+  /** The nodes that have the data. Empty if the swarm keeps no record, as for NFS or a global service. */
+  readonly nodes: readonly { readonly nodeId: string; readonly hostname: string }[]
+}
+
+/** A service with data. The service may have been removed, because its data outlives it. */
+export interface ServiceData {
+  /** The name, mode, image, mounts and placement of the service, its stack label and its `skep.*` labels. */
+  readonly spec: ServiceSpec
+  readonly isRemoved: boolean
+  readonly data: readonly StoredData[]
+}
+
+/** Returns the mounts in which a service can store data that outlives its tasks, on a node or elsewhere. */
+export function writableMounts({ TaskTemplate: task }: ServiceSpec): readonly Mount[] {
+  const local = declaredDataMounts(task)
+  return (task?.ContainerSpec?.Mounts ?? []).filter((mount, at) => {
+    const { Type: type, Source: source = '', ReadOnly, VolumeOptions: options } = mount
+    if (ReadOnly === true || source === '' || source.includes('.Task.ID')) return false
+    if (type === 'volume') return options?.DriverConfig?.Options?.['type'] !== 'tmpfs'
+    return type === 'cluster' || local.some(({ index }) => index === at)
+  })
+}
+
+/** Returns a mount's type, source and target, with the paths normalised. */
+export function placeOf({ Type, Source = '', Target = '' }: Mount): Omit<StoredData, 'nodes'> {
+  const type = Type || 'bind'
+  const source = type === 'bind' && Source.startsWith('/') ? posix.resolve(Source) : Source
+  return { type, source, target: posix.resolve('/', Target) }
+}
+
+/** Names a service's mount as `--leave-data` expects it: `shop_db:/var/lib/postgresql/data`. */
+export function mountName({ Name = '' }: ServiceSpec, target: string): string {
+  return `${Name}:${target}`
+}
+
+/** Returns the flags with which the user gives up the data of these mounts. @param names from `mountName`. */
+export function leaveDataFlags(names: readonly string[]): string {
+  const quoted = (name: string) => (/^[\w/:.-]+$/.test(name) ? name : JSON.stringify(name))
+  return names.map((name) => `--leave-data ${quoted(name)}`).join(' ')
+}

@@ -1,0 +1,95 @@
+import { declaredDataMounts, isTemplate, serviceOfUser } from '../model/local-volumes.js'
+import type { LocalVolume, RemovedService, Service } from '../model/objects.js'
+import { placeOf, writableMounts, type ServiceData, type StoredData } from '../model/service-data.js'
+import type { Mount, ServiceSpec } from '../model/spec/index.js'
+import { stackLabel, stackOf } from '../model/stack.js'
+import { copiesOf } from './local-volumes.js'
+import type { View } from './schema.js'
+import { hasStarted, hostnameOfCopy } from './stickiness.js'
+import type { Tx } from './transaction.js'
+
+/** The store remembers this many removed services. It forgets the oldest first. */
+export const maxRemovedServices = 1000
+
+/** Lists the services that have data, including removed ones. @param stack limits the list to one stack. */
+export function servicesWithData(view: View, stack?: string): readonly ServiceData[] {
+  const isWanted = (service: Service | RemovedService) => stack === undefined || stackOf(service) === stack
+  const removed = view.removedServices.list().filter(({ id }) => view.services.countBy('name', id) === 0)
+  return [
+    ...view.services
+      .list()
+      .filter(isWanted)
+      .map((service) => ({ spec: outlineOf(service.spec), isRemoved: false, data: dataOf(view, service) })),
+    ...removed
+      .filter(isWanted)
+      .map((service) => ({ spec: service.spec, isRemoved: true, data: remainingData(view, service) })),
+  ].filter(({ data }) => data.length > 0)
+}
+
+/** Returns the mounts in which an existing service has stored data. */
+export function dataOf(view: View, service: Service): readonly StoredData[] {
+  const { id, spec } = service
+  const mounts = spec.TaskTemplate?.ContainerSpec?.Mounts ?? []
+  const local = declaredDataMounts(spec.TaskTemplate).map(({ index }) => mounts[index])
+  const isUsedWithoutRecord = ({ Source }: Mount) =>
+    view.tasks.by('service', id).some((task) => {
+      const at = task.spec.ContainerSpec?.Mounts?.findIndex((mount) => mount.Source === Source) ?? -1
+      // If the task has a record that is gone, the user has run `skep volume forget`.
+      const wasRecorded = task.volumesRecorded === true && task.status.localMounts?.includes(at) !== false
+      return at !== -1 && hasStarted(task) && !wasRecorded
+    })
+  return storedData(view, spec, (mount) => !local.includes(mount) || isUsedWithoutRecord(mount))
+}
+
+/** Remembers the image and the mounts of a stack's service that is about to be removed, if it has data. */
+export function rememberService(tx: Tx, service: Service): void {
+  const data = stackOf(service) === undefined ? [] : dataOf(tx, service)
+  const id = (service.spec.Name ?? '').toLowerCase()
+  if (tx.removedServices.get(id) !== undefined) tx.remove('removedServices', id)
+  if (data.length === 0) return
+  const newestFirst = tx.removedServices.list().toSorted((a, b) => b.version - a.version)
+  for (const [at, other] of newestFirst.entries()) {
+    if (at + 1 >= maxRemovedServices || remainingData(tx, other).length === 0)
+      tx.remove('removedServices', other.id)
+  }
+  const unrecordedTargets = data.flatMap(({ target, nodes }) => (nodes.length === 0 ? target : []))
+  tx.create('removedServices', { id, spec: outlineOf(service.spec), unrecordedTargets })
+}
+
+function remainingData(view: View, { spec, unrecordedTargets }: RemovedService): readonly StoredData[] {
+  return storedData(view, spec, (mount) => unrecordedTargets.includes(placeOf(mount).target))
+}
+
+/** @param hasData decides for the mounts that `localVolumes` has no record of. */
+function storedData(view: View, spec: ServiceSpec, hasData: (mount: Mount) => boolean): StoredData[] {
+  return writableMounts(spec).flatMap((mount) => {
+    const nodes = copiesUsed(view, spec, mount).map((copy) => ({
+      nodeId: copy.nodeId,
+      hostname: hostnameOfCopy(view, copy),
+    }))
+    return nodes.length > 0 || hasData(mount) ? { ...placeOf(mount), nodes } : []
+  })
+}
+
+function copiesUsed(view: View, { Name = '' }: ServiceSpec, mount: Mount): readonly LocalVolume[] {
+  const [volume] = declaredDataMounts({ ContainerSpec: { Mounts: [mount] } })
+  if (volume === undefined) return []
+  const isUsed = ({ users }: LocalVolume) => users.some((user) => serviceOfUser(user) === Name)
+  if (!isTemplate(volume)) return copiesOf(view, volume).filter(isUsed)
+  // A template stands for one volume of each slot. Their names share the text around its placeholders.
+  const [start = '', ...rest] = volume.source.split(/\{\{.*\}\}/)
+  const matches = ({ source }: LocalVolume) => source.startsWith(start) && source.endsWith(rest.join(''))
+  return view.localVolumes.unsorted().filter((copy) => matches(copy) && isUsed(copy))
+}
+
+/** Keeps only what decides which data a service uses, and with which program. The environment may hold passwords. */
+function outlineOf({ Name = '', Labels = {}, Mode = {}, TaskTemplate: task }: ServiceSpec): ServiceSpec {
+  const labels = Object.entries(Labels).filter(([name]) => name === stackLabel || name.startsWith('skep.'))
+  const { Image = '', Mounts = [] } = task?.ContainerSpec ?? {}
+  return {
+    Name,
+    Labels: Object.fromEntries(labels),
+    Mode,
+    TaskTemplate: { ContainerSpec: { Image, Mounts }, Placement: task?.Placement ?? {} },
+  }
+}
