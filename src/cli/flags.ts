@@ -14,6 +14,14 @@ export function formatOption(description: string) {
   return new Option('--format <text|json>', description).choices(['text', 'json']).default('text')
 }
 
+/** The flag with which a user accepts that a service stops using its data. */
+export function leaveDataOption() {
+  return new Option(
+    '--leave-data <SERVICE:PATH>',
+    'Let a service go on without the data that it has at PATH',
+  ).argParser(repeated)
+}
+
 /** Collects the values of a flag that can be repeated. */
 export function repeated(text: string, earlier: readonly string[] = []): readonly string[] {
   return [...earlier, text]

@@ -25,6 +25,7 @@ test(
     })
     await hosts.startEngines()
     await Promise.all(hosts.all.map(({ socketPath }) => importAppImage(socketPath, 'postgres')))
+    for (const { docker } of hosts.all) await docker.ok('tag postgres postgres:15')
     const engines = hosts.all.map(({ socketPath }) => `unix://${socketPath}`)
     const cluster = await TestCluster.start(2, [], { sites: hosts.all, engines })
     stopCluster = () => cluster.stop()
@@ -54,16 +55,20 @@ test(
       inDatabase(
         `psql -h 127.0.0.1 -U postgres -c "create table if not exists words (w text); insert into words values ('${word}')"`,
       )
-    const dump = async () => (await inDatabase('cat $PGDATA/dump.sql')).text
+    const dump = async () => (await inDatabase('cat /dumps/dump.sql')).text
 
     await deploy('0 0 29 2 *')
     const home = await insert('before')
     assert.equal(await ok('run shop_backup'), 'saved\n')
     assert.match(await dump(), /^before$/m)
 
+    // The image has a VOLUME, which the job does not need.
+    assert.doesNotMatch(await ok('volume ls'), /shop_backup_/)
+
     const other = 3 - home.number
     await ok(`volume move shop_data ${cluster.node(other).name}`)
     assert.equal((await insert('after')).number, other)
+    assert.match(await dump(), /^before$/m)
     await deploy('* * * * *')
     const lastRun = await eventually('the scheduled run', async () => {
       const { services } = (

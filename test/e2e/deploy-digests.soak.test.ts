@@ -31,9 +31,9 @@ test(
     await docker.ok(`login --username ann --password-stdin ${registry.host}`, 'password')
 
     const image = `${registry.host}/app:1`
-    const build = async (tag: string, release: string) => {
+    const build = async (tag: string, release: string, more = '') => {
       const id = (await docker.ok('create busybox true')).trim()
-      await docker.ok(`commit --change ENV\tRELEASE=${release} ${id} ${tag}`)
+      await docker.ok(`commit --change ENV\tRELEASE=${release}${more} ${id} ${tag}`)
     }
     const succeeds = async (...args: readonly string[]) => {
       const result = await skep(node, [...args, '--with-registry-auth', '--timeout', '1m'], {
@@ -42,11 +42,11 @@ test(
       assert.equal(result.code, 0, `${result.stdout}\n${result.stderr}`)
       return result
     }
-    const deploy = (tag = image) => {
+    const deploy = (tag = image, ...flags: readonly string[]) => {
       const command = ['sh', '-c', 'trap "exit 0" TERM; while :; do sleep 0.1; done']
       const app = { image: tag, command, deploy: { update_config: { monitor: '1s' } } }
       writeFileSync(join(folder, 'compose.yaml'), JSON.stringify({ services: { app } }))
-      return succeeds('deploy', 'shop', '-c', join(folder, 'compose.yaml'))
+      return succeeds('deploy', 'shop', '-c', join(folder, 'compose.yaml'), ...flags)
     }
     const container = async () => (await docker.ok('ps --quiet --filter name=shop_app')).trim()
     const release = async () => /RELEASE=(\w+)/.exec(await docker.ok(`inspect ${await container()}`))?.[1]
@@ -97,6 +97,53 @@ test(
         await deploy(`${registry.host}/own:1`)
         assert.equal(await release(), name)
       }
+    })
+
+    await t.test(
+      'a service keeps the image and the VOLUME of its data until the user gives them up',
+      async () => {
+        const db = `${registry.host}/db:latest`
+        const publish = async (name: string, volume: string) => {
+          await build(db, name, ` --change VOLUME\t${volume}`)
+          await docker.ok(`push --quiet ${db}`)
+        }
+        await publish('v17', '/old')
+        await deploy(db)
+        await docker.ok(`exec ${await container()} touch /old/row`)
+        await publish('v18', '/new')
+        for (const isRemoved of [false, true]) {
+          if (isRemoved) {
+            await docker.ok('service rm shop_app')
+            await eventually('the container to stop', async () => (await container()) === '')
+          }
+          await assert.rejects(
+            deploy(db, '--pull'),
+            /would no longer mount it at \/old.* --leave-data shop_app:\/old/,
+          )
+          assert.match((await deploy(db)).stdout, /a newer \S+db:latest was not deployed.*\n$/)
+          assert.equal(await release(), 'v17')
+          assert.equal(await docker.ok(`exec ${await container()} ls /old`), 'row\n')
+        }
+        await deploy(db, '--pull', '--leave-data', 'shop_app:/old')
+        assert.equal(await release(), 'v18')
+      },
+    )
+
+    await t.test('a volume of Compose starts with the image that the manager has for the tag', async () => {
+      const db = `${registry.host}/moved:latest`
+      await build(db, 'v17')
+      await docker.ok(`push --quiet ${db}`)
+      await docker.ok(`tag ${db} before`)
+      await build(db, 'v18')
+      await docker.ok(`push --quiet ${db}`)
+      await docker.ok(`tag before ${db}`)
+      await docker.ok('volume create moved_data')
+      const services = { db: { image: db, volumes: ['data:/data'], deploy: { replicas: 0 } } }
+      writeFileSync(join(folder, 'moved.yaml'), JSON.stringify({ services, volumes: { data: {} } }))
+      const { stdout } = await succeeds('deploy', 'moved', '-c', join(folder, 'moved.yaml'))
+      assert.match(stdout, /was not deployed/)
+      const image = await docker.ok('service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} moved_db')
+      assert.match(await docker.ok(`image inspect ${image.trim()}`), /RELEASE=v17/)
     })
   },
 )

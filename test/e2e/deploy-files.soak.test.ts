@@ -1,7 +1,11 @@
 import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { after, before, describe, test } from 'node:test'
 import type { TestCluster } from '../lib/cluster.js'
 import { unpackDebian } from '../lib/debian-packages.js'
+import { eventually } from '../lib/eventually.js'
 import { Hosts } from '../lib/hosts.js'
 import { Laptop, managersOn } from '../lib/laptop.js'
 import { needs } from '../lib/needs.js'
@@ -17,6 +21,7 @@ describe(
     let hosts: Hosts
     let cluster: TestCluster
     let laptop: Laptop
+    let disks: string
 
     /** Runs a script in each container of a service. @returns the outputs of the hosts that have one. */
     async function inside(service: string, script: string): Promise<readonly string[]> {
@@ -28,6 +33,14 @@ describe(
       return outputs
     }
 
+    async function remove(machine: Laptop, stack: string): Promise<void> {
+      await machine.ok(`docker stack rm ${stack}`)
+      await eventually(
+        'its network to go',
+        async () => (await machine.run(`docker network inspect ${stack}_default`)).code !== 0,
+      )
+    }
+
     before(async () => {
       hosts = await Hosts.create([
         { engine: 'docker-current', args: ['--feature', 'containerd-snapshotter=true'] },
@@ -36,6 +49,10 @@ describe(
       ])
       // Hardened hosts mount /dev/shm with noexec. Shipped scripts must still run.
       hosts.host(1).run('mount -o remount,noexec /dev/shm')
+      disks = mkdtempSync(join(tmpdir(), 'skep-disks-'))
+      // Skep keeps no record of data in memory, such as `/run`. So each machine gets its own `/mnt` on a disk.
+      for (const machine of [...hosts.all, hosts.outside])
+        machine.run(`mount --bind ${mkdtempSync(join(disks, 'mnt-'))} /mnt`)
       await hosts.startEngines()
       cluster = await managersOn(hosts)
       laptop = new Laptop(hosts.outside)
@@ -44,6 +61,7 @@ describe(
     after(async () => {
       await cluster.stop()
       await hosts.stop()
+      rmSync(disks, { recursive: true })
     })
 
     test('shipped files look like a bind mount on every node, and follow edits and rollbacks', async () => {
@@ -52,7 +70,7 @@ describe(
       laptop.write('app.conf', 'one')
       await laptop.ok('ln -s sub/empty tree/link')
       const volumes =
-        "['./tree:/etc/tree:ro', './tree:/tmp:ro', './app.conf:/etc/passwd.conf', /etc/tree/cache]"
+        "['./tree:/etc/tree:ro', './tree:/tmp:ro', './app.conf:/etc/passwd.conf:ro', /etc/tree/cache]"
       laptop.write(
         'compose.yaml',
         `services: { a: { build: hidden, ${idle}, volumes: ${volumes}, deploy: { mode: global, ${quick} } } }`,
@@ -96,7 +114,7 @@ describe(
       await laptop.ok('docker stack rm below')
     })
 
-    test('a file without :ro that the command writes is refused from a laptop, and written on a manager', async () => {
+    test('a file without :ro is refused from a laptop, and written on a manager', async () => {
       const server = new Laptop(hosts.host(1))
       for (const machine of [laptop, server]) {
         machine.write('site.in', 'new')
@@ -104,7 +122,7 @@ describe(
         const command = "command: sh -c 'cat /site.in >/site.conf && sleep 9999', stop_signal: SIGKILL"
         machine.write(
           'compose.yaml',
-          `services:\n  a: { image: busybox, ${command}, volumes: [./site.in:/site.in, ./site.conf:/site.conf], deploy: { ${quick} } }`,
+          `services:\n  a: { image: busybox, ${command}, volumes: [./site.in:/site.in:ro, ./site.conf:/site.conf], deploy: { ${quick} } }`,
         )
       }
       assert.match(
@@ -159,6 +177,65 @@ describe(
       )
       assert.deepEqual(await inside('dev_a', 'cat /app/main; echo new >/app/main'), ['code'])
       assert.equal(await server.ok('cat src/main'), 'new\n')
+    })
+
+    const appends = (volumes: string) =>
+      `services: { a: { image: busybox, ${idle}, volumes: [${volumes}], deploy: { ${quick} } } }`
+
+    test('./data stays in use from every machine, also after a removal, and a backup sees it live', async () => {
+      const [first, second] = [1, 2].map((number) => {
+        const server = new Laptop(hosts.host(number), '/mnt/clone/app')
+        server.manager = hosts.host(number).address
+        return server
+      }) as [Laptop, Laptop]
+      const own = new Laptop(hosts.outside, '/mnt/ann/app')
+      const ledger: string[] = []
+      for (const machine of [own, first, second, first]) {
+        machine.write('compose.yaml', appends('./data:/d'))
+        if (ledger.length === 2) await remove(own, 'app')
+        await machine.ok('skep deploy app')
+        ledger.push(String(ledger.length))
+        assert.deepEqual(await inside('app_a', `echo ${ledger.at(-1)} >>/d/log; echo $(cat /d/log)`), [
+          ledger.join(' '),
+        ])
+      }
+
+      const backup = new Laptop(hosts.outside, '/mnt/ann/backup')
+      backup.write('compose.yaml', appends('../app/data:/src:ro'))
+      await backup.ok('skep deploy backup')
+      await inside('app_a', 'echo live >>/d/log')
+      assert.deepEqual(await inside('backup_a', 'tail -n 1 /src/log'), ['live'])
+
+      second.write('data/log', 'other\n')
+      const { code, stderr } = await second.run('skep deploy app')
+      assert.equal(code, 1)
+      await second.ok('mv data aside && skep deploy app --plan && mv aside data')
+      await second.ok(`skep deploy app ${/--leave-data \S+/.exec(stderr)?.[0]}`)
+      assert.deepEqual(await inside('app_a', 'cat /d/log'), ['other'])
+      assert.deepEqual(await inside('backup_a', 'tail -n 1 /src/log'), ['live'])
+    })
+
+    test('on a manager, a backup reads the live files of a folder outside its project', async () => {
+      const server = new Laptop(hosts.host(1), '/mnt/srv/backup')
+      server.write('../app/data/log', 'first day')
+      server.write('compose.yaml', appends('../app/data:/src:ro'))
+      await server.ok('skep deploy live')
+      server.write('../app/data/log', 'second day')
+      assert.deepEqual(await inside('live_a', 'cat /src/log'), ['second day'])
+    })
+
+    test('an absolute path that one node has is used there, from a laptop and from that node', async () => {
+      const server = new Laptop(hosts.host(2))
+      for (const [at, machine] of [laptop, server].entries()) {
+        for (const access of ['ro', 'rw']) {
+          const name = `${access}${at}`
+          server.write(`../../mnt/${name}/file`, name)
+          machine.write('compose.yaml', appends(`/mnt/${name}:/d:${access}`))
+          await machine.ok(`skep deploy ${name} && skep deploy ${name} --plan`)
+          assert.deepEqual(await inside(`${name}_a`, 'cat /d/file'), [name])
+          assert.equal(await machine.ok(`docker service ps --format {{.Node}} ${name}_a`), 'node-2\n')
+        }
+      }
     })
 
     test('Podman builds, too, and an image that cannot be pulled is built', async () => {

@@ -178,6 +178,58 @@ test('skep deploy on the simulated engine', async (t) => {
   })
 })
 
+test('skep deploy keeps a service with its data and its image', async (t) => {
+  const skepd = await Skepd.start({ engine: 'simulated' })
+  const folder = mkdtempSync(join(tmpdir(), 'skep-deploy-'))
+  t.after(async () => {
+    rmSync(folder, { recursive: true })
+    await skepd.stop()
+  })
+  await skepd.request('POST', '/swarm/init', {
+    body: { ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1' },
+  })
+  const run = (...args: readonly string[]) => skep({ skepd }, args)
+  const deploy = (image: string, db: object, ...args: readonly string[]) => {
+    const web = { image, deploy: { update_config: { monitor: '1ms' } } }
+    const services = { web, db: { ...web, volumes: ['data:/data'], ...db } }
+    writeFileSync(join(folder, 'compose.yaml'), JSON.stringify({ services, volumes: { data: {}, new: {} } }))
+    return run('deploy', 'shop', '-c', join(folder, 'compose.yaml'), ...args)
+  }
+  // The simulated registry has another digest for the tag, so the tag has moved since this deployment.
+  const old = `sha256:${'0'.repeat(64)}`
+  const isOld = async (name: string) =>
+    (await skepd.request('GET', `/services/shop_${name}`)).text.match(/"Image":"(.*?)"/)?.[1]?.endsWith(old)
+  assert.equal((await deploy(`app:1@${old}`, {})).code, 0)
+
+  await t.test('a moved tag updates only the service without data, also after a removal', async () => {
+    for (const _round of [1, 2]) {
+      const { code, stdout, stderr } = await deploy('app:1', {})
+      assert.equal(code, 0, stderr)
+      assert.match(stdout, /^(! shop_db has data.* a newer app:1 was not deployed.*\n)[^]*converged[^]*\1$/m)
+      assert.deepEqual([await isOld('db'), await isOld('web')], [true, false])
+      await skepd.request('DELETE', '/services/shop_db')
+    }
+  })
+
+  await t.test('the user can ask for the newer image', async () => {
+    assert.doesNotMatch((await deploy('app:1', { pull_policy: 'always' }, '--plan')).stdout, /not deployed/)
+    assert.equal((await deploy('app:1', {}, '--pull')).code, 0)
+    assert.equal(await isOld('db'), false)
+  })
+
+  await t.test('another volume needs a flag, and so does the rollback', async () => {
+    const renamed = { volumes: ['new:/data'] }
+    const flag = ['--leave-data', 'shop_db:/data']
+    const refused = await deploy('app:1', renamed)
+    assert.equal(refused.code, 1)
+    assert.ok(refused.stderr.includes(flag.join(' ')), refused.stderr)
+    assert.equal((await deploy('app:1', renamed, ...flag)).code, 0)
+    for (const name of ['shop', 'shop_db'])
+      assert.match((await run('history', name, '--rollback', '1')).stderr, /has data in volume shop_new/)
+    assert.equal((await run('history', 'shop', '--rollback', '1', ...flag)).code, 0)
+  })
+})
+
 test('a stack of docker stack deploy is taken over without new tasks', { skip: needs('cli') }, async (t) => {
   const skepd = await Skepd.start({ engine: 'simulated' })
   const docker = new DockerCli(skepd.host)

@@ -26,13 +26,14 @@ export async function managersOn(hosts: Hosts): Promise<TestCluster> {
 
 /** A project folder that only one machine has, and a shell there with `skep` and `docker`. */
 export class Laptop {
-  /** The project folder. It is below `/run`, which is private to each machine. */
-  readonly folder = '/run/project'
+  readonly folder: string
   /** The address of the manager in DOCKER_HOST. */
   manager = '10.201.0.1'
   readonly #machine: Pick<Machine, 'path' | 'wrap'>
 
-  constructor(machine: Pick<Machine, 'path' | 'wrap'>) {
+  /** @param folder the project folder. The default is below `/run`, which is private to each machine. */
+  constructor(machine: Pick<Machine, 'path' | 'wrap'>, folder = '/run/project') {
+    this.folder = folder
     this.#machine = machine
     mkdirSync(machine.path(this.folder), { recursive: true })
   }

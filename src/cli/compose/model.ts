@@ -73,6 +73,8 @@ export interface MountModel {
    * with `~`. Absent for other absolute paths.
    */
   readonly 'x-origin'?: 'project' | 'home'
+  /** Set by the user: `false` mounts a read-only file of the project where it is, instead of a copy. */
+  readonly 'x-ship'?: unknown
   readonly type: string
   readonly source?: string
   readonly target: string

@@ -15,7 +15,17 @@ import { hasChanges, planText, type DeployPlan } from './text.js'
 /** The default of `--timeout`. */
 export const defaultTimeout = '10m'
 
-export interface ApplyOptions {
+/** What the preparation of a stack has found out. */
+export interface Remarks {
+  /** Messages about the stack's mounts. They are printed with the deployment plan, before those from the daemon. */
+  readonly notes?: readonly string[]
+  /** A sentence for each newer image that is not deployed. They are printed with the plan, and again at the end. */
+  readonly withheld?: readonly string[]
+  /** The mounts whose data the services may stop using. */
+  readonly leaveData?: readonly string[] | undefined
+}
+
+export interface ApplyOptions extends Remarks {
   readonly plan: boolean
   readonly prune: boolean
   readonly withRegistryAuth: boolean
@@ -23,8 +33,6 @@ export interface ApplyOptions {
   /** A duration in Go's syntax, such as `10m`. */
   readonly timeout: string
   readonly format: 'text' | 'json'
-  /** Messages about the stack's mounts. They are printed with the deployment plan, before those from the daemon. */
-  readonly notes?: readonly string[]
 }
 
 const exitCodes = { converged: 0, failed: 2, late: 3, troubled: 4, changes: 10 } as const
@@ -44,7 +52,8 @@ export async function applyStack(
 ): Promise<number> {
   const timeoutMs = parseDurationMs(options.timeout)
   const path = `/skep/v1/stacks/${encodeURIComponent(name)}`
-  const prune = `prune=${options.prune}`
+  const { notes = [], withheld = [], leaveData = [] } = options
+  const query = stackQuery(options.prune, leaveData)
   const post = async (url: string, headers = {}) =>
     (await api.json(
       'POST',
@@ -53,15 +62,19 @@ export async function applyStack(
       headers,
       AbortSignal.timeout(responseTimeoutMs),
     )) as DeployPlan
-  const makePlan = () => post(`${path}/plan?${prune}`)
+  const makePlan = () => post(`${path}/plan?${query}`)
   const response = await makePlan()
-  const plan = { ...response, volumeNotes: [...(options.notes ?? []), ...(response.volumeNotes ?? [])] }
+  const plan = {
+    ...response,
+    volumeNotes: [...notes, ...(response.volumeNotes ?? [])],
+    warnings: [...(response.warnings ?? []), ...withheld],
+  }
   console.log(options.plan && options.format === 'json' ? JSON.stringify(plan, undefined, 2) : planText(plan))
   if (options.plan) return hasChanges(plan) ? exitCodes.changes : 0
 
   const headers = options.withRegistryAuth ? await registryHeaders(stack.services) : {}
   const author = encodeURIComponent(`${userName()}@${hostname()}`)
-  const apply = (basis: string) => post(`${path}?${prune}&basis=${basis}&author=${author}`, headers)
+  const apply = (basis: string) => post(`${path}?${query}&basis=${basis}&author=${author}`, headers)
   const timeout = new DeployTimeout(clock, timeoutMs)
   let changes: DeployPlan['changes'] | undefined
   try {
@@ -76,6 +89,7 @@ export async function applyStack(
     const outcome = await follow(api, name, expectedServices(stack, changes), timeout)
     const isDeployed = outcome === 'converged' || outcome === 'troubled'
     if (isDeployed && options.prune) await removeLeftNetworks(api, changes)
+    for (const text of withheld) console.log(`! ${text}`)
     return exitCodes[outcome]
   } catch (error) {
     // A thrown error means exit code 1, "nothing has changed". So rethrow only if the stack was not stored.
@@ -84,6 +98,11 @@ export async function applyStack(
     console.error(`stack ${name} ${stored}, but its state is unknown: ${errorText(error)}`)
     return exitCodes.late
   }
+}
+
+/** Returns the query that a plan and its deployment share. */
+export function stackQuery(prune: boolean, leaveData: readonly string[]): string {
+  return `prune=${prune}&leaveData=${encodeURIComponent(leaveData.join('\n'))}`
 }
 
 /**

@@ -1,9 +1,9 @@
-import { existsSync } from 'node:fs'
-import type { ComparePath, DeployedService } from '../compose/files/on-node.js'
-import { directoryLabel, type BindFacts } from '../compose/files/place.js'
+import { existsSync, realpathSync } from 'node:fs'
+import type { BindFacts, DeployedService, NodePaths } from '../compose/files/facts.js'
 import { fileIdentity } from '../../env/file-identity.js'
+import { projectPathsLabel, type ServiceData } from '../../model/service-data.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import { stackLabel } from '../../model/stack.js'
+import { stackLabel, stackOf } from '../../model/stack.js'
 import type { DaemonClient } from '../daemon-client.js'
 import { readPath } from './read-path.js'
 
@@ -14,11 +14,37 @@ interface ListedTask {
   readonly Status: { readonly ContainerStatus?: { readonly ContainerID?: string } }
 }
 
-/** Fetches the deployed services of a stack, each with the node of its newest container. */
-export async function deployedServices(
+/** The services that matter to a deployment. */
+export type KnownServices = Pick<BindFacts, 'deployed' | 'others'>
+
+/** Fetches the services of a stack, and all services with data. Both include removed services whose data remains. */
+export async function knownServices(api: DaemonClient, stack: string): Promise<KnownServices> {
+  const { services } = (await api.json('GET', '/skep/v1/service-data')) as {
+    readonly services: readonly ServiceData[]
+  }
+  const own = services.filter((service) => stackOf(service) === stack)
+  const existing = (await existingServices(api, stack)).map((service) => ({
+    ...service,
+    isRemoved: false,
+    data: own.find(({ spec }) => spec.Name === service.spec.Name)?.data ?? [],
+  }))
+  const removed = own
+    .filter(({ isRemoved }) => isRemoved)
+    .map((service) => ({ ...service, nodeId: undefined }))
+  return {
+    deployed: [...existing, ...removed].map((service) => ({
+      ...service,
+      nodeId: service.nodeId ?? service.data.flatMap(({ nodes }) => nodes)[0]?.nodeId,
+    })),
+    others: services.filter((service) => !own.includes(service)),
+  }
+}
+
+/** Fetches the services of a stack, each with the node of its newest container. */
+async function existingServices(
   api: DaemonClient,
   stack: string,
-): Promise<readonly DeployedService[]> {
+): Promise<readonly Pick<DeployedService, 'spec' | 'nodeId'>[]> {
   const query = (filters: object) => `filters=${encodeURIComponent(JSON.stringify(filters))}`
   const services = (await api.json(
     'GET',
@@ -41,22 +67,38 @@ export async function deployedServices(
   }))
 }
 
-/**
- * Returns what `skep deploy` needs to handle bind mounts: access to this machine's files, and a way to check whether
- * the manager has the same files.
- */
-export function bindFacts(api: DaemonClient, services: readonly DeployedService[]): BindFacts {
+/** Returns what `skep deploy` needs to handle bind mounts. */
+export function bindFacts(
+  api: DaemonClient,
+  { deployed, others }: KnownServices,
+  leaveData: readonly string[],
+): BindFacts {
   return {
     read: readPath,
-    exists: existsSync,
-    compare: async (path) => {
-      const query = new URLSearchParams({ path, identity: (await fileIdentity(path)) ?? '' })
-      return (await api.json('GET', `/skep/v1/path?${query.toString()}`)) as Awaited<ReturnType<ComparePath>>
+    realPath: (path) => (existsSync(path) ? realpathSync(path) : undefined),
+    compare: (path, nodePath) => comparePath(api, path, nodePath),
+    findPaths: async (paths) => {
+      const response = await api.json('GET', `/skep/v1/paths?paths=${encodeURIComponent(paths.join('\n'))}`)
+      return (response as { readonly nodes: readonly NodePaths[] }).nodes
     },
     // An existing service's bind mounts are taken as a sign that the paths exist on a node. That only holds if the
     // service has started or Skep deployed it, because `docker stack deploy` accepts paths that exist nowhere.
-    deployed: services.filter(
-      ({ spec, nodeId }) => nodeId !== undefined || spec.Labels?.[directoryLabel] !== undefined,
+    deployed: deployed.filter(
+      ({ spec, nodeId }) => nodeId !== undefined || spec.Labels?.[projectPathsLabel] !== undefined,
     ),
+    others,
+    leaveData,
   }
+}
+
+/** See `BindFacts.compare`. */
+export async function comparePath(
+  api: DaemonClient,
+  path: string,
+  nodePath = path,
+): ReturnType<BindFacts['compare']> {
+  const query = new URLSearchParams({ path: nodePath, identity: (await fileIdentity(path)) ?? '' })
+  return (await api.json('GET', `/skep/v1/path?${query.toString()}`)) as Awaited<
+    ReturnType<BindFacts['compare']>
+  >
 }

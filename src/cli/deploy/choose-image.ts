@@ -22,6 +22,8 @@ export interface ImageChoice {
   readonly spec: ServiceSpec
   /** A warning to print for the user. */
   readonly warning?: string
+  /** Tells the user that the registry has a newer image, which the service does not get. */
+  readonly withheld?: string
 }
 
 /**
@@ -52,7 +54,8 @@ export function chooseImage(
   }
   const former = deployed !== undefined && isSameTag(imageOf(deployed), tag) ? deployed : undefined
   const wasLocal = usesLocalImage(former?.Labels)
-  const isOwn = local !== undefined && !wasPulled(tag, local)
+  // The containerd image store gives even a built image a digest, which equals its ID.
+  const isOwn = local !== undefined && digestsOf(tag, local).every((digest) => digest === local.Id)
   // If the tag is unchanged, a registry outage or an expired login must not switch the service to a local image, which
   // would restart its tasks. So switch only if the registry refuses and the deployed image has no digest.
   const hasNoRegistry = registry.isRefusal && !imageOf(former).includes('@')
@@ -69,13 +72,34 @@ export function chooseImage(
   return asDeployed(spec, former, cause)
 }
 
+/**
+ * Like `chooseImage`, for a service whose data an image with the same tag has written. The service keeps that image,
+ * because the tag may have moved to a version that cannot read the data.
+ * @param writer the spec that has written the data.
+ */
+export function keepImage(spec: ServiceSpec, writer: ServiceSpec, facts: ImageFacts): ImageChoice {
+  const { registry } = facts
+  const tag = imageOf(spec)
+  if (!('digest' in registry) || imageOf(writer).endsWith(`@${registry.digest}`))
+    return chooseImage(spec, writer, facts)
+  const fact = imageOf(writer).includes('@')
+    ? `a newer ${tag} was not deployed`
+    : `${tag} was not pinned, so a restart may get a newer image`
+  const withheld = `${spec.Name} has data, so it keeps its image: ${fact}. To deploy the newest, add --pull`
+  return { spec: withImageOf(spec, writer), withheld }
+}
+
 function asDeployed(spec: ServiceSpec, deployed: ServiceSpec | undefined, cause: string): ImageChoice {
-  const platforms = keptPlatforms(spec, deployed)
-  const same = withImage(spec, imageOf(deployed), platforms)
+  const platforms = keptPlatforms(spec, deployed).length === 0 ? '' : ' and the platforms'
   return {
-    spec: usesLocalImage(deployed?.Labels) ? asLocal(same) : same,
-    warning: `${cause}: ${spec.Name} keeps the image${platforms.length === 0 ? '' : ' and the platforms'} that it has`,
+    spec: withImageOf(spec, deployed),
+    warning: `${cause}: ${spec.Name} keeps the image${platforms} that it has`,
   }
+}
+
+function withImageOf(spec: ServiceSpec, deployed: ServiceSpec | undefined): ServiceSpec {
+  const same = withImage(spec, imageOf(deployed), keptPlatforms(spec, deployed))
+  return usesLocalImage(deployed?.Labels) ? asLocal(same) : same
 }
 
 /**
@@ -96,15 +120,23 @@ function keptPlatforms(spec: ServiceSpec, deployed: ServiceSpec | undefined): re
   return deployed?.TaskTemplate?.Placement?.Platforms ?? []
 }
 
-/**
- * True if the local image was pulled from the tag's repository, judging by its `RepoDigests`. An entry whose digest
- * equals the image ID is ignored, because the containerd image store adds such an entry even to locally built images.
- */
-function wasPulled(tag: string, { Id, RepoDigests }: NonNullable<ImageFacts['local']>): boolean {
+/** Returns the spec with the image that the manager's engine has for its tag, if that has a digest. */
+export function withManagersImage(
+  spec: ServiceSpec,
+  { local, registry }: ImageFacts,
+): ServiceSpec | undefined {
+  const tag = imageOf(spec)
+  const digests = digestsOf(tag, local)
+  const digest = digests.find((one) => 'digest' in registry && one === registry.digest) ?? digests[0]
+  return digest === undefined ? undefined : withImage(spec, `${tag}@${digest}`, [])
+}
+
+/** Returns the digests that the local image has in the tag's repository. */
+function digestsOf(tag: string, local: ImageFacts['local']): readonly string[] {
   const desired = parseImageReference(tag)
-  return (RepoDigests ?? []).some((text) => {
+  return (local?.RepoDigests ?? []).flatMap((text) => {
     const { domain, path, digest } = parseImageReference(text) ?? {}
-    return domain === desired?.domain && path === desired?.path && digest !== Id
+    return domain === desired?.domain && path === desired?.path ? (digest ?? []) : []
   })
 }
 

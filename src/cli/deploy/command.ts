@@ -1,7 +1,7 @@
 import { Command } from 'commander'
 import { isOn } from '../compose/locate.js'
 import { DaemonClient } from '../daemon-client.js'
-import { formatOption, hostOption, repeated } from '../flags.js'
+import { formatOption, hostOption, leaveDataOption, repeated } from '../flags.js'
 import { applyStack, defaultTimeout } from './apply.js'
 import { withPreparedStack } from './prepare.js'
 import { readProject } from './read-project.js'
@@ -27,6 +27,8 @@ Exits with 0 if every service has converged, with 2 if one failed or was rolled 
   .option('--project-directory <DIR>', 'Where relative paths start (default: the folder of the first file)')
   .option('--profile <NAME>', 'Also deploy the services of a profile', repeated)
   .option('--build', 'Build every image that has a build, even if a registry has it', false)
+  .option('--pull', 'Give services with data the newest image of their tag, too', false)
+  .addOption(leaveDataOption())
   .option(
     '--with-registry-auth',
     'Send your registry logins to the nodes, so that they can pull the images',
@@ -44,8 +46,8 @@ Exits with 0 if every service has converged, with 2 if one failed or was rolled 
     const options = { ...values, prune }
     const api = new DaemonClient(values.host)
     try {
-      process.exitCode = await withPreparedStack(api, project, options, (stack, notes) =>
-        applyStack(api, project.model.name, stack, { ...options, notes }),
+      process.exitCode = await withPreparedStack(api, project, options, (stack, remarks) =>
+        applyStack(api, project.model.name, stack, { ...options, ...remarks }),
       )
     } catch (error) {
       throw withPosition(error, project)

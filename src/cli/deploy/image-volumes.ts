@@ -1,7 +1,9 @@
 import { keepsVolumes, keptTargets, withKeptVolumes } from '../compose/files/kept-volumes.js'
-import type { DeployedService } from '../compose/files/on-node.js'
+import type { DeployedService } from '../compose/files/facts.js'
 import { errorText } from '../../model/errors.js'
 import { usesLocalImage } from '../../model/local-images.js'
+import { leaveDataFlags, mountName } from '../../model/service-data.js'
+import { isJob } from '../../model/service-mode.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { imageOf } from './choose-image.js'
 import type { ManagerImages } from './manager-images.js'
@@ -35,26 +37,70 @@ export async function readImageVolumes(
 }
 
 /**
+ * Finds the data that tasks have in anonymous volumes, because `docker stack deploy` has created their service.
+ * @returns the container paths, by the name of the service.
+ */
+export async function findAnonymousData(
+  images: ManagerImages,
+  services: readonly ServiceSpec[],
+  deployed: readonly DeployedService[],
+): Promise<ReadonlyMap<string | undefined, readonly string[]>> {
+  const started = deployed
+    .filter(({ isRemoved, nodeId }) => !isRemoved && nodeId !== undefined)
+    .map(({ spec }) => spec)
+    .filter((spec) => !isJob(spec) && keptTargets(spec).length === 0)
+    .filter(({ Name }) => services.some((spec) => spec.Name === Name && keepsVolumes(spec)))
+  // The tag of a built image already names the new build.
+  const volumes = await readImageVolumes(
+    images,
+    started.filter(({ Labels }) => !usesLocalImage(Labels)),
+  )
+  const targetsOf = (spec: ServiceSpec) => {
+    const found = volumes.get(referenceOf(spec))
+    return keptTargets(withKeptVolumes(spec, found !== undefined && 'paths' in found ? found.paths : []))
+  }
+  return new Map(started.map((spec) => [spec.Name, targetsOf(spec)]))
+}
+
+/** What a service had before the deployment. */
+export interface FormerVolumes {
+  readonly spec: ServiceSpec | undefined
+  /** From `findAnonymousData`. */
+  readonly anonymous: readonly string[]
+  /** The mounts whose data the user gives up. */
+  readonly leaveData: readonly string[]
+  /** Tells whether, apart from the conversion of its volumes, the deployment leaves the service's tasks running. */
+  readonly isUnchanged: () => Promise<boolean>
+}
+
+/**
  * Converts a service's anonymous volumes to named ones, so that their data survives updates.
- * @param isUnchanged tells whether, apart from this conversion, the deployment leaves the service's tasks running.
+ * @throws {Error} if the deployment would delete data in anonymous volumes without the user's word.
  */
 export async function keepVolumes(
   spec: ServiceSpec,
   volumes: ReadonlyMap<string, ImageVolumes>,
-  deployed: readonly DeployedService[],
-  isUnchanged: (name: string) => Promise<boolean>,
+  { spec: before, anonymous, leaveData, isUnchanged }: FormerVolumes,
 ): Promise<{ readonly spec: ServiceSpec; readonly notes: readonly string[] }> {
   const { Name: name = '' } = spec
-  const before = deployed.find((service) => service.spec.Name === name)?.spec
   const keptBefore = keptTargets(before ?? {})
   const found = volumes.get(referenceOf(spec)) ?? { paths: [] }
   const kept = withKeptVolumes(spec, 'paths' in found ? found.paths : keptBefore)
   const targets = keptTargets(kept)
-  if (before !== undefined && keptBefore.length === 0 && targets.length > 0 && (await isUnchanged(name))) {
+  const atRisk = anonymous.filter((target) => !leaveData.includes(mountName(spec, target)))
+  // If the old image could not be read, the new one shows best where the tasks have data.
+  const unnamed = anonymous.length > 0 || before === undefined || keptBefore.length > 0 ? atRisk : targets
+  if (unnamed.length > 0 && (await isUnchanged())) {
     // This deployment would otherwise leave the running tasks alone. Switching them to named volumes would replace them
     // and lose the data in their anonymous volumes, so only warn.
-    const note = `${name}: its next update loses the data in ${targets.join(', ')}. Copy it to a named volume first`
+    const note = `${name}: its next update loses the data in ${unnamed.join(', ')}. Copy it to a named volume first`
     return { spec, notes: [note] }
+  }
+  if (atRisk.length > 0) {
+    const flags = leaveDataFlags(atRisk.map((target) => mountName(spec, target)))
+    throw new Error(
+      `${name} has anonymous volumes at ${atRisk.join(', ')}, which an update deletes. To keep the data, copy it to a named volume with 'docker cp' first, and mount that. Then, or to go on without the data, add ${flags}`,
+    )
   }
   const notes = targets.map((target) =>
     before === undefined || keptBefore.includes(target)

@@ -1,6 +1,6 @@
-import { mountsOf } from '../compose/files/binds.js'
+import { constraintsOf, mountsOf } from '../compose/files/binds.js'
+import type { DeployedService } from '../compose/files/facts.js'
 import { keepsVolumes } from '../compose/files/kept-volumes.js'
-import { constraintsOf, type DeployedService } from '../compose/files/on-node.js'
 import { usesDiscovery } from '../../model/discovery.js'
 import { isDockerSocket } from '../../model/docker-socket.js'
 import { commonVolumeKeys, declaredDataMounts } from '../../model/local-volumes.js'

@@ -1,10 +1,19 @@
 import { errorText } from '../../model/errors.js'
-import { parseImageReference } from '../../model/image-reference.js'
+import { isSameTag, parseImageReference } from '../../model/image-reference.js'
 import { usesLocalImage } from '../../model/local-images.js'
+import { placeOf, writableMounts } from '../../model/service-data.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import { stackLabel } from '../../model/stack.js'
 import { DaemonError, type DaemonClient } from '../daemon-client.js'
-import { chooseImage, imageOf, type ImageFacts, type RegistryPlatform } from './choose-image.js'
+import { comparePath, type KnownServices } from './bind-facts.js'
+import {
+  chooseImage,
+  imageOf,
+  keepImage,
+  withManagersImage,
+  type ImageChoice,
+  type ImageFacts,
+  type RegistryPlatform,
+} from './choose-image.js'
 import { pullHeaders } from './registry-headers.js'
 
 const registryTimeoutMs = 20_000
@@ -15,33 +24,87 @@ interface Distribution {
   readonly Platforms?: readonly RegistryPlatform[] | null
 }
 
+/** What decides whether a service keeps an older image. */
+export interface PinOptions {
+  readonly known: KnownServices
+  /** Whether the user has asked for the newest image of the service. */
+  readonly pulls: (spec: ServiceSpec) => boolean
+  /** Whether the service's tasks have data that no mount of its spec shows. */
+  readonly hasAnonymousData: (spec: ServiceSpec) => boolean
+}
+
 /**
  * Pins each tag to its current digest in the registry, so that all replicas and rollbacks get the same image. Also adds
  * the image's platforms. The manager's engine queries the registry with the user's login. Prints a warning for each tag
- * that it cannot resolve.
- * @throws {DaemonError} if the daemon is not a manager.
+ * that it cannot resolve. A service with data keeps the image that it has.
+ * @returns the specs, and a sentence for each newer image that is not deployed.
  */
 export async function pinImages(
   api: DaemonClient,
-  stack: string,
   services: readonly ServiceSpec[],
-): Promise<readonly ServiceSpec[]> {
-  const filters = encodeURIComponent(JSON.stringify({ label: [`${stackLabel}=${stack}`] }))
-  const deployed = (await api.json('GET', `/services?filters=${filters}`)) as readonly { Spec: ServiceSpec }[]
+  { known, pulls, hasAnonymousData }: PinOptions,
+): Promise<{ readonly services: readonly ServiceSpec[]; readonly withheld: readonly string[] }> {
   const tags = new Set(services.filter(usesRegistry).map(imageOf))
   const found = new Map(
     await Promise.all([...tags].map(async (tag) => [tag, await lookUp(api, tag)] as const)),
   )
-  return services.map((sent) => {
+  const choose = async (sent: ServiceSpec): Promise<ImageChoice> => {
     const facts = usesRegistry(sent) ? found.get(imageOf(sent)) : undefined
-    if (facts === undefined) return sent
-    const { spec, warning } = chooseImage(
-      sent,
-      deployed.find(({ Spec }) => Spec.Name === sent.Name)?.Spec,
-      facts,
-    )
-    if (warning !== undefined) console.error(`! ${warning}`)
-    return spec
+    if (facts === undefined) return { spec: sent }
+    const before = known.deployed.find(({ spec }) => spec.Name === sent.Name)?.spec
+    if (pulls(sent) || imageOf(sent).includes('@')) return chooseImage(sent, before, facts)
+    // If a new service finds its volume on the manager, Compose has probably run it there, with the manager's image.
+    const local = before === undefined ? withManagersImage(sent, facts) : undefined
+    const writer =
+      dataWriterOf(sent, known, hasAnonymousData(sent)) ??
+      (local !== undefined && (await hasDataOnManager(api, sent)) ? local : undefined)
+    return writer === undefined ? chooseImage(sent, before, facts) : keepImage(sent, writer, facts)
+  }
+  const choices = await Promise.all(services.map(choose))
+  for (const { warning } of choices) if (warning !== undefined) console.error(`! ${warning}`)
+  return {
+    services: choices.map(({ spec }) => spec),
+    withheld: choices.flatMap(({ withheld }) => withheld ?? []),
+  }
+}
+
+/**
+ * Finds the spec that has written a service's data with the tag that the file names: the service's own, also after its
+ * removal. A new service may be an old one under another name, so a service with the same data counts too.
+ * @param hasAnonymousData whether the service's tasks have data that no mount of its spec shows.
+ */
+export function dataWriterOf(
+  spec: ServiceSpec,
+  { deployed, others }: KnownServices,
+  hasAnonymousData: boolean,
+): ServiceSpec | undefined {
+  const hasTag = (other: ServiceSpec) => isSameTag(imageOf(other), imageOf(spec))
+  const own = deployed.find((service) => service.spec.Name === spec.Name)?.spec
+  if (own !== undefined && (hasAnonymousData || writableMounts(own).length > 0))
+    return hasTag(own) ? own : undefined
+  const sources = writableMounts(spec).map((mount) => placeOf(mount).source)
+  return [...deployed, ...others]
+    .toSorted((a, b) => Number(a.isRemoved) - Number(b.isRemoved))
+    .find((other) => hasTag(other.spec) && other.data.some(({ source }) => sources.includes(source)))?.spec
+}
+
+/** Whether the manager has a volume that the service writes to, or is this machine and has such a path. */
+async function hasDataOnManager(api: DaemonClient, spec: ServiceSpec): Promise<boolean> {
+  for (const { type, source } of writableMounts(spec).map(placeOf)) {
+    const isThere =
+      type === 'bind'
+        ? (await comparePath(api, source)).same
+        : (await getIfThere(api, `/volumes/${encodeURIComponent(source)}`)) !== undefined
+    if (isThere) return true
+  }
+  return false
+}
+
+/** Returns undefined after any error of the manager's engine, because a manager can deploy while its engine is down. */
+function getIfThere(api: DaemonClient, path: string): Promise<unknown> {
+  return api.json('GET', path).catch((error: unknown) => {
+    if (error instanceof DaemonError) return undefined
+    throw error
   })
 }
 
@@ -50,11 +113,7 @@ function usesRegistry(spec: ServiceSpec): boolean {
 }
 
 async function lookUp(api: DaemonClient, tag: string): Promise<ImageFacts> {
-  const local = await api.json('GET', `/images/${tag}/json`).catch((error: unknown) => {
-    // A manager can deploy while its own engine is down. The registry lookup below then reports the failure.
-    if (error instanceof DaemonError) return undefined
-    throw error
-  })
+  const local = await getIfThere(api, `/images/${tag}/json`)
   return { registry: await askRegistry(api, tag), local: local as ImageFacts['local'] }
 }
 

@@ -3,21 +3,24 @@ import { splitBuilds } from '../compose/builds/builds.js'
 import { placeBinds } from '../compose/files/place.js'
 import { ComposeError } from '../compose/positions.js'
 import type { Project } from '../compose/project.js'
+import { serviceNameOf } from '../compose/stack/adapt/swarm-names.js'
 import { withLocalDataLabels } from '../compose/stack/local-data.js'
 import { toStack, type Stack } from '../compose/stack/stack.js'
 import { parseDurationMs } from '../../model/duration.js'
 import { isSameTag } from '../../model/image-reference.js'
 import { usesLocalImage } from '../../model/local-images.js'
+import { mountName } from '../../model/service-data.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { DaemonClient } from '../daemon-client.js'
 import { dockerEnvironment } from '../endpoint.js'
-import { bindFacts, deployedServices } from './bind-facts.js'
+import { stackQuery, type Remarks } from './apply.js'
+import { bindFacts, knownServices } from './bind-facts.js'
 import { Builder } from './builder.js'
 import { asLocal, imageOf } from './choose-image.js'
 import { checkExistingVolumes } from './existing-volumes.js'
 import { checkExternals } from './externals.js'
 import { readIfThere } from './files.js'
-import { keepVolumes, readImageVolumes } from './image-volumes.js'
+import { findAnonymousData, keepVolumes, readImageVolumes } from './image-volumes.js'
 import { ManagerImages } from './manager-images.js'
 import { onOneHost } from './one-host.js'
 import { pinImages } from './pin-images.js'
@@ -28,13 +31,15 @@ import { unusedText, type DeployPlan } from './text.js'
 interface PrepareOptions {
   readonly host?: string | undefined
   readonly build: boolean
+  readonly pull: boolean
+  readonly leaveData?: readonly string[] | undefined
   readonly plan: boolean
   readonly prune: boolean
   readonly timeout: string
 }
 
 /**
- * Converts a project into a stack, builds its images, and calls `use` with the stack and notes about its mounts.
+ * Converts a project into a stack, builds its images, and calls `use` with the stack and remarks about it.
  * @param use deploys the stack. It must throw only if it has deployed nothing.
  * @throws {ComposeError | DaemonError} if the project cannot be deployed, before the first build if possible.
  */
@@ -42,7 +47,7 @@ export async function withPreparedStack<T>(
   api: DaemonClient,
   written: Project,
   options: PrepareOptions,
-  use: (stack: Omit<Stack, 'unused'>, notes: readonly string[]) => Promise<T>,
+  use: (stack: Omit<Stack, 'unused'>, remarks: Remarks) => Promise<T>,
 ): Promise<T> {
   parseDurationMs(options.timeout)
   const { builds, project } = splitBuilds(written, existsSync)
@@ -50,21 +55,25 @@ export async function withPreparedStack<T>(
   for (const key of unused) console.error(unusedText(key))
   const { name } = project.model
   await checkExternals(api, project)
-  const deployed = await deployedServices(api, name)
-  const deployedSpecs = deployed.map(({ spec }) => spec)
+  const known = await knownServices(api, name)
+  const { deployed } = known
+  const deployedSpecs = deployed.flatMap(({ spec, isRemoved }) => (isRemoved ? [] : spec))
+  const { leaveData = [] } = options
   if (options.prune) checkPrune(project, deployedSpecs)
   const { Swarm: swarm } = (await api.json('GET', '/info')) as { readonly Swarm: { readonly NodeID: string } }
   const specs = { desired: converted.services, deployed: deployedSpecs }
   for (const text of await checkExistingVolumes(api, project, specs, swarm.NodeID)) console.error(`! ${text}`)
   const hosted = onOneHost(converted.services, deployed, swarm.NodeID)
-  const placed = await placeBinds(project, hosted.services, bindFacts(api, deployed))
+  const placed = await placeBinds(project, hosted.services, bindFacts(api, known, leaveData))
   const stackOf = (services: readonly ServiceSpec[]) => ({
     ...converted,
     secrets: [...converted.secrets, ...placed.secrets],
     services: services.map(withLocalDataLabels),
   })
   const planOf = async (services: readonly ServiceSpec[]) => {
-    const path = `/skep/v1/stacks/${encodeURIComponent(name)}/plan?prune=${options.prune}`
+    // These specs still lack the volumes of their images. So only the final plan can tell whether data is dropped.
+    const all = deployed.flatMap(({ spec, data }) => data.map(({ target }) => mountName(spec, target)))
+    const path = `/skep/v1/stacks/${encodeURIComponent(name)}/plan?${stackQuery(options.prune, all)}`
     return (await api.json('POST', path, { json: stackOf(services) })) as DeployPlan
   }
   // Builds are slow, so fail early: have the swarm validate the stack in a dry run first.
@@ -79,19 +88,32 @@ export async function withPreparedStack<T>(
   let keepsTags = false
   try {
     await builder.build(needed)
-    const services = await pinImages(
-      api,
-      name,
-      placed.services.map((spec) => withImageLabel(spec, local)),
-    )
+    const anonymous = await findAnonymousData(images, placed.services, deployed)
+    const anonymousOf = ({ Name }: ServiceSpec) => anonymous.get(Name) ?? []
+    const labelled = placed.services.map((spec) => withImageLabel(spec, local))
+    const { services, withheld } = await pinImages(api, labelled, {
+      known,
+      pulls: (spec) => options.pull || pullsAlways(project, spec),
+      hasAnonymousData: (spec) => anonymousOf(spec).length > 0,
+    })
     const volumes = await readImageVolumes(images, services)
-    const isUnchanged = async (service: string) => keepsTasks(await planOf(services), service)
-    const kept = await Promise.all(services.map((spec) => keepVolumes(spec, volumes, deployed, isUnchanged)))
-    const result = await use(stackOf(kept.map(({ spec }) => spec)), [
-      ...hosted.notes,
-      ...placed.notes,
-      ...kept.flatMap(({ notes }) => notes),
-    ])
+    const kept = await Promise.all(
+      services.map((spec) =>
+        keepVolumes(spec, volumes, {
+          spec: deployed.find((before) => before.spec.Name === spec.Name)?.spec,
+          anonymous: anonymousOf(spec),
+          leaveData,
+          isUnchanged: async () =>
+            deployedSpecs.some(({ Name }) => Name === spec.Name) &&
+            keepsTasks(await planOf(services), spec.Name ?? ''),
+        }),
+      ),
+    )
+    const result = await use(stackOf(kept.map(({ spec }) => spec)), {
+      notes: [...hosted.notes, ...placed.notes, ...kept.flatMap(({ notes }) => notes)],
+      withheld,
+      leaveData: [...leaveData, ...placed.leaveData],
+    })
     keepsTags = !options.plan
     return result
   } finally {
@@ -121,6 +143,14 @@ async function neverPulled(
     names.push(image)
   }
   return names
+}
+
+/** Whether the file asks for the newest image. Skep treats `daily` and the other periods like `always`. */
+function pullsAlways({ model }: Project, { Name }: ServiceSpec): boolean {
+  return Object.entries(model.services).some(
+    ([key, { pull_policy: policy = '' }]) =>
+      serviceNameOf(model.name, key) === Name && /^(always|refresh|daily|weekly|every_)/.test(policy),
+  )
 }
 
 function withImageLabel(spec: ServiceSpec, local: readonly string[]): ServiceSpec {

@@ -1,7 +1,7 @@
 import { Command } from 'commander'
 import { DaemonClient } from '../daemon-client.js'
 import { applyStack, defaultTimeout, followService } from '../deploy/apply.js'
-import { formatOption, hostOption, wholeNumber } from '../flags.js'
+import { formatOption, hostOption, leaveDataOption, wholeNumber } from '../flags.js'
 import { findStackHistory, stackAt, stackHistoryText } from './stack.js'
 import { historyText, type History } from '../change-text.js'
 
@@ -17,6 +17,7 @@ services, and has the exit codes of 'skep deploy'.`,
   )
   .argument('<SERVICE|STACK>')
   .option('--rollback <N>', 'Go back to revision or deployment N instead of listing them', wholeNumber(1))
+  .addOption(leaveDataOption())
   .option('--plan', 'For a stack: only show what would change; exit with 10 if anything would', false)
   .option(
     '--with-registry-auth',
@@ -50,7 +51,11 @@ services, and has the exit codes of 'skep deploy'.`,
       return
     }
     if (values.plan) throw new Error(`--plan works only with stacks, and ${name} is a service`)
-    const response = (await api.json('POST', `${path}/rollback?revision=${number}`)) as {
+    const leaveData = encodeURIComponent(values.leaveData?.join('\n') ?? '')
+    const response = (await api.json(
+      'POST',
+      `${path}/rollback?revision=${number}&leaveData=${leaveData}`,
+    )) as {
       readonly serviceId: string
     }
     print(response, `service ${name} goes back to revision ${number}`)

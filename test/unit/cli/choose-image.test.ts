@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { chooseImage, imageOf, type ImageFacts } from '../../../src/cli/deploy/choose-image.js'
+import { chooseImage, imageOf, keepImage, type ImageFacts } from '../../../src/cli/deploy/choose-image.js'
+import { dataWriterOf } from '../../../src/cli/deploy/pin-images.js'
 import { changeText } from '../../../src/cli/change-text.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 
@@ -94,4 +95,43 @@ test('a plan shows platforms as a Compose file names them', () => {
     changeText({ path: 'TaskTemplate.Placement.Platforms', after }),
     'Placement.Platforms: + linux/amd64, linux/any',
   )
+})
+
+test('a service with data keeps its image, and the user learns of a newer one', () => {
+  const keep = (writer: ServiceSpec, registry: ImageFacts['registry'] = responses) => {
+    const { spec, withheld = '' } = keepImage(web('app:1'), writer, { registry, local: pulled })
+    return `${imageOf(spec)} ${spec.Labels?.['skep.image'] ?? ''} ${withheld}`.trim()
+  }
+  assert.match(
+    keep(pinned),
+    new RegExp(`^app:1@${a}  web has data.* a newer app:1 was not deployed.* --pull$`),
+  )
+  assert.match(keep(local), new RegExp(`^app:1@${a} local web has data`))
+  assert.match(keep(web('app:1')), /^app:1 {2}web has data.* was not pinned/)
+  assert.equal(keep(web(`app:1@${b}`)), `app:1@${b}`)
+  assert.equal(keep(pinned, away), `app:1@${a}`)
+})
+
+test('a service keeps the image that wrote its data, unless the file names another', () => {
+  const db = (Name: string, Image: string, Source = 'data', ReadOnly = false): ServiceSpec => ({
+    Name,
+    TaskTemplate: { ContainerSpec: { Image, Mounts: [{ Type: 'volume', Source, Target: '/d', ReadOnly }] } },
+  })
+  const known = (spec: ServiceSpec, source = 'data') => ({
+    deployed: [
+      { spec, isRemoved: true, nodeId: 'n1', data: [{ type: 'volume', source, target: '/d', nodes: [] }] },
+    ],
+    others: [],
+  })
+  const old = db('db', `app:1@${a}`)
+  assert.equal(dataWriterOf(db('db', 'app:1'), known(old), false), old)
+  assert.equal(dataWriterOf(db('renamed', 'app:1'), known(old), false), old)
+  assert.equal(
+    dataWriterOf(db('renamed', 'app:1'), { deployed: [], others: known(old).deployed }, false),
+    old,
+  )
+  assert.equal(dataWriterOf(web('app:1'), known(pinned), true), pinned)
+  const free = [db('db', 'app:2'), db('new', 'app:1', 'other'), db('reader', 'app:1', 'data', true)]
+  for (const spec of free) assert.equal(dataWriterOf(spec, known(old), false), undefined)
+  assert.equal(dataWriterOf(web('app:1'), known(pinned), false), undefined)
 })

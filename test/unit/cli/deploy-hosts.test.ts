@@ -11,7 +11,8 @@ const socket = 'volumes: ["/var/run/docker.sock:/var/run/docker.sock"]'
 const specsOf = (...services: string[]) =>
   stackOfText(`services:\n${services.map((keys, at) => `  s${at}: { image: a, ${keys} }`).join('\n')}`)
     .services
-const runningOn = (nodeId: string, specs: readonly ServiceSpec[]) => specs.map((spec) => ({ spec, nodeId }))
+const runningOn = (nodeId: string, specs: readonly ServiceSpec[]) =>
+  specs.map((spec) => ({ spec, nodeId, isRemoved: false, data: [] }))
 const nodesOf = (specs: readonly ServiceSpec[], deployed: readonly ServiceSpec[] = [], node = 'there') =>
   onOneHost(specs, runningOn(node, deployed), 'here').services.map(
     ({ TaskTemplate: task }) => task?.Placement?.Constraints?.join() ?? '',

@@ -1,7 +1,8 @@
 import { posix } from 'node:path'
 import { isWithin } from '../../../model/local-volumes.js'
+import type { ServiceData } from '../../../model/service-data.js'
 import type { ShippedEntry } from '../../../model/shipped-files.js'
-import type { Mount, ServiceSpec } from '../../../model/spec/index.js'
+import type { Mount, SecretSpec, ServiceSpec } from '../../../model/spec/index.js'
 import type { MountModel } from '../model.js'
 import { ComposeError } from '../positions.js'
 import type { Project } from '../project.js'
@@ -21,7 +22,7 @@ export interface Bind {
   readonly target: string
   /** The mount as written in the Compose file. */
   readonly written: MountModel
-  /** The source path as shown in messages, such as `./data`. */
+  /** The source path in a form that is the same on every machine: `./data`, `../app`, `~/data` or `/srv`. */
   readonly name: string
   /** Creates an error that points to this mount's line in the Compose file. */
   readonly refusal: (text: string) => ComposeError
@@ -30,12 +31,25 @@ export interface Bind {
 /** A bind mount of files in the user's project or home folder, as opposed to a path on the node. */
 export interface ProjectBind extends Bind {
   readonly content: PathContent
+  /** Whether the files lie outside the project's folder. A symbolic link may lead there. */
+  readonly isOutside: boolean
 }
 
-export function bindsOf(
-  { model, positions, directory }: Project,
-  services: readonly ServiceSpec[],
-): readonly Bind[] {
+/** The decision for one bind mount: ship its files as an archive, or mount a path on the node. */
+export interface BindDecision {
+  readonly bind: Bind
+  /** Explains the decision to the user. Messages show this text after the mount's path. */
+  readonly text: string
+  readonly archive?: SecretSpec
+  readonly mount?: Mount
+  /** The only node that has the files, if that is known. */
+  readonly nodeId?: string | undefined
+  /** Placement constraints to add to the service. */
+  readonly constraints?: readonly string[]
+}
+
+export function bindsOf(project: Project, services: readonly ServiceSpec[]): readonly Bind[] {
+  const { model, positions } = project
   const all = Object.entries(model.services).flatMap(([key, { volumes = [] }]) =>
     volumes.map((written, at) => ({ key, written, path: ['services', key, 'volumes', String(at)] })),
   )
@@ -46,21 +60,75 @@ export function bindsOf(
       const found = same.find(({ key }) => `${model.name}_${key}` === service.Name) ?? same[0]
       if (Type !== 'bind' || found === undefined) return []
       const { written, path } = found
-      const isInProject = written['x-origin'] !== undefined && isWithin(source, directory)
-      const name = isInProject ? `./${posix.relative(directory, source)}` : source
+      const name = nameOf(project, source, written['x-origin'])
       const refusal = (text: string) => new ComposeError(text, path, positions.at(path))
       return [{ service, mount, source, target, written, name, refusal }]
     }),
   )
 }
 
+function nameOf({ directory, environment }: Project, source: string, origin: MountModel['x-origin']): string {
+  if (origin === undefined) return source
+  if (origin === 'home') return `~/${posix.relative(environment['HOME'] ?? '/', source)}`
+  return `${isWithin(source, directory) ? './' : ''}${posix.relative(directory, source)}`
+}
+
+/** Converts `Bind.name` back to a path of this machine. */
+export function sourceOf({ directory, environment }: Project, name: string): string {
+  return name.startsWith('~/')
+    ? posix.resolve(environment['HOME'] ?? '/', name.slice(2))
+    : posix.resolve(directory, name)
+}
+
 export function mountsOf({ TaskTemplate: task }: ServiceSpec): readonly Mount[] {
   return task?.ContainerSpec?.Mounts ?? []
 }
 
-/** Whether the source of one mount contains the source of the other. */
-export function overlap(a: Bind, b: Bind): boolean {
-  return isWithin(a.source, b.source) || isWithin(b.source, a.source)
+export function constraintsOf({ TaskTemplate: task }: ServiceSpec): readonly string[] {
+  return task?.Placement?.Constraints ?? []
+}
+
+/** Returns the node that an earlier deployment has pinned the service to. */
+export function constrainedNode(spec: ServiceSpec): string | undefined {
+  return constraintsOf(spec).flatMap((text) => /^node\.id==(\w+)$/.exec(text)?.[1] ?? [])[0]
+}
+
+/** Whether a constraint names the node of the service. */
+export function isPlaced(spec: ServiceSpec): boolean {
+  return constraintsOf(spec).some((text) => /^node\.(id|hostname)\s*==/.test(text))
+}
+
+export function isWritable({ mount }: Bind): boolean {
+  return mount.ReadOnly !== true
+}
+
+/** Whether one path contains the other. */
+export function overlap(a: string, b: string): boolean {
+  return isWithin(a, b) || isWithin(b, a)
+}
+
+/**
+ * Builds a bind mount of `source`, a path on the node.
+ * @param mayCreate whether the node may create a missing source path, if Compose's `create_host_path` asks for that.
+ * Ignored if the mount is already deployed, because changing the option would restart the tasks.
+ */
+export function nodeMount(
+  { service, mount, written }: Bind,
+  source: string,
+  mayCreate: boolean,
+  deployed: readonly ServiceData[],
+): Mount {
+  const before = deployed
+    .flatMap(({ spec, isRemoved }) => (spec.Name === service.Name && !isRemoved ? mountsOf(spec) : []))
+    .find(({ Source }) => Source === source)
+  const creates =
+    written.bind?.create_host_path === true &&
+    (before === undefined ? mayCreate : before.BindOptions?.CreateMountpoint === true)
+  return {
+    ...mount,
+    Source: source,
+    ...(creates && { BindOptions: { ...mount.BindOptions, CreateMountpoint: true } }),
+  }
 }
 
 /** Files such as `.gitkeep`, which only exist because Git cannot store empty folders. */

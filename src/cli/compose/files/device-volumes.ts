@@ -3,7 +3,8 @@ import type { ServiceSpec } from '../../../model/spec/index.js'
 import { ComposeError } from '../positions.js'
 import type { Project } from '../project.js'
 import { mountsOf } from './binds.js'
-import type { ComparePath } from './on-node.js'
+import type { BindFacts } from './facts.js'
+import { nodesOf } from './on-node.js'
 
 /** A service's named volume that bind-mounts a project folder via `driver_opts`. It ties the service to one node. */
 export interface DeviceVolume {
@@ -17,23 +18,29 @@ export interface DeviceVolume {
 /**
  * Finds the node for each volume whose `driver_opts` bind-mount a project folder. The folder must already exist there,
  * because container engines do not create it.
- * @throws {ComposeError} if the manager does not have the folder.
+ * @throws {ComposeError} if the manager does not have the folder, or another node has the volume's data.
  */
 export async function locateDeviceVolumes(
   { model, positions, directory }: Project,
   services: readonly ServiceSpec[],
-  compare: ComparePath,
+  { compare, deployed }: BindFacts,
 ): Promise<readonly DeviceVolume[]> {
   const found = []
   for (const [key, { name, driver_opts: options }] of Object.entries(model.volumes)) {
     const { o = '', device = '' } = options ?? {}
     if (!o.split(',').includes('bind') || directory === '/' || !isWithin(device, directory)) continue
     const { nodeId, hostname, same } = await compare(device)
-    if (!same) {
+    const refusal = (text: string) => {
       const path = ['volumes', key, 'driver_opts', 'device']
-      const text = `${hostname} does not have ${device}: remove driver_opts, or run skep deploy on a manager that has this folder`
-      throw new ComposeError(text, path, positions.at(path))
+      return new ComposeError(text, path, positions.at(path))
     }
+    if (!same)
+      throw refusal(
+        `${hostname} does not have ${device}: remove driver_opts, or run skep deploy on a manager that has this folder`,
+      )
+    const homes = nodesOf(deployed.flatMap(({ data }) => data).filter(({ source }) => source === name))
+    if (homes.length > 0 && !homes.some((home) => home.nodeId === nodeId))
+      throw refusal(`the data of volume ${name} is on ${homes[0]?.hostname}: run skep deploy there`)
     for (const service of services.filter((spec) => mountsOf(spec).some(({ Source }) => Source === name)))
       found.push({
         service,

@@ -1,5 +1,6 @@
 import { posix } from 'node:path'
 import { isWithin } from '../../../model/local-volumes.js'
+import { isJob } from '../../../model/service-mode.js'
 import { shippedTargets } from '../../../model/shipped-files.js'
 import type { Mount, ServiceSpec } from '../../../model/spec/index.js'
 import { stackLabel } from '../../../model/stack.js'
@@ -9,14 +10,15 @@ import { mountsOf } from './binds.js'
 /**
  * Turns a service's anonymous volumes into named ones, so that a replica keeps its data when its task is replaced, as
  * it would in Compose.
- * @param imageVolumes the paths that the image declares with `VOLUME`.
+ * @param imageVolumes the paths that the image declares with `VOLUME`. A job gets no volumes for them: it often runs a
+ *   client from the image of a server, and an empty volume would tie it to a node.
  * @returns `spec` unchanged if it has no anonymous volumes.
  */
 export function withKeptVolumes(spec: ServiceSpec, imageVolumes: readonly string[]): ServiceSpec {
   const { Name = '', Labels, TaskTemplate: task } = spec
   const mounts = mountsOf(spec)
   const taken = [...mounts.map(({ Target = '' }) => Target), ...shippedTargets(task?.ContainerSpec?.Labels)]
-  const added = [...new Set(imageVolumes.map((path) => posix.resolve('/', path)))]
+  const added = [...new Set((isJob(spec) ? [] : imageVolumes).map((path) => posix.resolve('/', path)))]
     .filter((path) => !taken.some((target) => isWithin(path, target) && isWithin(target, path)))
     .sort()
     .map((Target): Mount => ({ Type: 'volume', Target }))

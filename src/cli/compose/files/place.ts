@@ -1,37 +1,25 @@
-import { posix } from 'node:path'
 import { isWithin } from '../../../model/local-volumes.js'
+import { mountName } from '../../../model/service-data.js'
 import { shippedFilesLabel } from '../../../model/shipped-files.js'
-import type { Mount, SecretSpec, ServiceSpec } from '../../../model/spec/index.js'
+import type { SecretSpec, ServiceSpec } from '../../../model/spec/index.js'
 import type { Project } from '../project.js'
 import { archiveLimits, toArchive } from './archives.js'
-import { bindsOf, mountsOf, overlap, type Bind, type PathContent, type ProjectBind } from './binds.js'
-import { locateDeviceVolumes } from './device-volumes.js'
 import {
+  bindsOf,
   constraintsOf,
-  keepsData,
-  locate,
+  isWritable,
+  mountsOf,
   nodeMount,
-  overlapping,
-  type ComparePath,
-  type DeployedService,
-  type NodeBind,
-} from './on-node.js'
-import { isWritten } from './writes.js'
-
-/** A Compose label. On services that mount project files from a node, Skep sets it to the project's folder there. */
-export const directoryLabel = 'com.docker.compose.project.working_dir'
-
-/** Access to the files of the machine that runs `skep deploy`, and to the state of the swarm. */
-export interface BindFacts {
-  readonly read: (path: string) => PathContent
-  readonly exists: (path: string) => boolean
-  readonly compare: ComparePath
-  /**
-   * The stack's currently deployed services. A service that another tool deployed is left out if it never started,
-   * because its mount paths may not exist on any node.
-   */
-  readonly deployed: readonly DeployedService[]
-}
+  overlap,
+  sourceOf,
+  type BindDecision,
+  type ProjectBind,
+} from './binds.js'
+import { locateDeviceVolumes } from './device-volumes.js'
+import type { BindFacts } from './facts.js'
+import { placeHostPaths } from './host-paths.js'
+import { locate, writtenAt, type NodeBind, type WrittenPath } from './on-node.js'
+import { projectPathsLabels, recordedPaths } from './project-paths.js'
 
 export interface PlacedBinds {
   readonly services: readonly ServiceSpec[]
@@ -39,82 +27,74 @@ export interface PlacedBinds {
   readonly secrets: readonly SecretSpec[]
   /** One sentence for each bind mount, which explains to the user how it is handled. */
   readonly notes: readonly string[]
+  /** The mounts that were writable, and whose very files are now shipped. Replacing them loses no data. */
+  readonly leaveData: readonly string[]
 }
 
-/** The decision for one bind mount: ship its files as an archive, or mount a path on the node. */
-interface Decision {
-  readonly bind: Bind
-  /** Explains the decision to the user. Messages show this text after the mount's path. */
-  readonly text: string
-  readonly archive?: SecretSpec
-  readonly mount?: Mount
-  readonly nodeId?: string | undefined
-  readonly labels?: Readonly<Record<string, string>>
-}
+type Obstacle = Pick<NodeBind, 'reason' | 'wayOut'>
 
 /**
  * Makes a Compose project's bind mounts work in a swarm. See "Files of the project" in DESIGN.md.
- * @throws {ComposeError} if a mount's files cannot be made available on any node.
+ * @throws {ComposeError} if a mount's files cannot be made available on any node, or it is unclear which files it means.
  */
 export async function placeBinds(
   project: Project,
   services: readonly ServiceSpec[],
   facts: BindFacts,
 ): Promise<PlacedBinds> {
+  const { deployed, others, read, realPath } = facts
   const binds = bindsOf(project, services)
+  const root = realPath(project.directory) ?? project.directory
   const own = binds
     .filter(({ written }) => written['x-origin'] !== undefined)
-    .map((bind) => ({ ...bind, content: facts.read(bind.source) }))
-  const directory = await directoryOnNode(project, facts)
-  const nodePathOf = ({ source, written }: Bind) =>
-    written['x-origin'] === 'project'
-      ? posix.join(directory, posix.relative(project.directory, source))
-      : source
-  const isDeployed = (bind: Bind, counts: (mount: Mount) => boolean) =>
-    facts.deployed.some(({ spec }) =>
-      mountsOf(spec).some((mount) => mount.Source === nodePathOf(bind) && counts(mount)),
+    .map((bind) => ({
+      ...bind,
+      content: read(bind.source),
+      isOutside: !isWithin(bind.source, project.directory) || !isWithin(realPath(bind.source) ?? root, root),
+    }))
+  const pathsOf = (group: readonly ProjectBind[]) =>
+    recordedPaths(group, deployed, (name) => sourceOf(project, name))
+  // A service that may write to a folder above the whole project, such as `/home`, says nothing about the project.
+  const written = (nodePath: string) =>
+    writtenAt(nodePath, [...deployed, ...others]).filter(
+      ({ source }) => !isWithin(project.directory, source) || isWithin(source, project.directory),
     )
+  const nodePathOf = (bind: ProjectBind) => pathsOf([bind])(bind.source)
 
   const missing = own.find(
     (bind) =>
       bind.content.kind === 'missing' &&
       bind.written.bind?.create_host_path !== true &&
-      !isDeployed(bind, () => true),
+      !deployed.some(({ spec }) => mountsOf(spec).some(({ Source }) => Source === nodePathOf(bind))),
   )
   if (missing !== undefined)
     throw missing.refusal(`cannot find ${missing.name}: create it, or set bind.create_host_path`)
 
-  // Find the mounts that containers write to. This includes mounts that are already deployed as writable, because their
-  // files may have changed on the node.
-  const writers = own.filter(
-    (bind) =>
-      isWritten(bind) ||
-      (bind.mount.ReadOnly !== true && isDeployed(bind, ({ ReadOnly }) => ReadOnly !== true)),
+  const isForeign = ({ writer }: WrittenPath) => !services.some(({ Name }) => Name === writer.spec.Name)
+  const { shipped, unshipped } = ship(project.model.name, own, (bind) =>
+    obstacleOf(bind, own, written(nodePathOf(bind)).find(isForeign)),
   )
-  const { shipped, others } = ship(project.model.name, own, writers)
   const decisions = [...shipped]
-  for (const group of overlapping(others.map((bind) => ({ ...bind, nodePath: nodePathOf(bind) })))) {
-    const { nodeId, text } = await locate(group, facts.deployed, facts.compare)
-    for (const bind of group) {
-      const mount = nodeMount(bind, bind.nodePath, true, facts.deployed)
-      decisions.push({ bind, text, mount, nodeId, labels: { [directoryLabel]: directory } })
+  for (const group of overlapping(unshipped)) {
+    const onNode = group.map((bind) => ({ ...bind, nodePath: pathsOf(group)(bind.source) }))
+    const { binds: located, nodeId, isPinned, text } = await locate(onNode, written, facts)
+    const constraints = isPinned && nodeId !== undefined ? [`node.id==${nodeId}`] : []
+    for (const bind of located) {
+      const mount = nodeMount(bind, bind.nodePath, group.some(isWritable), deployed)
+      decisions.push({ bind, text, mount, nodeId, constraints })
     }
   }
-  for (const bind of binds.filter(({ written }) => written['x-origin'] === undefined)) {
-    // Let the node create a missing source path only if the path does not exist on this machine either. Otherwise it
-    // could be a file, and the node would create a folder in its place.
-    const mount = nodeMount(bind, bind.source, keepsData(bind) && !facts.exists(bind.source), facts.deployed)
-    const created = mount.BindOptions?.CreateMountpoint === true ? ', and is created if it is missing' : ''
-    decisions.push({ bind, text: `is a path of the node that runs the task${created}`, mount })
-  }
+  const absolute = binds.filter((bind) => bind.written['x-origin'] === undefined)
+  decisions.push(...(await placeHostPaths(absolute, facts)))
 
-  const devices = await locateDeviceVolumes(project, services, facts.compare)
+  const devices = await locateDeviceVolumes(project, services, facts)
   const decisionsOf = (service: ServiceSpec) => decisions.filter(({ bind }) => bind.service === service)
+  for (const service of services) mustBeOnOneNode(decisionsOf(service))
   return {
     services: services.map((service) =>
       constrained(applied(service, decisionsOf(service)), [
-        ...decisionsOf(service),
-        ...devices.filter((device) => device.service === service),
+        ...decisionsOf(service).flatMap(({ constraints = [] }) => constraints),
+        ...devices.flatMap((device) => (device.service === service ? `node.id==${device.nodeId}` : [])),
       ]),
     ),
     secrets: [
@@ -125,7 +105,43 @@ export async function placeBinds(
       ...devices.map(({ note }) => note),
       ...temporaryFolderNotes(decisions),
     ],
+    leaveData: await shippedData(shipped, facts),
   }
+}
+
+/** Splits mounts into groups that share no files with each other. */
+function overlapping<T extends ProjectBind>(binds: readonly T[]): readonly (readonly T[])[] {
+  return binds.reduce<readonly (readonly T[])[]>((groups, bind) => {
+    const joined = groups.filter((group) => group.some((other) => overlap(bind.source, other.source)))
+    return [...groups.filter((group) => !joined.includes(group)), [...joined.flat(), bind]]
+  }, [])
+}
+
+/** @throws {ComposeError} if the files of one service are on different nodes, so that it could run nowhere. */
+function mustBeOnOneNode(decisions: readonly BindDecision[]): void {
+  const [first, ...rest] = decisions.filter(({ nodeId }) => nodeId !== undefined)
+  const apart = rest.find(({ nodeId }) => nodeId !== first?.nodeId)
+  if (first === undefined || apart === undefined) return
+  throw apart.bind.refusal(
+    `${apart.bind.name} and ${first.bind.name} are on different nodes, but ${first.bind.service.Name} needs both. Run skep deploy on the node that has its data, or copy the files into the image`,
+  )
+}
+
+/** Returns the mounts whose data is what this deployment ships, because the user has added `:ro` on the data's node. */
+async function shippedData(
+  shipped: readonly BindDecision[],
+  { deployed, compare }: BindFacts,
+): Promise<string[]> {
+  const names = []
+  for (const { service, source, target } of shipped.map(({ bind }) => bind)) {
+    const before = deployed.find(({ spec }) => spec.Name === service.Name)
+    const data = before?.data.find((one) => one.type === 'bind' && one.target === target)
+    if (data === undefined) continue
+    const here = await compare(source, data.source)
+    if (here.same && data.nodes.every(({ nodeId }) => nodeId === here.nodeId))
+      names.push(mountName(service, target))
+  }
+  return names
 }
 
 /** Folders that many systems keep in memory, or clean regularly. */
@@ -134,7 +150,7 @@ const temporaryFolders = ['/tmp', '/var/tmp', '/run', '/dev/shm']
 /**
  * Warns about writable bind mounts under temporary folders such as `/tmp`, where CI systems often check out projects.
  */
-function temporaryFolderNotes(decisions: readonly Decision[]): readonly string[] {
+function temporaryFolderNotes(decisions: readonly BindDecision[]): readonly string[] {
   return decisions.flatMap(({ bind, mount: { Source = '', ReadOnly } = {} }) =>
     bind.written['x-origin'] !== undefined &&
     ReadOnly !== true &&
@@ -145,26 +161,21 @@ function temporaryFolderNotes(decisions: readonly Decision[]): readonly string[]
 }
 
 /**
- * Returns the path of the Compose project's folder on the node. A redeployment keeps the previous path, so that
- * deploying from a different checkout still uses the same data, unless the manager itself has that checkout.
+ * Packs the files of bind mounts into archives that are sent to the nodes. The other mounts are returned in
+ * `unshipped`, each with the reason.
  */
-async function directoryOnNode({ directory }: Project, { deployed, compare }: BindFacts): Promise<string> {
-  const [before = directory] = deployed.flatMap(({ spec }) => spec.Labels?.[directoryLabel] ?? [])
-  return before === directory || (await compare(directory)).same ? directory : before
-}
-
-/**
- * Packs the files of bind mounts into archives that are sent to the nodes. Mounts that cannot be packed are returned in
- * `others`, each with the reason.
- */
-function ship(stack: string, binds: readonly ProjectBind[], writers: readonly ProjectBind[]) {
-  const shipped: Decision[] = []
-  const others: Omit<NodeBind, 'nodePath'>[] = []
+function ship(
+  stack: string,
+  binds: readonly ProjectBind[],
+  obstacleTo: (bind: ProjectBind) => Obstacle | undefined,
+) {
+  const shipped: BindDecision[] = []
+  const unshipped: (ProjectBind & Obstacle)[] = []
   const sizes = new Map<string | undefined, number>()
   for (const bind of binds) {
-    const reason = obstacleOf(bind, writers)
-    if (reason !== undefined) {
-      others.push({ ...bind, reason })
+    const obstacle = obstacleTo(bind)
+    if (obstacle !== undefined) {
+      unshipped.push({ ...bind, ...obstacle })
       continue
     }
     const archive = toArchive(stack, bind, binds)
@@ -173,30 +184,54 @@ function ship(stack: string, binds: readonly ProjectBind[], writers: readonly Pr
     if (size > archiveLimits.one || total > archiveLimits.all) {
       const [what, limit] =
         size > archiveLimits.one ? ['is', archiveLimits.one] : ['and the other files are', archiveLimits.all]
-      others.push({ ...bind, reason: `${what} larger than ${limit / 1000} kB after compression` })
+      const reason = `${what} larger than ${limit / 1000} kB after compression`
+      unshipped.push({ ...bind, reason, wayOut: intoImage })
       continue
     }
     sizes.set(archive.Name, size)
-    shipped.push({ bind, archive, text: shippedText(bind) })
+    const text =
+      bind.content.kind === 'missing'
+        ? 'does not exist, so the service gets an empty folder'
+        : 'is shipped with the stack; later changes need a deployment'
+    shipped.push({ bind, archive, text })
   }
-  return { shipped, others }
+  return { shipped, unshipped }
 }
 
-function obstacleOf(bind: ProjectBind, writers: readonly ProjectBind[]): string | undefined {
-  if (bind.content.kind === 'unshippable') return bind.content.reason
-  if (writers.includes(bind)) return 'is writable'
-  const writer = writers.find((other) => overlap(bind, other))
-  return writer && `shares files with ${writer.name}, which ${writer.service.Name} can write to`
+const onManager = 'run skep deploy on a manager that has it'
+const intoImage = `Copy it into the image, or ${onManager}`
+const absolutePath = `Write the absolute path that it has on a node, or ${onManager}`
+
+/**
+ * Says why a copy of a mount's files could differ from what the user means, if it could.
+ * @param foreign data in these files that a service outside the Compose file has written.
+ */
+function obstacleOf(
+  bind: ProjectBind,
+  all: readonly ProjectBind[],
+  foreign: WrittenPath | undefined,
+): Obstacle | undefined {
+  if (bind.isOutside)
+    return {
+      reason: 'lies outside the project',
+      wayOut: `${absolutePath}. Skep ships only read-only files inside the project`,
+    }
+  if (isWritable(bind)) {
+    const wayOut = `If the container only reads it, add :ro, as in ${bind.name}:${bind.target}:ro. Otherwise use a named volume, or ${onManager}`
+    return { reason: 'is writable', wayOut }
+  }
+  if (bind.written['x-ship'] === false) return { reason: 'has x-ship: false', wayOut: absolutePath }
+  const writer = all.find((other) => isWritable(other) && overlap(bind.source, other.source))
+  if (writer !== undefined) {
+    const reason = `shares files with ${writer.name}, which ${writer.service.Name} can write to`
+    return { reason, wayOut: `Add :ro there too, use a named volume, or ${onManager}` }
+  }
+  if (foreign !== undefined)
+    return { reason: `holds data of ${foreign.writer.spec.Name}`, wayOut: absolutePath }
+  return bind.content.kind === 'unshippable' ? { reason: bind.content.reason, wayOut: intoImage } : undefined
 }
 
-function shippedText({ content, mount }: ProjectBind): string {
-  if (content.kind === 'missing') return 'does not exist, so the service gets an empty folder'
-  return mount.ReadOnly === true
-    ? 'is shipped with the stack'
-    : 'is shipped with the stack, read-only. If the container must write to it, add :rw'
-}
-
-function applied(service: ServiceSpec, decisions: readonly Decision[]): ServiceSpec {
+function applied(service: ServiceSpec, decisions: readonly BindDecision[]): ServiceSpec {
   if (decisions.length === 0) return service
   const { TaskTemplate: task = {} } = service
   const { Labels, Secrets = [], ...container } = task.ContainerSpec ?? {}
@@ -209,10 +244,13 @@ function applied(service: ServiceSpec, decisions: readonly Decision[]): ServiceS
       ? { SecretName: archive.Name ?? '', File: { Name: bind.target, UID: '0', GID: '0', Mode: 0o444 } }
       : [],
   )
+  const paths = decisions.flatMap(({ bind: { name, written }, mount }) =>
+    mount?.Source === undefined || written['x-origin'] === undefined ? [] : [[name, mount.Source] as const],
+  )
   const targets = archives.map(({ File }) => File.Name).sort()
   return {
     ...service,
-    Labels: decisions.reduce((all, { labels }) => ({ ...all, ...labels }), service.Labels ?? {}),
+    Labels: { ...service.Labels, ...projectPathsLabels(paths) },
     TaskTemplate: {
       ...task,
       ContainerSpec: {
@@ -225,10 +263,9 @@ function applied(service: ServiceSpec, decisions: readonly Decision[]): ServiceS
   }
 }
 
-function constrained(service: ServiceSpec, needs: readonly Pick<Decision, 'nodeId'>[]): ServiceSpec {
-  const nodes = needs.flatMap(({ nodeId }) => (nodeId === undefined ? [] : `node.id==${nodeId}`))
-  if (nodes.length === 0) return service
+function constrained(service: ServiceSpec, added: readonly string[]): ServiceSpec {
+  if (added.length === 0) return service
   const { TaskTemplate: task } = service
-  const Constraints = [...new Set([...constraintsOf(service), ...nodes])]
+  const Constraints = [...new Set([...constraintsOf(service), ...added])]
   return { ...service, TaskTemplate: { ...task, Placement: { ...task?.Placement, Constraints } } }
 }

@@ -2,11 +2,21 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { posix } from 'node:path'
 import { test } from 'node:test'
-import { keepVolumes } from '../../../../src/cli/deploy/image-volumes.js'
+import {
+  keepVolumes,
+  type FormerVolumes,
+  type ImageVolumes,
+} from '../../../../src/cli/deploy/image-volumes.js'
 import { nameFor } from '../../../../src/cli/compose/files/archives.js'
-import { bindsOf, isBlank, mountsOf, type PathContent } from '../../../../src/cli/compose/files/binds.js'
+import {
+  bindsOf,
+  constraintsOf,
+  isBlank,
+  mountsOf,
+  type PathContent,
+} from '../../../../src/cli/compose/files/binds.js'
 import { keptTargets, withKeptVolumes } from '../../../../src/cli/compose/files/kept-volumes.js'
-import { constraintsOf } from '../../../../src/cli/compose/files/on-node.js'
+import type { BindFacts } from '../../../../src/cli/compose/files/facts.js'
 import { placeBinds, type PlacedBinds } from '../../../../src/cli/compose/files/place.js'
 import { withLocalDataLabels } from '../../../../src/cli/compose/stack/local-data.js'
 import { toStack } from '../../../../src/cli/compose/stack/stack.js'
@@ -30,18 +40,27 @@ const folder = (name: string): PathContent => ({
 
 const disk: Readonly<Record<string, PathContent>> = {
   'nginx.conf': file('events {}'),
-  'acme.json': file('{}'),
-  'sentinel.conf': file('port 26379'),
-  'app.db': file('SQLite\0'),
+  'users.json': file('{}'),
+  link: folder('key.pem'),
   touched: file(''),
   big: file(randomBytes(510_000)),
   half: file(randomBytes(400_000)),
   other: file(randomBytes(400_000)),
   src: folder('main.js'),
   nginx: folder('templates'),
-  sites: folder('default.conf.template'),
   blank: folder('.gitkeep'),
   huge: { kind: 'unshippable', reason: 'is huge' },
+}
+
+/** The facts about a manager that has every file, in a swarm without services. */
+const facts: BindFacts = {
+  read: () => ({ kind: 'missing' }),
+  realPath: (path) => (path.endsWith('/link') ? '/etc/letsencrypt/live' : path),
+  compare: () => Promise.resolve({ nodeId: 'n1', hostname: 'node-1', same: true }),
+  findPaths: (paths) => Promise.resolve([{ nodeId: 'n1', hostname: 'node-1', paths }]),
+  deployed: [],
+  others: [],
+  leaveData: [],
 }
 
 interface Situation {
@@ -70,10 +89,10 @@ function place(mounts: readonly string[], situation: Situation = {}): Promise<Pl
     directory,
   )
   return placeBinds(project, toStack(project, () => undefined).services, {
+    ...facts,
     read: (path) => ({ ...disk, ...situation.disk })[path.split('/').at(-1) ?? ''] ?? { kind: 'missing' },
-    exists: (path) => path === '/srv/here',
     compare: () => Promise.resolve({ nodeId: 'n1', hostname: 'node-1', same: onManager }),
-    deployed: (before?.services ?? []).map((spec) => ({ spec, nodeId: 'n2' })),
+    deployed: (before?.services ?? []).map((spec) => ({ spec, nodeId: 'n2', isRemoved: false, data: [] })),
   })
 }
 
@@ -86,23 +105,27 @@ function outcome(spec: ServiceSpec): string {
 const pinned = 'node.id==n1'
 const cases: readonly (readonly [mount: string, onManager: string | RegExp, onLaptop: string | RegExp])[] = [
   ['./nginx.conf:/a:ro', 'shipped', 'shipped'],
-  ['./nginx.conf:/a', 'shipped', 'shipped'],
-  ['/project/nginx.conf:/a', 'shipped', 'shipped'],
-  ['../nginx.conf:/a', 'shipped', 'shipped'],
-  ['~/nginx.conf:/a', 'shipped', 'shipped'],
+  ['/project/nginx.conf:/a:ro', 'shipped', 'shipped'],
   ['./src:/app:ro', 'shipped', 'shipped'],
-  ['./src:/docker-entrypoint-initdb.d', 'shipped', 'shipped'],
   ['./touched:/a:ro', 'shipped', 'shipped'],
   ['./absent:/a:ro', 'shipped', 'shipped'],
-  ['./nginx.conf:/a:rw', pinned, /is writable/],
+  ['../app/src:/src:ro', pinned, /\.\.\/app\/src lies outside the project, .* Write the absolute path/],
+  ['../app/absent:/src:ro', /outside the project/, /outside the project/],
+  ['../app/blank:/src:ro', /node-1 has no files there/, /node-1 does not have it/],
+  ['~/nginx.conf:/a:ro', pinned, /outside the project/],
+  ['./link:/certs:ro', pinned, /outside the project/],
+  ['{ type: bind, source: ./src, target: /a, read_only: true, x-ship: false }', pinned, /has x-ship: false/],
+  ['./users.json:/a', pinned, /is writable/],
+  [
+    './nginx.conf:/etc/nginx/nginx.conf',
+    pinned,
+    /add :ro, as in .\/nginx.conf:\/etc\/nginx\/nginx.conf:ro\./,
+  ],
   [
     './src:/app',
     pinned,
-    /compose.yaml:2: services.s0.volumes.0: .\/src is writable, .* node-1 does not have it. Add :ro/,
+    /compose.yaml:2: services.s0.volumes.0: .\/src is writable, .* node-1 does not have it/,
   ],
-  ['./acme.json:/a', pinned, /is writable/],
-  ['./sentinel.conf:/usr/local/etc/redis/sentinel.conf', pinned, /is writable/],
-  ['./app.db:/a', pinned, /is writable/],
   ['./touched:/a', pinned, /is writable/],
   ['./big:/a:ro', pinned, /is larger than 500 kB/],
   ['./huge:/a:ro', pinned, /is huge/],
@@ -111,7 +134,7 @@ const cases: readonly (readonly [mount: string, onManager: string | RegExp, onLa
   ['{ type: bind, source: ./absent, target: /a }', /cannot find .\/absent/, /set bind.create_host_path/],
   ['bound:/data', pinned, /:3: volumes.bound.driver_opts.device: node-1 does not have/],
   ['/srv/absent:/data', 'created', 'created'],
-  ['/srv/here:/data', 'plain', 'plain'],
+  ['/srv/src:/data', 'created', 'created'],
   ['/var/run/docker.sock:/a', 'plain', 'plain'],
   ['/etc/localtime:/a', 'plain', 'plain'],
   ['/proc:/host/proc:ro', 'plain', 'plain'],
@@ -136,72 +159,13 @@ for (const [mount, ...expected] of cases) {
   })
 }
 
-test('a mount without :ro is not shipped if the service appears to write to it', async () => {
-  const shell = (script: string) => `image: a, command: [sh, -c, ${JSON.stringify(script)}]`
-  const [conf, folder, templates] = [
-    './nginx.conf:/c/a',
-    './src:/etc/nginx/conf.d',
-    './half:/etc/nginx/templates/a:ro',
-  ]
-  const services: readonly (readonly [keys: string, mounts: string, outcome: string])[] = [
-    [shell("envsubst '$$HOST' < /c/a.in > /c/a && nginx"), conf, pinned],
-    [shell('envsubst < /c/a > /c/a.out && nginx'), conf, 'shipped'],
-    [shell('echo x >>"/c/a"'), conf, pinned],
-    [shell('echo x >/c/a'), `${conf}:ro`, 'shipped'],
-    [`${shell('echo x | tee a')}, working_dir: /c`, conf, pinned],
-    [shell('tee /b </c/a'), conf, 'shipped'],
-    [shell('chown -R app /c; app'), conf, pinned],
-    [shell('chown app /c; app /c/a'), conf, 'shipped'],
-    ['image: a, entrypoint: chmod 600 /c/a', conf, pinned],
-    [shell('cp /b /c/a'), conf, pinned],
-    [shell('cp -R /c/a /c'), conf, 'shipped'],
-    [shell('sed -i s/a/b/ /etc/nginx/conf.d/a'), folder, pinned],
-    [shell('sed s/a/b/ /etc/nginx/conf.d/a'), folder, 'shipped'],
-    ['image: nginx', folder, 'shipped'],
-    ['image: nginx', `${folder}, ${templates}`, pinned],
-    ['image: nginx, environment: [NGINX_ENVSUBST_OUTPUT_DIR=/tmp]', `${folder}, ${templates}`, 'shipped'],
-    ['image: "nginxproxy/nginx-proxy:1.6"', folder, pinned],
-    ['image: nginxproxy/nginx-proxy', './src:/etc/nginx/certs', 'shipped'],
-    ['image: nginx', './nginx:/etc/nginx', pinned],
-    ['image: nginx', './sites:/etc/nginx/conf.d', pinned],
-    ['image: nginx', './sites:/etc/nginx/templates', 'shipped'],
-    ['image: influxdb', './nginx.conf:/etc/influxdb2/config.yml', pinned],
-    ['image: certbot/certbot', './src:/usr/share/nginx/html', pinned],
-    ['image: certbot/certbot', './src:/etc/nginx/certs', pinned],
-    ['image: certbot/certbot', './nginx.conf:/etc/nginx/certs/a', 'shipped'],
-    ['image: nginxproxy/acme-companion', './src:/etc/nginx/vhost.d', pinned],
-    ['image: nginxproxy/docker-gen', folder, pinned],
-    ['image: influxdb', conf, 'shipped'],
-    ['image: a', './touched:/etc/nginx/a', 'shipped'],
-    ['image: a', './blank:/etc/nginx/a', pinned],
-    ['image: a', './huge:/etc/nginx/a', pinned],
-    [shell('echo x > c/a'), conf, 'shipped'],
-    [shell('true &&  touch  /c/a'), conf, pinned],
-    [shell('echo touch /c/a'), conf, 'shipped'],
-    ['image: a, command: [bash, -euc, touch /c/a]', conf, pinned],
-    [shell('sed -e s/a/b/ -i /c/a'), conf, pinned],
-    [shell('cp /b /d /c/a -v && app'), conf, pinned],
-    ['image: a, command: touch /c/a', conf, pinned],
-    ['image: a, entrypoint: cp /b /c/a', conf, pinned],
-    [shell('mv /c/a /b'), conf, pinned],
-    ['image: nginx, environment: [A=1, NGINX_ENVSUBST_TEMPLATE_DIR=/t]', `${folder}, ./half:/t/a:ro`, pinned],
-    ['image: nginx, environment: [NGINX_ENVSUBST_OUTPUT_DIR=/c/a]', `${conf}, ${templates}`, pinned],
-    ['image: nginx', `${folder}, ./half:/etc/nginx/conf.d/a.template.old:ro`, 'shipped'],
-    ['image: nginx', `${folder}, ./half:/old/etc/nginx/conf.d/a.template:ro`, 'shipped'],
-  ]
-  for (const [keys, mounts, desired] of services) {
-    const placed = await place([mounts], { keys, onManager: true })
-    assert.deepEqual(placed.services.map(outcome), [desired], `${keys} with ${mounts}`)
-  }
-})
-
 test("services share one archive, and a stack's archives have a total size limit", async () => {
   assert.equal((await place(['./half:/a:ro', './half:/b:ro'])).secrets.length, 1)
   await assert.rejects(place(['./half:/a:ro', './other:/b:ro']), /:3: .* and the other files are larger/)
 })
 
 test('an archive contains the mount points of nested mounts', async () => {
-  const { secrets } = await place(['./src:/app:ro, /app/node_modules, ./nginx.conf:/app/conf/a'])
+  const { secrets } = await place(['./src:/app:ro, /app/node_modules, ./nginx.conf:/app/conf/a:ro'])
   const entries = await unpackFiles(Buffer.from(secrets[0]?.Data ?? '', 'base64'))
   assert.deepEqual(
     entries.map(({ path, kind }) => `${path} ${kind}`),
@@ -223,17 +187,6 @@ test('a second deployment does not spread a constraint to services that share an
   assert.deepEqual((await place(mounts, { before, onManager: true })).services, before.services)
 })
 
-test('data stays on its node when it grows, and when another machine deploys', async () => {
-  const mounts = ['./absent:/data', './touched:/a']
-  const before = await place(mounts, { onManager: true })
-  const grown = { absent: folder('rows'), touched: file('text') }
-  assert.deepEqual((await place(mounts, { before, onManager: true, disk: grown })).services, before.services)
-  assert.deepEqual((await place(mounts, { before, directory: '/home/bob' })).services, before.services)
-  assert.match((await place(mounts, { before })).notes[1] ?? '', /the files on this machine are not used/)
-  const moved = await place(mounts, { before, directory: '/srv/moved', onManager: true })
-  assert.equal(moved.services.flatMap(mountsOf)[0]?.Source, '/srv/moved/absent')
-})
-
 test('volumes of the image and anonymous volumes get a name for each replica, unless a mount hides them', async () => {
   const [spec = {}] = (await place(['/cache, ./src:/app:ro, /srv/here:/logs'])).services
   const kept = withKeptVolumes(spec, ['/data/', '/app', '/logs/', '/cache'])
@@ -243,29 +196,40 @@ test('volumes of the image and anonymous volumes get a name for each replica, un
   assert.deepEqual(mountsOf(withKeptVolumes({ Labels: { 'skep.sticky': 'off' } }, ['/data'])), [])
 })
 
+test('a job gets no volume for a VOLUME of its image, unless the file lists the path', () => {
+  const job = (...Mounts: Mount[]) => ({
+    Mode: { ReplicatedJob: {} },
+    TaskTemplate: { ContainerSpec: { Mounts } },
+  })
+  assert.deepEqual(keptTargets(withKeptVolumes(job(), ['/data'])), [])
+  assert.deepEqual(keptTargets(withKeptVolumes(job({ Type: 'volume', Target: '/data' }), ['/data'])), [
+    '/data',
+  ])
+})
+
 test('a redeployment keeps the volumes that running tasks use', async () => {
   const spec = { Name: 'db', TaskTemplate: { ContainerSpec: { Image: 'a' } } }
   const kept = withKeptVolumes(spec, ['/data'])
-  const keep = (
-    found: { paths: string[] } | { failure: string },
-    before: ServiceSpec,
-    isUnchanged: boolean,
-  ) =>
-    keepVolumes(spec, new Map([['a', found]]), [{ spec: before, nodeId: 'n1' }], () =>
-      Promise.resolve(isUnchanged),
-    )
-  assert.deepEqual((await keep({ failure: 'no registry' }, kept, false)).spec, kept)
-  assert.match(
-    (await keep({ paths: ['/data'] }, kept, false)).notes.join(),
-    /^db: each replica keeps its data/,
-  )
-  const first = await keep({ paths: ['/data'] }, spec, false)
-  assert.deepEqual(first.spec, kept)
-  assert.match(first.notes.join(), /^db: its new tasks start without the data that is in \/data now/)
-  assert.deepEqual(await keep({ paths: ['/data'] }, spec, true), {
+  const paths = ['/data']
+  const keep = (found: ImageVolumes, more: Partial<FormerVolumes>) =>
+    keepVolumes(spec, new Map([['a', found]]), {
+      spec,
+      anonymous: [],
+      leaveData: [],
+      isUnchanged: () => Promise.resolve(false),
+      ...more,
+    })
+  assert.deepEqual((await keep({ failure: 'no registry' }, { spec: kept })).spec, kept)
+  assert.match((await keep({ paths }, { spec: kept })).notes.join(), /^db: each replica keeps its data/)
+  assert.deepEqual(await keep({ paths }, { anonymous: paths, isUnchanged: () => Promise.resolve(true) }), {
     spec,
     notes: ['db: its next update loses the data in /data. Copy it to a named volume first'],
   })
+  for (const found of [{ paths }, { paths: [] }])
+    await assert.rejects(keep(found, { anonymous: paths }), /an update deletes.* add --leave-data db:\/data$/)
+  const first = await keep({ paths }, { anonymous: paths, leaveData: ['db:/data'] })
+  assert.deepEqual(first.spec, kept)
+  assert.match(first.notes.join(), /^db: its new tasks start without the data that is in \/data now/)
 })
 
 test('the plan warns of data in a temporary folder of the node', async () => {
@@ -295,12 +259,11 @@ test('the plan says what happens to each bind mount', async () => {
     (await place(mounts, situation)).notes.map((note) => note.replace(/^\S+ \S+ /, ''))
   const single = {
     './absent:/a:ro': 'does not exist, so the service gets an empty folder',
-    './src:/a:ro': 'is shipped with the stack',
-    './nginx.conf:/a': 'is shipped with the stack, read-only. If the container must write to it, add :rw',
+    './src:/a:ro': 'is shipped with the stack; later changes need a deployment',
     './src:/a': 'is on node-1, so the service runs there',
     'bound:/a': 'is on node-1, so the service runs there',
     './absent:/a': 'is created on the node of the first task',
-    '/srv/here:/a': 'is a path of the node that runs the task',
+    '/srv/here:/a:ro': 'is a path of the node that runs the task',
     '/srv/absent:/a': 'is a path of the node that runs the task, and is created if it is missing',
   }
   for (const [mount, note] of Object.entries(single))
@@ -332,20 +295,6 @@ const outcomesOf = async (mounts: readonly string[], situation?: Situation) =>
 const containerOf = ({ services: [spec] }: PlacedBinds) => spec?.TaskTemplate?.ContainerSpec ?? {}
 const constrainedTo = (constraint: string) =>
   `image: a, deploy: { placement: { constraints: ["${constraint}"], max_replicas_per_node: 3 } }`
-
-test('the name of a file decides whether it counts as data', async () => {
-  const outcomes = (names: string) =>
-    Promise.all(
-      names.split(' ').map(async (name) => {
-        const [one] = await outcomesOf([`./${name}:/a`], { onManager: true, disk: { [name]: file('text') } })
-        return one
-      }),
-    )
-  const data = 'acme-v2.json db.json sentinel-01.conf app.log'
-  const settings = 'mydb.json db.json.in my-sentinel.conf sentinel.conf.in app.logrotate'
-  assert.deepEqual(new Set(await outcomes(data)), new Set([pinned]))
-  assert.deepEqual(new Set(await outcomes(settings)), new Set(['shipped']))
-})
 
 test('only a folder with nothing but placeholders is blank', () => {
   const blank = (name: string) => isBlank(folder(name))
@@ -394,11 +343,12 @@ test('a service without bind mounts is not changed', async () => {
   const { services } = toStack(project, () => undefined)
   const unused = () => assert.fail('no path needs a check')
   assert.deepEqual(
-    await placeBinds(project, services, { read: unused, exists: unused, compare: unused, deployed: [] }),
+    await placeBinds(project, services, { ...facts, read: unused, compare: unused, findPaths: unused }),
     {
       services,
       secrets: [],
       notes: [],
+      leaveData: [],
     },
   )
 })
@@ -442,7 +392,7 @@ test('an error names the line of the mount and the reason', async () => {
       ['./absent:/a', '{ type: bind, source: ./absent, target: /a }'],
       /:3: services.s1.volumes.0: cannot find/,
     ],
-    [['~/src:/a'], /volumes.0: \/home\/src is writable/],
+    [['~/src:/a'], /volumes.0: ~\/src lies outside/],
     [['./half:/a:ro', './other:/b:ro'], /larger than 750 kB after compression/],
   ]
   for (const [mounts, message] of refusals) await assert.rejects(place(mounts), message)
@@ -469,25 +419,6 @@ test('a path that only the node has may be missing on this machine', async () =>
   await assert.rejects(
     place(['{ type: bind, source: ./none, target: /a }'], { before }),
     /cannot find .\/none/,
-  )
-})
-
-test('files are shipped again once no deployed or new task can write to them', async () => {
-  const before = await place(['./nginx.conf:/a:rw'], { onManager: true })
-  assert.deepEqual(await outcomesOf(['./nginx.conf:/a'], { before }), [pinned])
-  assert.deepEqual(await outcomesOf(['./nginx.conf:/a:ro'], { before }), ['shipped'])
-  const readOnly = await place(['./big:/a:ro'], { onManager: true })
-  assert.deepEqual(await outcomesOf(['./big:/a'], { before: readOnly, disk: { big: file('a') } }), [
-    'shipped',
-  ])
-})
-
-test('a path in the home folder does not follow the deployed project folder', async () => {
-  const mounts = ['./absent:/a, ~/absent:/b']
-  const placed = await place(mounts, { before: await place(mounts), directory: '/moved' })
-  assert.deepEqual(
-    containerOf(placed).Mounts?.map(({ Source }) => Source),
-    ['/project/absent', '/home/absent'],
   )
 })
 
@@ -578,12 +509,7 @@ test('a volume ties its services to the manager only if it binds a folder of the
   b: { image: a, volumes: ["v2:/b"] }
 volumes: { v1: { driver_opts: { ${options} } }, v2: }`
     const project = projectOfText(text, {}, directory)
-    const { services } = await placeBinds(project, toStack(project, () => undefined).services, {
-      read: () => ({ kind: 'missing' }),
-      exists: () => false,
-      compare: () => Promise.resolve({ nodeId: 'n1', hostname: 'node-1', same: true }),
-      deployed: [],
-    })
+    const { services } = await placeBinds(project, toStack(project, () => undefined).services, facts)
     return services.map(constraintsOf)
   }
   assert.deepEqual(await nodes('o: "rw,bind", device: /project/data'), [[pinned], []])
@@ -593,7 +519,7 @@ volumes: { v1: { driver_opts: { ${options} } }, v2: }`
 })
 
 test('a project in the root folder owns no absolute paths', async () => {
-  assert.deepEqual((await place(['/srv/here:/a'], { directory: '/' })).notes, [
+  assert.deepEqual((await place(['/srv/here:/a:ro'], { directory: '/' })).notes, [
     'shop_s0: /srv/here is a path of the node that runs the task',
   ])
 })

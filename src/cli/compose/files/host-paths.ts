@@ -1,0 +1,127 @@
+import { isDockerSocket } from '../../../model/docker-socket.js'
+import { declaredDataMounts, isWithin } from '../../../model/local-volumes.js'
+import type { ServiceSpec } from '../../../model/spec/index.js'
+import { withLocalDataLabels } from '../stack/local-data.js'
+import {
+  constrainedNode,
+  constraintsOf,
+  isPlaced,
+  mountsOf,
+  nodeMount,
+  overlap,
+  type Bind,
+  type BindDecision,
+} from './binds.js'
+import type { BindFacts, NamedNode, NodePaths } from './facts.js'
+import { keepsVolumes } from './kept-volumes.js'
+import { nodesOf, writtenAt } from './on-node.js'
+
+/**
+ * Decides where services with absolute paths run. Only the nodes' files count, never those of this machine. The
+ * managers place a service that writes to a path, so this is about the other mounts.
+ * @throws {ComposeError} if no node has a path that a service only reads.
+ */
+export async function placeHostPaths(
+  binds: readonly Bind[],
+  facts: BindFacts,
+): Promise<readonly BindDecision[]> {
+  const asked = binds.filter(({ source }) => !isDockerSocket(source) && !source.includes('{{'))
+  const readers = asked.filter((bind) => !keepsData(bind))
+  const nodes =
+    readers.length === 0 ? [] : await facts.findPaths([...new Set(asked.map(({ source }) => source))])
+  const decisions = new Map<Bind, BindDecision>()
+  for (const bind of binds) {
+    const mount = nodeMount(bind, bind.source, keepsData(bind), facts.deployed)
+    const created = mount.BindOptions?.CreateMountpoint === true ? ', and is created if it is missing' : ''
+    decisions.set(bind, { bind, mount, text: `is a path of the node that runs the task${created}` })
+  }
+  const change = (bind: Bind, more: Partial<BindDecision>) =>
+    decisions.set(bind, { bind, text: '', ...decisions.get(bind), ...more })
+
+  for (const reader of readers) {
+    const writers = asked.filter(
+      (bind) => keepsData(bind) && reader.source !== '/' && overlap(reader.source, bind.source),
+    )
+    const home = await homeOf(reader, writers, nodes, facts)
+    // A writer creates its folder, but a reader may start first.
+    change(reader, { mount: nodeMount(reader, reader.source, writers.length > 0, facts.deployed) })
+    if (home !== undefined) {
+      const pinned = { nodeId: home.nodeId, constraints: [`node.id==${home.nodeId}`] }
+      change(reader, { ...pinned, text: `is written on ${home.hostname}, so the service runs there` })
+      for (const writer of writers) change(writer, pinned)
+    } else if (writers.length === 0) change(reader, avoidingNodesWithout(reader, nodes, facts))
+  }
+  return [...decisions.values()]
+}
+
+/** Returns the one node on which a service writes the files that `reader` reads, if there is such a node. */
+async function homeOf(
+  { service, source }: Bind,
+  writers: readonly Bind[],
+  nodes: readonly NodePaths[],
+  { deployed, others, compare }: BindFacts,
+): Promise<NamedNode | undefined> {
+  const services = [service, ...writers.map((writer) => writer.service)]
+  if (source === '/' || isPlaced(service) || services.some(spreads)) return undefined
+  if (writers.length > 0 && new Set(services).size === 1) return undefined
+  const all = writtenAt(source, [...deployed, ...others]).filter(
+    ({ writer }) => writer.spec.Name !== service.Name,
+  )
+  const inside = all.filter(
+    (data) => isWithin(source, data.source) || services.some(({ Name }) => Name === data.writer.spec.Name),
+  )
+  // A folder such as `/var/log` may contain the data of any service. So it decides only if nothing else does.
+  const isFree = constraintsOf(service).length === 0 && declaredDataMounts(service.TaskTemplate).length === 0
+  const [home, ...otherHomes] = nodesOf(inside.length === 0 && isFree ? all : inside)
+  if (home !== undefined) {
+    const isMissing = nodes.some(
+      ({ nodeId, paths }) => nodeId === home.nodeId && paths?.includes(source) === false,
+    )
+    return otherHomes.length > 0 || (isMissing && writers.length === 0) ? undefined : home
+  }
+  // No task has written there yet. Choose the node now, because the scheduler would separate reader and writer.
+  if (writers.length === 0 || services.some((spec) => constraintsOf(spec).length > 0)) return undefined
+  const pinned = constrainedNode(deployed.find(({ spec }) => spec.Name === service.Name)?.spec ?? {})
+  const sources = writers.map((writer) => writer.source)
+  const holders = nodes.filter(({ paths }) => paths?.some((path) => sources.includes(path)) ?? true)
+  if (pinned !== undefined) return nodes.find(({ nodeId }) => nodeId === pinned)
+  if (holders.length === 0) return compare('/')
+  return holders.length === 1 && holders[0]?.paths !== undefined ? holders[0] : undefined
+}
+
+/** Keeps a service away from the nodes that lack a path, because they would reject its tasks again and again. */
+function avoidingNodesWithout(
+  { service, source, refusal }: Bind,
+  nodes: readonly NodePaths[],
+  { deployed }: BindFacts,
+): Partial<BindDecision> {
+  const before = deployed.find(
+    ({ spec }) => spec.Name === service.Name && mountsOf(spec).some(({ Source }) => Source === source),
+  )
+  // A node that does not answer keeps its verdict, so that a reboot changes no service.
+  const wasAvoided = (nodeId: string) => constraintsOf(before?.spec ?? {}).includes(`node.id!=${nodeId}`)
+  const lacking = nodes.filter(({ nodeId, paths }) =>
+    paths === undefined ? wasAvoided(nodeId) : !paths.includes(source),
+  )
+  if (lacking.length === 0) return {}
+  if (lacking.length === nodes.length)
+    throw refusal(`no node has ${source}: create it on a node, or remove the mount`)
+  const hostnames = lacking.map(({ hostname }) => hostname).sort()
+  return {
+    constraints: lacking.map(({ nodeId }) => `node.id!=${nodeId}`).sort(),
+    text: `is missing on ${hostnames.join(', ')}, so the service does not run there`,
+  }
+}
+
+/** Whether a service runs on many nodes on purpose, each time with that node's files. */
+function spreads(spec: ServiceSpec): boolean {
+  const copies = withLocalDataLabels(spec).Labels?.['skep.volume-copies']
+  return (
+    (spec.Mode?.Global ?? spec.Mode?.GlobalJob) !== undefined || !keepsVolumes(spec) || copies === 'per-node'
+  )
+}
+
+/** Whether a bind mount looks like application data, as opposed to a socket, a system file or a read-only mount. */
+function keepsData({ mount }: Bind): boolean {
+  return declaredDataMounts({ ContainerSpec: { Mounts: [mount] } }).length > 0
+}
