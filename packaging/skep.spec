@@ -65,6 +65,8 @@ if [ $1 -eq 0 ]; then
   # End the processes that outlive skepd.
   systemctl kill skepd.service >/dev/null 2>&1 || :
   systemctl stop 'skep-*.scope' 'skep-migrate*.service' >/dev/null 2>&1 || :
+  # The secrets of tasks. Containers that still run keep theirs.
+  umount --lazy /var/lib/skep/task-files >/dev/null 2>&1 || :
 fi
 
 %postun

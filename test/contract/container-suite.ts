@@ -1,6 +1,15 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, readlinkSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
@@ -14,6 +23,7 @@ import { eventually } from '../lib/eventually.js'
 import { openReadyEngine } from '../lib/open-engine.js'
 import { image } from './engine-bed.js'
 import { aTask, dependencies } from './executor-suite.js'
+import { removeFolder } from '../lib/remove-folder.js'
 
 const never = new AbortController().signal
 
@@ -55,7 +65,7 @@ export function containerSuite(
       await executor?.close()
       await engine?.close()
       await host?.stop()
-      if (dataRoot !== '') rmSync(dataRoot, { recursive: true, force: true })
+      if (dataRoot !== '') removeFolder(dataRoot)
     })
 
     /** Runs a script in a container and returns its output. */
@@ -149,11 +159,16 @@ export function containerSuite(
       ])
       assert.match(text, /Read-only file system/)
       assert.match(text, /^refused$/m)
-      const find = () =>
-        execFileSync('find', ['/dev/shm', '/run', dataRoot, '-path', `*${task.id}*`], { encoding: 'utf8' })
-      assert.equal(find().trim().split('\n').length, 4, 'a folder with three files')
+      const find = (...folders: string[]) =>
+        execFileSync('find', [...folders, '-path', `*${task.id}*`], { encoding: 'utf8' })
+      assert.equal(find('/dev/shm', '/run'), '', 'containers often mount these folders')
+      assert.equal(find(dataRoot).trim().split('\n').length, 4, 'a folder with three files')
+      const folder = execFileSync('stat', ['-c', '%a %u', join(dataRoot, 'task-files')], { encoding: 'utf8' })
+      assert.equal(folder, '700 0\n')
+      assert.match(readFileSync('/proc/self/mounts', 'utf8'), new RegExp(`${dataRoot}/task-files tmpfs`))
+      await controller.removeFiles?.()
+      assert.equal(find(dataRoot), '', 'nothing is left of the secrets')
       await controller.remove(never)
-      assert.equal(find(), '', 'nothing is left of the secrets')
     })
 
     it('see their templates expanded', async () => {

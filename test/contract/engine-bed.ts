@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { silentLog } from '../../src/env/log.js'
@@ -6,6 +6,7 @@ import { systemEnv } from '../../src/env/system.js'
 import { DockerExecutor } from '../../src/worker/executor/index.js'
 import { openReadyEngine } from '../lib/open-engine.js'
 import type { Bed, Behaviours } from './executor-suite.js'
+import { removeFolder } from '../lib/remove-folder.js'
 
 export const image = 'busybox:latest'
 const script = (text: string) => ({ Image: image, Command: ['sh', '-c', text] })
@@ -51,7 +52,7 @@ export async function engineBed(
     async close() {
       await engine.close()
       await close()
-      rmSync(dataRoot, { recursive: true, force: true })
+      removeFolder(dataRoot)
     },
   }
 }

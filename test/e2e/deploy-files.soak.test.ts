@@ -47,8 +47,6 @@ describe(
         { engine: 'docker' },
         { engine: 'podman' },
       ])
-      // Hardened hosts mount /dev/shm with noexec. Shipped scripts must still run.
-      hosts.host(1).run('mount -o remount,noexec /dev/shm')
       disks = mkdtempSync(join(tmpdir(), 'skep-disks-'))
       // Skep keeps no record of data in memory, such as `/run`. So each machine gets its own `/mnt` on a disk.
       for (const machine of [...hosts.all, hosts.outside])

@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process'
-import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { closeSync, existsSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { importBusybox } from './busybox.js'
@@ -11,6 +11,7 @@ import { eventually } from './eventually.js'
 import { request, type Reply, type RequestOptions } from './http-client.js'
 import { findProgram } from './needs.js'
 import { localNetwork } from './own-network.js'
+import { unmountBelow } from './remove-folder.js'
 
 export interface DockerdOptions {
   readonly args?: readonly string[]
@@ -196,9 +197,7 @@ export async function endTree(engine: DaemonProcess, dir: string): Promise<void>
   if (engine.running) for (const pid of descendantsOf(engine.pid)) endProcess(pid, 'SIGKILL')
   engine.signal('SIGKILL')
   await engine.exit()
-  const mounts = readFileSync('/proc/self/mounts', 'utf8').split('\n')
-  const paths = mounts.map((line) => line.split(' ')[1] ?? '').filter((path) => path.startsWith(`${dir}/`))
-  for (const path of paths.reverse()) spawnSync('umount', ['--lazy', path])
+  unmountBelow(dir)
 }
 
 /**
@@ -226,6 +225,8 @@ export function isolated(name: string, line: readonly string[]): DaemonProcess {
     'mkdir -p /run/docker /run/netns',
     'mount -t tmpfs tmpfs /run/docker',
     'mount -t tmpfs tmpfs /run/netns',
+    // The current dockerd has mounts of its own, and must see the tmpfs in skepd's data root.
+    'if mountpoint -q /tmp; then mount --make-shared /tmp; fi',
     localNetwork,
   ].join('\n')
   const isolate = '--pdeathsig KILL unshare --net --mount --propagation slave --pid --fork --kill-child'

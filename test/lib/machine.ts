@@ -23,6 +23,7 @@ mount -t sysfs sysfs /sys
 mount --move /run/cgroup /sys/fs/cgroup
 rmdir /run/cgroup
 mount --make-shared /run
+if mountpoint -q /tmp; then mount --make-shared /tmp; fi
 cat /proc/sys/kernel/random/uuid >/run/boot_id
 mount --bind /run/boot_id /proc/sys/kernel/random/boot_id
 echo 'nameserver 127.0.0.1' >/run/resolv.conf

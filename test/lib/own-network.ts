@@ -18,6 +18,7 @@ const script = `
 set -e
 mount -t proc proc /proc
 mount -t tmpfs tmpfs /run
+if mountpoint -q /tmp; then mount --make-shared /tmp; fi
 ${localNetwork}`
 
 /**

@@ -12,8 +12,7 @@ import { request, type Reply, type RequestOptions } from './http-client.js'
 /**
  * A private `podman system service` for one test file, with its own storage and socket. Needs `podman`.
  *
- * It is isolated like `Dockerd`, and has its own `/run` for the network's state. It shares the host's `/dev/shm`, which
- * holds the tasks' secrets.
+ * It is isolated like `Dockerd`, and has its own `/run` for the network's state.
  *
  * It runs without systemd, so it uses `cgroupfs`, logs events to a file, and runs no health checks. It uses `runc`,
  * because `crun` refuses hosts with both cgroup versions.

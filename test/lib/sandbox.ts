@@ -12,8 +12,8 @@ const isolate = '--pdeathsig KILL unshare --mount --propagation private --ipc --
 
 /**
  * Engines and package managers write to `/etc`, `/opt`, `/var` and the home folder, so these get an overlay in memory.
- * `/tmp` is the folder $1, because engines need a disk. The lines of $3 name paths that stay the machine's own.
- * The shell remains process 1 and reaps orphans.
+ * `/tmp` is the folder $1, because engines need a disk. It is shared, so that an engine with its own mounts sees the
+ * tmpfs in skepd's data root. The lines of $3 name paths that stay the machine's own. The shell remains process 1 and reaps orphans.
  */
 const script = `
 mount -t proc proc /proc
@@ -37,6 +37,7 @@ umount --lazy /dev/shm/machine
 rmdir /dev/shm/machine
 touch ${machineNetwork}
 mount --bind /proc/self/ns/net ${machineNetwork}
+mount --make-shared /tmp
 cd "$PWD"
 shift 3
 unshare --net sh -euc '${localNetwork}' sh "$@"

@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { DaemonProcess } from './daemon-process.js'
@@ -6,6 +6,7 @@ import { documented } from './documented-responses.js'
 import { eventually } from './eventually.js'
 import { request, type Reply, type RequestOptions } from './http-client.js'
 import { skepdPath } from './programs.js'
+import { removeFolder } from './remove-folder.js'
 
 export interface SkepdOptions {
   /** Path of another build of skepd. */
@@ -48,7 +49,7 @@ export class Skepd {
       return skepd
     } catch (error) {
       await skepd.#end('SIGKILL')
-      rmSync(skepd.dir, { recursive: true, force: true })
+      removeFolder(skepd.dir)
       throw error
     }
   }
@@ -117,7 +118,7 @@ export class Skepd {
     } finally {
       this.#process.signal('SIGKILL')
       await this.#process.exit()
-      rmSync(this.dir, { recursive: true, force: true })
+      removeFolder(this.dir)
     }
   }
 

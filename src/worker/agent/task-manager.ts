@@ -45,6 +45,8 @@ export class TaskManager {
   #isUpdated = false
   /** True if the task has ended but its container was started again (say, by `docker start`) and must be stopped. */
   #isRevived = false
+  /** False until the secrets and configs of the ended task are deleted. */
+  #areFilesRemoved = false
   #step: Step = { kind: 'idle' }
   #abort = new AbortController()
   /** Wakes the `#run` loop when it is waiting for something to do. */
@@ -180,6 +182,9 @@ export class TaskManager {
       this.#env.log.info({ task: this.#task.id }, 'someone started the container of an old task; stopping it')
       await this.resolve()?.shutdown(this.#abort.signal)
       this.#isRevived = false
+    } else if (this.#status.state > TaskState.Running && !this.#areFilesRemoved) {
+      await this.resolve()?.removeFiles?.()
+      this.#areFilesRemoved = true
     } else if (this.#step.kind === 'idle') {
       await new Promise<void>((resolve) => {
         this.#wake = resolve

@@ -105,6 +105,8 @@ export interface Controller {
   wait(signal: AbortSignal): Promise<void>
   /** Stops the container with its stop signal and grace period. Resolves when it has stopped. */
   shutdown(signal: AbortSignal): Promise<void>
+  /** Deletes the secrets and configs of a task that has ended. Its container stays, for its logs. */
+  removeFiles?(): Promise<void>
   /** Removes the task's container and everything else that the task left on the node. */
   remove(signal: AbortSignal): Promise<void>
   /** Returns the container's ID, PID and exit code. They may be cached from the last life cycle call. */

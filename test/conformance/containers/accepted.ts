@@ -25,7 +25,7 @@ export const containerDifferences: readonly AcceptedDifference[] = [
     steps: /^container of (files|twice)$/,
     at: /^body\.(HostConfig\.)?Mounts$/,
     docker: /^(absent|\[\])$/,
-    skep: /"Source":"\/dev\/shm\/skep-/,
+    skep: /"Source":"[^"]*\/task-files\//,
   },
   {
     name: 'file-per-reference',

@@ -171,7 +171,7 @@ export class DockerController implements Controller {
     if (error.code === 'NotFound' && /no such image/i.test(error.message)) {
       throw noSuchImage(image, undefined, error)
     }
-    throw error
+    throw this.#host.files.explain(error)
   }
 
   /**
@@ -315,6 +315,10 @@ export class DockerController implements Controller {
     }
   }
 
+  removeFiles(): Promise<void> {
+    return this.#host.files.remove(this.#task.id)
+  }
+
   async remove(signal: AbortSignal): Promise<void> {
     let id = await this.#ended(signal)
     await this.#engineStep(signal, async () => {
@@ -330,7 +334,7 @@ export class DockerController implements Controller {
           id = (await this.#inspect(signal))?.Id
         }
       }
-      await this.#host.files.remove(this.#task.id)
+      await this.removeFiles()
     })
     await this.#host.networks.release(this.#task, signal)
   }

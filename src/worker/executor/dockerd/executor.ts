@@ -1,3 +1,4 @@
+import { join } from 'node:path'
 import type { EngineInfo } from '../../engine/responses.js'
 import type { DataPath } from '../../dataplane/interface.js'
 import type { DockerEngine } from '../../engine/index.js'
@@ -17,6 +18,7 @@ import { HealthRunner } from './health-runner.js'
 import { Images, type ImagesOptions } from './images.js'
 import { KernelMeter } from './kernel-meter.js'
 import { EngineNetworks } from './networks.js'
+import { PrivateTmpfs } from './private-tmpfs.js'
 import { TaskNamespaces } from './task-namespaces.js'
 
 export interface DockerExecutorOptions extends ImagesOptions {
@@ -36,19 +38,22 @@ export class DockerExecutor implements Executor {
   readonly meter: KernelMeter
   readonly #options: DockerExecutorOptions
   readonly #host: ControllerHost
+  readonly #tmpfs: PrivateTmpfs
   #swept = false
 
   constructor(env: Env, engine: DockerEngine, options: DockerExecutorOptions) {
     this.#options = options
     const api = new EngineApi(engine)
     this.meter = new KernelMeter(env, api)
+    // Like Docker, use the data root. Containers often mount `/dev/shm` or `/run`, and would see a tmpfs below them.
+    this.#tmpfs = new PrivateTmpfs(join(options.dataRoot, 'task-files'))
     const attachers = new Map<DockerEngine['kind'], Attacher>()
     this.#host = {
       env,
       api,
       events: new ContainerEvents(env, api),
       health: new HealthRunner(env, api),
-      files: new FileStore(env, options.dataRoot),
+      files: new FileStore(env, this.#tmpfs),
       // Docker and Podman attach containers to networks differently. Decide on each access, because we cannot tell
       // which engine this is until it is up, and it may start after skepd.
       get networks() {

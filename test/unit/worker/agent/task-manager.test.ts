@@ -482,3 +482,17 @@ test('local mounts are reported before the start, and for a container that alrea
   assert.deepEqual(adopted.reports, [{ ...status, localMounts: [0, 1] }])
   await Promise.all([fresh.manager.close(), adopted.manager.close()])
 })
+
+test('the secrets of a task are deleted once, as soon as it has ended in any way', async () => {
+  const ends: readonly Behaviour[] = [{ exit: { code: 1, afterMs: 500 } }, { prepareError: 'no image' }, {}]
+  for (const behaviour of ends) {
+    const removedAt: TaskState[] = []
+    const removeFiles = (): Promise<void> => Promise.resolve(void removedAt.push(manager.status.state))
+    const { env, task, manager } = setup(behaviour, {}, undefined, { removeFiles })
+    await runFor(env, 1000)
+    manager.update({ ...task, desiredState: TaskState.Shutdown })
+    await runFor(env, 1000)
+    assert.deepEqual(removedAt, [manager.status.state])
+    assert.ok(manager.status.state > TaskState.Running)
+  }
+})

@@ -54,7 +54,11 @@ test(
       ['. 700', './key 600', './link 777', './run 755', './sub 755', './sub/blank 644', './sub/empty 755'],
     )
 
-    const store = new FileStore(new SimulatedEnv(), temporaryFolder(t), [])
+    const store = new FileStore(new SimulatedEnv(), {
+      path: temporaryFolder(t),
+      mount: () => Promise.resolve(),
+      isMounted: () => Promise.resolve(true),
+    })
     const file = {
       kind: 'secret',
       id: 's',
