@@ -1,6 +1,3 @@
-import { inTime } from '../env/deadline.js'
-import type { Env } from '../env/env.js'
-import { errorText } from '../model/errors.js'
 import type { NetworkConsumer } from '../worker/agent/index.js'
 import type { ListCsiPlugins } from '../worker/csi/plugin.js'
 import type { Finding } from '../worker/doctor/index.js'
@@ -26,17 +23,4 @@ export interface Host {
 export interface HostNetwork extends NetworkConsumer {
   /** Removes the swarm's networks from the kernel. */
   remove(): Promise<void>
-}
-
-const engineTimeoutMs = 10_000
-
-/** Removes the swarm's networks from the host. If the engine is down or hangs, logs a warning and continues. */
-export async function removeNetworks(env: Env, { executor, network }: Host): Promise<void> {
-  const removed = Promise.resolve(executor.removeNetworks?.()).then(() => true)
-  const outcome = await inTime(env, engineTimeoutMs, removed).catch(errorText)
-  if (outcome !== true) {
-    const err = outcome ?? 'the engine is slow to answer'
-    env.log.warn({ err }, 'could not remove the networks of the swarm from the engine')
-  }
-  await network.remove()
 }

@@ -17,7 +17,8 @@ import type { Backup } from './backup/backup.js'
 import type { BackupManifest } from './backup/format.js'
 import type { Bootstrap } from './bootstrap.js'
 import { joinCluster } from './certificates.js'
-import { removeNetworks, type Host } from './host.js'
+import type { Host } from './host.js'
+import { HostCleanup } from './host-cleanup.js'
 import { lookUpNames, nodeAddresses } from './host-names.js'
 import type { InitPlan } from './init-request.js'
 import { planJoin, type JoinPlan } from './join-request.js'
@@ -60,6 +61,7 @@ export class Node {
   readonly #env: IoEnv
   readonly #options: NodeOptions
   readonly #directory: SwarmDirectory
+  readonly #cleanup: HostCleanup
   readonly #changes = new SerialQueue()
   #state: LocalNodeState = 'inactive'
   /** The reason for the state `error` or `locked`. */
@@ -74,6 +76,7 @@ export class Node {
     this.#env = env
     this.#options = options
     this.#directory = new SwarmDirectory(env.files, options.dataRoot)
+    this.#cleanup = new HostCleanup(env, options.host, options.dataRoot)
   }
 
   status(): NodeStatus {
@@ -194,7 +197,11 @@ export class Node {
   leave(force: boolean): Promise<void> {
     return this.#changes.run(async () => {
       const [state, roles] = [this.#state, this.#roles]
-      if (state === 'inactive') throw new SwarmError('Unavailable', 'This node is not part of a swarm')
+      if (state === 'inactive') {
+        // The node may have lost its data root, and still run the containers of its swarm.
+        if (force && (await this.#cleanup.run()) > 0) return
+        throw new SwarmError('Unavailable', 'This node is not part of a swarm')
+      }
       // Also require `force` for a manager that failed to start, because its database may still be repairable.
       const hasDatabase =
         roles === undefined && this.#env.files.size(this.#directory.managerDatabase) !== undefined
@@ -313,6 +320,7 @@ export class Node {
     const saved = directory.readState()
     if (saved === undefined) {
       if (directory.holdsCertificate) throw directory.withoutState()
+      this.#cleanup.resume()
       return this.#enter('inactive')
     }
     const keys = await directory.loadKeys(unlockKey)
@@ -395,18 +403,25 @@ export class Node {
     this.#activate(roles)
   }
 
-  #startRoles(keys: KeyReadWriter, state: SavedNodeState, bootstrap?: Bootstrap): Promise<Roles> {
-    return startRoles(this.#env, this.#options.host, this.#directory, {
+  async #startRoles(keys: KeyReadWriter, state: SavedNodeState, bootstrap?: Bootstrap): Promise<Roles> {
+    this.#cleanup.pause()
+    const roles = await startRoles(this.#env, this.#options.host, this.#directory, {
       keys,
       state,
       bootstrap,
       onRemoved: (reason) => this.#onRemoved(reason),
       onUnsupported: (error) => this.#onUnsupported(error),
+    }).catch((error: unknown) => {
+      this.#cleanup.resume()
+      throw error
     })
+    await this.#cleanup.finish()
+    return roles
   }
 
   async #stop(scope?: StopScope): Promise<void> {
     await this.#cancelAttempts()
+    this.#cleanup.pause()
     if (this.#roles !== undefined) await stopRoles(this.#roles, scope)
     this.#roles = undefined
   }
@@ -425,7 +440,7 @@ export class Node {
 
   async #clearHost(): Promise<void> {
     if (this.#roles !== undefined) await leaveRoles(this.#roles)
-    await removeNetworks(this.#env, this.#options.host)
+    await this.#cleanup.run()
   }
 
   async #cancelAttempts(): Promise<void> {

@@ -104,6 +104,10 @@ export class FakeExecutor implements Executor {
     }
   }
 
+  removeFormerTasks(): Promise<number> {
+    return Promise.resolve(0)
+  }
+
   close(): Promise<void> {
     return Promise.resolve()
   }

@@ -81,6 +81,8 @@ const lastSessionMs = 3000
 /** How long tasks have to stop when the node leaves; then their containers are removed by force. */
 const leaveStopMs = 10_000
 const leaveRemoveMs = 5000
+/** Limits one attempt to stop the containers of earlier memberships. */
+const formerTasksMs = 30_000
 
 /**
  * The worker role of a node: runs the tasks that the managers assign, and reports their statuses.
@@ -233,6 +235,7 @@ export class Agent {
   async #start(): Promise<void> {
     const { nodeId, hostname, executor, openStorage, network, dial } = this.#options
     this.#facts = await this.#describe()
+    await this.#removeFormerTasks()
     if (this.#isAbandoned) return
     const db = await openStorage()
     if (network && this.#driverProblem === untriedDriver && (await db.loadTables())?.nodes.has(nodeId)) {
@@ -298,6 +301,21 @@ export class Agent {
     this.#describeLater(session)
     this.#watchEngine(session)
     this.usage.start()
+  }
+
+  /**
+   * Removes the containers of earlier memberships, so that no task starts beside its predecessor.
+   * @throws {SwarmError} Unavailable while one of them may still run.
+   */
+  async #removeFormerTasks(): Promise<void> {
+    const { executor, nodeId } = this.#options
+    if (this.#isAbandoned) return
+    await withDeadline(this.#env, formerTasksMs, (signal) =>
+      executor.removeFormerTasks(nodeId, signal),
+    ).catch((cause: unknown) => {
+      const text = `could not stop the containers of an earlier membership: ${errorText(cause)}`
+      throw new SwarmError('Unavailable', text, { cause })
+    })
   }
 
   /** Reports the node as down while its engine is down, so that its tasks move elsewhere and it gets no new ones. */

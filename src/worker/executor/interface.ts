@@ -28,6 +28,13 @@ export interface Executor {
   /** Force-removes the container of a task that the agent no longer knows. */
   removeTaskContainer(containerId: string): Promise<void>
   /**
+   * Stops and removes the task containers that this daemon created in earlier memberships.
+   * @param nodeId the node whose containers stay. Undefined after the node has left: then nothing of any task stays.
+   * @returns how many containers there were.
+   * @throws {SwarmError} if the engine is down, or one of them may still run.
+   */
+  removeFormerTasks(nodeId: string | undefined, signal: AbortSignal): Promise<number>
+  /**
    * Calls `listener` with a task's ID whenever its container starts, even if a user started it. If start events may
    * have been missed, calls it for every running task. @returns a function that unsubscribes.
    */

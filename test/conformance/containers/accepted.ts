@@ -28,6 +28,14 @@ export const containerDifferences: readonly AcceptedDifference[] = [
     skep: /"Source":"[^"]*\/task-files\//,
   },
   {
+    name: 'owner-label',
+    reason: 'A skepd finds its containers by this label after it has lost the files of its swarm.',
+    steps: /^container of /,
+    at: /^body\.Config\.Labels\.skep\.owner$/,
+    docker: /^absent$/,
+    skep: /:<skepd folder>\/data"$/,
+  },
+  {
     name: 'file-per-reference',
     reason: 'dockerd has one file for each secret: the last reference says whose it is everywhere.',
     steps: /^file \/run\/secrets\/below\/first of twice$/,

@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { formatUnlockKey, KeyReadWriter } from '../../../src/ca/index.js'
 import { clusterOf } from '../../../src/model/cluster-of.js'
 import { latestClusterVersion } from '../../../src/model/cluster-version.js'
-import { clusterError } from '../../../src/model/errors.js'
+import { clusterError, SwarmError } from '../../../src/model/errors.js'
 import { FairShare } from '../../../src/node/cluster-port/fair-share.js'
 import type { Node } from '../../../src/node/node.js'
 import { SwarmDirectory } from '../../../src/node/state-file.js'
@@ -1040,3 +1040,68 @@ history(
     }
   },
 )
+
+/** Runs a task on the manager, and returns a function that tells whether its container still exists. */
+async function runTask(swarm: Swarm, machine: Machine): Promise<() => boolean> {
+  const { control } = await nodeOf(machine).manager()
+  await control.createService({ spec: { Name: 'db', TaskTemplate: { ContainerSpec: { Image: 'db' } } } })
+  await swarm.converge()
+  const [container = assert.fail('no container')] = machine.engine.containers()
+  return () => machine.engine.find(container.id) !== undefined
+}
+
+const engineDown = () => Promise.reject(new SwarmError('Unavailable', 'the engine is down'))
+
+const brokenStates: Readonly<Record<string, (swarm: Swarm, machine: Machine) => unknown>> = {
+  error: (swarm, machine) => swarm.files(machine).write('/data/swarm/node-state.json', 'damaged', 0o600),
+  inactive: (swarm, machine) => swarm.files(machine).remove('/data/swarm'),
+  pending: () => mock.method(SimExecutor.prototype, 'describe', engineDown),
+  locked: async (_swarm, machine) => {
+    await machine.start()
+    await nodeOf(machine).init({ ListenAddr, ForceNewCluster: true, AutoLockManagers: true })
+    await machine.stop()
+  },
+}
+
+for (const [state, enter] of Object.entries(brokenStates)) {
+  history(`a forced leave removes the containers of a node in the state ${state}`, async (swarm, first) => {
+    const exists = await runTask(swarm, first)
+    await first.stop()
+    await enter(swarm, first)
+    await first.start()
+    assert.deepEqual([stateOf(first), exists()], [state, true])
+    await nodeOf(first).leave(true)
+    assert.deepEqual([stateOf(first), exists()], ['inactive', false])
+  })
+}
+
+history('a node finishes its leave when its engine is back, even after a restart', async (swarm, first) => {
+  const exists = await runTask(swarm, first)
+  await first.stop()
+  mock.method(SimExecutor.prototype, 'describe', engineDown)
+  mock.method(SimExecutor.prototype, 'removeFormerTasks', engineDown)
+  await first.start()
+  await nodeOf(first).leave(true)
+  await first.stop()
+  await first.start()
+  await pause(swarm.cluster.world, 60_000)
+  assert.deepEqual([stateOf(first), exists()], ['inactive', true])
+  mock.reset()
+  await swarm.until(() => !exists())
+})
+
+history('a new membership waits until the containers of the former one are gone', async (swarm, first) => {
+  const existsOld = await runTask(swarm, first)
+  await first.stop()
+  await swarm.files(first).remove('/data/swarm')
+  await first.start()
+  mock.method(SimExecutor.prototype, 'removeFormerTasks', failWith('cannot kill the container'))
+  await assert.rejects(nodeOf(first).init({ ListenAddr }), /earlier membership: cannot kill the container/)
+  await assert.rejects(nodeOf(first).leave(true), /not part of a swarm/)
+  mock.reset()
+  await nodeOf(first).init({ ListenAddr })
+  assert.equal(existsOld(), false)
+  const existsNew = await runTask(swarm, first)
+  await pause(swarm.cluster.world, 60_000)
+  assert.equal(existsNew(), true, 'the unfinished leave does not touch the new membership')
+})

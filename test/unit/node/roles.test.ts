@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { KeyReadWriter, nodeTlsOptions, type NodeRole } from '../../../src/ca/index.js'
 import { silentLog } from '../../../src/env/log.js'
-import { removeNetworks } from '../../../src/node/host.js'
+import { HostCleanup } from '../../../src/node/host-cleanup.js'
 import { Membership } from '../../../src/node/membership.js'
 import { admit, type AdmissionOptions } from '../../../src/node/roles/witness-admission.js'
 import { WitnessDirectory, type WitnessState } from '../../../src/node/roles/witness-directory.js'
@@ -177,7 +177,7 @@ test('a member writes only what has changed, trusts only a root that signed it, 
   assert.deepEqual(written, [{ managers: [manager] }])
 })
 
-test('a node that leaves removes its own network, even if the engine fails or hangs', async () => {
+test('a node that leaves removes its own network, even if the engine fails or hangs', async (t) => {
   const cases = [
     [() => Promise.resolve(), []],
     [() => Promise.reject(new Error('failed')), [{ err: 'failed' }]],
@@ -189,7 +189,9 @@ test('a node that leaves removes its own network, even if the engine fails or ha
     const host = newHost(logging)
     Object.assign(host.executor, { removeNetworks: removeInEngine })
     const network = { ...host.network, remove: () => Promise.resolve(void events.push('removed')) }
-    await Promise.all([removeNetworks(logging, { ...host, network }), logging.advanceAsync(10_000)])
-    assert.deepEqual(events, [...warnings, 'removed'])
+    const cleanup = new HostCleanup(logging, { ...host, network }, temporaryFolder(t))
+    await Promise.all([cleanup.run(), logging.advanceAsync(15_000)])
+    cleanup.pause()
+    assert.deepEqual(events, ['removed', ...warnings])
   }
 })

@@ -44,6 +44,7 @@ import { logQuery, readLog } from './log-reader.js'
 import { fileBindTargets } from './mount-points.js'
 import { checkMountOptions, withCreatedSources } from './old-engines.js'
 import { wasOomKilled } from './oom-kills.js'
+import { ownerLabel, type Owner } from './owner.js'
 
 /** The services that all controllers of one executor share. */
 export interface ControllerHost {
@@ -54,6 +55,7 @@ export interface ControllerHost {
   readonly files: FileStore
   readonly images: Images
   readonly networks: Attacher
+  readonly owner: Owner
   readonly socketMounts: SocketMounts | undefined
 }
 
@@ -104,8 +106,9 @@ export class DockerController implements Controller {
       const body = usesDiscovery(task.serviceAnnotations.labels)
         ? await this.#withDiscoverySocket(config, signal)
         : ((await this.#host.socketMounts?.redirect(config)) ?? config)
+      const Labels = { ...body.Labels, [ownerLabel]: this.#host.owner.label }
       try {
-        await this.#host.api.createContainer(taskName(task), body, signal)
+        await this.#host.api.createContainer(taskName(task), { ...body, Labels }, signal)
       } catch (error) {
         await this.#afterCreateFailed(error, image, signal)
       }

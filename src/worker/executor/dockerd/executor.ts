@@ -3,7 +3,7 @@ import type { EngineInfo } from '../../engine/responses.js'
 import type { DataPath } from '../../dataplane/interface.js'
 import type { DockerEngine } from '../../engine/index.js'
 import type { Env } from '../../../env/env.js'
-import { hasCode } from '../../../model/errors.js'
+import { errorText, hasCode } from '../../../model/errors.js'
 import type { GenericResource, NodeDescription } from '../../../model/spec/index.js'
 import { nodeIdLabel, taskIdLabel } from '../container-config.js'
 import { parseLabels } from '../generic-resources.js'
@@ -18,6 +18,7 @@ import { HealthRunner } from './health-runner.js'
 import { Images, type ImagesOptions } from './images.js'
 import { KernelMeter } from './kernel-meter.js'
 import { EngineNetworks } from './networks.js'
+import { Owner, ownerLabel } from './owner.js'
 import { PrivateTmpfs } from './private-tmpfs.js'
 import { TaskNamespaces } from './task-namespaces.js'
 
@@ -32,6 +33,9 @@ export interface DockerExecutorOptions extends ImagesOptions {
   /** Redirects mounts of the engine's socket to Skep's API. If absent, such mounts reach the engine itself. */
   readonly socketMounts?: SocketMounts | undefined
 }
+
+/** How long the containers of a former membership have to stop. Their tasks, which could say more, are gone. */
+const formerStopSeconds = 10
 
 /** Runs tasks as containers of a Docker engine, or of Podman's Docker-compatible service. */
 export class DockerExecutor implements Executor {
@@ -61,6 +65,7 @@ export class DockerExecutor implements Executor {
         attachers.set(engine.kind, attacher)
         return attacher
       },
+      owner: new Owner(options.dataRoot),
       images: new Images(env, api, options),
       socketMounts: options.socketMounts,
     }
@@ -108,8 +113,8 @@ export class DockerExecutor implements Executor {
   }
 
   /**
-   * Warns about task containers that belong to other node IDs. They are not removed, because only an operator can tell
-   * leftovers from the containers of another running daemon.
+   * Warns about the task containers of another daemon. They are not removed, because only an operator knows whether
+   * that daemon is still in use.
    */
   #warnAboutOtherNodes(nodeIds: ReadonlySet<string>): void {
     for (const id of nodeIds) {
@@ -131,6 +136,31 @@ export class DockerExecutor implements Executor {
     } catch (error) {
       if (!hasCode(error, 'NotFound')) throw error
     }
+  }
+
+  async removeFormerTasks(nodeId: string | undefined, signal: AbortSignal): Promise<number> {
+    const { api, env, owner } = this.#host
+    const former = (await api.listContainers(ownerLabel)).filter(
+      ({ Labels, Names }) =>
+        owner.isResponsibleFor(Labels?.[ownerLabel]) &&
+        Labels?.[nodeIdLabel] !== nodeId &&
+        // A standalone container has the same labels if its image was committed from a task's container.
+        Names?.some((name) => name.endsWith(`.${Labels?.[taskIdLabel]}`)),
+    )
+    signal.throwIfAborted()
+    await Promise.all(
+      former.map(async ({ Id: container }) => {
+        env.log.info({ container }, 'removing the container of a task of a former membership')
+        await api.stopContainer(container, formerStopSeconds, signal).catch((error: unknown) => {
+          if (!hasCode(error, 'NotFound')) throw error
+        })
+        await this.removeTaskContainer(container).catch((error: unknown) => {
+          env.log.warn({ container, err: errorText(error) }, 'could not remove a stopped container')
+        })
+      }),
+    )
+    if (nodeId === undefined && !signal.aborted) await this.#tmpfs.unmount()
+    return former.length
   }
 
   onRunning(listener: (taskId: string) => void): () => void {

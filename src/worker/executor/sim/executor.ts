@@ -63,6 +63,14 @@ export class SimExecutor implements Executor {
     return Promise.resolve()
   }
 
+  async removeFormerTasks(nodeId: string | undefined): Promise<number> {
+    const former = this.#world
+      .containers()
+      .filter(({ spec: { labels } }) => labels[taskIdLabel] !== undefined && labels[nodeIdLabel] !== nodeId)
+    for (const { id } of former) await this.removeTaskContainer(id)
+    return former.length
+  }
+
   onRunning(listener: (taskId: string) => void): () => void {
     return this.#world.onStart(({ spec }) => {
       const taskId = spec.labels[taskIdLabel]
