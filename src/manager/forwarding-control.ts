@@ -26,6 +26,7 @@ const names: Readonly<Record<keyof Control, true>> = {
   removeVolume: true,
   moveVolume: true,
   cancelVolumeMove: true,
+  useVolume: true,
   forgetVolume: true,
   deployStack: true,
   acknowledgeProblem: true,

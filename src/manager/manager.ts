@@ -18,7 +18,7 @@ import { SwarmError, errorText } from '../model/errors.js'
 import type { LogBatch, LogOptions, LogRequest, LogSelector } from '../model/logs.js'
 import type { Cluster, Node } from '../model/objects.js'
 import { NoLeaderError, type RaftDriver } from '../raft/index.js'
-import { obstaclesOn, rebalancerLoop, schedulerLoop } from './scheduler/index.js'
+import { dataSearchLoop, obstaclesOn, rebalancerLoop, schedulerLoop } from './scheduler/index.js'
 import { LoopRunner, type LoopFactory } from '../store/loop.js'
 import type { Store, View } from '../store/store.js'
 import { imageLoop } from './transfer/images/image-loop.js'
@@ -37,6 +37,7 @@ import { nodesWithOtherRoles, presentRole } from './present-role.js'
 import { resign } from './resign.js'
 import { RoleManager } from './role-manager.js'
 import { RootRotator, clusterTlsInfo, unconvergedNodes } from './root-rotation.js'
+import { inspectThrough } from '../wire/transfer/inspect-data.js'
 import { versionLoop } from './version-loop.js'
 
 /** The part of the Raft driver that a manager uses. */
@@ -133,6 +134,7 @@ export class Manager {
     this.#newCluster = options.newCluster
     const own = { nodeId: options.node.id, images: options.images }
     this.#transferLoops = [
+      dataSearchLoop(inspectThrough(env, options.openTunnel)),
       volumeMoverLoop(obstaclesOn, options.openTunnel),
       imageLoop(options.openTunnel, own),
       csiLoop({ ownNodeId: own.nodeId, openTunnel: options.openTunnel }),

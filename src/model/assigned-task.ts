@@ -19,6 +19,7 @@ export interface AssignedTask extends Pick<
   | 'registryAuth'
   | 'jobIteration'
   | 'migrated'
+  | 'expectedData'
   | 'volumes'
 > {
   /**

@@ -46,10 +46,19 @@ export function isTemplate({ source }: VolumeName): boolean {
   return source.includes('{{')
 }
 
-/** Whether a node's copy of a volume is up to date. It is stale once all its tasks have moved to other nodes. */
-export function isCurrent({ users, leftBy }: LocalVolume): boolean {
-  return users.length > 0 || leftBy.length === 0
+/** Whether a node's copy of a volume is up to date. */
+export function isCurrent({ oldSinceMs }: LocalVolume): boolean {
+  return oldSinceMs === undefined
 }
+
+/** Parses what users type for `skep volume`: the path of a bind mount, or else the name of a volume. */
+export function parseVolumeName(text: string): VolumeName {
+  return text.startsWith('/')
+    ? { type: 'bind', source: withoutEndSlash(text) }
+    : { type: 'volume', source: text }
+}
+
+const withoutEndSlash = (path: string) => path.replace(/(?<=[^/])\/+$/, '')
 
 const none: readonly never[] = []
 
@@ -61,7 +70,7 @@ export function declaredDataMounts(spec: TaskSpec | undefined): readonly DataMou
     const { Type: type, Source: source = '' } = mount
     if (type === 'volume') return source !== '' && isLocalVolume(mount) ? [{ type, source, index }] : none
     if ((type || 'bind') !== 'bind' || mount.ReadOnly === true || systemPath.test(source)) return none
-    return [{ type: 'bind', source: source.replace(/(?<=[^/])\/+$/, ''), index }]
+    return [{ type: 'bind', source: withoutEndSlash(source), index }]
   })
 }
 
@@ -132,7 +141,9 @@ const anyNode = {
  * volume has the same name before and after scheduling. Omits volumes whose name contains the task ID, because no later
  * task can use them.
  */
-export function dataMountsOf(task: Task): readonly DataMount[] {
+export function dataMountsOf(
+  task: Pick<Task, 'spec' | 'slot' | 'nodeId' | 'serviceId' | 'serviceAnnotations'>,
+): readonly DataMount[] {
   const mounts = declaredDataMounts(task.spec)
   if (!mounts.some(isTemplate)) return mounts
   const context = taskTemplateContext({ ...task, id: anyTaskId }, anyNode)
@@ -148,5 +159,20 @@ export function dataMountsOf(task: Task): readonly DataMount[] {
     // Ignore the mounts if a template is invalid. The node rejects the task later, and reports the error.
     if (error instanceof TemplateError) return none
     throw error
+  }
+}
+
+/** Expands the node placeholders that `dataMountsOf` leaves in a name. */
+export function volumeOn(
+  { type, source }: VolumeName,
+  { id, hostname, platform }: Parameters<typeof taskTemplateContext>[1],
+): VolumeName {
+  return {
+    type,
+    source: source
+      .replaceAll(anyNode.id, id)
+      .replaceAll(anyNode.hostname, hostname)
+      .replaceAll(anyNode.platform.Architecture, platform.Architecture ?? '')
+      .replaceAll(anyNode.platform.OS, platform.OS ?? ''),
   }
 }

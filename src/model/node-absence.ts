@@ -24,3 +24,6 @@ export function isOutOfService(node: Node | undefined): boolean {
 export function awaitsMigration(task: Task): boolean {
   return task.migrated !== undefined && task.status.state < TaskState.Running && isDesired(task)
 }
+
+/** How long a task with `skep.sticky=prefer` waits for the node with its data while that node restarts. */
+export const restartWaitMs = 600_000

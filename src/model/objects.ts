@@ -148,6 +148,13 @@ export interface Task extends Meta {
   readonly stopReason?: string
   /** Set once the task's local data is recorded in `localVolumes`, so that this happens only once. Not in the API. */
   readonly volumesRecorded?: true
+  /**
+   * Set once the leader has asked the nodes for the task's unknown volumes and paths. Has the IDs of the nodes that did
+   * not answer. Not in the API.
+   */
+  readonly unsearchedNodes?: readonly string[]
+  /** What the node must find in the mounts with these indexes. Set when a sticky task is assigned. Not in the API. */
+  readonly expectedData?: readonly (ExpectedData & { readonly index: number })[]
   /** Set on tasks that `skep migrate` imported from a Docker swarm, if they were assigned to a node. Not in the API. */
   readonly migrated?: FormerContainer
 }
@@ -186,6 +193,13 @@ export interface TaskStatus {
   readonly portless?: true
   /** The indexes of the `Mounts` that keep data on the node's disks. Set from STARTING on. Not in the API. */
   readonly localMounts?: readonly number[]
+  /** The newest stamps of a sticky task's local mounts, by index. Not in the API. */
+  readonly stamps?: readonly { readonly index: number; readonly stamp: Stamp }[]
+  /**
+   * Set while the mount with this index has the wrong data, which keeps the task from starting, or while the container
+   * `writer` also writes there. Not in the API.
+   */
+  readonly dataFault?: { readonly index: number; readonly writer?: string }
   /**
    * Set if the container started before overlay networking worked on its node, or has lost an interface. It then
    * cannot reach other nodes. Not in the API.
@@ -235,6 +249,8 @@ export interface Node extends Meta {
     readonly tasksHeldUntilMs?: number
     /** The same moment in Unix time, for users. */
     readonly tasksHeldUntilUnixMs?: number
+    /** Set for `restartWaitMs` if the node is down, but only seems to restart its host, engine or skepd. */
+    readonly isRestarting?: true
     /** Indicates whether the node's containers are still running. Set only while it is `disconnected`. */
     readonly evidence?: Evidence
   }
@@ -355,11 +371,41 @@ export interface LocalVolume extends Meta {
    * The replicas, such as `db.1`, that used the volume here but then moved to another node and left the data behind.
    */
   readonly leftBy: readonly string[]
+  /** When this copy lost its last replica (Unix ms). Tasks then start on it only if a user names it. */
+  readonly oldSinceMs?: number
+  /** Set if only a search of the nodes has seen this copy. No task has used it, and no user has chosen it. */
+  readonly isFound?: true
+  /** The newest stamp that the node has reported. Absent if the data may never have existed. */
+  readonly stamp?: Stamp
   /**
    * If set, tasks may not use the volume on this node, and this text explains why. Running tasks are stopped, and their
    * replacements wait and show the text to the user.
    */
   readonly hold?: string
+}
+
+/**
+ * Describes a volume at a moment when a task used it. The node writes `id` and `atMs` onto the volume's folder, and
+ * the managers record the newest stamp. So a folder that was replaced, or restored from a snapshot, no longer matches.
+ */
+export interface Stamp {
+  /** Identifies the folder. Absent if skepd cannot write extended attributes there. */
+  readonly id?: string
+  /** Unix ms. It grows with each stamp, even if the node's clock steps back. */
+  readonly atMs: number
+  readonly hasFiles?: boolean
+}
+
+/** What a task may find in one of its mounts. */
+export interface ExpectedData {
+  /** The data must be at least as new as this stamp. */
+  readonly stamp?: Stamp
+  /** Accepts a different folder, if it has files. */
+  readonly mayBeReplaced?: true
+  /** Accepts the recorded folder, even if its files are gone. */
+  readonly mayBeEmptied?: true
+  /** The node's copy has been out of date since this time (Unix ms), so the task may start only if it has no files. */
+  readonly oldSinceMs?: number
 }
 
 /** A move of named local volumes to another node. See `src/worker/transfer/DESIGN.md`. */

@@ -13,7 +13,7 @@ import type { SwarmBackend } from './backend.js'
 import type { Plain, RouteContext } from './context.js'
 import { sendJson } from './http/response.js'
 import { strictBoolean } from './http/query.js'
-import { inTurns } from './in-turns.js'
+import { inTurns } from '../env/in-turns.js'
 import { doctorOperation, FindingSchema } from './schema/doctor.js'
 
 interface ExaminedNode {

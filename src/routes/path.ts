@@ -1,17 +1,12 @@
 import type { FastifyInstance } from 'fastify'
-import { withDeadline } from '../env/deadline.js'
 import { fileIdentity } from '../env/file-identity.js'
-import { errorText } from '../model/errors.js'
-import type { Node } from '../model/objects.js'
-import { invoke } from '../wire/transfer/calls.js'
-import { volumeCalls } from '../wire/transfer/volume-calls.js'
+import { inTurns } from '../env/in-turns.js'
 import type { Plain, RouteContext } from './context.js'
 import { lines } from './http/query.js'
 import { sendJson } from './http/response.js'
-import { inTurns } from './in-turns.js'
+import { inspectorOf } from './local-volumes/inspector.js'
 import { pathOperations as operations } from './schema/path.js'
 
-const nodeTimeoutMs = 10_000
 const nodesAtOnce = 100
 
 /** Lets `skep deploy` find out where the sources of bind mounts are. */
@@ -27,22 +22,12 @@ export function pathRoutes(app: FastifyInstance, context: RouteContext): void {
   app.get<Plain>('/skep/v1/paths', { schema: operations.find }, async ({ query }, reply) => {
     const { view } = await swarm.manager()
     const nodes = view.nodes.list().filter(({ witness }) => witness !== true)
-    const asked = inTurns(nodes, nodesAtOnce, (node) => findOn(context, node, lines(query, 'paths')))
+    const names = lines(query, 'paths').map((source) => ({ type: 'bind', source }) as const)
+    const asked = inTurns(nodes, nodesAtOnce, async (node) => {
+      const facts = await inspectorOf(context)(node, names)
+      const paths = facts && names.flatMap(({ source }, at) => (facts[at]?.exists ? source : []))
+      return { nodeId: node.id, hostname: node.description?.Hostname || node.id, ...(paths && { paths }) }
+    })
     return sendJson(reply, { nodes: await Promise.all(asked) })
   })
-}
-
-async function findOn({ env, backend }: RouteContext, node: Node, paths: readonly string[]) {
-  const named = { nodeId: node.id, hostname: node.description?.Hostname || node.id }
-  if (node.status.state !== 'ready') return named
-  const peer = { name: node.id, openTunnel: () => backend.swarm.connectToEngine(node.id, 'skep deploy') }
-  try {
-    const found = await withDeadline(env, nodeTimeoutMs, (signal) =>
-      invoke({ peer, call: volumeCalls.findPaths, args: [...paths] }, signal),
-    )
-    return { ...named, paths: paths.filter((path) => found.includes(path)) }
-  } catch (error) {
-    env.log.warn({ node: node.id, err: errorText(error) }, 'cannot look for paths')
-    return named
-  }
 }

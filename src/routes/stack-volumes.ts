@@ -84,7 +84,7 @@ function nodeConstraintsOf({ TaskTemplate: task }: ServiceSpec): readonly string
 function singleCopyNote(view: View, key: string, services: ReadonlySet<string>): string {
   const hostnames = view.localVolumes
     .by('volume', key)
-    .filter(isCurrent)
+    .filter((copy) => isCurrent(copy) && copy.isFound !== true)
     .map((copy) => hostnameOfCopy(view, copy))
     .sort()
   const names = [...services].join(', ')

@@ -14,12 +14,12 @@ import { formatTime } from '../model/time.js'
 import { servicesWithData } from '../store/service-data.js'
 import type { View } from '../store/store.js'
 import type { RouteContext, WithId } from './context.js'
+import { inspectorOf } from './local-volumes/inspector.js'
 import { sendJson } from './http/response.js'
 import { lines, strictBoolean, type Query } from './http/query.js'
 import { registryAuths } from './registry-auths.js'
 import { stackOperations as operations, type StackBody } from './schema/stacks.js'
 import { specChanges } from './services/spec-changes.js'
-import { searchVolumes } from './local-volumes/search.js'
 import { reachWarning } from './networks/reach.js'
 import { checkNewNetworks } from './stack-networks.js'
 import { volumeNotes } from './stack-volumes.js'
@@ -81,7 +81,7 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
         networkPlugins: await checkNewNetworks(context, view, body.networks ?? []),
       })
       const unplaced = await findUnplaced(env, view, changes, closing)
-      const { notes } = await searchVolumes(context, view, body.services ?? [])
+      const notes = await checkData(context, view, body)
       return sendJson(reply, {
         basis,
         changes: changes.map(described),
@@ -97,7 +97,7 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
     const prune = strictBoolean(query, 'prune')
     const { basis = '', author = '' } = query
     const { control, view } = await swarm.manager()
-    const { found } = await searchVolumes(context, view, body.services ?? [])
+    await checkData(context, view, body)
     const { changes } = await control.deployStack({
       name: params.id,
       stack: completed(body),
@@ -105,7 +105,6 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
       leaveData: lines(query, 'leaveData'),
       dryRun: false,
       networkPlugins: await checkNewNetworks(context, view, body.networks ?? []),
-      foundVolumes: found,
       registryAuths: registryAuths(request.headers['x-registry-config']),
       ...(basis !== '' && { basis }),
       // Strip control characters, because other users see the author in their terminals.
@@ -113,6 +112,11 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
     })
     return sendJson(reply, { changes: changes.map(described) })
   })
+}
+
+async function checkData(context: RouteContext, view: View, { services = [] }: StackBody) {
+  const { checkStackData } = await import('./local-volumes/search.js')
+  return checkStackData(view, services, inspectorOf(context))
 }
 
 function completed({

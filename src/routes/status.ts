@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { findService } from '../manager/control/lookup.js'
-import { findProblems, type Problems, type ProblemScope } from '../manager/problems/index.js'
+import type { Problems, ProblemScope } from '../manager/problems/index.js'
 import type { ProblemFacts } from '../manager/problems/problem.js'
 import { hasCode, SwarmError } from '../model/errors.js'
 import type { NodeState, Service } from '../model/objects.js'
@@ -24,6 +24,9 @@ import { statusOperations as operations } from './schema/status.js'
 import { cronStateOf } from './services/cron.js'
 import { revisionEntries } from './services/revision-entries.js'
 
+/** Workers never load this code. */
+const loadProblems = () => import('../manager/problems/index.js')
+
 /** The routes behind `skep status`. They work on any manager, and the status itself even without a leader. */
 export function statusRoutes(app: FastifyInstance, { backend: { swarm }, env }: RouteContext): void {
   app.get<Plain>('/skep/v1/status', { schema: operations.status }, async ({ query }, reply) => {
@@ -34,6 +37,7 @@ export function statusRoutes(app: FastifyInstance, { backend: { swarm }, env }: 
     const facts = problemFacts(manager, hasLeader)
     const { nowMs } = facts
     const services = selectServices(view, name)
+    const { findProblems } = await loadProblems()
     const problems = findProblems(facts, name === '' ? undefined : scopeOf(view, name, services))
     const states = services
       .map((service) => {
@@ -72,6 +76,7 @@ export function statusRoutes(app: FastifyInstance, { backend: { swarm }, env }: 
     { schema: operations.acknowledge },
     async ({ params: { id } }, reply) => {
       const manager = await swarm.manager()
+      const { findProblems } = await loadProblems()
       const { open, acknowledged } = findProblems(problemFacts(manager, true))
       const problem = [...open, ...acknowledged].find((other) => other.id === id)
       if (problem === undefined) {

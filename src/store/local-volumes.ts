@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { dataMountsOf, volumeKey, type VolumeName } from '../model/local-volumes.js'
 import type { LocalVolume, Task } from '../model/objects.js'
-import { TaskState } from '../model/task-state.js'
+import { mayRun } from '../model/task-predicates.js'
 import type { View } from './schema.js'
 import type { Tx } from './transaction.js'
 
@@ -19,14 +19,43 @@ export function copyOn(
   return view.localVolumes.get(copyId(volume, nodeId))
 }
 
-/** Returns a volume's record for one node. Creates the record if it is missing, with no task slot assigned. */
+/** Returns a volume's record for one node. If it is missing, creates one that says only that the volume exists. */
 export function ensureCopy(tx: Tx, { type, source }: VolumeName, nodeId: string): LocalVolume {
   const id = copyId({ type, source }, nodeId)
   const hostname = tx.nodes.get(nodeId)?.description?.Hostname || nodeId
   return (
     tx.localVolumes.get(id) ??
-    tx.create('localVolumes', { id, type, source, nodeId, hostname, users: [], leftBy: [] })
+    tx.create('localVolumes', {
+      id,
+      type,
+      source,
+      nodeId,
+      hostname,
+      users: [],
+      leftBy: [],
+      stamp: { atMs: 0 },
+    })
   )
+}
+
+/** Whether no task has used the volume, and no user has said where it is. The leader must then ask the nodes. */
+export function isUnknown(view: Pick<View, 'localVolumes'>, volume: VolumeName): boolean {
+  return copiesOf(view, volume).every(({ isFound }) => isFound)
+}
+
+/** Takes a copy away from its replicas. The record stays, so that no task starts on these old files by accident. */
+export function retireCopy(tx: Tx, { id, oldSinceMs = tx.nowMs }: LocalVolume): void {
+  tx.update('localVolumes', id, { users: [], leftBy: [], oldSinceMs, isFound: undefined, hold: undefined })
+}
+
+/** Keeps the stamps that a task's node has reported, if they are newer than the recorded ones. */
+export function recordStamps(tx: Tx, task: Task): void {
+  for (const mount of dataMountsOf(task)) {
+    const copy = copyOn(tx, mount, task.nodeId ?? '')
+    const stamp = task.status.stamps?.find(({ index }) => index === mount.index)?.stamp
+    if (copy !== undefined && stamp !== undefined && stamp.atMs > (copy.stamp?.atMs ?? 0))
+      tx.update('localVolumes', copy.id, { stamp })
+  }
 }
 
 /** Returns the tasks on a node that mount the volume and may still be running. */
@@ -39,11 +68,6 @@ export function tasksUsing(view: Pick<View, 'tasks'>, volume: VolumeName, nodeId
 /** If the task is barred from using one of its volumes on this node, returns the reason (`LocalVolume.hold`). */
 export function holdOn(view: Pick<View, 'localVolumes'>, task: Task, nodeId: string): string | undefined {
   return dataMountsOf(task).flatMap((mount) => copyOn(view, mount, nodeId)?.hold ?? [])[0]
-}
-
-/** Whether the task may be running: it is assigned to a node, and that node has not reported that it has ended. */
-export function mayRun({ status }: Task): boolean {
-  return status.state >= TaskState.Assigned && status.state <= TaskState.Running
 }
 
 function copyId(volume: VolumeName, nodeId: string): string {

@@ -1,6 +1,8 @@
 import { clusterOf } from '../model/cluster-of.js'
 import {
   dataMountsOf,
+  declaredDataMounts,
+  isCurrent,
   serviceOfUser,
   slotOfUser,
   userOf,
@@ -9,24 +11,35 @@ import {
 } from '../model/local-volumes.js'
 import type { LocalVolume, Task } from '../model/objects.js'
 import { placementOf, type Stickiness } from '../model/placement.js'
+import { isGlobal } from '../model/service-mode.js'
+import type { ServiceSpec } from '../model/spec/index.js'
+import { isLive, mayRun } from '../model/task-predicates.js'
 import { TaskState } from '../model/task-state.js'
-import { mayRun } from './local-volumes.js'
 import type { View } from './schema.js'
 
 /** Returns how strictly a task is tied to its data's node, based on the current service and swarm labels. */
 export function stickinessOf(view: View, task: Task): Stickiness {
   const spec = view.services.get(task.serviceId ?? '')?.spec
-  const job = spec?.Mode?.ReplicatedJob
-  const isGlobal = task.slot === 0 && job === undefined
-  if (isGlobal) return 'off'
-  const { sticky, volumeCopies } = placementOf(
-    spec === undefined ? task.serviceAnnotations.labels : spec.Labels,
-  )
-  const stickiness = sticky ?? placementOf(clusterOf(view)?.spec.Labels).sticky ?? 'prefer'
+  if (task.slot === 0 && spec?.Mode?.ReplicatedJob === undefined) return 'off'
+  return stickinessOfService(view, spec ?? { Labels: task.serviceAnnotations.labels }, dataMountsOf(task))
+}
+
+/**
+ * Returns how strictly the tasks of a service are tied to their data's node. Without a label, a named volume requires
+ * its node. Bind mounts only prefer it, because Docker's users create such paths on every node on purpose.
+ */
+export function stickinessOfService(
+  view: View,
+  spec: ServiceSpec,
+  mounts = declaredDataMounts(spec.TaskTemplate),
+): Stickiness {
+  if (isGlobal(spec)) return 'off'
+  const { sticky = placementOf(clusterOf(view)?.spec.Labels).sticky, volumeCopies } = placementOf(spec.Labels)
   // By default, the tasks of a parallel job are not scheduled back onto the node that has their volumes, because its
   // slots are short-lived and the job should spread over all nodes.
-  const spreads = (job?.MaxConcurrent ?? 1) > 1 && stickiness === 'prefer' && volumeCopies !== 'one'
-  return spreads ? 'off' : stickiness
+  const isParallel = (spec.Mode?.ReplicatedJob?.MaxConcurrent ?? 1) > 1
+  if (isParallel && sticky !== 'require' && volumeCopies !== 'one') return 'off'
+  return sticky ?? (mounts.some(({ type }) => type === 'volume') ? 'require' : 'prefer')
 }
 
 /**
@@ -56,11 +69,11 @@ export function nonLocalMounts(task: Task): readonly DataMount[] {
 }
 
 /**
- * Whether a node has reported that the volume is not on a local disk, and no node has a local copy of it.
+ * Whether a node has reported that the volume is not on a local disk, and no node has a current local copy of it.
  * @param key identifies the volume, such as `volume db_data` (see `volumeKey`).
  */
 export function isNonLocal(view: View, key: string): boolean {
-  if (view.localVolumes.countBy('volume', key) > 0) return false
+  if (view.localVolumes.by('volume', key).some((copy) => isCurrent(copy) && !copy.isFound)) return false
   return view.tasks
     .by('localVolume', key)
     .some((task) => nonLocalMounts(task).some((mount) => volumeKey(mount) === key))
@@ -84,7 +97,7 @@ export function inheritsData(view: View, task: Task, user: string): boolean {
   const { serviceId = '' } = task
   const replicas = view.services.get(serviceId)?.spec.Mode?.Replicated?.Replicas ?? Infinity
   const slot = slotOfUser(user) ?? 0
-  const isInSlot = (other: Task) => other.slot === slot && other.desiredState <= TaskState.Running
+  const isInSlot = (other: Task) => other.slot === slot && isLive(other)
   return slot > replicas && !view.tasks.by('service', serviceId).some(isInSlot)
 }
 

@@ -1,7 +1,7 @@
 import type { VolumeName } from '../model/local-volumes.js'
 import type { VolumeMove } from '../model/objects.js'
 import { hasEnded } from '../model/volume-move.js'
-import { copyOn, ensureCopy } from './local-volumes.js'
+import { copyOn, ensureCopy, retireCopy } from './local-volumes.js'
 import type { View } from './schema.js'
 import type { Tx } from './transaction.js'
 
@@ -41,8 +41,17 @@ export function completeMove(
     const target = ensureCopy(tx, volume, to.nodeId)
     const users = [...new Set([...target.users, ...source.users])]
     const leftBy = source.leftBy.filter((user) => !users.includes(user))
-    tx.remove('localVolumes', source.id)
-    tx.update('localVolumes', target.id, { users, leftBy, hold: undefined })
+    // The stamp travels with the files. An old copy stays old, unless it replaces the files of a replica.
+    const { stamp, oldSinceMs } = source
+    retireCopy(tx, source)
+    tx.update('localVolumes', target.id, {
+      users,
+      leftBy,
+      stamp,
+      oldSinceMs: users.length > 0 ? undefined : oldSinceMs,
+      isFound: undefined,
+      hold: undefined,
+    })
   }
   tx.update('volumeMoves', id, { state: 'done', backups, error: undefined })
 }

@@ -24,6 +24,8 @@ const maxItems = 16 * 1024
 
 /** IDs of tasks, containers and subscriptions. */
 export const Id = Type.String({ maxLength: 128 })
+/** A name that engines accept for a container. It is safe in a command for the user's shell. */
+export const ContainerName = Type.String({ pattern: '^[a-zA-Z0-9][a-zA-Z0-9_.-]*$', maxLength: 1024 })
 /** An integer that both JavaScript and Go can read without loss. */
 export const WholeNumber = Type.Integer({
   minimum: Number.MIN_SAFE_INTEGER,

@@ -4,7 +4,7 @@ import type { StopScope } from '../model/node-absence.js'
 import type { Node, TaskStatus } from '../model/objects.js'
 import { NodeDescriptionSchema, PortConfigSchema, type NodeDescription } from '../model/spec/index.js'
 import { TaskState } from '../model/task-state.js'
-import { Id, Lines, Time, WholeNumber, bounded } from './bounds.js'
+import { ContainerName, Id, Lines, Time, WholeNumber, bounded } from './bounds.js'
 import { LogStartsSchema } from './log-frame.js'
 import { DataPathDescriptionSchema, networkAgentSchemas, networkManagerSchemas } from './network-messages.js'
 
@@ -41,6 +41,18 @@ const TaskStatusSchema = typed<TaskStatus>(
     serving: Type.Optional(Type.Literal(false)),
     portless: Type.Optional(Type.Literal(true)),
     localMounts: Type.Optional(Type.Array(Type.Integer({ minimum: 0 }), { maxItems: 10_000 })),
+    stamps: Type.Optional(
+      Type.Array(
+        Type.Object({
+          index: Type.Integer({ minimum: 0 }),
+          stamp: Type.Object({ id: Type.Optional(Id), atMs: Time, hasFiles: Type.Optional(Type.Boolean()) }),
+        }),
+        { maxItems: 1000 },
+      ),
+    ),
+    dataFault: Type.Optional(
+      Type.Object({ index: Type.Integer({ minimum: 0 }), writer: Type.Optional(ContainerName) }),
+    ),
     isolated: Type.Optional(Type.Literal(true)),
   }),
 )
@@ -224,7 +236,7 @@ export const agentMessageSchemas = {
   /** The node is leaving permanently or for a long time, so its tasks should be rescheduled now. */
   leave: Type.Object({
     type: Type.Literal('leave'),
-    /** The status message that users see for the node. By default, it says that the node left the swarm. */
+    /** Why the node's engine is down, as the status message of the node. Absent if the node leaves the swarm. */
     reason: Type.Optional(Lines(maxStatusTextLength)),
   }),
   /** The daemon is shutting down gracefully. */

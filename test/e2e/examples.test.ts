@@ -38,8 +38,8 @@ const session = words(`
   ServiceLogs ServiceHistory SwarmStatus SwarmWatch Doctor ServiceRollback Rebalance SystemEvents ServiceDelete
   VolumeCreate VolumeList VolumeInspect VolumeUpdate VolumeDelete
   NetworkDelete NetworkPrune SecretDelete ConfigDelete StackPlan StackDeploy StackHistory SwarmBackup SwarmRecover
-  SwarmJoin NodeVolumeList VolumeMoveCreate VolumeMoveInspect VolumeMoveCancel NodeVolumeForget
-  ServiceRun PathCompare ProblemAcknowledge NodeDelete SwarmLeave SwarmRestore SwarmUnlock
+  SwarmJoin NodeVolumeList VolumeMoveCreate VolumeMoveInspect VolumeMoveCancel NodeVolumeUse NodeVolumeForget
+  ServiceRun PathCompare PathFind ServiceDataList ProblemAcknowledge NodeDelete SwarmLeave SwarmRestore SwarmUnlock
 `)
 
 /** The operations that need a real engine, in the order in which they run. */

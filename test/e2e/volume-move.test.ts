@@ -126,7 +126,7 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     await on(podman, 'run -d --name box --network none --stop-signal KILL -v data:/d whoami')
     assert.match(
       await volume('ls'),
-      /^data +node-2 +local +0 B +- +other copy\ndata +node-3 +local +0 B +db.1, container box\nlarge +node-2 +local +[\d.]+ [MG]iB/m,
+      /^data +node-2 +local +0 B +- +old copy from \S+\ndata +node-3 +local +0 B +db.1, container box\nlarge +node-2 +local +[\d.]+ [MG]iB/m,
     )
     assert.match(await volume('move data node-2 --replace', 1), /in use by container box: stop it first/)
     await on(podman, 'stop box')

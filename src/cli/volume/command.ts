@@ -1,12 +1,12 @@
 import { Command } from 'commander'
-import type { ForgottenVolume, NodeVolumeList } from '../../routes/schema/local-volumes.js'
+import type { ForgottenVolume, NodeVolumeList, UsedVolume } from '../../routes/schema/local-volumes.js'
 import { DaemonClient } from '../daemon-client.js'
 import { formatOption, hostOption } from '../flags.js'
 import { move } from './move.js'
-import { listText } from './text.js'
+import { listText, usedText } from './text.js'
 
 export const volumeCommand = new Command('volume')
-  .summary('List the volumes of all nodes, move one, or forget where one is')
+  .summary('List the volumes of all nodes, move one, or say which copy is right')
   .description(
     "Manages the local volumes of all nodes. Run it on a manager.\n'skep volume COMMAND --help' explains each command and its options.",
   )
@@ -45,13 +45,34 @@ The source keeps its copy. The move continues if this command ends: run it again
   })
 
 volumeCommand
+  .command('use')
+  .summary('Start the tasks on the copy that one node has')
+  .description(
+    `Accepts the files on NODE as they are, and restarts the tasks that use another copy. Copies and deletes nothing. NAME
+can also be the path of a bind mount.`,
+  )
+  .argument('<NAME>')
+  .argument('<NODE>')
+  .option('--from <NODE>', 'The node whose tasks switch, if replicas use several other copies', '')
+  .action(async (name, node, { from }) => {
+    const { host, format } = volumeCommand.opts()
+    const path = `/skep/v1/volumes/use?${new URLSearchParams({ name, node, from }).toString()}`
+    const response = (await new DaemonClient(host).json('POST', path)) as UsedVolume
+    console.log(format === 'json' ? JSON.stringify(response, undefined, 2) : usedText(name, response))
+  })
+
+volumeCommand
   .command('forget')
   .summary('Let tasks start on any node, without their data')
   .description(
     'Lets tasks start on any node, without their data. Deletes no files. NAME can also be the path of a bind mount.',
   )
   .argument('<NAME>')
-  .option('--node <NODE>', "Only this node's copy (default: those on unavailable nodes, or else all)", '')
+  .option(
+    '--node <NODE>',
+    "Only this node's copy (default: those on unavailable nodes, or left behind, or else all)",
+    '',
+  )
   .action(async (name, { node }) => {
     const { host, format } = volumeCommand.opts()
     const path = `/skep/v1/volumes/forget?${new URLSearchParams({ name, node }).toString()}`

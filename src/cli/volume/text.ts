@@ -1,5 +1,5 @@
 import { byteText } from '../../model/units.js'
-import type { NodeVolumeList, VolumeMoveResponse } from '../../routes/schema/local-volumes.js'
+import type { NodeVolumeList, UsedVolume, VolumeMoveResponse } from '../../routes/schema/local-volumes.js'
 import { table } from '../table.js'
 
 const barWidth = 24
@@ -14,6 +14,14 @@ export function listText({ volumes }: NodeVolumeList): string {
     status,
   ])
   return table([['NAME', 'NODE', 'DRIVER', 'SIZE', 'USERS', 'STATUS'], ...rows]).join('\n')
+}
+
+export function usedText(name: string, { node, lastUsedAt, former }: UsedVolume): string {
+  const age = lastUsedAt === undefined ? '' : `, which was last used at ${lastUsedAt}`
+  return [
+    `Tasks now use the copy of ${name} on ${node.hostname}${age}.`,
+    ...former.map(({ hostname }) => `The files on ${hostname} stay there as an old copy.`),
+  ].join('\n')
 }
 
 /** Describes the current step of a volume move in one line. */

@@ -19,7 +19,8 @@ import { rollbackService, updateService } from './services/update.js'
 import { requestRebalance } from './rebalance.js'
 import { deployStack } from './stacks/deploy.js'
 import { acknowledgeProblem, noteBackup, updateSwarm } from './swarm.js'
-import { cancelVolumeMove, forgetVolume, moveVolume } from './volume-moves.js'
+import { forgetVolume, useVolume } from './volume-choices.js'
+import { cancelVolumeMove, moveVolume } from './volume-moves.js'
 import { createVolume, removeVolume, updateVolume } from './volumes.js'
 
 /**
@@ -61,6 +62,7 @@ export function createControl(
     removeVolume: (args) => removeVolume(context, args),
     moveVolume: (args) => moveVolume(context, args),
     cancelVolumeMove: (args) => cancelVolumeMove(context, args),
+    useVolume: (args) => useVolume(context, args),
     forgetVolume: (args) => forgetVolume(context, args),
     deployStack: (args) => deployStack(context, args),
     acknowledgeProblem: (args) => acknowledgeProblem(context, args),

@@ -1,6 +1,6 @@
 import type { Dependency } from '../../model/dependencies.js'
 import type { FoundImage } from '../../model/local-images.js'
-import type { Acknowledgement, Cluster, MoveEnd } from '../../model/objects.js'
+import type { Acknowledgement, Cluster, MoveEnd, Stamp } from '../../model/objects.js'
 import type {
   ConfigSpec,
   NetworkSpec,
@@ -255,8 +255,6 @@ export interface Control {
     readonly dryRun: boolean
     /** The fingerprint (`StackPlan.basis`) from an earlier dry run. The call fails if it no longer matches. */
     readonly basis?: string
-    /** Existing volumes that the swarm has no record of, each with its node. Services that mount one start there. */
-    readonly foundVolumes?: readonly { readonly name: string; readonly nodeId: string }[]
   }): Promise<StackPlan>
   /**
    * Starts moving a local volume to the node `to`. Other volumes that the same tasks mount move with it. Nodes are
@@ -281,12 +279,28 @@ export interface Control {
    */
   cancelVolumeMove(args: { readonly ref: string }): Promise<{ readonly id: string }>
   /**
-   * Makes the swarm forget which nodes hold a local volume, or a bind-mounted path if `name` starts with `/`. The data
-   * is not deleted. If `node` is omitted, this forgets the copies on nodes that accept no tasks; if there are none, it
-   * forgets all copies. Docker has no such call.
+   * Makes the copy of a local volume on one node the right one, as it is. `name` is a bind-mounted path if it starts with
+   * `/`. The replicas that left this copy return to it. If none did, those of the only other copy switch to it. No data
+   * is deleted. Docker has no such call.
+   * @returns the nodes whose copies the replicas leave, and since when the chosen copy was out of date (Unix ms).
+   * @throws {SwarmError} NotFound for an unknown node; AlreadyExists while the volume is being moved; FailedPrecondition
+   *   if the copy is empty or belongs to another replica, or if `from` is needed.
+   */
+  useVolume(args: {
+    readonly name: string
+    readonly nodeId: string
+    /** The node whose replicas switch. */
+    readonly from?: string | undefined
+    /** What the node has just reported of its copy. */
+    readonly stamp: Stamp
+  }): Promise<{ readonly former: readonly MoveEnd[]; readonly oldSinceMs?: number }>
+  /**
+   * Gives up copies of a local volume or path, so that its tasks start empty. No data is deleted. If `node` is omitted,
+   * this forgets the copies on nodes that accept no tasks, or else those that were left behind, or else all. Docker has
+   * no such call.
    * @returns the nodes whose copies were forgotten.
    * @throws {SwarmError} NotFound if no copy is on record; InvalidArgument if `node` is ambiguous; AlreadyExists while
-   *   the volume is being moved; FailedPrecondition while a task uses the named volume.
+   *   the volume is being moved; FailedPrecondition while a task runs on the copy.
    */
   forgetVolume(args: {
     readonly name: string

@@ -1,21 +1,22 @@
 import { newId } from '../../env/id.js'
-import { clusterOf } from '../../model/cluster-of.js'
 import { nodeMatches, tryParseConstraints } from '../../model/constraint.js'
 import { SwarmError } from '../../model/errors.js'
 import {
   declaredDataMounts,
+  isCurrent,
   isTemplate,
   serviceOfUser,
+  slotOfUser,
   userOf,
   volumeKey,
   type VolumeName,
 } from '../../model/local-volumes.js'
 import type { LocalVolume, Node, Service, VolumeMove } from '../../model/objects.js'
 import { placementOf } from '../../model/placement.js'
-import { TaskState } from '../../model/task-state.js'
 import { hasEnded, volumeNamePattern } from '../../model/volume-move.js'
 import { copiesOf, copyOn, tasksUsing } from '../../store/local-volumes.js'
 import type { View } from '../../store/schema.js'
+import { stickinessOfService } from '../../store/stickiness.js'
 import type { Tx } from '../../store/transaction.js'
 import { abandonMove, activeMoveOf, namedVolume } from '../../store/volume-moves.js'
 import type { ControlContext } from './context.js'
@@ -50,7 +51,7 @@ export function moveVolume(
     const source = chosen ?? nodeOfOnlyCopy(tx, name)
     if (source.id === target.id) throw refusal(`volume ${name} is already on ${nameOf(target)}`)
     checkNodes(source, target)
-    const volumes = withCompanions(tx, name, source)
+    const volumes = withCompanions(tx, name, source, target)
     for (const volume of volumes) {
       mustNotBeMoving(tx, volume)
       checkUsers(tx, volume, source, target)
@@ -93,61 +94,7 @@ export function cancelVolumeMove(
   })
 }
 
-export function forgetVolume(
-  { store }: ControlContext,
-  { name, node }: Parameters<Control['forgetVolume']>[0],
-): ReturnType<Control['forgetVolume']> {
-  return store.update((tx) => {
-    mustNotBeMoving(tx, name)
-    const volume: VolumeName = { type: name.startsWith('/') ? 'bind' : 'volume', source: name }
-    const copies = copiesToForget(tx, copiesOf(tx, volume), node)
-    if (copies.length === 0) {
-      const where = node === undefined ? '' : ` on ${node}`
-      throw new SwarmError('NotFound', `the swarm has no record of ${volumeKey(volume)}${where}`)
-    }
-    for (const copy of copies) {
-      const task = tasksUsing(tx, copy, copy.nodeId).find(
-        ({ desiredState }) => desiredState < TaskState.Shutdown,
-      )
-      // Only named volumes are checked. Users may make Skep forget a bind mount's path while it is in use, because that
-      // is how they tell Skep that they have copied the data by hand.
-      if (task !== undefined && copy.type === 'volume' && keepsTasks(tx, copy)) {
-        throw refusal(
-          `volume ${name} is in use by ${task.serviceAnnotations.name} on ${copy.hostname}: stop the service first, or name another copy with --node`,
-        )
-      }
-      tx.remove('localVolumes', copy.id)
-    }
-    return { forgotten: copies.map(({ nodeId, hostname }) => ({ nodeId, hostname })) }
-  })
-}
-
-function copiesToForget(view: View, copies: readonly LocalVolume[], node: string | undefined) {
-  if (node === undefined) {
-    const unavailable = copies.filter((copy) => !takesTasks(view, copy))
-    return unavailable.length > 0 ? unavailable : copies
-  }
-  // Match against the volume's records first, because a removed node's hostname is no longer in the node list.
-  const named = copies.filter(({ nodeId, hostname }) => node === nodeId || node === hostname)
-  if (named.length > 1) {
-    const ids = named.map(({ nodeId }) => nodeId).join(', ')
-    throw new SwarmError('InvalidArgument', `node ${node} is ambiguous: use one of the IDs ${ids}`)
-  }
-  return named.length > 0 ? named : copies.filter(({ nodeId }) => nodeId === findNode(view, node).id)
-}
-
-function takesTasks(view: View, { nodeId }: LocalVolume): boolean {
-  const node = view.nodes.get(nodeId)
-  return node?.status.state === 'ready' && isActive(node)
-}
-
-/** Whether the node that holds this copy of a volume still runs tasks: it is not removed, down or drained. */
-function keepsTasks(view: View, { nodeId }: LocalVolume): boolean {
-  const node = view.nodes.get(nodeId)
-  return node !== undefined && node.status.state !== 'down' && node.spec.Availability !== 'drain'
-}
-
-function mustNotBeMoving(view: View, name: string): void {
+export function mustNotBeMoving(view: View, name: string): void {
   const move = activeMoveOf(view, name)
   if (move === undefined) return
   throw new SwarmError(
@@ -171,12 +118,18 @@ export function onlyCopy<Copy extends { readonly hostname: string }>(
   throw refusal(`volume ${name} exists on ${nodes.join(', ')}: choose the source with --from`)
 }
 
+/** Returns the copies that replicas use, or else those that are not known to be old. */
+function newestCopiesOf(view: View, volume: VolumeName): readonly LocalVolume[] {
+  const current = copiesOf(view, volume).filter(isCurrent)
+  return current.every(({ isFound }) => isFound) ? current : current.filter(({ isFound }) => !isFound)
+}
+
 function nodeOfOnlyCopy(view: View, name: string): Node {
-  const { nodeId, hostname } = onlyCopy(name, copiesOf(view, namedVolume(name)))
+  const { nodeId, hostname } = onlyCopy(name, newestCopiesOf(view, namedVolume(name)))
   const node = view.nodes.get(nodeId)
   if (node !== undefined) return node
   throw refusal(
-    `volume ${name} is on ${hostname}, which has left the swarm: run \`skep volume forget ${name}\` first`,
+    `volume ${name} is on ${hostname}, which has left the swarm: if another node has the data, run 'skep volume use ${name} NODE'`,
   )
 }
 
@@ -193,7 +146,7 @@ function checkNodes(source: Node, target: Node): void {
 }
 
 /** Returns the volume and all volumes that must move with it, because a replica needs all its volumes on one node. */
-function withCompanions(view: View, name: string, source: Node): readonly string[] {
+function withCompanions(view: View, name: string, source: Node, target: Node): readonly string[] {
   const names = new Set([name])
   for (const known of names) {
     for (const user of copyOn(view, namedVolume(known), source.id)?.users ?? []) {
@@ -202,7 +155,7 @@ function withCompanions(view: View, name: string, source: Node): readonly string
         if (copy.nodeId !== source.id || !mayMount(view, user, copy)) continue
         if (copy.type === 'bind' || isTemplate(copy)) {
           throw refusal(
-            `${user} also uses ${volumeKey(copy)}, which Skep cannot move: copy it yourself, and run \`skep volume forget ${copy.source} --node ${copy.hostname}\``,
+            `${user} also uses ${volumeKey(copy)}, which Skep cannot move: scale the service to 0, copy the files to ${nameOf(target)}, and run 'skep volume use ${copy.source} ${nameOf(target)} --from ${copy.hostname}'`,
           )
         }
         names.add(copy.source)
@@ -212,7 +165,7 @@ function withCompanions(view: View, name: string, source: Node): readonly string
   return [...names]
 }
 
-function specOfUser(view: View, user: string): Service['spec'] | undefined {
+export function specOfUser(view: View, user: string): Service['spec'] | undefined {
   return view.services.by('name', serviceOfUser(user).toLowerCase())[0]?.spec
 }
 
@@ -228,19 +181,29 @@ function mayMount(view: View, user: string, volume: VolumeName): boolean {
   )
 }
 
-/** Refuses a move onto another replica's volume. That replica would lose its data, and both would share the files. */
+/**
+ * Refuses a move onto another replica's volume, even if that replica is not running. It would lose its data, and both
+ * would share the files.
+ */
 function mustNotMergeReplicas(view: View, name: string, source: Node, target: Node): void {
-  const arriving = copyOn(view, namedVolume(name), source.id)?.users.map(serviceOfUser) ?? []
-  const resident = tasksUsing(view, namedVolume(name), target.id)
-    .map(userOf)
-    .find(
-      (user) =>
-        arriving.includes(serviceOfUser(user)) &&
-        placementOf(specOfUser(view, user)?.Labels).volumeCopies !== 'one',
-    )
+  const volume = namedVolume(name)
+  const { users = [], leftBy = [] } = copyOn(view, volume, source.id) ?? {}
+  const arriving = [...users, ...leftBy]
+  const residents = [
+    ...(copyOn(view, volume, target.id)?.users ?? []),
+    ...tasksUsing(view, volume, target.id).map(userOf),
+  ]
+  const isMerged = (user: string) =>
+    placementOf(specOfUser(view, user)?.Labels).volumeCopies === 'one' &&
+    arriving.some((other) => serviceOfUser(other) === serviceOfUser(user))
+  // A copy that no replica has used replaces the target's files only because the user has named both.
+  const resident = residents.find(
+    (user) =>
+      arriving.length > 0 && (slotOfUser(user) ?? 0) > 0 && !arriving.includes(user) && !isMerged(user),
+  )
   if (resident === undefined) return
   throw refusal(
-    `${resident} has its own data in volume ${name} on ${nameOf(target)}: choose another node, or set skep.volume-copies=one if the replicas may share their files`,
+    `${resident} has its own data in volume ${name} on ${nameOf(target)}: choose another node. If that data is no longer needed, run 'skep volume forget ${name} --node ${nameOf(target)}'`,
   )
 }
 
@@ -265,8 +228,7 @@ function obstacleOf(view: View, { spec }: Service, target: Node): string | undef
   if (spec.Mode?.Global !== undefined || spec.Mode?.GlobalJob !== undefined) {
     return 'it is global, so each node has its own volume'
   }
-  const sticky = placementOf(spec.Labels).sticky ?? placementOf(clusterOf(view)?.spec.Labels).sticky
-  if (sticky === 'off') return 'set its label skep.sticky to prefer or require'
+  if (stickinessOfService(view, spec) === 'off') return 'set its label skep.sticky to prefer or require'
   const unmet = spec.TaskTemplate?.Placement?.Constraints?.find(
     (constraint) => !nodeMatches(tryParseConstraints([constraint]) ?? [], target),
   )

@@ -9,6 +9,7 @@ import { madeAtMs, type TaskStatus } from '../../model/objects.js'
 import { checkedDataPath } from '../../model/peer-checks.js'
 import { TaskState } from '../../model/task-state.js'
 import type { TableChange } from '../../store/apply.js'
+import { recordStamps } from '../../store/local-volumes.js'
 import type { Commit, Store, Tx } from '../../store/store.js'
 import {
   CloseCode,
@@ -287,7 +288,8 @@ class Term implements SessionHost {
         this.#logged(session, 'status report', this.#takeReport(session, message))
         break
       case 'leave':
-        this.#liveness.left(session.nodeId, message.reason ?? 'the node left the swarm')
+        if (message.reason === undefined) this.#liveness.left(session.nodeId, 'the node left the swarm')
+        else this.#liveness.restarts(session.nodeId, message.reason)
         break
       case 'stopping':
         this.#logged(session, 'notice of a stop', this.#takeStop(session, message.scope))
@@ -421,7 +423,9 @@ class Term implements SessionHost {
     const task = tx.tasks.get(taskId)
     const applied = { atMs: tx.clusterMs, by: this.#options.managerId }
     const status = task === undefined ? undefined : reportedStatus(task, reported, applied)
-    if (status !== undefined) tx.update('tasks', taskId, { status })
+    if (status === undefined) return
+    const updated = tx.update('tasks', taskId, { status })
+    if (!isDeepStrictEqual(task?.status.stamps, status.stamps)) recordStamps(tx, updated)
   }
 
   #onCommit(commit: Commit): void {

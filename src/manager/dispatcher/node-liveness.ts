@@ -208,11 +208,17 @@ export class NodeLiveness {
   /** Handles a graceful stop of the node's daemon or host. A node that is down stays down. */
   stopping(nodeId: string, scope: StopScope): void {
     if (!this.#watched.has(nodeId)) return
-    if (scope === 'host') this.left(nodeId, 'the host has shut down')
+    if (scope === 'host') this.restarts(nodeId, 'the host has shut down')
     else this.#awaitReturn(nodeId, { cause: 'lost', graceMs: this.#timeoutMs, evidence: `${scope}-stopped` })
   }
 
-  /** Marks a node as down because it is leaving or cannot run tasks. The node may still report task statuses. */
+  /** Marks a node as down because its host or its engine has stopped. Tasks with data there wait for it for a while. */
+  restarts(nodeId: string, reason: string): void {
+    this.forget(nodeId)
+    this.#down(nodeId, reason, { isRestarting: true })
+  }
+
+  /** Marks a node as down because it is leaving. The node may still report task statuses. */
   left(nodeId: string, reason: string): void {
     this.forget(nodeId)
     this.#down(nodeId, reason)
@@ -303,7 +309,11 @@ export class NodeLiveness {
     for (const id of suspects) present.delete(id)
     const heldUntilMs = this.#brake.vanished(nodeId, suspects, present.size, this.#periodMs)
     const isUnknown = this.#view.nodes.get(nodeId)?.status.state === 'unknown'
-    this.#down(nodeId, `heartbeat failure${isUnknown ? ' for node in "unknown" state' : ''}`, heldUntilMs)
+    this.#down(nodeId, `heartbeat failure${isUnknown ? ' for node in "unknown" state' : ''}`, {
+      ...(heldUntilMs !== undefined && { tasksHeldUntilMs: heldUntilMs }),
+      // A host that does not announce its shutdown still stops skepd in order. Probes overwrite that evidence.
+      ...(evidence !== undefined && { isRestarting: true }),
+    })
   }
 
   /**
@@ -341,13 +351,13 @@ export class NodeLiveness {
     }
   }
 
-  #down(nodeId: string, message: string, tasksHeldUntilMs?: number): void {
+  #down(
+    nodeId: string,
+    message: string,
+    more: Pick<Node['status'], 'tasksHeldUntilMs' | 'isRestarting'> = {},
+  ): void {
     this.#env.log.warn({ node: nodeId, reason: message }, 'node is down')
-    this.#write(nodeId, {
-      state: 'down',
-      message,
-      ...(tasksHeldUntilMs !== undefined && { tasksHeldUntilMs }),
-    })
+    this.#write(nodeId, { state: 'down', message, ...more })
   }
 
   #write(nodeId: string, status: Omit<Node['status'], 'addr' | 'sinceMs'>): void {

@@ -1,5 +1,6 @@
 import type { Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
+import { restartWaitMs } from '../../model/node-absence.js'
 import type { Node } from '../../model/objects.js'
 import { mayRun } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
@@ -9,7 +10,10 @@ import { verdictTimer } from './verdict-timer.js'
 
 const orphanAfterMs = 24 * 60 * 60 * 1000
 
-/** Marks tasks as ORPHANED when their node has been down for `orphanAfterMs`. */
+/**
+ * Gives up on nodes that stay down. After `restartWaitMs`, a node no longer counts as restarting. After `orphanAfterMs`,
+ * its tasks are marked as ORPHANED.
+ */
 export class Orphans {
   readonly #env: Env
   readonly #store: Pick<Store, 'view' | 'clock'>
@@ -27,11 +31,12 @@ export class Orphans {
   schedule({ id, status }: Node): void {
     this.cancel(id)
     const nowMs = this.#store.clock.nowMs()
-    const leftMs = Math.max(0, (status.sinceMs ?? nowMs) + orphanAfterMs - nowMs)
-    this.#timers.set(
-      id,
-      verdictTimer(this.#env, leftMs, () => this.#orphan(id)),
-    )
+    const downMs = nowMs - (status.sinceMs ?? nowMs)
+    const after = (delayMs: number, run: () => void) =>
+      verdictTimer(this.#env, Math.max(0, delayMs - downMs), run)
+    const cancels = [after(orphanAfterMs, () => this.#orphan(id))]
+    if (status.isRestarting) cancels.push(after(restartWaitMs, () => this.#endRestart(id)))
+    this.#timers.set(id, () => cancels.forEach((cancel) => cancel()))
   }
 
   cancel(nodeId: string): void {
@@ -41,6 +46,19 @@ export class Orphans {
 
   stop(): void {
     for (const nodeId of this.#timers.keys()) this.cancel(nodeId)
+  }
+
+  #endRestart(nodeId: string): void {
+    this.#writer
+      .write((tx) => {
+        const node = tx.nodes.get(nodeId)
+        if (node?.status.isRestarting !== true) return
+        const { isRestarting: _over, ...status } = node.status
+        tx.update('nodes', nodeId, { status })
+      })
+      .catch((error: unknown) => {
+        this.#env.log.warn({ node: nodeId, err: errorText(error) }, 'could not end the wait for the node')
+      })
   }
 
   #orphan(nodeId: string): void {

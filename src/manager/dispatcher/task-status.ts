@@ -15,8 +15,8 @@ export function reportedStatus(
   applied: { readonly atMs: number; readonly by: string },
 ): TaskStatus | undefined {
   if (reported.state < task.status.state) return undefined
-  const { state, timestampMs, message, err, container, ports, localMounts, serving, portless, isolated } =
-    reported
+  const { state, timestampMs, message, err, container, ports, serving, portless, isolated } = reported
+  const { localMounts, stamps, dataFault } = reported
   const why = err === undefined || err === '' ? task.stopReason : err
   const status: TaskStatus = {
     state,
@@ -26,6 +26,8 @@ export function reportedStatus(
     ...(container === undefined ? {} : { container }),
     ...(ports === undefined || ports.length === 0 ? {} : { ports: ports.slice(0, mostPorts(task)) }),
     ...(localMounts === undefined ? {} : { localMounts }),
+    ...(stamps === undefined ? {} : { stamps }),
+    ...(dataFault === undefined ? {} : { dataFault }),
     ...(serving === undefined ? {} : { serving }),
     ...(portless === undefined ? {} : { portless }),
     ...(isolated === undefined ? {} : { isolated }),

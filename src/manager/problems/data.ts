@@ -1,9 +1,18 @@
-import { declaredDataMounts, isTemplate, serviceOfUser, volumeKey } from '../../model/local-volumes.js'
-import type { LocalVolume, Service, VolumeMove } from '../../model/objects.js'
+import { stopCommand } from '../../model/data-check.js'
+import {
+  dataMountsOf,
+  declaredDataMounts,
+  isTemplate,
+  serviceOfUser,
+  userOf,
+  volumeKey,
+} from '../../model/local-volumes.js'
+import type { LocalVolume, Service, Task, VolumeMove } from '../../model/objects.js'
+import { isRunning } from '../../model/task-predicates.js'
 import { hasEnded } from '../../model/volume-move.js'
 import { copiesOf } from '../../store/local-volumes.js'
 import type { View } from '../../store/schema.js'
-import { copyUsedBy, dataLeftBy, hostnameOfCopy } from '../../store/stickiness.js'
+import { copyUsedBy, dataLeftBy, hostnameOfCopy, stickinessOf } from '../../store/stickiness.js'
 import { namedVolume } from '../../store/volume-moves.js'
 import { nodeArgument, problemId, shell, type Advice, type Problem } from './problem.js'
 
@@ -53,6 +62,56 @@ export function unreachableDataProblems(view: View, { spec }: Service): readonly
       services: [name],
     }
   })
+}
+
+/** Finds the containers outside the swarm that have started to write to the data of a running task. */
+export function secondWriterProblems(view: View, { id, spec }: Service): readonly Problem[] {
+  if (declaredDataMounts(spec.TaskTemplate).length === 0) return []
+  return view.tasks.by('service', id).flatMap((task): Problem | readonly [] => {
+    const { writer } = task.status.dataFault ?? {}
+    const copy = faultyCopy(view, task)
+    if (writer === undefined || copy === undefined || !isRunning(task) || stickinessOf(view, task) === 'off')
+      return []
+    return {
+      id: problemId('writer', task.id, writer),
+      kind: 'second-writer',
+      text: `${userOf(task)} and the container ${writer} both write to ${volumeKey(copy)} on ${copy.hostname}`,
+      advice: dataFaultAdvice(view, task),
+      services: [spec.Name ?? ''],
+    }
+  })
+}
+
+/** Returns the ways out if the task's node objects to its data. */
+export function dataFaultAdvice(view: View, task: Task): readonly Advice[] {
+  const copy = faultyCopy(view, task)
+  if (copy === undefined) return []
+  const { source, nodeId, hostname } = copy
+  const { index, writer } = task.status.dataFault ?? {}
+  if (writer !== undefined) {
+    return [
+      { text: `Stop the container on ${hostname}: ${stopCommand(writer)}` },
+      { text: 'If both may use the data, make one of the mounts read-only, or set skep.sticky=off.' },
+    ]
+  }
+  const use = {
+    text: `Start on the files that ${hostname} has now.`,
+    command: shell`skep volume use ${source} ${nodeArgument(view, nodeId, hostname)}`,
+  }
+  if (task.expectedData?.some((expected) => expected.index === index && expected.oldSinceMs !== undefined))
+    return [use, { text: `To start empty, move these files away on ${hostname}.` }]
+  return [
+    { text: `Put the right data back on ${hostname}. The task then starts by itself.` },
+    use,
+    forget(view, copy),
+  ]
+}
+
+function faultyCopy(view: View, task: Task): Copy | undefined {
+  const node = view.nodes.get(task.nodeId ?? '')
+  const mount =
+    task.status.dataFault && dataMountsOf(task).find(({ index }) => index === task.status.dataFault?.index)
+  return node && mount && { ...mount, nodeId: node.id, hostname: node.description?.Hostname || node.id }
 }
 
 /** The way back to the data of a removed node. A host that joins again is a new node with the old hostname. */

@@ -7,6 +7,7 @@ export const problemKinds = [
   'no-leader',
   'node-down',
   'manager-unreachable',
+  'second-writer',
   'data-left-behind',
   'data-unreachable',
   'move-stuck',

@@ -1,12 +1,12 @@
 import { localDigestOf } from '../../model/local-images.js'
 import type { Service } from '../../model/objects.js'
 import { stackOf } from '../../model/stack.js'
-import { hasPlacementError } from '../../model/task-predicates.js'
+import { hasPlacementError, isActiveTask } from '../../model/task-predicates.js'
 import { formatTime } from '../../model/time.js'
 import { hostnameOf } from '../../store/local-images.js'
 import type { View } from '../../store/schema.js'
 import { isSettled, serviceState, stabilityOf, type ServiceState } from '../orchestrator/index.js'
-import { unreachableDataProblems } from './data.js'
+import { dataFaultAdvice, secondWriterProblems, unreachableDataProblems } from './data.js'
 import { problemId, shell, type Advice, type Problem, type ProblemFacts } from './problem.js'
 
 /** Finds the problems of one service: its state, its image, its schedule, and its data while it has no tasks. */
@@ -17,6 +17,7 @@ export function serviceProblems(facts: ProblemFacts, service: Service): readonly
   return [
     ...(isSettled(state) ? [] : [unsettled(facts, service, state)]),
     ...(isIdle ? unreachableDataProblems(view, service) : []),
+    ...secondWriterProblems(view, service),
     ...missingImage(view, service),
     ...skippedRun(service),
   ]
@@ -29,8 +30,10 @@ function unsettled(facts: ProblemFacts, service: Service, current: ServiceState)
   // Only the scheduler's reasons become advice. A worker writes the other errors, and must not recommend commands.
   const waysOut = facts.view.tasks
     .by('service', id)
-    .filter(hasPlacementError)
-    .map(({ status }) => adviceIn(status.err ?? ''))
+    .filter(isActiveTask)
+    .map((task) =>
+      hasPlacementError(task) ? adviceIn(task.status.err ?? '') : dataFaultAdvice(facts.view, task),
+    )
     .find((advice) => advice.length > 0)
   return {
     id: problemId('service', id, specVersion, state, running, cron?.lastRun?.iteration, waysOut?.[0]?.text),
@@ -56,7 +59,9 @@ function adviceIn(reason: string): readonly Advice[] {
     .split(/[,;] or /)
     .map((clause) => {
       const command = [...clause.matchAll(quotedCommand)].map(([, words]) => words).join(' && ')
-      return { text: `${clause.charAt(0).toUpperCase()}${clause.slice(1)}.`, ...(command && { command }) }
+      // The user must fill in a placeholder, so such a command cannot run as it is.
+      const isComplete = command !== '' && !/ NODE\b/.test(command)
+      return { text: `${clause.charAt(0).toUpperCase()}${clause.slice(1)}.`, ...(isComplete && { command }) }
     })
 }
 

@@ -1,7 +1,10 @@
+import { isDeepStrictEqual } from 'node:util'
 import { nodeMatches, tryParseConstraints, type Constraint } from '../../model/constraint.js'
+import { parseImageReference } from '../../model/image-reference.js'
 import {
   commonVolumeKeys,
   dataMountsOf,
+  declaredDataMounts,
   isCurrent,
   isTemplate,
   isWithin,
@@ -10,15 +13,26 @@ import {
   userOf,
   volumeKey,
   type DataMount,
+  type VolumeName,
 } from '../../model/local-volumes.js'
 import type { LocalVolume, Service, Task } from '../../model/objects.js'
 import { placementOf } from '../../model/placement.js'
-import { copiesOf, tasksUsing } from '../../store/local-volumes.js'
+import { isJob } from '../../model/service-mode.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
+import { stackOf } from '../../model/stack.js'
+import { copiesOf, isUnknown, tasksUsing } from '../../store/local-volumes.js'
 import type { View } from '../../store/schema.js'
-import { copyUsedBy, hostnameOfCopy, isNonLocal, inheritsData } from '../../store/stickiness.js'
+import {
+  copyUsedBy,
+  hostnameOfCopy,
+  isNonLocal,
+  inheritsData,
+  stickinessOfService,
+} from '../../store/stickiness.js'
 
 /** Where the data of one of a task's volumes is. Volumes are local, so each node that has one holds its own "copy". */
 export interface Home {
+  readonly volume: DataMount
   /** The volume's `volumeKey`. */
   readonly key: string
   /** The copy of the volume, on a particular node, that earlier tasks in the same slot used. */
@@ -27,6 +41,8 @@ export interface Home {
   readonly shares: boolean
   /** The copies of the volume that other replicas use, and that this task may use too. */
   readonly shared: readonly LocalVolume[]
+  /** Whether the leader must ask the nodes, because neither a task nor a user has said where the data is. */
+  readonly isUnknown: boolean
 }
 
 /** Returns which nodes hold a task's data, with one entry for each volume or bind mount that stores data. */
@@ -37,17 +53,54 @@ export function homesOf(view: View, task: Task): readonly Home[] {
   return dataMountsOf(task).map((mount) => {
     const key = volumeKey(mount)
     const own = copyUsedBy(view, userOf(task), key) ?? formerPathOf(view, task, mount)
-    const shares =
-      !isTemplate(mount) && (hasOneCopy || sharesByDefault(task, mount)) && !isNonLocal(view, key)
-    const shared = (shares ? copiesOf(view, mount) : []).filter(
-      (copy) => copy !== own && isCurrent(copy) && (hasOneCopy || suitsSpreadTask(view, copy, task)),
-    )
+    const isLocal = !isNonLocal(view, key)
+    const shares = !isTemplate(mount) && (hasOneCopy || sharesByDefault(task, mount)) && isLocal
+    const usable = (shares ? copiesOf(view, mount) : []).filter((copy) => {
+      if (copy === own || !isCurrent(copy)) return false
+      if (copy.isFound) return copy.stamp?.hasFiles !== false && suitsSpreadTask(view, copy, task)
+      return hasOneCopy || suitsSpreadTask(view, copy, task)
+    })
+    const shared = usable.every(({ isFound }) => isFound) ? usable : usable.filter(({ isFound }) => !isFound)
+    const home = {
+      volume: mount,
+      key,
+      shares,
+      isUnknown: isLocal && own === undefined && isUnknown(view, mount),
+    }
     // Jobs prefer the copy of the volume that a service is using. Otherwise a backup job might read stale or no data.
     const followsServices = own === undefined || (task.jobIteration !== undefined && !hasReplicas(own))
     if (followsServices && shared.some(hasReplicas))
-      return { key, own: undefined, shares, shared: shared.filter(hasReplicas) }
-    return { key, own, shares, shared }
+      return { ...home, own: undefined, shared: shared.filter(hasReplicas) }
+    return { ...home, own, shared }
   })
+}
+
+/** Returns how many nodes may have a copy of a service's volume, with a replica for each. */
+export function copiesNeededBy({ Labels, Mode }: ServiceSpec): number {
+  return wantsOneCopy(Labels) ? 1 : (Mode?.Replicated?.Replicas ?? 1)
+}
+
+/**
+ * Returns the services of other stacks that run the same program as `spec`, and also write to the volume. Services may
+ * share files on purpose, but this is most likely one database under an old and a new name.
+ */
+export function twinsOf(view: View, spec: ServiceSpec, volume: VolumeName): readonly Service[] {
+  const key = volumeKey(volume)
+  const programOf = (one: ServiceSpec) => {
+    const { Image = '', Command = [], Args = [], Mounts = [] } = one.TaskTemplate?.ContainerSpec ?? {}
+    const writes = declaredDataMounts(one.TaskTemplate).some(
+      (mount) => volumeKey(mount) === key && Mounts[mount.index]?.ReadOnly !== true,
+    )
+    const isGuarded = writes && !isJob(one) && stickinessOfService(view, one) === 'require'
+    return isGuarded ? [parseImageReference(Image)?.path ?? Image, Command, Args] : undefined
+  }
+  const program = volume.type === 'volume' || wantsOneCopy(spec.Labels) ? programOf(spec) : undefined
+  if (program === undefined) return []
+  return view.services
+    .by('localVolume', key)
+    .filter(
+      (other) => stackOf(other) !== stackOf({ spec }) && isDeepStrictEqual(programOf(other.spec), program),
+    )
 }
 
 function hasReplicas({ users }: LocalVolume): boolean {

@@ -248,12 +248,19 @@ export class Planner {
     for (const { services } of requirements.affinity) this.nodes.watchServices(services)
     const placed = (key: string) => this.#dataTasks.placed(key)
     const choice = chooseByData(task, { view: this.#facts.view, nodes: this.nodes, requirements, placed })
-    if (choice.kind === 'wait') return { kind: 'explain', taskId: task.id, reason: choice.reason }
+    if (choice.kind === 'wait')
+      return choice.reason === undefined
+        ? undefined
+        : { kind: 'explain', taskId: task.id, reason: choice.reason }
     if (choice.kind === 'node')
       return this.#confirm({ task, triedAt: undefined, reason: undefined }, choice.nodeId)
-    if (choice.constraints.length > 0) {
-      const forGroup = { ...requirements, constraints: [...requirements.constraints, ...choice.constraints] }
-      const [placement] = this.#newPlan(task, forGroup, nowMs).place([task])
+    const forGroup = { ...requirements, constraints: [...requirements.constraints, ...choice.constraints] }
+    const preferences = [
+      ...(choice.avoided.size > 0 ? [{ ...forGroup, avoidedNodes: choice.avoided }] : []),
+      ...(choice.constraints.length > 0 ? [forGroup] : []),
+    ]
+    for (const preferred of preferences) {
+      const [placement] = this.#newPlan(task, preferred, nowMs).place([task])
       if (placement !== undefined) return assignmentOf(placement)
     }
     return this.#placeOne(task, nowMs)

@@ -57,6 +57,8 @@ export interface Requirements {
   /** Soft affinity rules. They never exclude a node, and only affect how the eligible nodes are ranked. */
   readonly preferredAffinity: readonly AffinityTarget[]
   readonly preferredAntiAffinity: readonly AffinityTarget[]
+  /** The IDs of nodes that have the wrong data for the task. */
+  readonly avoidedNodes?: ReadonlySet<string>
   /** The task's cluster (CSI) volume mounts. The matching volumes are looked up in `volumes`. */
   readonly mounts: readonly ClusterMount[]
   readonly volumes: VolumeSet

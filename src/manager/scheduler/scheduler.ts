@@ -1,6 +1,7 @@
 import type { Env } from '../../env/env.js'
 import { inSlices } from '../../env/turns.js'
 import { isExclusive, pluginOn, reclaimed } from '../../model/cluster-volumes.js'
+import { hasDataMounts } from '../../model/local-volumes.js'
 import type { Node, Task, Volume } from '../../model/objects.js'
 import { awaitsScheduling, hasFailed, isDesired } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
@@ -13,6 +14,7 @@ import type { Commit, Store, Tx, View } from '../../store/store.js'
 import { Work } from '../../store/work.js'
 import { ClusterFacts } from './cluster-facts.js'
 import { isReady } from './filters/ready.js'
+import { expectedDataOn } from './local-data/choose.js'
 import { Planner, type Decision } from './planner.js'
 
 /**
@@ -235,7 +237,8 @@ function assign(tx: Tx, task: Task, decision: Assignment): void {
   if (!isStillFree || !isDesired(task) || node === undefined || !isReady(node)) return
   if (holdOn(tx, task, nodeId) !== undefined) return
   if (!volumes.every(({ id }) => canPublish(tx.volumes.get(id), nodeId))) return
-  tx.update('tasks', task.id, { nodeId, ...assignment(tx, decision) })
+  const expectedData = hasDataMounts(task) ? expectedDataOn(tx, task, nodeId) : undefined
+  tx.update('tasks', task.id, { nodeId, ...assignment(tx, decision), ...(expectedData && { expectedData }) })
   for (const { id } of volumes) publish(tx, id, node)
 }
 

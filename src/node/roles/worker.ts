@@ -2,7 +2,7 @@ import type { IoEnv } from '../../env/io.js'
 import { errorText } from '../../model/errors.js'
 import type { TunnelMessage } from '../../wire/index.js'
 import { Agent, EngineProxy, type AgentOptions } from '../../worker/agent/index.js'
-import { NodeImages } from '../../worker/transfer/index.js'
+import { DataInspector, NodeImages } from '../../worker/transfer/index.js'
 import { defaultClusterPort, parseHostPort } from '../addresses.js'
 import type { Host } from '../host.js'
 import type { Membership } from '../membership.js'
@@ -19,6 +19,7 @@ export class WorkerRole {
   readonly #env: IoEnv
   readonly #membership: Membership
   readonly #options: WorkerRoleOptions
+  readonly #inspector: DataInspector
   /** Created on first use, because most simulated nodes (`skep sim`) are never asked to open a tunnel. */
   #proxy: EngineProxy | undefined
 
@@ -27,8 +28,10 @@ export class WorkerRole {
     this.#membership = membership
     this.#options = options
     this.images = new NodeImages(env, options.engine)
+    this.#inspector = new DataInspector(env, options.engine, membership.nodeId)
     this.agent = new Agent(env, {
       nodeId: membership.nodeId,
+      inspector: this.#inspector,
       dial: (timeoutMs) => membership.managers.dialSession(timeoutMs),
       describe: (description) => membership.describe(description),
       onSession: (session) => membership.onSession(session),
@@ -56,7 +59,12 @@ export class WorkerRole {
       const { engine, examine } = this.#options
       const taskOf = (containerId: string) => this.agent.taskOfContainer(containerId)
       this.#proxy ??= new EngineProxy(this.#env, engine, taskOf, examine, {
-        handlers: [...this.images.handlers, this.agent.usage.handler, ...this.agent.csiHandlers],
+        handlers: [
+          this.#inspector.handler,
+          ...this.images.handlers,
+          this.agent.usage.handler,
+          ...this.agent.csiHandlers,
+        ],
       })
       serveTunnel(socket, tunnelId, this.#proxy)
     } catch (error) {

@@ -1,7 +1,10 @@
 import type { FastifyInstance } from 'fastify'
+import { findNode } from '../../manager/control/lookup.js'
 import { findMove, onlyCopy } from '../../manager/control/volume-moves.js'
+import { secondOf, stampOf } from '../../model/data-check.js'
 import { SwarmError } from '../../model/errors.js'
-import { userOf, volumeKey } from '../../model/local-volumes.js'
+import { parseVolumeName, userOf, volumeKey, type VolumeName } from '../../model/local-volumes.js'
+import type { Node, Stamp } from '../../model/objects.js'
 import { TaskState } from '../../model/task-state.js'
 import { volumeNamePattern } from '../../model/volume-move.js'
 import { copiesOf } from '../../store/local-volumes.js'
@@ -11,6 +14,7 @@ import type { Plain, RouteContext, WithId } from '../context.js'
 import { sendJson } from '../http/response.js'
 import { strictBoolean, type Query } from '../http/query.js'
 import { localVolumeOperations as operations, type VolumeMoveResponse } from '../schema/local-volumes.js'
+import { inspectorOf } from './inspector.js'
 import { listVolumes } from './list.js'
 
 /** The routes behind `skep volume`. They work on any manager. */
@@ -22,6 +26,24 @@ export function localVolumeRoutes(app: FastifyInstance, context: RouteContext): 
   app.get('/skep/v1/volumes', { schema: operations.list }, async (_request, reply) =>
     sendJson(reply, await listVolumes(context, (await swarm.manager()).view)),
   )
+  app.post<Plain>('/skep/v1/volumes/use', { schema: operations.use }, async ({ query }, reply) => {
+    const { view, control } = await swarm.manager()
+    const name = required(query, 'name')
+    const node = findReadyNode(view, required(query, 'node'))
+    const stamp = await stampOn(context, node, parseVolumeName(name))
+    const { former, oldSinceMs } = await control.useVolume({
+      name,
+      nodeId: node.id,
+      from: query['from'] || undefined,
+      stamp,
+    })
+    const lastUsedMs = stamp.atMs || oldSinceMs
+    return sendJson(reply, {
+      node: { nodeId: node.id, hostname: node.description?.Hostname ?? node.id },
+      ...(lastUsedMs !== undefined && { lastUsedAt: secondOf(lastUsedMs) }),
+      former,
+    })
+  })
   app.post<Plain>('/skep/v1/volumes/forget', { schema: operations.forget }, async ({ query }, reply) => {
     const { control } = await swarm.manager()
     const args = { name: required(query, 'name'), node: query['node'] || undefined }
@@ -56,6 +78,30 @@ function required(query: Query, name: string): string {
   const value = query[name] ?? ''
   if (value === '') throw new SwarmError('InvalidArgument', `the parameter ${name} is required`)
   return value
+}
+
+/** Finds a node like `findNode`. If a host has joined again, its hostname means the new node. */
+function findReadyNode(view: View, ref: string): Node {
+  const [node, ...others] = view.nodes
+    .by('name', ref.toLowerCase())
+    .filter(({ status }) => status.state === 'ready')
+  return node !== undefined && others.length === 0 ? node : findNode(view, ref)
+}
+
+/** Asks a node for its copy. @throws {SwarmError} Unavailable if it does not answer; NotFound if it has no copy. */
+async function stampOn(context: RouteContext, node: Node, volume: VolumeName): Promise<Stamp> {
+  const [facts] = (await inspectorOf(context)(node, [volume])) ?? []
+  const subject = `${volumeKey(volume)} on ${node.description?.Hostname ?? node.id}`
+  if (facts === undefined)
+    throw new SwarmError(
+      'Unavailable',
+      `cannot look at ${subject}, because the node does not answer: bring it back first`,
+    )
+  if (facts.exists) return stampOf(facts)
+  throw new SwarmError(
+    'NotFound',
+    `there is no ${subject}: put the data there first, or run 'skep volume forget ${volume.source}' to start without it`,
+  )
 }
 
 /**

@@ -1,14 +1,15 @@
 import { withDeadline } from '../../env/deadline.js'
 import { errorText } from '../../model/errors.js'
-import { isTemplate, userOf, type VolumeName } from '../../model/local-volumes.js'
+import { secondOf } from '../../model/data-check.js'
+import { isCurrent, isTemplate, userOf, type VolumeName } from '../../model/local-volumes.js'
 import type { LocalVolume, Node } from '../../model/objects.js'
-import { copiesOf, copyOn, tasksUsing } from '../../store/local-volumes.js'
+import { copyOn, isUnknown, tasksUsing } from '../../store/local-volumes.js'
 import type { View } from '../../store/schema.js'
 import { activeMoveOf, namedVolume } from '../../store/volume-moves.js'
 import { invoke } from '../../wire/transfer/calls.js'
 import { volumeCalls, type NodeVolume } from '../../wire/transfer/volume-calls.js'
 import type { RouteContext } from '../context.js'
-import { inTurns } from '../in-turns.js'
+import { inTurns } from '../../env/in-turns.js'
 import type { NodeVolumeList } from '../schema/local-volumes.js'
 
 /** How long to wait for a node's volume list. Must be longer than the node takes to measure the volumes' sizes. */
@@ -42,6 +43,9 @@ export async function listVolumes(context: RouteContext, view: View): Promise<No
     const { source: name, nodeId, hostname } = copy
     const report = reportByNode.get(nodeId)
     if (report?.volumes.some((volume) => volume.name === name) === true) return []
+    const isNoise =
+      copy.isFound === true || (!isCurrent(copy) && copy.leftBy.length === 0 && copy.hold === undefined)
+    if (isNoise && (copy.type === 'volume' || report === undefined)) return []
     const use = useOf(view, copy, nodeId)
     const status = [use.status, absenceOf(copy, report)].filter((text) => text !== '').join('; ')
     return [
@@ -88,13 +92,14 @@ function useOf(view: View, volume: VolumeName, nodeId: string) {
   const users = [...new Set([...(copy?.users ?? []), ...running])].toSorted()
   const leftBy = copy?.leftBy ?? []
   const move = activeMoveOf(view, volume.source)
+  const recorded = copy !== undefined && isCurrent(copy) && copy.isFound !== true
   let status = ''
   if (move?.from.nodeId === nodeId) status = `moving to ${move.to.hostname}`
   else if (move?.to.nodeId === nodeId) status = `arriving from ${move.from.hostname}`
   else if (leftBy.length > 0) status = `left behind by ${leftBy.join(', ')}`
-  else if (copy === undefined && users.length === 0 && copiesOf(view, volume).length > 0)
-    status = 'other copy'
-  return { users, leftBy, recorded: copy !== undefined, status }
+  else if (copy?.oldSinceMs !== undefined) status = `old copy from ${secondOf(copy.oldSinceMs)}`
+  else if (!recorded && users.length === 0 && !isUnknown(view, volume)) status = 'other copy'
+  return { users, leftBy, recorded, status }
 }
 
 /** Explains why a volume recorded in the store is missing from its node's report. Returns '' if that is expected. */

@@ -61,6 +61,19 @@ const ForgottenVolumeSchema = responseStruct(
 )
 export type ForgottenVolume = Spec<typeof ForgottenVolumeSchema>
 
+const UsedVolumeSchema = responseStruct(
+  'UsedVolume',
+  {
+    node: VolumeNodeSchema,
+    lastUsedAt: optional(
+      example('2026-12-22T19:05:10Z', text('When a task last used this copy. Absent if unknown.')),
+    ),
+    former: list(VolumeNodeSchema, 'The nodes whose copy the tasks no longer use. Its files stay.'),
+  },
+  'The copy of a volume that tasks use from now on.',
+)
+export type UsedVolume = Spec<typeof UsedVolumeSchema>
+
 const moveParams = Type.Object({ id: text('ID of the move, or the name of a volume that is being moved.') })
 const theMove = { description: 'The move.', schema: VolumeMoveSchema }
 
@@ -73,14 +86,31 @@ export const localVolumeOperations = {
     responses: { 200: { description: 'The volumes.', schema: NodeVolumeListSchema } },
     errors: [500, 503],
   }),
+  use: operation({
+    tag: 'Skep',
+    id: 'NodeVolumeUse',
+    summary: 'Name the right copy of a volume',
+    description:
+      'Accepts the files on one node as they are, and replaces the tasks that use another copy. No files are copied or deleted.',
+    query: {
+      name: text('Name of the volume, or the path of a bind mount.'),
+      node: text('ID or name of the node that has the right files.'),
+      from: text('ID or name of the node whose tasks switch. Needed if replicas use several other copies.'),
+    },
+    required: ['name', 'node'],
+    responses: { 200: { description: 'The chosen copy.', schema: UsedVolumeSchema } },
+    errors: [400, 404, 409, 500, 503],
+  }),
   forget: operation({
     tag: 'Skep',
     id: 'NodeVolumeForget',
     summary: 'Let tasks start without their data',
-    description: 'Removes the record of where a volume is. No files are deleted.',
+    description: 'Gives up a copy of a volume. Its tasks then start empty. No files are deleted.',
     query: {
       name: text('Name of the volume, or the path of a bind mount.'),
-      node: text('ID or name of the node. Default: the nodes that take no tasks, or else all nodes.'),
+      node: text(
+        'ID or name of the node. Default: the nodes that take no tasks, or else those with data that was left behind, or else all.',
+      ),
     },
     required: ['name'],
     responses: { 200: { description: 'The forgotten copies.', schema: ForgottenVolumeSchema } },

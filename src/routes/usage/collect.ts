@@ -7,7 +7,7 @@ import type { View } from '../../store/schema.js'
 import { invoke } from '../../wire/transfer/calls.js'
 import { sumOfSeries, usageCall, usageStepMs, type UsageReport } from '../../wire/transfer/usage-call.js'
 import type { SwarmBackend } from '../backend.js'
-import { inTurns } from '../in-turns.js'
+import { inTurns } from '../../env/in-turns.js'
 import type { Usage } from '../schema/usage.js'
 import { hostnameOf, nodeRow, serviceRow, taskRows } from './rows.js'
 

@@ -1,5 +1,6 @@
 import { Type, type Static } from 'typebox'
 import { volumeNamePattern } from '../../model/volume-move.js'
+import { ContainerName, Id, Time } from '../bounds.js'
 import { defineCall } from './calls.js'
 
 const Name = Type.String({ pattern: volumeNamePattern.source })
@@ -17,11 +18,22 @@ const NodeVolumeSchema = Type.Object({
 })
 export type NodeVolume = Static<typeof NodeVolumeSchema>
 
-/** Calls from managers to nodes about volumes. `NodeVolumes` describes each call. All are safe to retry. */
+const DataFactsSchema = Type.Object({
+  isLocal: Type.Boolean(),
+  exists: Type.Boolean(),
+  hasFiles: Type.Optional(Type.Boolean()),
+  stamp: Type.Optional(Type.Object({ id: Id, atMs: Time })),
+  writer: Type.Optional(ContainerName),
+})
+
+/** Calls from managers to nodes about volumes. `NodeVolumes` and `DataInspector` describe each call. All are safe to retry. */
 export const volumeCalls = {
   list: defineCall('list-volumes', Nothing, Type.Array(NodeVolumeSchema)),
-  find: defineCall('find-volumes', Type.Array(Type.String()), Type.Array(Type.String())),
-  findPaths: defineCall('find-paths', Type.Array(Type.String()), Type.Array(Type.String())),
+  inspect: defineCall(
+    'inspect-data',
+    Type.Array(Type.Object({ type: Type.Enum(['volume', 'bind']), source: Type.String() })),
+    Type.Array(DataFactsSchema),
+  ),
   checkSource: defineCall(
     'check-volume-source',
     Type.Object({ name: Name }),

@@ -20,6 +20,7 @@ import type {
   TunnelMessage,
 } from '../../wire/index.js'
 import type { Handler } from '../../wire/transfer/calls.js'
+import type { Inspector } from './data-guard.js'
 import { EngineWatch } from './engine-watch.js'
 import { LogPublisher } from './log-publisher.js'
 import { boundedDescription, NetworkTablesKeeper, type NetworkConsumer } from './network-tables.js'
@@ -34,6 +35,8 @@ export interface AgentOptions {
   readonly nodeId: string
   readonly hostname: string
   readonly executor: Executor
+  /** Looks at the local data of tasks. Without it, tasks start unchecked. */
+  readonly inspector?: Inspector
   /** Lists the installed CSI plugins. Absent if the host does not support them. */
   readonly csiPlugins?: ListCsiPlugins
   /** Opens the storage in which the agent persists its tasks. */
@@ -248,6 +251,7 @@ export class Agent {
     const worker = new Worker(this.#env, {
       node: { id: nodeId, hostname, platform: { Architecture, OS } },
       executor,
+      inspector: this.#options.inspector,
       db,
       csi: this.#csi,
       listener: {

@@ -4,10 +4,10 @@ import type { Env } from '../../env/env.js'
 import { sleep } from '../../env/env.js'
 import { TaskError, type AssignedTask, type Controller } from '../executor/interface.js'
 import { errorText } from '../../model/errors.js'
-import { declaredDataMounts, hasDataMounts } from '../../model/local-volumes.js'
 import type { ContainerStatus, TaskStatus } from '../../model/objects.js'
 import { TaskState } from '../../model/task-state.js'
 import { cutText, maxStatusTextLength } from '../../wire/index.js'
+import { DataError, type DataGuard } from './data-guard.js'
 import { ListeningWatch, type ListeningResult } from './listening.js'
 import { failedState, isTransientState, isSameStep, nextStep, type Step } from './next-step.js'
 
@@ -20,6 +20,8 @@ export interface TaskManagerHost {
    * @throws any error of the executor. The task is then rejected.
    */
   controller(task: AssignedTask): Controller
+  /** Returns a guard for the task's local data, if it has any. */
+  dataGuard?(task: AssignedTask): DataGuard | undefined
   /** Stores and reports the task's status. `isTransient` means that another status normally follows shortly. */
   onStatus(taskId: string, status: TaskStatus, isTransient: boolean): void
   /**
@@ -55,6 +57,7 @@ export class TaskManager {
   #closed = false
   #watchers: readonly (() => void)[] = []
   readonly #listening: ListeningWatch
+  readonly #data: DataGuard | undefined
   /** True if the container predates this skepd process, and `#reportIsolation` has not yet checked its networking. */
   #isAdopted: boolean
   #running: Promise<void> | undefined
@@ -66,6 +69,7 @@ export class TaskManager {
     this.#status = status
     this.#isAdopted = status.state >= TaskState.Preparing
     this.#listening = new ListeningWatch(env, (result) => this.#reportServing(result))
+    this.#data = host.dataGuard?.(task)
   }
 
   get task(): AssignedTask {
@@ -135,6 +139,7 @@ export class TaskManager {
   async close(): Promise<void> {
     this.#closed = true
     this.#listening.stop()
+    this.#data?.stop()
     this.#abort.abort(new Error('the agent gives the task up'))
     this.#wake()
     await this.#running
@@ -145,6 +150,7 @@ export class TaskManager {
   async remove(signal: AbortSignal): Promise<void> {
     this.#closed = true
     this.#listening.stop()
+    this.#data?.stop()
     this.#abort.abort(new Error('the task is to be removed'))
     this.#wake()
     await this.#running
@@ -220,7 +226,7 @@ export class TaskManager {
       if (step.action === 'wait' && mayListenLater) this.#awaitListening()
       if (step.action === 'wait' && this.#isAdopted) this.#reportIsolation()
       if (step.action === 'prepare' || step.action === 'start') await this.#host.whenReady(this.#task, signal)
-      if (this.#lacksLocalMounts(step)) await this.#reportLocalMounts(signal)
+      if (this.#data !== undefined) await this.#guardData(this.#data, step, signal)
       await this.resolve()?.[step.action](signal)
     } catch (error) {
       // The step was aborted in favour of another one, which will set the status.
@@ -249,9 +255,11 @@ export class TaskManager {
     if (isRunning) this.#awaitListening()
     const container = await this.#container()
     const ports = isRunning ? await this.#ports() : undefined
+    const data = state > TaskState.Running ? await this.#data?.finish(this.#status) : undefined
     this.#record({
       state,
       message,
+      ...data,
       ...(container === undefined ? {} : { container }),
       ...(ports === undefined ? {} : { ports }),
       ...(isRunning && this.#listening.isWaiting ? { serving: false } : {}),
@@ -259,25 +267,28 @@ export class TaskManager {
   }
 
   /**
-   * Whether the task has yet to report which of its mounts keep data on this node. This normally happens before the
-   * start, but an adopted container may be running already.
+   * Checks the task's local data before the container is created, and again before it starts. Then reports which mounts
+   * are on this node's disks, which ties the task's slot to this node.
    */
-  #lacksLocalMounts({ action }: Act): boolean {
-    const mayWrite = action === 'start' || action === 'wait'
-    return mayWrite && this.#status.localMounts === undefined && hasDataMounts(this.#task)
-  }
-
-  /** Tells the managers which of the task's mounts keep data on this node's disks, which ties its slot to this node. */
-  async #reportLocalMounts(signal: AbortSignal): Promise<void> {
-    const found = await this.#controller?.localMounts?.(signal).catch((error: unknown) => {
-      signal.throwIfAborted()
-      this.#env.log.warn(
-        { task: this.#task.id, err: errorText(error) },
-        'cannot inspect the mounts; counting them as local',
-      )
+  async #guardData(guard: DataGuard, { action }: Act, signal: AbortSignal): Promise<void> {
+    if (action === 'shutdown') return
+    const { state, message, localMounts } = this.#status
+    if (action === 'prepare') {
+      const mustCheck = this.#task.expectedData !== undefined && (await this.#container()) === undefined
+      if (mustCheck) await guard.checkBeforePrepare(signal)
+      if (this.#status.dataFault !== undefined) this.#record({ state, message })
+      return
+    }
+    if (action === 'start' && localMounts === undefined)
+      this.#record({ state, message, ...(await guard.checkBeforeStart(signal)) })
+    guard.watch({
+      status: () => this.#status,
+      isRunning: async () => ((await this.#controller?.containerStatus())?.pid ?? 0) > 0,
+      report: (report) => {
+        const { dataFault: _before, timestampMs, ...status } = this.#status
+        this.#record({ ...status, ...report }, timestampMs)
+      },
     })
-    const localMounts = found ?? declaredDataMounts(this.#task.spec).map(({ index }) => index)
-    this.#amend({ localMounts }, this.#status.timestampMs)
   }
 
   /**
@@ -316,6 +327,7 @@ export class TaskManager {
       state: failedState(this.#status.state),
       message: this.#status.message,
       err: errorText(error),
+      ...(await this.#data?.finish(this.#status)),
       ...(container === undefined ? {} : { container }),
     })
   }
@@ -323,7 +335,9 @@ export class TaskManager {
   async #retryLater(error: TaskError): Promise<void> {
     const text = errorText(error)
     this.#env.log.debug({ task: this.#task.id, err: text }, 'a step of the task failed; retrying later')
-    if (this.#status.err !== text) this.#amend({ err: text })
+    const { timestampMs: _at, dataFault: _before, ...status } = this.#status
+    if (status.err !== text)
+      this.#record({ ...status, err: text, ...(error instanceof DataError && { dataFault: error.fault }) })
     await this.#backOff()
   }
 
@@ -360,15 +374,21 @@ export class TaskManager {
 
   #record(status: Omit<TaskStatus, 'timestampMs'>, timestampMs = this.#env.nowMs()): void {
     if (status.state > TaskState.Running) this.#listening.stop()
+    const { localMounts, stamps } = this.#status
     this.#status = {
       timestampMs,
       ...(this.#status.isolated === true && { isolated: true }),
-      ...(this.#status.localMounts !== undefined && { localMounts: this.#status.localMounts }),
+      ...(localMounts !== undefined && { localMounts }),
+      ...(stamps !== undefined && { stamps }),
       ...status,
       message: cutText(status.message, maxStatusTextLength),
       ...(status.err === undefined ? {} : { err: cutText(status.err, maxStatusTextLength) }),
     }
-    const isTransient = status.err === undefined && isTransientState(status.state, this.#task.desiredState)
+    // A status with stamps must be stored. Otherwise a restart would check the data again, which the task has changed.
+    const isTransient =
+      status.err === undefined &&
+      status.stamps === undefined &&
+      isTransientState(status.state, this.#task.desiredState)
     this.#host.onStatus(this.#task.id, this.#status, isTransient)
     for (const check of this.#watchers) check()
   }

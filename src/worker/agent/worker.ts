@@ -11,6 +11,7 @@ import { hasDataMounts, userOf } from '../../model/local-volumes.js'
 import type { TaskStatus } from '../../model/objects.js'
 import { TaskState } from '../../model/task-state.js'
 import type { AssignmentsMessage } from '../../wire/index.js'
+import { DataGuard, type Inspector } from './data-guard.js'
 import { DependencyStore } from './dependency-store.js'
 import type { TaskStorage } from './task-database.js'
 import { attachedVolumesOf, competeForVolume, mountVolumes, usesVolume } from './task-volumes.js'
@@ -34,7 +35,8 @@ export interface WorkerListener {
  */
 export class Worker implements TaskManagerHost {
   readonly #env: Env
-  readonly #nodeId: string
+  readonly #node: Dependencies['node']
+  readonly #inspector: Inspector | undefined
   readonly #executor: Executor
   readonly #db: TaskStorage
   readonly #csi: NodeCsi
@@ -57,6 +59,7 @@ export class Worker implements TaskManagerHost {
     parts: {
       readonly node: Dependencies['node']
       readonly executor: Executor
+      readonly inspector?: Inspector | undefined
       readonly db: TaskStorage
       readonly csi: NodeCsi
       readonly listener: WorkerListener
@@ -65,7 +68,8 @@ export class Worker implements TaskManagerHost {
     // Removes the listener limit, because every task that is being removed listens to this signal.
     setMaxListeners(0, this.#closing.signal)
     this.#env = env
-    this.#nodeId = parts.node.id
+    this.#node = parts.node
+    this.#inspector = parts.inspector
     this.#executor = parts.executor
     this.#db = parts.db
     this.#csi = parts.csi
@@ -148,6 +152,11 @@ export class Worker implements TaskManagerHost {
   controller(task: AssignedTask): Controller {
     const volumePath = (volumeId: string) => this.#csi.hostPath(volumeId)
     return this.#executor.controller(task, { ...this.#dependencies.of(task), volumePath })
+  }
+
+  dataGuard(task: AssignedTask): DataGuard | undefined {
+    if (this.#inspector === undefined || !hasDataMounts(task)) return undefined
+    return new DataGuard(this.#env, this.#inspector, this.#node, task)
   }
 
   /**
@@ -289,7 +298,7 @@ export class Worker implements TaskManagerHost {
   /** Removes containers whose task is unknown. They are left behind if skepd dies before recording or removing them. */
   async #removeLeftovers(): Promise<void> {
     try {
-      for (const { taskId, containerId } of await this.#executor.listTaskContainers(this.#nodeId)) {
+      for (const { taskId, containerId } of await this.#executor.listTaskContainers(this.#node.id)) {
         if (this.#managers.has(taskId) || this.#removals.has(taskId)) continue
         this.#env.log.info({ task: taskId, container: containerId }, 'removing the container of an old task')
         await this.#executor.removeTaskContainer(containerId)

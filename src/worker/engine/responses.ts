@@ -12,7 +12,11 @@ const number = Type.Optional(Type.Number())
 const flag = Type.Optional(Type.Boolean())
 const texts = orNull(Type.Array(Type.String()))
 const labels = orNull(Type.Record(Type.String(), Type.String()))
-const mounts = orNull(Type.Array(Type.Object({ Type: text, Name: text, Source: orNull(Type.String()) })))
+const mounts = orNull(
+  Type.Array(
+    Type.Object({ Type: text, Name: text, Source: orNull(Type.String()), RW: Type.Optional(Type.Boolean()) }),
+  ),
+)
 /** A map whose values Skep ignores: it reads only the keys. */
 const names = orNull(Type.Record(Type.String(), Type.Unknown()))
 

@@ -118,11 +118,6 @@ export interface Controller {
   remove(signal: AbortSignal): Promise<void>
   /** Returns the container's ID, PID and exit code. They may be cached from the last life cycle call. */
   containerStatus(): Promise<ContainerStatus | undefined>
-  /**
-   * Returns the indexes of the mounts that store data on this node (`TaskStatus.localMounts`). Call it after `prepare`.
-   * Without this method, they are derived from the spec.
-   */
-  localMounts?(signal: AbortSignal): Promise<readonly number[]>
   /** Returns the host-mode ports, with the port numbers that were actually assigned. */
   portStatus(): Promise<readonly PortConfig[]>
   /**

@@ -1,120 +1,23 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { allocatorLoop } from '../../../src/manager/allocator/index.js'
-import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
-import type { Mount, ServiceSpec, TaskSpec } from '../../../src/model/spec/index.js'
-import { TaskState } from '../../../src/model/task-state.js'
 import { maxRemovedUsers, maxUnusedRecords } from '../../../src/manager/orchestrator/local-data/records.js'
-import { schedulerLoop } from '../../../src/manager/scheduler/index.js'
+import { TaskState } from '../../../src/model/task-state.js'
 import { ensureCopy } from '../../../src/store/local-volumes.js'
 import { dataLeftBy } from '../../../src/store/stickiness.js'
 import { seededRandom } from '../../lib/simulated-env.js'
 import { firstSeed, seedCount } from '../seeds.js'
-import { Harness, replicated, withImage } from './harness.js'
-
-const required = { 'skep.sticky': 'require' }
-const composed = { ...required, 'skep.volume-copies': 'one' }
-const data = { type: 'volume', source: 'data' } as const
-const on = (node: string) => ({ Placement: { Constraints: [`node.hostname==${node}`] } })
-
-interface Options extends Partial<ServiceSpec> {
-  readonly replicas?: number
-  /** Volume names, or host paths. */
-  readonly sources?: readonly string[]
-  readonly task?: TaskSpec
-}
-
-/** Three nodes, with the real scheduler. Each action lets the cluster settle. */
-class World extends Harness {
-  #images = 1
-
-  static async create(seed = 1): Promise<World> {
-    const world = new World({
-      seed,
-      placement: false,
-      loops: [...orchestratorLoops, allocatorLoop, schedulerLoop],
-    })
-    await world.cluster()
-    for (const id of await world.addNodes(3))
-      await world.updateNode(id, { description: { Hostname: id, Resources: { MemoryBytes: 8 * 2 ** 30 } } })
-    return world
-  }
-
-  async settled<T>(action: Promise<T>): Promise<T> {
-    const result = await action
-    await this.run(20_000)
-    return result
-  }
-
-  deploy(name: string, options: Options = {}): Promise<string> {
-    return this.settled(this.createService(specOf(name, options)))
-  }
-
-  /** Creates services in one transaction. Their names are their IDs. */
-  deployStack(services: Readonly<Record<string, Options>>): Promise<void> {
-    return this.settled(
-      this.write((tx) => {
-        for (const [id, options] of Object.entries(services))
-          tx.create('services', { id, spec: specOf(id, options), specVersion: 0 })
-      }),
-    )
-  }
-
-  async update(id: string): Promise<void> {
-    await this.settled(this.updateService(id, withImage(`app:${++this.#images}`)))
-    assert.equal(this.service(id).updateStatus?.state, 'completed', this.describe())
-  }
-
-  /** Loads a node with other tasks, so that it is the scheduler's last choice for tasks without data. */
-  loadNode(node: string): Promise<string> {
-    return this.deploy('crowd', { replicas: 3, sources: [], task: on(node) })
-  }
-
-  /** The nodes of the running tasks, in the order of their slots. */
-  where(id: string): string {
-    return this.running(id)
-      .toSorted((a, b) => a.slot - b.slot)
-      .map(({ nodeId }) => nodeId)
-      .join()
-  }
-
-  reason(id: string): string {
-    return this.live(id)
-      .map(({ status }) => status.err)
-      .join()
-  }
-
-  /** Reports a violation whenever two containers may write to the volume `data`. */
-  watchWriters(): void {
-    const { store } = this
-    store.watch(() => {
-      const states = store.view.tasks.by('localVolume', 'volume data').map(({ status }) => status.state)
-      if (states.filter((state) => state === TaskState.Starting || state === TaskState.Running).length > 1)
-        this.violations.push('two writers')
-    })
-  }
-}
-
-function specOf(name: string, { replicas = 1, sources = ['data'], task, ...more }: Options): ServiceSpec {
-  const Mounts = sources.map((Source, at): Mount => ({
-    Type: Source.startsWith('/') ? 'bind' : 'volume',
-    Source,
-    Target: `/${at}`,
-  }))
-  return replicated(name, replicas, {
-    TaskTemplate: { ContainerSpec: { Image: 'app:1', Mounts }, ...task },
-    ...more,
-  })
-}
-
-/** A service `db` on a node that the scheduler would not choose again. */
-async function database(options: Options = {}) {
-  const world = await World.create()
-  const db = await world.deploy('db', options)
-  const home = world.where(db)
-  await world.loadNode(home)
-  return { world, db, home }
-}
+import {
+  composed,
+  data,
+  database,
+  on,
+  preferred,
+  required,
+  specOf,
+  World,
+  type Options,
+} from './data-world.js'
+import { withImage } from './harness.js'
 
 const shapes: Readonly<Record<string, Options>> = {
   'a volume': {},
@@ -164,12 +67,10 @@ test('replicas with one volume name spread, and each slot returns to its own cop
   await world.loadNode(second)
   await world.update(db)
   assert.equal(world.where(db), homes)
-  const scale = (Replicas: number) =>
-    world.settled(world.updateService(db, (spec) => ({ ...spec, Mode: { Replicated: { Replicas } } })))
   await world.setAvailability(first, 'pause')
-  await scale(1)
+  await world.scale(db, 1)
   assert.equal(world.where(db), first)
-  await scale(3)
+  await world.scale(db, 3)
   assert.equal(world.where(db), homes)
 })
 
@@ -197,7 +98,7 @@ test('a new service of the same name finds the data, and waits for the old conta
 
 test('with prefer, services that share a volume leave a dead node together, and report the data left behind', async () => {
   const world = await World.create()
-  await world.deployStack({ db: {}, backup: {} })
+  await world.deployStack({ db: { Labels: preferred }, backup: { Labels: preferred } })
   const home = world.where('db')
   assert.equal(world.where('backup'), home)
   await world.settled(world.setNodeState(home, 'down'))
@@ -213,7 +114,7 @@ test('with prefer, services that share a volume leave a dead node together, and 
 })
 
 test('with prefer, a task waits for a node whose daemon restarts', async () => {
-  const { world, db, home } = await database()
+  const { world, db, home } = await database({ Labels: preferred })
   await world.setNodeState(home, 'disconnected')
   await world.settled(world.updateService(db, withImage('app:2')))
   assert.match(world.reason(db), /has not reconnected yet/)
@@ -221,11 +122,8 @@ test('with prefer, a task waits for a node whose daemon restarts', async () => {
   assert.equal(world.where(db), home)
 })
 
-test('with require, a task reports why it waits, until the record is deleted', async () => {
+test('by default, a task with a named volume reports why it waits, until its data is forgotten', async () => {
   const { world, db, home } = await database()
-  await world.write(
-    (tx) => void tx.update('clusters', 'cluster', { spec: { Name: 'default', Labels: required } }),
-  )
   const says = async (action: Promise<void>, text: string) => {
     await world.settled(action)
     assert.match(world.reason(db), new RegExp(`^volume data is on ${home}, which ${text}`))
@@ -238,7 +136,7 @@ test('with require, a task reports why it waits, until the record is deleted', a
   await says(world.setAvailability(home, 'drain'), 'is drained: .*skep volume move data NODE')
   await says(world.setNodeState(home, 'down'), 'is down: .*skep volume forget data')
   await says(world.removeNode(home), 'was removed from the swarm')
-  await world.settled(world.write((tx) => tx.remove('localVolumes', ensureCopy(tx, data, home).id)))
+  await world.command((control) => control.forgetVolume({ name: 'data' }))
   assert.equal(world.running(db).length, 1)
 })
 
@@ -314,6 +212,7 @@ test('a job that once ran without the data returns to the copy of the service', 
   const backUp = async () => {
     const job = await world.deploy('backup', {
       Mode: { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 1 } },
+      Labels: preferred,
     })
     const node = world.tasks(job)[0]?.nodeId
     await world.settled(world.removeService(job))
@@ -357,7 +256,9 @@ test('a task reports how to keep its data after its node has rejoined', async ()
   const again = home === 'node001' ? 'node002' : 'node001'
   await world.setNodeState(home, 'down')
   await world.settled(world.updateNode(again, { description: { Hostname: home } }))
-  assert.match(world.reason(db), new RegExp(`constraint node.id==${again}, .*'skep volume forget data'`))
+  assert.match(world.reason(db), new RegExp(`same host, run 'skep volume use data ${again}'$`))
+  await world.command((control) => control.useVolume({ name: 'data', nodeId: again, stamp: { atMs: 1 } }))
+  assert.equal(world.where(db), again)
 })
 
 test('the suggested move names its source if the volume has several copies', async () => {

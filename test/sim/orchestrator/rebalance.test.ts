@@ -14,6 +14,7 @@ import {
   schedulerLoop,
 } from '../../../src/manager/scheduler/index.js'
 import { firstSeed, seedCount } from '../seeds.js'
+import { searchOfEmptyNodes } from '../../lib/empty-nodes.js'
 import { Harness, replicated, withImage } from './harness.js'
 
 const auto = { 'skep.rebalance': 'auto' }
@@ -28,7 +29,7 @@ class World extends Harness {
     super({
       seed,
       placement: false,
-      loops: [...orchestratorLoops, allocatorLoop, schedulerLoop, rebalancerLoop],
+      loops: [...orchestratorLoops, allocatorLoop, schedulerLoop, rebalancerLoop, searchOfEmptyNodes],
     })
     this.noteMoves()
   }

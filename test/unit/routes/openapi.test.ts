@@ -139,6 +139,7 @@ describe('the OpenAPI document', async () => {
       'POST /skep/v1/volume-moves',
       'POST /skep/v1/volume-moves/{id}/cancel',
       'POST /skep/v1/volumes/forget',
+      'POST /skep/v1/volumes/use',
       'POST /swarm/init',
       'POST /swarm/join',
       'POST /swarm/leave',

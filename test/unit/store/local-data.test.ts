@@ -81,16 +81,16 @@ test('a task uses a volume on its node from its assignment until it ends', async
   assert.deepEqual(tasksUsing(view, data, 'b'), [])
 })
 
-test('tasks prefer their data, except those of global services and parallel jobs', async () => {
+test('tasks require their named volume, except those of global services and parallel jobs', async () => {
   const job = (MaxConcurrent: number) => ({ Mode: { ReplicatedJob: { MaxConcurrent } } })
   const cases: readonly (readonly [ServiceSpec, slot: number, string])[] = [
-    [{}, 1, 'prefer'],
-    [{ Labels: { 'skep.sticky': 'require' } }, 1, 'require'],
+    [{}, 1, 'require'],
+    [{ Labels: { 'skep.sticky': 'prefer' } }, 1, 'prefer'],
     [{ Mode: { Global: {} } }, 0, 'off'],
-    [job(1), 0, 'prefer'],
+    [job(1), 0, 'require'],
     [job(2), 0, 'off'],
     [{ ...job(2), Labels: { 'skep.sticky': 'require' } }, 0, 'require'],
-    [{ ...job(2), Labels: { 'skep.volume-copies': 'one' } }, 0, 'prefer'],
+    [{ ...job(2), Labels: { 'skep.volume-copies': 'one' } }, 0, 'require'],
   ]
   for (const [fields, slot, expected] of cases) {
     const { view } = await aStore({ services: [db(fields)] })
@@ -227,7 +227,7 @@ test('a move holds the volume on both nodes, and then gives its users to the tar
   assert.deepEqual([activeMoveOf(store.view, 'data')?.state, move().placeholders], ['stopping', []])
   assert.equal(activeMoveOf(store.view, 'logs'), undefined)
   await store.update((tx) => completeMove(tx, move(), ['saved']))
-  assert.deepEqual(records(), { b: [['db.2', 'db.1'], ['db.3'], undefined] })
+  assert.deepEqual(records(), { a: [[], [], undefined], b: [['db.2', 'db.1'], ['db.3'], undefined] })
   assert.deepEqual([move().state, move().backups], ['done', ['saved']])
   assert.equal(activeMoveOf(store.view, 'data'), undefined)
 })

@@ -3,9 +3,7 @@ import { SwarmError } from '../../../model/errors.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
 import { recordImages } from '../../../store/local-images.js'
-import { copiesOf, ensureCopy } from '../../../store/local-volumes.js'
 import type { Tx } from '../../../store/store.js'
-import { namedVolume } from '../../../store/volume-moves.js'
 import type { ControlContext } from '../context.js'
 import type { Control, StackChange, StackPlan } from '../interface.js'
 import { findNetwork } from '../lookup.js'
@@ -64,7 +62,6 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
   // If the stack was modified after its last deployment, save its current state in the history, so that users can roll
   // back to it.
   keepState(tx, name)
-  recordFoundVolumes(tx, args)
   recordImages(tx, args.images)
   for (const spec of stack.networks) yield applyNetwork(context, tx, args, spec)
   const configs = placeFiles(context, tx, 'config', name, stack.configs)
@@ -84,12 +81,6 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
   keepState(tx, name, { author: args.author })
   yield* dropUnusedFiles(tx, 'config', name, configs)
   yield* dropUnusedFiles(tx, 'secret', name, secrets)
-}
-
-function recordFoundVolumes(tx: Tx, { foundVolumes = [] }: Args): void {
-  for (const { name, nodeId } of foundVolumes) {
-    if (copiesOf(tx, namedVolume(name)).length === 0) ensureCopy(tx, namedVolume(name), nodeId)
-  }
 }
 
 function withIds(tx: Tx, spec: ServiceSpec, configs: PlacedFiles, secrets: PlacedFiles): ServiceSpec {

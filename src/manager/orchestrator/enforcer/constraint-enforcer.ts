@@ -7,7 +7,7 @@ import type { Tx } from '../../../store/transaction.js'
 import { mayChangeEligibility } from '../node.js'
 import { Work } from '../../../store/work.js'
 import { planEnforcement } from './plan.js'
-import { stopTask } from './stop.js'
+import { stopTask } from '../../../store/stop-task.js'
 
 /**
  * Stops tasks whose node no longer meets their constraints or reservations.

@@ -6,7 +6,7 @@ import type { View } from '../../../store/schema.js'
 import type { Commit, Store } from '../../../store/store.js'
 import type { Tx } from '../../../store/transaction.js'
 import { Work } from '../../../store/work.js'
-import { stopTask } from './stop.js'
+import { stopTask } from '../../../store/stop-task.js'
 
 /**
  * Stops tasks that use a draining cluster volume, and marks volumes for release from nodes that no longer use

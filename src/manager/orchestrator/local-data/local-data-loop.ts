@@ -1,11 +1,11 @@
 import { dataMountsOf, hasDataMounts } from '../../../model/local-volumes.js'
 import type { Task } from '../../../model/objects.js'
-import { TaskState } from '../../../model/task-state.js'
-import { copyOn, holdOn, mayRun, tasksUsing } from '../../../store/local-volumes.js'
+import { isDesired, mayRun } from '../../../model/task-predicates.js'
+import { copyOn, holdOn, tasksUsing } from '../../../store/local-volumes.js'
 import type { Loop, LoopFactory } from '../../../store/loop.js'
 import type { Change, Commit, Store, Tx, View } from '../../../store/store.js'
 import { Work } from '../../../store/work.js'
-import { stopTask } from '../enforcer/stop.js'
+import { stopTask } from '../../../store/stop-task.js'
 import { isLostNode } from '../node.js'
 import { isUnused, recordTask, surplusRecords } from './records.js'
 
@@ -132,7 +132,7 @@ class LocalDataLoop implements Loop {
 }
 
 function stopIfHeld(tx: Tx, task: Task): void {
-  if (!mayRun(task) || task.desiredState > TaskState.Complete) return
+  if (!mayRun(task) || !isDesired(task)) return
   const hold = holdOn(tx, task, task.nodeId ?? '')
   if (hold !== undefined) stopTask(tx, task.id, 'volume enforcer', hold)
 }

@@ -1,12 +1,13 @@
 import {
   dataMountsOf,
+  isCurrent,
   serviceOfUser,
   userOf,
   volumeKey,
   type VolumeName,
 } from '../../../model/local-volumes.js'
 import type { LocalVolume, Task } from '../../../model/objects.js'
-import { copyOn, ensureCopy } from '../../../store/local-volumes.js'
+import { copyOn, ensureCopy, recordStamps } from '../../../store/local-volumes.js'
 import type { View } from '../../../store/schema.js'
 import {
   copyUsedBy,
@@ -38,6 +39,7 @@ export function recordTask(tx: Tx, task: Task): void {
   if (!isUnrecorded(tx, task)) return
   if (!hasStarted(task) && !isLostNode(tx.nodes.get(nodeId))) return
   for (const volume of volumesToRecord(tx, task)) bind(tx, task, volume, nodeId)
+  recordStamps(tx, task)
   if (tx.tasks.get(task.id) !== undefined) tx.update('tasks', task.id, { volumesRecorded: true })
 }
 
@@ -48,7 +50,9 @@ function volumesToRecord(view: View, task: Task): readonly VolumeName[] {
   if (localMounts !== undefined) return mounts.filter(({ index }) => localMounts.includes(index))
   // Even if the task was never reported as started, its node may have started it just before going down. With
   // `skep.sticky=require`, play safe and assume that the task wrote data there.
-  if (!hasStarted(task) && stickinessOf(view, task) !== 'require') return []
+  // A task that reported an obstacle was still waiting.
+  if (!hasStarted(task) && (stickinessOf(view, task) !== 'require' || task.status.err !== undefined))
+    return []
   return mounts.filter((mount) => !isNonLocal(view, volumeKey(mount)))
 }
 
@@ -66,11 +70,25 @@ function bind(tx: Tx, task: Task, volume: VolumeName, nodeId: string): void {
   if (former?.nodeId === nodeId) return
   const without = (users: readonly string[]) => users.filter((other) => other !== user)
   const including = (users: readonly string[]) => trimmed(tx, [...without(users), user])
-  if (former !== undefined)
-    tx.update('localVolumes', former.id, { users: without(former.users), leftBy: including(former.leftBy) })
+  if (former !== undefined) {
+    const users = without(former.users)
+    const oldSinceMs = users.length === 0 ? tx.nowMs : undefined
+    tx.update('localVolumes', former.id, { users, leftBy: including(former.leftBy), oldSinceMs })
+  }
+  const known = copyOn(tx, volume, nodeId)
   const copy = ensureCopy(tx, volume, nodeId)
   const others = copy.users.filter((other) => former !== undefined || !inheritsData(tx, task, other))
-  tx.update('localVolumes', copy.id, { users: including(others), leftBy: without(copy.leftBy) })
+  // The stamp of an old or found copy does not describe what this task uses. If the node reports no new one, it cannot
+  // see the path, or was lost before the task started.
+  const isUsed = known !== undefined && isCurrent(known) && known.isFound !== true
+  const wasImported = hasStarted(task) && task.status.localMounts === undefined
+  tx.update('localVolumes', copy.id, {
+    users: including(others),
+    leftBy: without(copy.leftBy),
+    oldSinceMs: undefined,
+    isFound: undefined,
+    ...(!isUsed && !wasImported && { stamp: undefined }),
+  })
 }
 
 /**

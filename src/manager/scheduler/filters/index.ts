@@ -1,6 +1,7 @@
 import type { NodeInfo } from '../node-info.js'
 import type { Requirements } from '../requirements.js'
 import { affinity, antiAffinity } from './affinity.js'
+import { avoided } from './avoided.js'
 import { constraints } from './constraints.js'
 import type { Filter } from './filter.js'
 import { hostPorts } from './host-ports.js'
@@ -29,6 +30,7 @@ export const filters: readonly Filter[] = [
   affinity,
   antiAffinity,
   volumes,
+  avoided,
 ]
 
 const nodeFilters = filters.filter(({ dependsOn }) => dependsOn === 'node')

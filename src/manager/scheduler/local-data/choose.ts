@@ -1,22 +1,46 @@
 import type { Constraint } from '../../../model/constraint.js'
-import { isCurrent, userOf, volumeKey } from '../../../model/local-volumes.js'
+import { isCurrent, serviceOfUser, userOf, volumeKey } from '../../../model/local-volumes.js'
 import { taskName, type LocalVolume, type Node, type Task } from '../../../model/objects.js'
+import { isDesired, mayRun } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
-import { holdOn, mayRun } from '../../../store/local-volumes.js'
+import { copiesOf, copyOn, holdOn } from '../../../store/local-volumes.js'
 import type { View } from '../../../store/schema.js'
 import { hostnameOfCopy, isUnrecorded, stickinessOf } from '../../../store/stickiness.js'
+import {
+  copiesNeededBy,
+  homesOf,
+  locationText,
+  missingOn,
+  requiredCopies,
+  twinsOf,
+  volumeGroupOf,
+  type Home,
+} from '../data-homes.js'
 import { fitsWithout, stoppingOn } from '../fits-instead.js'
 import type { NodeSet } from '../node-set.js'
 import type { Requirements } from '../requirements.js'
 import { taskNameIn, verdictOf } from '../verdict.js'
-import { homesOf, locationText, missingOn, requiredCopies, volumeGroupOf, type Home } from '../data-homes.js'
+import { ambiguousText, apartText, twinText, unsearchedText, unusableText } from './texts.js'
+
+/**
+ * The data rule: a task starts only on the data that its slot last wrote, and nobody else writes there. `chooseByData`
+ * picks the node, and `expectedDataOn` says what that node must find. See "The data rule" in DESIGN.md.
+ */
 
 /** Where a task must go because of its local data. */
 export type Choice =
   | { readonly kind: 'node'; readonly nodeId: string }
-  | { readonly kind: 'wait'; readonly reason: string }
-  /** The task can run on any node, preferably one that meets the constraints of the services that share its volumes. */
-  | { readonly kind: 'anywhere'; readonly constraints: readonly Constraint[] }
+  /** Without a reason, the task waits only for a moment, and its status stays as it is. */
+  | { readonly kind: 'wait'; readonly reason?: string }
+  /**
+   * The task can run on any node. It prefers one that meets the constraints of the services that share its volumes,
+   * and that is not among `avoided`.
+   */
+  | {
+      readonly kind: 'anywhere'
+      readonly constraints: readonly Constraint[]
+      readonly avoided: ReadonlySet<string>
+    }
 
 export interface ChoiceContext {
   readonly view: View
@@ -31,7 +55,7 @@ export interface ChoiceContext {
 
 const wait = (reason: string): Choice => ({ kind: 'wait', reason })
 
-/** Decides where a pending task with data mounts goes. See "Local data" in DESIGN.md. */
+/** Decides where a pending task with data mounts goes. */
 export function chooseByData(task: Task, context: ChoiceContext): Choice {
   const { view, placed } = context
   if (task.nodeId !== undefined) {
@@ -44,14 +68,55 @@ export function chooseByData(task: Task, context: ChoiceContext): Choice {
     own !== undefined && stickiness !== 'off' ? (own.hold ?? []) : holdsOf(view, key),
   )
   if (hold !== undefined) return wait(hold)
-  if (stickiness === 'off') return { kind: 'anywhere', constraints: [] }
+  if (stickiness === 'off') return { kind: 'anywhere', constraints: [], avoided: new Set() }
 
-  const unplaced = homes.filter((home) => home.shares && requiredCopies(home).length === 0)
+  const unplaced = homes.filter((home) => home.shares && requiredCopies(home).every(({ isFound }) => isFound))
   return (
     awaitRecords(view, [userOf(task), ...unplaced.map(({ key }) => key)].flatMap(placed)) ??
+    awaitSearch(view, task, homes) ??
     (stickiness === 'require' ? chooseRequired : choosePreferred)(task, homes, context) ??
     chooseNewHome(task, homes, context)
   )
+}
+
+/** Returns what the node must find in the task's mounts, or undefined if the task is not sticky. */
+export function expectedDataOn(view: View, task: Task, nodeId: string): Task['expectedData'] {
+  const stickiness = stickinessOf(view, task)
+  if (stickiness === 'off') return undefined
+  return homesOf(view, task).flatMap((home): NonNullable<Task['expectedData']> => {
+    const { index, type } = home.volume
+    const { stamp, oldSinceMs, isFound } = copyOn(view, home.volume, nodeId) ?? {}
+    if (oldSinceMs !== undefined) {
+      // `prefer` is the user's word that any copy is better than none, until the user forgets the newest one.
+      const takesAny = stickiness === 'prefer' && (type === 'bind' || requiredCopies(home).length > 0)
+      return takesAny ? [] : [{ index, oldSinceMs }]
+    }
+    if (stamp === undefined || isFound) return []
+    return [
+      {
+        index,
+        stamp,
+        ...(stickiness === 'prefer' && { mayBeReplaced: true }),
+        // Another program often takes away what a job has written.
+        ...(task.jobIteration !== undefined && { mayBeEmptied: true }),
+      },
+    ]
+  })
+}
+
+/** Waits until the nodes have said whether they have the volumes that the store knows nothing about. */
+function awaitSearch(view: View, task: Task, homes: readonly Home[]): Choice | undefined {
+  const unknown = homes.filter(({ isUnknown }) => isUnknown)
+  const [first] = unknown
+  if (first === undefined) return undefined
+  if (task.unsearchedNodes === undefined) return { kind: 'wait' }
+  // The search cannot change the node of a task that already has data.
+  if (homes.some(({ own }) => own !== undefined)) return undefined
+  const needed = stickinessOf(view, task) === 'require' ? unknown.find(({ shares }) => shares) : undefined
+  const silent = task.unsearchedNodes
+    .flatMap((id) => view.nodes.get(id) ?? [])
+    .filter((node) => needed !== undefined || mayReturn(node))
+  return silent.length === 0 ? undefined : wait(unsearchedText((needed ?? first).volume, silent))
 }
 
 /** Chooses the node for a task with `skep.sticky=require`. Returns undefined if the task has no data yet. */
@@ -62,16 +127,30 @@ function chooseRequired(task: Task, homes: readonly Home[], context: ChoiceConte
   const [first] = [...complete, ...copies]
   if (first === undefined) return undefined
   const [apart] = missingOn(homes, first.nodeId)
-  if (apart === undefined) return firstUsable(task, complete, context) ?? wait(unusableText(first, context))
-  const wayOut =
-    apart.type === 'volume' ? moveText(view, apart, hostnameOfCopy(view, first)) : forgetText(view, apart)
-  return wait(`${locationText(view, first)}, but ${locationText(view, apart)}: ${wayOut}`)
+  if (apart !== undefined) return wait(apartText(view, first, apart))
+  const hostnames = new Map(complete.map((copy) => [copy.nodeId, hostnameOfCopy(view, copy)]))
+  const spec = view.services.get(task.serviceId ?? '')?.spec ?? {}
+  if (complete.every(({ isFound }) => isFound) && hostnames.size > copiesNeededBy(spec))
+    return wait(ambiguousText(first, [...hostnames.values()]))
+  return (
+    firstUsable(task, complete, context) ??
+    wait(unusableText(view, first, () => objections(first.nodeId, context)))
+  )
 }
 
 /** Chooses the node for a task with `skep.sticky=prefer`. Returns undefined if no node with its data can run it. */
 function choosePreferred(task: Task, homes: readonly Home[], context: ChoiceContext): Choice | undefined {
-  const copies = [...homes.flatMap(({ own }) => own ?? []), ...homes.flatMap(({ shared }) => shared)]
-  return firstUsable(task, copies, context)
+  const current = [...homes.flatMap(({ own }) => own ?? []), ...homes.flatMap(({ shared }) => shared)]
+  const old = homes
+    .filter((home) => requiredCopies(home).length > 0)
+    .flatMap(({ volume, shares }) =>
+      copiesOf(context.view, volume).filter(
+        (copy) =>
+          !isCurrent(copy) && (shares || copy.leftBy.length === 0 || copy.leftBy.includes(userOf(task))),
+      ),
+    )
+    .toSorted((a, b) => (b.oldSinceMs ?? 0) - (a.oldSinceMs ?? 0))
+  return firstUsable(task, [...current, ...old], context)
 }
 
 /**
@@ -87,8 +166,33 @@ function chooseNewHome(task: Task, homes: readonly Home[], context: ChoiceContex
   const copies = keys.flatMap((key) => view.localVolumes.by('volume', key)).filter(isCurrent)
   return (
     firstUsable(task, copies, context) ??
-    awaitRecords(view, [...sharedKeys, ...keys].flatMap(placed)) ?? { kind: 'anywhere', constraints }
+    awaitRecords(view, [...sharedKeys, ...keys].flatMap(placed)) ?? {
+      kind: 'anywhere',
+      constraints,
+      avoided: new Set(homes.flatMap((home) => nodesToAvoid(task, home, context))),
+    }
   )
+}
+
+/**
+ * Returns the nodes on which a new replica should not create its data. If there are copies that no replica has
+ * taken, these are all other nodes. Otherwise they are the nodes with an old copy, or with that of an idle replica.
+ */
+function nodesToAvoid(task: Task, { key, volume }: Home, { view, placed }: ChoiceContext): readonly string[] {
+  const copies = copiesOf(view, volume)
+  const isSibling = (user: string) => serviceOfUser(user) === task.serviceAnnotations.name
+  const busy = new Set(
+    placed(key).flatMap((other) => (mayRun(other) && isSibling(userOf(other)) && other.nodeId) || []),
+  )
+  const untaken = copies.filter(
+    (copy) => isCurrent(copy) && copy.users.length === 0 && !busy.has(copy.nodeId),
+  )
+  const chosen = untaken.filter(({ isFound }) => isFound !== true)
+  const free = new Set((chosen.length > 0 ? chosen : untaken).map(({ nodeId }) => nodeId))
+  if (free.size > 0) return view.nodes.unsorted().flatMap(({ id }) => (free.has(id) ? [] : id))
+  return copies
+    .filter((copy) => !isCurrent(copy) || (copy.users.some(isSibling) && !busy.has(copy.nodeId)))
+    .map(({ nodeId }) => nodeId)
 }
 
 function holdsOf(view: View, key: string): readonly string[] {
@@ -113,25 +217,33 @@ function firstUsable(task: Task, copies: readonly LocalVolume[], context: Choice
   return undefined
 }
 
+/** Whether a node that is not ready will probably be back soon. */
+function mayReturn({ status: { state, tasksHeldUntilMs, isRestarting } }: Node): boolean {
+  return state !== 'ready' && (state !== 'down' || tasksHeldUntilMs !== undefined || isRestarting === true)
+}
+
 function tryCopy(task: Task, copy: LocalVolume, context: ChoiceContext): Choice | undefined {
   const { view, placed } = context
   const { nodeId } = copy
   const node = view.nodes.get(nodeId)
   if (node === undefined || (node.spec.Availability ?? 'active') !== 'active') return undefined
-  const { state, tasksHeldUntilMs } = node.status
-  if (state === 'down' && tasksHeldUntilMs === undefined) return undefined
   const location = locationText(view, copy)
-  if (state !== 'ready') return wait(`${location}, which has not reconnected yet`)
+  if (mayReturn(node))
+    return wait(
+      `${location}, which ${node.status.isRestarting ? 'is restarting' : 'has not reconnected yet'}`,
+    )
+  if (node.status.state !== 'ready') return undefined
   const hold = holdOn(view, task, nodeId)
   if (hold !== undefined) return wait(hold)
 
+  const present = (key: string) => placed(key).filter((other) => other.nodeId === nodeId && mayRun(other))
+  const users = present(volumeKey(copy))
+  const spec = view.services.get(task.serviceId ?? '')?.spec ?? {}
+  const twin = twinsOf(view, spec, copy).find(({ id }) => users.some(({ serviceId }) => serviceId === id))
+  if (twin !== undefined) return wait(twinText(copy, twin))
   // Also wait for tasks of removed services that use the volume: this may be the same service under a new name.
-  const removed = placed(volumeKey(copy)).filter(
-    ({ serviceId = '' }) => view.services.get(serviceId) === undefined,
-  )
-  const predecessors = [...placed(userOf(task)), ...removed].filter(
-    (other) => other.nodeId === nodeId && mayRun(other),
-  )
+  const removed = users.filter(({ serviceId = '' }) => view.services.get(serviceId) === undefined)
+  const predecessors = [...present(userOf(task)), ...removed]
   const waitFor = (other: Task) => wait(`${location}, where ${taskName(other)} must stop first`)
   if (objections(nodeId, context).length === 0) {
     const writer = predecessors.find((other) => mustStopFirst(view, other, task))
@@ -158,56 +270,5 @@ function mustStopFirst(view: View, old: Task, task: Task): boolean {
   // With `skep.sticky=prefer`, a task with desired state READY need not wait here, because the orchestrator delays its
   // start until `old` has stopped or a timeout expires. Assigning it now lets the node pull the image early.
   const isHeldBack = task.desiredState === TaskState.Ready && stickinessOf(view, task) === 'prefer'
-  return old.desiredState > TaskState.Complete && !isHeldBack
-}
-
-/** Explains why a volume's node cannot be used, and what to do: `volume db_data is on node-2, which is down: …`. */
-function unusableText(copy: LocalVolume, context: ChoiceContext): string {
-  const { view } = context
-  const location = locationText(view, copy)
-  const forget = forgetText(view, copy)
-  const node = view.nodes.get(copy.nodeId)
-  const namesake = node === undefined || node.status.state === 'down' ? namesakeOf(view, copy) : undefined
-  if (namesake !== undefined)
-    return `${location}, which is gone, but another node has its name: if that is the same host, add the constraint node.id==${namesake.id}, and then run '${forgetCommand(view, copy)}'`
-  if (node === undefined) return `${location}, which was removed from the swarm: ${forget}`
-  if (node.status.state === 'down') return `${location}, which is down: bring the node back, or ${forget}`
-  const leave = copy.type === 'volume' ? moveText(view, copy, 'NODE') : forget
-  const { Availability = 'active' } = node.spec
-  if (Availability !== 'active')
-    return `${location}, which is ${Availability === 'drain' ? 'drained' : 'paused'}: activate the node, or ${leave}`
-  return `${location}, which cannot run the task (${objections(node.id, context).join('; ')}): change the service or the node, or ${leave}`
-}
-
-/**
- * Finds a ready node with the same hostname as the node that held the volume. It may be the same host after rejoining
- * the swarm, but only the user can tell.
- */
-function namesakeOf(view: View, copy: LocalVolume): Node | undefined {
-  const hostname = hostnameOfCopy(view, copy)
-  return view.nodes
-    .unsorted()
-    .find(({ description, status }) => description?.Hostname === hostname && status.state === 'ready')
-}
-
-function moveText(view: View, copy: LocalVolume, target: string): string {
-  return `run 'skep volume move ${copy.source} ${target}${nodeFlag(view, copy, '--from')}'`
-}
-
-function forgetText(view: View, copy: LocalVolume): string {
-  return `run '${forgetCommand(view, copy)}' to start without the data`
-}
-
-function forgetCommand(view: View, copy: LocalVolume): string {
-  return `skep volume forget ${copy.source}${nodeFlag(view, copy, '--node')}`
-}
-
-/**
- * Returns the option that picks a node in a suggested `skep volume` command, such as ` --from node-2`. Returns an empty
- * string if the volume exists on only one node.
- */
-function nodeFlag(view: View, copy: LocalVolume, flag: string): string {
-  return view.localVolumes.countBy('volume', volumeKey(copy)) > 1
-    ? ` ${flag} ${hostnameOfCopy(view, copy)}`
-    : ''
+  return !isDesired(old) && !isHeldBack
 }

@@ -1,5 +1,6 @@
 import { dataMountsOf, userOf, volumeKey } from '../../../model/local-volumes.js'
 import type { Task } from '../../../model/objects.js'
+import { awaitsScheduling, isAssigned } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 
 /**
@@ -30,8 +31,8 @@ export class DataTasks {
 
   set(task: Task): void {
     this.delete(task.id)
-    if (task.status.state >= TaskState.Assigned) this.#place(task)
-    else if (task.status.state === TaskState.Pending && task.desiredState <= TaskState.Complete) {
+    if (isAssigned(task)) this.#place(task)
+    else if (awaitsScheduling(task)) {
       this.#waiting.set(task.id, task)
       this.#due.add(task.id)
     }

@@ -253,6 +253,10 @@ export const skepExamples: Examples = {
       warnings: [],
     },
   },
+  NodeVolumeUse: {
+    query: { name: 'db_data', node: 'node-1' },
+    response: { node: node1, former: [] },
+  },
   NodeVolumeForget: { query: { name: 'db_data' }, response: { forgotten: [node1] } },
   VolumeMoveCreate: {
     query: { name: 'db_data', to: 'node-2' },

@@ -6,15 +6,12 @@ import { errorText, SwarmError, hasCode } from '../../../model/errors.js'
 import type { LogMessage, LogOptions } from '../../../model/logs.js'
 import { taskName, type ContainerStatus } from '../../../model/objects.js'
 import type { PortConfig } from '../../../model/spec/index.js'
-import { expandContainerSpec } from '../../../model/template.js'
-import { abortable } from '../../../env/abortable.js'
 import {
   containerConfig,
   containerSpecOf,
   engineImageOf,
   stopTimeoutSeconds,
   taskIdLabel,
-  templateContext,
   type FileMount,
 } from '../container-config.js'
 import { TaskError, type AssignedTask, type Controller, type Dependencies } from '../interface.js'
@@ -39,7 +36,6 @@ import type { FileStore } from './file-store.js'
 import type { HealthRunner } from './health-runner.js'
 import type { Images } from './images.js'
 import { untilListening } from './listening.js'
-import { findLocalMounts } from './local-mounts.js'
 import { logQuery, readLog } from './log-reader.js'
 import { fileBindTargets } from './mount-points.js'
 import { checkMountOptions, withCreatedSources } from './old-engines.js'
@@ -347,18 +343,6 @@ export class DockerController implements Controller {
     if (container === undefined) return undefined
     const { Pid, ExitCode } = container.State
     return { containerId: container.Id, pid: Pid, exitCode: ExitCode }
-  }
-
-  localMounts(signal: AbortSignal): Promise<readonly number[]> {
-    const spec = expandContainerSpec(
-      containerSpecOf(this.#task),
-      templateContext(this.#task, this.#dependencies),
-    )
-    // Make the check abortable, because a path on a dead file server can block forever.
-    return abortable(
-      signal,
-      findLocalMounts(spec, (name) => this.#host.api.inspectVolume(name, signal)),
-    )
   }
 
   async portStatus(): Promise<readonly PortConfig[]> {

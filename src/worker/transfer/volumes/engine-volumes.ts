@@ -13,8 +13,12 @@ import { SwarmError } from '../../../model/errors.js'
 export interface VolumeUser {
   readonly name: string
   readonly isTask: boolean
+  /** The swarm node that created the container, if it is a task's. */
+  readonly nodeId: string | undefined
   readonly isRunning: boolean
   readonly volumes: readonly string[]
+  /** The names and host paths of its writable mounts. */
+  readonly writable: readonly string[]
 }
 
 /** Whether a volume is a plain folder: the `local` driver, and no options except the UID/GID ones used with Podman. */
@@ -68,11 +72,16 @@ export class EngineVolumes {
 
   async users(): Promise<readonly VolumeUser[]> {
     const { body } = await this.#call({ method: 'GET', path: '/containers/json?all=1' })
+    // A container that is linked to another one also has names such as `/web/db`.
     return readResponse(containersShape, 'GET /containers/json', body).map((container) => ({
-      name: container.Names?.[0]?.slice(1) ?? container.Id,
+      name: container.Names?.map((name) => name.slice(1)).find((name) => !name.includes('/')) ?? container.Id,
       isTask: container.Labels?.['com.docker.swarm.task.id'] !== undefined,
+      nodeId: container.Labels?.['com.docker.swarm.node.id'],
       isRunning: !stoppedStates.has(container.State ?? ''),
       volumes: (container.Mounts ?? []).flatMap(({ Name }) => Name ?? []),
+      writable: (container.Mounts ?? [])
+        .filter(({ RW }) => RW !== false)
+        .flatMap(({ Name, Source }) => [Name || [], Source || []].flat()),
     }))
   }
 

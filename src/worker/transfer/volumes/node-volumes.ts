@@ -32,8 +32,6 @@ export class NodeVolumes {
 
   readonly handlers: readonly Handler[] = [
     handle(volumeCalls.list, async () => ({ result: await this.#list() })),
-    handle(volumeCalls.find, async (names) => ({ result: await this.#find(names) })),
-    handle(volumeCalls.findPaths, async (paths) => ({ result: await this.#files.existing(paths) })),
     handle(volumeCalls.checkSource, async ({ name }, { signal }) => ({
       result: await this.#checkSource(name, signal),
     })),
@@ -75,12 +73,6 @@ export class NodeVolumes {
           .map(({ name }) => name),
       }
     })
-  }
-
-  /** Filters `names` down to the plain local volumes on this node. Unlike `#list`, it does not compute their sizes. */
-  async #find(names: readonly string[]): Promise<string[]> {
-    const volumes = (await this.#volumes.list()).filter(isPlain)
-    return names.filter((name) => volumes.some(({ Name }) => Name === name))
   }
 
   /** Checks that a volume can be moved from this node. Its tasks are still running at this point. */

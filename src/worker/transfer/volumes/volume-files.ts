@@ -4,13 +4,11 @@ import { Readable } from 'node:stream'
 import { systemFiles } from '../../../env/system-files.js'
 import { reservedBytes } from '../archive/limits.js'
 import { measureDirectories, packDirectory, unpackDirectory } from '../archive/process.js'
-import { existingPaths } from './host-paths.js'
 
 /** File operations on the contents of volumes. Each path is a volume's mount point. */
 export interface VolumeFiles {
   readonly measure: typeof measureDirectories
   readonly pack: typeof packDirectory
-  readonly existing: typeof existingPaths
   isEmpty(path: string): Promise<boolean>
   /** Returns the free space on the file system of `path`, in bytes, minus a safety reserve. */
   room(path: string): Promise<number>
@@ -36,7 +34,6 @@ const verifiedMarker = 'verified'
 export const hostFiles: VolumeFiles = {
   measure: measureDirectories,
   pack: packDirectory,
-  existing: existingPaths,
   async isEmpty(path) {
     try {
       for await (const _entry of await opendir(path)) return false
@@ -72,7 +69,6 @@ export const hostFiles: VolumeFiles = {
 export const simulatedFiles: VolumeFiles = {
   measure: (paths) => Promise.resolve(paths.map(() => 0)),
   pack: () => Readable.from([]),
-  existing: (paths) => Promise.resolve([...paths]),
   isEmpty: () => Promise.resolve(true),
   room: () => Promise.resolve(0),
   stage: () => Promise.resolve(),

@@ -4,11 +4,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { createControl } from '../../../../src/manager/control/index.js'
+import { isCurrent } from '../../../../src/model/local-volumes.js'
 import type { NodeState } from '../../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { obstaclesOn } from '../../../../src/manager/scheduler/index.js'
-import { ensureCopy } from '../../../../src/store/local-volumes.js'
+import { copyOn, ensureCopy } from '../../../../src/store/local-volumes.js'
 import { LoopRunner } from '../../../../src/store/loop.js'
 import { volumeMoverLoop } from '../../../../src/manager/transfer/volumes/mover.js'
 import { tunnelStream } from '../../../../src/wire/index.js'
@@ -77,6 +78,7 @@ async function setUp(t: TestContext) {
     records: () =>
       store.view.localVolumes
         .list()
+        .filter(isCurrent)
         .map(({ source, nodeId, users, hold }) =>
           [source, nodeId, ...users, ...(hold ? ['held'] : [])].join(' '),
         )
@@ -151,14 +153,17 @@ test('obstacles end a move before any task stops', async (t) => {
   assert.deepEqual([store.view.localVolumes.list(), b.contents()], [before, { data: 'old' }])
 })
 
-test('volumes that share a replica move together, and a bind mount must be forgotten first', async (t) => {
+test('volumes that share a replica move together, and a bind mount must be copied first', async (t) => {
   const { store, control, record, start } = await setUp(t)
   await record('wal', 'a', 'db.1', 'backup.1')
   await record('dumps', 'a', 'backup.1')
   await record('unrelated', 'a', 'web.1')
   await record('/srv/conf', 'a', 'backup.1')
-  await assert.rejects(start(), /backup.1 also uses path \/srv\/conf/)
-  await control.forgetVolume({ name: '/srv/conf' })
+  await assert.rejects(
+    start(),
+    /backup.1 also uses path \/srv\/conf.*'skep volume use \/srv\/conf b --from a'/,
+  )
+  await control.useVolume({ name: '/srv/conf', nodeId: 'b', from: 'a', stamp: { atMs: 0, hasFiles: true } })
   const id = await start()
   assert.deepEqual(store.view.volumeMoves.get(id)?.volumes, ['data', 'wal', 'dumps'])
 })
@@ -186,7 +191,7 @@ test('the leader refuses a move that is ambiguous, or that a service would not f
   assert.equal(store.view.volumeMoves.size, 0)
 })
 
-test('forget removes the records on unavailable nodes, and keeps a copy that is in use', async (t) => {
+test('forget gives up the copies on unavailable nodes, and keeps a copy that is in use', async (t) => {
   const { store, control, record, setState, records } = await setUp(t)
   await record('data', 'b', 'db.2')
   await record('data', 'c', 'db.3')
@@ -200,6 +205,7 @@ test('forget removes the records on unavailable nodes, and keeps a copy that is 
     forgotten: [{ nodeId: 'b', hostname: 'b' }],
   })
   await assert.rejects(control.forgetVolume({ name: 'data' }), /is in use by/)
+  await setState('b', 'ready')
   await assert.rejects(control.forgetVolume({ name: 'other' }), { code: 'NotFound' })
   assert.deepEqual(records(), ['data a db.1'])
 })
@@ -214,11 +220,32 @@ test('forget keeps the copy of a task whose node is paused or restarting its dae
   await assert.rejects(control.forgetVolume({ name: 'data' }), /is in use by/)
 })
 
-test('a move does not give two replicas the same files', async (t) => {
-  const { store, record, start } = await setUp(t)
-  await record('data', 'b', 'db.2')
+test('a move does not replace the files of another replica, whether it runs or not', async (t) => {
+  const { store, control, record, start } = await setUp(t)
+  const refusal = (user: string) =>
+    assert.rejects(
+      start({ from: 'a', replace: true }),
+      new RegExp(`${user} has its own data in volume data on b`),
+    )
+  for (const user of ['db.2', 'other.1']) {
+    await record('data', 'b', user)
+    await refusal(user)
+  }
+  await control.forgetVolume({ name: 'data', node: 'b' })
   await store.update((tx) => tx.create('tasks', { ...runningTask, nodeId: 'b', slot: 2 }))
-  await assert.rejects(start({ from: 'a', replace: true }), /db.2 has its own data in volume data on b/)
+  await refusal('db.2')
+  await store.update((tx) => tx.remove('tasks', runningTask.id))
+  await start({ replace: true })
+})
+
+test('a move takes the stamp along, and marks the source as an old copy', async (t) => {
+  const { store, move } = await setUp(t)
+  const stamp = { id: 'folder', atMs: 7, hasFiles: true }
+  const copyOf = (nodeId: string) => copyOn(store.view, { type: 'volume', source: 'data' }, nodeId)
+  await store.update((tx) => tx.update('localVolumes', copyOf('a')?.id ?? '', { stamp }))
+  await move()
+  assert.deepEqual([copyOf('b')?.stamp, copyOf('b')?.oldSinceMs], [stamp, undefined])
+  assert.ok(copyOf('a')?.oldSinceMs)
 })
 
 test('a move leaves out what the service no longer mounts', async (t) => {

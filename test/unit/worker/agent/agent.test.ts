@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { simulatedNetwork } from '../../../../src/worker/agent/index.js'
 import { sleep } from '../../../../src/env/env.js'
 import { SwarmError } from '../../../../src/model/errors.js'
+import { epoch } from '../../../../src/model/data-format.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { FakeExecutor } from '../../../lib/fake-executor.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
@@ -23,7 +24,7 @@ test('the agent describes its node in the hello message, and again after a chang
     describe: (description) => ({ ...description, Engine: { Labels: { a: 'b' } } }),
   })
   const { description, protocol } = (await node.open()).of('hello')[0] ?? {}
-  assert.equal(protocol, 1)
+  assert.equal(protocol, epoch)
   assert.equal(description?.Hostname, 'host')
   assert.deepEqual(description?.Engine?.Labels, { a: 'b' })
   node.engine.description = { ...node.engine.description, Resources: { NanoCPUs: 1e9 } }

@@ -461,28 +461,6 @@ test('a task that is closed or removed closes its controller last, and waits for
   }
 })
 
-test('local mounts are reported before the start, and for a container that already runs', async () => {
-  const Mounts = ['/nfs', '/disk'].map((Source) => ({ Type: 'bind', Source }))
-  const spec = { ContainerSpec: { Image: 'busybox', Mounts } }
-  const fresh = setup({}, { spec }, undefined, { localMounts: () => Promise.resolve([1]) })
-  await runFor(fresh.env, 100)
-  assert.deepEqual(
-    fresh.reports.slice(-2).map(({ message, localMounts }) => [message, localMounts]),
-    [
-      ['starting', [1]],
-      ['started', [1]],
-    ],
-  )
-
-  const status = { state: TaskState.Running, timestampMs: 5, message: 'started' }
-  const adopted = setup({}, { spec, status }, fresh.executor.containers.get('t'), {
-    localMounts: () => Promise.reject(new Error('no such volume')),
-  })
-  await runFor(adopted.env, 100)
-  assert.deepEqual(adopted.reports, [{ ...status, localMounts: [0, 1] }])
-  await Promise.all([fresh.manager.close(), adopted.manager.close()])
-})
-
 test('the secrets of a task are deleted once, as soon as it has ended in any way', async () => {
   const ends: readonly Behaviour[] = [{ exit: { code: 1, afterMs: 500 } }, { prepareError: 'no image' }, {}]
   for (const behaviour of ends) {

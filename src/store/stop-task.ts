@@ -1,5 +1,5 @@
-import { TaskState } from '../../../model/task-state.js'
-import type { Tx } from '../../../store/transaction.js'
+import { TaskState } from '../model/task-state.js'
+import type { Tx } from './transaction.js'
 
 /**
  * Tells a task to stop. The reason is also saved in `stopReason`, where later status reports cannot overwrite it.

@@ -1,0 +1,151 @@
+import { isDeepStrictEqual } from 'node:util'
+import type { Env } from '../../../env/env.js'
+import { nodeMatches, tryParseConstraints } from '../../../model/constraint.js'
+import { stampOf } from '../../../model/data-check.js'
+import { hasDataMounts, volumeKey, type VolumeName } from '../../../model/local-volumes.js'
+import type { Task } from '../../../model/objects.js'
+import { awaitsScheduling } from '../../../model/task-predicates.js'
+import { copiesOf, ensureCopy, isUnknown } from '../../../store/local-volumes.js'
+import type { Loop, LoopFactory } from '../../../store/loop.js'
+import { stickinessOf } from '../../../store/stickiness.js'
+import type { Commit, Store, Tx, View } from '../../../store/store.js'
+import { Work } from '../../../store/work.js'
+import type { InspectData } from '../../../wire/transfer/inspect-data.js'
+import { homesOf } from '../data-homes.js'
+import { askNodes, findingOf, type Answer, type Question } from './search.js'
+
+/** How often the leader asks again while a node is silent, or while several nodes have a copy. */
+const repeatMs = 5000
+
+/**
+ * Asks the nodes for the volumes and paths of pending tasks that the store knows nothing about. It records the copies
+ * that it finds, and then marks the tasks as searched (`Task.unsearchedNodes`). The scheduler waits for that mark.
+ */
+class SearchLoop implements Loop {
+  readonly name = 'data search'
+  hasWork = false
+  readonly #env: Env
+  readonly #store: Store
+  readonly #wake: () => void
+  readonly #inspect: InspectData
+  /** The IDs of the pending tasks that have data mounts. */
+  readonly #pending = new Set<string>()
+  /** Whether the next tick also searches for the tasks that already have an answer. */
+  #repeats = true
+  #cancelTimer: (() => void) | undefined
+
+  constructor(env: Env, store: Store, wake: () => void, inspect: InspectData) {
+    this.#env = env
+    this.#store = store
+    this.#wake = wake
+    this.#inspect = inspect
+  }
+
+  start(view: View): void {
+    for (const task of view.tasks.unsorted()) this.#note(task.id, task)
+  }
+
+  stop(): void {
+    this.#cancelTimer?.()
+  }
+
+  onCommit({ changes }: Commit): void {
+    for (const { table, id, before, after } of changes) {
+      if (table === 'tasks') this.#note(id, after)
+      else if (this.#pending.size === 0) continue
+      else if (table === 'nodes' && before?.status.state !== after?.status.state) this.#repeat()
+      else this.hasWork ||= table === 'services' || table === 'localVolumes' || table === 'clusters'
+    }
+  }
+
+  async tick(signal: AbortSignal): Promise<void> {
+    const { view } = this.#store
+    const repeats = this.#repeats
+    this.hasWork = this.#repeats = false
+    const searches = new Map(
+      [...this.#pending]
+        .flatMap((id) => view.tasks.get(id) ?? [])
+        .filter(({ unsearchedNodes }) => repeats || unsearchedNodes === undefined)
+        .map((task) => [task.id, questionsOf(view, task)] as const)
+        .filter(([, questions]) => questions.length > 0),
+    )
+    if (searches.size === 0) return
+    const questions = [...searches.values()].flat()
+    const answers = await askNodes(this.#inspect, questions)
+    if (signal.aborted) return
+    const findings = new Map(Array.from(answers, ([key, given]) => [key, findingOf(given)]))
+    if ([...findings.values()].some(({ holders, unsearched }) => holders.length > 1 || unsearched.length > 0))
+      this.#repeatLater()
+
+    const work = new Work(this.#store, signal)
+    const volumes = new Map(questions.map(({ volume }) => [volumeKey(volume), volume]))
+    await work.updateEach(new Set(volumes.keys()), (tx, key) => {
+      const volume = volumes.get(key)
+      return volume === undefined ? 0 : recordAnswers(tx, volume, answers.get(key) ?? [])
+    })
+    // The records must be committed first, or the scheduler could place a task without them.
+    await work.end()
+    await work.updateEach(new Set(searches.keys()), (tx, id) => {
+      const silent = (searches.get(id) ?? []).flatMap(({ volume, nodes }) =>
+        (findings.get(volumeKey(volume))?.unsearched ?? []).filter((node) => nodes.includes(node)),
+      )
+      const unsearchedNodes = [...new Set(silent.map((node) => node.id))]
+      const task = tx.tasks.get(id)
+      if (task !== undefined && !isDeepStrictEqual(task.unsearchedNodes, unsearchedNodes))
+        tx.update('tasks', id, { unsearchedNodes })
+      return 1
+    })
+    await work.end()
+  }
+
+  #repeatLater(): void {
+    this.#cancelTimer?.()
+    this.#cancelTimer = this.#env.after(repeatMs, () => {
+      this.#repeat()
+      this.#wake()
+    })
+  }
+
+  #note(id: string, task: Task | undefined): void {
+    if (task !== undefined && awaitsScheduling(task) && hasDataMounts(task)) {
+      this.#pending.add(id)
+      this.hasWork ||= task.unsearchedNodes === undefined
+    } else this.#pending.delete(id)
+  }
+
+  #repeat(): void {
+    this.hasWork = this.#repeats = true
+  }
+}
+
+/** Asks only the nodes that meet the task's constraints. Another node could otherwise claim any volume. */
+function questionsOf(view: View, task: Task): readonly Question[] {
+  const unknown =
+    stickinessOf(view, task) === 'off' ? [] : homesOf(view, task).filter((home) => home.isUnknown)
+  if (unknown.length === 0) return []
+  const constraints = tryParseConstraints(task.spec.Placement?.Constraints) ?? []
+  const nodes = view.nodes.list().filter((node) => node.witness !== true && nodeMatches(constraints, node))
+  return unknown.map(({ volume }) => ({ volume, nodes }))
+}
+
+/** Makes the found copies in the store match the answers. Returns the number of changes, at most. */
+function recordAnswers(tx: Tx, volume: VolumeName, answers: readonly Answer[]): number {
+  if (!isUnknown(tx, volume)) return 1
+  const { holders } = findingOf(answers)
+  const holds = new Set(holders.map(({ node }) => node.id))
+  const answered = new Set(answers.flatMap(({ node, facts }) => (facts === undefined ? [] : node.id)))
+  for (const { id, nodeId } of copiesOf(tx, volume)) {
+    const isGone = answered.has(nodeId) || tx.nodes.get(nodeId) === undefined
+    if (isGone && !holds.has(nodeId)) tx.remove('localVolumes', id)
+  }
+  for (const { node, facts } of holders) {
+    const copy = ensureCopy(tx, volume, node.id)
+    if (copy.isFound !== true || copy.stamp?.hasFiles !== facts.hasFiles)
+      tx.update('localVolumes', copy.id, { isFound: true, stamp: stampOf(facts) })
+  }
+  return 1 + holders.length
+}
+
+export function dataSearchLoop(inspect: InspectData): LoopFactory {
+  return (env, store, wake) => new SearchLoop(env, store, wake, inspect)
+}

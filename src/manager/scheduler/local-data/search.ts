@@ -1,0 +1,66 @@
+import { inTurns } from '../../../env/in-turns.js'
+import { mayHaveData, type DataFacts } from '../../../model/data-check.js'
+import { volumeKey, type VolumeName } from '../../../model/local-volumes.js'
+import type { Node } from '../../../model/objects.js'
+import type { InspectData } from '../../../wire/transfer/inspect-data.js'
+
+const nodesAtOnce = 100
+
+/** One node's answer about one volume or path. */
+export interface Answer {
+  readonly node: Node
+  /** Undefined if the node did not answer. */
+  readonly facts: DataFacts | undefined
+}
+
+/** A volume or path, and the nodes to ask about it. */
+export interface Question {
+  readonly volume: VolumeName
+  readonly nodes: readonly Node[]
+}
+
+/** Asks each node once. Returns the answers by `volumeKey`. */
+export async function askNodes(
+  inspect: InspectData,
+  questions: readonly Question[],
+): Promise<ReadonlyMap<string, readonly Answer[]>> {
+  const asked = new Map<string, { readonly node: Node; readonly volumes: Map<string, VolumeName> }>()
+  for (const { volume, nodes } of questions) {
+    for (const node of nodes) {
+      const entry = asked.get(node.id) ?? { node, volumes: new Map<string, VolumeName>() }
+      asked.set(node.id, entry)
+      entry.volumes.set(volumeKey(volume), volume)
+    }
+  }
+  const entries = [...asked.values()]
+  const replies = await Promise.all(
+    inTurns(entries, nodesAtOnce, ({ node, volumes }) => inspect(node, [...volumes.values()])),
+  )
+  const answers = new Map(questions.map(({ volume }): [string, Answer[]] => [volumeKey(volume), []]))
+  for (const [at, { node, volumes }] of entries.entries()) {
+    for (const [index, key] of [...volumes.keys()].entries())
+      answers.get(key)?.push({ node, facts: replies[at]?.[index] })
+  }
+  return answers
+}
+
+/** What a search says about where a task should start. */
+interface Finding {
+  /** The nodes that have files. If none has, those that have an empty folder, unless all have one. */
+  readonly holders: readonly (Answer & { readonly facts: DataFacts })[]
+  /** The nodes that may have files, but did not answer. */
+  readonly unsearched: readonly Node[]
+}
+
+export function findingOf(answers: readonly Answer[]): Finding {
+  const given = answers.flatMap(({ node, facts }) => (facts === undefined ? [] : { node, facts }))
+  const existing = given.filter(({ facts }) => facts.isLocal && facts.exists)
+  const withFiles = existing.filter(({ facts }) => mayHaveData(facts))
+  // All nodes see the same files on a network file system, so a silent node hides nothing.
+  const isShared = withFiles.length === 0 && given.some(({ facts }) => !facts.isLocal)
+  const empty = isShared || existing.length === given.length ? [] : existing
+  return {
+    holders: withFiles.length > 0 ? withFiles : empty,
+    unsearched: isShared ? [] : answers.flatMap(({ node, facts }) => (facts === undefined ? node : [])),
+  }
+}

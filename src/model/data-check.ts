@@ -1,0 +1,80 @@
+import { volumeKey, type VolumeName } from './local-volumes.js'
+import type { ExpectedData, Stamp } from './objects.js'
+import { formatTime } from './time.js'
+
+/**
+ * The last step of the data rule: before a task starts, its node compares the files on its disk with what the managers
+ * have recorded. See "The data rule" in `manager/scheduler/DESIGN.md`.
+ */
+
+/** What a node sees of a volume or host path. */
+export interface DataFacts {
+  /** False for network file systems, memory, sockets and devices. */
+  readonly isLocal: boolean
+  readonly exists: boolean
+  /** Absent for a single file, and if skepd cannot see the folder. */
+  readonly hasFiles?: boolean
+  /** The stamp on the folder. */
+  readonly stamp?: { readonly id: string; readonly atMs: number }
+  /** A running container that mounts it writable, and is not a task of this node. */
+  readonly writer?: string
+}
+
+/** Whether there are files, or may be. */
+export function mayHaveData({ exists, hasFiles }: DataFacts): boolean {
+  return exists && hasFiles !== false
+}
+
+/** Returns the stamp that describes the facts, without changing them. */
+export function stampOf({ stamp, hasFiles }: DataFacts): Stamp {
+  return { atMs: 0, ...stamp, ...(hasFiles !== undefined && { hasFiles }) }
+}
+
+/**
+ * Explains why a task must not start on this data, with the way out. The first command in the text keeps the data.
+ * @returns undefined if the data is as expected.
+ */
+export function mismatchText(
+  volume: VolumeName,
+  hostname: string,
+  facts: DataFacts,
+  expected: ExpectedData,
+): string | undefined {
+  if (!facts.isLocal) return undefined
+  const subject = `${volumeKey(volume)} on ${hostname}`
+  const use = `'skep volume use ${volume.source} ${hostname}'`
+  if (expected.oldSinceMs !== undefined && mayHaveData(facts))
+    return `${subject} is an old copy from ${secondOf(expected.oldSinceMs)}: run ${use} to start on it, or move its files away to start empty`
+  const fault = faultOf(facts, expected)
+  if (fault === undefined) return undefined
+  const forget = `'skep volume forget ${volume.source} --node ${hostname}'`
+  return `${subject} ${fault}: put the right data back, or run ${use} to accept what is there, or ${forget} to start without the data`
+}
+
+function faultOf(facts: DataFacts, { stamp, mayBeReplaced, mayBeEmptied }: ExpectedData): string | undefined {
+  if (stamp === undefined) return undefined
+  if (!facts.exists) return 'no longer exists'
+  const isSameFolder = stamp.id === undefined || facts.stamp?.id === stamp.id
+  if (stamp.hasFiles === true && facts.hasFiles === false && !(isSameFolder && mayBeEmptied))
+    return 'is empty, but had files'
+  // Another empty folder loses nothing, but it may be the mount point of a disk that is missing.
+  if (!isSameFolder)
+    return mayBeReplaced && facts.hasFiles === true ? undefined : 'is not the folder that was used before'
+  if (facts.stamp === undefined || stamp.id === undefined || facts.stamp.atMs >= stamp.atMs) return undefined
+  return `has data from ${secondOf(facts.stamp.atMs)}, but was in use until ${secondOf(stamp.atMs)}`
+}
+
+/** Explains that a container outside the swarm writes to a task's data, with the way out. */
+export function writerText(volume: VolumeName, hostname: string, container: string): string {
+  return `container ${container} writes to ${volumeKey(volume)} on ${hostname}: stop it there with '${stopCommand(container)}'. If both may use the data, make one of the mounts read-only, or set skep.sticky=off`
+}
+
+/** Stops a container for good. With `restart: always`, it would otherwise return at the next reboot. */
+export function stopCommand(container: string): string {
+  return `docker update --restart=no ${container} && docker stop ${container}`
+}
+
+/** Formats Unix ms without the fraction of the second. */
+export function secondOf(unixMs: number): string {
+  return formatTime(Math.floor(unixMs / 1000) * 1000)
+}

@@ -1,0 +1,192 @@
+import { readFile, realpath, stat } from 'node:fs/promises'
+import type { Env } from '../../../env/env.js'
+import { newId } from '../../../env/id.js'
+import { fileSystemOf } from '../../../env/mount-table.js'
+import type { DataFacts } from '../../../model/data-check.js'
+import { errorText } from '../../../model/errors.js'
+import { isNetworkFileSystem, keepsLocalData, type VolumeName } from '../../../model/local-volumes.js'
+import type { Stamp } from '../../../model/objects.js'
+import { handle, type Handler } from '../../../wire/transfer/calls.js'
+import { volumeCalls } from '../../../wire/transfer/volume-calls.js'
+import type { HostEngine } from '../../engine/index.js'
+import type { EngineVolume } from '../../engine/responses.js'
+import { EngineVolumes, isPlain, type VolumeUser } from './engine-volumes.js'
+import { readStamp, writeStamp } from './stamp-attribute.js'
+import { hostFiles } from './volume-files.js'
+
+export interface InspectedData extends DataFacts {
+  /** The folder that has the data, if skepd can see it. */
+  readonly folder?: string
+}
+
+/** Looks at the volumes and host paths of this node, and stamps those that tasks use. */
+export class DataInspector {
+  readonly handler: Handler = handle(volumeCalls.inspect, async (names) => ({
+    result: (await this.inspect(names)).map(({ folder: _folder, ...facts }) => facts),
+  }))
+
+  readonly #env: Env
+  readonly #volumes: EngineVolumes
+  readonly #isSimulated: boolean
+  readonly #nodeId: string
+  /** The last stamp that is being written onto each folder. Tasks that share a folder must take turns. */
+  readonly #stamping = new Map<string, Promise<unknown>>()
+
+  constructor(env: Env, engine: Pick<HostEngine, 'call' | 'kind'>, nodeId: string) {
+    this.#env = env
+    this.#volumes = new EngineVolumes(engine)
+    this.#isSimulated = engine.kind === 'simulated'
+    this.#nodeId = nodeId
+  }
+
+  /**
+   * Returns the facts about each name, in the same order. It can hang on a dead file server.
+   * @throws {SwarmError} like `EngineVolumes`.
+   */
+  async inspect(names: readonly VolumeName[]): Promise<readonly InspectedData[]> {
+    const volumes = names.some(({ type }) => type === 'volume') ? await this.#volumes.list() : []
+    const others = (await this.#volumes.users()).filter(
+      ({ isRunning, nodeId }) => isRunning && nodeId !== this.#nodeId,
+    )
+    const mountInfo = this.#isSimulated ? undefined : await readMountInfo()
+    const inspected: InspectedData[] = []
+    for (const { type, source } of names) {
+      const volume = volumes.find(({ Name }) => Name === source)
+      const data =
+        type === 'bind' ? await inspectPath(source, mountInfo) : await inspectVolume(volume, mountInfo)
+      const writer = await findWriter(others, source, data, mountInfo)
+      inspected.push({ ...data, ...(writer !== undefined && { writer }) })
+    }
+    return inspected
+  }
+
+  /**
+   * Stamps the data as in use now.
+   * @param after a stamp that the new one must be newer than.
+   * @returns the new stamp, which is on disk by then.
+   */
+  stamp({ folder }: InspectedData, after?: Stamp): Promise<Stamp> {
+    const atMs = Math.max(Math.round(this.#env.nowMs()), (after?.atMs ?? 0) + 1)
+    if (folder === undefined) return Promise.resolve({ atMs })
+    return this.#inTurn(folder, async () => {
+      const known = await readStamp(folder)
+      return this.#write(folder, known?.id ?? newId(this.#env), Math.max(atMs, (known?.atMs ?? 0) + 1))
+    })
+  }
+
+  /**
+   * Renews a running task's stamp. Returns `last` if the folder no longer has that stamp: someone has put another folder
+   * in its place, while the container still uses the first one.
+   */
+  renew({ folder }: InspectedData, last: Stamp): Promise<Stamp> {
+    const { id } = last
+    if (folder === undefined) return Promise.resolve(last)
+    return this.#inTurn(folder, async () => {
+      const known = await readStamp(folder)
+      if (known?.id !== id || (known?.atMs ?? Infinity) < last.atMs) return last
+      const atMs = Math.max(Math.round(this.#env.nowMs()), (known ?? last).atMs + 1)
+      const stamp = await this.#write(folder, id ?? newId(this.#env), atMs)
+      return id === undefined || stamp.id === id ? stamp : last
+    })
+  }
+
+  async #write(folder: string, id: string, atMs: number): Promise<Stamp> {
+    const hasFiles = !(await hostFiles.isEmpty(folder))
+    try {
+      await writeStamp(folder, { id, atMs })
+      return { id, atMs, hasFiles }
+    } catch (error) {
+      // The task can run without a stamp. Its node then notices only if the folder disappears or loses all its files.
+      this.#env.log.debug({ folder, err: errorText(error) }, 'cannot stamp the folder')
+      return { atMs, hasFiles }
+    }
+  }
+
+  async #inTurn(folder: string, work: () => Promise<Stamp>): Promise<Stamp> {
+    const done = Promise.allSettled([this.#stamping.get(folder)]).then(work)
+    this.#stamping.set(folder, done)
+    try {
+      return await done
+    } finally {
+      if (this.#stamping.get(folder) === done) this.#stamping.delete(folder)
+    }
+  }
+}
+
+/** Returns an empty table on systems without `/proc`, where every path then counts as local. */
+async function readMountInfo(): Promise<string> {
+  return (await ifVisible(readFile('/proc/self/mountinfo', 'utf8'))) ?? ''
+}
+
+const notLocal: InspectedData = { isLocal: false, exists: true }
+
+/** An existing volume keeps its driver and options, whatever a task's spec says. */
+async function inspectVolume(
+  volume: EngineVolume | undefined,
+  mountInfo: string | undefined,
+): Promise<InspectedData> {
+  if (volume === undefined) return { isLocal: true, exists: false }
+  const { type = '', o: flags = '', device = '' } = volume.Options ?? {}
+  if (volume.Driver !== 'local' || !keepsLocalData(type)) return notLocal
+  if (flags.split(',').some((flag) => flag === 'bind' || flag === 'rbind'))
+    return { ...(await inspectPath(device, mountInfo)), exists: true }
+  // A volume on a device of its own is mounted only while a container uses it.
+  const files = isPlain(volume) && mountInfo !== undefined && (await inspectFolder(volume.Mountpoint))
+  return { isLocal: true, exists: true, ...files }
+}
+
+/** @param mountInfo undefined for the simulated engine, whose containers mount no real paths. */
+async function inspectPath(path: string, mountInfo: string | undefined): Promise<InspectedData> {
+  if (mountInfo === undefined) return { isLocal: true, exists: true, hasFiles: false }
+  // Ask the mount table first, because a dead file server blocks every call.
+  const fileSystem = fileSystemOf(path, mountInfo)
+  if (isNetworkFileSystem(fileSystem)) return notLocal
+  let target: string
+  try {
+    target = await realpath(path)
+  } catch (error) {
+    // A path that is closed to skepd may be open to the engine.
+    const isMissing = ['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '')
+    return { isLocal: keepsLocalData(fileSystem), exists: !isMissing }
+  }
+  if (!keepsLocalData(fileSystemOf(target, mountInfo))) return notLocal
+  const file = await stat(target)
+  if (file.isDirectory()) return { isLocal: true, exists: true, ...(await inspectFolder(target)) }
+  return file.isFile() ? { isLocal: true, exists: true } : notLocal
+}
+
+async function inspectFolder(path: string): Promise<Partial<InspectedData>> {
+  const folder = await ifVisible(realpath(path))
+  const isEmpty = folder === undefined ? undefined : await ifVisible(hostFiles.isEmpty(folder))
+  if (folder === undefined || isEmpty === undefined) return {}
+  const stamp = await readStamp(folder)
+  return { folder, hasFiles: !isEmpty, ...(stamp !== undefined && { stamp }) }
+}
+
+/** Resolves with undefined if the path is missing or closed to skepd, which may run without root or in a container. */
+function ifVisible<T>(call: Promise<T>): Promise<T | undefined> {
+  return call.catch((error: unknown) => {
+    if (['ENOENT', 'ENOTDIR', 'EACCES'].includes((error as NodeJS.ErrnoException).code ?? ''))
+      return undefined
+    throw error
+  })
+}
+
+/** Finds a container that writes to the volume or path `source`, under this name or another. */
+async function findWriter(
+  containers: readonly VolumeUser[],
+  source: string,
+  { isLocal, folder }: InspectedData,
+  mountInfo = '',
+): Promise<string | undefined> {
+  if (!isLocal) return undefined
+  const isFolder = async (path: string) =>
+    folder !== undefined &&
+    path.startsWith('/') &&
+    keepsLocalData(fileSystemOf(path, mountInfo)) &&
+    (await ifVisible(realpath(path))) === folder
+  for (const { name, writable } of containers) {
+    for (const other of writable) if (other === source || (await isFolder(other))) return name
+  }
+  return undefined
+}

@@ -1,0 +1,252 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { stackLabel } from '../../../src/model/stack.js'
+import { copyOn, ensureCopy, retireCopy } from '../../../src/store/local-volumes.js'
+import { dataLeftBy } from '../../../src/store/stickiness.js'
+import { composed, data, database, on, preferred, World } from './data-world.js'
+
+const files = { isLocal: true, exists: true, hasFiles: true }
+const emptyFolder = { ...files, hasFiles: false }
+const stamp = { id: 'folder', atMs: 5, hasFiles: true }
+const path = { sources: ['/srv/db'] }
+
+const othersThan = (...nodes: string[]) =>
+  ['node001', 'node002', 'node003'].filter((id) => !nodes.includes(id))
+const expectations = (world: World, id: string) => world.live(id)[0]?.expectedData
+const use = (world: World, name: string, nodeId: string, from?: string) =>
+  world.command((control) => control.useVolume({ name, nodeId, from, stamp }))
+const forget = (world: World, name: string, node?: string) =>
+  world.command((control) => control.forgetVolume({ name, node }))
+
+test('without a label, a named volume waits for its node, and a bind mount moves', async () => {
+  for (const [sources, running] of [
+    [['data'], 0],
+    [['/srv/db'], 1],
+    [['/srv/db', 'data'], 0],
+  ] as const) {
+    const { world, db, home } = await database({ sources })
+    await world.settled(world.setAvailability(home, 'drain'))
+    assert.equal(world.running(db).length, running, sources.join())
+  }
+})
+
+test("the swarm's label opts all services out of waiting", async () => {
+  const { world, db, home } = await database()
+  await world.write(
+    (tx) => void tx.update('clusters', 'cluster', { spec: { Name: 'default', Labels: preferred } }),
+  )
+  await world.settled(world.setNodeState(home, 'down'))
+  assert.equal(world.running(db).length, 1)
+})
+
+test('with prefer, a task waits while its node restarts', async () => {
+  const { world, db, home } = await database(path)
+  const down = { state: 'down', message: '', addr: '' } as const
+  await world.settled(world.updateNode(home, { status: { ...down, isRestarting: true } }))
+  assert.equal(world.reason(db), `path /srv/db is on ${home}, which is restarting`)
+  await world.settled(world.updateNode(home, { status: down }))
+  assert.equal(world.running(db).length, 1)
+})
+
+test('with prefer, a task takes the newest copy instead of an empty node', async () => {
+  const { world, db, home } = await database({ Labels: preferred })
+  const leave = async (node: string) => {
+    await world.settled(world.setNodeState(node, 'down'))
+    return world.where(db)
+  }
+  const second = await leave(home)
+  await world.setNodeState(home, 'ready')
+  assert.equal(await leave(second), home)
+  const third = await leave(home)
+  assert.deepEqual([third], othersThan(home, second))
+  for (const node of [home, second]) await world.setNodeState(node, 'ready')
+  assert.equal(await leave(third), home)
+})
+
+test('after a move and the loss of its target, forget starts empty, and the old copy needs its name', async () => {
+  for (const Labels of [{}, preferred]) {
+    const world = await World.create()
+    await world.write((tx) => {
+      retireCopy(tx, ensureCopy(tx, data, 'node001'))
+      tx.update('localVolumes', ensureCopy(tx, data, 'node002').id, { users: ['db.1'] })
+    })
+    world.disks.set('node001 data', files)
+    await world.loadNode('node003')
+    await world.setNodeState('node002', 'down')
+    await forget(world, 'data')
+    const db = await world.deploy('db', { Labels })
+    assert.equal(world.where(db), 'node003')
+
+    const { oldSinceMs, former } = await use(world, 'data', 'node001')
+    assert.deepEqual(
+      [world.where(db), former[0]?.hostname, expectations(world, db)?.[0]?.stamp],
+      ['node001', 'node003', stamp],
+    )
+    assert.ok(oldSinceMs)
+  }
+})
+
+test('a task that can only run beside an old copy tells its node to accept no files', async () => {
+  const world = await World.create()
+  await world.write((tx) => retireCopy(tx, ensureCopy(tx, data, 'node001')))
+  const db = await world.deploy('db', { task: on('node001') })
+  assert.deepEqual(Object.keys(expectations(world, db)?.[0] ?? {}), ['index', 'oldSinceMs'])
+})
+
+test('a task tells its node the newest stamp, and only prefer accepts another folder', async () => {
+  for (const [Labels, more] of [
+    [{}, {}],
+    [preferred, { mayBeReplaced: true }],
+  ] as const) {
+    const { world, db, home } = await database({ Labels })
+    await world.write((tx) => void tx.update('localVolumes', ensureCopy(tx, data, home).id, { stamp }))
+    await world.update(db)
+    assert.deepEqual(expectations(world, db), [{ index: 0, stamp, ...more }])
+  }
+})
+
+test('use returns a replica to all the data that it left behind', async () => {
+  const { world, db, home } = await database({ sources: ['/a', '/b'] })
+  await world.settled(world.setAvailability(home, 'drain'))
+  await world.setAvailability(home, 'active')
+  assert.equal(dataLeftBy(world.store.view, 'db').length, 2)
+  await use(world, '/b', home)
+  assert.deepEqual([world.where(db), dataLeftBy(world.store.view, 'db')], [home, []])
+})
+
+test('forget ends the report of data that was left behind, and keeps the copy in use', async () => {
+  const { world, db, home } = await database(path)
+  await world.settled(world.setAvailability(home, 'drain'))
+  await world.setAvailability(home, 'active')
+  const [task] = world.running(db)
+  await forget(world, '/srv/db/')
+  assert.deepEqual([world.running(db), dataLeftBy(world.store.view, 'db')], [[task], []])
+})
+
+test('use never gives two replicas one copy, and refuses an empty one', async () => {
+  const world = await World.create()
+  const db = await world.deploy('db', { replicas: 2 })
+  const [first = '', second = ''] = world.where(db).split(',')
+  const [free = ''] = othersThan(first, second)
+  await assert.rejects(use(world, 'data', second, first), /db.2 has its own data/)
+  await assert.rejects(use(world, 'data', free), /name the copy to replace with --from/)
+  await assert.rejects(
+    world.command((control) =>
+      control.useVolume({ name: 'data', nodeId: free, from: first, stamp: { atMs: 0, hasFiles: false } }),
+    ),
+    /is empty/,
+  )
+  await use(world, 'data', free, first)
+  assert.equal(world.where(db), `${free},${second}`)
+})
+
+test('a new replica avoids the copy of a replica that is not running', async () => {
+  const world = await World.create()
+  await world.write(
+    (tx) => void tx.update('localVolumes', ensureCopy(tx, data, 'node001').id, { users: ['db.3'] }),
+  )
+  await world.write(
+    (tx) => void tx.update('localVolumes', ensureCopy(tx, data, 'node002').id, { users: ['db.1'] }),
+  )
+  await world.loadNode('node003')
+  assert.equal(world.where(await world.deploy('db', { replicas: 2 })), 'node002,node003')
+})
+
+for (const source of ['data', '/mnt/x']) {
+  for (const Labels of [{}, composed]) {
+    test(`a new service starts where ${source} has files, with the labels ${JSON.stringify(Labels)}`, async () => {
+      const world = await World.create()
+      world.disks.set(`node001 ${source}`, emptyFolder).set(`node003 ${source}`, files)
+      await world.loadNode('node003')
+      assert.equal(world.where(await world.deploy('db', { sources: [source], Labels })), 'node003')
+    })
+  }
+}
+
+test('a new service prefers the only node that has its empty folder', async () => {
+  const world = await World.create()
+  world.disks.set('node003 /srv/db', emptyFolder)
+  await world.loadNode('node003')
+  assert.equal(world.where(await world.deploy('db', path)), 'node003')
+})
+
+test('replicas take one found copy each, and spread if all nodes have the path', async () => {
+  const world = await World.create()
+  for (const node of ['node002', 'node003']) world.disks.set(`${node} data`, files)
+  for (const node of othersThan()) world.disks.set(`${node} /var/log`, files)
+  const nodesOf = (id: string) => world.where(id).split(',').toSorted()
+  assert.deepEqual(nodesOf(await world.deploy('db', { replicas: 2 })), ['node002', 'node003'])
+  assert.deepEqual(
+    nodesOf(await world.deploy('web', { replicas: 6, sources: ['/var/log'] })),
+    [...othersThan(), ...othersThan()].toSorted(),
+  )
+})
+
+test('a task waits while two nodes have files, until the user names one or removes the other', async () => {
+  const cures = [
+    (world: World) => use(world, 'data', 'node003'),
+    (world: World) => world.settled(Promise.resolve(world.disks.delete('node001 data'))),
+  ]
+  for (const cure of cures) {
+    const world = await World.create()
+    world.disks.set('node001 data', files).set('node003 data', files)
+    const db = await world.deploy('db')
+    assert.match(
+      world.reason(db),
+      /^volume data has files on node001, node003, .*'skep volume use data NODE'$/,
+    )
+    await cure(world)
+    assert.equal(world.where(db), 'node003')
+  }
+})
+
+test('forget does not lead to a copy that a search once found', async () => {
+  const world = await World.create()
+  world.disks.set('node001 data', files).set('node003 data', files)
+  const db = await world.deploy('db')
+  await use(world, 'data', 'node003')
+  await world.settled(world.setNodeState('node003', 'down'))
+  await world.loadNode('node002')
+  await forget(world, 'data')
+  assert.equal(world.where(db), 'node002')
+})
+
+test('a task waits for a node that cannot be asked, until it answers or the user forgets it', async () => {
+  const cures = {
+    node003: (world: World) => world.settled(world.setNodeState('node003', 'ready')),
+    node001: (world: World) => forget(world, 'data'),
+  }
+  for (const [node, cure] of Object.entries(cures)) {
+    const world = await World.create()
+    world.disks.set('node003 data', files)
+    await world.setNodeState('node003', 'down')
+    const db = await world.deploy('db')
+    assert.match(world.reason(db), /^volume data may exist on node003, which Skep cannot ask/)
+    await cure(world)
+    assert.equal(world.where(db), node)
+  }
+})
+
+test('a dead node delays neither a bind mount, nor a service that cannot run there', async () => {
+  const world = await World.create()
+  world.disks.set('node002 data', files)
+  await world.setNodeState('node003', 'down')
+  assert.equal(world.running(await world.deploy('web', path)).length, 1)
+  assert.equal(world.where(await world.deploy('db', { task: on('node001') })), 'node001')
+  assert.equal(copyOn(world.store.view, data, 'node002'), undefined)
+})
+
+test('a stack under a new name waits while the old one runs the same program on the data', async () => {
+  const inStack = (name: string) => ({ Labels: { ...composed, [stackLabel]: name } })
+  const { world, db, home } = await database(inStack('old'))
+  const worker = await world.deploy('old_worker', inStack('old'))
+  assert.equal(world.where(worker), home)
+  await world.scale(worker, 0)
+  const renamed = await world.deploy('new_db', inStack('new'))
+  assert.match(
+    world.reason(renamed),
+    /^service db runs the same program on volume data: run 'docker service scale db=0'/,
+  )
+  await world.scale(db, 0)
+  assert.equal(world.where(renamed), home)
+})

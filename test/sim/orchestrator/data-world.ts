@@ -1,0 +1,136 @@
+import assert from 'node:assert/strict'
+import { allocatorLoop } from '../../../src/manager/allocator/index.js'
+import { createControl, type Control } from '../../../src/manager/control/index.js'
+import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
+import { dataSearchLoop, schedulerLoop } from '../../../src/manager/scheduler/index.js'
+import type { DataFacts } from '../../../src/model/data-check.js'
+import type { Mount, ServiceSpec, TaskSpec } from '../../../src/model/spec/index.js'
+import { TaskState } from '../../../src/model/task-state.js'
+import { Harness, replicated, withImage } from './harness.js'
+
+const missing: DataFacts = { isLocal: true, exists: false }
+export const required = { 'skep.sticky': 'require' }
+export const preferred = { 'skep.sticky': 'prefer' }
+export const composed = { ...required, 'skep.volume-copies': 'one' }
+export const data = { type: 'volume', source: 'data' } as const
+export const on = (node: string) => ({ Placement: { Constraints: [`node.hostname==${node}`] } })
+
+export interface Options extends Partial<ServiceSpec> {
+  readonly replicas?: number
+  /** Volume names, or host paths. */
+  readonly sources?: readonly string[]
+  readonly task?: TaskSpec
+}
+
+/** Three nodes, with the real scheduler. Each action lets the cluster settle. */
+export class World extends Harness {
+  /** What the nodes answer to a search, by `NODE SOURCE`. Everything else does not exist. */
+  disks = new Map<string, DataFacts>()
+  #images = 1
+
+  static async create(seed = 1): Promise<World> {
+    const disks = new Map<string, DataFacts>()
+    const search = dataSearchLoop(({ id, status }, names) =>
+      Promise.resolve(
+        status.state === 'ready'
+          ? names.map(({ source }) => disks.get(`${id} ${source}`) ?? missing)
+          : undefined,
+      ),
+    )
+    const loops = [...orchestratorLoops, allocatorLoop, schedulerLoop, search]
+    const world = new World({ seed, placement: false, loops })
+    world.disks = disks
+    await world.cluster()
+    for (const id of await world.addNodes(3))
+      await world.updateNode(id, { description: { Hostname: id, Resources: { MemoryBytes: 8 * 2 ** 30 } } })
+    return world
+  }
+
+  async settled<T>(action: Promise<T>): Promise<T> {
+    const result = await action
+    await this.run(20_000)
+    return result
+  }
+
+  /** Runs a write of the API, which needs the clock to run. */
+  async command<T>(run: (control: Control) => Promise<T>): Promise<T> {
+    const [result] = await Promise.all([run(createControl(this.env, this.store)), this.run(20_000)])
+    return result
+  }
+
+  scale(id: string, Replicas: number): Promise<void> {
+    return this.settled(this.updateService(id, (spec) => ({ ...spec, Mode: { Replicated: { Replicas } } })))
+  }
+
+  deploy(name: string, options: Options = {}): Promise<string> {
+    return this.settled(this.createService(specOf(name, options)))
+  }
+
+  /** Creates services in one transaction. Their names are their IDs. */
+  deployStack(services: Readonly<Record<string, Options>>): Promise<void> {
+    return this.settled(
+      this.write((tx) => {
+        for (const [id, options] of Object.entries(services))
+          tx.create('services', { id, spec: specOf(id, options), specVersion: 0 })
+      }),
+    )
+  }
+
+  async update(id: string): Promise<void> {
+    await this.settled(this.updateService(id, withImage(`app:${++this.#images}`)))
+    assert.equal(this.service(id).updateStatus?.state, 'completed', this.describe())
+  }
+
+  /** Loads a node with other tasks, so that it is the scheduler's last choice for tasks without data. */
+  loadNode(node: string): Promise<string> {
+    return this.deploy('crowd', { replicas: 3, sources: [], task: on(node) })
+  }
+
+  /** The nodes of the running tasks, in the order of their slots. */
+  where(id: string): string {
+    return this.running(id)
+      .toSorted((a, b) => a.slot - b.slot)
+      .map(({ nodeId }) => nodeId)
+      .join()
+  }
+
+  reason(id: string): string {
+    return this.live(id)
+      .map(({ status }) => status.err)
+      .join()
+  }
+
+  /** Reports a violation whenever two containers may write to the volume `data`. */
+  watchWriters(): void {
+    const { store } = this
+    store.watch(() => {
+      const states = store.view.tasks.by('localVolume', 'volume data').map(({ status }) => status.state)
+      if (states.filter((state) => state === TaskState.Starting || state === TaskState.Running).length > 1)
+        this.violations.push('two writers')
+    })
+  }
+}
+
+export function specOf(
+  name: string,
+  { replicas = 1, sources = ['data'], task, ...more }: Options,
+): ServiceSpec {
+  const Mounts = sources.map((Source, at): Mount => ({
+    Type: Source.startsWith('/') ? 'bind' : 'volume',
+    Source,
+    Target: `/${at}`,
+  }))
+  return replicated(name, replicas, {
+    TaskTemplate: { ContainerSpec: { Image: 'app:1', Mounts }, ...task },
+    ...more,
+  })
+}
+
+/** A service `db` on a node that the scheduler would not choose again. */
+export async function database(options: Options = {}) {
+  const world = await World.create()
+  const db = await world.deploy('db', options)
+  const home = world.where(db)
+  await world.loadNode(home)
+  return { world, db, home }
+}

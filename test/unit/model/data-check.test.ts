@@ -1,0 +1,51 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { mismatchText, type DataFacts } from '../../../src/model/data-check.js'
+import type { ExpectedData } from '../../../src/model/objects.js'
+
+const day = 86_400_000
+const stamp = { id: 'a', atMs: 7 * day, hasFiles: true }
+const same: DataFacts = { isLocal: true, exists: true, hasFiles: true, stamp: { id: 'a', atMs: 7 * day } }
+const unstamped: DataFacts = { isLocal: true, exists: true, hasFiles: true }
+const missing: DataFacts = { isLocal: true, exists: false }
+
+const cases: Readonly<Record<string, readonly [DataFacts, ExpectedData, RegExp?]>> = {
+  'the recorded data': [same, { stamp }],
+  'data that is newer than the record': [{ ...same, stamp: { id: 'a', atMs: 8 * day } }, { stamp }],
+  'a new volume': [missing, {}],
+  'a path that has moved to NFS': [{ isLocal: false, exists: true }, { stamp }],
+  'a folder that could not be stamped': [unstamped, { stamp: { atMs: day, hasFiles: true } }],
+  'a pruned volume': [missing, { stamp: { atMs: 0 } }, /no longer exists/],
+  "last week's snapshot": [
+    { ...same, stamp: { id: 'a', atMs: 1500 } },
+    { stamp, mayBeReplaced: true },
+    /has data from 1970-01-01T00:00:01Z, but was in use until 1970-01-08T00:00:00Z/,
+  ],
+  'another folder': [unstamped, { stamp }, /is not the folder that was used before/],
+  "another task's folder": [{ ...same, stamp: { id: 'b', atMs: 9 * day } }, { stamp }, /is not the folder/],
+  'another folder, if it may be replaced': [unstamped, { stamp, mayBeReplaced: true }],
+  'an emptied folder': [{ ...same, hasFiles: false }, { stamp }, /is empty, but had files/],
+  'an emptied folder, if it may be emptied': [
+    { ...same, hasFiles: false },
+    { stamp, mayBeEmptied: true },
+  ],
+  'the mount point of a missing disk': [
+    { ...unstamped, hasFiles: false },
+    { stamp, mayBeEmptied: true, mayBeReplaced: true },
+    /is empty, but had files/,
+  ],
+  'an old copy': [
+    same,
+    { oldSinceMs: day },
+    /is an old copy from 1970-01-02T00:00:00Z: run 'skep volume use db n1'/,
+  ],
+  'the place of an old copy that was deleted': [missing, { oldSinceMs: day }],
+}
+
+for (const [name, [facts, expected, refusal]] of Object.entries(cases)) {
+  test(`a task ${refusal ? 'does not start' : 'starts'} on ${name}`, () => {
+    const text = mismatchText({ type: 'volume', source: 'db' }, 'n1', facts, expected)
+    if (refusal === undefined) assert.equal(text, undefined)
+    else assert.match(text ?? '', refusal)
+  })
+}
