@@ -1,11 +1,24 @@
-import { declaredDataMounts, isTemplate, serviceOfUser } from '../model/local-volumes.js'
+import {
+  declaredDataMounts,
+  isTemplate,
+  isWithin,
+  serviceOfUser,
+  volumeKey,
+  type VolumeName,
+} from '../model/local-volumes.js'
 import type { LocalVolume, RemovedService, Service } from '../model/objects.js'
-import { placeOf, writableMounts, type ServiceData, type StoredData } from '../model/service-data.js'
+import {
+  mountName,
+  placeOf,
+  writableMounts,
+  type ServiceData,
+  type StoredData,
+} from '../model/service-data.js'
 import type { Mount, ServiceSpec } from '../model/spec/index.js'
 import { stackLabel, stackOf } from '../model/stack.js'
 import { copiesOf } from './local-volumes.js'
 import type { View } from './schema.js'
-import { hasStarted, hostnameOfCopy } from './stickiness.js'
+import { hasStarted, hostnameOfCopy, stickinessOfService } from './stickiness.js'
 import type { Tx } from './transaction.js'
 
 /** The store remembers this many removed services. It forgets the oldest first. */
@@ -39,6 +52,46 @@ export function dataOf(view: View, service: Service): readonly StoredData[] {
       return at !== -1 && hasStarted(task) && !wasRecorded
     })
   return storedData(view, spec, (mount) => !local.includes(mount) || isUsedWithoutRecord(mount))
+}
+
+/**
+ * Lists the copies whose service still exists, but no longer mounts them, and no other service does. Docker's API cannot
+ * ask the user before such an update.
+ */
+export function unmountedData(
+  view: View,
+): readonly { readonly copy: LocalVolume; readonly service: Service }[] {
+  return view.localVolumes.unsorted().flatMap((copy) => {
+    if (copy.stamp?.hasFiles === false || view.services.countBy('localVolume', volumeKey(copy)) > 0) return []
+    return [...new Set(copy.users.map(serviceOfUser))]
+      .flatMap((name) => view.services.by('name', name.toLowerCase()))
+      .filter(({ spec }) => {
+        // With `prefer`, users often switch a bind mount to the folder of a new release.
+        const stickiness = stickinessOfService(view, spec, [{ ...copy, index: 0 }])
+        const mayHold = ({ type, source }: VolumeName) =>
+          isTemplate({ type, source }) ||
+          (type === 'bind' &&
+            copy.type === 'bind' &&
+            (isWithin(source, copy.source) || isWithin(copy.source, source)))
+        const isGuarded = stickiness === 'require' || (stickiness === 'prefer' && copy.type === 'volume')
+        return isGuarded && !declaredDataMounts(spec.TaskTemplate).some(mayHold)
+      })
+      .map((service) => ({ copy, service }))
+  })
+}
+
+/**
+ * Accepts that services go on without the data that they no longer mount. A rollback finds it again.
+ * @param mounts the mounts that the user gives up, each from `mountName`.
+ */
+export function leaveUnmountedData(tx: Tx, mounts: readonly string[]): void {
+  for (const { copy, service } of mounts.length === 0 ? [] : unmountedData(tx)) {
+    if (!mounts.some((name) => name.startsWith(mountName(service.spec, '')))) continue
+    const { users = [] } = tx.localVolumes.get(copy.id) ?? {}
+    tx.update('localVolumes', copy.id, {
+      users: users.filter((user) => serviceOfUser(user) !== service.spec.Name),
+    })
+  }
 }
 
 /** Remembers the image and the mounts of a stack's service that is about to be removed, if it has data. */

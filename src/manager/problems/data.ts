@@ -1,5 +1,6 @@
 import { stopCommand } from '../../model/data-check.js'
 import {
+  commonVolumeKeys,
   dataMountsOf,
   declaredDataMounts,
   isTemplate,
@@ -12,6 +13,7 @@ import { isRunning } from '../../model/task-predicates.js'
 import { hasEnded } from '../../model/volume-move.js'
 import { copiesOf } from '../../store/local-volumes.js'
 import type { View } from '../../store/schema.js'
+import { unmountedData } from '../../store/service-data.js'
 import { copyUsedBy, dataLeftBy, hostnameOfCopy, stickinessOf } from '../../store/stickiness.js'
 import { namedVolume } from '../../store/volume-moves.js'
 import { nodeArgument, problemId, shell, type Advice, type Problem } from './problem.js'
@@ -38,6 +40,32 @@ export function leftDataProblems(view: View): readonly Problem[] {
       }
     }),
   )
+}
+
+/** Finds the data that a service has lost by an update of its mounts, for example because a volume was renamed. */
+export function unmountedDataProblems(view: View): readonly Problem[] {
+  return unmountedData(view).map(({ copy, service: { spec, previousSpec, updateStatus } }): Problem => {
+    const { Name: name = '' } = spec
+    const hostname = hostnameOfCopy(view, copy)
+    // After a rollback, the previous spec is the one that the user has rejected.
+    const hadIt =
+      previousSpec !== undefined &&
+      !updateStatus?.state.startsWith('rollback') &&
+      commonVolumeKeys(previousSpec).includes(volumeKey(copy))
+    return {
+      id: problemId('unmounted', copy.id, name),
+      kind: 'data-left-behind',
+      text: `${name} no longer mounts ${volumeKey(copy)}, which has its data on ${hostname}`,
+      advice: [
+        {
+          text: 'Mount it as before.',
+          ...(hadIt && { command: shell`docker service rollback --detach ${name}` }),
+        },
+        forget(view, { ...copy, hostname }),
+      ],
+      services: [name],
+    }
+  })
 }
 
 /** Finds the data of an idle service that is on a dead or removed node. No waiting task reveals it. */

@@ -1,5 +1,5 @@
 import { clusterOf } from '../../model/cluster-of.js'
-import { clusterVolumeProblems, leftDataProblems, moveProblems } from './data.js'
+import { clusterVolumeProblems, leftDataProblems, moveProblems, unmountedDataProblems } from './data.js'
 import { nodeProblems, noLeader } from './nodes.js'
 import { problemKinds, type Problem, type ProblemFacts } from './problem.js'
 import { serviceProblems } from './services.js'
@@ -29,6 +29,7 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
   const found = [
     ...nodeProblems(facts),
     ...leftDataProblems(view),
+    ...unmountedDataProblems(view),
     ...moveProblems(view),
     ...clusterVolumeProblems(view),
     ...services.flatMap((service) => serviceProblems(facts, service)),

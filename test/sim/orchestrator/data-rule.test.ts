@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { findProblems } from '../../../src/manager/problems/index.js'
 import { stackLabel } from '../../../src/model/stack.js'
 import { copyOn, ensureCopy, retireCopy } from '../../../src/store/local-volumes.js'
 import { dataLeftBy } from '../../../src/store/stickiness.js'
-import { composed, data, database, on, preferred, World } from './data-world.js'
+import { composed, data, database, on, preferred, specOf, World } from './data-world.js'
 
 const files = { isLocal: true, exists: true, hasFiles: true }
 const emptyFolder = { ...files, hasFiles: false }
@@ -249,4 +250,31 @@ test('a stack under a new name waits while the old one runs the same program on 
   )
   await world.scale(db, 0)
   assert.equal(world.where(renamed), home)
+})
+
+test('an update that swaps a volume is a problem, and both ways out work', async () => {
+  const cures = [
+    (world: World, db: string) => world.settled(world.rollbackService(db)),
+    (world: World) => forget(world, 'data'),
+  ]
+  const outcomes = []
+  for (const cure of cures) {
+    const { world, db, home } = await database()
+    const { view, clock } = world.store
+    const problems = () =>
+      findProblems({ view, nowMs: clock.nowMs(), hasLeader: true, managerStatus: () => undefined }).open.map(
+        ({ text, advice }) =>
+          [text.replace(/ on node\d+$/, ''), ...advice.flatMap(({ command }) => command ?? [])].join('; '),
+      )
+    await world.settled(world.updateService(db, () => specOf('db', { sources: ['renamed'], task: on(home) })))
+    assert.deepEqual(problems(), [
+      `db no longer mounts volume data, which has its data; docker service rollback --detach db; skep volume forget data --node ${home}`,
+    ])
+    await cure(world, db)
+    outcomes.push(problems().join().replace(home, 'HOME'))
+  }
+  assert.deepEqual(outcomes, [
+    'db no longer mounts volume renamed, which has its data; skep volume forget renamed --node HOME',
+    '',
+  ])
 })

@@ -8,7 +8,7 @@ import type { ServiceSpec } from '../../../model/spec/index.js'
 import type { Patch } from '../../../store/action.js'
 import { recordImages } from '../../../store/local-images.js'
 import { currentRevision, keepRevision, revisionsOf } from '../../../store/revisions.js'
-import { dataOf } from '../../../store/service-data.js'
+import { dataOf, leaveUnmountedData } from '../../../store/service-data.js'
 import type { Tx } from '../../../store/store.js'
 import { checkVersion, type ControlContext } from '../context.js'
 import { checkDataIsKept } from '../dropped-data.js'
@@ -95,6 +95,7 @@ export async function rollbackService({ store }: ControlContext, args: RollbackA
     checkDataIsKept({ before, after: [spec], created: [], prune: false, leaveData: args.leaveData ?? [] })
     const message = `manually requested rollback to revision ${args.revision}`
     replace(tx, service, { ...rolledBack(tx, service, message), spec, specVersion }, 'rollback')
+    leaveUnmountedData(tx, args.leaveData ?? [])
   })
 }
 

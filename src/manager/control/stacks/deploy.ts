@@ -3,6 +3,7 @@ import { SwarmError } from '../../../model/errors.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
 import { recordImages } from '../../../store/local-images.js'
+import { leaveUnmountedData } from '../../../store/service-data.js'
 import type { Tx } from '../../../store/store.js'
 import type { ControlContext } from '../context.js'
 import type { Control, StackChange, StackPlan } from '../interface.js'
@@ -76,6 +77,7 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
     args,
     stack.services.map((spec) => withIds(tx, spec, configs, secrets)),
   )
+  leaveUnmountedData(tx, args.leaveData ?? [])
   yield* dropped
   yield* dropNetworks(tx, args)
   keepState(tx, name, { author: args.author })

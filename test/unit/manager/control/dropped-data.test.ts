@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { Mount, ServiceSpec } from '../../../../src/model/spec/index.js'
 import { declaredDataMounts } from '../../../../src/model/local-volumes.js'
 import { ensureCopy } from '../../../../src/store/local-volumes.js'
-import { maxRemovedServices, servicesWithData } from '../../../../src/store/service-data.js'
+import { maxRemovedServices, servicesWithData, unmountedData } from '../../../../src/store/service-data.js'
 import { aTask } from '../orchestrator/builders.js'
 import { Fixture } from './fixture.js'
 
@@ -186,4 +186,10 @@ test('the swarm forgets the oldest of too many removed services', async () => {
   await (await fixture.run(db)).removeStack()
   const { removedServices } = fixture.store.view
   assert.deepEqual([removedServices.size, removedServices.get('oldest')], [maxRemovedServices, undefined])
+})
+
+test('data that the user has given up no longer counts as left behind', async () => {
+  const fixture = await new DataFixture().run(db)
+  await fixture.deploy([service('db', volume('new'))], { leaveData: ['shop_db:/data'] })
+  assert.deepEqual(unmountedData(fixture.store.view), [])
 })
