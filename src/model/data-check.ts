@@ -66,12 +66,7 @@ function faultOf(facts: DataFacts, { stamp, mayBeReplaced, mayBeEmptied }: Expec
 
 /** Explains that a container outside the swarm writes to a task's data, with the way out. */
 export function writerText(volume: VolumeName, hostname: string, container: string): string {
-  return `container ${container} writes to ${volumeKey(volume)} on ${hostname}: stop it there with '${stopCommand(container)}'. If both may use the data, make one of the mounts read-only, or set skep.sticky=off`
-}
-
-/** Stops a container for good. With `restart: always`, it would otherwise return at the next reboot. */
-export function stopCommand(container: string): string {
-  return `docker update --restart=no ${container} && docker stop ${container}`
+  return `container ${container} writes to ${volumeKey(volume)} on ${hostname}: stop it there with 'docker stop ${container}', and remove it so that no reboot starts it again. If both may use the data, make one of the mounts read-only, or set skep.sticky=off`
 }
 
 /** Formats Unix ms without the fraction of the second. */

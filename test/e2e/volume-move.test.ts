@@ -3,6 +3,7 @@ import { mkdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
+import type { Advice, Problem } from '../../src/manager/problems/problem.js'
 import { hasEnded, moveStates } from '../../src/model/volume-move.js'
 import type { VolumeMoveResponse } from '../../src/routes/schema/local-volumes.js'
 import { TestCluster } from '../lib/cluster.js'
@@ -136,6 +137,72 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     await on(manager, 'service rm db')
     assert.match(await volume('forget data'), /^Forgot data on node-2/)
   })
+
+  for (const [node, name] of [
+    [docker, 'node-2'],
+    [podman, 'node-3'],
+  ] as const) {
+    // Only the long form repeats this on Podman.
+    if (node === podman && !isSoak) continue
+    test(`${name} starts no task on the wrong data, and each way out works`, async () => {
+      const data = `kept-${node}`
+      const shell = (script: string) => hosts.host(node).exec('sh', '-ec', script)
+      const isUp = async () => (await on(manager, `service ls -f name=${data}`)).includes('1/1')
+      const task = () => on(node, `ps -q --filter label=com.docker.swarm.service.name=${data}`)
+      const stop = async () => {
+        await on(manager, `service scale -d ${data}=0`)
+        await eventually(
+          'the task to be gone',
+          async () => (await on(manager, `service ps -q ${data}`)) === '',
+        )
+      }
+      /** Damages the data of the stopped service. Returns the advice of the status once it names the damage. */
+      const adviceAfter = async (damage: () => Promise<unknown>, reason: RegExp) => {
+        await stop()
+        await damage()
+        await on(manager, `service scale -d ${data}=1`)
+        const problem = await eventually(`the status to say ${reason}`, async () => {
+          const reply = await cluster.node(manager).skepd.request('GET', `/skep/v1/status?name=${data}`)
+          return (reply.json() as { problems: Problem[] }).problems.find(({ text }) => reason.test(text))
+        })
+        assert.equal(await task(), '')
+        return problem.advice
+      }
+      const filesAfter = async (cure: Promise<unknown>) => {
+        await cure
+        await eventually('the task', isUp)
+        return on(node, `exec ${await task()} ls /d`)
+      }
+      const follow = ({ command = '' }: Advice = { text: '' }) => volume(command.replace('skep volume ', ''))
+      const flags = `--name ${data} --constraint node.hostname==${name} --mount src=${data},dst=/d`
+      await filesAfter(on(manager, `service create -d --no-resolve-image --stop-signal KILL ${flags} whoami`))
+      await on(node, `exec ${await task()} touch /d/old`)
+      const path = await pathOf(node, data)
+      await shell(`cp -a ${path} ${path}.snapshot`)
+      await on(node, `exec ${await task()} touch /d/new`)
+      const swap = () => shell(`cd ${path}/..; mv _data x; mv _data.snapshot _data; mv x _data.snapshot`)
+
+      await adviceAfter(swap, /has data from .*, but was in use until/)
+      assert.equal(await filesAfter(swap()), 'new\nold')
+      const [, use] = await adviceAfter(swap, /has data from/)
+      assert.equal(await filesAfter(follow(use)), 'old')
+
+      const box = `run -d --name rival --network none --stop-signal KILL -v ${data}:/d whoami`
+      const [stopIt] = await adviceAfter(() => on(node, box), /container rival writes to volume/)
+      await on(node, /'docker (.*?)'/.exec(stopIt?.text ?? '')?.[1] ?? '')
+      assert.equal(await filesAfter(on(node, 'rm rival')), 'old')
+
+      const prune = () =>
+        eventually(
+          'the removal',
+          async () => (await cluster.node(node).docker.run(['volume', 'rm', data])).code === 0,
+        )
+      const [, , forget] = await adviceAfter(prune, /no longer exists/)
+      assert.doesNotMatch(await on(node, 'volume ls'), new RegExp(data))
+      assert.equal(await filesAfter(follow(forget)), '')
+      await on(manager, `service rm ${data}`)
+    })
+  }
 
   const steps: readonly string[] = moveStates
   for (const step of isSoak ? steps.slice(0, 4) : ['copying']) {

@@ -1,4 +1,3 @@
-import { stopCommand } from '../../model/data-check.js'
 import {
   commonVolumeKeys,
   dataMountsOf,
@@ -118,7 +117,9 @@ export function dataFaultAdvice(view: View, task: Task): readonly Advice[] {
   const { index, writer } = task.status.dataFault ?? {}
   if (writer !== undefined) {
     return [
-      { text: `Stop the container on ${hostname}: ${stopCommand(writer)}` },
+      {
+        text: `Run 'docker stop ${writer}' on ${hostname}. Remove that container, so that no reboot starts it again.`,
+      },
       { text: 'If both may use the data, make one of the mounts read-only, or set skep.sticky=off.' },
     ]
   }
