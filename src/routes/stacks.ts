@@ -11,7 +11,6 @@ import type { Task } from '../model/objects.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { TaskState } from '../model/task-state.js'
 import { formatTime } from '../model/time.js'
-import { servicesWithData } from '../store/service-data.js'
 import type { View } from '../store/store.js'
 import type { RouteContext, WithId } from './context.js'
 import { inspectorOf } from './local-volumes/inspector.js'
@@ -62,9 +61,11 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
     },
   )
 
-  app.get('/skep/v1/service-data', { schema: operations.data }, async (_request, reply) =>
-    sendJson(reply, { services: servicesWithData((await swarm.manager()).view) }),
-  )
+  app.get('/skep/v1/service-data', { schema: operations.data }, async (_request, reply) => {
+    const { view } = await swarm.manager()
+    const { servicesWithData } = await import('../store/service-data.js')
+    return sendJson(reply, { services: servicesWithData(view) })
+  })
 
   app.post<StackRequest>(
     '/skep/v1/stacks/:id/plan',

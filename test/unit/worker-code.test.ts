@@ -13,7 +13,8 @@ const shared = [
   /^src\/manager\/control\/(lookup|volume-moves|stack-history)\./,
   /^src\/manager\/dispatcher\/(assignment-set|volume-assignment|networks\/rows)\./,
   /^src\/manager\/events\/(event|event-log)\./,
-  /^src\/manager\/orchestrator\/(status\/|(equal|node|slot|spec|restart-policy|dirty)\.)/,
+  /^src\/manager\/orchestrator\/(status\/|(completion|equal|node|slot|spec|restart-policy|dirty)\.)/,
+  /^src\/manager\/problems\/problem\./,
   /^src\/raft\/transport\/connection\./,
   /^src\/store\/(cluster-volumes|local-images|local-volumes|revisions|stickiness|volume-moves)\./,
 ]

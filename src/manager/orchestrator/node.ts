@@ -1,5 +1,6 @@
+import { nodeMatches, tryParseConstraints } from '../../model/constraint.js'
 import { isOnDataPath } from '../../model/data-path.js'
-import type { Node } from '../../model/objects.js'
+import type { Node, Service } from '../../model/objects.js'
 import { sameValue } from './equal.js'
 
 /** Whether tasks must leave the node because it is removed, down or drained. A paused node keeps its tasks. */
@@ -14,6 +15,12 @@ export function isInvalidNode(node: Node | undefined): boolean {
 export function isLostNode(node: Node | undefined): boolean {
   if (node === undefined) return true
   return node.status.state === 'down' && node.status.tasksHeldUntilMs === undefined
+}
+
+/** Whether a global service or job has a slot on the node. */
+export function belongsOn({ spec }: Service, node: Node | undefined): boolean {
+  if (node === undefined || isInvalidNode(node)) return false
+  return nodeMatches(tryParseConstraints(spec.TaskTemplate?.Placement?.Constraints) ?? [], node)
 }
 
 /** Whether the node is being drained and is not down, so its tasks can be moved gradually. */

@@ -1,8 +1,7 @@
-import { nodeMatches, tryParseConstraints } from '../../../model/constraint.js'
-import type { Node, Service, Task } from '../../../model/objects.js'
+import type { Node, Task } from '../../../model/objects.js'
 import { isDead, isLive, isMarkedForRemoval } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
-import { isInvalidNode } from '../node.js'
+import { belongsOn } from '../node.js'
 import { planSlot, type SlotPlan, type SlotView } from '../restart/plan-slot.js'
 import { fillingTasks, blocksSuccessor } from '../slot.js'
 import type { NewTaskOptions } from '../task.js'
@@ -57,10 +56,4 @@ const nothing: GlobalPlan = {
 
 function stopAll(tasks: readonly Task[]): GlobalPlan {
   return { ...nothing, shutdownTaskIds: tasks.map(({ id }) => id) }
-}
-
-/** Whether a global service or job has a slot on the node. */
-export function belongsOn({ spec }: Service, node: Node | undefined): boolean {
-  if (node === undefined || isInvalidNode(node)) return false
-  return nodeMatches(tryParseConstraints(spec.TaskTemplate?.Placement?.Constraints) ?? [], node)
 }
