@@ -21,8 +21,11 @@ test(
     const registry = await Registry.start(dockerd, { ann: 'password' })
     const node = await FaultyNode.start(dockerd)
     const docker = new DockerCli(node.skepd.host)
+    // The proxy between skepd and its engine does not pass `exec`.
+    const engine = new DockerCli(dockerd.host)
     t.after(async () => {
       docker.dispose()
+      engine.dispose()
       await node.stop()
       await registry.stop()
       await dockerd.stop()
@@ -109,7 +112,7 @@ test(
         }
         await publish('v17', '/old')
         await deploy(db)
-        await docker.ok(`exec ${await container()} touch /old/row`)
+        await engine.ok(`exec ${await container()} touch /old/row`)
         await publish('v18', '/new')
         for (const isRemoved of [false, true]) {
           if (isRemoved) {
@@ -122,7 +125,7 @@ test(
           )
           assert.match((await deploy(db)).stdout, /a newer \S+db:latest was not deployed.*\n$/)
           assert.equal(await release(), 'v17')
-          assert.equal(await docker.ok(`exec ${await container()} ls /old`), 'row\n')
+          assert.equal(await engine.ok(`exec ${await container()} ls /old`), 'row\n')
         }
         await deploy(db, '--pull', '--leave-data', 'shop_app:/old')
         assert.equal(await release(), 'v18')

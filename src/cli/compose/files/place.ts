@@ -55,10 +55,12 @@ export async function placeBinds(
   const pathsOf = (group: readonly ProjectBind[]) =>
     recordedPaths(group, deployed, (name) => sourceOf(project, name))
   // A service that may write to a folder above the whole project, such as `/home`, says nothing about the project.
-  const written = (nodePath: string) =>
-    writtenAt(nodePath, [...deployed, ...others]).filter(
-      ({ source }) => !isWithin(project.directory, source) || isWithin(source, project.directory),
-    )
+  const concernsProject = ({ source }: WrittenPath) =>
+    !isWithin(project.directory, source) || isWithin(source, project.directory)
+  const written = (nodePath: string) => {
+    const ownData = writtenAt(nodePath, deployed).filter(concernsProject)
+    return ownData.length > 0 ? ownData : writtenAt(nodePath, others).filter(concernsProject)
+  }
   const nodePathOf = (bind: ProjectBind) => pathsOf([bind])(bind.source)
 
   const missing = own.find(

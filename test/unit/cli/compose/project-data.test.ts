@@ -235,6 +235,16 @@ test('a service that may write to a folder above the project does not stop the s
   assert.deepEqual(await world.deploy(managerA, ['./conf:/a:ro']), ['shipped'])
 })
 
+test("a stack's own data decides, even if another stack writes to a folder above it on another node", async () => {
+  const world = new World()
+  await world.deploy(laptop, ['/srv:/files'])
+  world.startOtherStack()
+  world.files.add('n1:/srv/shop/data')
+  for (const place of [managerA, laptop])
+    assert.deepEqual(await world.deploy(place, ['./data:/d']), ['n1:/srv/shop/data'])
+  assert.deepEqual(world.constraints, [['node.id==n1']])
+})
+
 test('two stacks from the same folder of a laptop do not share their data', async () => {
   const world = new World()
   await world.deploy(laptop, ['./data:/d'])
