@@ -210,6 +210,14 @@ describe(
       await second.ok('mv data aside && skep deploy app --plan && mv aside data')
       await second.ok(`skep deploy app ${/--leave-data \S+/.exec(stderr)?.[0]}`)
       assert.deepEqual(await inside('app_a', 'cat /d/log'), ['other'])
+
+      // Both managers now have data at the same path.
+      first.write('data/log', 'third\n')
+      const [, advice] =
+        /run '(skep volume use .*)' first/.exec((await first.run('skep deploy app')).stderr) ?? []
+      await first.ok(`${advice} && skep deploy app`)
+      assert.deepEqual(await inside('app_a', 'cat /d/log'), ['third'])
+      assert.equal(await second.ok('cat data/log'), 'other\n')
       assert.deepEqual(await inside('backup_a', 'tail -n 1 /src/log'), ['live'])
     })
 
