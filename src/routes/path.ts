@@ -1,6 +1,8 @@
 import type { FastifyInstance } from 'fastify'
 import { fileIdentity } from '../env/file-identity.js'
 import { inTurns } from '../env/in-turns.js'
+import { mayHaveData, type DataFacts } from '../model/data-check.js'
+import { parseVolumeName } from '../model/local-volumes.js'
 import type { Plain, RouteContext } from './context.js'
 import { lines } from './http/query.js'
 import { sendJson } from './http/response.js'
@@ -22,11 +24,18 @@ export function pathRoutes(app: FastifyInstance, context: RouteContext): void {
   app.get<Plain>('/skep/v1/paths', { schema: operations.find }, async ({ query }, reply) => {
     const { view } = await swarm.manager()
     const nodes = view.nodes.list().filter(({ witness }) => witness !== true)
-    const names = lines(query, 'paths').map((source) => ({ type: 'bind', source }) as const)
+    const names = lines(query, 'paths')
     const asked = inTurns(nodes, nodesAtOnce, async (node) => {
-      const facts = await inspectorOf(context)(node, names)
-      const paths = facts && names.flatMap(({ source }, at) => (facts[at]?.exists ? source : []))
-      return { nodeId: node.id, hostname: node.description?.Hostname || node.id, ...(paths && { paths }) }
+      const named = { nodeId: node.id, hostname: node.description?.Hostname || node.id }
+      const facts = await inspectorOf(context)(node, names.map(parseVolumeName))
+      if (facts === undefined) return named
+      const where = (test: (data: DataFacts) => boolean) =>
+        facts.flatMap((data, at) => (test(data) ? (names[at] ?? []) : []))
+      return {
+        ...named,
+        paths: where(({ exists }) => exists),
+        withData: where((data) => data.isLocal && mayHaveData(data)),
+      }
     })
     return sendJson(reply, { nodes: await Promise.all(asked) })
   })

@@ -242,6 +242,11 @@ describe(
           assert.equal(await machine.ok(`docker service ps --format {{.Node}} ${name}_a`), 'node-2\n')
         }
       }
+      // The socket alone would tie the service to the manager.
+      server.write('../../mnt/tool/file', 'tool')
+      laptop.write('compose.yaml', appends('/mnt/tool:/d, /var/run/docker.sock:/s'))
+      await laptop.ok('skep deploy tool && skep deploy tool --plan')
+      assert.deepEqual(await inside('tool_a', 'cat /d/file'), ['tool'])
     })
 
     test('Podman builds, too, and an image that cannot be pulled is built', async () => {

@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs'
 import { splitBuilds } from '../compose/builds/builds.js'
+import { servicesWithFoundData } from '../compose/files/found-data.js'
 import { placeBinds } from '../compose/files/place.js'
 import { ComposeError } from '../compose/positions.js'
 import type { Project } from '../compose/project.js'
@@ -63,8 +64,10 @@ export async function withPreparedStack<T>(
   const { Swarm: swarm } = (await api.json('GET', '/info')) as { readonly Swarm: { readonly NodeID: string } }
   const specs = { desired: converted.services, deployed: deployedSpecs }
   for (const text of await checkExistingVolumes(api, project, specs, swarm.NodeID)) console.error(`! ${text}`)
-  const hosted = onOneHost(converted.services, deployed, swarm.NodeID)
-  const placed = await placeBinds(project, hosted.services, bindFacts(api, known, leaveData))
+  const facts = bindFacts(api, known, leaveData)
+  const located = [...deployed, ...(await servicesWithFoundData(converted.services, swarm.NodeID, facts))]
+  const hosted = onOneHost(converted.services, located, swarm.NodeID)
+  const placed = await placeBinds(project, hosted.services, facts)
   const stackOf = (services: readonly ServiceSpec[]) => ({
     ...converted,
     secrets: [...converted.secrets, ...placed.secrets],

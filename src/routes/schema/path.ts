@@ -39,6 +39,7 @@ const NodePathsSchema = responseStruct(
     nodeId: text('ID of the node.'),
     hostname: text('Host name of the node.'),
     paths: optional(list(text('A path.'), 'The paths that the node has. Absent if it did not answer.')),
+    withData: optional(list(text('A path.'), 'Those of them that are on a local disk, and are not empty.')),
   },
   'The paths that a node has.',
 )
@@ -48,7 +49,7 @@ const find = operation({
   id: 'PathFind',
   summary: 'Ask all nodes which paths they have',
   description: '`skep deploy` keeps a service away from the nodes that lack a path that it reads.',
-  query: { paths: Type.String({ description: 'Absolute paths, one per line.' }) },
+  query: { paths: Type.String({ description: 'Absolute paths or names of volumes, one per line.' }) },
   responses: {
     200: {
       description: 'The answers.',

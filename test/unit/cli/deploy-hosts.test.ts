@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DaemonError } from '../../../src/cli/daemon-client.js'
 import { checkExternals } from '../../../src/cli/deploy/externals.js'
+import { servicesWithFoundData } from '../../../src/cli/compose/files/found-data.js'
 import { onOneHost } from '../../../src/cli/deploy/one-host.js'
 import { checkPrune, withPosition } from '../../../src/cli/deploy/refusals.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
@@ -153,4 +154,24 @@ test('pruning is refused if it would remove a service of an inactive profile', (
     () => checkPrune(project, [{ Name: 'shop_b' }]),
     /:3: services.b.profiles: .* --profile debug/,
   )
+})
+
+test('a new service is not constrained to the manager if only another node has files at its path', async () => {
+  const specs = specsOf('volumes: ["/var/run/docker.sock:/var/run/docker.sock", "/mnt/x:/d"]')
+  const constraintsWith = async (...holders: readonly string[]) => {
+    const findPaths = (paths: readonly string[]) =>
+      Promise.resolve(
+        ['here', 'there'].map((nodeId) => ({
+          nodeId,
+          hostname: nodeId,
+          paths,
+          withData: holders.includes(nodeId) ? paths : [],
+        })),
+      )
+    const found = await servicesWithFoundData(specs, 'here', { deployed: [], findPaths })
+    return onOneHost(specs, found, 'here').services[0]?.TaskTemplate?.Placement?.Constraints ?? []
+  }
+  assert.deepEqual(await constraintsWith('there'), [])
+  assert.deepEqual(await constraintsWith(), [here])
+  assert.deepEqual(await constraintsWith('here', 'there'), [here])
 })

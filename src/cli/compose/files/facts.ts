@@ -15,6 +15,8 @@ export interface NamedNode {
 /** The paths that a node has, among those that it was asked for. `paths` is absent if the node did not answer. */
 export interface NodePaths extends NamedNode {
   readonly paths?: readonly string[]
+  /** Those of `paths` that are on a local disk, and are not empty. */
+  readonly withData?: readonly string[]
 }
 
 /** Access to the files of the machine that runs `skep deploy`, and to the state of the swarm. */
