@@ -33,8 +33,17 @@ export function stickinessOfService(
   spec: ServiceSpec,
   mounts = declaredDataMounts(spec.TaskTemplate),
 ): Stickiness {
+  return stickinessOfSpec(spec, clusterOf(view)?.spec.Labels, mounts)
+}
+
+/** Like `stickinessOfService`, for a swarm that is not in a store yet. */
+export function stickinessOfSpec(
+  spec: ServiceSpec,
+  swarmLabels: ServiceSpec['Labels'],
+  mounts = declaredDataMounts(spec.TaskTemplate),
+): Stickiness {
   if (isGlobal(spec)) return 'off'
-  const { sticky = placementOf(clusterOf(view)?.spec.Labels).sticky, volumeCopies } = placementOf(spec.Labels)
+  const { sticky = placementOf(swarmLabels).sticky, volumeCopies } = placementOf(spec.Labels)
   // By default, the tasks of a parallel job are not scheduled back onto the node that has their volumes, because its
   // slots are short-lived and the job should spread over all nodes.
   const isParallel = (spec.Mode?.ReplicatedJob?.MaxConcurrent ?? 1) > 1

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { fill } from '../../src/cli/migrate/host/stage.js'
+import { idleData } from '../../src/cli/migrate/plan/idle-data.js'
 import { importObjects, type DockerSwarm } from '../../src/cli/migrate/plan/objects.js'
 import type { Inventory } from '../../src/cli/migrate/protocol.js'
 import { isRunning } from '../../src/cli/migrate/swarm-objects.js'
@@ -28,6 +29,8 @@ export const anInventory = (fields: Partial<Inventory> = {}): Inventory => ({
   warnings: [],
   taskContainers: [],
   volumes: [],
+  paths: [],
+  attachedContainers: [],
   lostContainers: [],
   ...fields,
 })
@@ -39,7 +42,10 @@ export const timeOf = ({ objects }: DockerSwarm): number => (parseTime(objects.s
 export async function takeOver(swarm: DockerSwarm): Promise<View> {
   const env = new SimulatedEnv(1, { startMs: timeOf(swarm) })
   const store = instantStore(env)
-  await fill(store, { objects: importObjects(swarm, env.nowMs()), inventories: swarm.inventories })
+  await fill(store, {
+    objects: importObjects(swarm, env.nowMs()),
+    idle: idleData(swarm.objects, swarm.inventories),
+  })
   const loops = new LoopRunner(env, store, [...orchestratorLoops, allocatorLoop, schedulerLoop])
   loops.start()
   await runFor(env, 60_000)

@@ -12,6 +12,7 @@ import { dockerNodeOf } from './host/steps.js'
 import { readJsonFile, writeJsonFile } from './json-file.js'
 import { Order, OrderSchema, type SavedOrder } from './order.js'
 import { lacksReplicas } from './plan/homes.js'
+import { idleData } from './plan/idle-data.js'
 import { importObjects } from './plan/objects.js'
 import {
   hostsOf,
@@ -21,6 +22,7 @@ import {
   reportFinish,
   reportSwitch,
   reportUndo,
+  withCurrentAddresses,
   type HostResponses,
 } from './plan/survey.js'
 import type { HostCalls } from './port.js'
@@ -38,7 +40,7 @@ import {
   readReplicaData,
   readServices,
   readSwarmObjects,
-  type SkepSwarm,
+  type SwarmObjects,
 } from './swarm-objects.js'
 
 export interface OrderRequest {
@@ -194,21 +196,26 @@ export class Coordinator {
           .join(', ')}`,
       )
     const skipped = await this.#skippedIds(plan, request)
+    const objects = await this.#readSkep()
+    const current = withCurrentAddresses(plan, objects)
     const responses = await this.#ask(
-      plan.hosts.filter(({ nodeId }) => !skipped.includes(nodeId)),
+      current.hosts.filter(({ nodeId }) => !skipped.includes(nodeId)),
       request.goal,
     )
     if (request.goal === 'finish') {
-      const order = { ...emptyOrder, plan: { ...plan, ...head }, skipped }
+      const order = { ...emptyOrder, plan: { ...current, ...head }, skipped }
       return { report: reportFinish(responses), prepare: () => Promise.resolve(order) }
     }
-    const skep = await this.#readSkep(plan)
+    const skep = objects && {
+      objects,
+      replicaData: lacksReplicas(plan.homes, objects) ? await readReplicaData(this.#host.skepd) : [],
+    }
     const isEarly = [...responses.inventories.values()].every(({ phase }) =>
       ['docker', 'prepared'].includes(phase),
     )
     const order = {
       ...emptyOrder,
-      plan: { ...planUndo(plan, skep, responses.inventories), ...head },
+      plan: { ...planUndo(current, skep, responses.inventories), ...head },
       skipped,
       isEarly,
     }
@@ -224,9 +231,10 @@ export class Coordinator {
       throw refusal('a new switch cannot skip a host: remove it with "docker node rm --force"')
     const node = await dockerNodeOf(this.#host)
     const objects = await readSwarmObjects(dockerd)
+    const paths = idleData(objects).flatMap(({ volume }) => (volume.type === 'bind' ? volume.source : []))
     const [hidden, responses, plugins] = await Promise.all([
       readHiddenData(env.files, folders.docker, node.keys.dataKeys),
-      this.#ask(hostsOf(objects), 'switch'),
+      this.#ask(hostsOf(objects), 'switch', paths),
       readServices(dockerd, { runtime: ['plugin'] }),
     ])
     const { inventories } = responses
@@ -242,7 +250,7 @@ export class Coordinator {
         const plan = { ...planSwitch(swarm), ...head }
         await stageNode(env, folders.staged, node, plan, {
           objects: importObjects(swarm, env.nowMs()),
-          inventories,
+          idle: idleData(objects, inventories),
         })
         return { ...emptyOrder, plan, taskIds: objects.tasks.filter(isRunning).map(({ ID }) => ID) }
       },
@@ -250,19 +258,20 @@ export class Coordinator {
   }
 
   /** Reads the state of the new Skep swarm. Returns undefined if this host has not joined it, or it has no leader. */
-  async #readSkep({ homes }: MigrationPlan): Promise<SkepSwarm | undefined> {
+  async #readSkep(): Promise<SwarmObjects | undefined> {
     const { env, folders, skepd } = this.#host
     if (!folders.skep.holdsCertificate) return undefined
-    const objects = await inTime(env, skepTimeoutMs, readSwarmObjects(skepd)).catch((error: unknown) => {
+    return inTime(env, skepTimeoutMs, readSwarmObjects(skepd)).catch((error: unknown) => {
       env.log.warn({ err: errorText(error) }, "could not read Skep's swarm")
       return undefined
     })
-    return (
-      objects && { objects, replicaData: lacksReplicas(homes, objects) ? await readReplicaData(skepd) : [] }
-    )
   }
 
-  async #ask(hosts: readonly PlannedHost[], goal: Goal): Promise<HostResponses> {
+  async #ask(
+    hosts: readonly PlannedHost[],
+    goal: Goal,
+    paths: readonly string[] = [],
+  ): Promise<HostResponses> {
     const inventories = new Map<string, Inventory>()
     const failures = new Map<string, string>()
     const ask = async (host: PlannedHost) => {
@@ -270,7 +279,10 @@ export class Coordinator {
       // knows. A manager has lost the original key if it rebooted after a key rotation.
       const unlockKeys = isManager(host) && goal === 'undo' ? this.#host.keys.unlockKeys : []
       try {
-        inventories.set(host.nodeId, await (await this.#peers.callsOf(host)).inventory({ goal, unlockKeys }))
+        inventories.set(
+          host.nodeId,
+          await (await this.#peers.callsOf(host)).inventory({ goal, unlockKeys, paths }),
+        )
       } catch (error) {
         failures.set(host.nodeId, errorText(error))
       }

@@ -24,7 +24,7 @@ export const OrderSchema = Type.Object({
   skipped: texts,
   /** The IDs of the tasks that were running when the migration to Skep was planned. */
   taskIds: texts,
-  /** Warnings that the hosts returned while running their migration steps. */
+  /** Problems that the user must look at afterwards. */
   warnings: texts,
   /** True if this is an undo that began before any host had stopped its tasks. */
   isEarly: Type.Boolean(),
@@ -52,6 +52,8 @@ const stepTexts: Readonly<Record<HostStep, string>> = {
   'stop-docker': 'stopping Docker',
   'start-skep': 'starting Skep',
   'start-containers': 'starting containers',
+  'attach-containers': 'starting containers',
+  'check-containers': 'checking containers',
   recall: 'preparing',
   'pause-skep': 'pausing the nodes',
   'leave-skep': "leaving Skep's swarm",
@@ -78,7 +80,6 @@ export class Order {
   readonly #lines = new Map<string, { readonly state: string; readonly problem?: string }>()
   #saved: SavedOrder
   #isDone = false
-  #warnings: readonly string[] = []
 
   constructor(env: Env, saved: SavedOrder, host: OrderHost) {
     this.#env = env
@@ -99,6 +100,11 @@ export class Order {
     return this.plan.hosts.filter((host) => !this.#isSkipped(host))
   }
 
+  /** The IDs of the nodes that were active before the migration paused them. */
+  get activeIds(): readonly string[] {
+    return this.plan.hosts.filter(({ wasActive }) => wasActive).map(({ nodeId }) => nodeId)
+  }
+
   get progress(): MigrationProgress {
     const { plan, failure } = this.#saved
     const hosts = plan.hosts.map((host) => ({
@@ -108,7 +114,7 @@ export class Order {
         : (this.#lines.get(host.nodeId) ?? { state: 'waiting' })),
     }))
     const ofSkipped = plan.hosts.filter((host) => this.#isSkipped(host)).map(skipWarnings[plan.goal])
-    const warnings = [...this.#saved.warnings, ...this.#warnings, ...ofSkipped]
+    const warnings = [...this.#saved.warnings, ...ofSkipped]
     return {
       goal: plan.goal,
       isDone: this.#isDone,
@@ -123,8 +129,10 @@ export class Order {
     for (const { nodeId } of hosts) this.#lines.set(nodeId, { state })
   }
 
-  warn(warnings: readonly string[]): void {
-    this.#warnings = warnings
+  /** Saves warnings, so that the result has them even after a restart. */
+  async warn(added: readonly string[]): Promise<void> {
+    if (added.length > 0)
+      await this.#amend(({ warnings }) => ({ warnings: [...new Set([...warnings, ...added])] }))
   }
 
   end(): void {
@@ -163,8 +171,7 @@ export class Order {
       if (this.#lines.get(host.nodeId)?.state !== stepTexts[step]) show(stepTexts[step])
       const result = await (await this.#host.callsOf(host)).step({ step, plan })
       if (result === null) return false
-      const added = result.map((text) => `On ${host.hostname}, ${text}`)
-      if (added.length > 0) await this.#amend(({ warnings }) => ({ warnings: [...warnings, ...added] }))
+      await this.warn(result.map((text) => `On ${host.hostname}, ${text}`))
       return true
     }
   }
@@ -221,3 +228,13 @@ export class Order {
 }
 
 const keyOf = (name: string, host?: PlannedHost) => (host === undefined ? name : `${name} ${host.nodeId}`)
+
+/** Adds a timeout to a polled condition: after `timeoutMs` of polling, the wrapper returns true regardless. */
+export function limited(
+  env: Env,
+  timeoutMs: number,
+  condition: () => Promise<boolean>,
+): () => Promise<boolean> {
+  let untilMs: number | undefined
+  return async () => (await condition()) || env.monotonicMs() > (untilMs ??= env.monotonicMs() + timeoutMs)
+}

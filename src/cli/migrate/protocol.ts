@@ -21,6 +21,8 @@ const StepSchema = Type.Enum([
   'stop-docker',
   'start-skep',
   'start-containers',
+  'attach-containers',
+  'check-containers',
   'recall',
   'pause-skep',
   'leave-skep',
@@ -59,6 +61,8 @@ const HomeSchema = Type.Object({
   slots: Type.Array(Type.Integer()),
   /** The service's anonymous volumes. Empty unless it has exactly one task. */
   volumes: anonymousVolumes,
+  /** When an undo can keep the target of `docker service rollback`: `on-one-node` means that all data is on one node. */
+  keepsPrevious: Type.Enum(['always', 'on-one-node', 'never']),
 })
 export type ServiceHome = Spec<typeof HomeSchema>
 
@@ -85,7 +89,7 @@ export const StepCallSchema = Type.Object({ step: StepSchema, plan: PlanSchema }
 /** The result of a migration step: its warnings if it has completed, or null if it is still running. */
 export const StepResultSchema = Type.Union([texts, Type.Null()])
 export type StepResult = readonly string[] | null
-export const InventoryCallSchema = Type.Object({ goal: GoalSchema, unlockKeys: texts })
+export const InventoryCallSchema = Type.Object({ goal: GoalSchema, unlockKeys: texts, paths: texts })
 
 const ObstacleSchema = Type.Object({ problem: text, cure: text })
 export type MigrationObstacle = Spec<typeof ObstacleSchema>
@@ -113,6 +117,10 @@ export const InventorySchema = Type.Object({
   taskContainers: listOf({ taskId: text, imageId: Type.Optional(text), volumes: anonymousVolumes }),
   /** The names of the volumes with the driver `local`. */
   volumes: texts,
+  /** The requested host paths that have data on a local disk. */
+  paths: texts,
+  /** The running standalone containers that can start only in a working swarm, with their swarm networks. */
+  attachedContainers: listOf({ name: text, networks: texts }),
   /** Running standalone containers that will not come back after the migration restarts the engine. */
   lostContainers: listOf({ name: text, reason: text }),
 })

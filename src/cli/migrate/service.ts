@@ -110,14 +110,14 @@ export class MigrationService {
 
   #callsFor(callerId: string): HostCalls {
     return {
-      inventory: async ({ goal, unlockKeys }) => {
+      inventory: async ({ goal, unlockKeys, paths }) => {
         await this.#runner.requireManager(callerId)
         for (const key of unlockKeys) {
           await this.#host.keys.unlock(key).catch((error: unknown) => {
             if (!hasCode(error, 'Unauthenticated')) throw error
           })
         }
-        return takeInventory(this.#host, goal)
+        return takeInventory(this.#host, goal, paths)
       },
       step: ({ step, plan }) => this.#runner.run(callerId, step, plan),
     }

@@ -203,6 +203,12 @@ export async function readReplicaData(skepd: DockerApi): Promise<readonly Replic
 
 export const hostnameOf = ({ ID, Description }: ApiNode): string => Description.Hostname ?? ID
 
+export const isDesired = ({ DesiredState }: ApiTask): boolean => ['ready', 'running'].includes(DesiredState)
+
+/** Whether a node has the task, and has not reported its end. */
+export const isActive = ({ Status }: ApiTask): boolean =>
+  /^(assigned|accepted|preparing|ready|starting|running)$/.test(Status.State)
+
 export const isRunning = ({ Status, DesiredState }: ApiTask): boolean =>
   Status.State === 'running' && ['running', 'complete'].includes(DesiredState)
 

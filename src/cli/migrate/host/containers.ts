@@ -1,11 +1,10 @@
-// Lists, stops and removes this host's containers during a migration.
+// Lists, stops and removes the containers of this host's tasks during a migration.
 import Type, { type Static } from 'typebox'
 import { Shape } from '../../../model/shape.js'
 import { stringMap } from '../../../model/spec/schema.js'
 import { driverName } from '../../../worker/dataplane/attach/index.js'
 import { swarmNetworkIdLabel } from '../../../worker/engine/swarm-networks.js'
 import { stopTimeoutSeconds, taskIdLabel } from '../../../worker/executor/container-config.js'
-import { userSource } from '../../../worker/executor/socket-mounts/sources.js'
 import { filtersQuery, tolerating, type DockerApi } from '../docker-api.js'
 import type { Inventory, MigrationPlan } from '../protocol.js'
 
@@ -27,10 +26,6 @@ const ContainerSchema = Type.Object({
 type ListedContainer = Static<typeof ContainerSchema>
 
 const containersShape = new Shape(Type.Array(ContainerSchema))
-const HostConfigSchema = Type.Partial(
-  Type.Object({ AutoRemove: Type.Boolean(), NetworkMode: text, PidMode: text, IpcMode: text }),
-)
-const inspectShape = new Shape(Type.Object({ HostConfig: HostConfigSchema }))
 const networksShape = new Shape(
   Type.Array(Type.Object({ Id: text, Name: text, Scope: text, Driver: text, Labels: labels })),
 )
@@ -42,19 +37,17 @@ const holderLabel = 'skep.migration'
 const serviceIdLabel = 'com.docker.swarm.service.id'
 const stopMarginMs = 60_000
 
-const list = (engine: DockerApi, filters: Parameters<typeof filtersQuery>[0]) =>
+/** Lists containers in any state, newest first. */
+export const listContainers = (
+  engine: DockerApi,
+  filters: Parameters<typeof filtersQuery>[0],
+): Promise<readonly ListedContainer[]> =>
   engine.get(`/containers/json?all=1&${filtersQuery(filters)}`, containersShape)
 
-const taskContainers = (engine: DockerApi) => list(engine, { label: [taskIdLabel] })
+export const listNetworks = (engine: DockerApi): Promise<Static<typeof networksShape.schema>> =>
+  engine.get('/networks', networksShape)
 
-/**
- * Lists the standalone (non-task) containers that have not stopped, oldest first. This includes `restarting`, the state
- * in which a crash-looping container spends most of its time.
- */
-const liveStandalone = async (engine: DockerApi) =>
-  (await list(engine, { status: ['running', 'restarting', 'paused'] }))
-    .filter(({ Labels }) => Labels?.[taskIdLabel] === undefined)
-    .reverse()
+const taskContainers = (engine: DockerApi) => listContainers(engine, { label: [taskIdLabel] })
 
 /** The engine names anonymous volumes with 64 hexadecimal digits. */
 const anonymousVolumesOf = ({ Mounts = [] }: ListedContainer) =>
@@ -73,42 +66,6 @@ export async function taskData(engine: DockerApi): Promise<Pick<Inventory, 'task
     })),
     volumes: Volumes.filter(({ Driver }) => Driver === 'local').map(({ Name }) => Name),
   }
-}
-
-/** Splits the live standalone (non-task) containers into those that can restart after the migration, and the rest. */
-export async function standaloneContainers(
-  engine: DockerApi,
-): Promise<{ readonly returning: readonly string[]; readonly lost: Inventory['lostContainers'] }> {
-  const reasons = new Map<string, string>()
-  for (const { Id, Name, Scope, Labels } of await engine.get('/networks', networksShape)) {
-    if (Scope !== 'swarm' && Labels?.[swarmNetworkIdLabel] === undefined) continue
-    for (const member of await list(engine, { network: [Id] }))
-      reasons.set(member.Id, `it is in the swarm's network ${Name}. Create it again afterwards`)
-  }
-  const returning: string[] = []
-  const lost: Inventory['lostContainers'][number][] = []
-  for (const { Id, Names, State, Mounts = [] } of await liveStandalone(engine)) {
-    const inspected = await tolerating([404], engine.get(`/containers/${Id}/json`, inspectShape))
-    const { AutoRemove, NetworkMode, PidMode, IpcMode } = inspected?.HostConfig ?? {}
-    // The containers whose namespaces this one shares. They are always older, so they come earlier in the list.
-    const ownerIds = [NetworkMode, PidMode, IpcMode].flatMap(
-      (mode = '') => /^container:(.+)/.exec(mode)?.[1] ?? [],
-    )
-    if (State === 'paused') reasons.set(Id, 'it is paused. Start it afterwards')
-    if (ownerIds.some((id) => !returning.includes(id)))
-      reasons.set(
-        Id,
-        'it shares a namespace with a container that does not return. Create it again afterwards',
-      )
-    if (AutoRemove === true)
-      reasons.set(Id, 'it was started with --rm, so Docker deletes it and its anonymous volumes')
-    if (Mounts.some(({ Source = '' }) => userSource(Source) !== Source))
-      reasons.set(Id, "it mounts Skep's socket. Create it again afterwards")
-    const reason = reasons.get(Id)
-    if (reason === undefined) returning.push(Id)
-    else lost.push({ name: Names[0]?.slice(1) ?? Id, reason })
-  }
-  return { returning, lost }
 }
 
 /**
@@ -139,7 +96,7 @@ export async function holdVolumes(engine: DockerApi, planId: string): Promise<vo
  * name, so the engine does not treat them as anonymous volumes to delete.
  */
 export async function releaseVolumes(engine: DockerApi): Promise<void> {
-  for (const { Id } of await list(engine, { label: [holderLabel] }))
+  for (const { Id } of await listContainers(engine, { label: [holderLabel] }))
     await tolerating([404], engine.send('DELETE', `/containers/${Id}?v=1`))
 }
 
@@ -165,18 +122,11 @@ export async function removeTasks(
     await Promise.all(left.map(remove))
 }
 
-/** Stops the standalone (non-task) containers, each with its own stop timeout. */
-export async function stopStandalone(engine: DockerApi): Promise<void> {
-  const stop = ({ Id }: ListedContainer) =>
-    tolerating([304, 404], engine.send('POST', `/containers/${Id}/stop`))
-  await Promise.all((await liveStandalone(engine)).map(stop))
-}
-
 /** Removes the networks that depend on skepd. Docker Swarm cannot start tasks while Skep's `docker_gwbridge` exists. */
 export async function removeSkepNetworks(engine: DockerApi): Promise<void> {
-  for (const { Id, Driver, Labels } of await engine.get('/networks', networksShape)) {
+  for (const { Id, Driver, Labels } of await listNetworks(engine)) {
     if (Driver !== driverName && Labels?.[swarmNetworkIdLabel] === undefined) continue
-    for (const member of await list(engine, { network: [Id], status: ['running'] }))
+    for (const member of await listContainers(engine, { network: [Id], status: ['running'] }))
       await engine.send('POST', `/networks/${Id}/disconnect`, { Container: member.Id, Force: true })
     await tolerating([404], engine.send('DELETE', `/networks/${Id}`))
   }

@@ -4,18 +4,27 @@ import { packageVersion } from '../../../env/package-version.js'
 import { latestClusterVersion } from '../../../model/cluster-version.js'
 import { errorText } from '../../../model/errors.js'
 import { parseGenericResources } from '../../../worker/executor/generic-resources.js'
+import { inspectPath, readMountInfo } from '../../../worker/transfer/volumes/data-inspector.js'
 import { checkHost, tryEach } from '../../socket/daemons.js'
 import { execute } from '../../socket/systemd.js'
 import { obstacleIf } from '../plan/obstacles.js'
 import type { Goal, Inventory } from '../protocol.js'
-import { standaloneContainers, taskData } from './containers.js'
+import { taskData } from './containers.js'
 import type { HostContext } from './context.js'
 import { readJournal } from './journal.js'
+import { surveyStandalone } from './standalone.js'
 
 type Findings = Pick<Inventory, 'obstacles' | 'warnings'>
 
-/** Collects what the migration's coordinator must know about this host to plan `goal`. Changes nothing. */
-export async function takeInventory(host: HostContext, goal: Goal): Promise<Inventory> {
+/**
+ * Collects what the migration's coordinator must know about this host to plan `goal`. Changes nothing.
+ * @param paths the host paths to examine for data.
+ */
+export async function takeInventory(
+  host: HostContext,
+  goal: Goal,
+  paths: readonly string[],
+): Promise<Inventory> {
   const { settings, keys } = host
   const phase = phaseOf(host)
   const docker = await keys.docker()
@@ -33,9 +42,20 @@ export async function takeInventory(host: HostContext, goal: Goal): Promise<Inve
     genericResources: parseGenericResources(settings.genericResources),
     hasWireGuard: wireGuard.length === 0,
     phase,
+    paths: await pathsWithData(paths),
     ...findings,
     ...containers,
   }
+}
+
+/** Returns the paths that are on a local disk, and are a file or a folder with entries. */
+export async function pathsWithData(paths: readonly string[]): Promise<readonly string[]> {
+  const mountInfo = await readMountInfo()
+  const hasData = async (path: string) => {
+    const { isLocal, exists, hasFiles = true } = await inspectPath(path, mountInfo)
+    return isLocal && exists && hasFiles ? [path] : []
+  }
+  return (await Promise.all(paths.map(hasData))).flat()
 }
 
 function phaseOf({ env, settings, folders }: HostContext): Inventory['phase'] {
@@ -47,12 +67,16 @@ function phaseOf({ env, settings, folders }: HostContext): Inventory['phase'] {
 }
 
 async function containersFor({ dockerd }: HostContext, goal: Goal, phase: Inventory['phase']) {
-  const none = { taskContainers: [], volumes: [], lostContainers: [] }
+  const none = { taskContainers: [], volumes: [], lostContainers: [], attachedContainers: [] }
   if (goal === 'finish') return none
   try {
-    const [data, { lost }] = await Promise.all([taskData(dockerd), standaloneContainers(dockerd)])
+    const [data, { lostContainers, attachedContainers }] = await Promise.all([
+      taskData(dockerd),
+      surveyStandalone(dockerd),
+    ])
     // An undo does not restart the engine of a host that has not switched, so that host loses no containers.
-    return { ...data, lostContainers: goal === 'undo' && phase !== 'skep' ? [] : lost }
+    const restarts = goal === 'switch' || phase === 'skep'
+    return { ...none, ...data, ...(restarts && { lostContainers, attachedContainers }) }
   } catch (error) {
     // dockerd may be stopped in the middle of a migration. It then has no running containers to report.
     if (phase === 'switching' || phase === 'skep') return none

@@ -6,6 +6,7 @@ import type { Spec } from '../../../model/spec/index.js'
 import { readJsonFile, writeJsonFile } from '../json-file.js'
 import { PlanSchema } from '../protocol.js'
 import { GatewayBridgeSchema } from './gateway-bridge.js'
+import { StandaloneSchema } from './standalone.js'
 
 const text = Type.String()
 
@@ -17,8 +18,10 @@ const JournalSchema = Type.Object({
   socketAccess: Type.Object({ user: text, group: text, mode: text }),
   /** The settings of Docker's `docker_gwbridge` network before the migration, which an undo restores. */
   gatewayBridge: Type.Optional(GatewayBridgeSchema),
-  /** The IDs of the standalone containers to start again. */
-  containers: Type.Array(text),
+  /** The standalone containers that the migration has suspended, oldest first. */
+  suspended: Type.Array(StandaloneSchema),
+  /** The standalone containers that it has started again, and must still check. */
+  started: Type.Array(StandaloneSchema),
   hasStoppedTasks: Type.Boolean(),
 })
 const shape = new Shape(JournalSchema)

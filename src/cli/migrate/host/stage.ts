@@ -4,18 +4,19 @@ import { KeyReadWriter, certificateIdentity } from '../../../ca/index.js'
 import { chunksOf } from '../../../env/chunks.js'
 import { groupBy } from '../../../env/group-by.js'
 import { newId } from '../../../env/id.js'
-import type { IoEnv } from '../../../env/io.js'
+import type { IoEnv, NetworkInterface } from '../../../env/io.js'
 import { recordTask } from '../../../manager/orchestrator/local-data/records.js'
-import { declaredDataMounts, isTemplate, userOf } from '../../../model/local-volumes.js'
+import { userOf } from '../../../model/local-volumes.js'
 import { TaskState } from '../../../model/task-state.js'
 import { defaultClusterPort, formatHostPort, parseHostPort } from '../../../node/addresses.js'
 import { Replica } from '../../../node/replica.js'
 import type { SavedNodeState, SwarmDirectory } from '../../../node/state-file.js'
-import { copiesOf, ensureCopy } from '../../../store/local-volumes.js'
+import { ensureCopy } from '../../../store/local-volumes.js'
 import type { Store, Tx } from '../../../store/store.js'
 import type { DockerAddresses, DockerKeys } from '../docker-state/node-files.js'
+import type { IdleData } from '../plan/idle-data.js'
 import { importedTables, type ImportedObjects } from '../plan/objects.js'
-import type { Inventories, MigrationPlan } from '../protocol.js'
+import type { MigrationPlan } from '../protocol.js'
 
 /** This host's identity in Docker's swarm: its keys and addresses. */
 export interface DockerNode {
@@ -25,7 +26,7 @@ export interface DockerNode {
 
 export interface SwarmContent {
   readonly objects: ImportedObjects
-  readonly inventories: Inventories
+  readonly idle: readonly IdleData[]
 }
 
 const writesAtOnce = 500
@@ -48,7 +49,7 @@ export async function stageNode(
   })
   const identity = certificateIdentity(keys.certificate)
   const state = {
-    ...nodeState(identity.nodeId, addresses, plan),
+    ...nodeState(identity.nodeId, addresses, plan, env.network.interfaces()),
     ...(content !== undefined && { raftMemberId: newId(env) }),
   }
   if (content !== undefined) {
@@ -69,7 +70,12 @@ export async function stageNode(
 }
 
 /** Converts Docker's address settings to Skep's node state. Workers may have no advertise address in Docker. */
-export function nodeState(nodeId: string, docker: DockerAddresses, plan: MigrationPlan): SavedNodeState {
+export function nodeState(
+  nodeId: string,
+  docker: DockerAddresses,
+  plan: MigrationPlan,
+  interfaces: readonly NetworkInterface[],
+): SavedNodeState {
   const hostOf = (id: string) => plan.hosts.find((host) => host.nodeId === id)
   const listenAddr = docker.ListenAddr || `0.0.0.0:${defaultClusterPort}`
   const port = parseHostPort(listenAddr, defaultClusterPort)?.port ?? defaultClusterPort
@@ -79,6 +85,8 @@ export function nodeState(nodeId: string, docker: DockerAddresses, plan: Migrati
   return {
     listenAddr,
     advertiseAddr: managerAddr,
+    // Docker saves only the resolved address. With the name of its interface, skepd finds the next one if it changes.
+    advertiseFrom: interfaces.find(({ addresses }) => addresses.includes(advertised))?.name ?? advertised,
     // By default, Docker sends overlay traffic to a node's advertised address, whereas Skep uses the address that the
     // managers see it connect from. If the two differ, set the advertised one explicitly to keep Docker's behaviour.
     dataPathAddr: docker.DataPathAddr || (advertised === addr ? '' : advertised),
@@ -98,7 +106,7 @@ function untilLeading({ raft }: Replica): Promise<void> {
  * Imports Docker's objects into the store. Each gets its own transaction, because a single large config can nearly fill
  * a Raft entry.
  */
-export async function fill(store: Store, { objects, inventories }: SwarmContent): Promise<void> {
+export async function fill(store: Store, { objects, idle }: SwarmContent): Promise<void> {
   const writeEach = async <T>(items: readonly T[], write: (tx: Tx, item: T) => unknown) => {
     for (const chunk of chunksOf(items, writesAtOnce))
       await Promise.all(chunk.map((item) => store.update((tx) => void write(tx, item))))
@@ -120,12 +128,10 @@ export async function fill(store: Store, { objects, inventories }: SwarmContent)
     latest.flatMap((tasks) => tasks.slice(-1)),
     (tx, task) => recordTask(tx, { ...task, status: { ...task.status, state: TaskState.Running } }),
   )
-  // A service scaled to zero has no tasks to tell us where its volumes are, so look for them on each host.
-  const idle = store.view.services.list().filter(({ spec }) => spec.Mode?.Replicated?.Replicas === 0)
-  const volumes = idle.flatMap(({ spec }) => declaredDataMounts(spec.TaskTemplate))
-  await writeEach(volumes, (tx, volume) => {
-    if (volume.type !== 'volume' || isTemplate(volume) || copiesOf(tx, volume).length > 0) return
-    for (const [nodeId, { volumes: names }] of inventories)
-      if (names.includes(volume.source)) ensureCopy(tx, volume, nodeId)
+  // If several nodes have a copy, nothing shows which one is right. The user must choose.
+  await writeEach(idle, (tx, { service, volume, nodeIds: [nodeId, ...others] }) => {
+    if (nodeId === undefined || others.length > 0) return
+    const { id, users } = ensureCopy(tx, volume, nodeId)
+    tx.update('localVolumes', id, { users: [...new Set([...users, `${service}.1`])] })
   })
 }

@@ -21,19 +21,20 @@ import { tolerating, type DockerApi } from '../docker-api.js'
 import { readDockerAddresses } from '../docker-state/node-files.js'
 import type { HostStep, MigrationPlan } from '../protocol.js'
 import { setAvailability } from '../swarm-objects.js'
-import {
-  holdVolumes,
-  releaseVolumes,
-  removeSkepNetworks,
-  removeTasks,
-  standaloneContainers,
-  stopStandalone,
-} from './containers.js'
+import { holdVolumes, releaseVolumes, removeSkepNetworks, removeTasks } from './containers.js'
 import type { HostContext } from './context.js'
 import { readGatewayBridge, restoreGatewayBridge } from './gateway-bridge.js'
 import { journalPath, readJournal, writeJournal, type HostJournal } from './journal.js'
 import { removeLeftovers } from './leftovers.js'
 import { stageNode, type DockerNode } from './stage.js'
+import {
+  checkStandalone,
+  mergeStandalone,
+  resumeStandalone,
+  surveyStandalone,
+  suspendStandalone,
+  type Standalone,
+} from './standalone.js'
 
 /** Runs one migration step on this host. Resolves with warnings for the user, if there are any. */
 type Step = (host: HostContext, plan: MigrationPlan) => Promise<readonly string[] | void>
@@ -43,6 +44,8 @@ type Step = (host: HostContext, plan: MigrationPlan) => Promise<readonly string[
  * manager keeps trying. Giving up is safe, because a swarm without a leader cannot reschedule tasks anyway.
  */
 const pauseTimeoutMs = 15_000
+/** How long to retry starting a container in a swarm network: the managers may still be electing a leader. */
+const attachTimeoutMs = 30_000
 const retryMs = 250
 const dockerdStopMs = 2000
 
@@ -57,7 +60,7 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
 
   async 'stop-tasks'(host, plan) {
     await amend(host, { hasStoppedTasks: true })
-    await Promise.all([removeTasks(host.dockerd, plan.graceSeconds), stopStandalone(host.dockerd)])
+    await stopContainers(host, plan)
   },
 
   async 'stop-docker'({ env, folders }) {
@@ -83,15 +86,14 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
     await unlock(host, host.skepd)
   },
 
-  async 'start-containers'(host) {
-    const { dockerd } = host
-    await dockerd.send('GET', '/version')
-    const start = (id: string) => tolerating([304, 404], dockerd.send('POST', `/containers/${id}/start`))
-    const warnings: string[] = []
-    for (const id of journalOf(host).containers)
-      warnings.push(...(await warningOf(`container ${id.slice(0, 12)} did not start again`, start(id))))
-    await amend(host, { containers: [] })
-    return warnings
+  // These do not wait for the swarm, because one of them may be the VPN through which the host reaches it.
+  'start-containers': (host, plan) => resumeContainers(host, plan, ({ needsSwarm }) => !needsSwarm),
+
+  'attach-containers': (host, plan) => resumeContainers(host, plan, ({ needsSwarm }) => needsSwarm),
+
+  async 'check-containers'(host) {
+    const { started } = journalOf(host)
+    return (await Promise.all(started.map((container) => checkStandalone(host.dockerd, container)))).flat()
   },
 
   async recall(host, plan) {
@@ -114,7 +116,7 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
   async 'leave-skep'(host, plan) {
     const { env, folders, dockerd, skepd } = host
     if (!folders.isSaved) return []
-    await removeTasks(dockerd, plan.graceSeconds)
+    await stopContainers(host, plan)
     if (await isActive('skepd.service')) await tolerating([503], skepd.send('POST', '/swarm/leave?force=1'))
     else {
       // skepd is not running, so it cannot leave the swarm itself. Delete its state and nftables table directly, so
@@ -186,6 +188,40 @@ function canCreateSwarmNetworks(dockerd: DockerApi): Promise<boolean> {
     )
 }
 
+/** Removes the tasks' containers, and suspends all others. */
+async function stopContainers(host: HostContext, plan: MigrationPlan): Promise<void> {
+  const { dockerd } = host
+  const suspended = mergeStandalone(journalOf(host).suspended, (await surveyStandalone(dockerd)).containers)
+  await amend(host, { suspended })
+  await Promise.all([removeTasks(dockerd, plan.graceSeconds), suspendStandalone(dockerd, suspended)])
+}
+
+async function resumeContainers(
+  host: HostContext,
+  { goal }: MigrationPlan,
+  isDue: (container: Standalone) => boolean,
+): Promise<readonly string[]> {
+  const { env, dockerd, skepd } = host
+  const { suspended, started } = journalOf(host)
+  const untilMs = env.monotonicMs() + attachTimeoutMs
+  const resume = async (container: Standalone): Promise<readonly string[]> => {
+    const request = resumeStandalone(dockerd, goal === 'undo' ? dockerd : skepd, container)
+    const warnings = await warningOf(`container ${container.name} could not be restored`, request)
+    if (warnings.length === 0 || !container.needsSwarm || env.monotonicMs() > untilMs) return warnings
+    await sleep(env, retryMs)
+    return resume(container)
+  }
+  const warnings: string[] = []
+  const running = [...started]
+  for (const container of suspended.filter(isDue)) {
+    const own = await resume(container)
+    warnings.push(...own)
+    if (container.returns && own.length === 0) running.push(container)
+  }
+  await amend(host, { suspended: suspended.filter((container) => !isDue(container)), started: running })
+  return warnings
+}
+
 /** If the engine rejects the request, returns a warning instead of throwing, because a retry would not help. */
 async function warningOf(what: string, request: Promise<unknown>): Promise<readonly string[]> {
   try {
@@ -206,14 +242,14 @@ async function begin(
   plan: MigrationPlan,
 ): Promise<void> {
   const before = readJournal(env.files, settings.folder)
-  const { returning } = await standaloneContainers(dockerd)
   const gatewayBridge = before?.gatewayBridge ?? (await readGatewayBridge(dockerd))
   await writeJournal(env.files, settings.folder, {
     plan,
     dockerRoot,
     socketAccess: before?.socketAccess ?? (await socketAccess()),
     ...(gatewayBridge !== undefined && { gatewayBridge }),
-    containers: [...new Set([...(before?.containers ?? []), ...returning])],
+    suspended: before?.suspended ?? [],
+    started: [],
     hasStoppedTasks: before?.hasStoppedTasks ?? false,
   })
   await holdVolumes(dockerd, plan.id)

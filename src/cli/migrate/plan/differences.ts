@@ -1,6 +1,8 @@
 import { joinedNetworks } from '../../../model/joined-networks.js'
 import { isDockerSocket } from '../../../model/docker-socket.js'
 import { declaredDataMounts } from '../../../model/local-volumes.js'
+import type { Stickiness } from '../../../model/placement.js'
+import { stickinessOfSpec } from '../../../store/stickiness.js'
 import type { Inventories } from '../protocol.js'
 import type { ApiNetwork, ApiService, ApiTask, SwarmObjects } from '../swarm-objects.js'
 import { anonymousVolumesIn, runningTasksIn } from './homes.js'
@@ -11,6 +13,8 @@ interface ServiceFacts extends Pick<ApiService, 'Spec'> {
   readonly networks: readonly ApiNetwork[]
   readonly usesMesh: boolean
   readonly hasAnonymousVolumes: boolean
+  /** The value of `skep.sticky` that will apply. `off` for a service that Skep does not keep with local data. */
+  readonly stickiness: Stickiness
   /** True if some active node has no task for this service, not even a finished one. */
   readonly skipsNodes: boolean
 }
@@ -43,8 +47,12 @@ const rules: readonly (readonly [text: string, concerns: (service: ServiceFacts)
       (Spec.TaskTemplate?.ContainerSpec?.CapabilityAdd ?? []).some((name) => /NET_ADMIN|ALL/.test(name)),
   ],
   [
-    'New tasks start on the node that has their data, if it can run them',
-    ({ Spec }) => Spec.Mode?.Replicated !== undefined && declaredDataMounts(Spec.TaskTemplate).length > 0,
+    'If the node with its data is down or drained, a task waits for it (skep.sticky=require). To let it start elsewhere without its data, set skep.sticky=prefer or off on the service, or on the swarm with "skep label"',
+    ({ stickiness }) => stickiness === 'require',
+  ],
+  [
+    'New tasks start on the node that has their data, if it can run them (skep.sticky=prefer)',
+    ({ stickiness }) => stickiness === 'prefer',
   ],
   [
     'Anonymous volumes are kept now. The next update starts with empty ones, as in Docker',
@@ -78,8 +86,10 @@ export function differencesOf(objects: SwarmObjects, inventories: Inventories): 
     const { ID, Spec } = service
     const targets = joinedNetworks(Spec).map(({ Target }) => Target)
     const isOn = (nodeId: string) => (task: ApiTask) => task.ServiceID === ID && task.NodeID === nodeId
+    const hasData = declaredDataMounts(Spec.TaskTemplate).length > 0
     return {
       Spec,
+      stickiness: hasData ? stickinessOfSpec(Spec, objects.swarm.Spec.Labels) : 'off',
       networks: objects.networks.filter(({ Id, Driver }) => Driver === 'overlay' && targets.includes(Id)),
       usesMesh: (Spec.EndpointSpec?.Ports ?? []).some(({ PublishMode }) => PublishMode !== 'host'),
       hasAnonymousVolumes: tasksOf(service).some((task) => volumesOf(task).length > 0),

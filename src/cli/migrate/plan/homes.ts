@@ -5,15 +5,16 @@ import type { ServiceSpec } from '../../../model/spec/index.js'
 import type { Inventories, MigrationPlan, ServiceHome } from '../protocol.js'
 import {
   byAge,
+  isDesired,
   isRunning,
   type ApiService,
   type ApiTask,
   type SkepSwarm,
   type SwarmObjects,
 } from '../swarm-objects.js'
+import { previousSpecRule } from './previous-specs.js'
 
 const bySlot = (a: ApiTask, b: ApiTask) => (a.Slot ?? 0) - (b.Slot ?? 0)
-const isDesired = ({ DesiredState }: ApiTask) => ['ready', 'running'].includes(DesiredState)
 /** True for an ended task that had a container. A task that is still waiting to start has one too, but no data yet. */
 const hadContainer = (task: ApiTask) => !isDesired(task) && Boolean(task.Status.ContainerStatus?.ContainerID)
 
@@ -63,7 +64,10 @@ export function placedTasksIn(objects: SwarmObjects): (service: ApiService) => r
   }
 }
 
-/** Finds the nodes and volumes that hold each service's data. Skips jobs, and services with no task in `tasksOf`. */
+/**
+ * Finds the nodes and volumes that hold each service's data. Skips jobs, and services with no task in `tasksOf`,
+ * unless they have data and are scaled to zero.
+ */
 export function findHomes(
   objects: SwarmObjects,
   inventories: Inventories,
@@ -73,7 +77,8 @@ export function findHomes(
   return objects.services.flatMap((service) => {
     const { Name: name = '', Mode, TaskTemplate } = service.Spec
     const tasks = tasksOf(service)
-    if (tasks.length === 0 || service.JobStatus !== undefined) return []
+    const isIdle = Mode?.Replicated?.Replicas === 0 && declaredDataMounts(TaskTemplate).length > 0
+    if ((tasks.length === 0 && !isIdle) || service.JobStatus !== undefined) return []
     const volumes =
       tasks.length === 1 && Mode?.Replicated !== undefined ? tasks.filter(isRunning).flatMap(volumesOf) : []
     const hasData =
@@ -83,7 +88,10 @@ export function findHomes(
       Source.includes('.Task.Slot'),
     )
     const slots = hasData && isBySlot === true ? tasks.map(({ Slot = 0 }) => Slot) : []
-    return { serviceId: service.ID, name, replicas: Mode?.Replicated?.Replicas ?? 0, nodeIds, slots, volumes }
+    const isUpdated = hasData || specForRestart(service.Spec) !== service.Spec
+    const keepsPrevious = isUpdated ? previousSpecRule(service) : 'always'
+    const replicas = Mode?.Replicated?.Replicas ?? 0
+    return { serviceId: service.ID, name, replicas, nodeIds, slots, volumes, keepsPrevious }
   })
 }
 
@@ -104,7 +112,13 @@ export function moveHomes(
     )
     const { nodeIds, slots, volumes } = current ?? former
     const home = { ...former, nodeIds, slots, volumes: former.replicas === 1 ? volumes : [] }
-    const recorded = replicaData.filter(({ service }) => service === home.name).slice(0, home.replicas)
+    const all = replicaData.filter(({ service }) => service === home.name)
+    if (home.replicas === 0) {
+      // No constraint can give each future replica its own node.
+      const holders = [...new Set([...nodeIds, ...all.map(({ nodeId }) => nodeId)])]
+      return { ...home, nodeIds: holders.length === 1 ? holders : [] }
+    }
+    const recorded = all.slice(0, home.replicas)
     if (recorded.length <= (current?.nodeIds.length ?? 0)) return home
     return {
       ...home,
@@ -117,12 +131,16 @@ export function moveHomes(
 }
 
 /**
- * Whether any service with local data runs fewer replicas than before the migration. If so, the running tasks do not
+ * Whether any service with local data runs fewer replicas than before the migration, or none. If so, the running tasks do not
  * show where all the data is, and the caller must also give `moveHomes` Skep's records of which node has each volume.
  */
-export function lacksReplicas(atSwitch: readonly ServiceHome[], { tasks }: SwarmObjects): boolean {
+export function lacksReplicas(atSwitch: readonly ServiceHome[], { services, tasks }: SwarmObjects): boolean {
   const running = groupBy(tasks.filter(isRunning), ({ ServiceID }) => ServiceID)
-  return atSwitch.some(({ serviceId, nodeIds }) => nodeIds.length > (running.get(serviceId)?.length ?? 0))
+  const idle = services.filter(({ Spec }) => Spec.Mode?.Replicated?.Replicas === 0)
+  return atSwitch.some(
+    ({ serviceId, nodeIds }) =>
+      nodeIds.length > (running.get(serviceId)?.length ?? 0) || idle.some(({ ID }) => ID === serviceId),
+  )
 }
 
 /**
@@ -131,6 +149,13 @@ export function lacksReplicas(atSwitch: readonly ServiceHome[], { tasks }: Swarm
  */
 export const isSpread = ({ nodeIds, replicas }: ServiceHome): boolean =>
   new Set(nodeIds.slice(0, replicas)).size > 1
+
+/** Whether the replicas would mount other volumes if their slots started at 1 again. */
+export const isRenumbered = ({ slots }: ServiceHome): boolean => slots.some((slot, at) => slot !== at + 1)
+
+/** Whether `docker service rollback` leads to the same spec after an undo as before the migration. */
+export const keepsPreviousSpec = (home: ServiceHome): boolean =>
+  home.keepsPrevious === 'always' || (home.keepsPrevious === 'on-one-node' && !isSpread(home))
 
 /**
  * Constrains a Docker service spec so that its tasks restart only on the nodes that have their data.
@@ -170,10 +195,11 @@ const defaultRestartDelayNs = 5e9
 /**
  * Returns a spec that makes Docker replace the tasks that the migration stopped. If the restart policy might not do
  * that promptly (it has a condition, an attempt limit or a long delay), this increments `ForceUpdate`.
+ * @param current the spec with the policy. A previous spec changes with it, so that a rollback restarts no more tasks.
  */
-export function specForRestart(spec: ServiceSpec): ServiceSpec {
-  const { RestartPolicy: policy, ForceUpdate = 0 } = spec.TaskTemplate ?? {}
-  const { Condition = 'any', MaxAttempts = 0, Delay = 0 } = policy ?? {}
+export function specForRestart(spec: ServiceSpec, current = spec): ServiceSpec {
+  const { ForceUpdate = 0 } = spec.TaskTemplate ?? {}
+  const { Condition = 'any', MaxAttempts = 0, Delay = 0 } = current.TaskTemplate?.RestartPolicy ?? {}
   if (Condition === 'any' && MaxAttempts === 0 && Delay <= defaultRestartDelayNs) return spec
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: ForceUpdate + 1 } }
 }
@@ -188,22 +214,30 @@ export function unconverged(
   return homes.flatMap(({ serviceId, name }) => {
     const service = services.find(({ ID }) => ID === serviceId)
     const own = live.filter(({ ServiceID }) => ServiceID === serviceId)
-    const runs = service?.UpdateStatus?.State !== 'updating' && own.length > 0 && own.every(isRunning)
+    const isUpdating = ['updating', 'rollback_started'].includes(service?.UpdateStatus?.State ?? '')
+    const hasTasks = own.length > 0 || service?.Spec.Mode?.Replicated?.Replicas === 0
+    const runs = !isUpdating && hasTasks && own.every(isRunning)
     if (service === undefined || runs) return []
     return `Service ${name} does not run all its tasks yet: see "docker service ps --no-trunc ${name}"`
   })
 }
 
 /**
- * For services with per-slot volumes, returns a warning for each replica that runs without the volumes of its slot.
- * This can happen after a migration is undone, because Docker then chooses the slot numbers and their nodes.
+ * Returns a warning for each replica that runs without its data. This can happen after a migration is undone, because
+ * Docker then chooses the slot numbers and their nodes.
  */
 export function misplaced({ homes, hosts }: MigrationPlan, tasks: readonly ApiTask[]): readonly string[] {
   const nameOf = (id = '') => hosts.find(({ nodeId }) => nodeId === id)?.hostname ?? id
   return tasks.filter(isRunning).flatMap(({ ServiceID, Slot = 0, NodeID }) => {
-    const home = homes.find(({ serviceId, slots }) => serviceId === ServiceID && slots.length > 0)
-    const nodeId = home?.nodeIds[home.slots.indexOf(Slot)]
-    if (home === undefined || nodeId === NodeID) return []
+    const home = homes.find(({ serviceId, nodeIds }) => serviceId === ServiceID && nodeIds.length > 0)
+    if (home === undefined) return []
+    // Without slots in its mounts, a replica can use the volumes of any other. But no node's volumes may stay unused.
+    const isUnused = (id: string) =>
+      !tasks.some((one) => one.ServiceID === ServiceID && one.NodeID === id && isDesired(one))
+    const nodeId =
+      home.nodeIds[home.slots.length > 0 ? home.slots.indexOf(Slot) : isSpread(home) ? Slot - 1 : 0]
+    if (nodeId === NodeID || (home.slots.length === 0 && (nodeId === undefined || !isUnused(nodeId))))
+      return []
     const reason =
       nodeId === undefined ? 'this slot did not run before' : `its volumes are on ${nameOf(nodeId)}`
     return `Replica ${home.name}.${Slot} runs on ${nameOf(NodeID)}, but ${reason}`

@@ -7,7 +7,14 @@ import { latestClusterVersion } from '../../../model/cluster-version.js'
 import { errorText } from '../../../model/errors.js'
 import { checkSwarmLabels } from '../../../model/skep-labels.js'
 import type { Inventory, MigrationObstacle } from '../protocol.js'
-import { hostnameOf, type ApiNetwork, type ApiNode, type ApiService, type ApiTask } from '../swarm-objects.js'
+import {
+  hostnameOf,
+  isActive,
+  type ApiNetwork,
+  type ApiNode,
+  type ApiService,
+  type ApiTask,
+} from '../swarm-objects.js'
 import { networkSpecOf } from './networks.js'
 import type { DockerSwarm } from './objects.js'
 
@@ -107,8 +114,6 @@ function ofService(
   tasks: readonly ApiTask[],
 ) {
   const { Name: name, TaskTemplate } = Spec
-  const isActive = ({ ServiceID, Status }: ApiTask) =>
-    ServiceID === ID && /^(assigned|accepted|preparing|ready|starting|running)$/.test(Status.State)
   return [
     ...refusal(`service ${name}`, 'Update or remove the service', () => {
       validateServiceSpec(normaliseServiceSpec(Spec))
@@ -120,7 +125,7 @@ function ofService(
       `Wait until the update ends, or run "docker service rollback ${name}"`,
     ),
     ...obstacleIf(
-      JobStatus !== undefined && tasks.some(isActive),
+      JobStatus !== undefined && tasks.some((task) => task.ServiceID === ID && isActive(task)),
       `Job ${name} is running`,
       'Wait until it ends',
     ),

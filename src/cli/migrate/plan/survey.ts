@@ -12,7 +12,17 @@ import {
 import { hostnameOf, isRunning, type SkepSwarm, type SwarmObjects } from '../swarm-objects.js'
 import { changesSince, digestsOf } from './changes.js'
 import { differencesOf } from './differences.js'
-import { anonymousVolumesIn, findHomes, isSpread, moveHomes, placedTasksIn, runningTasksIn } from './homes.js'
+import {
+  anonymousVolumesIn,
+  findHomes,
+  isRenumbered,
+  isSpread,
+  keepsPreviousSpec,
+  moveHomes,
+  placedTasksIn,
+  runningTasksIn,
+} from './homes.js'
+import { idleDataTexts } from './idle-data.js'
 import { addressOf, type DockerSwarm } from './objects.js'
 import { obstacleIf, obstaclesOf } from './obstacles.js'
 
@@ -26,6 +36,9 @@ export interface HostResponses {
 
 type PlanContent = Omit<MigrationPlan, 'id' | 'goal' | 'coordinatorId'>
 
+const unknownChanges =
+  "All changes in Skep's swarm. It does not respond, so they cannot be listed. If data has moved since the switch, its service returns to the old copy"
+
 export const hostsOf = ({ nodes }: SwarmObjects): readonly PlannedHost[] =>
   nodes
     .map((node) => ({
@@ -36,6 +49,15 @@ export const hostsOf = ({ nodes }: SwarmObjects): readonly PlannedHost[] =>
       wasActive: node.Spec.Availability === 'active',
     }))
     .sort((a, b) => a.hostname.localeCompare(b.hostname, 'en', { numeric: true }))
+
+/** Returns the plan with the addresses that its hosts have now in Skep's swarm. */
+export function withCurrentAddresses(plan: MigrationPlan, now: SwarmObjects | undefined): MigrationPlan {
+  const addresses = new Map(now?.nodes.map((node) => [node.ID, addressOf(node)]))
+  return {
+    ...plan,
+    hosts: plan.hosts.map((host) => ({ ...host, addr: addresses.get(host.nodeId) || host.addr })),
+  }
+}
 
 export const isManager = ({ managerAddr }: PlannedHost): boolean => managerAddr !== undefined
 
@@ -64,7 +86,11 @@ export function reportSwitch(swarm: DockerSwarm, responses: HostResponses, nowMs
       `The root CA${unlockKey === '' ? '' : ', the unlock key'} and the join tokens`,
       `${count(tasks.filter(isRunning).length, 'running task')}. Each restarts once, on its node, with its volumes but without its logs`,
     ],
-    differences: [...differencesOf(objects, inventories), ...ofHosts.differences],
+    differences: [
+      ...differencesOf(objects, inventories),
+      ...idleDataTexts(objects, inventories),
+      ...ofHosts.differences,
+    ],
     obstacles: [...obstaclesOf(swarm, nowMs), ...ofHosts.obstacles],
   }
 }
@@ -104,23 +130,35 @@ export function reportUndo(
         .map((home) => {
           const { name, nodeIds, slots, volumes } = home
           const mounts = volumes.length > 0 ? ', and mounts its anonymous volumes by name' : ''
-          const isRenumbered = isSpread(home) && slots.some((slot, at) => slot !== at + 1)
-          const numbers = isRenumbered
-            ? `. Its slots (${slots.join(', ')}) start at 1 again, and so mount other volumes`
-            : ''
+          const numbers =
+            isSpread(home) && isRenumbered(home)
+              ? `. Its slots (${slots.join(', ')}) start at 1 again, and so mount other volumes`
+              : ''
           return `${name} gets a constraint for ${[...new Set(nodeIds)].map(nameOf).join(', ')}${mounts}${numbers}`
         }),
       ...inactiveHosts(responses.hosts, now),
     ],
-    lostChanges:
-      now === undefined
-        ? ["All changes in Skep's swarm. It does not respond, so they cannot be listed"].filter(() => hasSkep)
-        : [...changesSince(plan.digests, now), ...lostVolumes(now, homes, responses.inventories)],
+    lostChanges: [
+      ...(now === undefined
+        ? [unknownChanges].filter(() => hasSkep)
+        : [...changesSince(plan.digests, now), ...lostVolumes(now, homes, responses.inventories)]),
+      ...homes
+        .filter((home) => !keepsPreviousSpec(home))
+        .map(({ name }) => `the previous spec of ${name}, so "docker service rollback" will change nothing`),
+    ],
+    lostContainers: [...ofHosts.lostContainers, ...strandedContainers(plan, responses)],
     obstacles: [
       ...added.map((node) => ({
         problem: `Node ${hostnameOf(node)} joined after the switch, so Docker does not know it`,
         cure: 'Move its volumes away, let it leave the swarm, and remove it with "docker node rm"',
       })),
+      ...plan.hosts.filter(isManager).flatMap(({ nodeId, hostname, addr }) =>
+        obstacleIf(
+          responses.hosts.some((host) => host.nodeId === nodeId && host.addr !== addr),
+          `Manager ${hostname} has a new address, and Docker knows it only at ${addr}`,
+          'Give it that address again',
+        ),
+      ),
       ...obstacleIf(
         !hasMajority(responses.hosts, plan.hosts),
         "Docker's swarm needs most of its managers",
@@ -200,6 +238,21 @@ function inactiveHosts(hosts: readonly PlannedHost[], now: SwarmObjects | undefi
       ({ hostname, nodeId }) =>
         `${hostname} was paused or drained, so Docker starts no task there until you run "docker node update --availability active ${nodeId}"`,
     )
+}
+
+/** Names the standalone containers that Docker will not connect to their swarm networks after an undo. */
+function strandedContainers({ digests }: MigrationPlan, { hosts, inventories }: HostResponses) {
+  const isNew = (network: string) => !digests.some(({ title }) => title === `network ${network}`)
+  return hosts.flatMap(({ nodeId, hostname, wasActive }) =>
+    (inventories.get(nodeId)?.attachedContainers ?? []).flatMap(({ name, networks }) => {
+      const network = networks.find(isNew)
+      if (network !== undefined)
+        return `${name} on ${hostname}: Docker has no network ${network}. Create it, and start the container`
+      return wasActive
+        ? []
+        : `${name} on ${hostname}: Docker connects no container on a paused or drained node`
+    }),
+  )
 }
 
 /**

@@ -114,7 +114,7 @@ export class DataInspector {
 }
 
 /** Returns an empty table on systems without `/proc`, where every path then counts as local. */
-async function readMountInfo(): Promise<string> {
+export async function readMountInfo(): Promise<string> {
   return (await ifVisible(readFile('/proc/self/mountinfo', 'utf8'))) ?? ''
 }
 
@@ -136,7 +136,7 @@ async function inspectVolume(
 }
 
 /** @param mountInfo undefined for the simulated engine, whose containers mount no real paths. */
-async function inspectPath(path: string, mountInfo: string | undefined): Promise<InspectedData> {
+export async function inspectPath(path: string, mountInfo: string | undefined): Promise<InspectedData> {
   if (mountInfo === undefined) return { isLocal: true, exists: true, hasFiles: false }
   // Ask the mount table first, because a dead file server blocks every call.
   const fileSystem = fileSystemOf(path, mountInfo)

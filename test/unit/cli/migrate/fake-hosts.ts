@@ -41,8 +41,9 @@ export class FakeHosts {
   order: Order | undefined
   /** The result of `runSwitch`. */
   changes: readonly string[] = []
+  /** The objects that Skep has imported. */
+  readonly imported: FakeDocker['objects']
   readonly #plan: MigrationPlan
-  readonly #exported: FakeDocker['objects']
   readonly #faults: string[] = []
   #saved: SavedOrder | undefined
   #isVerified = false
@@ -51,7 +52,7 @@ export class FakeHosts {
   constructor(docker = new FakeDocker()) {
     this.docker = docker
     this.#plan = aPlan(planSwitch(docker))
-    this.#exported = { ...docker.objects }
+    this.imported = structuredClone(docker.objects)
     this.hosts = this.#plan.hosts.map(({ nodeId: id }, at) => ({
       id,
       stepMs: 100 + 400 * at,
@@ -77,7 +78,7 @@ export class FakeHosts {
   /** Gives an order, which replaces the current one. */
   give(goal: Goal, skipped: readonly string[] = []): void {
     const plan = { ...this.#plan, goal, id: goal }
-    const taskIds = this.#exported.tasks.map(({ ID }) => ID)
+    const taskIds = this.imported.tasks.map(({ ID }) => ID)
     this.#saved = { plan, done: [], skipped, taskIds, warnings: [], isEarly: !this.#hasStopped }
     this.restartCoordinator()
   }
@@ -184,6 +185,11 @@ export class FakeHosts {
           'pause-skep',
           others.filter(({ id }) => id !== 'w1'),
         ),
+      'attach-containers':
+        plan.goal === 'undo'
+          ? !isPaused && this.#dockerHasMajority
+          : host.swarm === 'skep' && this.host('m1').swarm === 'skep',
+      'check-containers': haveDone('attach-containers', [host]),
       'start-docker': this.#present.every(({ swarm }) => swarm !== 'skep'),
       clean: host.id !== 'm1' || others.every(({ journal }) => journal === undefined),
     }
@@ -209,7 +215,7 @@ export class FakeHosts {
   #skepd(url: URL): unknown {
     assert.ok(this.host('m1').swarm === 'skep', 'this node is not a swarm manager')
     const [, kind, id = ''] = url.pathname.split('/')
-    if (kind === 'tasks') return tasksFor(url, this.#exported.tasks)
+    if (kind === 'tasks') return tasksFor(url, this.imported.tasks)
     return {
       ...this.docker.node(id),
       Status: { State: this.host(id).swarm === 'skep' ? 'ready' : 'unknown' },

@@ -2,15 +2,17 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
   lacksReplicas,
+  misplaced,
   moveHomes,
   specAtHome,
   specForRestart,
 } from '../../../../src/cli/migrate/plan/homes.js'
+import { previousSpecRule } from '../../../../src/cli/migrate/plan/previous-specs.js'
 import { planSwitch } from '../../../../src/cli/migrate/plan/survey.js'
 import type { ServiceHome } from '../../../../src/cli/migrate/protocol.js'
 import { readReplicaData } from '../../../../src/cli/migrate/swarm-objects.js'
-import type { TaskSpec } from '../../../../src/model/spec/index.js'
-import { fakeApi, RecordedSwarm } from './fixture.js'
+import type { ServiceSpec, TaskSpec } from '../../../../src/model/spec/index.js'
+import { aPlan, fakeApi, RecordedSwarm } from './fixture.js'
 
 const describe = (homes: readonly ServiceHome[]) =>
   homes
@@ -25,7 +27,7 @@ function homeAfter(swarm: RecordedSwarm, change: () => void) {
   const own = homes.filter(({ name }) => name === 'db')
   return {
     home: describe(moveHomes(own, swarm, swarm.inventories)).join(),
-    needsRecords: lacksReplicas(homes, swarm.objects),
+    needsRecords: lacksReplicas(own, swarm.objects),
   }
 }
 
@@ -36,13 +38,14 @@ const aHome = (nodeIds: readonly string[], fields: Partial<ServiceHome> = {}): S
   nodeIds,
   slots: [],
   volumes: [],
+  keepsPrevious: 'always',
   ...fields,
 })
 const volumes = [{ name: 'anonymous', target: '/cache' }]
 
 test('only a replicated service with data has nodes, and only a single task keeps anonymous volumes', () => {
   const swarm = new RecordedSwarm()
-  assert.deepEqual(homesOf(swarm), ['agent', 'db m1 /cache', 'dual', 'local', 'paused'])
+  assert.deepEqual(homesOf(swarm), ['agent', 'db m1 /cache', 'dual', 'idle', 'local', 'paused'])
   swarm.addReplicas('db', 'w2', 'w1')
   swarm.objects.tasks.reverse()
   assert.ok(homesOf(swarm).includes('db m1 w2 w1'))
@@ -170,4 +173,38 @@ test('an update is forced only if the restart policy may not replace a stopped t
     ],
     [1, 1, 2, 2, 1, 2],
   )
+})
+
+test('a service that is scaled to zero follows its data, if one node has all of it', () => {
+  const swarm = new RecordedSwarm()
+  const homes = planSwitch(swarm).homes.filter(({ name }) => name === 'idle')
+  assert.ok(lacksReplicas(homes, swarm.objects))
+  const after = ['w1', 'w2'].map((nodeId, at) => {
+    swarm.replicaData.push({ service: 'idle', slot: at + 1, nodeId })
+    return describe(moveHomes(homes, swarm, swarm.inventories)).join()
+  })
+  assert.deepEqual(after, ['idle w1', 'idle'])
+})
+
+test("replicas that share a volume's name may swap their nodes, but not leave one unused", () => {
+  const swarm = new RecordedSwarm()
+  swarm.addReplicas('db', 'w1')
+  const warnings = (...nodeIds: string[]) =>
+    misplaced(aPlan({ homes: [aHome(nodeIds, { serviceId: swarm.service('db').ID })] }), swarm.objects.tasks)
+  assert.deepEqual(warnings('w1', 'm1'), [])
+  assert.deepEqual(warnings('m1', 'm2'), ['Replica db.2 runs on host-w1, but its volumes are on host-m2'])
+})
+
+test('an undo keeps a previous spec only if passing through it cannot harm the service', () => {
+  const rule = (previous: ServiceSpec, Spec: ServiceSpec = {}) =>
+    previousSpecRule({ Spec, PreviousSpec: { ...Spec, ...previous } })
+  const [scaled, updated] = [{ Mode: { Replicated: { Replicas: 0 } } }, { TaskTemplate: { ForceUpdate: 1 } }]
+  assert.equal(rule(updated), 'always')
+  assert.equal(rule({ ...updated, UpdateConfig: { Parallelism: 2 } }), 'on-one-node')
+  assert.equal(rule(scaled), 'on-one-node')
+  assert.equal(rule(scaled, { TaskTemplate: { ContainerSpec: { Hostname: 'db-{{.Task.Slot}}' } } }), 'never')
+  assert.equal(rule({ EndpointSpec: {} }, { EndpointSpec: { Ports: [{ TargetPort: 80 }] } }), 'never')
+  const UpdateConfig = { FailureAction: 'rollback' } as const
+  assert.equal(rule(updated, { UpdateConfig }), 'always')
+  assert.equal(rule(updated, { UpdateConfig, RollbackConfig: { Order: 'start-first' } }), 'never')
 })

@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import type { AddressInfo, Server } from 'node:net'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { describe, it, type TestContext } from 'node:test'
 import { createUnlockKey, formatUnlockKey, type NodeCredentials } from '../../../../src/ca/index.js'
 import type { HostContext } from '../../../../src/cli/migrate/host/context.js'
 import { SwarmFolders } from '../../../../src/cli/migrate/host/folders.js'
+import { pathsWithData } from '../../../../src/cli/migrate/host/inventory.js'
 import { HostKeys } from '../../../../src/cli/migrate/host/keys.js'
 import { stageNode } from '../../../../src/cli/migrate/host/stage.js'
 import { remoteHost } from '../../../../src/cli/migrate/port.js'
@@ -182,7 +183,10 @@ describe("the migration's port", () => {
     ]
     for (const [nodeId, credentials, reason] of intruders) {
       await assert.rejects(callsAs(credentials).step(cleanBy(nodeId)), reason)
-      await assert.rejects(callsAs(credentials).inventory({ goal: 'finish', unlockKeys: [] }), reason)
+      await assert.rejects(
+        callsAs(credentials).inventory({ goal: 'finish', unlockKeys: [], paths: [] }),
+        reason,
+      )
     }
     const forger = callsAs(newNode(env, root, { nodeId: 'demoted' }))
     await assert.rejects(forger.step(cleanBy('m1')), /only the coordinator of an order/)
@@ -202,4 +206,15 @@ describe("the migration's port", () => {
     responses.skepd.set('/info', infoOf('active', 'm1'))
     assert.deepEqual(await callsAs(manager).step(cleanBy('m1')), [])
   })
+})
+
+it('a host path has data if it is a file, or a folder with entries', async (t) => {
+  const paths = [
+    resolve('src'),
+    resolve('package.json'),
+    temporaryFolder(t),
+    resolve('missing'),
+    '/proc/self',
+  ]
+  assert.deepEqual(await pathsWithData(paths), paths.slice(0, 2))
 })

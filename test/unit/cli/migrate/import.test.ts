@@ -6,6 +6,7 @@ import { importObjects } from '../../../../src/cli/migrate/plan/objects.js'
 import { vxlanIdsOption } from '../../../../src/model/objects.js'
 import { firstVxlanId } from '../../../../src/model/reserved-ranges.js'
 import { TaskState } from '../../../../src/model/task-state.js'
+import { currentAddresses } from '../../../../src/node/addresses.js'
 import { assertKeepsTasks, takeOver } from '../../../lib/imported-swarm.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
 import { aPlan, RecordedSwarm } from './fixture.js'
@@ -134,15 +135,35 @@ describe('the control loops after an import', () => {
     assert.equal(tasks.by('service', swarm.service('sweep').ID).length, 2)
   })
 
-  it('know where the data is, also that of a service without replicas', async () => {
+  const recordsOf = async (swarm: RecordedSwarm) =>
+    (await takeOver(swarm)).localVolumes
+      .list()
+      .map(({ source, nodeId, users }) => [source, nodeId, ...users].join(' '))
+      .sort()
+
+  it('know where the data is, also the volumes and paths of a service without replicas', async () => {
     const swarm = new RecordedSwarm()
     swarm.addNode('w1')
-    swarm.inventory('w1').volumes.push('archive', 'data')
-    const copies = (await takeOver(swarm)).localVolumes.list()
-    assert.deepEqual(copies.map(({ source, nodeId, users }) => [source, nodeId, ...users].join(' ')).sort(), [
-      'archive w1',
-      'data m1 db.1',
-    ])
+    swarm.container('idle').Mounts?.push({ Type: 'bind', Source: '/srv/idle/', Target: '/files' })
+    Object.assign(swarm.inventory('w1'), { volumes: ['archive', 'data'], paths: ['/srv/idle'] })
+    assert.deepEqual(await recordsOf(swarm), ['/srv/idle w1 idle.1', 'archive w1 idle.1', 'data m1 db.1'])
+  })
+
+  it('do not choose between two copies', async () => {
+    const swarm = new RecordedSwarm()
+    swarm.addNode('w1')
+    for (const { volumes } of swarm.inventories.values()) volumes.push('archive')
+    assert.deepEqual(await recordsOf(swarm), ['data m1 db.1'])
+  })
+
+  it('start a replica that has just crashed on its data, not where Docker was going to', async () => {
+    const swarm = new RecordedSwarm()
+    swarm.addNode('w1')
+    const crashed = swarm.task('db')
+    swarm.crash(crashed, 'w1')
+    const view = await takeOver(swarm)
+    assert.equal(view.tasks.get(`${crashed.ID}+`)?.nodeId, 'm1')
+    assert.deepEqual(await recordsOf(swarm), ['data m1 db.1'])
   })
 
   /** Adds an IPv6 subnet, as Docker 20.10 shows it. */
@@ -191,9 +212,10 @@ describe('the addresses of a node', () => {
   const managers = [{ nodeId: 'm1', addr: '10.0.0.1:2377' }]
 
   it('come from the plan if Docker has saved none, and name only the founder', () => {
-    assert.deepEqual(nodeState('w1', none, aPlan()), {
+    assert.deepEqual(nodeState('w1', none, aPlan(), []), {
       listenAddr: '0.0.0.0:2377',
       advertiseAddr: '10.0.0.3:2377',
+      advertiseFrom: '10.0.0.3',
       dataPathAddr: '',
       localAddr: '10.0.0.3',
       managers,
@@ -207,18 +229,34 @@ describe('the addresses of a node', () => {
       AdvertiseAddr: '',
       DataPathAddr: '10.2.0.2',
     }
-    assert.deepEqual(nodeState('m2', docker, aPlan()), {
+    assert.deepEqual(nodeState('m2', docker, aPlan(), []), {
       listenAddr: '0.0.0.0:4000',
       advertiseAddr: '10.1.0.2:4000',
+      advertiseFrom: '10.1.0.2',
       dataPathAddr: '10.2.0.2',
       localAddr: '10.1.0.2',
       managers,
     })
   })
 
+  it("follow the host's interface to a new address, unless the advertised one was not the host's own", () => {
+    const eth = (name: string, address: string) => ({
+      name,
+      addresses: [address],
+      isLoopback: false,
+      isDevice: true,
+    })
+    const after = (own: string) => {
+      const saved = nodeState('m1', none, aPlan(), [eth('eth0', '192.168.0.1'), eth('eth1', own)])
+      return currentAddresses(saved, [eth('eth0', '192.168.0.1'), eth('eth1', '10.0.0.9')], undefined)
+        .advertiseAddr
+    }
+    assert.deepEqual([after('10.0.0.1'), after('172.16.0.1')], ['10.0.0.9:2377', '10.0.0.1:2377'])
+  })
+
   it('send container traffic to the address that a worker advertises', () => {
     assert.equal(
-      nodeState('w1', { ...none, AdvertiseAddr: '[fd00::3]:2377' }, aPlan()).dataPathAddr,
+      nodeState('w1', { ...none, AdvertiseAddr: '[fd00::3]:2377' }, aPlan(), []).dataPathAddr,
       'fd00::3',
     )
   })

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Goal } from '../../../../src/cli/migrate/protocol.js'
+import type { TaskSpec } from '../../../../src/model/spec/index.js'
 import { FakeDocker } from './fake-docker.js'
 import { FakeHosts, type FakeHost } from './fake-hosts.js'
 
@@ -13,11 +14,37 @@ async function complete(lab: FakeHosts, goal: Goal, skipped: readonly string[] =
   assert.ok(await lab.run(150_000), JSON.stringify(lab.order?.progress))
 }
 
+const imageOf = ({ ContainerSpec }: TaskSpec = {}) => ContainerSpec?.Image
+const previousImageOf = ({ docker }: FakeHosts, name: string) =>
+  imageOf(docker.service(name).PreviousSpec?.TaskTemplate)
+
+/** Checks that the services have their specs, and that no task has ever started with a previous one, or without its data. */
+function assertHarmless({ docker, imported }: FakeHosts): void {
+  for (const { ID, Spec } of imported.services) {
+    const { UpdateConfig, Mode, TaskTemplate } = docker.service(Spec.Name ?? '').Spec
+    assert.deepEqual(
+      [UpdateConfig, Mode, imageOf(TaskTemplate)],
+      [Spec.UpdateConfig, Spec.Mode, imageOf(Spec.TaskTemplate)],
+    )
+    for (const task of docker.starts.filter(({ ServiceID }) => ServiceID === ID && Spec.Name !== 'dual')) {
+      const before = imported.tasks.find(({ ServiceID, Slot }) => ServiceID === ID && Slot === task.Slot)
+      assert.deepEqual([task.NodeID, imageOf(task.Spec)], [before?.NodeID, imageOf(before?.Spec)])
+    }
+  }
+  assert.ok(
+    docker.objects.tasks.every(({ NodeID }) => NodeID !== undefined),
+    'a task still waits',
+  )
+  assert.equal(docker.configs.size, 0)
+}
+
 function assertIsBack(lab: FakeHosts): void {
   assert.equal(swarmsOf(lab), 'docker docker docker docker')
   assert.equal(availabilityOf(lab), 'active active active active')
   assert.deepEqual([lab.docker.nodesOf('db'), lab.docker.nodesOf('local')], [['w1'], ['w1', 'm3', 'm2']])
   assert.ok(lab.hosts.every(({ journal }) => journal === undefined))
+  assert.deepEqual([previousImageOf(lab, 'db'), previousImageOf(lab, 'local')], ['old', 'old'])
+  assertHarmless(lab)
   assert.deepEqual(lab.order?.progress.warnings, [])
 }
 
@@ -85,6 +112,82 @@ test('an undo leaves alone a node that the user had paused, and a service withou
   assert.deepEqual(new Set(docker.updates), new Set(['db', 'local']))
 })
 
+test('an undo can replace an undo after each saved action, as when another manager takes over', async () => {
+  await atEachMoment(
+    (lab) => lab.env.after(0, () => lab.give('undo')),
+    async (lab) => {
+      lab.assumeSwitched()
+      await complete(lab, 'undo')
+      assertHarmless(lab)
+    },
+    'saved',
+  )
+})
+
+const startFirst = { Parallelism: 1, Order: 'start-first' } as const
+const histories: Readonly<Record<string, readonly [change: (docker: FakeDocker) => void, result: RegExp]>> = {
+  'two replicas on one node': [(docker) => docker.addReplicas('db', 'w1'), /^kept$/],
+  'a service that was never updated': [(docker) => delete docker.service('db').PreviousSpec, /^lost$/],
+  'a service that was scaled up': [
+    (docker) => docker.updated('db', { Mode: { Replicated: { Replicas: 0 } } }),
+    /^kept$/,
+  ],
+  'the order start-first': [(docker) => (docker.service('db').Spec.UpdateConfig = startFirst), /^kept$/],
+  'start-first for rollbacks too': [
+    (docker) =>
+      Object.assign(docker.service('db').Spec, { UpdateConfig: startFirst, RollbackConfig: startFirst }),
+    /^lost$/,
+  ],
+  'a previous spec that updates all replicas at once': [
+    (docker) => {
+      docker.addReplicas('db', 'w1')
+      docker.updated('db', { UpdateConfig: { Parallelism: 0 } })
+    },
+    /^lost Do not roll db back.*would have started tasks/,
+  ],
+  'a previous spec with a removed secret': [
+    (docker) =>
+      docker.updated('db', { TaskTemplate: { ContainerSpec: { Secrets: [{ SecretID: 'removed' }] } } }),
+    /^lost Do not roll db back.*secret not found$/,
+  ],
+}
+for (const [text, [change, result]] of Object.entries(histories)) {
+  test(`an undo starts no task with the previous spec, and keeps that spec if it can: ${text}`, async () => {
+    const docker = new FakeDocker()
+    change(docker)
+    const lab = new FakeHosts(docker)
+    lab.assumeSwitched()
+    await complete(lab, 'undo')
+    assertHarmless(lab)
+    const { Spec, PreviousSpec } = docker.service('db')
+    const isKept = previousImageOf(lab, 'db') === 'old'
+    assert.match([isKept ? 'kept' : 'lost', ...(lab.order?.progress.warnings ?? [])].join(' '), result)
+    // A rollback must not lead away from the data either.
+    assert.deepEqual(PreviousSpec?.TaskTemplate?.Placement, Spec.TaskTemplate?.Placement)
+    if (!isKept) assert.deepEqual(PreviousSpec, Spec)
+  })
+}
+
+test('an undo starts a single replica only once, although it passes through the previous spec', async () => {
+  const lab = new FakeHosts()
+  lab.assumeSwitched()
+  await complete(lab, 'undo')
+  assert.equal(
+    lab.docker.starts.filter(({ ServiceID }) => ServiceID === lab.docker.service('db').ID).length,
+    1,
+  )
+})
+
+test('a switch warns about a task that has ended under Skep', async () => {
+  const lab = new FakeHosts()
+  const task = lab.imported.tasks.find(({ ServiceID }) => ServiceID === lab.docker.service('db').ID)
+  Object.assign(task ?? {}, { DesiredState: 'shutdown' })
+  await complete(lab, 'switch')
+  assert.deepEqual(lab.order?.progress.warnings, [
+    'On host-w1, a task of db has ended: see "docker service ps --no-trunc db"',
+  ])
+})
+
 const meanwhile: Readonly<Record<string, (docker: FakeDocker) => unknown>> = {
   'service local was changed': (docker) =>
     (docker.service('local').Spec.Mode = { Replicated: { Replicas: 1 } }),
@@ -125,7 +228,9 @@ test('an undo names a service that does not run, and a replica that is not with 
   assert.equal(await lab.run(60_000), false)
   const second = lab.docker.objects.tasks.find(({ Slot }) => Slot === 2)
   Object.assign(second ?? {}, { NodeID: 'w1' })
-  assert.equal(await lab.run(120_000), true)
+  assert.equal(await lab.run(240_000), true)
+  lab.restartCoordinator()
+  assert.ok(await lab.run())
   assert.deepEqual(lab.order?.progress.warnings, [
     'Service dual does not run all its tasks yet: see "docker service ps --no-trunc dual"',
     'Replica local.2 runs on host-w1, but its volumes are on host-m3',

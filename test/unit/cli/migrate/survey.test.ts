@@ -9,6 +9,7 @@ import {
   reportFinish,
   reportSwitch,
   reportUndo,
+  withCurrentAddresses,
 } from '../../../../src/cli/migrate/plan/survey.js'
 import type { MigrationReport } from '../../../../src/cli/migrate/protocol.js'
 import { linesDisplay, progressLines, reportText } from '../../../../src/cli/migrate/text.js'
@@ -86,6 +87,13 @@ describe('a new difference is', () => {
       (swarm.container('agent').Mounts = [{ Type: 'bind', Source: '/var/run/docker.sock', Target: '/sock' }]),
     'agent: A port in host mode': (swarm) =>
       (swarm.service('agent').Spec.EndpointSpec = { Ports: [{ TargetPort: 80, PublishMode: 'host' }] }),
+    'dual: New tasks start on the node that has their data': (swarm) =>
+      (swarm.container('dual').Mounts = [{ Type: 'bind', Source: '/srv', Target: '/data' }]),
+    'db, idle: New tasks start on the node that has their data': ({ objects }) =>
+      (objects.swarm.Spec.Labels = { 'skep.sticky': 'prefer' }),
+    'idle: If the node with its data is down or drained, a task waits for it (skep.sticky=require)': (
+      swarm,
+    ) => (swarm.service('db').Spec.Labels = { 'skep.sticky': 'off' }),
     'sweep: A global job also runs': (swarm) => swarm.addNode('w1'),
   }
   for (const [text, change] of Object.entries(cases)) {
@@ -148,7 +156,7 @@ Will be different:
   - idle: A published port no longer
   - idle: Encrypted networks use WireGuard
   - dual: A network with the IPv6 flag
-  - db, idle: New tasks start on the node
+  - db, idle: If the node with its data is down or drained, a task waits
   - db: Anonymous volumes are kept
   - paused: Tasks of a lost or drained node
   - sweep: A global job also runs
@@ -187,6 +195,51 @@ Obstacles:
       'the tasks of agent get empty anonymous volumes. The old ones stay on the hosts',
     ])
     assert.deepEqual(report.obstacles, [])
+  })
+
+  it('of a switch says where the data of an idle service is, or that the user must choose', () => {
+    const swarm = changed((one) => one.addNode('w1'))
+    const texts = ['w1', 'm1'].map((id) => {
+      swarm.inventory(id).volumes.push('archive')
+      return reportSwitch(swarm, responsesOf(swarm), timeOf(swarm)).differences.at(-1)
+    })
+    assert.match(
+      texts[0] ?? '',
+      /^idle runs no task, and its volume archive is on host-w1\. Its first replica/,
+    )
+    assert.match(texts[1] ?? '', /is on host-m1, host-w1\. Nothing shows .*"skep volume use archive NODE"$/)
+  })
+
+  it('of an undo names a previous spec that is lost, and containers that Docker cannot connect', () => {
+    const swarm = changed((one) => one.addNode('w1'))
+    swarm.addReplicas('db', 'w1')
+    swarm.service('db').PreviousSpec = { ...swarm.service('db').Spec, Mode: { Replicated: { Replicas: 1 } } }
+    swarm.node('w1').Spec.Availability = 'pause'
+    swarm
+      .inventory('m1')
+      .attachedContainers.push({ name: 'a', networks: ['dual'] }, { name: 'b', networks: ['new'] })
+    swarm.inventory('w1').attachedContainers.push({ name: 'c', networks: ['dual'] })
+    const report = reportUndo(aPlan(planSwitch(swarm)), swarm, responsesOf(swarm))
+    assert.match(report.lostChanges.join('\n'), /^the previous spec of db,/m)
+    assert.match(
+      report.lostContainers.join('\n'),
+      /^b on host-m1: .* no network new.*\nc on host-w1: .*paused.*$/,
+    )
+  })
+
+  it("of an undo refuses a manager with a new address, but reaches a worker's", () => {
+    const swarm = changed((one) => one.addNode('w1'))
+    const plan = aPlan(planSwitch(swarm))
+    swarm.node('m1').ManagerStatus = { Addr: '10.9.0.1:2377' }
+    swarm.node('w1').Status.Addr = '10.9.0.2'
+    const { hosts } = withCurrentAddresses(plan, swarm.objects)
+    assert.deepEqual(
+      hosts.map(({ addr }) => addr),
+      ['10.9.0.1', '10.9.0.2'],
+    )
+    assert.deepEqual(problemsOf(reportUndo(plan, swarm, { ...responsesOf(swarm), hosts })), [
+      'Manager host-m1 has a new address, and Docker knows it only at 10.200.0.2',
+    ])
   })
 
   it('of a switch does not ask to install Skep on a node that is down', () => {
