@@ -4,10 +4,20 @@ import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
 import { apiFields, assertSameFields } from './api-objects.js'
 import { MigrationLab, password, type MigrationLabOptions } from './lab.js'
+import { assertStandalone, runStandalone } from './standalone.js'
 
 const graceSeconds = 20
 /** Longer than the 10 s that dockerd gives a container when it stops. */
 const shutdownSeconds = 13
+const newAddress = '10.201.0.22'
+
+/** Services that were updated from `V=1` to `V=2`, with the flags that make their way back differ. */
+const updated = {
+  single: '--mount source=single,target=/data',
+  twins: '--mount source=twins,target=/data --replicas 2 --constraint node.role==worker',
+  spread: "--mount 'source=spread-{{.Task.Slot}},target=/data' --replicas 2",
+  eager: '--mount source=eager,target=/data --update-order start-first --restart-condition on-failure',
+}
 
 /** Takes a swarm to Skep, back to Docker, and to Skep again. */
 export function roundTrip(options: MigrationLabOptions): void {
@@ -25,6 +35,17 @@ export function roundTrip(options: MigrationLabOptions): void {
     const starts = async () =>
       (await lab.inTasks('shop_shard', 'cat /data/starts')).join('').split('\n').length - 1
 
+    /** The lines that the `updated` services have written at their starts, as `HOST VOLUME VERSION`. */
+    const versions = async () =>
+      (
+        await lab.onAll(`cd /var/lib/docker/volumes; for file in */_data/versions; do
+        [ ! -e $file ] || sed "s,^,$(cat /etc/hostname) \${file%%/*} ," $file
+      done`)
+      )
+        .join('')
+        .trim()
+        .split('\n')
+
     before(async () => {
       lab = await MigrationLab.create(options)
       bridges = await gatewayBridges()
@@ -34,8 +55,18 @@ export function roundTrip(options: MigrationLabOptions): void {
   --constraint node.role==worker --mount source=slow,target=/data \\
   busybox sh -c 'trap "sleep ${shutdownSeconds}; echo ended >>/data/ends; exit" TERM; sleep 1000000 & wait'`)
       await lab.run('docker run -d --name plain --stop-signal KILL busybox sleep 1000000')
+      await lab.run(`docker run -d --name by-id --restart always --stop-signal KILL \\
+  --network $(docker network inspect -f '{{.Id}}' shop_front) busybox sleep 1000000`)
+      await runStandalone(worker(), 'old')
+      const create = 'docker service create --quiet --no-resolve-image --stop-signal KILL --update-monitor 1s'
+      const createAndUpdate = ([name, flags]: [string, string]) =>
+        lab.run(`${create} --name ${name} --env V=1 ${flags} busybox sh -c 'echo $V >>/data/versions; exec sleep 1000000'
+docker service update --quiet --no-resolve-image --env-add V=2 ${name}`)
+      await Promise.all(Object.entries(updated).map(createAndUpdate))
+      await lab.onAll('mkdir /srv/idle')
+      await lab.host(2).run('echo kept >/srv/idle/file')
       await lab.run(
-        'docker run -d --name attached --network shop_front --stop-signal KILL busybox sleep 1000000',
+        `${create} --detach --name idle --replicas 0 --mount type=bind,source=/srv/idle,target=/data busybox sleep 1000000`,
       )
     })
     after(() => lab?.stop())
@@ -58,11 +89,13 @@ export function roundTrip(options: MigrationLabOptions): void {
     test('--check lists what moves and what does not, and changes nothing', async () => {
       const before = await lab.run('docker node inspect $(docker node ls -q); ls /var/lib/skep')
       const report = await lab.migrate('--check')
-      assert.match(report, /7 services, 1 stack/)
+      assert.match(report, /12 services, 1 stack/)
       assert.match(report, /shop_writer: Anonymous volumes are kept/)
+      assert.match(report, /shop_db, shop_shard, .*a task waits for it \(skep.sticky=require\)/)
+      assert.match(report, /idle runs no task, and its path \/srv\/idle is on host-2\./)
       assert.match(
         report,
-        /will not return:\n {2}- attached on host-1: it is in the swarm's network shop_front.*\n\nNo obst/,
+        /will not return:\n {2}- by-id on host-1: it names a swarm network by its ID.*\n\nNo obst/,
       )
       await assert.rejects(lab.migrate(''), /no terminal to ask on: add --yes/)
       await assert.rejects(lab.migrate('--yes', lab.hosts.length), /not a swarm manager/)
@@ -87,6 +120,21 @@ export function roundTrip(options: MigrationLabOptions): void {
       assert.equal(await worker().run('cat /var/lib/docker/volumes/slow/_data/ends'), 'ended\n')
       assert.match(await lab.run('docker ps'), / plain\n/)
       assert.match(await lab.migrate(''), /Skep runs the swarm/)
+    })
+
+    test('standalone containers return as the report said, with their networks', async () => {
+      await assertStandalone(worker(), 'old')
+      assert.equal(
+        await lab.run("docker inspect -f '{{.State.Status}}' by-id; docker rm by-id"),
+        'exited\nby-id\n',
+      )
+      await runStandalone(lab.host(2), 'new')
+    })
+
+    test('a service that was scaled to zero starts on its files', async () => {
+      await lab.run('docker service scale idle=1')
+      assert.equal((await lab.inTasks('idle', 'cat /data/file')).join(''), 'kept\n')
+      await lab.run('docker service scale idle=0')
     })
 
     test('no file of Skep shows a secret or an unprotected key', async () => {
@@ -114,7 +162,12 @@ export function roundTrip(options: MigrationLabOptions): void {
       await lab.run('echo new | docker secret create added -')
       const report = await lab.migrate('--undo --check')
       assert.match(report, /Will be lost:\n {2}- secret added was added\n {2}- service slow was removed\n/)
+      assert.match(report, /was removed\n {2}- the previous spec of shop_shard, .*\n\nNo obst/)
+      const started = await versions()
       assert.match(await lab.migrate('--undo --yes'), /Docker runs the swarm/)
+      const old = (lines: readonly string[]) => lines.filter((line) => line.endsWith(' 1'))
+      assert.deepEqual(old(await versions()), old(started), 'a task started with a previous spec')
+      assert.deepEqual(new Set(await versions()), new Set(started), 'a task started on another host')
       assert.deepEqual(await gatewayBridges(), bridges)
       await lab.assertIntact('Docker')
       await lab.run('docker service rm slow')
@@ -124,7 +177,24 @@ export function roundTrip(options: MigrationLabOptions): void {
       for (const text of await lab.onAll(left)) assert.doesNotMatch(text, /before-skep|migration|skep\s|skg/)
     })
 
-    test('a second switch works, and --finish deletes the saved state', async () => {
+    test('after --undo, standalone containers have their networks', async () => {
+      await assertStandalone(worker(), 'old')
+      await assertStandalone(lab.host(2), 'new')
+    })
+
+    test('after --undo, a rollback leads to the version before the last update', async () => {
+      const names = Object.keys(updated).join(' ')
+      const format =
+        '{{.Spec.TaskTemplate.ContainerSpec.Env}} {{.PreviousSpec.TaskTemplate.ContainerSpec.Env}}'
+      assert.equal(await lab.run(`docker service inspect -f '${format}' ${names}`), '[V=2] [V=1]\n'.repeat(4))
+      assert.equal(await lab.run("docker config ls --format '{{.Name}}'"), 'shop_page\n')
+      await lab.run('docker service rollback --quiet single')
+      assert.equal((await lab.inTasks('single', 'tail -n 2 /data/versions')).join(''), '2\n1\n')
+      const state = () => lab.run("docker service inspect -f '{{.UpdateStatus.State}}' single")
+      await eventually('the end of the rollback', async () => (await state()) === 'rollback_completed\n')
+    })
+
+    test('a second switch works', async () => {
       await eventually(
         'the task of slow to end',
         async () => !(await worker().run('docker ps -a')).includes('slow'),
@@ -133,6 +203,24 @@ export function roundTrip(options: MigrationLabOptions): void {
       await lab.migrate('--yes')
       await lab.assertIntact('Skep')
       assertSameFields(await objects(), before)
+      await assertStandalone(lab.host(2), 'new')
+    })
+
+    test('a manager survives a new address, which rules out --undo', async () => {
+      await lab.host(2).run(`ip addr flush dev eth0; ip addr add ${newAddress}/24 dev eth0
+ip route replace default via 10.201.0.254; systemctl restart skepd`)
+      if (key !== '') await lab.host(2).run(`echo ${key} | docker swarm unlock`)
+      const format = '{{.Status.State}} {{.ManagerStatus.Reachability}} {{.ManagerStatus.Addr}}'
+      await eventually(
+        'the new address',
+        async () =>
+          (await lab.run(`docker node inspect -f '${format}' host-2`)) ===
+          `ready reachable ${newAddress}:2377\n`,
+      )
+      await assert.rejects(lab.migrate('--undo --check'), /Manager host-2 has a new address/)
+    })
+
+    test('--finish deletes the saved state', async () => {
       const running = await containers()
       assert.match(await lab.migrate('--finish --yes'), /The migration is finished/)
       for (const text of await lab.onAll('ls /var/lib/docker /var/lib/skep; docker ps -a'))
@@ -141,10 +229,8 @@ export function roundTrip(options: MigrationLabOptions): void {
       await assert.rejects(lab.migrate('--undo --yes'), /not part of a migration/)
     })
 
-    test("Skep's swarm works with Docker's tokens, unlock key and root key", async () => {
-      await lab.host(2).run('systemctl restart skepd')
-      if (key !== '') await lab.host(2).run(`echo ${key} | docker swarm unlock`)
-      await worker().run(`docker swarm leave; docker swarm join --token ${token} 10.201.0.2`)
+    test("Skep's swarm works with Docker's tokens and root key", async () => {
+      await worker().run(`docker swarm leave; docker swarm join --token ${token} ${newAddress}`)
       await lab.run(
         'docker node rm $(docker node ls --format "{{.ID}} {{.Status}}" | grep Down | cut -d " " -f 1)',
       )
