@@ -7,6 +7,7 @@ import { SwarmError } from './errors.js'
 import { checkImageSourceLabel, imageSourceLabel } from './local-images.js'
 import { networkLabelNames, parseNetworkLabels } from './network-labels.js'
 import { parsePlacementLabels, placementLabelNames, swarmLabelNames } from './placement.js'
+import { checkProtectStartLabel, protectStartLabel } from './protected-start.js'
 import { checkRemoteAccessLabel, remoteAccessLabel } from './remote-access.js'
 import { projectPathsLabel } from './service-data.js'
 import { shippedFilesLabel, shippedTargets } from './shipped-files.js'
@@ -26,6 +27,7 @@ export const serviceLabelNames: readonly string[] = [
   imageSourceLabel,
   projectPathsLabel,
   updateDeadlineLabel,
+  protectStartLabel,
   ...cronLabelNames,
 ]
 
@@ -47,6 +49,7 @@ export function checkSkepLabels(
   parseNetworkLabels(serviceLabels)
   checkImageSourceLabel(serviceLabels)
   updateDeadlineMs(serviceLabels)
+  checkProtectStartLabel(serviceLabels)
   shippedTargets(containerLabels)
   parseSimLabels(
     Object.fromEntries(Object.entries(containerLabels).filter(([name]) => name.startsWith(simPrefix))),

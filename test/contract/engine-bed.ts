@@ -30,6 +30,12 @@ export const realBehaviours: Behaviours = {
     StopSignal: 'SIGKILL',
   },
   unhealthy: { ...script('exec sleep 1000'), Healthcheck: check('false'), StopGracePeriod: 1000 * ms },
+  // The check counts its runs, so that a slow engine cannot miss the unhealthy phase.
+  lateHealthy: {
+    ...script('exec sleep 1000'),
+    Healthcheck: check('echo >>/runs; test $(wc -l </runs) -gt 8'),
+    StopSignal: 'SIGKILL',
+  },
   talking: script('trap "exit 0" TERM; while :; do echo line; sleep 0.05; done'),
   imageless: { Image: '127.0.0.1:1/nosuch:latest' },
 }

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
+import { protectStartLabel } from '../../src/model/protected-start.js'
 import type { HostEngine } from '../../src/worker/engine/index.js'
 import {
   TaskError,
@@ -24,6 +25,8 @@ export interface Behaviours {
   readonly healthy: ContainerSpec
   /** Keeps running, becomes unhealthy after a while, and ignores the stop signal. */
   readonly unhealthy: ContainerSpec
+  /** Keeps running, becomes unhealthy, and then healthy. */
+  readonly lateHealthy: ContainerSpec
   /** Writes `line` to stdout several times a second. */
   readonly talking: ContainerSpec
   /** A container whose image does not exist. Absent if the engine's registry has every image. */
@@ -270,6 +273,21 @@ export function executorSuite(
         controller.start(never),
         isTaskError('task: non-zero exit (137): dockerexec: unhealthy container'),
       )
+      await controller.remove(never)
+    })
+
+    it('reports an unhealthy container once, and keeps waiting for it, if its start is protected', async () => {
+      const task = aTask(bed.behaviours.lateHealthy)
+      const serviceAnnotations = { ...task.serviceAnnotations, labels: { [protectStartLabel]: 'true' } }
+      const controller = executor.controller({ ...task, serviceAnnotations }, dependencies())
+      await controller.prepare(never)
+      await assert.rejects(controller.start(never), {
+        temporary: true,
+        message: /^the container is unhealthy/,
+      })
+      await controller.start(never)
+      const { body } = await inspect(await idOf(controller))
+      assert.equal((body['State'] as { Health: { Status: string } }).Health.Status, 'healthy')
       await controller.remove(never)
     })
 

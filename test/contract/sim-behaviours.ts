@@ -15,6 +15,7 @@ export const simBehaviours: Behaviours = {
     ...check,
     StopGracePeriod: 1e9,
   },
+  lateHealthy: { ...labelled({ 'skep.sim.health': 'unhealthy@50ms,healthy@500ms' }), ...check },
   talking: labelled({ 'skep.sim.log': 'line@50ms' }),
   imageless: { Image: 'nosuch:latest', Labels: { 'skep.sim.pull': 'fail' } },
 }

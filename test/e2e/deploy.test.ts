@@ -224,6 +224,40 @@ test('skep deploy keeps a service with its data and its image', async (t) => {
       assert.match((await run('history', name, '--rollback', '1')).stderr, /has data in volume shop_new/)
     assert.equal((await run('history', 'shop', '--rollback', '1', ...flag)).code, 0)
   })
+
+  const deployDatabase = (stack: string, more: string) => {
+    const other = join(folder, 'other.yaml')
+    const settings = 'deploy: { update_config: { monitor: 100ms }, restart_policy: { delay: 100ms } }'
+    const db = `{ image: busybox, volumes: ['data:/data'], healthcheck: { test: 'true' }, ${settings}, ${more} }`
+    writeFileSync(other, `services: { db: ${db} }\nvolumes: { data: }`)
+    return skep({ skepd }, ['deploy', stack, '-c', other])
+  }
+
+  await t.test('a service with data may be unhealthy until its first start is over', async () => {
+    const health = 'labels: { skep.sim.health: "unhealthy@0s,healthy@1s" }'
+    const { code, stderr } = await deployDatabase('slow', health)
+    assert.equal(code, 0, stderr)
+  })
+
+  await t.test('a new task with data that fails gives exit code 2, although its successor runs', async () => {
+    const deploy = () => deployDatabase('half', 'labels: { skep.sim.health: healthy@1s }')
+    const deployed = deploy()
+    const filters = encodeURIComponent('{"name":["half_db"]}')
+    await eventually('the kill of the first container', async () => {
+      const [first] = (await skepd.request('GET', `/containers/json?filters=${filters}`)).json() as {
+        Id: string
+      }[]
+      return first && (await skepd.request('POST', `/containers/${first.Id}/kill`)).status === 204
+    })
+    const { code, stdout, stderr } = await deployed
+    assert.match(stdout, /half_db +converged +1 of 1\n$/)
+    assert.match(
+      stderr,
+      /^half_db: task \w+ failed: task: non-zero exit \(137\)\nhalf_db has recovered, but /m,
+    )
+    assert.equal(code, 2)
+    assert.equal((await deploy()).code, 0)
+  })
 })
 
 test('a stack of docker stack deploy is taken over without new tasks', { skip: needs('cli') }, async (t) => {
@@ -264,7 +298,7 @@ secrets: { conf: { file: ./conf } }
   assert.equal(code, 0, stderr)
   assert.match(
     stdout,
-    /^~ {3}service {3}shop_web +Labels\[skep.sticky\]: \+ require\n +Labels\[skep.volume-copies\]: \+ one\n\* /m,
+    /^~ {3}service {3}shop_web +Labels\[skep.start.protect\]: \+ true\n +Labels\[skep.sticky\]: \+ require\n +Labels\[skep.volume-copies\]: \+ one\n\* /m,
   )
   assert.equal(await tasks(), before)
   // The reverse also works: the docker CLI still recognizes the stack.

@@ -228,4 +228,34 @@ describe('PostgreSQL keeps every commit', { skip: needs('cli', 'current-docker',
     await verify()
     t.diagnostic(`${(await acknowledged()).length} commits, ${runs.size} servers`)
   })
+
+  test('an init script outlasts the health check', async (t) => {
+    const [initSeconds, retries] = isSoak ? [45, 25] : [4, 1]
+    const { dir } = cluster.node(1).skepd
+    const file = join(dir, 'slow.yaml')
+    writeFileSync(
+      join(dir, 'init.sql'),
+      `create table a (); select pg_sleep(${initSeconds}); create table b ();`,
+    )
+    writeFileSync(
+      file,
+      `
+services:
+  db:
+    image: postgres
+    environment: { POSTGRES_PASSWORD: secret }
+    volumes: [./init.sql:/docker-entrypoint-initdb.d/init.sql:ro]
+    healthcheck: { test: pg_isready -h 127.0.0.1, interval: 1s, retries: ${retries} }
+    deploy:
+      placement: { constraints: [node.hostname == ${nameOf(home)}] }
+      update_config: { monitor: 100ms }
+`,
+    )
+    const output = await skep('deploy', 'slow', '-c', file, '--timeout', '4m')
+    t.diagnostic(output)
+    assert.match(output, /slow_db\.1: the container is unhealthy, and keeps running/)
+    const [first, ...successors] = await containers(home, 'slow_db', '-aq')
+    assert.deepEqual(successors, [])
+    await home.docker.ok(`exec -i ${first} psql -U postgres -v ON_ERROR_STOP=1`, 'table a; table b')
+  })
 })

@@ -6,6 +6,7 @@ import { errorText } from '../../model/errors.js'
 import type { DaemonClient } from '../daemon-client.js'
 import type { SwarmState } from '../status/text.js'
 import { commit } from './commit.js'
+import { DataFailures } from './data-failures.js'
 import { follow } from './follow.js'
 import { OutOfTime, DeployTimeout } from './timeout.js'
 import type { Expected } from './progress.js'
@@ -76,6 +77,7 @@ export async function applyStack(
   const author = encodeURIComponent(`${userName()}@${hostname()}`)
   const apply = (basis: string) => post(`${path}?${query}&basis=${basis}&author=${author}`, headers)
   const timeout = new DeployTimeout(clock, timeoutMs)
+  const dataFailures = await DataFailures.watch(api, name, stack.services)
   let changes: DeployPlan['changes'] | undefined
   try {
     changes = await commit({ plan: makePlan, apply }, plan, timeout)
@@ -86,11 +88,14 @@ export async function applyStack(
       return exitCodes.failed
     }
     if (options.detach) return 0
-    const outcome = await follow(api, name, expectedServices(stack, changes), timeout)
+    const expected = expectedServices(stack, changes)
+    const outcome = await follow(api, name, expected, timeout)
     const isDeployed = outcome === 'converged' || outcome === 'troubled'
     if (isDeployed && options.prune) await removeLeftNetworks(api, changes)
     for (const text of withheld) console.log(`! ${text}`)
-    return exitCodes[outcome]
+    const failures = isDeployed ? await timeout.ask(() => dataFailures.report(expected)) : []
+    for (const line of failures) console.error(line)
+    return exitCodes[failures.length > 0 ? 'failed' : outcome]
   } catch (error) {
     // A thrown error means exit code 1, "nothing has changed". So rethrow only if the stack was not stored.
     if (changes === undefined && !(error instanceof OutOfTime)) throw error

@@ -1,12 +1,8 @@
-import { errorText } from '../../model/errors.js'
 import { DaemonError, type DaemonClient } from '../daemon-client.js'
 import { problemLines, type SwarmState } from '../status/text.js'
 import { logTail } from './log-tail.js'
-import type { DeployTimeout } from './timeout.js'
+import { readTimeoutMs, type DeployTimeout } from './timeout.js'
 import { DeployProgress, type Expected, type Outcome } from './progress.js'
-
-/** Requests need a timeout, because a connection to a dead host reports no error. */
-const responseTimeoutMs = 15_000
 
 /**
  * Prints the progress of a deployment's services until all are stable or one has failed.
@@ -28,8 +24,7 @@ export async function follow(
     const { lines, outcome, failed } = progress.step(services, timeout.nowMs)
     for (const line of lines) print(line)
     for (const service of failed) {
-      const unreadable = (error: unknown) => [`${service}: cannot read the log: ${errorText(error)}`]
-      for (const line of await logTail(api, service).catch(unreadable)) console.error(line)
+      for (const line of await logTail(api, service)) console.error(line)
       if (services.some(({ serviceName, state }) => serviceName === service && state === 'exited'))
         console.error(oneShotText(service))
     }
@@ -63,7 +58,7 @@ async function statusOf(
 ): Promise<Pick<SwarmState, 'services' | 'problems'>> {
   const path = `/skep/v1/status?name=${encodeURIComponent(name)}`
   try {
-    const signal = AbortSignal.timeout(responseTimeoutMs)
+    const signal = AbortSignal.timeout(readTimeoutMs)
     const state = (await api.json('GET', path, undefined, {}, signal)) as SwarmState & {
       readonly hasLeader: boolean
     }

@@ -1,21 +1,53 @@
+import { errorText } from '../../model/errors.js'
 import { readAll, type DaemonClient } from '../daemon-client.js'
+import { readTimeoutMs } from './timeout.js'
 
-interface FailedTask {
+interface ListedTask {
   readonly ID: string
   readonly UpdatedAt: string
   readonly Status: { readonly State: string; readonly Err?: string }
 }
 
+type Api = Pick<DaemonClient, 'json' | 'open'>
+
 const tail = 20
 
-/** Returns the error of a service's last task that ended by itself, followed by the last lines of its log. */
-export async function logTail(
-  api: Pick<DaemonClient, 'json' | 'open'>,
+/** @param filters those of `GET /tasks`. */
+export async function listTasks(
+  api: Api,
+  filters: Readonly<Record<string, readonly string[]>>,
+): Promise<readonly ListedTask[]> {
+  const path = `/tasks?filters=${encodeURIComponent(JSON.stringify(filters))}`
+  return (await api.json(
+    'GET',
+    path,
+    undefined,
+    {},
+    AbortSignal.timeout(readTimeoutMs),
+  )) as readonly ListedTask[]
+}
+
+/**
+ * Returns the error of a service's last task that ended by itself, followed by the last lines of its log. If they
+ * cannot be read, it returns the reason.
+ * @param among the tasks to choose from. Default: all tasks of the service.
+ */
+export function logTail(
+  api: Api,
   serviceName: string,
+  among?: readonly ListedTask[],
 ): Promise<readonly string[]> {
-  const filters = encodeURIComponent(JSON.stringify({ service: [serviceName] }))
-  const tasks = (await api.json('GET', `/tasks?filters=${filters}`)) as readonly FailedTask[]
-  const [last] = tasks
+  return readTail(api, serviceName, among).catch((error: unknown) => [
+    `${serviceName}: cannot read the log: ${errorText(error)}`,
+  ])
+}
+
+async function readTail(
+  api: Api,
+  serviceName: string,
+  among?: readonly ListedTask[],
+): Promise<readonly string[]> {
+  const [last] = (among ?? (await listTasks(api, { service: [serviceName] })))
     .filter(({ Status }) => ['failed', 'rejected', 'complete'].includes(Status.State))
     .sort((a, b) => (a.UpdatedAt < b.UpdatedAt ? 1 : -1))
   if (last === undefined) return []

@@ -5,7 +5,7 @@ import { placeBinds } from '../compose/files/place.js'
 import { ComposeError } from '../compose/positions.js'
 import type { Project } from '../compose/project.js'
 import { serviceNameOf } from '../compose/stack/adapt/swarm-names.js'
-import { withLocalDataLabels } from '../compose/stack/local-data.js'
+import { withLocalDataLabels, withProtectedStart } from '../compose/stack/local-data.js'
 import { toStack, type Stack } from '../compose/stack/stack.js'
 import { parseDurationMs } from '../../model/duration.js'
 import { isSameTag } from '../../model/image-reference.js'
@@ -71,7 +71,7 @@ export async function withPreparedStack<T>(
   const stackOf = (services: readonly ServiceSpec[]) => ({
     ...converted,
     secrets: [...converted.secrets, ...placed.secrets],
-    services: services.map(withLocalDataLabels),
+    services: services.map(withLocalDataLabels).map(withProtectedStart),
   })
   const planOf = async (services: readonly ServiceSpec[]) => {
     // These specs still lack the volumes of their images. So only the final plan can tell whether data is dropped.

@@ -309,7 +309,7 @@ class ServiceLoop implements Loop {
       if (hasDoneItsWork(tx, current, task)) continue
       failed.add(task.id)
       this.#rollouts.get(service.id)?.noteFailure(key, tx.clusterMs)
-      const patch = afterUpdateFailure(current, task)
+      const patch = afterUpdateFailure(tx, current, task)
       if (patch.spec !== undefined) keepRevision(tx, current, 'failure')
       current = tx.update('services', service.id, patch)
     }

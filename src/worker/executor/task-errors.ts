@@ -1,4 +1,5 @@
 import { errorText } from '../../model/errors.js'
+import { protectStartLabel } from '../../model/protected-start.js'
 import { byteText } from '../../model/units.js'
 import { TaskError } from './interface.js'
 
@@ -27,6 +28,13 @@ export function exitError(exitCode: number, cause = ''): TaskError | undefined {
   if (exitCode === 0) return cause === unhealthyText ? new TaskError(cause, { exitCode }) : undefined
   const text = `task: non-zero exit (${exitCode})`
   return new TaskError(cause === '' ? text : `${text}: ${cause}`, { exitCode })
+}
+
+/** Tells the user why a task with a protected start is still starting. The agent then repeats the step. */
+export function notHealthyYet(): TaskError {
+  return new TaskError(`the container is unhealthy, and keeps running because of ${protectStartLabel}`, {
+    temporary: true,
+  })
 }
 
 export function startError(text: string, options: { cause?: unknown; temporary?: boolean } = {}): TaskError {

@@ -8,7 +8,7 @@ import type { View } from '../../../store/schema.js'
 import type { Commit, Store } from '../../../store/store.js'
 import type { Tx } from '../../../store/transaction.js'
 import { isInvalidNode, isLostNode, mayChangeEligibility } from '../node.js'
-import { historyLimit } from '../reaper/plan.js'
+import { historyLimit, limitFor } from '../reaper/plan.js'
 import { KeyedTimers } from '../timers.js'
 import { Work } from '../../../store/work.js'
 import { TaskWriter } from '../write.js'
@@ -116,7 +116,14 @@ class JobLoop implements Loop {
     const tasks = tx.tasks.by('service', id)
     const nodeOf = (nodeId: string) => tx.nodes.get(nodeId)
     const nodes = this.#globalJobs.has(id) ? tx.nodes.list() : []
-    const view = { service, tasks, nodes, nodeOf, nowMs: tx.clusterMs, historyLimit: historyLimit(tx) }
+    const view = {
+      service,
+      tasks,
+      nodes,
+      nodeOf,
+      nowMs: tx.clusterMs,
+      historyLimit: limitFor(service, historyLimit(tx)),
+    }
     const plan = planJob(view)
     const write = new TaskWriter(this.#env, tx)
     const raise = (ids: readonly string[], state: TaskState) =>

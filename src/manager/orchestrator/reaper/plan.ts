@@ -1,5 +1,6 @@
 import { clusterOf } from '../../../model/cluster-of.js'
 import type { Service, Task } from '../../../model/objects.js'
+import { protectsStart } from '../../../model/protected-start.js'
 import { isAssigned, isDead, isLive, isMarkedForRemoval } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import type { View } from '../../../store/schema.js'
@@ -12,6 +13,14 @@ export const defaultHistoryLimit = 5
 /** Returns the number of tasks that the cluster keeps per slot. A negative value keeps all. */
 export function historyLimit(view: Pick<View, 'clusters'>): number {
   return clusterOf(view)?.spec.Orchestration?.TaskHistoryRetentionLimit ?? defaultHistoryLimit
+}
+
+/**
+ * Returns the history limit for one service. With a protected start, the last ended task stays beside the current one,
+ * because `skep deploy` must see that it failed.
+ */
+export function limitFor({ spec }: Service, limit: number): number {
+  return limit >= 0 && protectsStart(spec.Labels) ? Math.max(limit, 2) : limit
 }
 
 /** Whether the task can be deleted regardless of the history limit. */
@@ -41,7 +50,7 @@ export interface HistoryPlan {
  */
 export function planHistory(service: Service, tasks: readonly Task[], limit: number): HistoryPlan {
   const { maxAttempts } = restartRules(service.spec.TaskTemplate?.RestartPolicy)
-  const keep = maxAttempts > 0 && limit >= 0 ? maxAttempts + 1 : limit
+  const keep = maxAttempts > 0 && limit >= 0 ? maxAttempts + 1 : limitFor(service, limit)
   const surplus = tasks.length - keep
   if (keep < 0 || surplus <= 0) return { removeTaskIds: [], waits: false }
   const last = tasks.some(isLive) ? undefined : newestTask(tasks)

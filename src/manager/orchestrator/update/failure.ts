@@ -1,6 +1,8 @@
 import type { Service, Task, UpdateStatus } from '../../../model/objects.js'
+import { isInProtectedStart } from '../../../model/protected-start.js'
 import { isDead, isLive } from '../../../model/task-predicates.js'
 import type { Patch } from '../../../store/action.js'
+import type { View } from '../../../store/schema.js'
 import { TaskState } from '../../../model/task-state.js'
 import { isRollingBack, isUpdating, updateRules } from '../spec.js'
 
@@ -22,7 +24,7 @@ export function isUpdateFailure(service: Service, task: Task, ranMs: number | un
  * count is stored in the service, so it survives a leader change.
  * Behaviour: moby/swarmkit manager/orchestrator/update/updater.go.
  */
-export function afterUpdateFailure(service: Service, task: Task): Patch<Service> {
+export function afterUpdateFailure(view: View, service: Service, task: Task): Patch<Service> {
   const status = service.updateStatus
   if (status === undefined) return {}
   const { failureAction, maxFailureRatio } = updateRules(service)
@@ -30,15 +32,17 @@ export function afterUpdateFailure(service: Service, task: Task): Patch<Service>
   const failures = (status.rollout?.failures ?? 0) + 1
   const counted: UpdateStatus = { ...status, rollout: { ...status.rollout, slots, failures } }
   if (failureAction === 'continue' || failures / slots <= maxFailureRatio) return { updateStatus: counted }
-  return stopUpdate(service, counted, `due to failure or early termination of task ${task.id}`)
+  return stopUpdate(view, service, counted, `due to failure or early termination of task ${task.id}`)
 }
 
 /**
  * Pauses or rolls back a failed update, depending on its failure action. A rollback that fails is always paused.
+ * So is an update whose rollback would stop a task in a protected start.
  * @param reason the end of the status message, such as `due to failure of task x`.
  * @param kept extra fields to store in `updateStatus` on rollback. They remain after the rollback has completed.
  */
 export function stopUpdate(
+  view: View,
   service: Service,
   status: UpdateStatus,
   reason: string,
@@ -50,7 +54,11 @@ export function stopUpdate(
     return { updateStatus: { ...status, state: 'rollback_paused', message } }
   }
   if (failureAction === 'rollback' && service.previousSpec !== undefined) {
-    return rollback(service, { ...kept, message: `update rolled back ${reason}` })
+    const isProtected = (task: Task) => task.specVersion === service.specVersion && isInProtectedStart(task)
+    const starting = view.tasks.by('service', service.id).find(isProtected)
+    if (starting === undefined) return rollback(service, { ...kept, message: `update rolled back ${reason}` })
+    const message = `update paused ${reason}; not rolled back, because task ${starting.id} is still starting`
+    return { updateStatus: { ...status, state: 'paused', message } }
   }
   return { updateStatus: { ...status, state: 'paused', message: `update paused ${reason}` } }
 }

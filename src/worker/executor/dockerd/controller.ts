@@ -1,3 +1,4 @@
+import { protectsStart } from '../../../model/protected-start.js'
 import type { ContainerInspect } from '../../engine/responses.js'
 import type { ContainerCreateBody } from '../../engine/types.js'
 import { sleep, type Env } from '../../../env/env.js'
@@ -21,6 +22,7 @@ import {
   exitError,
   interruptedText,
   noSuchImage,
+  notHealthyYet,
   outOfMemoryText,
   startError,
   unhealthyText,
@@ -67,6 +69,8 @@ export class DockerController implements Controller {
   #task: AssignedTask
   /** The container's state after the last life cycle step. Cached to save an inspect call for each status report. */
   #outcome: ContainerInspect | undefined
+  /** True once a protected start has reported that the container is unhealthy. It then waits for it to recover. */
+  #outwaitsChecks = false
 
   constructor(host: ControllerHost, task: AssignedTask, dependencies: Dependencies) {
     this.#host = host
@@ -193,11 +197,17 @@ export class DockerController implements Controller {
     const hasCheck = (state: ContainerInspect) => !['none', ''].includes(state.State.Health?.Status ?? 'none')
     const started = await this.#watch.until(
       signal,
-      (state) => hasEnded(state) || (state.State.Running && !isHealthStarting(state)),
+      (state) =>
+        hasEnded(state) ||
+        (state.State.Running && !isHealthStarting(state) && !(this.#outwaitsChecks && isUnhealthy(state))),
     )
     if (this.#lacksSandbox(started)) {
       await this.shutdown(signal)
       throw startError('the engine ran the container without its networks')
+    }
+    if (isUnhealthy(started) && protectsStart(this.#task.serviceAnnotations.labels)) {
+      this.#outwaitsChecks = true
+      throw notHealthyYet()
     }
     this.#outcome = started
     if (started.State.Running && !isUnhealthy(started)) return

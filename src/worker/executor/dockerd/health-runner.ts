@@ -116,6 +116,7 @@ export class HealthRunner {
       const isInTime = await this.#check(id, plan.timeoutMs, signal)
       timeouts = isInTime || isStarting ? 0 : timeouts + 1
       if (timeouts >= plan.retries) this.#hanging.add(id)
+      else this.#hanging.delete(id)
       const after = await this.#inspect(id, signal)
       if (isInTime) ownEnd = after && latestEnd(after)
       onRun()

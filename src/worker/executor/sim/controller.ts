@@ -1,3 +1,4 @@
+import { protectsStart } from '../../../model/protected-start.js'
 import type { SimContainer } from '../../engine/sim/container.js'
 import { simLogs } from '../../engine/sim/logs.js'
 import type { SimWorld } from '../../engine/sim/world.js'
@@ -18,7 +19,14 @@ import {
 } from '../container-config.js'
 import { TaskError, type AssignedTask, type Controller, type Dependencies } from '../interface.js'
 import { planFiles } from '../secret-files.js'
-import { asTaskError, destroyedText, exitError, startError, unhealthyText } from '../task-errors.js'
+import {
+  asTaskError,
+  destroyedText,
+  exitError,
+  notHealthyYet,
+  startError,
+  unhealthyText,
+} from '../task-errors.js'
 import { joinNetworks, leaveNetworks } from './networks.js'
 
 /** Controls the life cycle of one task's simulated container. */
@@ -27,6 +35,8 @@ export class SimController implements Controller {
   readonly #dependencies: Dependencies
   #task: AssignedTask
   #container: SimContainer | undefined
+  /** True once a protected start has reported that the container is unhealthy. It then waits for it to recover. */
+  #outwaitsChecks = false
 
   constructor(world: SimWorld, task: AssignedTask, dependencies: Dependencies) {
     this.#world = world
@@ -79,9 +89,15 @@ export class SimController implements Controller {
       container,
       signal,
       () =>
-        container.state !== 'running' || container.health === 'healthy' || container.health === 'unhealthy',
+        container.state !== 'running' ||
+        container.health === 'healthy' ||
+        (container.health === 'unhealthy' && !this.#outwaitsChecks),
     )
     if (container.state === 'running' && container.health === 'healthy') return
+    if (container.state === 'running' && protectsStart(this.#task.serviceAnnotations.labels)) {
+      this.#outwaitsChecks = true
+      throw notHealthyYet()
+    }
     await this.#reportEnd(container, signal)
   }
 

@@ -45,6 +45,7 @@ test('a check is due one interval after the last one, and later if a timer of th
 
 /** Creates an engine with one container whose health check takes `runMs`. With `timerMs`, the engine runs it too. */
 function bed(runMs: number, timerMs?: number) {
+  const check = { runMs }
   const env = new SimulatedEnv()
   const startedMs = env.nowMs()
   const ends: string[] = []
@@ -60,14 +61,14 @@ function bed(runMs: number, timerMs?: number) {
       new Promise<void>((resolve, reject) => {
         runs.push(env.nowMs() - startedMs)
         signal.addEventListener('abort', () => reject(signal.reason as Error))
-        env.after(runMs, () => {
+        env.after(check.runMs, () => {
           ends.push(formatTime(env.nowMs()))
           resolve()
         })
       }),
   }
   const runner = new HealthRunner(env, api)
-  return { env, runner, runs, startedMs, container: () => container(startedMs, [...ends]) }
+  return { env, runner, check, runs, startedMs, container: () => container(startedMs, [...ends]) }
 }
 
 test('checks that the engine does not run are run at their interval', async () => {
@@ -110,4 +111,14 @@ test('a check that hangs makes the container unhealthy after its retries', async
   assert.equal(runner.judge(now()).State.Health?.Status, 'unhealthy')
   stop()
   assert.equal(runner.judge(now()).State.Health?.Status, 'starting')
+})
+
+test('a container recovers when its check no longer hangs', async () => {
+  const { env, runner, check, container: now } = bed(1e9)
+  const stop = runner.watch('c1', () => undefined)
+  await env.advanceAsync(17_000)
+  check.runMs = 10
+  await env.advanceAsync(17_000)
+  assert.equal(runner.judge(now()).State.Health?.Status, 'starting')
+  stop()
 })
