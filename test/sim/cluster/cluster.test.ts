@@ -31,6 +31,7 @@ test(`${seeds} seeds break no invariant, and every swarm converges`, async (t) =
     'starts of the database',
     'discoveries',
     'measured tasks',
+    'repeated deployments',
     ...(isSoak ? [...Object.keys(faults), ...rare, 'cron runs', 'missed deadlines'] : []),
   ]
   assert.deepEqual(
@@ -64,6 +65,20 @@ const pastFaults: Readonly<Record<string, { patch: Patch; until: RegExp; from: n
   'a new label reaches a node that is too old for it': {
     patch: ['model/cluster-version.js', 'Object.hasOwn(labels, label)', 'false'],
     until: /which is too old/,
+    from: 1,
+  },
+  'a deployment takes an update in progress for its own, and restarts the dependents': {
+    patch: ['manager/orchestrator/deployment.js', 'isDeepStrictEqual(spec, service.spec)', 'false'],
+    until: /a repeated deployment of web would change services/,
+    from: 7,
+  },
+  'an unchanged deployment replaces healthy tasks': {
+    patch: [
+      'manager/control/stacks/retry.js',
+      'if (tasks.length === 0)',
+      "for (const task of tx.tasks.by('service', service.id)) if (tx.clusterMs - task.madeAtMs > 5000) tx.update('tasks', task.id, { retry: true }); if (tasks.length === 0)",
+    ],
+    until: /a repeated deployment of \w+ has changed specs or tasks/,
     from: 1,
   },
   'join returns before the manager has its vote': {

@@ -11,6 +11,7 @@ import { pluginName, writerName } from './csi-storage.js'
 import { proxyName } from './discovery.js'
 import { backupName, databaseName, volumeName, type Invariants } from './invariants.js'
 import type { Machine } from './machine.js'
+import { checkRepetition, deployAndPlanAgain, type Deployment } from './repeated-deployment.js'
 
 type Role = 'manager' | 'worker'
 
@@ -22,6 +23,8 @@ const impossible = 'node.hostname==nowhere'
 export class Operator {
   readonly #cluster: Cluster
   readonly #invariants: Invariants
+  /** The last deployment of each stack, if it is known to be in force. */
+  readonly #deployments = new Map<string, Deployment>()
   #serial = 0
 
   constructor(cluster: Cluster, invariants: Invariants) {
@@ -67,7 +70,7 @@ export class Operator {
     this.#cluster.world.count('acknowledged writes')
   }
 
-  /** Deploys a new revision, with other services, replicas and networks. */
+  /** Deploys a new revision, with other services, replicas and networks. Each service depends on the one before. */
   deployWeb(): Promise<unknown> {
     const { chance } = this.#cluster.world
     const Labels = { [stackLabel]: 'web' }
@@ -77,7 +80,18 @@ export class Operator {
       ...this.#service(Name, Labels, chance.between(1, 4), { Networks: [{ Target: network }] }),
       EndpointSpec: { Ports: [{ TargetPort: 80 }] },
     }))
-    return this.#deploy('web', { services, networks: [{ Name: network, Driver: 'overlay', Labels }] })
+    const dependencies = names.slice(1).map((serviceName, at) => ({
+      serviceName,
+      dependsOn: names[at] ?? '',
+      condition: 'started' as const,
+      required: true,
+      restart: true,
+    }))
+    return this.#deploy('web', {
+      services,
+      dependencies,
+      networks: [{ Name: network, Driver: 'overlay', Labels }],
+    })
   }
 
   deployDatabase(): Promise<unknown> {
@@ -108,11 +122,19 @@ export class Operator {
     return this.#deploy('backup', { services: [job] })
   }
 
+  /** Deploys each stack once more, which must change nothing. The swarm must be at rest. */
+  async repeatDeployments(): Promise<void> {
+    await Promise.all(
+      [...this.#deployments.values()].map((deployment) => checkRepetition(this.#cluster, deployment)),
+    )
+  }
+
   /** Starts an update whose tasks fit on no node. Only its deadline ends it. */
   stallUpdate(): Promise<unknown> {
     return this.#cluster.call('stall an update', async ({ view, control }) => {
       const service = view.services.list().find(({ spec }) => spec.Labels?.[stackLabel] === 'web')
       if (service === undefined) return
+      this.#deployments.delete('web')
       const { id, version, spec: before } = service
       const spec = {
         ...before,
@@ -241,9 +263,12 @@ export class Operator {
 
   #deploy(name: string, objects: Partial<StackSpec>): Promise<unknown> {
     const stack = { networks: [], configs: [], secrets: [], services: [], dependencies: [], ...objects }
-    return this.#cluster.call(`deploy ${name}`, ({ control }) =>
-      control.deployStack({ name, stack, prune: true, dryRun: false }),
-    )
+    const deployment = { name, stack, prune: true, dryRun: false }
+    this.#deployments.delete(name)
+    return this.#cluster.call(`deploy ${name}`, async (manager) => {
+      await deployAndPlanAgain(manager, deployment)
+      this.#deployments.set(name, deployment)
+    })
   }
 
   #updateSwarm(

@@ -71,6 +71,7 @@ export class Scenario {
     for (const { view } of this.#cluster.managers) checkRead(view)
     await this.#discovery.checkAtRest()
     await checkUsage(this.#cluster)
+    await operator.repeatDeployments()
   }
 
   /** A user changes something while clients write, and up to two faults begin at about the same time. */

@@ -1,0 +1,47 @@
+import assert from 'node:assert/strict'
+import type { Control } from '../../../src/manager/control/interface.js'
+import type { Manager } from '../../../src/manager/manager.js'
+import { stackOf } from '../../../src/model/stack.js'
+import { isDesired } from '../../../src/model/task-predicates.js'
+import type { Cluster } from './cluster.js'
+import { pause } from './world.js'
+
+/** The invariant "a repeated deployment changes nothing". */
+
+export type Deployment = Parameters<Control['deployStack']>[0]
+
+/** Long enough for the orchestrator to act on a deployment. */
+const reactionMs = 3000
+
+/** Deploys a stack, and plans it again at once, while its rollouts and any faults are still in progress. */
+export async function deployAndPlanAgain({ control }: Manager, deployment: Deployment): Promise<void> {
+  await control.deployStack(deployment)
+  const { changes } = await control.deployStack({ ...deployment, dryRun: true })
+  const changed = changes.filter(({ kind, action }) => kind === 'service' && action !== 'keep')
+  assert.deepEqual(
+    changed.map(({ name }) => name),
+    [],
+    `a repeated deployment of ${deployment.name} would change services`,
+  )
+}
+
+/** Repeats the deployment of a stack that is at rest, and compares its specs and tasks. It does not trust the plan. */
+export async function checkRepetition(cluster: Cluster, deployment: Deployment): Promise<void> {
+  const { name } = deployment
+  const snapshot = () => {
+    const { view } = cluster.leader?.manager ?? assert.fail('a swarm at rest has no leader')
+    return view.services
+      .list()
+      .filter((service) => stackOf(service) === name)
+      .map(({ id, spec, specVersion, cron }) => {
+        // A cron job gets new tasks from its schedule.
+        const tasks = cron === undefined ? view.tasks.by('service', id).filter(isDesired) : []
+        return { spec, specVersion, tasks: tasks.map((task) => task.id) }
+      })
+  }
+  const before = snapshot()
+  assert.ok(await cluster.call(`deploy ${name} again`, ({ control }) => control.deployStack(deployment)))
+  await pause(cluster.world, reactionMs)
+  assert.deepEqual(snapshot(), before, `a repeated deployment of ${name} has changed specs or tasks`)
+  cluster.world.count('repeated deployments')
+}
