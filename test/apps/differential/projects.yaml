@@ -269,7 +269,12 @@ projects:
   one-shot:
     compose:
       services:
-        once: { command: sh -c 'echo ran >>/data/once', volumes: ['data:/data'] }
+        once:
+          {
+            command: sh -c 'echo ran >>/data/once',
+            volumes: ['data:/data'],
+            deploy: { mode: replicated-job },
+          }
         again: { command: sh -c 'echo ran >>/data/again; sleep 12', restart: always, volumes: ['data:/data'] }
         a: { volumes: ['data:/data'] }
       volumes: { data: {} }
