@@ -109,6 +109,14 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
     assert.deepEqual(browser.errors, [])
   })
 
+  await t.test('the first page lists a problem with its way out, and acknowledges it', async () => {
+    await open('', 'skep explain search')
+    assert.equal(await page.title(), '1 problem · Skep')
+    await page.getByRole('button', { name: 'Acknowledge' }).click()
+    await page.getByRole('dialog').getByRole('button', { name: 'Acknowledge' }).click()
+    await page.getByText('Every problem is acknowledged.').waitFor()
+  })
+
   await t.test('the page says why a task waits, and what would help', async () => {
     await open(`/services/${search}`, 'needs 500 GiB of memory')
     await page.getByRole('button', { name: /^Reserve only / }).click()

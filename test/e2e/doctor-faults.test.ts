@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import type { Examination } from '../../src/cli/doctor/text.js'
+import type { Measurements } from '../../src/worker/doctor/checks/check.js'
+import { hostChecks } from '../../src/worker/doctor/checks/host.js'
 import { TestCluster } from '../lib/cluster.js'
 import { eventually } from '../lib/eventually.js'
 import type { Host } from '../lib/host.js'
@@ -164,9 +166,26 @@ suite('`skep doctor` on hosts with faults', { skip: needs('cli', 'engine', 'nfta
   test('containers of another swarm remain on the host', async () => {
     const host = hosts.host(2)
     const label = 'com.docker.swarm.node.id=formerly'
-    await host.docker.ok(`create --label ${label} busybox true`)
+    await host.docker.ok(`create --label ${label} -v /data busybox true`)
+    const volumes = await host.docker.ok('volume ls -q')
     await fix(await finds(host, 'leftovers', /^1 container of node formerly /), host)
+    assert.equal(await host.docker.ok('volume ls -q'), volumes)
     await isHealthy(host)
+  })
+
+  test('the advice for a full disk deletes no container, volume or tagged image', async () => {
+    const host = hosts.host(2)
+    await host.docker.ok('run --name stopped -v /data busybox touch /data/file /file')
+    await host.docker.ok('commit stopped unused')
+    const inventory = () =>
+      Promise.all(['ps -aq', 'volume ls -q', 'images -q unused'].map((line) => host.docker.ok(line)))
+    const before = await inventory()
+    const space = Promise.resolve({ path: '/', freeBytes: 0 })
+    const findings = await hostChecks
+      .find(({ name }) => name === 'disk space')
+      ?.examine({ space } as Measurements)
+    await fix(findings?.[0] ?? assert.fail('no finding'), host)
+    assert.deepEqual(await inventory(), before)
   })
 
   test('the engine itself is in swarm mode', async () => {

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { eventually } from '../lib/eventually.js'
 import { ImageLab, localFlags } from '../lib/image-lab.js'
+import { Laptop } from '../lib/laptop.js'
 import { needs } from '../lib/needs.js'
 
 const skip = needs('cli', 'engine', 'current-docker', 'podman', 'nftables')
@@ -44,6 +45,26 @@ suite('images are copied between the classic store, the containerd store and Pod
       const unused = node === classic ? ['skep.invalid/unused'] : []
       assert.deepEqual(names, ['app', 'busybox', ...unused, 'whoami'])
     }
+  })
+
+  test('a prune on every node makes the status fail, until its advice is followed', async () => {
+    const laptop = new Laptop(lab.hosts.host(classic))
+    laptop.write('Dockerfile', 'FROM busybox\nCOPY Dockerfile /\nLABEL pruned=yes\nCMD ["true"]\n')
+    laptop.write(
+      'compose.yaml',
+      'services: { job: { build: ., deploy: { mode: replicated-job, labels: { skep.cron: "@yearly" } } } }',
+    )
+    const run = (line: string) =>
+      laptop.run(`export DOCKER_HOST=${lab.cluster.node(classic).skepd.host}; ${line}`)
+    assert.equal((await run('skep deploy shop')).code, 0)
+    const command = await eventually('the image to be missed', async () => {
+      for (const node of all) await lab.on(node, 'image prune -af --filter label=pruned')
+      const { code, stdout } = await run('skep status')
+      return code === 1 && /which no node has any longer\n.*\n +(.*)/.exec(stdout)?.[1]
+    })
+    const { code, stdout, stderr } = await run(`${command} && skep status && skep run shop_job`)
+    assert.equal(code, 0, stdout + stderr)
+    await lab.on(classic, 'stack rm shop')
   })
 
   test('a rollback works after the building node is lost, and the copies are restored', async () => {

@@ -32,6 +32,7 @@ test(`${seeds} seeds break no invariant, and every swarm converges`, async (t) =
     'discoveries',
     'measured tasks',
     'repeated deployments',
+    'neglected swarms',
     ...(isSoak ? [...Object.keys(faults), ...rare, 'cron runs', 'missed deadlines'] : []),
   ]
   assert.deepEqual(
@@ -80,6 +81,11 @@ const pastFaults: Readonly<Record<string, { patch: Patch; until: RegExp; from: n
     ],
     until: /a repeated deployment of \w+ has changed specs or tasks/,
     from: 1,
+  },
+  'the status hides a pruned image': {
+    patch: ['manager/problems/services.js', '...missingImage(view, service),', ''],
+    until: /has no problem, but service idle has lost its image/,
+    from: 2,
   },
   'join returns before the manager has its vote': {
     patch: ['node/node.js', '.replica.hasVote === false', '.replica.hasVote === null'],

@@ -5,6 +5,7 @@ import { unfinishedWork } from './convergence.js'
 import { DiscoverySockets } from './discovery.js'
 import { SimulatedStorage } from './csi-storage.js'
 import { faults } from './faults.js'
+import { Honesty } from './honesty.js'
 import { Invariants } from './invariants.js'
 import type { Machine } from './machine.js'
 import { Operator } from './operator.js'
@@ -37,6 +38,7 @@ export class Scenario {
   readonly #cluster: Cluster
   readonly #builds: Builds
   readonly #invariants: Invariants
+  readonly #honesty: Honesty
   readonly #operator: Operator
   readonly #discovery: DiscoverySockets
   readonly #usesTimers: boolean
@@ -48,6 +50,7 @@ export class Scenario {
     this.#cluster = cluster
     this.#builds = builds
     this.#invariants = new Invariants(cluster)
+    this.#honesty = new Honesty(cluster)
     this.#operator = new Operator(cluster, this.#invariants)
     this.#discovery = new DiscoverySockets(cluster)
   }
@@ -72,6 +75,7 @@ export class Scenario {
     await this.#discovery.checkAtRest()
     await checkUsage(this.#cluster)
     await operator.repeatDeployments()
+    if (this.#usesTimers) await this.#honesty.neglect()
   }
 
   /** A user changes something while clients write, and up to two faults begin at about the same time. */

@@ -117,6 +117,21 @@ test('a deployment keeps waiting through a restart of the daemon, and ignores a 
   await assert.rejects(follow({ json: open, open }, 'shop', [web], aMinute()), OutOfTime)
 })
 
+test("a deployment needs attention after a problem of its stack, but not after a service's past failure", async () => {
+  const outcomeWith = (kind: string, name: string) => {
+    const problems = [{ id: '1', kind, text: '', advice: [], services: [name] }]
+    const json = responding<unknown>({
+      hasLeader: true,
+      services: [service('converged', 'stable')],
+      problems,
+    })
+    return follow({ json, open: responding<never>(away) }, 'shop', [web], aMinute())
+  }
+  assert.equal(await outcomeWith('data-left-behind', 'shop_web'), 'troubled')
+  assert.equal(await outcomeWith('service', 'shop_orphan'), 'troubled')
+  assert.equal(await outcomeWith('service', 'shop_web'), 'converged')
+})
+
 test('after a lost response, a new plan shows whether the stack was stored', async () => {
   const planOf = (basis: string, action: 'update' | 'keep'): DeployPlan => ({
     basis,

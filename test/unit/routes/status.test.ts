@@ -4,7 +4,8 @@ import { statusText, type SwarmState } from '../../../src/cli/status/text.js'
 import { SwarmError } from '../../../src/model/errors.js'
 import type { Node } from '../../../src/model/objects.js'
 import { TaskState } from '../../../src/model/task-state.js'
-import { aNode, aService, aTask } from '../../lib/builders.js'
+import { ensureCopy } from '../../../src/store/local-volumes.js'
+import { aCluster, aNode, aService, aTask } from '../../lib/builders.js'
 import { testApp, type TestApp } from './fake-backend.js'
 
 const running = { state: TaskState.Running, timestampMs: 0, message: 'started' }
@@ -29,6 +30,7 @@ async function swarm(t: TestContext, nodeB: Node['status'] = down): Promise<Test
   const tested = testApp()
   t.after(() => tested.app.close())
   tested.store.restore(1, [
+    { table: 'clusters', object: aCluster() },
     { table: 'nodes', object: aNode({ id: 'a', role: 'manager', managerAddr: '10.0.0.1:2377' }) },
     { table: 'nodes', object: aNode({ id: 'b', status: nodeB }) },
     { table: 'services', object: service('shop_web', 'shop', 1) },
@@ -92,6 +94,35 @@ test('the status can be limited to one service or one stack', async (t) => {
   assert.deepEqual(await names('blog_web'), ['blog_web'])
   const response = await tested.app.inject('/skep/v1/status?name=nosuch')
   assert.deepEqual([response.statusCode, response.json()], [404, { message: 'service nosuch not found' }])
+})
+
+test('a service or stack has only its own problems, and a stack also those of its removed services', async (t) => {
+  const tested = await swarm(t)
+  const kinds = async (name: string) => (await statusOf(tested, name)).problems.map(({ kind }) => kind)
+  assert.deepEqual(
+    [await kinds(''), await kinds('blog'), await kinds('shop')],
+    [['node-down', 'service'], ['service'], []],
+  )
+  await tested.store.update((tx) => {
+    const { id } = ensureCopy(tx, { type: 'volume', source: 'data' }, 'a')
+    tx.update('localVolumes', id, { leftBy: ['shop_db.1'] })
+  })
+  assert.deepEqual([await kinds('shop'), await kinds('shop_web')], [['data-left-behind'], []])
+})
+
+test('an acknowledged problem stays visible, and an unknown one is refused', async (t) => {
+  const tested = await swarm(t)
+  const acknowledge = async (id: string) =>
+    (await tested.app.inject({ method: 'POST', url: `/skep/v1/problems/${id}/acknowledge` })).statusCode
+  const { problems } = await statusOf(tested)
+  for (const { id } of [...problems, ...problems]) assert.equal(await acknowledge(id), 200)
+  assert.equal(await acknowledge('nosuch'), 404)
+  const state = await statusOf(tested)
+  assert.deepEqual([state.converged, state.problems], [true, []])
+  assert.match(
+    statusText(state, false),
+    /^2 acknowledged · [^]*^ACKNOWLEDGED +PROBLEM\n\S+ +node b is down\n/m,
+  )
 })
 
 test("without a leader, the status reports that and shows this manager's last known state", async (t) => {

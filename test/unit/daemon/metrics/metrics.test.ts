@@ -129,6 +129,14 @@ test('a cron job shows its next run, its last result and its last success', asyn
   ])
 })
 
+test('the problems are counted by kind', async () => {
+  const node = aNode({ id: 'lost', status: { state: 'down', message: '', addr: '' } })
+  const text = await page(({ store }) => store.restore(2, [{ table: 'nodes', object: node }]))
+  assert.match(text, /^skep_problems\{kind="node-down"\} 1$/m)
+  assert.match(text, /^skep_problems\{kind="image-missing"\} 0$/m)
+  assert.match(text, /^skep_acknowledged_problems\{kind="node-down"\} 0$/m)
+})
+
 test('user-supplied label values are escaped', async () => {
   const env = new SimulatedEnv()
   const store = instantStore(env)

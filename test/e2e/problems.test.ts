@@ -1,0 +1,153 @@
+import assert from 'node:assert/strict'
+import { after, before, suite, test } from 'node:test'
+import type { SwarmState } from '../../src/cli/status/text.js'
+import type { Problem } from '../../src/manager/problems/problem.js'
+import { TestCluster } from '../lib/cluster.js'
+import { eventually } from '../lib/eventually.js'
+import { needs } from '../lib/needs.js'
+import { skep } from '../lib/skep-cli.js'
+import { isSoak } from '../sim/seeds.js'
+
+const [leader, follower, worker] = [1, 2, 3]
+
+/** Each test causes a problem, and runs the commands that the status recommends. */
+suite('the advice of skep status works', { skip: needs('cli') }, () => {
+  let cluster: TestCluster
+
+  before(async () => {
+    cluster = await TestCluster.start(3)
+    await cluster.init(leader)
+    await Promise.all([cluster.join(follower, 'manager'), cluster.join(worker, 'worker')])
+  })
+  after(() => cluster?.stop())
+
+  const run = (line: string) => {
+    const [program, ...args] = line.split(' ')
+    return program === 'skep' ? skep(cluster.node(follower), args) : cluster.node(follower).docker.run(args)
+  }
+  const ok = async (line: string) => {
+    const { code, stdout, stderr } = await run(line)
+    assert.equal(code, 0, `${line}\n${stdout}${stderr}`)
+    return stdout
+  }
+  const create = (name: string, flags: string) =>
+    ok(`docker service create -d --no-resolve-image --name ${name} ${flags} app`)
+  const problemsOf = async (name: string) =>
+    ((await cluster.node(leader).skepd.request('GET', `/skep/v1/status?name=${name}`)).json() as SwarmState)
+      .problems
+  const finds = (name: string, text: RegExp) =>
+    eventually(`the problem ${text}`, async () => (await problemsOf(name)).find((one) => text.test(one.text)))
+  const isFine = (name: string) =>
+    eventually(`${name} to have no problem`, async () => (assert.deepEqual(await problemsOf(name), []), true))
+  const follow = ({ advice }: Problem, at = 0) =>
+    ok(advice[at]?.command ?? assert.fail(JSON.stringify(advice)))
+  const containersOn = async (node: number, service: string) =>
+    (await cluster.node(node).docker.ok(`ps -q --filter name=${service}.`)).split('\n').filter(Boolean)
+  const runsOn = (node: number, service: string) =>
+    eventually(
+      `${service} to run on node ${node}`,
+      async () => (await containersOn(node, service)).length === 1,
+    )
+
+  /** Creates a service with a volume of its name on the worker, and then lets it run anywhere. */
+  async function createWithData(name: string, flags: string): Promise<void> {
+    await create(name, `--constraint node.role==worker --mount src=${name},dst=/d ${flags}`)
+    await isFine(name)
+    await ok(`docker service update -d --constraint-rm node.role==worker ${name}`)
+  }
+
+  test('a replica returns to the data that it left behind', async () => {
+    await createWithData('db', '-l skep.sticky=prefer --restart-delay 0s')
+    await ok('docker node update --availability drain node-3')
+    const left = await finds('db', /^db.1 moved to node-[12], but its data in volume db stayed on node-3$/)
+    await ok('docker node update --availability active node-3')
+    assert.equal((await run('skep status')).code, 1)
+    await follow(left)
+    await runsOn(worker, 'db')
+    for (const problem of await problemsOf('db'))
+      if (problem.kind === 'data-left-behind') await follow(problem, 1)
+    await isFine('db')
+    const volumes = await Promise.all(cluster.nodes.map(({ docker }) => docker.ok('volume ls -q')))
+    assert.equal(volumes.filter((names) => names === 'db\n').length, 2)
+  })
+
+  test('a stopped server starts again', async () => {
+    await create('web', '--restart-condition none --constraint node.role==worker')
+    await isFine('web')
+    await cluster.node(worker).docker.ok(`stop ${(await containersOn(worker, 'web')).join()}`)
+    const stopped = await finds('web', /does not start it again/)
+    await follow(stopped, 1)
+    await follow(stopped)
+    await isFine('web')
+  })
+
+  test('a paused update is explained and undone', async () => {
+    await ok('docker service update -d --container-label-add skep.sim.start=fail web')
+    const paused = await finds('web', /^service web is paused/)
+    assert.match(await follow(paused), /skep.sim.start/)
+    await follow(paused, 1)
+    await isFine('web')
+  })
+
+  test('an acknowledgement on one manager counts on the other', async () => {
+    await create('big', '--reserve-cpu 1000')
+    const pending = await finds('big', /no suitable node/)
+    assert.match((await run(pending.advice[0]?.command ?? '')).stdout, /insufficient resources/)
+    const { code, stdout } = await run('skep status big')
+    assert.equal(code, 1)
+    await ok(/skep status --acknowledge \w+/.exec(stdout)?.[0] ?? '')
+    assert.deepEqual(await problemsOf('big'), [])
+    assert.match(await ok('skep status big'), /^1 acknowledged · /)
+  })
+
+  test('a pruned image is loaded again', async () => {
+    await ok('docker pull app')
+    await create('idle', '-l skep.image=local --replicas 0')
+    const id = (await ok('docker image inspect -f {{.Id}} app')).trim()
+    await ok('docker service rm web db big')
+    const missing = await eventually('the image to be gone', async () => {
+      await Promise.all(cluster.nodes.map(({ skepd }) => skepd.request('DELETE', `/images/${id}?force=1`)))
+      return (await problemsOf('idle'))[0]
+    })
+    assert.equal(missing.text, 'idle needs the image app:latest, which no node has any longer')
+    await ok('docker pull app')
+    await follow(missing)
+    await isFine('idle')
+  })
+
+  test('a hung run is replaced', { skip: !isSoak && 'only in the long form' }, async () => {
+    const everyMinute = '--mode replicated-job -l skep.cron=*/1\t*\t*\t*\t*'
+    await create('job', everyMinute)
+    await ok('skep run -d job')
+    const hung = await finds('job', /is still in progress/)
+    await ok('docker service update -d --container-label-add skep.sim.exit=0@1ms job')
+    await follow(hung)
+    await isFine('job')
+  })
+
+  test('a failed move is repeated, a stuck one is cancelled, and a dead node is removed', async () => {
+    await createWithData('files', '--constraint node.hostname!=node-1 --reserve-cpu 0.1')
+    await create(
+      'filler',
+      `--constraint node.hostname==node-2 --reserve-cpu ${(await ok('docker info -f {{.NCPU}}')).trim()}`,
+    )
+    await isFine('filler')
+    await ok('skep volume move -d files node-2')
+    const failed = await finds('files', /^the move of volume files from node-3 to node-2 failed/)
+    await ok('docker service rm filler')
+    await eventually('the filler to stop', async () => (await containersOn(follower, 'filler')).length === 0)
+    await follow(failed)
+    await runsOn(follower, 'files')
+    await isFine('files')
+
+    await ok('docker service update -d --container-label-add skep.sim.stop=1h --stop-grace-period 1h files')
+    await isFine('files')
+    await ok('skep volume move -d --replace files node-3')
+    await cluster.takeDown(worker)
+    await follow(await finds('files', /is stuck/))
+    assert.match(await ok('skep volume ls'), /^files +node-2 .*files/m)
+
+    await follow(await finds('', /^node node-3 is down$/), 1)
+    assert.equal((await cluster.list()).length, 2)
+  })
+})

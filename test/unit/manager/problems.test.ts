@@ -1,0 +1,297 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { createControl } from '../../../src/manager/control/index.js'
+import { acknowledgementLoop } from '../../../src/manager/problems/acknowledgement-loop.js'
+import { findProblems } from '../../../src/manager/problems/index.js'
+import type { Problem, ProblemFacts } from '../../../src/manager/problems/problem.js'
+import { clusterOf } from '../../../src/model/cluster-of.js'
+import type { LocalVolume, Node, VolumeMove } from '../../../src/model/objects.js'
+import type { ServiceSpec } from '../../../src/model/spec/index.js'
+import { TaskState } from '../../../src/model/task-state.js'
+import { ensureCopy } from '../../../src/store/local-volumes.js'
+import type { Tx } from '../../../src/store/transaction.js'
+import { aNode, aService, aTask, newObject } from '../../lib/builders.js'
+import { instantStore } from '../../lib/instant-store.js'
+import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { addCronJob } from '../../sim/orchestrator/cron-job.js'
+import { Harness, type Behaviour } from '../../sim/orchestrator/harness.js'
+
+const minuteMs = 60_000
+const down: Node['status'] = { state: 'down', message: '', addr: '' }
+const noManagers = () => undefined
+
+/** Returns each problem as its kind, followed by the commands of its advice. */
+const outline = (problems: readonly Problem[]) =>
+  problems.map(({ kind, advice }) => [kind, ...advice.map(({ command }) => command)])
+
+/** Returns the open problems of a swarm with the nodes `a` and `b`, after `write`. */
+async function problemsAfter(write: (tx: Tx) => unknown, more: Partial<ProblemFacts> = {}) {
+  const store = instantStore(new SimulatedEnv())
+  await store.update((tx) => {
+    for (const Hostname of ['a', 'b'])
+      tx.create('nodes', newObject(aNode({ id: `id-${Hostname}`, description: { Hostname } })))
+    write(tx)
+  })
+  return findProblems({ view: store.view, nowMs: 0, hasLeader: true, managerStatus: noManagers, ...more })
+    .open
+}
+
+function addCopy(tx: Tx, nodeId: string, fields: Partial<LocalVolume>): void {
+  const { type = 'volume', source = 'data' } = fields
+  tx.update('localVolumes', ensureCopy(tx, { type, source }, nodeId).id, fields)
+}
+
+function addDatabase(tx: Tx, Replicas: number, more: ServiceSpec = {}): void {
+  const ContainerSpec = { Image: 'db:1@sha256:1', Mounts: [{ Type: 'volume', Source: 'data', Target: '/d' }] }
+  const spec = { Name: 'db', Mode: { Replicated: { Replicas } }, TaskTemplate: { ContainerSpec }, ...more }
+  tx.create('services', newObject(aService({ id: 'db', spec })))
+}
+
+test('a node that is down or a manager that is unreachable is a problem, and a restarting node is not', async () => {
+  const manager = { role: 'manager', spec: { Role: 'manager' } } as const
+  const of = async (fields: Partial<Node>, reachability = 'reachable') =>
+    outline(
+      await problemsAfter((tx) => tx.update('nodes', 'id-b', fields), {
+        managerStatus: () => ({ reachability }),
+      }),
+    )
+  assert.deepEqual(await of({ status: down }), [['node-down', undefined, 'docker node rm b']])
+  assert.deepEqual(await of({ ...manager, status: down }, 'unreachable'), [
+    ['node-down', undefined, 'docker node demote b'],
+  ])
+  assert.deepEqual(await of(manager, 'unreachable'), [['manager-unreachable', undefined]])
+  assert.deepEqual(await of({ ...manager, status: { ...down, state: 'disconnected' } }), [])
+})
+
+test('a command names a node by its ID if its hostname is ambiguous or dangerous', async () => {
+  for (const Hostname of ['a', '--force', '$(reboot)']) {
+    const problems = await problemsAfter((tx) =>
+      tx.update('nodes', 'id-b', { status: down, description: { Hostname } }),
+    )
+    assert.equal(problems[0]?.advice[1]?.command, 'docker node rm id-b')
+  }
+})
+
+test('left data is a problem without its service, and the first advice keeps it', async () => {
+  const left = { type: 'bind', source: "/srv/it's", leftBy: ['db.1'] } as const
+  const path = String.raw`'/srv/it'\''s'`
+  const forget = `skep volume forget ${path} --node`
+  assert.deepEqual(outline(await problemsAfter((tx) => addCopy(tx, 'id-a', left))), [
+    ['data-left-behind', `skep volume use ${path} a`, `${forget} a`],
+  ])
+  const removed = (tx: Tx) => (addCopy(tx, 'id-a', left), tx.remove('nodes', 'id-a'))
+  assert.deepEqual(outline(await problemsAfter(removed)), [['data-left-behind', undefined, `${forget} a`]])
+  const rejoined = await problemsAfter(
+    (tx) => (removed(tx), tx.create('nodes', newObject(aNode({ id: 'a' })))),
+  )
+  assert.deepEqual(outline(rejoined), [['data-left-behind', `skep volume use ${path} a`, `${forget} id-a`]])
+})
+
+test('data on a lost node is a problem while its service has no replicas', async () => {
+  const kindsAfter = async (lose: (tx: Tx) => unknown, users = ['db.1']) =>
+    (await problemsAfter((tx) => (addDatabase(tx, 0), addCopy(tx, 'id-b', { users }), lose(tx)))).map(
+      ({ kind }) => kind,
+    )
+  const remove = (tx: Tx) => tx.remove('nodes', 'id-b')
+  assert.deepEqual(await kindsAfter(() => undefined), [])
+  assert.deepEqual(await kindsAfter(remove), ['data-unreachable'])
+  assert.deepEqual(await kindsAfter(remove, ['other.1']), [])
+  assert.deepEqual(await kindsAfter((tx) => tx.update('nodes', 'id-b', { status: down })), [
+    'node-down',
+    'data-unreachable',
+  ])
+})
+
+test("the scheduler's ways out become advice in their order, and a worker's do not", async () => {
+  const err =
+    "volume data is on b, which is down: bring the node back, or run 'skep volume forget data' to go on"
+  const adviceFor = async (state: TaskState) => {
+    const status = { state, timestampMs: 0, message: '', err }
+    const problems = await problemsAfter((tx) => {
+      addDatabase(tx, 1)
+      const { TaskTemplate: spec = {} } = tx.services.get('db')?.spec ?? {}
+      tx.create('tasks', newObject(aTask({ id: 'task', serviceId: 'db', spec, status })))
+    })
+    return problems[0]?.advice
+  }
+  assert.deepEqual(await adviceFor(TaskState.Pending), [
+    { text: 'Bring the node back.' },
+    { text: "Run 'skep volume forget data' to go on.", command: 'skep volume forget data' },
+  ])
+  assert.deepEqual(
+    (await adviceFor(TaskState.Preparing))?.map(({ command }) => command),
+    ['skep explain db'],
+  )
+})
+
+test('an image is missing if no live node has it, even without replicas', async () => {
+  const withHolders = (holders: readonly string[]) =>
+    problemsAfter((tx) => {
+      addDatabase(tx, 0, { Labels: { 'skep.image': 'local', 'com.docker.stack.namespace': 'shop' } })
+      tx.create('localImages', { id: 'sha256:1', platform: {}, holders, failures: {} })
+      tx.update('nodes', 'id-b', { status: down })
+    }).then((problems) => outline(problems).slice(1))
+  const commands = ['skep deploy shop', 'docker service update --detach --image db:1 db']
+  assert.deepEqual(await withHolders(['id-a', 'id-b']), [])
+  assert.deepEqual(await withHolders(['id-b']), [['image-missing', undefined, ...commands]])
+  assert.deepEqual(await withHolders([]), [['image-missing', ...commands]])
+})
+
+test('a move is a problem while it is stuck, and after it has failed until the next one', async () => {
+  const of = async (...moves: readonly Partial<VolumeMove>[]) =>
+    outline(
+      await problemsAfter((tx) => {
+        for (const [at, fields] of moves.entries()) {
+          const [from, to] = [
+            { nodeId: 'id-a', hostname: 'a' },
+            { nodeId: 'id-b', hostname: 'b' },
+          ]
+          const progress = {
+            totalBytes: 0,
+            copiedBytes: 0,
+            placeholders: [],
+            backups: [],
+            isCleanedUp: false,
+          }
+          const move = {
+            id: `${at}`,
+            volumes: ['data'],
+            from,
+            to,
+            replace: true,
+            state: 'copying' as const,
+            createdAtMs: at,
+          }
+          tx.create('volumeMoves', { ...move, ...progress, ...fields })
+        }
+      }),
+    )
+  const failed = { state: 'failed', error: 'no space' } as const
+  assert.deepEqual(await of({}), [])
+  assert.deepEqual(await of({ error: 'b is down' }), [
+    ['move-stuck', 'skep volume move data --cancel', undefined],
+  ])
+  assert.deepEqual(await of({ state: 'done' }, failed), [
+    ['move-failed', 'skep volume move data b --from a --replace'],
+  ])
+  assert.deepEqual(await of(failed, { state: 'done' }), [])
+  assert.equal((await of(failed, { state: 'done', volumes: ['other'] })).length, 1)
+})
+
+/** Starts the control loops at midnight. */
+async function runningSwarm() {
+  const h = new Harness()
+  const midnightMs = h.env.nowMs()
+  h.loops = [...h.loops, acknowledgementLoop(noManagers)]
+  await h.changeLeader()
+  await h.cluster()
+  const nodes = await h.addNodes(2)
+  const problems = () =>
+    findProblems({
+      view: h.store.view,
+      nowMs: h.store.clock.nowMs(),
+      hasLeader: true,
+      managerStatus: noManagers,
+    })
+  return {
+    h,
+    nodes,
+    problems,
+    kinds: () => problems().open.map(({ kind }) => kind),
+    untilMinute: (minute: number) => h.run(midnightMs + minute * minuteMs - h.env.nowMs()),
+    acknowledgeAll: async () => {
+      const control = createControl(h.env, h.store)
+      await Promise.all([
+        ...problems().open.map((problem) => control.acknowledgeProblem(problem)),
+        h.run(100),
+      ])
+    },
+  }
+}
+
+/** Adds a job that runs every ten minutes. */
+async function withJob(behaviour: Behaviour, labels: Record<string, string> = {}) {
+  const swarm = await runningSwarm()
+  swarm.h.behaviours.set('job', behaviour)
+  await addCronJob(swarm.h, 'backup', { 'skep.cron': '*/10 * * * *', ...labels })
+  return swarm
+}
+
+const lasting = (minutes: number): Behaviour => ({
+  endsAfterMs: minutes * minuteMs,
+  endState: TaskState.Complete,
+})
+
+test('a skipped run is a problem until a later run succeeds', async () => {
+  const { h, untilMinute, kinds } = await withJob(lasting(15))
+  await untilMinute(19)
+  assert.deepEqual(kinds(), [])
+  await untilMinute(21)
+  assert.deepEqual(kinds(), ['cron-hung'])
+  h.behaviours.set('job', lasting(2))
+  for (const minute of [26, 31]) {
+    await untilMinute(minute)
+    assert.deepEqual(kinds(), ['cron-skipped'])
+  }
+  await untilMinute(33)
+  assert.deepEqual(kinds(), [])
+})
+
+test('a run that the managers have missed is a problem', async () => {
+  const { h, untilMinute, problems } = await withJob(lasting(1), { 'skep.cron.catch-up': '2m' })
+  const { loops } = h
+  h.loops = []
+  await h.changeLeader()
+  await untilMinute(13)
+  h.loops = loops
+  await h.changeLeader()
+  await untilMinute(14)
+  assert.deepEqual(outline(problems().open), [['cron-skipped', 'skep run backup']])
+  assert.match(problems().open[0]?.text ?? '', /^backup skipped its run of \S+:10:00Z, because its catch-up/)
+})
+
+test('an acknowledgement covers one skipped run, and not the next', async () => {
+  const { untilMinute, kinds, acknowledgeAll } = await withJob({})
+  await untilMinute(21)
+  await acknowledgeAll()
+  await untilMinute(29)
+  assert.deepEqual(kinds(), [])
+  await untilMinute(31)
+  assert.deepEqual(kinds(), ['cron-hung'])
+})
+
+test('an acknowledgement survives an election, and ends with its problem', async () => {
+  const { h, kinds, problems, acknowledgeAll } = await runningSwarm()
+  // This problem has the same ID when it returns, so only the leader's cleanup makes it count again.
+  const leave = (leftBy: readonly string[]) => h.write((tx) => addCopy(tx, 'node1', { leftBy }))
+  await leave(['db.1'])
+  await acknowledgeAll()
+  await h.changeLeader()
+  await h.run(minuteMs)
+  assert.deepEqual([kinds(), problems().acknowledged.length], [[], 1])
+  await leave([])
+  await h.run(100)
+  assert.equal(clusterOf(h.store.view)?.acknowledgements, undefined)
+  await leave(['db.1'])
+  assert.deepEqual(kinds(), ['data-left-behind'])
+})
+
+test('an acknowledged service counts again when it loses another replica', async () => {
+  const { h, nodes, kinds, acknowledgeAll } = await runningSwarm()
+  const id = await h.createService({
+    Name: 'web',
+    Mode: { Global: {} },
+    TaskTemplate: { ContainerSpec: { Image: 'web' } },
+  })
+  await h.run(minuteMs)
+  const crash = (nodeId = '') =>
+    h.report(h.running(id).find((task) => task.nodeId === nodeId)?.id ?? '', TaskState.Failed)
+  h.behaviours.set('web', { refuses: 'failed' })
+  await crash(nodes[0])
+  await h.run(minuteMs)
+  await acknowledgeAll()
+  await h.run(5 * minuteMs)
+  assert.deepEqual(kinds(), [])
+  await crash(nodes[1])
+  assert.deepEqual(kinds(), ['service'])
+})
