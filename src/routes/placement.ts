@@ -1,9 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import { findService, findTask } from '../manager/control/lookup.js'
-import { taskName, type Task } from '../model/objects.js'
-import { isRunning } from '../model/task-predicates.js'
+import { taskName } from '../model/objects.js'
 import { taskStateName } from '../model/task-state.js'
-import type { View } from '../store/store.js'
 import type { Plain, RouteContext, WithId } from './context.js'
 import { sendJson } from './http/response.js'
 import { strictBoolean } from './http/query.js'
@@ -17,7 +15,7 @@ export function placementRoutes(app: FastifyInstance, context: RouteContext): vo
     const { view } = await backend.swarm.manager()
     const task = findTask(view, params.id)
     const { explainTask } = await import('../manager/scheduler/index.js')
-    const explanation = await explainTask(env, view, withCurrentPlacement(view, task), closing)
+    const explanation = await explainTask(env, view, task, closing)
     return sendJson(reply, {
       taskId: task.id,
       taskName: taskName(task),
@@ -45,14 +43,4 @@ export function placementRoutes(app: FastifyInstance, context: RouteContext): vo
     }
     return sendJson(reply, { dryRun: isDryRun, ...preview })
   })
-}
-
-/**
- * Returns a copy of a running task with its service's current `Placement`. A placement change does not restart the
- * task, but the new placement decides where it could move.
- */
-function withCurrentPlacement(view: View, task: Task): Task {
-  const template = view.services.get(task.serviceId ?? '')?.spec.TaskTemplate
-  if (template === undefined || !isRunning(task)) return task
-  return { ...task, spec: { ...task.spec, Placement: template.Placement ?? {} } }
 }

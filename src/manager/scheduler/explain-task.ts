@@ -33,9 +33,10 @@ export interface TaskExplanation {
 export async function explainTask(
   env: Env,
   view: View,
-  task: Task,
+  stored: Task,
   signal: AbortSignal,
 ): Promise<TaskExplanation> {
+  const task = withCurrentPlacement(view, stored)
   const service = view.services.get(task.serviceId ?? '')
   const nodes = new NodeSet()
   await inSlices(env, view.nodes.list(), (node) => nodes.setNode(node), signal)
@@ -94,6 +95,16 @@ export async function obstaclesOn(
   return reasons
     .filter(({ filter }) => !['local data', 'affinity', 'ready'].includes(filter))
     .map(({ text }) => text)
+}
+
+/**
+ * Returns a copy of a running task with its service's current `Placement`. A placement change does not restart the
+ * task, but the new placement decides where it could move.
+ */
+function withCurrentPlacement(view: View, task: Task): Task {
+  const template = view.services.get(task.serviceId ?? '')?.spec.TaskTemplate
+  if (template === undefined || !isRunning(task)) return task
+  return { ...task, spec: { ...task.spec, Placement: template.Placement ?? {} } }
 }
 
 /** Whether the task is tied to one node, as the tasks of global services are. */
