@@ -1,7 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import { findService } from '../manager/control/lookup.js'
 import type { Problems, ProblemScope } from '../manager/problems/index.js'
-import type { ProblemFacts } from '../manager/problems/problem.js'
+import type { Problem, ProblemFacts } from '../manager/problems/problem.js'
 import { hasCode, SwarmError } from '../model/errors.js'
 import type { NodeState, Service } from '../model/objects.js'
 import { stackOf } from '../model/stack.js'
@@ -55,7 +55,7 @@ export function statusRoutes(app: FastifyInstance, { backend: { swarm }, env }: 
       converged: problems.open.length === 0,
       summary: [
         ...problemCounts(problems),
-        summarise(states, { hasLeader, managers, downNodes, disconnectedNodes }),
+        summarise(states, problems.open, { hasLeader, managers, downNodes, disconnectedNodes }),
         ...mixedVersionsText(versions),
       ].join(' · '),
       problems: problems.open,
@@ -182,9 +182,11 @@ const namedNodes = 3
 
 function summarise(
   states: readonly Described[],
+  problems: readonly Problem[],
   { hasLeader, managers, downNodes, disconnectedNodes }: SwarmFacts,
 ): string {
-  const settled = states.filter(isSettled).length
+  const troubled = new Set(problems.flatMap(({ services }) => services))
+  const settled = states.filter((state) => isSettled(state) && !troubled.has(state.serviceName)).length
   const others = serviceStateNames
     .map((name) => ({ name, count: states.filter(({ state }) => state === name).length }))
     .filter(({ name, count }) => count > 0 && !isSettled({ state: name }))

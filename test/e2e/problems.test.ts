@@ -75,7 +75,7 @@ suite('the advice of skep status works', { skip: needs('cli') }, () => {
     await create('web', '--restart-condition none --constraint node.role==worker')
     await isFine('web')
     await cluster.node(worker).docker.ok(`stop ${(await containersOn(worker, 'web')).join()}`)
-    const stopped = await finds('web', /does not start it again/)
+    const stopped = await finds('web', /^service web has exited/)
     await follow(stopped, 1)
     await follow(stopped)
     await isFine('web')

@@ -17,6 +17,9 @@ export const nodes = computed(() =>
 export const services = computed(() =>
   [...tables.service.value.values()].sort((a, b) => byName(serviceName(a), serviceName(b))),
 )
+/** The names of the services that have an open problem. */
+export const troubled = computed(() => new Set(swarm.value?.problems.flatMap(({ services }) => services)))
+
 export const stateOf = computed(
   () =>
     new Map((swarm.value?.services ?? []).map((state): [string, ServiceState] => [state.serviceId, state])),

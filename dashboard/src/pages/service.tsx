@@ -9,16 +9,15 @@ import { usageOfService, useUsage } from '../api/usage.js'
 import { useLoaded } from '../api/use.js'
 import { lastRunText, nextRunText } from '../model/cron.js'
 import { ago, bytes, count, cpus, shortImage } from '../model/format.js'
-import { isSettled, markOfState } from '../model/marks.js'
+import { isSettled } from '../model/marks.js'
 import { hasFailed, isActive, slotsOf } from '../model/slots.js'
 import { momentOf, momentOfRevision, timeline } from '../model/timeline.js'
 import { Charts } from '../parts/charts.js'
 import { ask, mayAct } from '../parts/dialog.js'
 import { showLogs } from '../parts/drawer.js'
-import { State } from '../parts/mark.js'
 import { Slots } from '../parts/slots.js'
 import { Timeline } from '../parts/timeline.js'
-import { Problems } from '../parts/problems.js'
+import { Problems, ServiceMark } from '../parts/problems.js'
 import { Why } from '../parts/why.js'
 import { navigate } from '../router.js'
 import { stackOf } from './services.js'
@@ -47,7 +46,7 @@ function Details({ service }: { readonly service: Service }) {
     <>
       <header>
         <h1>{serviceName(service)}</h1>
-        {state !== undefined && <State mark={markOfState[state.state]}>{state.state}</State>}
+        {state !== undefined && <ServiceMark {...state} />}
         <div class="buttons">
           <button type="button" onClick={() => showLogs({ service: id })}>
             Logs

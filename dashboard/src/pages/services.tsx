@@ -4,12 +4,11 @@ import { usageOfService, useUsage } from '../api/usage.js'
 import { swarm } from '../api/live.js'
 import { cronSummary } from '../model/cron.js'
 import { shortImage } from '../model/format.js'
-import { markOfState } from '../model/marks.js'
 import { slotsOf } from '../model/slots.js'
 import { UsageWarnings } from '../parts/charts.js'
 import { Dots } from '../parts/dots.js'
 import { Filter, matchesFilter } from '../parts/filter.js'
-import { State } from '../parts/mark.js'
+import { ServiceMark } from '../parts/problems.js'
 import { usageColumns } from '../parts/meter.js'
 import { Table, type Column } from '../parts/table.js'
 
@@ -25,7 +24,7 @@ const columns: readonly Column<Service>[] = [
     title: 'State',
     cell: ({ ID }) => {
       const state = stateOf.value.get(ID)
-      return state === undefined ? '…' : <State mark={markOfState[state.state]}>{state.state}</State>
+      return state === undefined ? '…' : <ServiceMark {...state} />
     },
   },
   {

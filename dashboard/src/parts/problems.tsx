@@ -1,10 +1,10 @@
 import type { ComponentChildren } from 'preact'
-import { now } from '../api/derived.js'
+import { now, troubled } from '../api/derived.js'
 import { call } from '../api/http.js'
 import { refreshStatus, swarm } from '../api/live.js'
 import type { Problem, ServiceState } from '../api/types.js'
 import { ago } from '../model/format.js'
-import { markOfState } from '../model/marks.js'
+import { isSettled, markOfState } from '../model/marks.js'
 import { Changes } from './changes.js'
 import { Command } from './copy.js'
 import { ask, mayAct, type Action } from './dialog.js'
@@ -33,6 +33,12 @@ export function Problems({ matches = () => true }: { readonly matches?: (problem
       })}
     </ul>
   )
+}
+
+/** Shows a service's state. A service with a problem never looks settled. */
+export function ServiceMark({ serviceName, state }: ServiceState) {
+  if (isSettled(state) && troubled.value.has(serviceName)) return <State mark="fail">problem</State>
+  return <State mark={markOfState[state]}>{state}</State>
 }
 
 function Item({ problem, children }: { readonly problem: Problem; readonly children: ComponentChildren }) {

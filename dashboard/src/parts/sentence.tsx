@@ -1,4 +1,5 @@
 import type { ComponentChildren } from 'preact'
+import { troubled } from '../api/derived.js'
 import { swarm } from '../api/live.js'
 import type { StateName, SwarmState } from '../api/types.js'
 import { count } from '../model/format.js'
@@ -12,7 +13,9 @@ export function Sentence() {
   const state = swarm.value
   if (state === undefined) return <p class="sentence">Asking the managers…</p>
   const { services, problems, acknowledged, hasLeader, managers, downNodes, disconnectedNodes } = state
-  const settled = services.filter((service) => isSettled(service.state)).length
+  const settled = services.filter(
+    (service) => isSettled(service.state) && !troubled.value.has(service.serviceName),
+  ).length
   return (
     <p class="sentence" role="status">
       <MarkIcon mark={worstMark(state)} />

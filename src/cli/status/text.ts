@@ -37,7 +37,13 @@ export function statusText({ summary, services, problems, acknowledged }: SwarmS
   const rows = services
     .filter(({ lastChange, cron }) => (all && cron === undefined) || lastChange !== undefined)
     .flatMap(({ serviceName, state, reason, running, desired, lastChange }) => {
-      const first = [serviceName, state, `${running} of ${desired}`, reason]
+      const [problem] = reason === '' ? problems.filter((one) => one.services.includes(serviceName)) : []
+      const first = [
+        serviceName,
+        problem ? 'problem' : state,
+        `${running} of ${desired}`,
+        problem?.text ?? reason,
+      ]
       return lastChange === undefined ? [first] : [first, ['', '', '', lastChangeText(lastChange)]]
     })
   const header = ['SERVICE', 'STATE', 'RUNNING', 'REASON, AND THE LAST CHANGE']

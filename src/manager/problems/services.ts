@@ -38,7 +38,7 @@ function unsettled(facts: ProblemFacts, service: Service, current: ServiceState)
   return {
     id: problemId('service', id, specVersion, state, running, cron?.lastRun?.iteration, waysOut?.[0]?.text),
     kind: 'service',
-    text: `service ${name} is ${state}: ${reason}`,
+    text: `service ${name} ${state === 'exited' ? 'has' : 'is'} ${state}: ${reason}`,
     advice: waysOut ?? usualAdvice(facts, service, current),
     services: [name],
   }

@@ -55,7 +55,7 @@ export class Honesty {
     )
     await create('hangs', {}, { Labels: { 'skep.cron': '* * * * *' }, Mode: { ReplicatedJob: {} } })
     await cluster.attempt('run hangs', () => control.runJob({ id: 'hangs' }))
-    const exit = `${world.chance.pick([1])}@3s`
+    const exit = `${world.chance.pick([0, 1])}@3s`
     await create(
       'exits',
       { Labels: { 'skep.sim.exit': exit } },

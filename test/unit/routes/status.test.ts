@@ -110,6 +110,20 @@ test('a service or stack has only its own problems, and a stack also those of it
   assert.deepEqual([await kinds('shop'), await kinds('shop_web')], [['data-left-behind'], []])
 })
 
+test('the text never calls a service with a problem converged', async (t) => {
+  const tested = await swarm(t)
+  await tested.store.update((tx) => {
+    const { id } = ensureCopy(tx, { type: 'volume', source: 'data' }, 'b')
+    tx.update('localVolumes', id, { leftBy: ['shop_web.1'] })
+  })
+  const text = statusText(await statusOf(tested, 'shop'), true)
+  assert.match(
+    text,
+    /^1 problem · 0 of 1 services converged[^]*^shop_web +problem +1 of 1 +shop_web.1 moved/m,
+  )
+  assert.match(text, /^ +skep volume use data b\n.*\n +skep volume forget data --node b$/m)
+})
+
 test('an acknowledged problem stays visible, and an unknown one is refused', async (t) => {
   const tested = await swarm(t)
   const acknowledge = async (id: string) =>
