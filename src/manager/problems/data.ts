@@ -162,13 +162,15 @@ function forget(view: View, { source, nodeId, hostname }: Copy): Advice {
   }
 }
 
-/** Finds the volume moves that must retry a step, and those that failed and were not tried again. */
+/** Finds the volume moves that must retry a step or have lost a node, and those that failed and were not tried again. */
 export function moveProblems(view: View): readonly Problem[] {
   const moves = view.volumeMoves.unsorted()
   const isRetried = ({ volumes, createdAtMs }: VolumeMove) =>
     moves.some((other) => other.createdAtMs > createdAtMs && other.volumes.some((v) => volumes.includes(v)))
   return moves.flatMap((move): Problem | readonly [] => {
-    const { id, volumes, from, to, state, error, replace } = move
+    const { id, volumes, from, to, state, replace } = move
+    const lost = [from, to].find(({ nodeId }) => (view.nodes.get(nodeId)?.status.state ?? 'down') === 'down')
+    const error = move.error ?? (lost && `node ${lost.hostname} is down`)
     const isStuck = !hasEnded(move) && error !== undefined
     if (!isStuck && (state !== 'failed' || isRetried(move))) return []
     const [name = ''] = volumes
