@@ -4,6 +4,8 @@ import { logTail } from './log-tail.js'
 import { readTimeoutMs, type DeployTimeout } from './timeout.js'
 import { DeployProgress, type Expected, type Outcome } from './progress.js'
 
+type Status = Pick<SwarmState, 'services' | 'problems'>
+
 /**
  * Prints the progress of a deployment's services until all are stable or one has failed.
  * @param name the stack, or a single service.
@@ -20,24 +22,16 @@ export async function follow(
   const progress = new DeployProgress(expected)
   do {
     await timeout.pause()
-    const { services, problems } = await timeout.ask(() => statusOf(api, name))
-    const { lines, outcome, failed } = progress.step(services, timeout.nowMs)
+    const status = await timeout.ask(() => statusOf(api, name))
+    const { lines, outcome, failed } = progress.step(status.services, timeout.nowMs)
     for (const line of lines) print(line)
     for (const service of failed) {
       for (const line of await logTail(api, service)) console.error(line)
-      if (services.some(({ serviceName, state }) => serviceName === service && state === 'exited'))
+      if (status.services.some(({ serviceName, state }) => serviceName === service && state === 'exited'))
         console.error(oneShotText(service))
     }
     if (outcome === 'failed') return outcome
-    if (outcome === undefined) continue
-    // The deployment has just seen its services become stable, while the status remembers a failure for a while.
-    const isWatched = (service: string) =>
-      expected.some(({ name }) => name === service) &&
-      services.some(({ serviceName, cron }) => serviceName === service && cron === undefined)
-    const left = problems.filter(({ kind, services: names }) => kind !== 'service' || !names.some(isWatched))
-    if (left.length === 0) return outcome
-    console.error([...problemLines(left), '', `${name} is deployed, but needs attention`].join('\n'))
-    return 'troubled'
+    if (outcome === 'converged') return conclude(name, expected, status)
   } while (!timeout.isOver)
   console.error(`${name} has not converged in time; 'skep status ${name}' says why`)
   return 'late'
@@ -52,10 +46,23 @@ function oneShotText(name: string): string {
   ].join('\n')
 }
 
-async function statusOf(
-  api: Pick<DaemonClient, 'json'>,
+/** Prints the problems that remain after all services have become stable. */
+function conclude(
   name: string,
-): Promise<Pick<SwarmState, 'services' | 'problems'>> {
+  expected: readonly Expected[],
+  { services, problems }: Status,
+): 'converged' | 'troubled' {
+  // The deployment has just seen these services stay up, while the status remembers a failure for a while.
+  const isWatched = (service: string) =>
+    expected.some((one) => one.name === service) &&
+    services.some(({ serviceName, cron }) => serviceName === service && cron === undefined)
+  const left = problems.filter(({ kind, services: names }) => kind !== 'service' || !names.some(isWatched))
+  if (left.length === 0) return 'converged'
+  console.error([...problemLines(left), '', `${name} is deployed, but needs attention`].join('\n'))
+  return 'troubled'
+}
+
+async function statusOf(api: Pick<DaemonClient, 'json'>, name: string): Promise<Status> {
   const path = `/skep/v1/status?name=${encodeURIComponent(name)}`
   try {
     const signal = AbortSignal.timeout(readTimeoutMs)
