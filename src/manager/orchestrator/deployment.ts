@@ -80,8 +80,9 @@ export function runsStably({ spec }: Service, task: Task, nowMs: number): boolea
   return isRunning(task) && nowMs - statusTimeMs(task) >= monitorPeriodMs(spec.UpdateConfig)
 }
 
-function withoutUpdateStatus({ updateStatus: _, ...service }: Service): Service {
-  return service
+function withoutUpdateStatus(service: Service): Service {
+  const { updateStatus: _, ...rest } = service
+  return rest
 }
 
 function awaitsRestart(task: Task): boolean {
@@ -89,7 +90,8 @@ function awaitsRestart(task: Task): boolean {
 }
 
 /** Whether a rollout replaces the slot's task, now or once the service no longer waits for others. */
-function needsUpdate(view: View, { waitsFor: _, ...service }: Service, slot: RolloutSlot): boolean {
+function needsUpdate(view: View, waiting: Service, slot: RolloutSlot): boolean {
+  const { waitsFor: _, ...service } = waiting
   return !isJob(service.spec) && needOf(slot, { service, nodeOf: (id) => view.nodes.get(id) }) === 'update'
 }
 

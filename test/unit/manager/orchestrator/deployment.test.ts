@@ -130,7 +130,7 @@ for (const Condition of ['none', 'any']) {
     const onNode = () => shop.h.tasks(shop.id('db')).find(({ nodeId }) => nodeId === node)
     await shop.h.until('a second task', () => onNode() !== undefined)
     await shop.h.write((tx) => {
-      const { id = '', status } = onNode() ?? assert.fail()
+      const { id, status } = onNode() ?? assert.fail()
       tx.update('tasks', id, { status: { ...status, state: TaskState.Rejected } })
       tx.update('nodes', node, { spec: { Availability: 'active', Labels: { old: 'true' } } })
     })
@@ -223,10 +223,10 @@ test('a service of docker stack deploy gets the default restart policy only if i
   const specOf = (name: string) => shop.h.service(shop.id(name)).spec
   await shop.deploy('1', '1')
   for (const name of ['db', 'web']) {
-    await shop.h.updateService(
-      shop.id(name),
-      ({ TaskTemplate: { RestartPolicy: _, ...TaskTemplate } = {}, ...spec }) => ({ ...spec, TaskTemplate }),
-    )
+    await shop.h.updateService(shop.id(name), (spec) => {
+      const { RestartPolicy: _, ...TaskTemplate } = spec.TaskTemplate ?? {}
+      return { ...spec, TaskTemplate }
+    })
   }
   await shop.h.run(60_000)
   await endOne(shop, 'db', TaskState.Complete)
