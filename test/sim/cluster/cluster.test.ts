@@ -29,6 +29,8 @@ test(`${seeds} seeds break no invariant, and every swarm converges`, async (t) =
   const expected = [
     'acknowledged writes',
     'starts of the database',
+    'pruned volumes',
+    'second writers',
     'discoveries',
     'measured tasks',
     'repeated deployments',
@@ -90,6 +92,11 @@ const pastFaults: Readonly<Record<string, { patch: Patch; until: RegExp; from: n
   'join returns before the manager has its vote': {
     patch: ['node/node.js', '.replica.hasVote === false', '.replica.hasVote === null'],
     until: /has joined, but has no vote/,
+    from: 1,
+  },
+  'a node starts a task on a volume that was pruned': {
+    patch: ['model/data-check.js', 'if (!facts.exists)', 'if (false)'],
+    until: /its volume was created again/,
     from: 1,
   },
   'a leader that leaves stays as a dead voter': {

@@ -5,6 +5,7 @@ import { TaskState } from '../../../src/model/task-state.js'
 import type { RaftStatus } from '../../../src/raft/index.js'
 import type { View } from '../../../src/store/schema.js'
 import { stateHash } from '../../../src/store/state-hash.js'
+import type { SimVolume } from '../../../src/worker/engine/sim/volumes.js'
 import type { Cluster } from './cluster.js'
 import { proxyName } from './discovery.js'
 import type { Machine } from './machine.js'
@@ -27,6 +28,10 @@ export class Invariants {
   /** The iteration of the backup job, by the minute in which it started. */
   readonly #cronRuns = new Map<number, number>()
   #dataHost: string | undefined
+  /** The volume with the database's newest data. A volume that is created again is another object. */
+  #data: SimVolume | undefined
+  /** The volumes that existed when the user chose an empty start. */
+  #oldCopies: readonly (SimVolume | undefined)[] = []
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster
@@ -36,6 +41,12 @@ export class Invariants {
   /** The machine with the database's newest data. */
   get dataHost(): string | undefined {
     return this.#dataHost
+  }
+
+  /** The user gives up the database's data. */
+  noteEmptyStart(): void {
+    this.#dataHost = this.#data = undefined
+    this.#oldCopies = this.#cluster.machines.map(({ engine }) => engine.volumes.get(volumeName))
   }
 
   noteWrite(name: string): void {
@@ -62,12 +73,32 @@ export class Invariants {
       if (service !== databaseName && service !== backupName) return
       this.#cluster.observe()
       this.#cluster.world.count(service === backupName ? 'cron runs' : 'starts of the database')
-      this.#dataHost ??= machine.name
-      if (this.#dataHost !== machine.name)
-        this.#cluster.world.fail(
-          new Error(`${service} starts on ${machine.name}, but its data is on ${this.#dataHost}`),
-        )
+      const fault = this.#dataFault(machine, spec.name)
+      if (fault !== undefined)
+        this.#cluster.world.fail(new Error(`${service} starts on ${machine.name}, but ${fault}`))
     })
+  }
+
+  /** The data rule: a task starts only on the data that its slot last wrote, and nobody else writes there. */
+  #dataFault({ name, engine }: Machine, container: string): string | undefined {
+    const volume = engine.volumes.get(volumeName)
+    this.#dataHost ??= name
+    this.#data ??= volume
+    if (this.#dataHost !== name) return `its data is on ${this.#dataHost}`
+    if (this.#data !== volume) return 'its volume was created again'
+    if (this.#oldCopies.includes(volume)) return 'that volume is an old copy'
+    // The backup job shares the volume on purpose.
+    const isServer = (other: string) => !other.startsWith(backupName)
+    const writer = engine
+      .containers()
+      .find(
+        ({ spec, state }) =>
+          state === 'running' &&
+          spec.name !== container &&
+          spec.volumes.includes(volumeName) &&
+          isServer(spec.name),
+      )
+    return writer && isServer(container) ? `${writer.spec.name} writes there too` : undefined
   }
 
   #check(): void {
@@ -110,6 +141,7 @@ export class Invariants {
         .filter((one) => one.spec.name.startsWith(databaseName) && one.state === 'running')
       assert.equal(users?.length, 0, `the database still runs on ${from.hostname} after its data has moved`)
       this.#dataHost = to.hostname
+      this.#data = undefined
     }
   }
 }

@@ -95,7 +95,7 @@ export class Operator {
   }
 
   deployDatabase(): Promise<unknown> {
-    const Labels = { [stackLabel]: 'db', 'skep.sticky': 'require' }
+    const Labels = { [stackLabel]: 'db' }
     const Mounts = [{ Type: 'volume', Source: volumeName, Target: '/data' }]
     const service = this.#service(databaseName, Labels, 1, { ContainerSpec: { Mounts } })
     return this.#deploy('db', {
@@ -110,7 +110,7 @@ export class Operator {
 
   /** Deploys a job that reads the database's volume every minute. */
   deployBackup(): Promise<unknown> {
-    const Labels = { [stackLabel]: 'backup', 'skep.cron': '* * * * *', 'skep.sticky': 'require' }
+    const Labels = { [stackLabel]: 'backup', 'skep.cron': '* * * * *' }
     const Mounts = [{ Type: 'volume', Source: volumeName, Target: '/data' }]
     const ContainerSpec = {
       Image: 'app:1',

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { haveAccidents } from './accidents.js'
 import type { Build } from './builds.js'
 import type { Cluster } from './cluster.js'
 import { unfinishedWork } from './convergence.js'
@@ -70,6 +71,7 @@ export class Scenario {
       await (kind === 0 ? this.#leave() : kind === 1 ? this.#missRotation() : this.#changeUnderFaults())
     }
     await this.#converge()
+    if (!this.#usesTimers) await haveAccidents(this.#cluster, this.#invariants, () => this.#converge())
     const checkRead = this.#invariants.beginRead()
     for (const { view } of this.#cluster.managers) checkRead(view)
     await this.#discovery.checkAtRest()
