@@ -83,6 +83,8 @@ export interface DataPathService {
   readonly id: string
   /** The service's name and its aliases in this network. */
   readonly names: readonly string[]
+  /** Set if the service stands for one container of Compose. Inside its tasks, `names` resolve to the task itself. */
+  readonly isOneContainer?: true
   /** Empty in endpoint mode `dnsrr`, where names resolve directly to the containers. */
   readonly virtualIps: readonly string[]
   /** The ports that all nodes publish for the service. Empty except in the ingress network. */

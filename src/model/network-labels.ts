@@ -8,11 +8,14 @@ import { SwarmError } from './errors.js'
 export interface NetworkLabels extends ServiceNetworkOptions {
   /** How long a container keeps running after it is taken out of load balancing, so that open requests can finish. */
   readonly drainDelayMs: number
+  /** The name of the Compose container that the service stands for. */
+  readonly containerName?: string
 }
 
 type Labels = Readonly<Record<string, string>>
 type Reader = (value: string) => Partial<NetworkLabels> | undefined
 
+export const containerNameLabel = 'skep.container-name'
 export const publishAddrLabel = 'skep.publish-addr'
 
 const balancings = ['roundrobin', 'sourcehash'] as const
@@ -25,6 +28,10 @@ const maxPublishAddresses = 32
 
 /** The parser of each label. `expected` describes the valid values in error messages. */
 const readers: Readonly<Record<string, { readonly expected: string; readonly read: Reader }>> = {
+  [containerNameLabel]: {
+    expected: 'a name of letters, digits, dots, dashes and underscores',
+    read: (containerName) => (/^[\w.-]+$/.test(containerName) ? { containerName } : undefined),
+  },
   'skep.drain-delay': {
     expected: 'a duration of at most 1h such as 10s',
     read(value) {

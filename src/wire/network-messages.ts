@@ -79,6 +79,7 @@ const ServiceSchema = typed<DataPathService>(
   Type.Object({
     id: Type.String(),
     names: Type.Array(Type.String()),
+    isOneContainer: Type.Optional(Type.Literal(true)),
     virtualIps: Type.Array(AddressSchema),
     ports: Type.Array(PortConfigSchema),
     options: Type.Object({

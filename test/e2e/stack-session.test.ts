@@ -126,7 +126,7 @@ describe('a team deploys its shop', { skip: needs('cli', 'engine') }, () => {
     const before = await tasks('old')
     const { code, stdout, stderr } = await skep({ skepd }, ['deploy', 'old', '-c', file])
     assert.equal(code, 0, stderr)
-    assert.match(stdout, /^= +service +old_web$/m)
+    assert.match(stdout, /^~ +service +old_web +Labels\[skep.container-name\]: \+ old-web-1$/m)
     assert.equal(await tasks('old'), before)
   })
 })

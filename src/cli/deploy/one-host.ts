@@ -46,18 +46,23 @@ export function onOneHost(
     return { services, notes }
   }
 
-  const pinned = ({ TaskTemplate: task, ...spec }: ServiceSpec): ServiceSpec => ({
-    ...spec,
-    TaskTemplate: { ...task, Placement: { ...task?.Placement, Constraints: [constraint] } },
-  })
   return {
-    services: services.map((spec) => (members.includes(spec) && isMovable(spec) ? pinned(spec) : spec)),
+    services: services.map((spec) =>
+      members.includes(spec) && isMovable(spec) ? withConstraint(spec, constraint) : spec,
+    ),
     notes: members.map((spec) =>
       isMovable(spec)
         ? `${spec.Name}: stays on the manager that first deployed it, because ${reasonOf(spec)}`
         : `${spec.Name}: may need the manager, because ${reasonOf(spec)}, but runs on the node that has its data. 'skep volume move' moves a volume`,
     ),
   }
+}
+
+export function withConstraint(
+  { TaskTemplate: task, ...spec }: ServiceSpec,
+  constraint: string,
+): ServiceSpec {
+  return { ...spec, TaskTemplate: { ...task, Placement: { ...task?.Placement, Constraints: [constraint] } } }
 }
 
 /** Returns why a service must run on the stack's shared node, or undefined if it has no such need of its own. */
@@ -78,7 +83,7 @@ function hostReasonOf(spec: ServiceSpec, services: readonly ServiceSpec[]): stri
  * True if one of the `deployed` services holds data that this service needs, either because it is the same service or
  * because they share volumes. Pinning this service away from that data would keep its tasks from starting.
  */
-function hasDataIn(
+export function hasDataIn(
   spec: ServiceSpec,
   deployed: readonly DeployedService[],
   services: readonly ServiceSpec[],
@@ -97,7 +102,7 @@ function hasDataIn(
   )
 }
 
-function readsSocket({ Labels, TaskTemplate: task }: ServiceSpec): boolean {
+export function readsSocket({ Labels, TaskTemplate: task }: ServiceSpec): boolean {
   // With the `skep.api` label, the service gets Skep's read-only API in place of the real Docker socket. That API
   // returns the same data on every node, so the service can run anywhere.
   if (usesDiscovery(Labels)) return false
@@ -108,7 +113,7 @@ function readsSocket({ Labels, TaskTemplate: task }: ServiceSpec): boolean {
  * True if a reverse proxy may discover the service. Traefik and others read container labels, and nginx-proxy reads
  * `VIRTUAL_HOST`.
  */
-function isDiscoverable({ TaskTemplate: task }: ServiceSpec): boolean {
+export function isDiscoverable({ TaskTemplate: task }: ServiceSpec): boolean {
   const { Labels = {}, Env = [] } = task?.ContainerSpec ?? {}
   return (
     Object.keys(Labels).some((name) => name !== stackLabel) ||

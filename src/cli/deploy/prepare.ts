@@ -25,6 +25,7 @@ import { findAnonymousData, keepVolumes, readImageVolumes } from './image-volume
 import { ManagerImages } from './manager-images.js'
 import { onOneHost } from './one-host.js'
 import { pinImages } from './pin-images.js'
+import { besideProxies, readSurroundings } from './proxies.js'
 import { checkPrune } from './refusals.js'
 import { unusedText, type DeployPlan } from './text.js'
 
@@ -68,6 +69,8 @@ export async function withPreparedStack<T>(
   const located = [...deployed, ...(await servicesWithFoundData(converted.services, swarm.NodeID, facts))]
   const hosted = onOneHost(converted.services, located, swarm.NodeID)
   const placed = await placeBinds(project, hosted.services, facts)
+  const surroundings = await readSurroundings(api, name, placed.services)
+  const proxied = besideProxies(placed.services, located, swarm.NodeID, surroundings)
   const stackOf = (services: readonly ServiceSpec[]) => ({
     ...converted,
     secrets: [...converted.secrets, ...placed.secrets],
@@ -80,7 +83,7 @@ export async function withPreparedStack<T>(
     return (await api.json('POST', path, { json: stackOf(services) })) as DeployPlan
   }
   // Builds are slow, so fail early: have the swarm validate the stack in a dry run first.
-  if (builds.length > 0) await planOf(placed.services)
+  if (builds.length > 0) await planOf(proxied.services)
 
   const images = new ManagerImages(api)
   const builder = new Builder(images, project.positions, dockerEnvironment(options.host, process.env))
@@ -91,9 +94,9 @@ export async function withPreparedStack<T>(
   let keepsTags = false
   try {
     await builder.build(needed)
-    const anonymous = await findAnonymousData(images, placed.services, deployed)
+    const anonymous = await findAnonymousData(images, proxied.services, deployed)
     const anonymousOf = ({ Name }: ServiceSpec) => anonymous.get(Name) ?? []
-    const labelled = placed.services.map((spec) => withImageLabel(spec, local))
+    const labelled = proxied.services.map((spec) => withImageLabel(spec, local))
     const { services, withheld } = await pinImages(api, labelled, {
       known,
       pulls: (spec) => options.pull || pullsAlways(project, spec),
@@ -113,7 +116,7 @@ export async function withPreparedStack<T>(
       ),
     )
     const result = await use(stackOf(kept.map(({ spec }) => spec)), {
-      notes: [...hosted.notes, ...placed.notes, ...kept.flatMap(({ notes }) => notes)],
+      notes: [...hosted.notes, ...placed.notes, ...proxied.notes, ...kept.flatMap(({ notes }) => notes)],
       withheld,
       leaveData: [...leaveData, ...placed.leaveData],
     })

@@ -16,8 +16,14 @@ const images: Readonly<Record<string, readonly string[]>> = {
   wrapped: ['ENTRYPOINT ["env", "WRAPPED=yes"]', 'CMD ["sleep", "1d"]'],
 }
 
-/** `get NAME` prints the host name of the container that responds at NAME, or `nothing`. */
-const functions = 'get() { busybox timeout 5 busybox wget -Y off -qO- "http://$1/hostname" || echo nothing; }'
+/**
+ * `get NAME` prints the host name of the container that responds at NAME, or `nothing`. `listens NAME PORT` starts such
+ * a server at the address of NAME, and fails if the container does not have that address.
+ */
+const functions = [
+  'get() { busybox timeout 5 busybox wget -Y off -qO- "http://$1/hostname" || echo nothing; }',
+  'listens() { busybox httpd -h /etc -p "$(ping -c1 -W1 $1 | grep -Eom1 "[0-9.]{7,}" | head -n1):$2"; }',
+].join('; ')
 
 /** Describes one of the two ways to run Compose projects: Docker Compose or Skep. */
 interface Way {

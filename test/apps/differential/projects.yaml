@@ -20,8 +20,8 @@ projects:
       { services: { a: { deploy: *node2 }, b: { container_name: my_db.1, hostname: bee, deploy: *node3 } } }
     sees: [[a, get my_db.1, bee]]
   generated:
-    compose: { services: { a: { environment: [DB=generated-b-1] }, b: { hostname: bee } } }
-    sees: [[a, get $DB, bee]]
+    compose: { services: { a: {}, b: { hostname: bee } } }
+    sees: [[a, get generated-b-1, bee]]
   links:
     compose:
       { services: { a: { links: ['b:database'], deploy: *node2 }, b: { hostname: bee, deploy: *node3 } } }
@@ -40,25 +40,18 @@ projects:
   domain:
     compose: { services: { a: {}, b: { hostname: mail, domainname: example.test } } }
     sees: [[b, hostname -f, mail.example.test], [a, get mail | cut -d. -f1, mail]]
-  own-name:
+  own-names:
     compose:
-      {
-        services:
-          {
-            a: {},
-            kafka:
-              {
-                environment: ['LISTEN=kafka:80'],
-                command:
-                  [
-                    sh,
-                    -c,
-                    'httpd -f -h /etc -p $$(ping -c1 $${LISTEN%:*} | grep -Eom1 "[0-9.]{7,}" | head -n1):80',
-                  ],
-              },
-          },
-      }
-    sees: [[a, get kafka | grep -c nothing || true, '0']]
+      services:
+        a: { deploy: *node2 }
+        b: { container_name: hub, hostname: bee, networks: { default: { aliases: [www] } }, deploy: *node3 }
+    sees:
+      - [b, 'listens b 81 && listens hub 82 && listens www 83 && listens bee 84 && echo yes', 'yes']
+      - [a, 'listens own-names-a-1 81 && echo yes', 'yes']
+      - [a, 'get hub:82', bee]
+  joinable:
+    compose: { services: { b: { hostname: bee, deploy: *node3 } } }
+    sees: [[host, 'docker run --rm --network joinable_default app wget -Y off -qO- b/hostname', bee]]
   extra-hosts:
     compose:
       services:

@@ -34,14 +34,21 @@ export function applyNetwork(
   const owner = stackOf(existing)
   if (owner !== stack && isNamedAfter(stack, name)) throw nameConflict('network', name, owner)
   checkSameSettings(existing, spec)
+  const { Labels = {}, Attachable = false } = spec
+  const isAttachable = existing.spec.Attachable ?? false
   if (owner !== stack) {
-    const note = `shared: it belongs to ${owner === undefined ? 'no stack' : `stack ${owner}`}`
+    const shared = `shared: it belongs to ${owner === undefined ? 'no stack' : `stack ${owner}`}`
+    const note = Attachable && !isAttachable ? `${shared}, and only services can join it` : shared
     return { kind: 'network', name, action: 'keep', note }
   }
-  if (isDeepStrictEqual(existing.spec.Labels, spec.Labels)) return { kind: 'network', name, action: 'keep' }
+  const changed = [
+    ...(isDeepStrictEqual(existing.spec.Labels, spec.Labels) ? [] : ['labels']),
+    ...(Attachable === isAttachable ? [] : [`attachable: ${isAttachable} -> ${Attachable}`]),
+  ]
+  if (changed.length === 0) return { kind: 'network', name, action: 'keep' }
   validateNetworkSpec(spec, true)
-  tx.update('networks', existing.id, { spec: { ...existing.spec, Labels: spec.Labels ?? {} } })
-  return { kind: 'network', name, action: 'update', note: 'labels' }
+  tx.update('networks', existing.id, { spec: { ...existing.spec, Labels, Attachable } })
+  return { kind: 'network', name, action: 'update', note: changed.join(', ') }
 }
 
 function checkSameSettings({ spec: existing }: Network, desired: NetworkSpec): void {
@@ -64,7 +71,6 @@ function settingsOf(spec: NetworkSpec): Readonly<Record<string, unknown>> {
     driver: spec.Driver,
     driver_opts: spec.Options ?? {},
     internal: spec.Internal ?? false,
-    attachable: spec.Attachable ?? false,
     enable_ipv4: spec.EnableIPv4 ?? true,
     enable_ipv6: spec.EnableIPv6 ?? false,
     'ipam.driver': spec.IPAM?.Driver || 'default',

@@ -144,10 +144,13 @@ export function serviceRow(
   const aliases = joinedNetworks(spec).flatMap(({ Target, Aliases = [] }) =>
     Target === networkId ? Aliases : [],
   )
-  const { drainDelayMs: _forManagers, ...options } = networkLabelsOf(spec.Labels)
+  const { drainDelayMs: _forManagers, containerName, ...options } = networkLabelsOf(spec.Labels)
+  const ownName = ingress ? undefined : containerName
+  const isOneContainer = ownName !== undefined && (spec.Mode?.Replicated?.Replicas ?? 1) <= 1
   return {
     id,
-    names: [...new Set([spec.Name ?? '', ...aliases])].filter((name) => name !== ''),
+    names: [...new Set([spec.Name ?? '', ...aliases, ownName ?? ''])].filter((name) => name !== ''),
+    ...(isOneContainer && { isOneContainer }),
     virtualIps: endpoint.virtualIPs.flatMap((virtualIp) =>
       virtualIp.networkId === networkId && virtualIp.addr !== '' ? [withoutPrefix(virtualIp.addr)] : [],
     ),

@@ -316,7 +316,11 @@ test('a shipped mount becomes a secret, and the other fields of the service stay
   ])
   assert.deepEqual([Image, Mounts], ['a:latest', [{ Type: 'volume', Target: '/cache' }]])
   assert.deepEqual(Labels, { own: '1', [stackLabel]: 'shop', [shippedFilesLabel]: '["/a","/b"]' })
-  assert.deepEqual(placed.services[0]?.Labels, { [stackLabel]: 'shop', [stackImageLabel]: 'a' })
+  assert.deepEqual(placed.services[0]?.Labels, {
+    [stackLabel]: 'shop',
+    [stackImageLabel]: 'a',
+    'skep.container-name': 'shop-s0-1',
+  })
   assert.match(src?.Name ?? '', /^shop_src-[0-9a-f]{6}$/)
   assert.deepEqual(src?.Labels, { [stackLabel]: 'shop' })
 })

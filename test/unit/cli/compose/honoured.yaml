@@ -102,7 +102,7 @@ networks:
     name: a
     driver_opts: { a: b }
     internal: true
-    attachable: true
+    attachable: false
     enable_ipv4: true
     enable_ipv6: true
     labels: [a=1]

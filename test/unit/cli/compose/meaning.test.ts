@@ -68,18 +68,31 @@ test('a bridge becomes an overlay, and its default address applies to the ports'
   )
 })
 
-test('container names and links become aliases', () => {
+test('container names become labels, and links become aliases', () => {
   const { services } = stackWith(
-    'container_name: front, links: ["b:database"], command: ping shop-c-1',
+    'container_name: front, links: ["b:database"]',
     `  b: { image: busybox, networks: [default, other] }
   c: { image: busybox, hostname: mail, domainname: example.com }
 networks: { other: }`,
   )
   assert.deepEqual(
     services.map(({ TaskTemplate: task }) => task?.Networks?.map(({ Aliases }) => Aliases?.join())),
-    [['front,a'], ['database,b', 'b'], ['shop-c-1,mail,c']],
+    [['a'], ['database,b', 'b'], ['mail,c']],
+  )
+  assert.deepEqual(
+    services.map(({ Labels }) => Labels?.['skep.container-name']),
+    ['front', 'shop-b-1', 'shop-c-1'],
   )
   assert.equal(services[2]?.TaskTemplate?.ContainerSpec?.Hostname, 'mail.example.com')
+})
+
+test('any container may join a network that is a bridge in Compose, unless the file forbids it', () => {
+  const { networks } = stackWith(
+    'networks: [default, bridged, closed, overlay]',
+    'networks: { bridged: { driver: bridge }, closed: { attachable: false }, overlay: { driver: overlay } }',
+  )
+  const attachable = networks.flatMap(({ Name, Attachable }) => (Attachable === true ? String(Name) : []))
+  assert.deepEqual(attachable.sort(), ['shop_bridged', 'shop_default'])
 })
 
 test('a name with a dot becomes an alias', () => {
@@ -99,15 +112,6 @@ test('long names are shortened, and stay different', () => {
   const long = (end: string) => `  ${'x'.repeat(58)}${end}: { image: busybox }\n`
   const names = stackWith('', long('') + long('1') + long('2')).services.map(({ Name = '' }) => Name)
   assert.deepEqual([new Set(names).size, ...names.map(({ length }) => length)], [4, 6, 63, 63, 63])
-})
-
-test('a single-replica service whose settings contain its own NAME:PORT gets NAME as its host name', () => {
-  const listens = 'environment: ["LISTENERS=PLAINTEXT://a:9092"]'
-  const all = [listens, `${listens}, scale: 2`, `${listens}, hostname: own`, 'command: ping data:80']
-  assert.deepEqual(
-    all.map((keys) => containerWith(keys).Hostname),
-    ['a', undefined, 'own', undefined],
-  )
 })
 
 test('a service with network_mode none gets its own internal network', () => {
@@ -463,7 +467,7 @@ test('the alias of a link must not name another service in a shared network', ()
     )
   for (const keys of ['container_name: db, networks: [y]', 'networks: { y: { aliases: [db] } }'])
     assert.throws(() => link(keys), /db would name both b and c/)
-  assert.deepEqual(link('container_name: db, networks: [z]'), ['a a a', 'db,b db,b', 'db,c'])
+  assert.deepEqual(link('container_name: db, networks: [z]'), ['a a a', 'db,b db,b', 'c'])
   // A link without an alias adds no name, so it causes no conflict.
   assert.deepEqual(link('networks: { y: { aliases: [b] } }', 'b'), ['a a a', 'b b', 'b,c'])
 })
@@ -471,12 +475,7 @@ test('the alias of a link must not name another service in a shared network', ()
 const hostnames: readonly (readonly [keys: string, hostname: string | undefined])[] = [
   ['uts: host, hostname: own', '{{.Node.Hostname}}'],
   ['domainname: example.com', 'a.example.com'],
-  ['command: listen a:80', 'a'],
-  ['command: listen my-db.1:80, container_name: my-db.1', 'my-db.1'],
-  ['command: listen a:b', undefined],
-  ['command: listen b.a:80', undefined],
-  ['command: listen a:80, deploy: { replicas: 2 }', undefined],
-  ['command: listen a:80, deploy: { mode: global }', undefined],
+  ['container_name: db', undefined],
 ]
 
 for (const [keys, hostname] of hostnames) {

@@ -55,6 +55,7 @@ services:
   assert.deepEqual(a, {
     'com.docker.stack.image': 'busybox',
     'com.docker.stack.namespace': 'shop',
+    'skep.container-name': 'shop-a-1',
     'skep.devices': '/dev/fuse:/dev/fuse:rwm,/dev/a:/dev/b:r,vendor.com/nic=0',
     'skep.gpus': '"device=0,3",driver=nvidia',
     'skep.ipc': 'host',
@@ -157,7 +158,7 @@ const ofStack = { 'com.docker.stack.namespace': 'shop' }
 test('a service without options gets no empty fields', () => {
   assert.deepEqual(serviceWith('healthcheck: {}, command: [], privileged: false'), {
     Name: 'shop_a',
-    Labels: { ...ofStack, 'com.docker.stack.image': 'busybox' },
+    Labels: { 'skep.container-name': 'shop-a-1', ...ofStack, 'com.docker.stack.image': 'busybox' },
     TaskTemplate: {
       ContainerSpec: { Image: 'busybox:latest', Labels: ofStack, Privileges: { NoNewPrivileges: false } },
       Resources: {},
@@ -307,12 +308,17 @@ test('a service that must complete for others keeps its own restart policy', () 
 })
 
 /** Normalizes a stack's specs as a manager stores them, and sorts them by name. */
+/** Leaves out the attachable bridges and container names of Compose, which `meaning.test.ts` covers. */
 function comparable({ networks, configs, secrets, services }: Omit<Stack, 'unused'>) {
   return {
-    networks: byName(networks.map((spec) => canonical(NetworkSpecSchema, spec))),
+    networks: byName(networks.map((spec) => canonical(NetworkSpecSchema, { ...spec, Attachable: false }))),
     configs: byName(configs.map((spec) => canonical(ConfigSpecSchema, spec))),
     secrets: byName(secrets.map((spec) => canonical(SecretSpecSchema, spec))),
-    services: byName(services.map((spec) => normaliseServiceSpec(withoutIds(spec)))),
+    services: byName(
+      services.map((spec) =>
+        normaliseServiceSpec(withoutIds({ ...spec, Labels: { ...spec.Labels, 'skep.container-name': '' } })),
+      ),
+    ),
   }
 }
 

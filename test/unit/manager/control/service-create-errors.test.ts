@@ -101,7 +101,7 @@ const engineCases: readonly Case[] = [
   },
   {
     spec: aSpec({ Labels: { 'skep.nonsense': '1' } }),
-    text: 'unknown label skep.nonsense; known labels of services: skep.affinity, skep.anti-affinity, skep.placement.strategy, skep.rebalance, skep.sticky, skep.volume-copies, skep.devices, skep.gpus, skep.ipc, skep.pid, skep.privileged, skep.security-opt, skep.shm-size, skep.api, skep.drain-delay, skep.ingress, skep.lb, skep.lb.idle, skep.publish-addr, skep.image, skep.update.deadline, skep.start.protect, skep.cron, skep.cron.timezone, skep.cron.overlap, skep.cron.catch-up, skep.cron.timeout; of containers: skep.files, skep.sim.exit, skep.sim.health, skep.sim.log, skep.sim.pull, skep.sim.start, skep.sim.stop',
+    text: 'unknown label skep.nonsense; known labels of services: skep.affinity, skep.anti-affinity, skep.placement.strategy, skep.rebalance, skep.sticky, skep.volume-copies, skep.devices, skep.gpus, skep.ipc, skep.pid, skep.privileged, skep.security-opt, skep.shm-size, skep.api, skep.container-name, skep.drain-delay, skep.ingress, skep.lb, skep.lb.idle, skep.publish-addr, skep.image, skep.project-paths, skep.update.deadline, skep.start.protect, skep.cron, skep.cron.timezone, skep.cron.overlap, skep.cron.catch-up, skep.cron.timeout; of containers: skep.files, skep.sim.exit, skep.sim.health, skep.sim.log, skep.sim.pull, skep.sim.start, skep.sim.stop',
   },
   {
     spec: aSpec({}, { Labels: { 'skep.sim.stop': 'soon' } }),

@@ -396,22 +396,22 @@ test('new platforms replace the tasks only if they exclude a node that runs one'
   assert.equal(await keepsTasks('arm64'), undefined)
 })
 
-test('a network gets new labels, and any other change is refused', async () => {
+test('a network gets new labels or becomes attachable, and any other change is refused', async () => {
   const fixture = new StackFixture()
   const withNetwork = (more: object) => stack({ networks: [{ Name: 'shop_default', Labels: ours, ...more }] })
   await fixture.deploy(stack())
   await assert.rejects(fixture.deploy(withNetwork({ Internal: true })), {
     message: /^network shop_default cannot change \(internal: false -> true\): give it a new `name`/,
   })
-  for (const more of [
-    { Attachable: true },
-    { Options: { encrypted: '' } },
-    { IPAM: { Config: [{ Subnet: '10.9.0.0/24' }] } },
-  ])
+  for (const more of [{ Options: { encrypted: '' } }, { IPAM: { Config: [{ Subnet: '10.9.0.0/24' }] } }])
     await assert.rejects(fixture.deploy(withNetwork(more)), { code: 'FailedPrecondition' })
   const plan = await fixture.deploy(withNetwork({ IPAM: { Driver: 'default' }, Labels: { ...ours, a: 'b' } }))
   assert.equal(actions(plan)[0], 'update network shop_default')
   assert.equal(fixture.store.view.networks.list()[0]?.spec.Labels?.['a'], 'b')
+  for (const Attachable of [true, false]) {
+    await fixture.deploy(withNetwork({ Attachable }))
+    assert.equal(fixture.store.view.networks.list()[0]?.spec.Attachable, Attachable)
+  }
 })
 
 test('the options of a volume cannot change', async () => {

@@ -1,3 +1,4 @@
+import { containerNameLabel } from '../../../../model/network-labels.js'
 import type { ComposeModel, ServiceModel } from '../../model.js'
 import { mapServices, type Adaptation, type KeyReport } from '../report.js'
 
@@ -9,19 +10,17 @@ interface Link {
   readonly networks: readonly string[]
 }
 
-/** Adds a network alias for every name under which Compose would make a service's container reachable. */
+/**
+ * Gives a service every name under which Compose would make its container reachable. The container's name becomes a
+ * label, because a new alias would restart the tasks of a stack that `docker stack deploy` has created.
+ */
 export const adaptNames: Adaptation = (model, report) => {
   const links = linksIn(model)
   for (const link of links) checkLink(link, links, model, report)
-  const text = JSON.stringify(model.services)
   return mapServices(model, (service, key) => {
-    // Compose names a container `<project>-<service>-1`. Add that name as an alias only if the Compose file refers to
-    // it. Stacks from `docker stack deploy` lack the alias, so adding it to all of them would restart their tasks.
-    const generated = `${model.name}-${key}-1`
-    const own = [
-      service.container_name ?? (text.includes(generated) ? generated : key),
-      ...(service.domainname && service.hostname ? [service.hostname] : []),
-    ]
+    const containerName = service.container_name ?? `${model.name}-${key}-1`
+    const labels = { [containerNameLabel]: containerName, ...service.deploy?.labels }
+    const own = service.domainname && service.hostname ? [service.hostname] : []
     const networks = Object.entries(service.networks ?? {}).map(([network, settings]) => {
       const linked = links.filter(({ to, networks: shared }) => to === key && shared.includes(network))
       const added = [...own, ...linked.map(({ alias }) => alias)].filter((name) => name !== key)
@@ -30,7 +29,11 @@ export const adaptNames: Adaptation = (model, report) => {
         { ...settings, aliases: [...new Set([...(settings?.aliases ?? []), ...added])] },
       ] as const
     })
-    return { ...withHostname(service, key, report), networks: Object.fromEntries(networks) }
+    return {
+      ...withHostname(service, key, report),
+      deploy: { ...service.deploy, labels },
+      networks: Object.fromEntries(networks),
+    }
   })
 }
 
@@ -81,22 +84,8 @@ function checkLink(link: Link, links: readonly Link[], { services }: ComposeMode
 function withHostname(service: ServiceModel, key: string, report: KeyReport): ServiceModel {
   const { hostname, domainname: domain = '', uts } = service
   if (uts === 'host') return { ...service, hostname: '{{.Node.Hostname}}' }
-  if (domain === '') return { ...service, ...ownAddress(service, key) }
+  if (domain === '') return service
   const full = `${hostname ?? key}.${domain}`
   report.note(['services', key, 'domainname'], `becomes part of the host name: ${full}`)
   return { ...service, hostname: full }
-}
-
-/**
- * If a single-replica service refers to itself as `NAME:PORT` in its command or environment, its hostname defaults to
- * NAME. For example, a program may listen on `kafka:9092`. Normally `kafka` resolves to the service's virtual IP, which
- * the program cannot bind, but as the hostname it resolves to the container's own address.
- */
-function ownAddress(service: ServiceModel, key: string): Pick<ServiceModel, 'hostname'> {
-  const { hostname, container_name: name = key, command, environment, scale, deploy = {} } = service
-  const isSingle = (scale ?? deploy.replicas ?? 1) === 1 && deploy.mode !== 'global'
-  const settings = [...(command ?? []), ...Object.values(environment ?? {})].join(' ')
-  const hosts = settings.match(/(?<![\w.-])[\w.-]+(?=:\d)/g)
-  const own = [key, name].find((one) => hosts?.includes(one))
-  return hostname === undefined && isSingle && own !== undefined ? { hostname: own } : {}
 }

@@ -52,5 +52,11 @@ function toOverlay(
     if (remedy === undefined && option !== 'host_binding_ipv4') report.note(path)
     return false
   })
-  return { ...network, driver: 'overlay', ...(kept.length > 0 && { driver_opts: Object.fromEntries(kept) }) }
+  // Any container may join a bridge.
+  return {
+    attachable: true,
+    ...network,
+    driver: 'overlay',
+    ...(kept.length > 0 && { driver_opts: Object.fromEntries(kept) }),
+  }
 }

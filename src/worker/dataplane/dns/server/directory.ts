@@ -14,8 +14,9 @@ export interface Directory {
    */
   readonly peerNames: ReadonlyMap<string, ReadonlySet<string>>
   /**
-   * Lets a starting task reach itself by its service's name while the service has no healthy task yet. Health checks
-   * written for Compose may rely on this. Keyed by task ID.
+   * The names that a task resolves to its own addresses, by task ID. A program written for Compose may listen on the
+   * name of its service, which it cannot do on a virtual IP. Its health check may call that name, too, so a starting
+   * task of any service reaches itself while the service has no healthy task.
    */
   readonly ownNames: ReadonlyMap<string, OwnNames>
 }
@@ -56,8 +57,10 @@ function namesIn({ endpoints, services }: Zone): Omit<Directory, 'pointers'> {
       push(addresses, name, ...serviceAddresses(service, tasks, started))
     }
     if (service.virtualIps.length === 0) for (const { id } of started) peerNames.set(id, names)
-    for (const task of started.length === 0 ? tasks : [])
-      if (task.phase === 'starting') ownNames.set(task.id, { names, addresses: task.addresses })
+    for (const task of tasks) {
+      if (service.isOneContainer === true || (started.length === 0 && task.phase === 'starting'))
+        ownNames.set(task.id, { names, addresses: task.addresses })
+    }
   }
   // If a service and a container have the same name, the service wins. Otherwise clients would bypass the virtual IP,
   // and could reach containers that are shutting down.

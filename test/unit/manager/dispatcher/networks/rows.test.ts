@@ -137,6 +137,15 @@ test('a service has its ports in the ingress network, and its aliases in the oth
     ports,
     options,
   })
+  const ofCompose = (Replicas: number, id: string) => {
+    const named = { ...spec, Labels: { 'skep.container-name': 'front' }, Mode: { Replicated: { Replicas } } }
+    const network = networkRow(overlay(id, 1, { Ingress: id === 'ingress' }))
+    const found = network && serviceRow({ ...service, spec: named }, network)
+    return [found?.names.join(), found?.isOneContainer]
+  }
+  assert.deepEqual(ofCompose(1, 'net'), ['web,www,front', true])
+  assert.deepEqual(ofCompose(2, 'net'), ['web,www,front', undefined])
+  assert.deepEqual(ofCompose(1, 'ingress'), ['web', undefined])
   const { endpoint, ...unseen } = service
   const [ingress, net] = [overlay('ingress', 1, { Ingress: true }), overlay('net', 1)].map(networkRow)
   assert.ok(endpoint !== undefined && ingress !== undefined && net !== undefined)

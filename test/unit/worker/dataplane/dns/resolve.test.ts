@@ -175,6 +175,19 @@ test('only a starting task reaches itself, and only by the names of its service'
   assert.deepEqual(ask([table], 'draining', 'A', { taskId: 'new' }), ['10.0.1.4'])
 })
 
+test('a task that stands for a container of Compose finds itself by all names of its service', () => {
+  const tasks = [
+    endpoint('old', ['10.0.1.3'], { serviceId: 'hub' }),
+    endpoint('new', ['10.0.1.4'], { serviceId: 'hub', serving: false, phase: 'starting' }),
+  ]
+  const hub = service('hub', ['10.0.1.2'], { names: ['hub', 'JupyterHub'], isOneContainer: true })
+  const table = networkTable({ id: 'n', name: 'net' }, tasks, [hub])
+  for (const name of ['hub', 'jupyterhub', 'hub.net']) {
+    const found = ['old', 'new', 'other'].flatMap((taskId) => ask([table], name, 'A', { taskId }))
+    assert.deepEqual(found, ['10.0.1.3', '10.0.1.4', '10.0.1.2'], name)
+  }
+})
+
 test('a container can have the name of a service without tasks, or no name', () => {
   const endpoints = [endpoint('web', ['10.0.1.3']), endpoint('x', ['10.0.1.4'], { names: [] })]
   const table = networkTable({ id: 'n' }, endpoints, [service('web', ['10.0.1.2'])])
