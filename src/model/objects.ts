@@ -427,6 +427,8 @@ export interface VolumeMove extends Meta {
   readonly placeholders: readonly string[]
   /** The names of the backup volumes on the target node. They hold the files that this volume move overwrote. */
   readonly backups: readonly string[]
+  /** Set if the move was aborted while it installed the copy. The target then restores its volumes when it cleans up. */
+  readonly needsUndo?: true
   /** True once the move has ended and the target node has removed the temporary volumes that it used for the copy. */
   readonly isCleanedUp: boolean
 }

@@ -58,21 +58,34 @@ export function completeMove(
 
 /**
  * Aborts a move, and lets the tasks start on their old node. Marks it as failed if `error` is set, else as cancelled.
+ * If the target may have begun to install the copy, its volumes stay on hold until it has restored them.
  */
-export function abandonMove(
-  tx: Tx,
-  { id, volumes, from, to, placeholders }: VolumeMove,
-  error?: string,
-): void {
-  for (const volume of volumes.map(namedVolume)) {
-    for (const { nodeId } of [from, to]) {
-      const copy = copyOn(tx, volume, nodeId)
-      if (copy?.hold === undefined) continue
-      // Delete the placeholder record that this move created, unless it is now in use. Otherwise the scheduler would
-      // think that the node has the volume's data.
-      if (placeholders.includes(copy.id) && copy.users.length === 0) tx.remove('localVolumes', copy.id)
-      else tx.update('localVolumes', copy.id, { hold: undefined })
-    }
+export function abandonMove(tx: Tx, move: VolumeMove, error?: string): void {
+  const { id, state, from, to } = move
+  const needsUndo = state === 'installing' || undefined
+  releaseVolumes(tx, move, from.nodeId)
+  if (needsUndo) holdForRestore(tx, move)
+  else releaseVolumes(tx, move, to.nodeId)
+  tx.update('volumeMoves', id, { state: error === undefined ? 'cancelled' : 'failed', error, needsUndo })
+}
+
+/** Keeps tasks away from the target's volumes after an aborted move. @param obstacle why the target cannot restore them. */
+export function holdForRestore(tx: Tx, { volumes, to }: VolumeMove, obstacle?: string): void {
+  for (const name of volumes) {
+    const hold = `${to.hostname} must restore volume ${name} after an unfinished move${obstacle === undefined ? '' : ` (${obstacle})`}`
+    const copy = ensureCopy(tx, namedVolume(name), to.nodeId)
+    if (copy.hold !== hold) tx.update('localVolumes', copy.id, { hold })
   }
-  tx.update('volumeMoves', id, { state: error === undefined ? 'cancelled' : 'failed', error })
+}
+
+/** Lifts the holds of an aborted move on one of its nodes. */
+export function releaseVolumes(tx: Tx, { volumes, placeholders }: VolumeMove, nodeId: string): void {
+  for (const volume of volumes.map(namedVolume)) {
+    const copy = copyOn(tx, volume, nodeId)
+    if (copy?.hold === undefined) continue
+    // Delete the placeholder record that this move created, unless it is now in use. Otherwise the scheduler would
+    // think that the node has the volume's data.
+    if (placeholders.includes(copy.id) && copy.users.length === 0) tx.remove('localVolumes', copy.id)
+    else tx.update('localVolumes', copy.id, { hold: undefined })
+  }
 }

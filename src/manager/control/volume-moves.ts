@@ -96,11 +96,14 @@ export function cancelVolumeMove(
 
 export function mustNotBeMoving(view: View, name: string): void {
   const move = activeMoveOf(view, name)
-  if (move === undefined) return
-  throw new SwarmError(
-    'AlreadyExists',
-    `volume ${name} is being moved to ${move.to.hostname}: wait, or run \`skep volume move ${name} --cancel\``,
-  )
+  if (move !== undefined) {
+    throw new SwarmError(
+      'AlreadyExists',
+      `volume ${name} is being moved to ${move.to.hostname}: wait, or run \`skep volume move ${name} --cancel\``,
+    )
+  }
+  const [hold] = copiesOf(view, namedVolume(name)).flatMap((copy) => copy.hold ?? [])
+  if (hold !== undefined) throw refusal(`${hold}: wait for that, or remove the node if it is gone for good`)
 }
 
 /**

@@ -57,7 +57,7 @@ export const volumeCalls = {
     Type.Object({ ...copy, replace: Type.Boolean() }),
     Type.Object({ backup: Type.Optional(Name) }),
   ),
-  cleanUp: defineCall('clean-up-volume', Type.Object(copy), Nothing),
+  cleanUp: defineCall('clean-up-volume', Type.Object({ ...copy, undo: Type.Boolean() }), Nothing),
 }
 
 export type ArgsOf<Name extends keyof typeof volumeCalls> = Static<

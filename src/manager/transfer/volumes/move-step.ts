@@ -9,7 +9,14 @@ import { hasEnded } from '../../../model/volume-move.js'
 import { copyOn, tasksUsing } from '../../../store/local-volumes.js'
 import type { Store, View } from '../../../store/store.js'
 import type { Tx } from '../../../store/transaction.js'
-import { abandonMove, completeMove, holdVolumes, namedVolume } from '../../../store/volume-moves.js'
+import {
+  abandonMove,
+  completeMove,
+  holdForRestore,
+  holdVolumes,
+  namedVolume,
+  releaseVolumes,
+} from '../../../store/volume-moves.js'
 import { invoke, relay, type Callee } from '../../../wire/transfer/calls.js'
 import { volumeCalls } from '../../../wire/transfer/volume-calls.js'
 
@@ -143,16 +150,22 @@ export class MoveStep {
   }
 
   async #cleanUp(): Promise<void> {
-    const { id: moveId, volumes, to } = this.#move
-    if (this.#context.store.view.nodes.get(to.nodeId) !== undefined) {
-      for (const name of volumes) {
-        await invoke(
-          { peer: this.#peer(to), call: volumeCalls.cleanUp, args: { moveId, name } },
-          this.#signal,
-        )
+    const move = this.#move
+    const { id: moveId, volumes, to } = move
+    const undo = move.needsUndo === true
+    try {
+      for (const name of this.#context.store.view.nodes.get(to.nodeId) === undefined ? [] : volumes) {
+        const args = { moveId, name, undo }
+        await invoke({ peer: this.#peer(to), call: volumeCalls.cleanUp, args }, this.#signal)
       }
+    } catch (error) {
+      if (undo) await this.#write((tx) => holdForRestore(tx, move, errorText(error)))
+      throw error
     }
-    await this.#write((tx) => tx.update('volumeMoves', moveId, { isCleanedUp: true }))
+    await this.#write((tx) => {
+      if (undo) releaseVolumes(tx, move, to.nodeId)
+      tx.update('volumeMoves', moveId, { isCleanedUp: true })
+    })
   }
 
   #peer(end: MoveEnd): Callee {

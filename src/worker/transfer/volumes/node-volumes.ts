@@ -124,11 +124,13 @@ export class NodeVolumes {
     if (state === 'verified') {
       await this.#mustBeUnused(args.name)
       const old = await this.#volumeToReplace(args)
+      if ((await this.#volumes.find(args.name)) === undefined)
+        await this.#files.noteCreation(staging.Mountpoint)
       const { Mountpoint } = await this.#volumes.ensure(args.name, staging.Labels)
       // Replace the volume's directory instead of recreating the volume, because the engine refuses to remove a volume
       // that a stopped container still refers to.
       if (old !== undefined)
-        await this.#files.setAside(Mountpoint, (await this.#volumes.ensure(backup, {})).Mountpoint)
+        await this.#files.move(Mountpoint, (await this.#volumes.ensure(backup, {})).Mountpoint)
       await this.#files.install(staging.Mountpoint, Mountpoint)
     } else if ((await this.#volumes.find(args.name)) === undefined) {
       throw refusal(`volume ${args.name} was removed during the move`)
@@ -136,9 +138,43 @@ export class NodeVolumes {
     return (await this.#volumes.find(backup)) === undefined ? {} : { backup }
   }
 
-  async #cleanUp(copy: Copy): Promise<null> {
-    await this.#volumes.remove(stagingName(copy))
+  async #cleanUp(args: ArgsOf<'cleanUp'>): Promise<null> {
+    if (args.undo) await this.#undoInstall(args)
+    await this.#volumes.remove(stagingName(args))
     return null
+  }
+
+  /** Returns the volume to its state before `#install`, from any point at which that or this method was interrupted. */
+  async #undoInstall(copy: Copy): Promise<void> {
+    const { name } = copy
+    const [staging, backup] = [
+      await this.#findPlain(stagingName(copy)),
+      await this.#findPlain(backupName(copy)),
+    ]
+    const volume = await this.#findPlain(name)
+    const isInstalled =
+      staging !== undefined && (await this.#files.stateOf(staging.Mountpoint)) === 'installed'
+    const isSetAside = backup !== undefined && !(await this.#files.isEmpty(backup.Mountpoint))
+    if (isInstalled || isSetAside) await this.#mustBeUnused(name)
+    if (isInstalled && volume !== undefined)
+      await this.#files.uninstall(staging.Mountpoint, volume.Mountpoint)
+    if (staging !== undefined) await this.#files.invalidate(staging.Mountpoint)
+    if (isSetAside) {
+      const { Mountpoint } = await this.#volumes.ensure(name, {})
+      if (!(await this.#files.isEmpty(Mountpoint))) {
+        throw refusal(
+          `its former files are in volume ${backup.Name}, but it has new ones: remove the volume that you do not need`,
+        )
+      }
+      await this.#files.move(backup.Mountpoint, Mountpoint)
+    }
+    if (backup !== undefined) await this.#volumes.remove(backup.Name)
+    if (volume === undefined) return
+    await this.#files.ensureFolder(volume.Mountpoint)
+    const isNew = staging !== undefined && this.#files.wasCreated(staging.Mountpoint)
+    const isReferenced = (await this.#volumes.users()).some(({ volumes }) => volumes.includes(name))
+    if (isNew && !isReferenced && (await this.#files.isEmpty(volume.Mountpoint)))
+      await this.#volumes.remove(name)
   }
 
   async #source(name: string): Promise<EngineVolume> {

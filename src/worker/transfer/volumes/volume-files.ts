@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs'
 import { chmod, mkdir, opendir, readdir, rename, rm, statfs } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { Readable } from 'node:stream'
@@ -17,19 +18,29 @@ export interface VolumeFiles {
   stateOf(staging: string): Promise<'incomplete' | 'verified' | 'installed'>
   /** Moves the verified copy into an empty volume, in one atomic step. */
   install(staging: string, path: string): Promise<void>
+  /** Reverses `install`. `path` then does not exist. */
+  uninstall(staging: string, path: string): Promise<void>
   /**
-   * Atomically moves a volume's data directory to the empty volume `backup`. `path` then does not exist until `install`
-   * puts the new data there.
+   * Makes the state `incomplete`. Call it before the volume gets its former files back. The engine deletes a staging
+   * volume file by file, and if it stopped after the copy, those files would pass for an installed copy.
    */
-  setAside(path: string, backup: string): Promise<void>
+  invalidate(staging: string): Promise<void>
+  /** Atomically moves a volume's data directory to the empty volume `to`. `path` then does not exist. */
+  move(path: string, to: string): Promise<void>
+  /** Gives a volume an empty data directory if it has none. */
+  ensureFolder(path: string): Promise<void>
+  /** Notes in the staging volume that the target volume did not exist before the move. */
+  noteCreation(staging: string): Promise<void>
+  wasCreated(staging: string): boolean
 }
 
 /**
- * Folder names inside a staging volume: the unpacked copy, and a marker that is created once the copy is verified. The
- * marker remains after the copy is installed.
+ * Folder names inside a staging volume: the unpacked copy, a marker that is created once the copy is verified, and the
+ * marker of `noteCreation`. The markers remain after the copy is installed.
  */
 const copyName = 'copy'
 const verifiedMarker = 'verified'
+const createdMarker = 'created'
 
 export const hostFiles: VolumeFiles = {
   measure: measureDirectories,
@@ -51,18 +62,25 @@ export const hostFiles: VolumeFiles = {
   async stage(archive, staging, signal) {
     // Keep local users out. Unpacking restores file ownership, so they could otherwise modify the unverified copy.
     await chmod(staging, 0o700)
-    await rm(join(staging, verifiedMarker), { recursive: true, force: true })
+    await hostFiles.invalidate(staging)
     await unpackDirectory(archive, join(staging, copyName), signal)
-    await mkdir(join(staging, verifiedMarker))
-    await systemFiles.syncFolder(staging)
+    await mkdirDurably(join(staging, verifiedMarker))
   },
   async stateOf(staging) {
-    const names = await readdir(staging)
+    const names = existsSync(staging) ? await readdir(staging) : []
     if (!names.includes(verifiedMarker)) return 'incomplete'
     return names.includes(copyName) ? 'verified' : 'installed'
   },
   install: (staging, path) => renameDurably(join(staging, copyName), path),
-  setAside: renameDurably,
+  uninstall: (staging, path) => renameDurably(path, join(staging, copyName)),
+  async invalidate(staging) {
+    await rm(join(staging, verifiedMarker), { recursive: true, force: true })
+    if (existsSync(staging)) await systemFiles.syncFolder(staging)
+  },
+  move: renameDurably,
+  ensureFolder: mkdirDurably,
+  noteCreation: (staging) => mkdirDurably(join(staging, createdMarker)),
+  wasCreated: (staging) => existsSync(join(staging, createdMarker)),
 }
 
 /** A stand-in for the simulated engine, whose volumes are empty and whose mount points must not be touched. */
@@ -74,12 +92,24 @@ export const simulatedFiles: VolumeFiles = {
   stage: () => Promise.resolve(),
   stateOf: () => Promise.resolve('verified'),
   install: () => Promise.resolve(),
-  setAside: () => Promise.resolve(),
+  uninstall: () => Promise.resolve(),
+  invalidate: () => Promise.resolve(),
+  move: () => Promise.resolve(),
+  ensureFolder: () => Promise.resolve(),
+  noteCreation: () => Promise.resolve(),
+  wasCreated: () => false,
+}
+
+async function mkdirDurably(path: string): Promise<void> {
+  await mkdir(path, { recursive: true, mode: 0o755 })
+  await systemFiles.syncFolder(dirname(path))
 }
 
 /** Renames a directory durably. It cannot destroy data, because the kernel never replaces a non-empty directory. */
 async function renameDurably(from: string, to: string): Promise<void> {
   await rename(from, to)
+  // The engine may have just created the folder of the volume, and not flushed it.
+  await systemFiles.syncFolder(dirname(dirname(to)))
   await systemFiles.syncFolder(dirname(to))
   await systemFiles.syncFolder(dirname(from))
 }

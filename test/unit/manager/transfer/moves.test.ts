@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync } from 'node:fs'
+import fs, { mkdtempSync, rmSync } from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { createControl } from '../../../../src/manager/control/index.js'
 import { isCurrent } from '../../../../src/model/local-volumes.js'
+import { SwarmError } from '../../../../src/model/errors.js'
 import type { NodeState } from '../../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/task-state.js'
@@ -13,6 +15,7 @@ import { copyOn, ensureCopy } from '../../../../src/store/local-volumes.js'
 import { LoopRunner } from '../../../../src/store/loop.js'
 import { volumeMoverLoop } from '../../../../src/manager/transfer/volumes/mover.js'
 import { tunnelStream } from '../../../../src/wire/index.js'
+import { hostFiles, simulatedFiles } from '../../../../src/worker/transfer/volumes/volume-files.js'
 import { aNode, aService, aTask, newObject } from '../../../lib/builders.js'
 import { eventually } from '../../../lib/eventually.js'
 import { instantStore } from '../../../lib/instant-store.js'
@@ -48,9 +51,13 @@ async function setUp(t: TestContext) {
       const { id } = ensureCopy(tx, { type: source.startsWith('/') ? 'bind' : 'volume', source }, nodeId)
       tx.update('localVolumes', id, { users })
     })
-  const until = (id: string, field: 'isCleanedUp' | 'error' | 'totalBytes') =>
-    eventually(`the move to have ${field}`, async () => {
+  const when = <T>(condition: () => T | false | undefined) =>
+    eventually(String(condition), async () => {
       await env.advanceAsync(1000)
+      return condition()
+    })
+  const until = (id: string, field: 'isCleanedUp' | 'error' | 'totalBytes') =>
+    when(() => {
       const move = store.view.volumeMoves.get(id)
       return Boolean(move?.[field]) && move
     })
@@ -70,6 +77,7 @@ async function setUp(t: TestContext) {
     b,
     record,
     changeLeader,
+    when,
     until,
     start,
     move: async (replace = false) => until(await start({ replace }), 'isCleanedUp'),
@@ -136,6 +144,125 @@ test('a move fails, and the data stays, if the verified copy is pruned', async (
   b.afterCall = (name) => name === 'receive-volume' && b.remove(b.names().join())
   assert.match((await move()).error ?? '', /was removed during the move/)
   assert.deepEqual([records(), b.names()], [['data a db.1'], []])
+})
+
+/**
+ * Kills the target before one of its changes to files or volumes, by making that change fail. Counts only the changes
+ * while `isCounted` is true.
+ * @returns a function that tells whether the kill has happened.
+ */
+function killBefore(t: TestContext, node: FolderNode, step: number, isCounted: () => boolean): () => boolean {
+  let steps = 0
+  node.beforeChange = () => {
+    if (isCounted() && ++steps === step) node.isDead = true
+    if (node.isDead) throw new SwarmError('Unavailable', 'killed')
+  }
+  for (const name of ['rename', 'mkdir', 'rm'] as const) {
+    const real = fs.promises[name] as (...args: unknown[]) => Promise<unknown>
+    t.mock.method(fs.promises, name, async (...args: unknown[]) => {
+      node.beforeChange()
+      return real(...args)
+    })
+  }
+  syncBuiltinESMExports()
+  t.after(() => {
+    t.mock.reset()
+    syncBuiltinESMExports()
+  })
+  return () => steps >= step
+}
+
+for (const former of [{ data: 'old' }, {}]) {
+  const target = 'data' in former ? 'a volume with files' : 'a new volume'
+  /** Runs `play` once for each step at which it can kill the target. It returns false if there is no such step. */
+  const atEachStep = (name: string, play: (t: TestContext, step: number) => Promise<boolean>) =>
+    test(`a target with ${target} dies at each step of ${name}`, async (t) => {
+      let step = 0
+      for (let wasKilled = true; wasKilled;) {
+        wasKilled = false
+        await t.test(`step ${++step}`, async (t) => {
+          wasKilled = await play(t, step)
+        })
+      }
+      assert.ok(step > 3)
+    })
+  const begin = async (t: TestContext) => {
+    const swarm = await setUp(t)
+    t.mock.method(hostFiles, 'measure', simulatedFiles.measure)
+    if ('data' in former) {
+      swarm.b.write('data', former.data)
+      await swarm.record('data', 'b', 'job')
+    }
+    const before = swarm.records()
+    const id = await swarm.start({ from: 'a', replace: true })
+    const move = () => swarm.store.view.volumeMoves.get(id) ?? assert.fail()
+    const isRestored = async () => {
+      await swarm.until(id, 'isCleanedUp')
+      assert.deepEqual([swarm.a.contents(), swarm.b.contents()], [{ data: 'new' }, former])
+      assert.deepEqual(swarm.records(), before)
+    }
+    const untilDeadOrEnded = () => swarm.when(() => swarm.b.isDead || move().isCleanedUp)
+    const isHeld = () => assert.match(swarm.records().join('\n'), /^data b .*held$/m)
+    return { ...swarm, id, move, isRestored, untilDeadOrEnded, isHeld }
+  }
+
+  atEachStep('the switch, which then continues', async (t, step) => {
+    const { b, id, move, until, untilDeadOrEnded, isHeld } = await begin(t)
+    const wasKilled = killBefore(t, b, step, () => ['installing', 'done'].includes(move().state))
+    await untilDeadOrEnded()
+    if (move().state === 'installing') isHeld()
+    b.isDead = false
+    const { state, backups } = await until(id, 'isCleanedUp')
+    const kept = Object.fromEntries(backups.map((name) => [name, 'old']))
+    assert.deepEqual(
+      [state, b.contents(), backups.length],
+      ['done', { data: 'new', ...kept }, Object.keys(former).length],
+    )
+    return wasKilled()
+  })
+
+  atEachStep('the switch, which is then cancelled', async (t, step) => {
+    const { control, b, id, move, records, untilDeadOrEnded, isHeld, isRestored } = await begin(t)
+    const wasKilled = killBefore(t, b, step, () => move().state === 'installing')
+    await untilDeadOrEnded()
+    if (!wasKilled()) return false
+    await control.cancelVolumeMove({ ref: id })
+    assert.ok(records().includes('data a db.1'), 'the tasks of the source start at once')
+    isHeld()
+    b.isDead = false
+    await isRestored()
+    return true
+  })
+
+  atEachStep('the undo of an installed copy', async (t, step) => {
+    const { control, b, id, move, untilDeadOrEnded, isHeld, isRestored } = await begin(t)
+    b.afterCall = (name) => name === 'install-volume' && control.cancelVolumeMove({ ref: id })
+    const wasKilled = killBefore(t, b, step, () => move().state === 'cancelled')
+    await untilDeadOrEnded()
+    if (b.isDead) isHeld()
+    b.isDead = false
+    await isRestored()
+    return wasKilled()
+  })
+}
+
+test('a volume that is not restored yet cannot be forgotten or moved, and the undo deletes no new files', async (t) => {
+  const { store, control, b, start, until, when } = await setUp(t)
+  b.write('data', 'old')
+  const id = await start({ replace: true })
+  b.afterCall = async (name) => {
+    if (name !== 'install-volume') return
+    b.remove(b.names().find((volume) => volume.startsWith('skep-move')) ?? '')
+    await control.cancelVolumeMove({ ref: id })
+  }
+  await when(() => store.view.localVolumes.list().some(({ hold }) => hold?.includes('it has new ones')))
+  const obstacle = /b must restore volume data after an unfinished move .*data-before-/
+  await assert.rejects(control.forgetVolume({ name: 'data', node: 'b' }), obstacle)
+  await assert.rejects(start(), obstacle)
+  assert.deepEqual(Object.values(b.contents()), ['new', 'old'])
+  b.remove('data')
+  await until(id, 'isCleanedUp')
+  assert.deepEqual(b.contents(), { data: 'old' })
 })
 
 test('obstacles end a move before any task stops', async (t) => {

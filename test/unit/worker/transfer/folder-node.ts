@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import type { Duplex } from 'node:stream'
 import type { EngineRequest } from '../../../../src/worker/engine/index.js'
 import type { Env } from '../../../../src/env/env.js'
+import { SwarmError } from '../../../../src/model/errors.js'
 import { serveCall } from '../../../../src/wire/transfer/calls.js'
 import { NodeVolumes } from '../../../../src/worker/transfer/index.js'
 
@@ -13,6 +14,10 @@ export class FolderNode {
   securityOptions: readonly string[] = []
   /** Called after a call has done its work, but before the manager gets the response. */
   afterCall: (name: string) => unknown = () => undefined
+  /** Called before the engine changes a file. It may throw. */
+  beforeChange: () => void = () => undefined
+  /** Makes every request to the engine fail. */
+  isDead = false
   readonly #root: string
   readonly #server = createServer()
 
@@ -68,16 +73,23 @@ export class FolderNode {
   }
 
   #respond({ path, body }: EngineRequest): object {
+    if (this.isDead) throw new SwarmError('Unavailable', 'the node is dead')
     const describe = (Name: string) => ({ Name, Driver: 'local', Mountpoint: this.path(Name) })
     if (path === '/info') return { SecurityOptions: this.securityOptions }
     if (path.startsWith('/containers')) return this.containers
     if (path === '/volumes') return { Volumes: this.names().map(describe) }
     if (path === '/volumes/create') {
       const { Name } = body as { Name: string }
+      this.beforeChange()
       mkdirSync(this.path(Name), { recursive: true })
       return describe(Name)
     }
-    this.remove(path.slice('/volumes/'.length))
+    // Like an engine, delete a volume file by file.
+    const volume = path.slice('/volumes/'.length)
+    for (const file of [join(this.path(volume), 'copy'), this.path(volume), join(this.#root, volume)]) {
+      this.beforeChange()
+      rmSync(file, { recursive: true, force: true })
+    }
     return {}
   }
 }
