@@ -1,10 +1,11 @@
 import type { FastifyInstance } from 'fastify'
-import { findService, findTask } from '../manager/control/lookup.js'
+import { findNode, findService, findTask } from '../manager/control/lookup.js'
 import { taskName } from '../model/objects.js'
 import { taskStateName } from '../model/task-state.js'
 import type { Plain, RouteContext, WithId } from './context.js'
 import { sendJson } from './http/response.js'
 import { strictBoolean } from './http/query.js'
+import { drainPlanOperation } from './schema/drain.js'
 import { placementOperations as operations } from './schema/placement.js'
 
 /** Skep's own routes that explain and rebalance task placement. They work on any manager. */
@@ -28,6 +29,19 @@ export function placementRoutes(app: FastifyInstance, context: RouteContext): vo
       ...explanation,
     })
   })
+  app.get<WithId>(
+    '/skep/v1/nodes/:id/drain-plan',
+    { schema: drainPlanOperation },
+    async ({ params, query }, reply) => {
+      const movesData = strictBoolean(query, 'moveData')
+      const { view } = await backend.swarm.manager()
+      const { DrainPlanner } = await import('./drain-plan.js')
+      return sendJson(
+        reply,
+        await new DrainPlanner(env, view, findNode(view, params.id), closing).plan(movesData),
+      )
+    },
+  )
   app.post<Plain>('/skep/v1/rebalance', { schema: operations.rebalance }, async ({ query }, reply) => {
     const isDryRun = strictBoolean(query, 'dryRun')
     const { view, control } = await backend.swarm.manager()

@@ -25,6 +25,8 @@ suite('secrets on a node', { skip: needs('cli', 'engine', 'current-docker', 'pod
       { engine: 'podman' },
     ])
     chmodSync(hosts.host(1).dir, 0o711)
+    // In a user namespace, the kernel mounts `/proc` only if one without hidden files exists, and hosts hide their boot ID.
+    hosts.host(1).run(`mount --mkdir -t proc proc ${hosts.host(1).dir}/proc`)
     await hosts.startEngines()
     cluster = await TestCluster.start(3, [], {
       sites: hosts.all,
@@ -79,10 +81,20 @@ suite('secrets on a node', { skip: needs('cli', 'engine', 'current-docker', 'pod
 
   test('containers that mount /dev/shm or /run find no file of a task', async () => {
     await onEach(async (host) => {
-      const [task = ''] = tasksWithFiles(host)
+      const [task = assert.fail('no files')] = tasksWithFiles(host)
       const mounts = '-v /dev/shm:/host/shm -v /run:/host/run'
       const run = `run --rm --network none --ipc host --userns host ${mounts} busybox`.split(' ')
-      const { stdout } = await host.docker.run([...run, 'find', '/host', '/dev/shm', '-name', 'x', '-o', '-path', `*${task}*`])
+      const { stdout } = await host.docker.run([
+        ...run,
+        'find',
+        '/host',
+        '/dev/shm',
+        '-name',
+        'x',
+        '-o',
+        '-path',
+        `*${task}*`,
+      ])
       assert.match(stdout, /^(\S+\/shm\/x\n)+$/)
     })
   })

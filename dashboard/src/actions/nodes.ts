@@ -1,10 +1,10 @@
-import { hostname, nodeName, nodes, serviceName, tasksByNode } from '../api/derived.js'
+import { hostname, nodeName, nodes, tasksByNode } from '../api/derived.js'
 import { call, get } from '../api/http.js'
-import { swarm, tables } from '../api/live.js'
-import type { Explanation, Node, Service, Task } from '../api/types.js'
+import { swarm } from '../api/live.js'
+import type { DrainedTask, DrainPlan, Node } from '../api/types.js'
 import { count, quoted } from '../model/format.js'
 import { group } from '../model/group.js'
-import { isActive, slotName } from '../model/slots.js'
+import { isActive } from '../model/slots.js'
 import type { Action, Preview } from '../parts/dialog.js'
 
 type Availability = 'active' | 'pause' | 'drain'
@@ -41,52 +41,47 @@ async function previewAvailability(node: Node, availability: Availability): Prom
       changes,
       notes: ['New tasks may run here. Running tasks stay where they are; to move some, rebalance.'],
     }
-  const active = (tasksByNode.value.get(node.ID) ?? []).filter(isActive)
-  if (availability === 'pause')
+  if (availability === 'pause') {
+    const active = (tasksByNode.value.get(node.ID) ?? []).filter(isActive)
     return {
       changes,
       notes: [`${count(active.length, 'task')} will continue to run here. New tasks run on other nodes.`],
     }
-  const byService = group(active, ({ ServiceID }) => ServiceID)
-  const fates = await Promise.all(
-    [...byService].map(([id, tasks]) => fateOf(node, tables.service.value.get(id), tasks)),
-  )
+  }
+  const { tasks } = await get<DrainPlan>(`/skep/v1/nodes/${node.ID}/drain-plan`)
+  const isHarmless = ({ outcome }: DrainedTask) => outcome === 'move' || outcome === 'stop'
+  const hasData = tasks.some((task) => !isHarmless(task) && /^(volume|path) /.test(task.reason))
   return {
     changes,
     notes: [
-      ...(active.length === 0 ? ['No task runs here.'] : fates.flatMap(({ note }) => note ?? [])),
+      ...(tasks.length === 0 ? ['No task runs here.'] : fateTexts(tasks.filter(isHarmless))),
+      ...(hasData
+        ? [`To move the volumes too, run \`skep drain --move-data ${quoted(hostname(node))}\`.`]
+        : []),
       ...(node.ManagerStatus === undefined ? [] : ['The node stays a manager.']),
     ],
-    warnings: fates.flatMap(({ warning }) => warning ?? []),
+    warnings: fateTexts(tasks.filter((task) => !isHarmless(task))),
   }
 }
 
-/** Predicts the nodes that one service's tasks would move to. */
-async function fateOf(
-  node: Node,
-  service: Service | undefined,
-  tasks: readonly Task[],
-): Promise<{ readonly note?: string; readonly warning?: string }> {
-  const [first] = tasks
-  if (service === undefined || first === undefined) return {}
-  const name = serviceName(service)
-  if (service.Spec.Mode?.Global !== undefined)
-    return { note: `${name} will not run on this node: it has one task on each active node.` }
-  const { nodes: verdicts, localData } = await get<Explanation>(`/skep/v1/tasks/${first.ID}/explain`)
-  const others = verdicts.filter(({ nodeId, fits }) => fits && nodeId !== node.ID)
-  const names =
-    tasks.length > 3
-      ? `${count(tasks.length, 'task')} of ${name}`
-      : tasks.map((task) => slotName(name, task)).join(', ')
-  const data = localData.join(', ')
-  if (others.length === 0 && data !== '') return { warning: `${names} will wait: ${data}.` }
-  if (others.length === 0)
-    return { warning: `${names} will wait: no other node can run ${tasks.length === 1 ? 'it' : 'them'}.` }
-  const places =
-    others.length > 3 ? `one of ${others.length} nodes` : others.map((one) => one.hostname).join(' or ')
-  if (data !== '') return { warning: `${names} will move to ${places} without the data: ${data}.` }
-  return { note: `${names} will move to ${places}.` }
+/** Returns one sentence for each group of tasks that have the same fate. */
+function fateTexts(tasks: readonly DrainedTask[]): readonly string[] {
+  return [...group(tasks, fateOf)].map(([fate, same]) => {
+    const names = same.map(({ taskName }) => withoutTaskId(taskName))
+    const more = names.length > 3 ? ` and ${names.length - 3} more` : ''
+    return `${names.slice(0, 3).join(', ')}${more} will ${fate}.`
+  })
 }
+
+function fateOf({ outcome, reason, hostnames }: DrainedTask): string {
+  const places = hostnames.length > 3 ? `one of ${hostnames.length} nodes` : hostnames.join(' or ')
+  if (outcome === 'move') return `move to ${places}`
+  return outcome === 'move without its data'
+    ? `move to ${places} without the data: ${reason}`
+    : `${outcome}: ${reason}`
+}
+
+const withoutTaskId = (taskName: string) => taskName.replace(/\.\w{25}$/, '')
 
 export function setLabel(node: Node, label: string, value: string): Action {
   const name = hostname(node)
@@ -188,7 +183,7 @@ export const rebalance: Action = {
       }
     const texts = moves.map(
       ({ taskName, fromNodeId, toNodeId }) =>
-        `${taskName.replace(/\.\w{25}$/, '')}: ${nodeName(fromNodeId)} → ${nodeName(toNodeId)}`,
+        `${withoutTaskId(taskName)}: ${nodeName(fromNodeId)} → ${nodeName(toNodeId)}`,
     )
     const more = texts.length - listedMoves
     return {

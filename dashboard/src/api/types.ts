@@ -193,6 +193,17 @@ export interface Explanation {
   readonly nodes: readonly NodeVerdict[]
 }
 
+export interface DrainedTask {
+  readonly taskName: string
+  readonly outcome: 'move' | 'move with its data' | 'move without its data' | 'wait' | 'stop'
+  readonly reason: string
+  readonly hostnames: readonly string[]
+}
+
+export interface DrainPlan {
+  readonly tasks: readonly DrainedTask[]
+}
+
 export interface SwarmEvent {
   readonly Type: string
   readonly Action: string

@@ -1,73 +1,21 @@
 import { Command } from 'commander'
-import type { NodeSpec } from '../../model/spec/index.js'
 import { DaemonClient } from '../daemon-client.js'
-import type { Explanation } from '../explain/text.js'
 import { formatOption, hostOption } from '../flags.js'
+import { Drain } from './drain.js'
 
-interface NodeResponse {
-  readonly ID: string
-  readonly Version: { readonly Index: number }
-  readonly Spec: NodeSpec
-}
-
-interface TaskResponse {
-  readonly ID: string
-  readonly Slot?: number
-  readonly DesiredState: string
-}
-
-/** The effect of a drain on one task. */
-interface Forecast {
-  readonly taskName: string
-  readonly outcome: 'wait' | 'move' | 'move without its data'
-  readonly reason: string
-}
-
-/** `skep drain` exists because `docker node update --availability drain` cannot return warnings. */
+/** `skep drain` exists because `docker node update --availability drain` can neither warn, nor move data, nor wait. */
 export const drainCommand = new Command('drain')
-  .summary('Drain a node, and name the tasks that will wait')
+  .summary('Drain a node, with or without its volumes')
   .description(
-    `Drains a node, like 'docker node update --availability drain'. Names the tasks that will wait because no other node
-can run them, and those that will move without their data.`,
+    `Drains a node, like 'docker node update --availability drain'. Names the tasks that will wait, and those that will
+move without their data. With --move-data, it drains the node only after all data of its services has moved.`,
   )
   .argument('<NODE>')
-  .option('--dry-run', 'Only print what would happen')
+  .option('--move-data', 'First move the volumes of services to other nodes', false)
+  .option('--wait', 'End when no task runs on the node', false)
+  .option('--dry-run', 'Only print what would happen', false)
   .addOption(hostOption())
-  .addOption(formatOption('Text for people, or a list with an entry for each task'))
-  .action(async (name, { dryRun, host, format }) => {
-    const api = new DaemonClient(host)
-    const { ID, Version, Spec } = (await api.json(
-      'GET',
-      `/nodes/${encodeURIComponent(name)}`,
-    )) as NodeResponse
-    const forecasts = await forecastDrain(api, ID)
-    if (!dryRun)
-      await api.json('POST', `/nodes/${ID}/update?version=${Version.Index}`, {
-        json: { ...Spec, Availability: 'drain' },
-      })
-    const lines = forecasts.map(
-      ({ taskName, outcome, reason }) => `${taskName} will ${outcome}${reason && `: ${reason}`}`,
-    )
-    const result = dryRun ? 'Nothing was changed.' : `${name} is being drained.`
-    console.log(format === 'json' ? JSON.stringify(forecasts, undefined, 2) : [...lines, result].join('\n'))
+  .addOption(formatOption('Text for people, or the plan and its results'))
+  .action(async (name, { host, ...options }) => {
+    process.exitCode = await new Drain(new DaemonClient(host), name, options).run()
   })
-
-async function forecastDrain(api: DaemonClient, nodeId: string): Promise<readonly Forecast[]> {
-  const filters = encodeURIComponent(JSON.stringify({ node: [nodeId] }))
-  const tasks = (await api.json('GET', `/tasks?filters=${filters}`)) as readonly TaskResponse[]
-  const forecasts: Forecast[] = []
-  for (const { ID } of tasks.filter(isReplica))
-    forecasts.push(forecastOf((await api.json('GET', `/skep/v1/tasks/${ID}/explain`)) as Explanation))
-  return forecasts.sort((a, b) => a.taskName.localeCompare(b.taskName))
-}
-
-function isReplica({ Slot = 0, DesiredState }: TaskResponse): boolean {
-  return Slot > 0 && ['ready', 'running'].includes(DesiredState)
-}
-
-function forecastOf({ taskName, nodeId, nodes, localData = [] }: Explanation): Forecast {
-  const reason = localData.join(', ')
-  if (!nodes.some((node) => node.fits && node.nodeId !== nodeId))
-    return { taskName, outcome: 'wait', reason: reason || 'no other node can run it' }
-  return { taskName, outcome: reason === '' ? 'move' : 'move without its data', reason }
-}

@@ -29,16 +29,14 @@ interface MoveOptions {
  */
 export async function move(name: string, to: string, { format, ...values }: MoveOptions): Promise<number> {
   const client = new DaemonClient(values.host)
-  const query = new URLSearchParams({ name, to, from: values.from, replace: String(values.replace) })
-  const path = values.cancel
-    ? `${movesPath}/${encodeURIComponent(name)}/cancel`
-    : `${movesPath}?${query.toString()}`
-  let response = (await client.json('POST', path)) as VolumeMoveResponse
+  let response = values.cancel
+    ? ((await client.json('POST', `${movesPath}/${encodeURIComponent(name)}/cancel`)) as VolumeMoveResponse)
+    : await startMove(client, { name, to, from: values.from, replace: values.replace })
   const waits = !values.cancel && !values.detach
   if (waits) {
     if (format === 'text' && !hasEnded(response)) console.log(outcomeText(response))
     const show = format === 'text' ? statusLine(process.stdout) : () => undefined
-    response = await watch(client, response.id, show).finally(() => show(''))
+    response = await watchMove(client, response.id, show)
   }
   const hasFailed = waits && response.state !== 'done'
   if (format === 'json') console.log(JSON.stringify(response, undefined, 2))
@@ -47,38 +45,52 @@ export async function move(name: string, to: string, { format, ...values }: Move
   return hasFailed ? 1 : 0
 }
 
+/** Starts a move, or returns it if it is already running. */
+export async function startMove(
+  client: DaemonClient,
+  request: { readonly name: string; readonly to: string; readonly from: string; readonly replace: boolean },
+): Promise<VolumeMoveResponse> {
+  const query = new URLSearchParams({ ...request, replace: String(request.replace) })
+  return (await client.json('POST', `${movesPath}?${query.toString()}`)) as VolumeMoveResponse
+}
+
 /** Shows progress until the volume move ends. If it succeeds, also waits up to `startTimeoutMs` for tasks to start. */
-async function watch(
+export async function watchMove(
   client: DaemonClient,
   id: string,
   show: (line: string) => void,
 ): Promise<VolumeMoveResponse> {
   let doneAtMs: number | undefined
   for (;;) {
-    const response = await read(client, id, show)
+    const response = (await readPatiently(client, `${movesPath}/${id}`, show)) as VolumeMoveResponse
     if (hasEnded(response)) {
       doneAtMs ??= env.monotonicMs()
       const isStarting = response.state === 'done' && response.waiting.length > 0
-      if (!isStarting || env.monotonicMs() - doneAtMs > startTimeoutMs) return response
+      if (!isStarting || env.monotonicMs() - doneAtMs > startTimeoutMs) {
+        show('')
+        return response
+      }
     }
     show(progressText(response))
     await sleep(env, pollMs)
   }
 }
 
-async function read(
+/** Reads from a manager, and retries for a while if it is unreachable or has no leader. */
+export async function readPatiently(
   client: DaemonClient,
-  id: string,
+  path: string,
   show: (line: string) => void,
-): Promise<VolumeMoveResponse> {
+): Promise<unknown> {
   const untilMs = env.monotonicMs() + reconnectTimeoutMs
   for (;;) {
     try {
-      return (await client.json('GET', `${movesPath}/${id}`)) as VolumeMoveResponse
+      return await client.json('GET', path)
     } catch (error) {
       if (error instanceof DaemonError && error.status < 500) throw error
       if (env.monotonicMs() > untilMs) {
-        throw new Error(`the move continues, but cannot be watched: ${errorText(error)}`, { cause: error })
+        show('')
+        throw new Error(`the swarm continues, but cannot be watched: ${errorText(error)}`, { cause: error })
       }
       show('Waiting for the manager')
       await sleep(env, pollMs)
@@ -90,7 +102,7 @@ async function read(
  * Returns a function that shows progress. It overwrites one line on a terminal, and otherwise prints a line for each
  * change.
  */
-function statusLine(out: NodeJS.WriteStream): (line: string) => void {
+export function statusLine(out: NodeJS.WriteStream): (line: string) => void {
   let shown = ''
   return (line) => {
     if (line === shown) return

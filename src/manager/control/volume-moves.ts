@@ -50,13 +50,7 @@ export function moveVolume(
     mustNotBeMoving(tx, name)
     const source = chosen ?? nodeOfOnlyCopy(tx, name)
     if (source.id === target.id) throw refusal(`volume ${name} is already on ${nameOf(target)}`)
-    checkNodes(source, target)
-    const volumes = withCompanions(tx, name, source, target)
-    for (const volume of volumes) {
-      mustNotBeMoving(tx, volume)
-      checkUsers(tx, volume, source, target)
-      mustNotMergeReplicas(tx, volume, source, target)
-    }
+    const volumes = checkMove(tx, name, source, target)
     removeOldMoves(tx)
     const { id } = tx.create('volumeMoves', {
       id: newId(env),
@@ -73,6 +67,21 @@ export function moveVolume(
     })
     return { id }
   })
+}
+
+/**
+ * Returns the volumes that a move of `name` takes along, itself included.
+ * @throws {SwarmError} FailedPrecondition or AlreadyExists if the store shows an obstacle.
+ */
+export function checkMove(view: View, name: string, source: Node, target: Node): readonly string[] {
+  checkNodes(source, target)
+  const volumes = withCompanions(view, name, source, target)
+  for (const volume of volumes) {
+    mustNotBeMoving(view, volume)
+    checkUsers(view, volume, source, target)
+    mustNotMergeReplicas(view, volume, source, target)
+  }
+  return volumes
 }
 
 /** @throws {SwarmError} NotFound unless `ref` is the ID of a move, or the name of a moving volume. */
@@ -176,7 +185,7 @@ export function specOfUser(view: View, user: string): Service['spec'] | undefine
  * Whether the service that `user` belongs to may still mount the volume. `user` names a replica, such as `db.1`.
  * Returns true for a removed service, because it may be created again.
  */
-function mayMount(view: View, user: string, volume: VolumeName): boolean {
+export function mayMount(view: View, user: string, volume: VolumeName): boolean {
   const spec = specOfUser(view, user)
   if (spec === undefined) return true
   return declaredDataMounts(spec.TaskTemplate).some(

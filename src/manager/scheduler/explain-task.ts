@@ -29,12 +29,14 @@ export interface TaskExplanation {
 /**
  * Explains for each node whether the task fits there now. It reads only the store, so it works on any manager. The
  * task's own reservations do not count against it.
+ * @param assumed tasks to count instead of the stored ones with the same IDs, for a plan that moves several tasks.
  */
 export async function explainTask(
   env: Env,
   view: View,
   stored: Task,
   signal: AbortSignal,
+  assumed: readonly Task[] = [],
 ): Promise<TaskExplanation> {
   const task = withCurrentPlacement(view, stored)
   const service = view.services.get(task.serviceId ?? '')
@@ -48,7 +50,7 @@ export async function explainTask(
   }
   await inSlices(
     env,
-    view.nodes.list().flatMap(({ id }) => view.tasks.by('node', id)),
+    [...view.nodes.list().flatMap(({ id }) => view.tasks.by('node', id)), ...assumed],
     count,
     signal,
   )
@@ -89,8 +91,9 @@ export async function obstaclesOn(
   task: Task,
   nodeId: string,
   signal: AbortSignal,
+  assumed: readonly Task[] = [],
 ): Promise<readonly string[]> {
-  const { nodes } = await explainTask(env, view, task, signal)
+  const { nodes } = await explainTask(env, view, task, signal, assumed)
   const reasons = nodes.find((verdict) => verdict.nodeId === nodeId)?.reasons ?? []
   return reasons
     .filter(({ filter }) => !['local data', 'affinity', 'ready'].includes(filter))

@@ -96,6 +96,7 @@ describe('the OpenAPI document', async () => {
       'GET /services/{id}/logs',
       'GET /skep/v1/doctor',
       'GET /skep/v1/network/diff',
+      'GET /skep/v1/nodes/{id}/drain-plan',
       'GET /skep/v1/path',
       'GET /skep/v1/paths',
       'GET /skep/v1/service-data',

@@ -205,6 +205,17 @@ export const skepExamples: Examples = {
   },
   ServiceRollback: { id: 'web', query: { revision: 1 }, response: { serviceId: ids.service, revision: 1 } },
   ServiceRun: { id: 'backup', response: { serviceId: ids.service, iteration: 1 } },
+  NodeDrainPlan: {
+    id: 'node-1',
+    query: { moveData: true },
+    response: {
+      tasks: [
+        { taskName: `web.1.${ids.task}`, outcome: 'wait', reason: 'no other node can run it', hostnames: [] },
+      ],
+      moves: [],
+      obstacles: [],
+    },
+  },
   TaskExplain: {
     ...aTask,
     response: {

@@ -1,0 +1,175 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { NodeSpec } from '../../model/spec/index.js'
+import type { DrainPlan } from '../../routes/schema/drain.js'
+import type { VolumeMoveResponse } from '../../routes/schema/local-volumes.js'
+import { DaemonError, type DaemonClient } from '../daemon-client.js'
+import { readPatiently, startMove, statusLine, watchMove } from '../volume/move.js'
+import { outcomeText } from '../volume/text.js'
+
+export interface DrainOptions {
+  readonly moveData: boolean
+  readonly wait: boolean
+  readonly dryRun: boolean
+  readonly format: 'text' | 'json'
+}
+
+interface NodeResponse {
+  readonly ID: string
+  readonly Version: { readonly Index: number }
+  readonly Spec: NodeSpec
+  readonly Status: { readonly State: string }
+}
+
+const pollMs = 200
+/** The states in which a task may have a running container. */
+const liveStates = ['assigned', 'accepted', 'preparing', 'ready', 'starting', 'running']
+
+/** One run of `skep drain`. It is safe to interrupt, and to run again. */
+export class Drain {
+  readonly #client: DaemonClient
+  readonly #name: string
+  readonly #options: DrainOptions
+  readonly #show: (line: string) => void
+  readonly #results: VolumeMoveResponse[] = []
+  readonly #errors: string[] = []
+
+  constructor(client: DaemonClient, name: string, options: DrainOptions) {
+    this.#client = client
+    this.#name = name
+    this.#options = options
+    this.#show = options.format === 'text' ? statusLine(process.stdout) : () => undefined
+  }
+
+  /** @returns the exit code. */
+  async run(): Promise<number> {
+    const { ID } = await this.#node(this.#name)
+    const plan = await this.#plan(ID)
+    for (const move of plan.moves) this.#say(moveText(move))
+    if (this.#options.dryRun) {
+      this.#report(plan)
+      this.#say('Nothing was changed.')
+    } else {
+      await this.#drain(ID, await this.#moveData(ID, plan))
+    }
+    if (this.#options.format === 'json')
+      console.log(JSON.stringify({ ...plan, results: this.#results, errors: this.#errors }, undefined, 2))
+    return this.#errors.length > 0 ? 1 : 0
+  }
+
+  /**
+   * Runs the moves one by one, so that each service is down only while its own data travels. The node stays active
+   * meanwhile: if a move fails, its tasks start there again.
+   * @returns the plan for what is left.
+   */
+  async #moveData(nodeId: string, first: DrainPlan): Promise<DrainPlan> {
+    const tried = new Set<string>()
+    for (let plan = first; ; plan = await this.#plan(nodeId)) {
+      const move = plan.moves.find(({ volumes }) => !volumes.some((name) => tried.has(name)))
+      if (move === undefined) return plan
+      for (const name of move.volumes) tried.add(name)
+      await this.#move(nodeId, move)
+    }
+  }
+
+  async #move(
+    from: string,
+    { volumes: [name = ''], users, targets }: DrainPlan['moves'][number],
+  ): Promise<void> {
+    for (const { nodeId: to, replace } of targets) {
+      const started = await startMove(this.#client, { name, from, to, replace }).catch((error: unknown) => {
+        // The swarm has changed since the plan.
+        if (error instanceof DaemonError && error.status < 500) return this.#say(error.message)
+        throw error
+      })
+      if (started === undefined) continue
+      const result = await watchMove(this.#client, started.id, this.#show)
+      this.#results.push(result)
+      this.#say(outcomeText(result))
+      const waiting = result.waiting.filter((user) => users.includes(user))
+      if (result.state === 'done' && waiting.length > 0)
+        this.#fail(`${waiting.join(', ')} did not start on ${result.to.hostname} in time.`)
+      // Try the next target only if the nodes' checks failed. A move that got further has stopped the tasks.
+      if (result.state !== 'failed' || result.totalBytes > 0) return
+    }
+  }
+
+  async #drain(nodeId: string, plan: DrainPlan): Promise<void> {
+    const name = this.#name
+    this.#report(plan)
+    if (hasData(plan)) {
+      return this.#fail(
+        `${name} still has data of ${usersText(plan)}, so this command did not drain it. Fix that, and run it again. To leave the data there, run 'skep drain ${name}'.`,
+      )
+    }
+    const { Version, Spec } = await this.#node(nodeId)
+    const json = { ...Spec, Availability: 'drain' }
+    await this.#client.json('POST', `/nodes/${nodeId}/update?version=${Version.Index}`, { json })
+    this.#say(`${name} is being drained.`)
+    if (!this.#options.wait) return
+    const obstacle = await this.#awaitEmpty(nodeId).finally(() => this.#show(''))
+    if (obstacle !== undefined) return this.#fail(obstacle)
+    // A new task may have started on the node between the last plan and the drain.
+    const left = await this.#plan(nodeId)
+    if (hasData(left)) this.#fail(`${name} has new data of ${usersText(left)}. Run this command again.`)
+    else this.#say(`No task runs on ${name}.`)
+  }
+
+  /** Waits until the node has reported the end of all its tasks. Returns the reason if that cannot happen. */
+  async #awaitEmpty(nodeId: string): Promise<string | undefined> {
+    const filters = encodeURIComponent(JSON.stringify({ node: [nodeId] }))
+    for (; ; await sleep(pollMs)) {
+      const tasks = (await readPatiently(this.#client, `/tasks?filters=${filters}`, this.#show)) as readonly {
+        readonly Status: { readonly State: string }
+      }[]
+      const { Spec, Status } = (await readPatiently(
+        this.#client,
+        `/nodes/${nodeId}`,
+        this.#show,
+      )) as NodeResponse
+      if (Spec.Availability !== 'drain') return `Someone has ended the drain of ${this.#name}.`
+      const running = tasks.filter((task) => liveStates.includes(task.Status.State)).length
+      if (running === 0) return undefined
+      if (Status.State === 'down')
+        return `${this.#name} is down, so nobody knows whether its tasks have stopped.`
+      this.#show(`Waiting for tasks to stop: ${running} left`)
+    }
+  }
+
+  /** Prints what cannot move, or else what happens to each task. */
+  #report({ tasks, obstacles }: DrainPlan): void {
+    for (const { name, users, reason } of obstacles)
+      this.#fail(`Cannot move ${name} of ${users.join(', ')}: ${reason}.`)
+    if (obstacles.length > 0) return
+    for (const { taskName, outcome, reason } of tasks)
+      if (this.#options.dryRun || outcome !== 'move with its data')
+        this.#say(`${taskName} will ${outcome}${reason && `: ${reason}`}`)
+  }
+
+  async #node(ref: string): Promise<NodeResponse> {
+    return (await this.#client.json('GET', `/nodes/${encodeURIComponent(ref)}`)) as NodeResponse
+  }
+
+  async #plan(nodeId: string): Promise<DrainPlan> {
+    const path = `/skep/v1/nodes/${nodeId}/drain-plan?moveData=${this.#options.moveData}`
+    return (await readPatiently(this.#client, path, this.#show)) as DrainPlan
+  }
+
+  #say(line: string): undefined {
+    if (this.#options.format === 'text') console.log(line)
+  }
+
+  #fail(line: string): void {
+    this.#errors.push(line)
+    if (this.#options.format === 'text') console.error(line)
+  }
+}
+
+const hasData = ({ moves, obstacles }: DrainPlan) => moves.length + obstacles.length > 0
+
+const usersText = ({ moves, obstacles }: DrainPlan) =>
+  [...new Set([...moves, ...obstacles].flatMap(({ users }) => users))].join(', ')
+
+function moveText({ volumes, users, targets: [target] }: DrainPlan['moves'][number]): string {
+  const replaced = target?.replace === true ? ', which keeps its old copy under another name' : ''
+  return `${volumes.join(', ')} of ${users.join(', ')} will move to ${target?.hostname}${replaced}`
+}

@@ -1,0 +1,191 @@
+import type { Env } from '../env/env.js'
+import { checkMove, mayMount } from '../manager/control/volume-moves.js'
+import { explainTask, obstaclesOn } from '../manager/scheduler/index.js'
+import { SwarmError } from '../model/errors.js'
+import { dataMountsOf, isCurrent, isTemplate, userOf, volumeKey } from '../model/local-volumes.js'
+import { taskName, type LocalVolume, type Node, type Task } from '../model/objects.js'
+import { isActiveTask, isLive } from '../model/task-predicates.js'
+import { TaskState } from '../model/task-state.js'
+import { copyOn, tasksUsing } from '../store/local-volumes.js'
+import type { View } from '../store/schema.js'
+import { hostnameOfCopy } from '../store/stickiness.js'
+import { activeMoveOf, namedVolume } from '../store/volume-moves.js'
+import type { DrainPlan } from './schema/drain.js'
+
+type Move = DrainPlan['moves'][number]
+type Target = Move['targets'][number]
+type Forecast = DrainPlan['tasks'][number]
+
+/** How many targets a move gets. The later ones help if a node refuses, for example because its disk is full. */
+const maxTargets = 3
+/** How many nodes' reasons an obstacle quotes. */
+const maxReasons = 3
+
+const nameOf = ({ id, description }: Node) => description?.Hostname || id
+
+/** Predicts what a drain does to the tasks and the data of a node. It reads only the store, and changes nothing. */
+export class DrainPlanner {
+  readonly #env: Env
+  readonly #view: View
+  readonly #node: Node
+  readonly #signal: AbortSignal
+  /** The tasks that the plan has moved so far, each with its new node. They take room from later ones. */
+  readonly #assumed: Task[] = []
+
+  constructor(env: Env, view: View, node: Node, signal: AbortSignal) {
+    this.#env = env
+    this.#view = view
+    this.#node = node
+    this.#signal = signal
+  }
+
+  async plan(movesData: boolean): Promise<DrainPlan> {
+    const moves: Move[] = []
+    const obstacles: DrainPlan['obstacles'][number][] = []
+    const copies = this.#view.localVolumes
+      .list()
+      .filter(({ nodeId, users }) => movesData && nodeId === this.#node.id && users.length > 0)
+      .sort((a, b) => a.source.localeCompare(b.source))
+    for (const copy of copies) {
+      if (moves.some(({ volumes }) => volumes.includes(copy.source))) continue
+      const move = await this.#planMove(copy)
+      if (typeof move === 'string') obstacles.push({ name: copy.source, users: copy.users, reason: move })
+      else moves.push(move)
+    }
+    const tasks: Forecast[] = []
+    for (const task of this.#view.tasks.by('node', this.#node.id))
+      if (isActiveTask(task) && task.serviceId !== undefined) tasks.push(await this.#forecast(task, moves))
+    return { tasks: tasks.sort((a, b) => a.taskName.localeCompare(b.taskName)), moves, obstacles }
+  }
+
+  /** Returns the move of a copy and its companions, or the reason why there is none. */
+  async #planMove(copy: LocalVolume): Promise<Move | string> {
+    const view = this.#view
+    if (copy.type === 'bind' || isTemplate(copy)) {
+      return `Skep moves only volumes with a fixed name. Scale the service to 0, copy the files to another node, run 'skep volume use ${copy.source} NODE --from ${nameOf(this.#node)}', and scale it up again`
+    }
+    const running = activeMoveOf(view, copy.source)
+    if (running?.from.nodeId === this.#node.id)
+      return this.#assume(running.volumes, [{ ...running.to, replace: running.replace }])
+    const targets: Target[] = []
+    const reasons = new Set<string>()
+    let volumes: readonly string[] = []
+    for (const node of this.#candidatesFor(copy)) {
+      try {
+        const names = checkMove(view, copy.source, this.#node, node)
+        targets.push(await this.#checkTarget(names, node))
+        volumes = names
+      } catch (error) {
+        if (!(error instanceof SwarmError)) throw error
+        reasons.add(error.message)
+      }
+      if (targets.length === maxTargets) break
+    }
+    if (targets.length > 0) return this.#assume(volumes, targets)
+    return [...reasons].slice(0, maxReasons).join('; ') || 'no other node is ready and active'
+  }
+
+  /** Returns the other nodes that take tasks: first those without a copy of the volume, then those with few tasks. */
+  #candidatesFor(copy: LocalVolume): readonly Node[] {
+    const view = this.#view
+    const takesTasks = ({ id, witness, status, spec }: Node) =>
+      id !== this.#node.id &&
+      !witness &&
+      status.state === 'ready' &&
+      (spec.Availability ?? 'active') === 'active'
+    return view.nodes
+      .list()
+      .filter(takesTasks)
+      .map((node) => ({
+        node,
+        copies: Number(copyOn(view, copy, node.id) !== undefined),
+        tasks: [...view.tasks.by('node', node.id), ...this.#assumed].filter(
+          (task) => task.nodeId === node.id && isActiveTask(task),
+        ).length,
+      }))
+      .sort(
+        (a, b) => a.copies - b.copies || a.tasks - b.tasks || nameOf(a.node).localeCompare(nameOf(b.node)),
+      )
+      .map(({ node }) => node)
+  }
+
+  /** @throws {SwarmError} FailedPrecondition unless all users of the volumes can run on `node` with all their data. */
+  async #checkTarget(volumes: readonly string[], node: Node): Promise<Target> {
+    const [view, hostname] = [this.#view, nameOf(node)]
+    const refusal = (text: string) => new SwarmError('FailedPrecondition', text)
+    let replace = false
+    for (const volume of volumes.map(namedVolume)) {
+      const there = copyOn(view, volume, node.id)
+      const [user] = [...(there?.users ?? []), ...tasksUsing(view, volume, node.id).map(userOf)]
+      if (user !== undefined) throw refusal(`${user} uses its own ${volumeKey(volume)} on ${hostname}`)
+      // Replace only files that Skep knows to be outdated. The node refuses the move if it has others.
+      replace ||= there !== undefined && !isCurrent(there)
+    }
+    for (const user of this.#usersOf(volumes)) {
+      const apart = view.localVolumes
+        .by('user', user)
+        .find((copy) => ![this.#node.id, node.id].includes(copy.nodeId) && mayMount(view, user, copy))
+      if (apart !== undefined)
+        throw refusal(`${user} also uses ${volumeKey(apart)} on ${hostnameOfCopy(view, apart)}`)
+    }
+    const tasks = this.#tasksOf(volumes, node.id)
+    for (const task of tasks) {
+      const assumed = [...this.#assumed, ...tasks]
+      const obstacles = await obstaclesOn(this.#env, view, task, node.id, this.#signal, assumed)
+      if (obstacles.length > 0)
+        throw refusal(`${userOf(task)} cannot run on ${hostname}: ${obstacles.join(', ')}`)
+    }
+    return { nodeId: node.id, hostname, replace }
+  }
+
+  #assume(volumes: readonly string[], targets: readonly Target[]): Move {
+    for (const { nodeId } of targets.slice(0, 1)) this.#assumed.push(...this.#tasksOf(volumes, nodeId))
+    return { volumes, users: this.#usersOf(volumes), targets }
+  }
+
+  #usersOf(volumes: readonly string[]): readonly string[] {
+    const users = volumes.flatMap((name) => copyOn(this.#view, namedVolume(name), this.#node.id)?.users ?? [])
+    return [...new Set(users)].sort()
+  }
+
+  /** Returns the tasks that follow the volumes, as if they already ran on another node. */
+  #tasksOf(volumes: readonly string[], nodeId: string): readonly Task[] {
+    const users = this.#usersOf(volumes)
+    const tasks = volumes.flatMap((name) => this.#view.tasks.by('localVolume', volumeKey(namedVolume(name))))
+    return [...new Set(tasks)]
+      .filter((task) => isLive(task) && isActiveTask(task) && users.includes(userOf(task)))
+      .map((task) => placedOn(task, nodeId))
+  }
+
+  async #forecast(task: Task, moves: readonly Move[]): Promise<Forecast> {
+    const forecast = (outcome: Forecast['outcome'], reason: string, hostnames: readonly string[] = []) => ({
+      taskName: taskName(task),
+      outcome,
+      reason,
+      hostnames,
+    })
+    const [target] = moves.find(({ users }) => users.includes(userOf(task)))?.targets ?? []
+    if (target !== undefined) return forecast('move with its data', '', [target.hostname])
+    // The swarm has no records for tasks that do not follow their data, but their node reports it.
+    const reported = dataMountsOf(task)
+      .filter(({ index }) => task.status.localMounts?.includes(index))
+      .map((mount) => `${volumeKey(mount)} is on ${nameOf(this.#node)}`)
+    if (
+      task.slot === 0 &&
+      this.#view.services.get(task.serviceId ?? '')?.spec.Mode?.ReplicatedJob === undefined
+    )
+      return forecast('stop', ['its service is global', ...reported].join(', '))
+    const { nodes, localData } = await explainTask(this.#env, this.#view, task, this.#signal, this.#assumed)
+    const data = (localData.length > 0 ? localData : reported).join(', ')
+    const others = nodes.filter(({ fits, nodeId }) => fits && nodeId !== this.#node.id)
+    const [emptiest] = others.toSorted((a, b) => a.activeTasks - b.activeTasks)
+    if (emptiest === undefined) return forecast('wait', data || 'no other node can run it')
+    this.#assumed.push(placedOn(task, emptiest.nodeId))
+    const hostnames = others.map(({ hostname }) => hostname)
+    return forecast(data === '' ? 'move' : 'move without its data', data, hostnames)
+  }
+}
+
+function placedOn(task: Task, nodeId: string): Task {
+  return { ...task, nodeId, status: { ...task.status, state: TaskState.Running } }
+}

@@ -1,0 +1,149 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { userOf } from '../../../src/model/local-volumes.js'
+import type { LocalVolume, Node } from '../../../src/model/objects.js'
+import type { ServiceSpec } from '../../../src/model/spec/index.js'
+import { TaskState } from '../../../src/model/task-state.js'
+import { DrainPlanner } from '../../../src/routes/drain-plan.js'
+import { ensureCopy } from '../../../src/store/local-volumes.js'
+import { aNode, aService, aTask, newObject } from '../../lib/builders.js'
+import { instantStore } from '../../lib/instant-store.js'
+import { SimulatedEnv } from '../../lib/simulated-env.js'
+
+const reserving = (gib: number) => ({ Resources: { Reservations: { MemoryBytes: gib * 2 ** 30 } } })
+const nameOf = (source: string) => ({ type: source.startsWith('/') ? 'bind' : 'volume', source }) as const
+
+/** Nodes a, b and c, with 8 GiB each. The plans are for a. */
+async function setUp() {
+  const env = new SimulatedEnv()
+  const store = instantStore(env)
+  await store.update((tx) => ['a', 'b', 'c'].map((id) => tx.create('nodes', newObject(aNode({ id })))))
+  const record = (source: string, nodeId: string, change: (copy: LocalVolume) => Partial<LocalVolume>) =>
+    store.update((tx) => {
+      const copy = ensureCopy(tx, nameOf(source), nodeId)
+      tx.update('localVolumes', copy.id, change(copy))
+    })
+  return {
+    record,
+    change: (id: string, fields: Partial<Node>) => store.update((tx) => tx.update('nodes', id, fields)),
+    setSpec: (id: string, spec: ServiceSpec) => store.update((tx) => tx.update('services', id, { spec })),
+    /** Runs a service with one task on a. */
+    async run(
+      this: void,
+      name: string,
+      sources: readonly string[],
+      { TaskTemplate, ...rest }: ServiceSpec = {},
+    ) {
+      const Mounts = sources.map((Source, at) => ({ Type: nameOf(Source).type, Source, Target: `/${at}` }))
+      const spec = { ...TaskTemplate, ContainerSpec: { Image: name, Mounts } }
+      const task = aTask({
+        id: name,
+        serviceId: name,
+        nodeId: 'a',
+        slot: rest.Mode?.Global ? 0 : 1,
+        serviceAnnotations: { name, labels: {} },
+        spec,
+        status: { state: TaskState.Running, timestampMs: 0, message: '', localMounts: [...sources.keys()] },
+      })
+      await store.update((tx) => {
+        tx.create(
+          'services',
+          newObject(aService({ id: name, spec: { Name: name, ...rest, TaskTemplate: spec } })),
+        )
+        tx.create('tasks', newObject(task))
+      })
+      if (task.slot === 0 || rest.Labels?.['skep.sticky'] === 'off') return
+      for (const source of sources)
+        await record(source, 'a', ({ users }) => ({ users: [...users, userOf(task)] }))
+    },
+    async plan(this: void, movesData = true) {
+      const node = store.view.nodes.get('a') ?? assert.fail()
+      const plan = await new DrainPlanner(env, store.view, node, new AbortController().signal).plan(movesData)
+      return {
+        tasks: plan.tasks.map(
+          ({ taskName, outcome, reason }) => `${taskName.split('.')[0]}: ${outcome}: ${reason}`,
+        ),
+        moves: plan.moves.map(
+          ({ volumes, targets }) =>
+            `${volumes.join()} to ${targets.map(({ hostname, replace }) => hostname + (replace ? '!' : '')).join()}`,
+        ),
+        obstacles: plan.obstacles.map(({ name, reason }) => `${name}: ${reason}`).join('\n'),
+      }
+    },
+  }
+}
+
+test('a plain drain names each task that waits, stops or leaves its data', async () => {
+  const { run, plan } = await setUp()
+  await run('agent', ['state'], { Mode: { Global: {} } })
+  await run('cache', ['cache'], { Labels: { 'skep.sticky': 'off' } })
+  await run('db', ['data'])
+  await run('site', ['/srv/site'])
+  for (const name of ['web1', 'web2', 'web3']) await run(name, [], { TaskTemplate: reserving(5) })
+  assert.deepEqual(await plan(false), {
+    tasks: [
+      'agent: stop: its service is global, volume state is on a',
+      'cache: move without its data: volume cache is on a',
+      'db: wait: volume data is on a',
+      'site: move without its data: path /srv/site is on a',
+      'web1: move: ',
+      'web2: move: ',
+      'web3: wait: no other node can run it',
+    ],
+    moves: [],
+    obstacles: '',
+  })
+})
+
+test('volumes that share a task move together, to a node that has room for all their users', async () => {
+  const { run, change, plan } = await setUp()
+  await change('b', { description: { Hostname: 'b', Resources: { MemoryBytes: 4 * 2 ** 30 } } })
+  await run('db', ['data', 'wal'], { TaskTemplate: reserving(3) })
+  await run('backup', ['wal', 'dumps'], { TaskTemplate: reserving(3) })
+  await run('queue', ['queue'], { TaskTemplate: reserving(3) })
+  await run('search', ['search'], { TaskTemplate: reserving(3) })
+  const { moves, obstacles, tasks } = await plan()
+  assert.deepEqual(moves, ['data,wal,dumps to c', 'queue to b'])
+  assert.match(obstacles, /^search: search.1 cannot run on b: needs 3 GiB.*; search.1 cannot run on c: needs/)
+  assert.equal(tasks[0], 'backup: move with its data: ')
+})
+
+test('a move replaces only an outdated copy, and prefers a node without one', async () => {
+  const { run, record, plan } = await setUp()
+  await run('db', ['data'])
+  await record('data', 'b', () => ({ oldSinceMs: 1 }))
+  assert.deepEqual((await plan()).moves, ['data to c,b!'])
+  await record('data', 'c', () => ({ users: ['other.1'] }))
+  assert.deepEqual((await plan()).moves, ['data to b!'])
+})
+
+test('a volume waits for the bind mount of its task, and then follows it', async () => {
+  const { run, record, plan } = await setUp()
+  await run('app', ['data', '/srv/app'])
+  const { moves, obstacles } = await plan()
+  assert.deepEqual(moves, [])
+  assert.match(
+    obstacles,
+    /^\/srv\/app: .*'skep volume use \/srv\/app NODE --from a'.*\ndata: app.1 also uses path/,
+  )
+  await record('/srv/app', 'a', () => ({ users: [], oldSinceMs: 1 }))
+  await record('/srv/app', 'c', () => ({ users: ['app.1'] }))
+  assert.deepEqual((await plan()).moves, ['data to c'])
+})
+
+test('a constraint blocks a move until it is removed, although the task still has it', async () => {
+  const { run, setSpec, plan } = await setUp()
+  await run('db', ['data'], { TaskTemplate: { Placement: { Constraints: ['node.hostname==a'] } } })
+  assert.match((await plan()).obstacles, /does not meet its constraint node.hostname==a/)
+  await setSpec('db', { Name: 'db', TaskTemplate: {} })
+  assert.deepEqual((await plan()).moves, ['data to b,c'])
+})
+
+test('the data of a removed service moves too, but only to a node that takes tasks', async () => {
+  const { record, change, plan } = await setUp()
+  await record('data', 'a', () => ({ users: ['gone.1'] }))
+  await change('b', { spec: { Availability: 'pause' } })
+  assert.deepEqual((await plan()).moves, ['data to c'])
+  await change('c', { status: { state: 'down', message: '', addr: '' } })
+  assert.equal((await plan()).obstacles, 'data: no other node is ready and active')
+})
