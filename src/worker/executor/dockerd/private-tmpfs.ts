@@ -56,7 +56,7 @@ export class PrivateTmpfs {
     // Hide a file below the mount, in the folder's place. An engine that cannot see the mount then fails. Without the
     // file, Podman would give the container an empty folder instead of its secret.
     await writeFile(this.path, '')
-    const options = `mode=700,nosuid,nodev,uid=${process.getuid?.() ?? 0}`
+    const options = `mode=700,uid=${process.getuid?.() ?? 0}`
     const args = ['-t', 'tmpfs', '-o', options, 'skep', this.#mountPoint]
     await run('mount', args).catch((cause: unknown) => {
       throw new Error(
