@@ -139,8 +139,9 @@ docker service update --quiet --no-resolve-image --env-add V=2 ${name}`)
 
     test('no file of Skep shows a secret or an unprotected key', async () => {
       const keys = options.autolock === true ? `-e 'BEGIN PRIVATE KEY' -e SWMKEY` : ''
-      const search = `grep -rlF -e ${password} -e ${btoa(password).slice(0, -4)} -e 'EC PRIVATE KEY' ${keys} \\
-  -D skip --exclude-dir=files /var/lib/skep /var/log || true`
+      // `-xdev` leaves out the tmpfs with the tasks' secrets.
+      const search = `find /var/lib/skep /var/log -xdev -type f -exec \\
+  grep -lF -e ${password} -e ${btoa(password).slice(0, -4)} -e 'EC PRIVATE KEY' ${keys} {} + || true`
       for (const host of lab.hosts.slice(0, options.managers)) assert.equal(await host.run(search), '')
     })
 
