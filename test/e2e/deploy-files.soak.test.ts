@@ -207,7 +207,8 @@ describe(
       second.write('data/log', 'other\n')
       const { code, stderr } = await second.run('skep deploy app')
       assert.equal(code, 1)
-      await second.ok('mv data aside && skep deploy app --plan && mv aside data')
+      await second.ok('mv data aside && skep deploy app && mv aside data')
+      assert.deepEqual(await inside('app_a', 'tail -n 1 /d/log'), ['live'])
       await second.ok(`skep deploy app ${/--leave-data \S+/.exec(stderr)?.[0]}`)
       assert.deepEqual(await inside('app_a', 'cat /d/log'), ['other'])
 
