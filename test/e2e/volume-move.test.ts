@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { mkdirSync, rmSync } from 'node:fs'
+import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
@@ -12,6 +12,7 @@ import { describeTree, fillTree } from '../lib/file-tree.js'
 import { Hosts } from '../lib/hosts.js'
 import { growthMb } from '../lib/memory.js'
 import { needs } from '../lib/needs.js'
+import { commandsOf } from '../lib/page-commands.js'
 import { skep } from '../lib/skep-cli.js'
 import { isSoak } from '../sim/seeds.js'
 
@@ -204,6 +205,39 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     })
   }
 
+  for (const [source, target] of [
+    [docker, podman],
+    [podman, docker],
+  ] as const) {
+    test(`node-${target} dies between the two renames, and restores its volume after a cancel`, async () => {
+      const name = `cancelled-${target}`
+      for (const node of [source, target]) {
+        await on(node, `volume create ${name}`)
+        writeFileSync(join(await pathOf(node, name), `of-${node}`), '')
+      }
+      // The target waits before its first rename while a task seems to use the volume.
+      const task = `--label com.docker.swarm.task.id=t --network none --stop-signal KILL -v ${name}:/d`
+      const blocker = await on(target, `run -d ${task} whoami`)
+      const { id } = await callMoves(
+        'POST',
+        `?name=${name}&from=node-${source}&to=node-${target}&replace=true`,
+      )
+      await eventually('the switch', async () => (await callMoves('GET', `/${id}`)).state === 'installing')
+      const backup = `${name}-before-${id.slice(0, 12)}`
+      await on(target, `volume create ${backup}`)
+      const [path, aside] = [await pathOf(target, name), await pathOf(target, backup)]
+      await cluster.node(target).skepd.kill()
+      await hosts.host(target).docker.ok(`rm -f ${blocker}`)
+      renameSync(path, aside)
+
+      await volume(`move ${name} --cancel`)
+      assert.match(await volume(`forget ${name}`, 1), /must restore volume/)
+      await cluster.node(target).skepd.restart()
+      await eventually('the clean-up', async () => !(await on(target, 'volume ls')).includes(id.slice(0, 12)))
+      assert.equal(await on(target, `run --rm --network none -v ${name}:/d busybox ls /d`), `of-${target}`)
+    })
+  }
+
   const steps: readonly string[] = moveStates
   for (const step of isSoak ? steps.slice(0, 4) : ['copying']) {
     for (const [role, victim] of Object.entries(
@@ -227,4 +261,83 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
       })
     }
   }
+
+  /** Runs a command of docs/hosts.md for node-2. */
+  async function fromPage(part: string, expectedCode = 0, flags = ''): Promise<string> {
+    const line = commandsOf('docs/hosts.md', part)[0].text.replace('NODE', `${flags}node-2`)
+    const [program, ...args] = line.split(' ')
+    const node = cluster.node(manager)
+    const { code, stdout, stderr } = await (program === 'skep' ? skep(node, args) : node.docker.run(args))
+    assert.equal(code, expectedCode, stdout + stderr)
+    return stdout + stderr
+  }
+
+  const containerOf = (node: number, service: string) =>
+    on(node, `ps -q --filter label=com.docker.swarm.service.name=${service}`)
+  const inTask = async (node: number, service: string, command: string) => {
+    const id = await eventually(
+      `a task of ${service}`,
+      async () => (await containerOf(node, service)) || undefined,
+    )
+    return on(node, `exec ${id} ${command}`)
+  }
+  /** A path that has other files on each host. */
+  const uploads = () => join(hosts.host(manager).dir, 'uploads')
+
+  test('"Restart a host" keeps volumes and bind mounts with their services', async () => {
+    mkdirSync(uploads())
+    for (const host of hosts.all.slice(1)) {
+      mkdirSync(join(host.dir, 'own'))
+      host.run(`mount --bind ${host.dir}/own ${uploads()}`)
+    }
+    await on(manager, 'node update --availability pause node-3')
+    const mounts = { shop: 'src=orders', site: `type=bind,src=${uploads()}` }
+    for (const [name, mount] of Object.entries(mounts)) {
+      await on(
+        manager,
+        `service create -d --no-resolve-image --name ${name} --stop-signal KILL --mount ${mount},dst=/d whoami`,
+      )
+      await inTask(docker, name, `touch /d/${name}`)
+    }
+    await on(manager, 'node update --availability active node-3')
+    assert.match(
+      await fromPage('skep drain --wait', 0, '--dry-run '),
+      /^shop\S+ will wait: volume orders is on node-2\nsite\S+ will move without its data: path \S+ is on node-2\nNothing/,
+    )
+
+    await fromPage('skep label')
+    assert.match(
+      await fromPage('skep drain --wait'),
+      /shop\S+ will wait.*\nsite\S+ will wait[^]*No task runs on node-2/,
+    )
+    assert.deepEqual([await on(docker, 'ps -q'), await on(podman, 'ps -q')], ['', ''])
+    await hosts.host(docker).restartEngine()
+    await fromPage('--availability active')
+    for (const name of Object.keys(mounts)) assert.equal(await inTask(docker, name, 'ls /d'), name)
+    await skep(cluster.node(manager), ['label', '--rm', 'skep.sticky'])
+  })
+
+  test('"Remove a host" drains the node only after all its data has moved', async () => {
+    const step = 'skep drain --move-data'
+    assert.match(
+      await fromPage(step, 1, '--dry-run '),
+      /^orders of shop.1 will move to node-3\n[^]*Cannot move/m,
+    )
+    assert.notEqual(await containerOf(docker, 'shop'), '')
+
+    const refusal = await fromPage(step, 1)
+    assert.match(refusal, /^Moved orders from node-2 to node-3[^]*node-2 still has data of site.1/m)
+    assert.equal(await inTask(podman, 'shop', 'ls /d'), 'shop')
+    assert.equal(await inTask(docker, 'site', 'ls /d'), 'site')
+
+    const [, use = ''] = /run 'skep volume (use [^']+)'/.exec(refusal) ?? []
+    await on(manager, 'service scale site=0')
+    await hosts.host(podman).exec('cp', '-a', `${hosts.host(docker).dir}/own/.`, uploads())
+    await volume(use.replace('NODE', 'node-3'))
+    await on(manager, 'service scale -d site=1')
+    assert.match(await fromPage(step), /No task runs on node-2/)
+    await on(docker, 'swarm leave')
+    await eventually('the removal', () => on(manager, 'node rm node-2'))
+    assert.equal(await inTask(podman, 'site', 'ls /d'), 'site')
+  })
 })
