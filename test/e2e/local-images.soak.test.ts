@@ -58,7 +58,10 @@ suite('images are copied between the classic store, the containerd store and Pod
       laptop.run(`export DOCKER_HOST=${lab.cluster.node(classic).skepd.host}; ${line}`)
     assert.equal((await run('skep deploy shop')).code, 0)
     const command = await eventually('the image to be missed', async () => {
-      for (const node of all) await lab.on(node, 'image prune -af --filter label=pruned')
+      for (const node of [classic, containerd]) await lab.on(node, 'system prune -af --filter label=pruned')
+      // Podman refuses the prune of the Docker CLI.
+      const [id] = (await lab.on(podman, 'images -q --filter label=pruned')).split('\n')
+      if (id) await lab.on(podman, `rmi -f ${id}`)
       const { code, stdout } = await run('skep status')
       return code === 1 && /which no node has any longer\n.*\n +(.*)/.exec(stdout)?.[1]
     })
