@@ -17,6 +17,7 @@ import {
 import type { Mount, ServiceSpec } from '../model/spec/index.js'
 import { stackLabel, stackOf } from '../model/stack.js'
 import { copiesOf } from './local-volumes.js'
+import { revisionsOf } from './revisions.js'
 import type { View } from './schema.js'
 import { hasStarted, hostnameOfCopy, stickinessOfService } from './stickiness.js'
 import type { Tx } from './transaction.js'
@@ -42,8 +43,9 @@ export function servicesWithData(view: View, stack?: string): readonly ServiceDa
 /** Returns the mounts in which an existing service has stored data. */
 export function dataOf(view: View, service: Service): readonly StoredData[] {
   const { id, spec } = service
-  const mounts = spec.TaskTemplate?.ContainerSpec?.Mounts ?? []
-  const local = declaredDataMounts(spec.TaskTemplate).map(({ index }) => mounts[index])
+  const local = declaredDataMounts(spec.TaskTemplate).map(
+    ({ index }) => spec.TaskTemplate?.ContainerSpec?.Mounts?.[index],
+  )
   const isUsedWithoutRecord = ({ Source }: Mount) =>
     view.tasks.by('service', id).some((task) => {
       const at = task.spec.ContainerSpec?.Mounts?.findIndex((mount) => mount.Source === Source) ?? -1
@@ -54,30 +56,70 @@ export function dataOf(view: View, service: Service): readonly StoredData[] {
   return storedData(view, spec, (mount) => !local.includes(mount) || isUsedWithoutRecord(mount))
 }
 
+/** A copy that a service has written to, but no longer mounts. */
+export interface UnmountedData {
+  readonly copy: LocalVolume
+  readonly service: Service
+}
+
 /**
- * Lists the copies whose service still exists, but no longer mounts them, and no other service does. Docker's API cannot
- * ask the user before such an update.
+ * Lists the data that updates have taken away from services, because Docker's API cannot ask the user first. Data that
+ * other services still mount counts only if the service has got something else in its place.
  */
-export function unmountedData(
-  view: View,
-): readonly { readonly copy: LocalVolume; readonly service: Service }[] {
+export function unmountedData(view: View): readonly UnmountedData[] {
   return view.localVolumes.unsorted().flatMap((copy) => {
-    if (copy.stamp?.hasFiles === false || view.services.countBy('localVolume', volumeKey(copy)) > 0) return []
-    return [...new Set(copy.users.map(serviceOfUser))]
-      .flatMap((name) => view.services.by('name', name.toLowerCase()))
-      .filter(({ spec }) => {
-        // With `prefer`, users often switch a bind mount to the folder of a new release.
-        const stickiness = stickinessOfService(view, spec, [{ ...copy, index: 0 }])
-        const mayHold = ({ type, source }: VolumeName) =>
-          isTemplate({ type, source }) ||
-          (type === 'bind' &&
-            copy.type === 'bind' &&
-            (isWithin(source, copy.source) || isWithin(copy.source, source)))
-        const isGuarded = stickiness === 'require' || (stickiness === 'prefer' && copy.type === 'volume')
-        return isGuarded && !declaredDataMounts(spec.TaskTemplate).some(mayHold)
-      })
+    if (copy.stamp?.hasFiles === false) return []
+    const users = [...new Set(copy.users.map(serviceOfUser))].flatMap((name) =>
+      view.services.by('name', name.toLowerCase()),
+    )
+    const former = users.filter(({ spec }) => !mounts(spec, copy))
+    const isShared = former.length < users.length || view.services.countBy('localVolume', volumeKey(copy)) > 0
+    return former
+      .filter((service) => reliedOn(view, service, copy) && (!isShared || wasReplaced(view, service, copy)))
       .map((service) => ({ copy, service }))
   })
+}
+
+function mounts({ TaskTemplate }: ServiceSpec, copy: LocalVolume): boolean {
+  return declaredDataMounts(TaskTemplate).some((mount) => mayHold(mount, copy))
+}
+
+/**
+ * Whether losing the copy matters. With `prefer`, users often switch a bind mount to the folder of a new release. The
+ * earlier specs count too, because `docker stack deploy` drops the labels that `skep deploy` has added.
+ */
+function reliedOn(view: View, { id, spec }: Service, copy: LocalVolume): boolean {
+  const stickinessWith = (one: ServiceSpec) => stickinessOfService(view, one, [{ ...copy, index: 0 }])
+  if (stickinessWith(spec) === 'off') return false
+  const earlier = revisionsOf(view, id).flatMap((revision) =>
+    mounts(revision.spec, copy) ? revision.spec : [],
+  )
+  return copy.type === 'volume' || [spec, ...earlier].some((one) => stickinessWith(one) === 'require')
+}
+
+/** Whether a mount may show the files of a copy. */
+function mayHold(mount: VolumeName, { type, source }: VolumeName): boolean {
+  if (mount.type !== type) return false
+  if (isTemplate(mount)) return fitsTemplate(mount, source)
+  return type === 'bind'
+    ? isWithin(mount.source, source) || isWithin(source, mount.source)
+    : mount.source === source
+}
+
+/** A template stands for one volume of each slot. Their names share the text around its placeholders. */
+function fitsTemplate(template: VolumeName, source: string): boolean {
+  const [start = '', ...rest] = template.source.split(/\{\{.*\}\}/)
+  return source.startsWith(start) && source.endsWith(rest.join(''))
+}
+
+/** Whether the service now stores its data at a path where it once had this copy. */
+function wasReplaced(view: View, service: Service, copy: LocalVolume): boolean {
+  const targets = writableMounts(service.spec).map((mount) => placeOf(mount).target)
+  return revisionsOf(view, service.id)
+    .flatMap(({ spec }) => writableMounts(spec).map(placeOf))
+    .some(
+      (place) => mayHold({ type: copy.type, source: place.source }, copy) && targets.includes(place.target),
+    )
 }
 
 /**
@@ -129,10 +171,7 @@ function copiesUsed(view: View, { Name = '' }: ServiceSpec, mount: Mount): reado
   if (volume === undefined) return []
   const isUsed = ({ users }: LocalVolume) => users.some((user) => serviceOfUser(user) === Name)
   if (!isTemplate(volume)) return copiesOf(view, volume).filter(isUsed)
-  // A template stands for one volume of each slot. Their names share the text around its placeholders.
-  const [start = '', ...rest] = volume.source.split(/\{\{.*\}\}/)
-  const matches = ({ source }: LocalVolume) => source.startsWith(start) && source.endsWith(rest.join(''))
-  return view.localVolumes.unsorted().filter((copy) => matches(copy) && isUsed(copy))
+  return view.localVolumes.unsorted().filter((copy) => fitsTemplate(volume, copy.source) && isUsed(copy))
 }
 
 /** Keeps only what decides which data a service uses, and with which program. The environment may hold passwords. */

@@ -60,7 +60,10 @@ export function unmountedDataProblems(view: View): readonly Problem[] {
           text: 'Mount it as before.',
           ...(hadIt && { command: shell`docker service rollback --detach ${name}` }),
         },
-        forget(view, { ...copy, hostname }),
+        // Forgetting would take the data away from the other services, too.
+        ...(view.services.countBy('localVolume', volumeKey(copy)) > 0
+          ? []
+          : [forget(view, { ...copy, hostname })]),
       ],
       services: [name],
     }
@@ -124,7 +127,7 @@ export function dataFaultAdvice(view: View, task: Task): readonly Advice[] {
     ]
   }
   const use = {
-    text: `Start on the files that ${hostname} has now.`,
+    text: `Accept the files that ${hostname} has now, for example after you have restored a backup.`,
     command: shell`skep volume use ${source} ${nodeArgument(view, nodeId, hostname)}`,
   }
   if (task.expectedData?.some((expected) => expected.index === index && expected.oldSinceMs !== undefined))

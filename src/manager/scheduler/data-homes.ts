@@ -55,7 +55,7 @@ export function homesOf(view: View, task: Task): readonly Home[] {
     const own = copyUsedBy(view, userOf(task), key) ?? formerPathOf(view, task, mount)
     const isLocal = !isNonLocal(view, key)
     const shares = !isTemplate(mount) && (hasOneCopy || sharesByDefault(task, mount)) && isLocal
-    const usable = (shares ? copiesOf(view, mount) : []).filter((copy) => {
+    const usable = (shares ? sameSlotFirst(task, copiesOf(view, mount)) : []).filter((copy) => {
       if (copy === own || !isCurrent(copy)) return false
       if (copy.isFound) return copy.stamp?.hasFiles !== false && suitsSpreadTask(view, copy, task)
       return hasOneCopy || suitsSpreadTask(view, copy, task)
@@ -81,8 +81,9 @@ export function copiesNeededBy({ Labels, Mode }: ServiceSpec): number {
 }
 
 /**
- * Returns the services of other stacks that run the same program as `spec`, and also write to the volume. Services may
- * share files on purpose, but this is most likely one database under an old and a new name.
+ * Returns the other services that run the same program as `spec`, and also write to the volume. Services may share files
+ * on purpose, but this is most likely one database under an old and a new name. Within one stack, the environment must
+ * be the same too, and `skep.volume-copies=one` says that the services belong together.
  */
 export function twinsOf(view: View, spec: ServiceSpec, volume: VolumeName): readonly Service[] {
   const key = volumeKey(volume)
@@ -94,13 +95,38 @@ export function twinsOf(view: View, spec: ServiceSpec, volume: VolumeName): read
     const isGuarded = writes && !isJob(one) && stickinessOfService(view, one) === 'require'
     return isGuarded ? [parseImageReference(Image)?.path ?? Image, Command, Args] : undefined
   }
+  const settingsOf = ({ TaskTemplate: task }: ServiceSpec) => {
+    const { Env = [], Mounts = [], Configs = [] } = task?.ContainerSpec ?? {}
+    return [
+      Env,
+      Mounts.map(({ Source, Target }) => [Source, Target]),
+      Configs.map(({ ConfigID }) => ConfigID),
+    ]
+  }
   const program = volume.type === 'volume' || wantsOneCopy(spec.Labels) ? programOf(spec) : undefined
   if (program === undefined) return []
-  return view.services
-    .by('localVolume', key)
-    .filter(
-      (other) => stackOf(other) !== stackOf({ spec }) && isDeepStrictEqual(programOf(other.spec), program),
-    )
+  return view.services.by('localVolume', key).filter((other) => {
+    if (other.spec.Name === spec.Name || !isDeepStrictEqual(programOf(other.spec), program)) return false
+    if (stackOf(other) !== stackOf({ spec })) return true
+    const belongTogether = wantsOneCopy(spec.Labels) || wantsOneCopy(other.spec.Labels)
+    return !belongTogether && isDeepStrictEqual(settingsOf(other.spec), settingsOf(spec))
+  })
+}
+
+/**
+ * Returns the copies with files that only removed services have used. A new replica takes one, because it may belong to
+ * the same service under a new name.
+ */
+export function orphanedCopies(view: View, task: Task, volume: VolumeName): readonly LocalVolume[] {
+  const isRemoved = (user: string) => view.services.countBy('name', serviceOfUser(user).toLowerCase()) === 0
+  return sameSlotFirst(task, copiesOf(view, volume)).filter(
+    (copy) => hasReplicas(copy) && copy.users.every(isRemoved) && copy.stamp?.hasFiles !== false,
+  )
+}
+
+function sameSlotFirst({ slot }: Task, copies: readonly LocalVolume[]): readonly LocalVolume[] {
+  const hasSlot = ({ users }: LocalVolume) => Number(users.some((user) => slotOfUser(user) === slot))
+  return copies.toSorted((a, b) => hasSlot(b) - hasSlot(a))
 }
 
 function hasReplicas({ users }: LocalVolume): boolean {

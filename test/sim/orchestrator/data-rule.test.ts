@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { findProblems } from '../../../src/manager/problems/index.js'
 import { stackLabel } from '../../../src/model/stack.js'
 import { copyOn, ensureCopy, retireCopy } from '../../../src/store/local-volumes.js'
+import { unmountedData } from '../../../src/store/service-data.js'
 import { dataLeftBy } from '../../../src/store/stickiness.js'
 import { composed, data, database, on, preferred, specOf, World } from './data-world.js'
 
@@ -277,4 +278,62 @@ test('an update that swaps a volume is a problem, and both ways out work', async
     'db no longer mounts volume renamed, which has its data; skep volume forget renamed --node HOME',
     '',
   ])
+})
+
+test('a service under a new name waits while the old one still runs on the data', async () => {
+  const { world, db, home } = await database()
+  const renamed = await world.deploy('pg', { role: 'db' })
+  assert.match(world.reason(renamed), /^service db runs the same program on volume data/)
+  await world.settled(world.removeService(db))
+  assert.equal(world.where(renamed), home)
+})
+
+for (const source of ['data', '/srv/db']) {
+  test(`each replica of a renamed service takes its former copy of ${source}`, async () => {
+    const world = await World.create()
+    const Placement = { Constraints: ['node.hostname!=node001'] }
+    const old = await world.deploy('old', { replicas: 2, sources: [source], task: { Placement } })
+    const homes = world.where(old)
+    await world.settled(world.removeService(old))
+    await world.loadNode('node003')
+    assert.equal(world.where(await world.deploy('new', { replicas: 2, sources: [source] })), homes)
+  })
+}
+
+for (const [before, after] of [
+  ['data', 'renamed'],
+  ['a-{{.Task.Slot}}', 'b-{{.Task.Slot}}'],
+] as const) {
+  test(`the swap of ${before} for ${after} counts as a loss, even if a backup still mounts it`, async () => {
+    const { world, db, home } = await database({ sources: [before] })
+    const backup = await world.deploy('backup', { sources: [before.replace('{{.Task.Slot}}', '1')] })
+    const lost = () => unmountedData(world.store.view).map(({ service }) => service.spec.Name)
+    await world.settled(
+      world.updateService(db, () => specOf('db', { sources: [before, 'more'], task: on(home) })),
+    )
+    assert.deepEqual(lost(), [])
+    await world.settled(world.updateService(db, () => specOf('db', { sources: [after, 'more'] })))
+    assert.deepEqual(lost(), ['db'])
+    await world.settled(world.updateService(db, () => specOf('db', { sources: [before, 'more'] })))
+    await world.settled(world.updateService(backup, () => specOf('backup', { sources: [] })))
+    assert.ok(!lost().includes('backup'))
+  })
+}
+
+test('a renamed service waits if its constraint keeps it from the only copy', async () => {
+  const { world, db, home } = await database()
+  await world.settled(world.removeService(db))
+  const renamed = await world.deploy('pg', { task: on(othersThan(home)[0] ?? '') })
+  assert.match(world.reason(renamed), new RegExp(`^volume data is on ${home}, which cannot run the task`))
+})
+
+test('a switch to another folder counts as a loss only if the service required its data', async () => {
+  for (const [Labels, lost] of [
+    [composed, 1],
+    [{}, 0],
+  ] as const) {
+    const { world, db } = await database({ ...path, Labels })
+    await world.settled(world.updateService(db, () => specOf('db', { sources: ['/srv/clone'] })))
+    assert.equal(unmountedData(world.store.view).length, lost)
+  }
 })

@@ -19,6 +19,8 @@ export interface Options extends Partial<ServiceSpec> {
   readonly replicas?: number
   /** Volume names, or host paths. */
   readonly sources?: readonly string[]
+  /** Services with the same role have the same environment. Default: the service's name. */
+  readonly role?: string
   readonly task?: TaskSpec
 }
 
@@ -113,7 +115,7 @@ export class World extends Harness {
 
 export function specOf(
   name: string,
-  { replicas = 1, sources = ['data'], task, ...more }: Options,
+  { replicas = 1, sources = ['data'], role = name, task, ...more }: Options,
 ): ServiceSpec {
   const Mounts = sources.map((Source, at): Mount => ({
     Type: Source.startsWith('/') ? 'bind' : 'volume',
@@ -121,7 +123,7 @@ export function specOf(
     Target: `/${at}`,
   }))
   return replicated(name, replicas, {
-    TaskTemplate: { ContainerSpec: { Image: 'app:1', Mounts }, ...task },
+    TaskTemplate: { ContainerSpec: { Image: 'app:1', Mounts, Env: [`ROLE=${role}`] }, ...task },
     ...more,
   })
 }

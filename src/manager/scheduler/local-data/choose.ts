@@ -11,6 +11,7 @@ import {
   homesOf,
   locationText,
   missingOn,
+  orphanedCopies,
   requiredCopies,
   twinsOf,
   volumeGroupOf,
@@ -166,6 +167,7 @@ function chooseNewHome(task: Task, homes: readonly Home[], context: ChoiceContex
   const copies = keys.flatMap((key) => view.localVolumes.by('volume', key)).filter(isCurrent)
   return (
     firstUsable(task, copies, context) ??
+    chooseOrphaned(task, homes, context) ??
     awaitRecords(view, [...sharedKeys, ...keys].flatMap(placed)) ?? {
       kind: 'anywhere',
       constraints,
@@ -174,16 +176,36 @@ function chooseNewHome(task: Task, homes: readonly Home[], context: ChoiceContex
   )
 }
 
+/** Gives a new replica the copy of a removed service. With `require`, it waits for a named volume. */
+function chooseOrphaned(task: Task, homes: readonly Home[], context: ChoiceContext): Choice | undefined {
+  const { view } = context
+  const copies = homes.flatMap(({ key, volume }) => {
+    const busy = nodesOfSiblings(task, key, context)
+    return orphanedCopies(view, task, volume).filter(({ nodeId }) => !busy.has(nodeId))
+  })
+  const needed =
+    stickinessOf(view, task) === 'require' ? copies.find(({ type }) => type === 'volume') : undefined
+  return (
+    firstUsable(task, copies, context) ??
+    (needed && wait(unusableText(view, needed, () => objections(needed.nodeId, context))))
+  )
+}
+
+/** Returns the nodes on which other tasks of the same service use a volume. */
+function nodesOfSiblings(task: Task, key: string, { placed }: ChoiceContext): ReadonlySet<string> {
+  const siblings = placed(key).filter((other) => mayRun(other) && other.serviceId === task.serviceId)
+  return new Set(siblings.flatMap(({ nodeId }) => nodeId ?? []))
+}
+
 /**
  * Returns the nodes on which a new replica should not create its data. If there are copies that no replica has
  * taken, these are all other nodes. Otherwise they are the nodes with an old copy, or with that of an idle replica.
  */
-function nodesToAvoid(task: Task, { key, volume }: Home, { view, placed }: ChoiceContext): readonly string[] {
+function nodesToAvoid(task: Task, { key, volume }: Home, context: ChoiceContext): readonly string[] {
+  const { view } = context
   const copies = copiesOf(view, volume)
   const isSibling = (user: string) => serviceOfUser(user) === task.serviceAnnotations.name
-  const busy = new Set(
-    placed(key).flatMap((other) => (mayRun(other) && isSibling(userOf(other)) && other.nodeId) || []),
-  )
+  const busy = nodesOfSiblings(task, key, context)
   const untaken = copies.filter(
     (copy) => isCurrent(copy) && copy.users.length === 0 && !busy.has(copy.nodeId),
   )

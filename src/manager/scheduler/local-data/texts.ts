@@ -52,7 +52,7 @@ export function unsearchedText(volume: VolumeName, nodes: readonly Node[]): stri
   return `${volumeKey(volume)} may exist on ${names.join(', ')}, which Skep cannot ask: bring the node back, or run 'skep volume forget ${volume.source}' if it has no such data`
 }
 
-/** Explains that a service of another stack runs the same program on the same data. */
+/** Explains that another service runs the same program on the same data. */
 export function twinText(volume: VolumeName, { spec: { Name = '' } }: Service): string {
   return `service ${Name} runs the same program on ${volumeKey(volume)}: run 'docker service scale ${Name}=0'. If both may write there, set skep.sticky=prefer`
 }
