@@ -8,23 +8,28 @@ import { eventually } from './eventually.js'
 import { findProgram } from './needs.js'
 
 /**
- * A registry on a loopback port in a dockerd's network, where dockerd accepts it without TLS. It can require a password
- * (bcrypt, as `htpasswd` writes it). Needs `registry`.
+ * A registry in a dockerd's network, by default on a loopback port, where dockerd accepts it without TLS. It can require
+ * a password (bcrypt, as `htpasswd` writes it). Needs `registry`.
  */
 export class Registry {
   /** The prefix of image names in this registry. */
-  readonly host = '127.0.0.1:5000'
-  readonly #dockerd: Dockerd
+  readonly host: string
+  readonly #dockerd: Pick<Dockerd, 'inNetwork'>
   readonly #dir = mkdtempSync(join(tmpdir(), 'skep-registry-'))
   #process: DaemonProcess | undefined
 
-  private constructor(dockerd: Dockerd) {
+  private constructor(dockerd: Pick<Dockerd, 'inNetwork'>, host: string) {
+    this.host = host
     this.#dockerd = dockerd
   }
 
   /** @param users passwords by name. Without them, everyone may push and pull. */
-  static async start(dockerd: Dockerd, users?: Readonly<Record<string, string>>): Promise<Registry> {
-    const registry = new Registry(dockerd)
+  static async start(
+    dockerd: Pick<Dockerd, 'inNetwork'>,
+    users?: Readonly<Record<string, string>>,
+    host = '127.0.0.1:5000',
+  ): Promise<Registry> {
+    const registry = new Registry(dockerd, host)
     if (users !== undefined) registry.setUsers(users)
     const settings = {
       version: '0.1',

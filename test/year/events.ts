@@ -1,0 +1,317 @@
+// What happens to a swarm in a year. Each event ends with all hosts back, and leaves the checks to `settle`.
+import assert from 'node:assert/strict'
+import { existsSync } from 'node:fs'
+import { cp, rm } from 'node:fs/promises'
+import { skepPath } from '../lib/programs.js'
+import type { Lab, Place } from './lab.js'
+import type { Server } from './server.js'
+import { images, scripts, type Service, type Stack } from './stack.js'
+
+/** What the seed has chosen for an event. */
+export interface Scene {
+  readonly lab: Lab
+  readonly stack: Stack
+  /** The stack's database or its application. */
+  readonly service: Service
+  /** The server that has the data of `service`. */
+  readonly home: Server
+  readonly place: Place
+  readonly pick: <T>(choices: readonly T[]) => T
+}
+
+export const events = {
+  reboot: ({ lab, home }) => reboot(lab, home, () => home.shutDown()),
+
+  async 'power-loss'({ lab, home }) {
+    allowStraying(lab)
+    await reboot(lab, home, () => home.cutPower())
+  },
+
+  async 'power-loss-everywhere'({ lab }) {
+    allowStraying(lab)
+    await Promise.all(lab.servers.map((server) => server.cutPower()))
+    await Promise.all(lab.servers.map((server) => server.boot()))
+  },
+
+  async 'drain-and-reboot'({ lab, home, pick }) {
+    allowStraying(lab)
+    await lab.ok(`${pick(['skep drain', 'docker node update --availability drain'])} ${home.name}`)
+    await lab.until(`${home.name} to be empty`, async () => (await home.containers()).length === 0)
+    await reboot(lab, home, () => home.shutDown())
+    await lab.ok(`docker node update --availability active ${home.name}`)
+  },
+
+  async 'drain-with-data'({ lab, home, pick }) {
+    const drain = `skep drain --move-data --wait ${home.name}`
+    const target = pick(lab.servers.filter((server) => server !== home))
+    for (const { app } of lab.stacks.filter((stack) => lab.homeOf(stack.app) === home)) {
+      const { code, stdout, stderr } = await lab.run(drain)
+      assert.equal(code, 1)
+      assert.ok((stdout + stderr).includes(app.source))
+      await moveByHand(lab, app, target)
+      await lab.untilWrites(app)
+    }
+    await lab.ok(drain)
+    assert.deepEqual(await home.containers(), [])
+    for (const { db } of lab.stacks) await lab.untilWrites(db)
+    await lab.ok(`docker node update --availability active ${home.name}`)
+  },
+
+  async 'slow-docker-restart'({ lab, home }) {
+    home.isUp = false
+    await home.host.killEngine('SIGTERM')
+    await untilStatusFails(lab)
+    await home.host.startEngine()
+    home.isUp = true
+  },
+
+  'kill-skepd': ({ home }) => home.skepd.restart('SIGKILL'),
+
+  async partition({ lab, home }) {
+    allowStraying(lab)
+    home.isUp = false
+    home.host.cut('both')
+    await untilMissed(lab, home)
+    home.host.heal()
+    home.isUp = true
+  },
+
+  async 'new-address'({ home }) {
+    await home.shutDown()
+    home.address = home.address === home.host.address ? `10.201.0.10${home.host.number}` : home.host.address
+    await home.boot()
+  },
+
+  async 'leave-and-join'({ lab, home }) {
+    allowStraying(lab)
+    home.isUp = false
+    await lab.ok(`docker node demote ${home.name}`)
+    const isManager = () => home.docker.ok('info --format {{.Swarm.ControlAvailable}}')
+    await lab.until('the demotion', async () => (await isManager()) === 'false\n')
+    await home.docker.ok('swarm leave')
+    await lab.ok(`docker node rm --force ${home.name}`)
+    await lab.join(home)
+    home.isUp = true
+  },
+
+  async 'restore-snapshot'({ lab, home }) {
+    const residents = lab.services.filter((one) => one.role !== 'backup' && lab.homeOf(one) === home)
+    const kept = residents.map(({ ledger }) => ledger.last?.n ?? 0)
+    const restore = await home.snapshot()
+    // A snapshot passes for the newest data until the next stamp. A new task stamps its data at once.
+    await Promise.all(residents.map(({ name }) => lab.ok(`docker service update -q --force ${name}`)))
+    for (const resident of residents) await lab.untilWrites(resident)
+    await reboot(lab, home, async () => {
+      await home.shutDown()
+      restore()
+      for (const [at, { ledger }] of residents.entries()) ledger.lose(kept[at] ?? 0)
+    })
+  },
+
+  async 'out-of-memory'(scene) {
+    const { host } = scene.home
+    const id = await containerOf(scene)
+    const pid = (await host.docker.ok(`inspect --format {{.State.Pid}} ${id}`)).trim()
+    await scene.home.sh(`echo 1000 >/proc/${pid}/oom_score_adj`)
+    await host.docker.run(['exec', id, 'tail', '/dev/zero'])
+  },
+
+  async 'full-disk'({ lab, home, service }) {
+    home.isUp = false
+    await home.sh('fallocate -l 2G /srv/filler || cat /dev/zero >/srv/rest || :')
+    await lab.run(`docker service update --detach --force ${service.name}`)
+    await untilStatusFails(lab)
+    await home.sh('rm /srv/filler /srv/rest')
+    // systemd starts skepd again if the full disk has ended it.
+    await home.skepd.restart()
+    home.isUp = true
+  },
+
+  'docker-stop': async (scene) => void (await scene.home.host.docker.ok(`stop ${await containerOf(scene)}`)),
+
+  // Skep may remove the container between its stop and its start, which fails the command.
+  'docker-restart': async (scene) =>
+    void (await scene.home.host.docker.run(['restart', await containerOf(scene)])),
+
+  'docker-rm': async (scene) => void (await scene.home.host.docker.ok(`rm -f ${await containerOf(scene)}`)),
+
+  prune: ({ lab }) => prune(lab, lab.servers),
+
+  'prune-volumes': ({ lab }) => prune(lab, lab.servers, '--volumes'),
+
+  'scale-to-0': (scene) => whileScaledTo0(scene, () => Promise.resolve()),
+
+  'prune-at-0': (scene) => whileScaledTo0(scene, () => prune(scene.lab, [scene.home])),
+
+  'prune-volumes-at-0': ({ lab, stack }) =>
+    whileScaledTo0({ lab, service: stack.db }, () => prune(lab, [lab.homeOf(stack.db)], '--volumes')),
+
+  async deploy({ lab, stack, service, place }) {
+    service.release++
+    await lab.deploy(stack, place)
+  },
+
+  async 'deploy-twice-at-once'({ lab, stack, service, place }) {
+    const deployments = [place, 'clone' as const].map((from) => {
+      service.release++
+      return lab.run(stack.command, stack, from)
+    })
+    await Promise.all(deployments)
+  },
+
+  async 'interrupted-deploy'({ lab, stack, service, place, pick }) {
+    service.release++
+    const command = stack.command.replace(/^skep/, `${process.execPath} ${skepPath}`)
+    const seconds = pick(stack.tool === 'skep' ? [0.4, 0.6, 0.9, 1.5] : [0.05, 0.1, 0.2])
+    await lab.run(`timeout --signal ${pick(['INT', 'KILL'])} ${seconds} ${command}`, stack, place)
+  },
+
+  async 'deploy-without-registry'({ lab, stack, service, place }) {
+    await lab.registry.kill()
+    service.release++
+    await lab.deploy(stack, place)
+    await lab.registry.startAgain()
+  },
+
+  /** `docker stack deploy` updates the database, as on Docker. So only `skep deploy` meets a new major version. */
+  async 'moved-tag'({ lab, stack, place }) {
+    const { docker } = lab.manager.host
+    await docker.ok(`pull ${images.postgres}`)
+    const id = (await docker.ok(`create ${images.postgres}`)).trim()
+    const original = (await docker.ok(`inspect --format {{.Image}} ${id}`)).trim()
+    const change = stack.tool === 'skep' ? 'PGDATA=/var/lib/postgresql/18/docker' : 'PG_MINOR=2'
+    await docker.ok(`commit --change ENV\t${change} ${id} ${images.postgres}`)
+    await docker.ok(`push ${images.postgres}`)
+    stack.app.release++
+    await lab.deploy(stack, place)
+    for (const line of [`tag ${original} ${images.postgres}`, `push ${images.postgres}`, `rm -v ${id}`])
+      await docker.ok(line)
+  },
+
+  async 'remove-and-deploy'({ lab, stack, place }) {
+    await remove(lab, stack)
+    await lab.deploy(stack, place)
+  },
+
+  async 'rename-stack'({ lab, stack }) {
+    await lab.ok(`docker stack rm ${stack.name}`)
+    stack.name = renamed(stack.name)
+    await lab.deploy(stack)
+  },
+
+  async 'rename-service'({ lab, stack, service, place }) {
+    service.key = renamed(service.key)
+    await lab.deploy(stack, place)
+  },
+
+  /** Only `skep deploy` can refuse this. For `docker stack deploy`, another volume in the file is the user's word. */
+  async 'rename-volume'({ lab, place }) {
+    const [stack] = lab.stacks
+    const { source } = stack.db
+    stack.db.source = renamed(source)
+    const { code } = await lab.run(stack.command, stack, place)
+    stack.db.source = source
+    assert.equal(code, 1)
+  },
+
+  async 'leftover-compose'({ lab, stack, service, home }) {
+    await remove(lab, stack)
+    const name = `${stack.name}-${service.key}-1`
+    const labels = [`com.docker.compose.project=${stack.name}`, `ledger=${service.ledger.name}`]
+    const flags = `--name ${name} -l ${labels.join(' -l ')} -e LEDGER=${service.ledger.name}`
+    const run = `run -d --rm ${flags} -v ${service.source}:${service.target} ${service.image} sh -c`
+    const started = await home.host.docker.run([...run.split(' '), scripts[service.role]])
+    assert.equal(started.code, 0, started.stderr)
+    await lab.untilWrites(service)
+    const { code, stderr } = await lab.run(stack.command, stack)
+    if (stack.tool === 'docker') return untilStatusFails(lab)
+    assert.equal(code, 1)
+    assert.match(stderr, new RegExp(`docker (stop|compose).* ${name}`))
+    await home.docker.ok(`stop ${name}`)
+    await lab.deploy(stack)
+  },
+
+  async 'move-volume'(scene) {
+    const { service, line, target } = chooseMove(scene)
+    await scene.lab.ok(line)
+    if (service.role !== 'db') return
+    await scene.lab.untilWrites(service)
+    assert.equal(scene.lab.homeOf(service), target)
+  },
+
+  async 'cancel-move'(scene) {
+    const { lab } = scene
+    const { service, line } = chooseMove(scene)
+    const move = lab.run(line)
+    if (service.role === 'db') await lab.untilStopped(service)
+    await lab.run(`sleep ${scene.pick([0, 0.3, 0.8])}; skep volume move ${service.source} --cancel`)
+    await move
+  },
+} satisfies Record<string, (scene: Scene) => Promise<void>>
+
+export type EventName = keyof typeof events
+
+const renamed = (name: string) => (name.endsWith('2') ? name.slice(0, -1) : `${name}2`)
+
+function untilStatusFails(lab: Lab): Promise<void> {
+  return lab.until('skep status to fail', async () => (await lab.status())?.converged === false)
+}
+
+/** Waits until the managers have given up on a server, so that they could start its tasks elsewhere. */
+async function untilMissed(lab: Lab, server: Server): Promise<void> {
+  await lab.untilNodeIs('down', server)
+  await untilStatusFails(lab)
+}
+
+async function reboot(lab: Lab, server: Server, turnOff: () => Promise<void>): Promise<void> {
+  await turnOff()
+  await untilMissed(lab, server)
+  await server.boot()
+}
+
+/** Lets the only service with `skep.sticky=prefer` start on another node, until the swarm has settled. */
+function allowStraying(lab: Lab): void {
+  lab.stacks[1].app.ledger.mayStray = true
+}
+
+/** Moves a bind mount as `docs/hosts.md` says. */
+function moveByHand(lab: Lab, service: Service, target: Server): Promise<void> {
+  return whileScaledTo0({ lab, service }, async () => {
+    const [from, to] = [lab.homeOf(service).host.path(service.folder), target.host.path(service.folder)]
+    await rm(to, { recursive: true, force: true })
+    await cp(from, to, { recursive: true })
+    await lab.ok(`skep volume use ${service.source} ${target.name}`)
+  })
+}
+
+async function containerOf({ lab, service }: Scene): Promise<string> {
+  const [container] = await lab.containersOf(service)
+  return container?.Id ?? assert.fail(`${service.name} has no container`)
+}
+
+async function prune(lab: Lab, servers: readonly Server[], flag?: '--volumes'): Promise<void> {
+  await Promise.all(servers.map(({ host }) => host.docker.ok(`system prune -af ${flag ?? ''}`.trim())))
+  for (const service of lab.services)
+    if (!existsSync(lab.homeOf(service).host.path(service.folder))) service.ledger.lose(0)
+}
+
+async function whileScaledTo0(
+  { lab, service }: Pick<Scene, 'lab' | 'service'>,
+  action: () => Promise<void>,
+): Promise<void> {
+  await lab.ok(`docker service scale --detach ${service.name}=0`)
+  await lab.untilStopped(service)
+  await action()
+  await lab.ok(`docker service scale --detach ${service.name}=1`)
+}
+
+async function remove(lab: Lab, stack: Stack): Promise<void> {
+  await lab.ok(`docker stack rm ${stack.name}`)
+  for (const service of stack.services) await lab.untilStopped(service)
+}
+
+function chooseMove({ lab, stack, pick }: Scene) {
+  const service = pick([stack.db, stack.db, stack.backup])
+  const target = pick(lab.servers.filter((server) => server !== lab.homeOf(service)))
+  return { service, target, line: `skep volume move --replace ${service.source} ${target.name}` }
+}
