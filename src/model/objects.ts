@@ -406,6 +406,8 @@ export interface ExpectedData {
   readonly mayBeEmptied?: true
   /** The node's copy has been out of date since this time (Unix ms), so the task may start only if it has no files. */
   readonly oldSinceMs?: number
+  /** The swarm knows no copy on this node, so one with a stamp is old: the node had it before it joined again. */
+  readonly mustBeNew?: true
 }
 
 /** A move of named local volumes to another node. See `src/worker/transfer/DESIGN.md`. */

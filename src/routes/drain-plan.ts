@@ -1,5 +1,5 @@
 import type { Env } from '../env/env.js'
-import { checkMove, mayMount } from '../manager/control/volume-moves.js'
+import { checkMove, mayMount, specOfUser } from '../manager/control/volume-moves.js'
 import { explainTask, obstaclesOn } from '../manager/scheduler/index.js'
 import { SwarmError } from '../model/errors.js'
 import { dataMountsOf, isCurrent, isTemplate, userOf, volumeKey } from '../model/local-volumes.js'
@@ -45,6 +45,7 @@ export class DrainPlanner {
     const copies = this.#view.localVolumes
       .list()
       .filter(({ nodeId, users }) => movesData && nodeId === this.#node.id && users.length > 0)
+      .filter((copy) => (copy.type === 'volume' && !isTemplate(copy)) || this.#isMounted(copy))
       .sort((a, b) => a.source.localeCompare(b.source))
     for (const copy of copies) {
       if (moves.some(({ volumes }) => volumes.includes(copy.source))) continue
@@ -58,11 +59,18 @@ export class DrainPlanner {
     return { tasks: tasks.sort((a, b) => a.taskName.localeCompare(b.taskName)), moves, obstacles }
   }
 
+  /** Whether a service that exists still mounts the copy. Only then does data that cannot move hold up a drain. */
+  #isMounted(copy: LocalVolume): boolean {
+    return copy.users.some(
+      (user) => specOfUser(this.#view, user) !== undefined && mayMount(this.#view, user, copy),
+    )
+  }
+
   /** Returns the move of a copy and its companions, or the reason why there is none. */
   async #planMove(copy: LocalVolume): Promise<Move | string> {
     const view = this.#view
     if (copy.type === 'bind' || isTemplate(copy)) {
-      return `Skep moves only volumes with a fixed name. Scale the service to 0, copy the files to another node, run 'skep volume use ${copy.source} NODE --from ${nameOf(this.#node)}', and scale it up again`
+      return `Skep moves only volumes with a fixed name. Scale the service to 0, copy the files to another node, run 'skep volume use ${copy.source} NODE --from ${nameOf(this.#node)}', and scale it up again. For a stack of 'skep deploy', deploy it again instead`
     }
     const running = activeMoveOf(view, copy.source)
     if (running?.from.nodeId === this.#node.id)

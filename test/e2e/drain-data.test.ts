@@ -15,6 +15,9 @@ test('skep drain on simulated engines', { skip: needs('cli') }, async (t) => {
   const create = 'service create -q --update-monitor 1ms --no-resolve-image'
   await docker.ok(`${create} --name db --mount src=data,dst=/d postgres`)
   await docker.ok(`${create} --name web --container-label skep.sim.stop=1s nginx`)
+  // The path of a removed service must not hold up a drain.
+  await docker.ok(`${create} --name gone --mount type=bind,src=/srv/gone,dst=/d busybox`)
+  await docker.ok('service rm gone')
   await cluster.join(3, 'worker')
 
   const drain = async (line: string, expectedCode = 0) => {

@@ -20,7 +20,10 @@ export function usedText(name: string, { node, lastUsedAt, former }: UsedVolume)
   const age = lastUsedAt === undefined ? '' : `, which was last used at ${lastUsedAt}`
   return [
     `Tasks now use the copy of ${name} on ${node.hostname}${age}.`,
-    ...former.map(({ hostname }) => `The files on ${hostname} stay there as an old copy.`),
+    // A host that has joined again has the same name and the same files.
+    ...former
+      .filter(({ hostname }) => hostname !== node.hostname)
+      .map(({ hostname }) => `The files on ${hostname} stay there as an old copy.`),
   ].join('\n')
 }
 

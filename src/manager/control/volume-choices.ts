@@ -36,7 +36,8 @@ export function useVolume(
     const known = copyOn(tx, volume, findNode(tx, nodeId).id)
     const sources = from === undefined ? defaultSources(tx, volume, known) : namedCopies(tx, volume, from)
     const target = ensureCopy(tx, volume, nodeId)
-    if (stamp.hasFiles === false && sources.length > 0) {
+    const wasEmpty = known?.isFound !== true && known?.stamp?.hasFiles === false
+    if (stamp.hasFiles === false && !wasEmpty && sources.some((copy) => copy.stamp?.hasFiles !== false)) {
       throw refusal(
         `${volumeKey(volume)} on ${target.hostname} is empty: copy the data there first, or run 'skep volume forget ${name}' to start without it`,
       )
@@ -77,9 +78,8 @@ function switchTo(tx: Tx, target: LocalVolume, sources: readonly LocalVolume[]):
   const users = new Set([...target.users, ...target.leftBy])
   const reason = `${volumeKey(target)} is now on ${target.hostname}`
   for (const source of sources.filter(({ id }) => id !== target.id)) {
-    // A replica that has joined another one's copy in an emergency leaves alone.
-    const stays = (user: string) =>
-      target.leftBy.length > 0 && !users.has(user) && [...users].some((other) => keepApart(tx, user, other))
+    // Replicas that return leave the others alone: the source has the data of those.
+    const stays = (user: string) => target.leftBy.length > 0 && !users.has(user) && !wantsOneCopy(tx, user)
     const staying = source.users.filter(stays)
     for (const user of source.users.filter((one) => !staying.includes(one))) {
       const resident = target.users.find((other) => keepApart(tx, user, other))
@@ -111,7 +111,11 @@ function switchTo(tx: Tx, target: LocalVolume, sources: readonly LocalVolume[]):
 /** Whether two replicas belong to one service, and each should have its own copy of a volume. */
 function keepApart(view: View, a: string, b: string): boolean {
   if (a === b || serviceOfUser(a) !== serviceOfUser(b) || slotOfUser(a) === undefined) return false
-  return placementOf(specOfUser(view, a)?.Labels).volumeCopies !== 'one'
+  return !wantsOneCopy(view, a)
+}
+
+function wantsOneCopy(view: View, user: string): boolean {
+  return placementOf(specOfUser(view, user)?.Labels).volumeCopies === 'one'
 }
 
 /** Stops the sticky tasks that use a copy, so that the scheduler decides again. */

@@ -130,7 +130,7 @@ export function dataFaultAdvice(view: View, task: Task): readonly Advice[] {
     text: `Accept the files that ${hostname} has now, for example after you have restored a backup.`,
     command: shell`skep volume use ${source} ${nodeArgument(view, nodeId, hostname)}`,
   }
-  if (task.expectedData?.some((expected) => expected.index === index && expected.oldSinceMs !== undefined))
+  if (task.expectedData?.some((expected) => expected.index === index && expected.stamp === undefined))
     return [use, { text: `To start empty, move these files away on ${hostname}.` }]
   return [
     { text: `Put the right data back on ${hostname}. The task then starts by itself.` },
@@ -168,6 +168,7 @@ function forget(view: View, { source, nodeId, hostname }: Copy): Advice {
 /** Finds the volume moves that must retry a step or have lost a node, and those that failed and were not tried again. */
 export function moveProblems(view: View): readonly Problem[] {
   const moves = view.volumeMoves.unsorted()
+  const hasLostNode = ({ from, to }: VolumeMove) => [from, to].some(({ nodeId }) => !view.nodes.get(nodeId))
   const isRetried = ({ volumes, createdAtMs }: VolumeMove) =>
     moves.some((other) => other.createdAtMs > createdAtMs && other.volumes.some((v) => volumes.includes(v)))
   return moves.flatMap((move): Problem | readonly [] => {
@@ -175,7 +176,7 @@ export function moveProblems(view: View): readonly Problem[] {
     const lost = [from, to].find(({ nodeId }) => (view.nodes.get(nodeId)?.status.state ?? 'down') === 'down')
     const error = move.error ?? (lost && `node ${lost.hostname} is down`)
     const isStuck = !hasEnded(move) && error !== undefined
-    if (!isStuck && (state !== 'failed' || isRetried(move))) return []
+    if (!isStuck && (state !== 'failed' || isRetried(move) || hasLostNode(move))) return []
     const [name = ''] = volumes
     const users = volumes
       .flatMap((volume) => copiesOf(view, namedVolume(volume)))
@@ -197,7 +198,7 @@ export function moveProblems(view: View): readonly Problem[] {
         : [
             {
               text: `The data is still on ${from.hostname}. Remove the cause, and try again.`,
-              command: replace ? `${again} --replace` : again,
+              command: replace || error?.includes('add --replace') ? `${again} --replace` : again,
             },
           ],
       services: [...new Set(users.map(serviceOfUser))],

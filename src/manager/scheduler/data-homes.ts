@@ -54,11 +54,17 @@ export function homesOf(view: View, task: Task): readonly Home[] {
     const key = volumeKey(mount)
     const own = copyUsedBy(view, userOf(task), key) ?? formerPathOf(view, task, mount)
     const isLocal = !isNonLocal(view, key)
-    const shares = !isTemplate(mount) && (hasOneCopy || sharesByDefault(task, mount)) && isLocal
+    const shares = !isTemplate(mount) && (hasOneCopy || sharesByDefault(view, task, mount)) && isLocal
     const usable = (shares ? sameSlotFirst(task, copiesOf(view, mount)) : []).filter((copy) => {
       if (copy === own || !isCurrent(copy)) return false
       if (copy.isFound) return copy.stamp?.hasFiles !== false && suitsSpreadTask(view, copy, task)
-      return hasOneCopy || suitsSpreadTask(view, copy, task)
+      // A task that only reads would find nothing in a new volume.
+      const onlyReads = task.spec.ContainerSpec?.Mounts?.[mount.index]?.ReadOnly === true
+      return (
+        hasOneCopy ||
+        (onlyReads && own === undefined && hasReplicas(copy)) ||
+        suitsSpreadTask(view, copy, task)
+      )
     })
     const shared = usable.every(({ isFound }) => isFound) ? usable : usable.filter(({ isFound }) => !isFound)
     const home = {
@@ -205,11 +211,18 @@ function wantsOneCopy(labels: Service['spec']['Labels']): boolean {
 /**
  * Whether, by default, the task should run on the node where other services already use this volume. If all replicas of
  * a service mount the same volume name, this applies only to replica 1, and the others spread out as in Docker. For a
- * job, it applies to every task. It never applies to bind mounts, as unrelated services often mount the same path.
+ * job, it applies to every task. Unrelated services often bind-mount the same path, so only a job follows a service to
+ * a path, and only if it has no named volume to follow.
  */
-function sharesByDefault(task: Task, { type, source, index }: DataMount): boolean {
+function sharesByDefault(view: View, task: Task, mount: DataMount): boolean {
+  const { type, source, index } = mount
+  if (type === 'bind') {
+    const followsPaths =
+      task.jobIteration !== undefined && dataMountsOf(task).every((one) => one.type === 'bind')
+    return followsPaths && copiesOf(view, mount).some(hasReplicas)
+  }
   const isNamedAfterSlot = task.spec.ContainerSpec?.Mounts?.[index]?.Source !== source
-  return type === 'volume' && (task.slot === 1 || task.jobIteration !== undefined || isNamedAfterSlot)
+  return task.slot === 1 || task.jobIteration !== undefined || isNamedAfterSlot
 }
 
 /**

@@ -4,7 +4,7 @@ import type { Env } from '../../env/env.js'
 import { mismatchText, writerText } from '../../model/data-check.js'
 import { errorText } from '../../model/errors.js'
 import { dataMountsOf, volumeOn, type DataMount } from '../../model/local-volumes.js'
-import type { TaskStatus } from '../../model/objects.js'
+import type { ExpectedData, TaskStatus } from '../../model/objects.js'
 import { TaskError, type AssignedTask, type Dependencies } from '../executor/interface.js'
 import type { DataInspector, InspectedData } from '../transfer/index.js'
 
@@ -42,6 +42,7 @@ export class DataGuard {
   readonly #mounts: readonly DataMount[]
   /** The facts about each mount, from a time when the task was using it. Empty until then. */
   #used: readonly InspectedData[] = []
+  readonly #assignedAtMs: number
   #cancelTimer: (() => void) | undefined
   #isStopped = false
 
@@ -51,6 +52,7 @@ export class DataGuard {
     this.#node = node
     this.#task = task
     this.#mounts = dataMountsOf(task)
+    this.#assignedAtMs = env.nowMs()
   }
 
   /**
@@ -77,7 +79,7 @@ export class DataGuard {
     const stamps = []
     // A path that only the engine can see gets no stamp, or it would count as missing at the next start.
     for (const { index, data } of local.filter(({ data: { exists } }) => exists)) {
-      const stamp = this.#inspector.stamp(data, this.#expected(index).stamp)
+      const stamp = this.#inspector.stamp(data, this.#expected(index, data).stamp)
       stamps.push({ index, stamp: await this.#step(signal, stamp) })
     }
     this.#used = found
@@ -131,8 +133,11 @@ export class DataGuard {
     return expectedData !== undefined || (migrated !== undefined && slot > 0)
   }
 
-  #expected(index: number) {
-    return this.#task.expectedData?.find((expected) => expected.index === index) ?? { index }
+  #expected(index: number, { stamp }: Partial<InspectedData> = {}): ExpectedData {
+    const expected = this.#task.expectedData?.find((one) => one.index === index) ?? {}
+    // A newer stamp comes from a task that was placed here at the same time.
+    const isOld = 'mustBeNew' in expected && stamp !== undefined && stamp.atMs < this.#assignedAtMs
+    return isOld ? { oldSinceMs: stamp.atMs } : expected
   }
 
   #inspect(signal: AbortSignal): Promise<readonly InspectedData[]> {
@@ -147,7 +152,7 @@ export class DataGuard {
     const writerError = this.#writerError(found)
     if (writerError !== undefined) throw writerError
     for (const [at, mount] of this.#mounts.entries()) {
-      const expected = this.#expected(mount.index)
+      const expected = this.#expected(mount.index, found[at])
       if (found[at] === undefined || (isPrepared && expected.oldSinceMs !== undefined)) continue
       const text = mismatchText(mount, this.#node.hostname, found[at], expected)
       if (text !== undefined) throw new DataError(text, { index: mount.index })

@@ -337,3 +337,58 @@ test('a switch to another folder counts as a loss only if the service required i
     assert.equal(unmountedData(world.store.view).length, lost)
   }
 })
+
+test("a replica that returns to its data leaves another service's files alone", async () => {
+  const world = await World.create()
+  await world.setAvailability('node001', 'pause')
+  const a = await world.deploy('a', path)
+  const b = await world.deploy('b', path)
+  const [homeOfA, homeOfB] = [world.where(a), world.where(b)]
+  await world.settled(world.setAvailability(homeOfA, 'drain'))
+  assert.equal(world.where(a), homeOfB)
+  await world.setAvailability(homeOfA, 'active')
+  await use(world, '/srv/db', homeOfA)
+  assert.deepEqual([world.where(a), world.where(b)], [homeOfA, homeOfB])
+})
+
+test("a job follows a service to its path, and a reader never gets an empty volume in place of a service's", async () => {
+  const { world, home } = await database({ sources: ['/srv/db'] })
+  const job = await world.deploy('backup', {
+    ...path,
+    Mode: { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 1 } },
+  })
+  assert.equal(world.tasks(job)[0]?.nodeId, home)
+
+  const db = await world.deploy('other')
+  const Mounts = [{ Type: 'volume', Source: 'data', Target: '/d', ReadOnly: true }]
+  const task = { ContainerSpec: { Image: 'app:1', Mounts }, ...on(othersThan(world.where(db))[0] ?? '') }
+  assert.match(
+    world.reason(await world.deploy('reader', { task })),
+    /^volume data is on node\d+, which cannot run the task/,
+  )
+})
+
+test('after use of one old volume, the advice names the old copy of the other', async () => {
+  const { world, db, home } = await database({ sources: ['data', 'wal'] })
+  await world.settled(world.setNodeState(home, 'down'))
+  for (const name of ['data', 'wal']) await forget(world, name)
+  await world.setNodeState(home, 'ready')
+  await use(world, 'wal', home)
+  assert.match(
+    world.reason(db),
+    new RegExp(`: run 'skep volume use data ${home}' to take the old copy there`),
+  )
+  await use(world, 'data', home)
+  assert.equal(world.where(db), home)
+})
+
+test('a host that has joined again does not pass its old copy off as an empty start', async () => {
+  const world = await World.create()
+  await world.write((tx) => {
+    retireCopy(tx, tx.update('localVolumes', ensureCopy(tx, data, 'former').id, { hostname: 'node001' }))
+  })
+  await world.loadNode('node002')
+  await world.setAvailability('node003', 'pause')
+  const db = await world.deploy('db')
+  assert.deepEqual([world.where(db), expectations(world, db)], ['node002', [{ index: 0, mustBeNew: true }]])
+})

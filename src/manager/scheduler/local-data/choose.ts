@@ -3,7 +3,7 @@ import { isCurrent, serviceOfUser, userOf, volumeKey } from '../../../model/loca
 import { taskName, type LocalVolume, type Node, type Task } from '../../../model/objects.js'
 import { isDesired, mayRun } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
-import { copiesOf, copyOn, holdOn } from '../../../store/local-volumes.js'
+import { copiesOf, copyOn, holdOn, isUnknown } from '../../../store/local-volumes.js'
 import type { View } from '../../../store/schema.js'
 import { hostnameOfCopy, isUnrecorded, stickinessOf } from '../../../store/stickiness.js'
 import {
@@ -86,12 +86,13 @@ export function expectedDataOn(view: View, task: Task, nodeId: string): Task['ex
   if (stickiness === 'off') return undefined
   return homesOf(view, task).flatMap((home): NonNullable<Task['expectedData']> => {
     const { index, type } = home.volume
-    const { stamp, oldSinceMs, isFound } = copyOn(view, home.volume, nodeId) ?? {}
-    if (oldSinceMs !== undefined) {
-      // `prefer` is the user's word that any copy is better than none, until the user forgets the newest one.
-      const takesAny = stickiness === 'prefer' && (type === 'bind' || requiredCopies(home).length > 0)
-      return takesAny ? [] : [{ index, oldSinceMs }]
-    }
+    const copy = copyOn(view, home.volume, nodeId)
+    // `prefer` is the user's word that any copy is better than none, until the user forgets the newest one.
+    const takesAny = stickiness === 'prefer' && (type === 'bind' || requiredCopies(home).length > 0)
+    if (copy === undefined)
+      return takesAny || isUnknown(view, home.volume) ? [] : [{ index, mustBeNew: true }]
+    const { stamp, oldSinceMs, isFound } = copy
+    if (oldSinceMs !== undefined) return takesAny ? [] : [{ index, oldSinceMs }]
     if (stamp === undefined || isFound) return []
     return [
       {
@@ -107,7 +108,7 @@ export function expectedDataOn(view: View, task: Task, nodeId: string): Task['ex
 
 /** Waits until the nodes have said whether they have the volumes that the store knows nothing about. */
 function awaitSearch(view: View, task: Task, homes: readonly Home[]): Choice | undefined {
-  const unknown = homes.filter(({ isUnknown }) => isUnknown)
+  const unknown = homes.filter((home) => home.isUnknown)
   const [first] = unknown
   if (first === undefined) return undefined
   if (task.unsearchedNodes === undefined) return { kind: 'wait' }
@@ -214,7 +215,10 @@ function nodesToAvoid(task: Task, { key, volume }: Home, context: ChoiceContext)
   if (free.size > 0) return view.nodes.unsorted().flatMap(({ id }) => (free.has(id) ? [] : id))
   return copies
     .filter((copy) => !isCurrent(copy) || (copy.users.some(isSibling) && !busy.has(copy.nodeId)))
-    .map(({ nodeId }) => nodeId)
+    .flatMap(
+      ({ nodeId, hostname }) => view.nodes.get(nodeId) ?? view.nodes.by('name', hostname.toLowerCase()),
+    )
+    .map(({ id }) => id)
 }
 
 function holdsOf(view: View, key: string): readonly string[] {

@@ -1,5 +1,7 @@
+import { secondOf } from '../../../model/data-check.js'
 import { volumeKey, type VolumeName } from '../../../model/local-volumes.js'
 import type { LocalVolume, Node, Service } from '../../../model/objects.js'
+import { copyOn } from '../../../store/local-volumes.js'
 import type { View } from '../../../store/schema.js'
 import { hostnameOfCopy } from '../../../store/stickiness.js'
 import { locationText } from '../data-homes.js'
@@ -36,9 +38,15 @@ export function apartText(view: View, a: LocalVolume, b: LocalVolume): string {
   const isGone = ({ nodeId }: LocalVolume) => (view.nodes.get(nodeId)?.status.state ?? 'down') === 'down'
   const gone = [a, b].find(isGone)
   if (gone !== undefined) return unusableText(view, gone, () => [])
-  // Skep can move only named volumes.
-  const [stays, moves] = a.type === 'volume' && b.type === 'bind' ? [b, a] : [a, b]
-  return `${locationText(view, stays)}, but ${locationText(view, moves)}: ${relocateText(view, moves, hostnameOfCopy(view, stays))}`
+  // Skep can move only named volumes. Among equals, the copy that the user has just chosen stays.
+  const keepsB = a.type === b.type ? b.version > a.version : b.type === 'bind'
+  const [stays, moves] = keepsB ? [b, a] : [a, b]
+  const target = hostnameOfCopy(view, stays)
+  const apart = `${locationText(view, stays)}, but ${locationText(view, moves)}`
+  const oldSinceMs = copyOn(view, moves, stays.nodeId)?.oldSinceMs
+  if (oldSinceMs === undefined) return `${apart}: ${relocateText(view, moves, target)}`
+  const use = `run ${useCommand(view, moves, target)} to take the old copy there, from ${secondOf(oldSinceMs)}`
+  return `${apart}: ${use}, or ${relocateText(view, moves, target, ' --replace')}`
 }
 
 /** Explains that several nodes have data that no task has used yet. */
@@ -66,10 +74,10 @@ function namesakeOf(view: View, copy: LocalVolume): Node | undefined {
   return named.find(({ status }) => status.state === 'ready')
 }
 
-function relocateText(view: View, copy: LocalVolume, target: string): string {
+function relocateText(view: View, copy: LocalVolume, target: string, flags = ''): string {
   const from = nodeFlag(view, copy, '--from')
   return copy.type === 'volume'
-    ? `run 'skep volume move ${copy.source} ${target}${from}'`
+    ? `run 'skep volume move ${copy.source} ${target}${from}${flags}'`
     : `copy the files to ${target}, and then run ${useCommand(view, copy, target)}`
 }
 

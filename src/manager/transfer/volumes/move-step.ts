@@ -1,8 +1,9 @@
 import type { Duplex } from 'node:stream'
 import { inTime } from '../../../env/deadline.js'
 import { sleep, type Env } from '../../../env/env.js'
+import { isDockerSocket } from '../../../model/docker-socket.js'
 import { SwarmError, errorText, hasCode } from '../../../model/errors.js'
-import { userOf, volumeKey } from '../../../model/local-volumes.js'
+import { isTemplate, serviceOfUser, userOf, volumeKey } from '../../../model/local-volumes.js'
 import type { MoveEnd, Task, VolumeMove } from '../../../model/objects.js'
 import { TaskState } from '../../../model/task-state.js'
 import { hasEnded } from '../../../model/volume-move.js'
@@ -77,6 +78,7 @@ export class MoveStep {
     let totalBytes = 0
     for (const name of volumes) {
       await this.#checkUsersFit(name)
+      await this.#checkPaths(name)
       const facts = await invoke({ peer: this.#peer(from), call: checkSource, args: { name } }, this.#signal)
       totalBytes += facts.sizeBytes
       const args = { ...facts, moveId, name, replace, sizeBytes: totalBytes }
@@ -102,6 +104,32 @@ export class MoveStep {
         `${userOf(task)} cannot run on ${to.hostname}: ${obstacles.join('; ')}`,
       )
     }
+  }
+
+  /** Checks that the target has the host paths that the volume's services mount. Its engine would reject their tasks. */
+  async #checkPaths(name: string): Promise<void> {
+    const { view } = this.#context.store
+    const { from, to } = this.#move
+    const users = copyOn(view, namedVolume(name), from.nodeId)?.users ?? []
+    const args = [...new Set(users.map(serviceOfUser))]
+      .flatMap((service) => view.services.by('name', service.toLowerCase()))
+      .flatMap(({ spec }) => spec.TaskTemplate?.ContainerSpec?.Mounts ?? [])
+      .filter(
+        ({ Type, BindOptions }) => (Type || 'bind') === 'bind' && BindOptions?.CreateMountpoint !== true,
+      )
+      .map(({ Source = '' }) => ({ type: 'bind', source: Source }) as const)
+      .filter((path) => !isTemplate(path) && !isDockerSocket(path.source))
+    if (args.length === 0) return
+    const ask = (end: MoveEnd) =>
+      invoke({ peer: this.#peer(end), call: volumeCalls.inspect, args }, this.#signal)
+    // A skepd in a container sees neither node's paths.
+    const [before, after] = [await ask(from), await ask(to)]
+    const missing = args.find((_, at) => before[at]?.exists === true && after[at]?.exists === false)
+    if (missing === undefined) return
+    throw new SwarmError(
+      'FailedPrecondition',
+      `${to.hostname} lacks the path ${missing.source}, which is mounted beside volume ${name}: copy it there first`,
+    )
   }
 
   async #awaitStop(): Promise<void> {

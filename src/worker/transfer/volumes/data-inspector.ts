@@ -1,4 +1,5 @@
 import { readFile, realpath, stat } from 'node:fs/promises'
+import { dirname } from 'node:path'
 import type { Env } from '../../../env/env.js'
 import { newId } from '../../../env/id.js'
 import { fileSystemOf } from '../../../env/mount-table.js'
@@ -180,11 +181,13 @@ async function findWriter(
   mountInfo = '',
 ): Promise<string | undefined> {
   if (!isLocal) return undefined
-  const isFolder = async (path: string) =>
-    folder !== undefined &&
-    path.startsWith('/') &&
-    keepsLocalData(fileSystemOf(path, mountInfo)) &&
-    (await ifVisible(realpath(path))) === folder
+  const isFolder = async (path: string) => {
+    if (folder === undefined || !path.startsWith('/') || !keepsLocalData(fileSystemOf(path, mountInfo)))
+      return false
+    const other = await ifVisible(realpath(path))
+    // Images move their mount one level up, as PostgreSQL 18 did. But a task with all of `/srv` is a file manager.
+    return other === folder || (other !== undefined && dirname(other) === folder && dirname(folder) !== '/')
+  }
   for (const { name, writable } of containers) {
     for (const other of writable) if (other === source || (await isFolder(other))) return name
   }

@@ -384,3 +384,14 @@ test('a move leaves out what the service no longer mounts', async (t) => {
   const id = await start()
   assert.deepEqual(store.view.volumeMoves.get(id)?.volumes, ['data'])
 })
+
+test('a move fails early if the target lacks a path that the service reads', async (t) => {
+  const { store, a, b, move } = await setUp(t)
+  const Mounts = [{ Type: 'bind', Source: '/srv/conf', Target: '/c', ReadOnly: true }]
+  const spec = { Name: 'db', TaskTemplate: { ContainerSpec: { Mounts } } }
+  await store.update((tx) => tx.create('services', newObject(aService({ id: 's', spec }))))
+  a.hostPaths = ['/srv/conf']
+  assert.match((await move()).error ?? '', /^b lacks the path \/srv\/conf/)
+  b.hostPaths = a.hostPaths
+  assert.equal((await move()).state, 'done')
+})

@@ -142,3 +142,13 @@ test('a host that was restored from a snapshot does not stamp its old data as ne
   assert.deepEqual([manager.status.state, disk.atMs], [TaskState.Failed, recorded.atMs])
   await manager.close()
 })
+
+test('a task that expects new data refuses a copy with an earlier stamp, but not that of a task beside it', async () => {
+  const { env, disk, manager } = setUp(right, { expectedData: [{ index: 1, mustBeNew: true }] })
+  await runFor(env, 1000)
+  assert.match(manager.status.err ?? '', /is an old copy from/)
+  disk.data = { ...right, stamp: { id: 'a', atMs: env.nowMs() } }
+  await runFor(env, 5000)
+  assert.equal(manager.status.state, TaskState.Running)
+  await manager.close()
+})

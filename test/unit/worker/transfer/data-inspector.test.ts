@@ -88,6 +88,8 @@ test('a running container counts as a writer under any name of the folder, unles
   const ofNode = (id: string) => ({ Labels: { 'com.docker.swarm.node.id': id } })
   assert.equal(await writerWith(volume), 'box,box')
   assert.equal(await writerWith({ Source: join(folder, 'link'), RW: true }), 'box,box')
+  mkdirSync(join(data, 'pg'))
+  assert.equal(await writerWith({ Source: join(data, 'pg'), RW: true }), 'box,box')
   assert.equal(await writerWith(volume, ofNode('former-node')), 'box,box')
   assert.equal(await writerWith(volume, ofNode('this-node')), '-,-')
   assert.equal(await writerWith(volume, { State: 'exited' }), '-,-')

@@ -5,12 +5,14 @@ import type { Duplex } from 'node:stream'
 import type { EngineRequest } from '../../../../src/worker/engine/index.js'
 import type { Env } from '../../../../src/env/env.js'
 import { SwarmError } from '../../../../src/model/errors.js'
-import { serveCall } from '../../../../src/wire/transfer/calls.js'
+import { handle, serveCall } from '../../../../src/wire/transfer/calls.js'
+import { volumeCalls } from '../../../../src/wire/transfer/volume-calls.js'
 import { NodeVolumes } from '../../../../src/worker/transfer/index.js'
 
 /** Runs a node's real handlers for volume moves, on a fake engine whose volumes are plain folders. */
 export class FolderNode {
   containers: readonly object[] = []
+  hostPaths: readonly string[] = []
   securityOptions: readonly string[] = []
   /** Called after a call has done its work, but before the manager gets the response. */
   afterCall: (name: string) => unknown = () => undefined
@@ -33,8 +35,13 @@ export class FolderNode {
           body: Buffer.from(JSON.stringify(this.#respond(request))),
         }),
     })
+    const inspect = handle(volumeCalls.inspect, (names) =>
+      Promise.resolve({
+        result: names.map(({ source }) => ({ isLocal: true, exists: this.hostPaths.includes(source) })),
+      }),
+    )
     this.#server.on('upgrade', ({ url = '' }, tunnel) => {
-      for (const { name, run } of handlers.filter((handler) => url.endsWith(handler.name))) {
+      for (const { name, run } of [...handlers, inspect].filter((handler) => url.endsWith(handler.name))) {
         const observed: typeof run = (...args) => run(...args).finally(() => this.afterCall(name))
         serveCall({ name, run: observed }, tunnel).catch(() => undefined)
       }
