@@ -27,6 +27,7 @@ import {
   hostnameOfCopy,
   isNonLocal,
   inheritsData,
+  stickinessOf,
   stickinessOfService,
 } from '../../store/stickiness.js'
 
@@ -209,17 +210,20 @@ function wantsOneCopy(labels: Service['spec']['Labels']): boolean {
 }
 
 /**
- * Whether, by default, the task should run on the node where other services already use this volume. If all replicas of
- * a service mount the same volume name, this applies only to replica 1, and the others spread out as in Docker. For a
- * job, it applies to every task. Unrelated services often bind-mount the same path, so only a job follows a service to
- * a path, and only if it has no named volume to follow.
+ * Whether, by default, the task should run on the node where this volume already is. If all replicas of a service mount
+ * the same volume name, this applies only to replica 1, and the others spread out as in Docker. For a job, it applies to
+ * every task.
+ *
+ * Unrelated services often bind-mount the same path. So a path counts only for a task without named volumes: a job
+ * follows a service there, and a service with `require` takes files that no other service uses.
  */
 function sharesByDefault(view: View, task: Task, mount: DataMount): boolean {
   const { type, source, index } = mount
   if (type === 'bind') {
-    const followsPaths =
-      task.jobIteration !== undefined && dataMountsOf(task).every((one) => one.type === 'bind')
-    return followsPaths && copiesOf(view, mount).some(hasReplicas)
+    if (dataMountsOf(task).some((one) => one.type === 'volume')) return false
+    const isTaken = copiesOf(view, mount).some(hasReplicas)
+    if (task.jobIteration !== undefined) return isTaken
+    return !isTaken && task.slot === 1 && stickinessOf(view, task) === 'require'
   }
   const isNamedAfterSlot = task.spec.ContainerSpec?.Mounts?.[index]?.Source !== source
   return task.slot === 1 || task.jobIteration !== undefined || isNamedAfterSlot

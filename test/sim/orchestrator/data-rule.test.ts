@@ -5,7 +5,7 @@ import { stackLabel } from '../../../src/model/stack.js'
 import { copyOn, ensureCopy, retireCopy } from '../../../src/store/local-volumes.js'
 import { unmountedData } from '../../../src/store/service-data.js'
 import { dataLeftBy } from '../../../src/store/stickiness.js'
-import { composed, data, database, on, preferred, specOf, World } from './data-world.js'
+import { composed, data, database, on, preferred, required, specOf, World } from './data-world.js'
 
 const files = { isLocal: true, exists: true, hasFiles: true }
 const emptyFolder = { ...files, hasFiles: false }
@@ -391,4 +391,16 @@ test('a host that has joined again does not pass its old copy off as an empty st
   await world.setAvailability('node003', 'pause')
   const db = await world.deploy('db')
   assert.deepEqual([world.where(db), expectations(world, db)], ['node002', [{ index: 0, mustBeNew: true }]])
+})
+
+test('with require, a path gets the same care as a volume', async () => {
+  const world = await World.create()
+  world.disks.set('node002 /srv/db', files).set('node003 /srv/db', files)
+  await world.setNodeState('node003', 'down')
+  const db = await world.deploy('db', { ...path, Labels: required })
+  assert.match(world.reason(db), /may exist on node003/)
+  await world.settled(world.setNodeState('node003', 'ready'))
+  assert.match(world.reason(db), /has files on node002, node003/)
+  await use(world, '/srv/db', 'node003')
+  assert.equal(world.where(db), 'node003')
 })
