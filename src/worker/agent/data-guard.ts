@@ -39,6 +39,7 @@ export class DataGuard {
   readonly #inspector: Inspector
   readonly #node: Dependencies['node']
   readonly #task: AssignedTask
+  readonly #hasEnded: (taskId: string) => boolean
   readonly #mounts: readonly DataMount[]
   /** The facts about each mount, from a time when the task was using it. Empty until then. */
   #used: readonly InspectedData[] = []
@@ -46,11 +47,19 @@ export class DataGuard {
   #cancelTimer: (() => void) | undefined
   #isStopped = false
 
-  constructor(env: Env, inspector: Inspector, node: Dependencies['node'], task: AssignedTask) {
+  /** @param hasEnded whether another task of this node has ended. */
+  constructor(
+    env: Env,
+    inspector: Inspector,
+    node: Dependencies['node'],
+    task: AssignedTask,
+    hasEnded: (taskId: string) => boolean,
+  ) {
     this.#env = env
     this.#inspector = inspector
     this.#node = node
     this.#task = task
+    this.#hasEnded = hasEnded
     this.#mounts = dataMountsOf(task)
     this.#assignedAtMs = env.nowMs()
   }
@@ -143,7 +152,10 @@ export class DataGuard {
   #inspect(signal: AbortSignal): Promise<readonly InspectedData[]> {
     return this.#step(
       signal,
-      this.#inspector.inspect(this.#mounts.map((mount) => volumeOn(mount, this.#node))),
+      this.#inspector.inspect(
+        this.#mounts.map((mount) => volumeOn(mount, this.#node)),
+        this.#hasEnded,
+      ),
     )
   }
 

@@ -156,7 +156,8 @@ export class Worker implements TaskManagerHost {
 
   dataGuard(task: AssignedTask): DataGuard | undefined {
     if (this.#inspector === undefined || !hasDataMounts(task)) return undefined
-    return new DataGuard(this.#env, this.#inspector, this.#node, task)
+    const hasEnded = (id: string) => (this.#managers.get(id)?.status.state ?? 0) > TaskState.Running
+    return new DataGuard(this.#env, this.#inspector, this.#node, task, hasEnded)
   }
 
   /**

@@ -42,12 +42,17 @@ export class DataInspector {
 
   /**
    * Returns the facts about each name, in the same order. It can hang on a dead file server.
+   * @param hasEnded whether a task of this node has ended. If its container runs again, as after `docker restart`, it
+   *   counts as another writer.
    * @throws {SwarmError} like `EngineVolumes`.
    */
-  async inspect(names: readonly VolumeName[]): Promise<readonly InspectedData[]> {
+  async inspect(
+    names: readonly VolumeName[],
+    hasEnded: (taskId: string) => boolean = () => false,
+  ): Promise<readonly InspectedData[]> {
     const volumes = names.some(({ type }) => type === 'volume') ? await this.#volumes.list() : []
     const others = (await this.#volumes.users()).filter(
-      ({ isRunning, nodeId }) => isRunning && nodeId !== this.#nodeId,
+      ({ isRunning, nodeId, taskId = '' }) => isRunning && (nodeId !== this.#nodeId || hasEnded(taskId)),
     )
     const mountInfo = this.#isSimulated ? undefined : await readMountInfo()
     const inspected: InspectedData[] = []

@@ -12,7 +12,8 @@ import { SwarmError } from '../../../model/errors.js'
 
 export interface VolumeUser {
   readonly name: string
-  readonly isTask: boolean
+  /** Undefined for a standalone container. */
+  readonly taskId: string | undefined
   /** The swarm node that created the container, if it is a task's. */
   readonly nodeId: string | undefined
   readonly isRunning: boolean
@@ -75,7 +76,7 @@ export class EngineVolumes {
     // A container that is linked to another one also has names such as `/web/db`.
     return readResponse(containersShape, 'GET /containers/json', body).map((container) => ({
       name: container.Names?.map((name) => name.slice(1)).find((name) => !name.includes('/')) ?? container.Id,
-      isTask: container.Labels?.['com.docker.swarm.task.id'] !== undefined,
+      taskId: container.Labels?.['com.docker.swarm.task.id'],
       nodeId: container.Labels?.['com.docker.swarm.node.id'],
       isRunning: !stoppedStates.has(container.State ?? ''),
       volumes: (container.Mounts ?? []).flatMap(({ Name }) => Name ?? []),

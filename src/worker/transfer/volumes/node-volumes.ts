@@ -69,7 +69,7 @@ export class NodeVolumes {
         driver: Driver,
         ...(sizeBytes !== undefined && { sizeBytes }),
         containers: users
-          .filter((user) => !user.isTask && user.volumes.includes(Name))
+          .filter((user) => user.taskId === undefined && user.volumes.includes(Name))
           .map(({ name }) => name),
       }
     })
@@ -211,13 +211,14 @@ export class NodeVolumes {
 
   async #mustBeUnused(name: string, { exceptByTasks = false } = {}): Promise<void> {
     const users = (await this.#volumes.users()).filter(
-      ({ isRunning, isTask, volumes }) => isRunning && volumes.includes(name) && !(isTask && exceptByTasks),
+      ({ isRunning, taskId, volumes }) =>
+        isRunning && volumes.includes(name) && !(taskId !== undefined && exceptByTasks),
     )
     if (users.length === 0) return
     const message = `volume ${name} is in use by container ${users.map((user) => user.name).join(', ')}`
     // If only tasks use the volume, the error is temporary, because the agent is about to stop them. A standalone
     // container has to be stopped by the user.
-    if (users.every(({ isTask }) => isTask)) throw new SwarmError('Unavailable', message)
+    if (users.every(({ taskId }) => taskId !== undefined)) throw new SwarmError('Unavailable', message)
     throw refusal(`${message}: stop it first`)
   }
 

@@ -52,7 +52,7 @@ function setUp(data: InspectedData, fields: Partial<AssignedTask> = {}) {
     {
       controller: (assigned) =>
         executor.controller(assigned, { secret: () => undefined, config: () => undefined, node }),
-      dataGuard: (assigned) => new DataGuard(env, inspector, node, assigned),
+      dataGuard: (assigned) => new DataGuard(env, inspector, node, assigned, () => false),
       onStatus: (_id, reported, isTransient) => isTransient || stored.push(reported),
       whenReady: () => Promise.resolve(),
     },

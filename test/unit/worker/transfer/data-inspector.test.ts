@@ -18,7 +18,12 @@ function setUp(t: TestContext) {
     return Promise.resolve({ status: 200, headers: {}, body })
   }
   const inspector = new DataInspector(new SimulatedEnv(), { kind: 'docker', call }, 'this-node')
-  return { folder, engine, inspect: (...names: string[]) => inspector.inspect(names.map(parseVolumeName)) }
+  return {
+    folder,
+    engine,
+    inspect: (...names: string[]) =>
+      inspector.inspect(names.map(parseVolumeName), (taskId) => taskId === 'ended'),
+  }
 }
 
 test('the innermost and latest mount decides whether a path is local', () => {
@@ -74,7 +79,7 @@ test('the actual volumes and files decide what is local, exists and has files', 
   )
 })
 
-test('a running container counts as a writer under any name of the folder, unless it is a task of this node', async (t) => {
+test('a running container counts as a writer under any name of the folder, unless it is a live task of this node', async (t) => {
   const { folder, engine, inspect } = setUp(t)
   const data = join(folder, 'data')
   mkdirSync(data)
@@ -85,13 +90,16 @@ test('a running container counts as a writer under any name of the folder, unles
     return (await inspect('data', data)).map(({ writer }) => writer ?? '-').join()
   }
   const volume = { Name: 'data', Source: data, RW: true }
-  const ofNode = (id: string) => ({ Labels: { 'com.docker.swarm.node.id': id } })
+  const ofNode = (id: string, task = 'live') => ({
+    Labels: { 'com.docker.swarm.node.id': id, 'com.docker.swarm.task.id': task },
+  })
   assert.equal(await writerWith(volume), 'box,box')
   assert.equal(await writerWith({ Source: join(folder, 'link'), RW: true }), 'box,box')
   mkdirSync(join(data, 'pg'))
   assert.equal(await writerWith({ Source: join(data, 'pg'), RW: true }), 'box,box')
   assert.equal(await writerWith(volume, ofNode('former-node')), 'box,box')
   assert.equal(await writerWith(volume, ofNode('this-node')), '-,-')
+  assert.equal(await writerWith(volume, ofNode('this-node', 'ended')), 'box,box')
   assert.equal(await writerWith(volume, { State: 'exited' }), '-,-')
   assert.equal(await writerWith({ ...volume, RW: false }), '-,-')
   assert.equal(await writerWith({ Source: '/', RW: true }), '-,-')
