@@ -206,7 +206,7 @@ for (const former of [{ data: 'old' }, {}]) {
     return { ...swarm, id, move, isRestored, untilDeadOrEnded, isHeld }
   }
 
-  atEachStep('the switch, which then continues', async (t, step) => {
+  void atEachStep('the switch, which then continues', async (t, step) => {
     const { b, id, move, until, untilDeadOrEnded, isHeld } = await begin(t)
     const wasKilled = killBefore(t, b, step, () => ['installing', 'done'].includes(move().state))
     await untilDeadOrEnded()
@@ -221,7 +221,7 @@ for (const former of [{ data: 'old' }, {}]) {
     return wasKilled()
   })
 
-  atEachStep('the switch, which is then cancelled', async (t, step) => {
+  void atEachStep('the switch, which is then cancelled', async (t, step) => {
     const { control, b, id, move, records, untilDeadOrEnded, isHeld, isRestored } = await begin(t)
     const wasKilled = killBefore(t, b, step, () => move().state === 'installing')
     await untilDeadOrEnded()
@@ -234,7 +234,7 @@ for (const former of [{ data: 'old' }, {}]) {
     return true
   })
 
-  atEachStep('the undo of an installed copy', async (t, step) => {
+  void atEachStep('the undo of an installed copy', async (t, step) => {
     const { control, b, id, move, untilDeadOrEnded, isHeld, isRestored } = await begin(t)
     b.afterCall = (name) => name === 'install-volume' && control.cancelVolumeMove({ ref: id })
     const wasKilled = killBefore(t, b, step, () => move().state === 'cancelled')
