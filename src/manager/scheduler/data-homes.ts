@@ -89,35 +89,41 @@ export function copiesNeededBy({ Labels, Mode }: ServiceSpec): number {
 
 /**
  * Returns the other services that run the same program as `spec`, and also write to the volume. Services may share files
- * on purpose, but this is most likely one database under an old and a new name. Within one stack, the environment must
- * be the same too, and `skep.volume-copies=one` says that the services belong together.
+ * on purpose, but this is most likely one database under an old and a new name. The weaker the other signs are, the
+ * more of their settings must be equal.
  */
 export function twinsOf(view: View, spec: ServiceSpec, volume: VolumeName): readonly Service[] {
-  const key = volumeKey(volume)
-  const programOf = (one: ServiceSpec) => {
-    const { Image = '', Command = [], Args = [], Mounts = [] } = one.TaskTemplate?.ContainerSpec ?? {}
-    const writes = declaredDataMounts(one.TaskTemplate).some(
-      (mount) => volumeKey(mount) === key && Mounts[mount.index]?.ReadOnly !== true,
-    )
-    const isGuarded = writes && !isJob(one) && stickinessOfService(view, one) === 'require'
-    return isGuarded ? [parseImageReference(Image)?.path ?? Image, Command, Args] : undefined
-  }
-  const settingsOf = ({ TaskTemplate: task }: ServiceSpec) => {
-    const { Env = [], Mounts = [], Configs = [] } = task?.ContainerSpec ?? {}
-    return [
-      Env,
-      Mounts.map(({ Source, Target }) => [Source, Target]),
-      Configs.map(({ ConfigID }) => ConfigID),
-    ]
-  }
-  const program = volume.type === 'volume' || wantsOneCopy(spec.Labels) ? programOf(spec) : undefined
+  const program = programOn(view, spec, volume)
   if (program === undefined) return []
-  return view.services.by('localVolume', key).filter((other) => {
-    if (other.spec.Name === spec.Name || !isDeepStrictEqual(programOf(other.spec), program)) return false
-    if (stackOf(other) !== stackOf({ spec })) return true
-    const belongTogether = wantsOneCopy(spec.Labels) || wantsOneCopy(other.spec.Labels)
-    return !belongTogether && isDeepStrictEqual(settingsOf(other.spec), settingsOf(spec))
+  const isRequired = stickinessOfService(view, spec) === 'require'
+  return view.services.by('localVolume', volumeKey(volume)).filter(({ spec: other }) => {
+    if (other.Name === spec.Name || !isDeepStrictEqual(programOn(view, other, volume), program)) return false
+    const isAlike = isDeepStrictEqual(settingsOf(other), settingsOf(spec))
+    if (stackOf({ spec: other }) !== stackOf({ spec }))
+      return isAlike || (isRequired && (volume.type === 'volume' || wantsOneCopy(spec.Labels)))
+    // Within a stack, `skep.volume-copies=one` says that the services belong together.
+    return isAlike && isRequired && !wantsOneCopy(spec.Labels) && !wantsOneCopy(other.Labels)
   })
+}
+
+/** Returns the image and the command of a sticky server that writes to the volume. */
+function programOn(view: View, spec: ServiceSpec, volume: VolumeName): unknown {
+  const { Image = '', Command = [], Args = [], Mounts = [] } = spec.TaskTemplate?.ContainerSpec ?? {}
+  const writes = declaredDataMounts(spec.TaskTemplate).some(
+    (mount) => volumeKey(mount) === volumeKey(volume) && Mounts[mount.index]?.ReadOnly !== true,
+  )
+  if (!writes || isJob(spec) || stickinessOfService(view, spec) === 'off') return undefined
+  return [parseImageReference(Image)?.path ?? Image, Command, Args]
+}
+
+function settingsOf({ TaskTemplate: task }: ServiceSpec): unknown {
+  const { Env = [], Mounts = [], Configs = [] } = task?.ContainerSpec ?? {}
+  return [
+    Env,
+    Mounts.map(({ Source, Target }) => [Source, Target]),
+    Configs.map(({ ConfigID }) => ConfigID),
+    task?.Placement?.Constraints ?? [],
+  ]
 }
 
 /**

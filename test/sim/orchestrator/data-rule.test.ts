@@ -404,3 +404,27 @@ test('with require, a path gets the same care as a volume', async () => {
   await use(world, '/srv/db', 'node003')
   assert.equal(world.where(db), 'node003')
 })
+
+test('a stack with only a bind mount waits for its former self, too', async () => {
+  const inStack = (name: string) => ({ ...path, role: 'db', Labels: { [stackLabel]: name } })
+  const { world, db, home } = await database(inStack('old'))
+  const renamed = await world.deploy('new_db', inStack('new'))
+  assert.match(world.reason(renamed), /^service db runs the same program on path/)
+  await world.settled(world.removeService(db))
+  assert.equal(world.where(renamed), home)
+})
+
+test('a renamed service that requires its path waits for the drained node that has it', async () => {
+  const { world, db, home } = await database({ ...path, Labels: required })
+  await world.settled(world.removeService(db))
+  await world.setAvailability(home, 'drain')
+  assert.match(world.reason(await world.deploy('pg', { ...path, Labels: required })), /which is drained/)
+})
+
+test('a new replica tries another node after one has rejected it', async () => {
+  const world = await World.create()
+  world.behaviours.set('app:1', { refuses: 'rejected' })
+  const db = await world.deploy('db', path)
+  const tried = world.tasks(db).toSorted((a, b) => a.createdAtMs - b.createdAtMs)
+  assert.equal(new Set(tried.slice(0, 3).map(({ nodeId }) => nodeId)).size, 3)
+})

@@ -1,4 +1,4 @@
-import type { Constraint } from '../../../model/constraint.js'
+import { nodeMatches, tryParseConstraints, type Constraint } from '../../../model/constraint.js'
 import { isCurrent, serviceOfUser, userOf, volumeKey } from '../../../model/local-volumes.js'
 import { taskName, type LocalVolume, type Node, type Task } from '../../../model/objects.js'
 import { isDesired, mayRun } from '../../../model/task-predicates.js'
@@ -75,6 +75,7 @@ export function chooseByData(task: Task, context: ChoiceContext): Choice {
   return (
     awaitRecords(view, [userOf(task), ...unplaced.map(({ key }) => key)].flatMap(placed)) ??
     awaitSearch(view, task, homes) ??
+    awaitTwins(task, homes, context) ??
     (stickiness === 'require' ? chooseRequired : choosePreferred)(task, homes, context) ??
     chooseNewHome(task, homes, context)
   )
@@ -119,6 +120,26 @@ function awaitSearch(view: View, task: Task, homes: readonly Home[]): Choice | u
     .flatMap((id) => view.nodes.get(id) ?? [])
     .filter((node) => needed !== undefined || mayReturn(node))
   return silent.length === 0 ? undefined : wait(unsearchedText((needed ?? first).volume, silent))
+}
+
+/** Waits while a twin of the task's service (see `twinsOf`) writes to the data that the task would get. */
+function awaitTwins(task: Task, homes: readonly Home[], { view, placed }: ChoiceContext): Choice | undefined {
+  const spec = view.services.get(task.serviceId ?? '')?.spec ?? {}
+  for (const home of homes) {
+    const { volume, key } = home
+    const nodes = requiredCopies(home).map(({ nodeId }) => nodeId)
+    // A task that has no copy to go to is a twin's successor only if its constraints allow the twin's node.
+    const constraints = tryParseConstraints(task.spec.Placement?.Constraints) ?? []
+    const isInReach = ({ nodeId = '' }: Task) => {
+      const node = view.nodes.get(nodeId)
+      return nodes.length > 0 ? nodes.includes(nodeId) : node !== undefined && nodeMatches(constraints, node)
+    }
+    const twin = twinsOf(view, spec, volume).find(({ id }) =>
+      placed(key).some((other) => other.serviceId === id && mayRun(other) && isInReach(other)),
+    )
+    if (twin !== undefined) return wait(twinText(volume, twin))
+  }
+  return undefined
 }
 
 /** Chooses the node for a task with `skep.sticky=require`. Returns undefined if the task has no data yet. */
@@ -172,20 +193,28 @@ function chooseNewHome(task: Task, homes: readonly Home[], context: ChoiceContex
     awaitRecords(view, [...sharedKeys, ...keys].flatMap(placed)) ?? {
       kind: 'anywhere',
       constraints,
-      avoided: new Set(homes.flatMap((home) => nodesToAvoid(task, home, context))),
+      avoided: new Set([
+        ...homes.flatMap((home) => nodesToAvoid(task, home, context)),
+        // A node that has rejected the replica probably lacks one of its paths.
+        ...placed(userOf(task)).flatMap(
+          ({ status, nodeId }) => (status.state === TaskState.Rejected && nodeId) || [],
+        ),
+      ]),
     }
   )
 }
 
-/** Gives a new replica the copy of a removed service. With `require`, it waits for a named volume. */
+/** Gives a new replica the copy of a removed service. With `require`, it waits for that copy. */
 function chooseOrphaned(task: Task, homes: readonly Home[], context: ChoiceContext): Choice | undefined {
   const { view } = context
   const copies = homes.flatMap(({ key, volume }) => {
     const busy = nodesOfSiblings(task, key, context)
     return orphanedCopies(view, task, volume).filter(({ nodeId }) => !busy.has(nodeId))
   })
+  // If the task has named volumes, they alone decide whether it waits.
+  const type = homes.some(({ volume }) => volume.type === 'volume') ? 'volume' : 'bind'
   const needed =
-    stickinessOf(view, task) === 'require' ? copies.find(({ type }) => type === 'volume') : undefined
+    stickinessOf(view, task) === 'require' ? copies.find((copy) => copy.type === type) : undefined
   return (
     firstUsable(task, copies, context) ??
     (needed && wait(unusableText(view, needed, () => objections(needed.nodeId, context))))
@@ -263,12 +292,10 @@ function tryCopy(task: Task, copy: LocalVolume, context: ChoiceContext): Choice 
   if (hold !== undefined) return wait(hold)
 
   const present = (key: string) => placed(key).filter((other) => other.nodeId === nodeId && mayRun(other))
-  const users = present(volumeKey(copy))
-  const spec = view.services.get(task.serviceId ?? '')?.spec ?? {}
-  const twin = twinsOf(view, spec, copy).find(({ id }) => users.some(({ serviceId }) => serviceId === id))
-  if (twin !== undefined) return wait(twinText(copy, twin))
   // Also wait for tasks of removed services that use the volume: this may be the same service under a new name.
-  const removed = users.filter(({ serviceId = '' }) => view.services.get(serviceId) === undefined)
+  const removed = present(volumeKey(copy)).filter(
+    ({ serviceId = '' }) => view.services.get(serviceId) === undefined,
+  )
   const predecessors = [...present(userOf(task)), ...removed]
   const waitFor = (other: Task) => wait(`${location}, where ${taskName(other)} must stop first`)
   if (objections(nodeId, context).length === 0) {

@@ -62,7 +62,7 @@ export function unsearchedText(volume: VolumeName, nodes: readonly Node[]): stri
 
 /** Explains that another service runs the same program on the same data. */
 export function twinText(volume: VolumeName, { spec: { Name = '' } }: Service): string {
-  return `service ${Name} runs the same program on ${volumeKey(volume)}: run 'docker service scale ${Name}=0'. If both may write there, set skep.sticky=prefer`
+  return `service ${Name} runs the same program on ${volumeKey(volume)}: run 'docker service scale ${Name}=0'. If both may write there, set skep.sticky=off`
 }
 
 /**
