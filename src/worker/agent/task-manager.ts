@@ -126,11 +126,11 @@ export class TaskManager {
   }
 
   /**
-   * Call this when the engine reports the task's container as running. If the task has already ended and should be shut
-   * down, the container is stopped again.
+   * Call this when the engine reports the task's container as running. If the task has already ended, the container is
+   * stopped again once the managers shut the task down.
    */
   containerRuns(): void {
-    if (this.#status.state <= TaskState.Running || this.#task.desiredState < TaskState.Shutdown) return
+    if (this.#status.state <= TaskState.Running) return
     this.#isRevived = true
     this.#wake()
   }
@@ -184,7 +184,7 @@ export class TaskManager {
     if (this.#isUpdated) {
       this.#isUpdated = false
       await this.#controller?.update(this.#task)
-    } else if (this.#isRevived) {
+    } else if (this.#isRevived && this.#task.desiredState >= TaskState.Shutdown) {
       this.#env.log.info({ task: this.#task.id }, 'someone started the container of an old task; stopping it')
       await this.resolve()?.shutdown(this.#abort.signal)
       this.#isRevived = false

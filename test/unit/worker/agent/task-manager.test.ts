@@ -474,3 +474,17 @@ test('the secrets of a task are deleted once, as soon as it has ended in any way
     assert.ok(manager.status.state > TaskState.Running)
   }
 })
+
+test('a container that is restarted before the managers know of its end is stopped once they do', async () => {
+  let stops = 0
+  const shutdown = () => Promise.resolve(void stops++)
+  const { env, task, manager } = setup({ exit: { code: 0, afterMs: 500 } }, {}, undefined, { shutdown })
+  await runFor(env, 1000)
+  manager.containerRuns()
+  await runFor(env, 100)
+  assert.equal(stops, 0)
+  manager.update({ ...task, desiredState: TaskState.Shutdown })
+  await runFor(env, 100)
+  assert.equal(stops, 1)
+  await manager.close()
+})
