@@ -25,7 +25,10 @@ export function nodeProblems(facts: ProblemFacts): readonly Problem[] {
       const advice = [{ text: `Start ${name}, its engine and its skepd.` }, removal(facts, node)]
       return { ...problem, kind: 'node-down', text: `node ${name} is down`, advice }
     }
-    const advice = [{ text: `Run 'skep doctor' on ${name}, and do what it says.` }]
+    const advice = [
+      { text: `Run 'skep doctor' on ${name}, and do what it says.` },
+      { text: `If ${name} was restored from a snapshot, demote it, and then promote it again.` },
+    ]
     return { ...problem, kind: 'manager-unreachable', text: `manager ${name} is unreachable`, advice }
   })
 }

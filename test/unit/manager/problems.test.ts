@@ -59,7 +59,7 @@ test('a node that is down or a manager that is unreachable is a problem, and a r
   assert.deepEqual(await of({ ...manager, status: down }, 'unreachable'), [
     ['node-down', undefined, 'docker node demote b'],
   ])
-  assert.deepEqual(await of(manager, 'unreachable'), [['manager-unreachable', undefined]])
+  assert.deepEqual(await of(manager, 'unreachable'), [['manager-unreachable', undefined, undefined]])
   assert.deepEqual(await of({ ...manager, status: { ...down, state: 'disconnected' } }), [])
 })
 
