@@ -47,7 +47,19 @@ export function useVolume(
       .flatMap((service) => tx.localVolumes.by('leftBy', service))
       .filter((copy) => copy.nodeId === nodeId && copy.id !== target.id)
       .filter((copy) => copy.leftBy.some((user) => target.leftBy.includes(user)))
+    // The target replaces the copy of a removed node, so the replicas that had left that copy return too.
+    const replaced = copiesOf(tx, volume).filter(
+      (copy) =>
+        tx.nodes.get(copy.nodeId) === undefined &&
+        (copy.hostname === target.hostname || sources.some(({ id }) => id === copy.id)),
+    )
+    const leftBy = replaced.flatMap((copy) => copy.leftBy)
+    for (const { id } of replaced) tx.update('localVolumes', id, { leftBy: [] })
     switchTo(tx, tx.update('localVolumes', target.id, { stamp }), sources)
+    if (leftBy.length > 0) {
+      const heir = tx.update('localVolumes', target.id, { leftBy })
+      switchTo(tx, heir, defaultSources(tx, volume, heir))
+    }
     for (const copy of new Set(companions)) switchTo(tx, copy, defaultSources(tx, copy, copy))
     const { oldSinceMs } = known ?? {}
     return { former: sources.map(endOf), ...(oldSinceMs !== undefined && { oldSinceMs }) }

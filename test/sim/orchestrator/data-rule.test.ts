@@ -428,3 +428,22 @@ test('a new replica tries another node after one has rejected it', async () => {
   const tried = world.tasks(db).toSorted((a, b) => a.createdAtMs - b.createdAtMs)
   assert.equal(new Set(tried.slice(0, 3).map(({ nodeId }) => nodeId)).size, 3)
 })
+
+for (const history of ['only it', 'a former service too']) {
+  test(`a replica returns to a host that has joined again, if ${history} used the path`, async () => {
+    const first = await database(path)
+    const { world, home } = first
+    if (history !== 'only it') await world.settled(world.removeService(first.db))
+    const db = history === 'only it' ? first.db : await world.deploy('renamed', path)
+    await world.settled(world.setNodeState(home, 'down'))
+    await world.settled(world.write((tx) => tx.remove('nodes', home)))
+    const [again = ''] = othersThan(home, world.where(db))
+    await world.settled(world.updateNode(again, { description: { Hostname: home } }))
+    await use(world, '/srv/db', again)
+    assert.equal(world.where(db), again)
+    assert.deepEqual(
+      world.store.view.localVolumes.list().flatMap(({ leftBy }) => leftBy),
+      [],
+    )
+  })
+}
