@@ -13,7 +13,8 @@ export class Switch {
   private constructor(machine: Machine) {
     this.machine = machine
     this.#ip(
-      'link add br0 type bridge',
+      // Without an address of its own, the bridge takes that of a port, and changes it when that host reboots.
+      'link add br0 address 02:00:00:00:00:fe type bridge',
       `addr add ${this.gateway}/24 dev br0`,
       `addr add ${this.gateway6}/64 dev br0 nodad`,
       'link set br0 up',

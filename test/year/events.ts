@@ -85,9 +85,7 @@ export const events = {
   async 'leave-and-join'({ lab, home }) {
     allowStraying(lab)
     home.isUp = false
-    await lab.ok(`docker node demote ${home.name}`)
-    const isManager = () => home.docker.ok('info --format {{.Swarm.ControlAvailable}}')
-    await lab.until('the demotion', async () => (await isManager()) === 'false\n')
+    await changeRole(lab, home, 'demote')
     await home.docker.ok('swarm leave')
     await lab.ok(`docker node rm --force ${home.name}`)
     await lab.join(home)
@@ -106,6 +104,12 @@ export const events = {
       restore()
       for (const [at, { ledger }] of residents.entries()) ledger.lose(kept[at] ?? 0)
     })
+    // The manager has lost a part of its Raft log, so it needs a new one, as `docs/recovery.md` says.
+    home.isUp = false
+    await lab.untilNodeIs('ready', home)
+    await changeRole(lab, home, 'demote')
+    await changeRole(lab, home, 'promote')
+    home.isUp = true
   },
 
   async 'out-of-memory'(scene) {
@@ -267,6 +271,13 @@ async function reboot(lab: Lab, server: Server, turnOff: () => Promise<void>): P
   await turnOff()
   await untilMissed(lab, server)
   await server.boot()
+}
+
+async function changeRole(lab: Lab, server: Server, verb: 'promote' | 'demote'): Promise<void> {
+  await lab.ok(`docker node ${verb} ${server.name}`)
+  const isManager = async () =>
+    (await server.docker.ok('info --format {{.Swarm.ControlAvailable}}')) === 'true\n'
+  await lab.until(`the new role of ${server.name}`, async () => (await isManager()) === (verb === 'promote'))
 }
 
 /** Lets the only service with `skep.sticky=prefer` start on another node, until the swarm has settled. */
