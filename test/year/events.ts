@@ -175,6 +175,8 @@ export const events = {
     service.release++
     await lab.deploy(stack, place)
     await lab.registry.startAgain()
+    // Docker's CLI has dropped the digests, so the update may have paused on a failed pull.
+    if (stack.tool === 'docker') await lab.deploy(stack, place)
   },
 
   /** `docker stack deploy` updates the database, as on Docker. So only `skep deploy` meets a new major version. */
