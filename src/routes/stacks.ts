@@ -232,5 +232,5 @@ function nextTask(
     networks: [],
     ...(service !== undefined && { serviceId: service.id }),
   }
-  return { ...(running ?? fresh), spec }
+  return { ...(running ?? fresh), spec, status: fresh.status }
 }
