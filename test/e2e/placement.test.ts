@@ -100,7 +100,10 @@ test('reasons, strategies and rebalancing on three nodes', { skip: needs('cli') 
   })
 
   await t.test('drain, status, explain and an event say which data stays behind', async () => {
-    await service('db', '--mount source=data,target=/d --constraint node.hostname==node-3')
+    await service(
+      'db',
+      '--mount source=data,target=/d --label skep.sticky=prefer --constraint node.hostname==node-3',
+    )
     await runsOn('db', 'node-3')
     await docker.ok('service update -d --constraint-rm node.hostname==node-3 db')
     await eventually('the record', async () =>
