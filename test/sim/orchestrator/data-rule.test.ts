@@ -2,6 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { findProblems } from '../../../src/manager/problems/index.js'
 import { stackLabel } from '../../../src/model/stack.js'
+import { isRunning } from '../../../src/model/task-predicates.js'
+import { TaskState } from '../../../src/model/task-state.js'
 import { copyOn, ensureCopy, retireCopy } from '../../../src/store/local-volumes.js'
 import { unmountedData } from '../../../src/store/service-data.js'
 import { dataLeftBy } from '../../../src/store/stickiness.js'
@@ -447,3 +449,34 @@ for (const history of ['only it', 'a former service too']) {
     )
   })
 }
+
+test('a run of a cron job that its node holds back is a problem, and forget gives it a new task', async () => {
+  const world = await World.create()
+  const { view, clock } = world.store
+  const Labels = { 'skep.cron': '@yearly' }
+  const { id } = await world.command((control) =>
+    control.createService({ spec: specOf('backup', { Labels, Mode: { ReplicatedJob: {} } }) }),
+  )
+  for (const node of othersThan()) world.silent.add(node)
+  await world.command((control) => control.runJob({ id }))
+  const [held] = world.tasks(id)
+  assert.ok(held?.nodeId !== undefined)
+  const { nodeId } = held
+  await world.write((tx) => {
+    tx.update('localVolumes', ensureCopy(tx, data, nodeId).id, { users: ['backup'] })
+    tx.update('tasks', held.id, {
+      expectedData: [{ index: 0, stamp }],
+      status: { ...held.status, state: TaskState.Preparing, err: 'no volume', dataFault: { index: 0 } },
+    })
+  })
+  const { open } = findProblems({
+    view,
+    nowMs: clock.nowMs(),
+    hasLeader: true,
+    managerStatus: () => undefined,
+  })
+  assert.equal(open[0]?.advice.at(-1)?.command, `skep volume forget data --node ${nodeId}`)
+  world.silent.clear()
+  await forget(world, 'data', nodeId)
+  assert.equal(world.tasks(id).filter(isRunning).length, 1)
+})

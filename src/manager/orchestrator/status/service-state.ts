@@ -1,7 +1,7 @@
 import type { CronStatus } from '../../../model/cron.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
 import { isGlobal, isJob, modeOf } from '../../../model/service-mode.js'
-import { hasPlacementError, isDesired } from '../../../model/task-predicates.js'
+import { isActiveTask, isDesired, isRunning } from '../../../model/task-predicates.js'
 import { imageWaitText } from '../../../store/local-images.js'
 import { revisionsOf } from '../../../store/revisions.js'
 import type { View } from '../../../store/store.js'
@@ -167,7 +167,8 @@ function judge(
 function judgeCron(view: View, service: Service, { lastRun }: CronStatus): Judgement {
   const waiting = view.tasks
     .by('service', service.id)
-    .find((task) => isDesired(task) && hasPlacementError(task))
+    // A node can hold a run up too, for example because its volume is gone.
+    .find((task) => isActiveTask(task) && !isRunning(task) && (task.status.err ?? '') !== '')
   if (waiting !== undefined)
     return { state: 'pending', reason: waitingReason(waiting, { nodeOf: (id) => view.nodes.get(id) }) }
   if (lastRun?.error === undefined) return { state: 'scheduled', reason: '' }
