@@ -117,7 +117,9 @@ export class DataGuard {
     const later = () => {
       if (this.#isStopped) return
       const { firstMs, maxMs, shareOfRun } = stampInterval
-      const delayMs = Math.min(maxMs, Math.max(firstMs, (this.#env.monotonicMs() - beganMs) * shareOfRun))
+      const usualMs = Math.min(maxMs, Math.max(firstMs, (this.#env.monotonicMs() - beganMs) * shareOfRun))
+      // A user who has stopped the other writer expects the status to recover soon.
+      const delayMs = task.status().dataFault === undefined ? usualMs : firstMs
       this.#cancelTimer = this.#env.after(delayMs, () => void this.#logged(renew()).then(later))
     }
     later()

@@ -29,7 +29,7 @@ export function isPlain({ Driver, Options }: Pick<EngineVolume, 'Driver' | 'Opti
   return Driver === 'local' && Object.entries(Options ?? {}).every(isOwner)
 }
 
-const stoppedStates = new Set(['created', 'configured', 'exited', 'stopped', 'dead'])
+const stoppedStates = new Set(['created', 'configured', 'exited', 'stopped', 'removing', 'dead'])
 
 /**
  * A client for the engine's volume API. Methods throw `SwarmError`: Unavailable if the engine is down, Unknown if it

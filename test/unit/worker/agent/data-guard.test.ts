@@ -124,9 +124,9 @@ test('a task checks its data again after it has waited to start', async () => {
 
 test('a running task reports a writer that starts later, for as long as it runs', async () => {
   const { env, disk, manager } = setUp(right)
-  await runFor(env, 1000)
+  await runFor(env, 3_600_000)
   disk.data = { ...right, writer: 'box' }
-  await runFor(env, 5000)
+  await runFor(env, 300_000)
   assert.deepEqual(manager.status.dataFault, { index: 1, writer: 'box' })
   disk.data = right
   await runFor(env, 5000)

@@ -100,7 +100,7 @@ test('a running container counts as a writer under any name of the folder, unles
   assert.equal(await writerWith(volume, ofNode('former-node')), 'box,box')
   assert.equal(await writerWith(volume, ofNode('this-node')), '-,-')
   assert.equal(await writerWith(volume, ofNode('this-node', 'ended')), 'box,box')
-  assert.equal(await writerWith(volume, { State: 'exited' }), '-,-')
+  for (const State of ['exited', 'removing']) assert.equal(await writerWith(volume, { State }), '-,-')
   assert.equal(await writerWith({ ...volume, RW: false }), '-,-')
   assert.equal(await writerWith({ Source: '/', RW: true }), '-,-')
 })
