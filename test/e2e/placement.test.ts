@@ -1,20 +1,15 @@
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
 import { test } from 'node:test'
 import { TestCluster, type ClusterNode } from '../lib/cluster.js'
 import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
-import { skepPath } from '../lib/programs.js'
+import { skep as runSkep } from '../lib/skep-cli.js'
 
 /** Runs `skep` against a node, and returns its stdout. */
-function skep(node: ClusterNode, ...args: string[]): Promise<string> {
-  const env = { ...process.env, DOCKER_HOST: node.skepd.host }
-  return new Promise((resolve, reject) => {
-    execFile(process.execPath, [skepPath, ...args], { env }, (error, stdout, stderr) => {
-      if (error === null) resolve(stdout)
-      else reject(new Error(`skep ${args.join(' ')}: ${stderr}`))
-    })
-  })
+async function skep(node: ClusterNode, ...args: string[]): Promise<string> {
+  const { code, stdout, stderr } = await runSkep(node, args)
+  assert.equal(code, 0, `skep ${args.join(' ')}: ${stderr}`)
+  return stdout
 }
 
 test('reasons, strategies and rebalancing on three nodes', { skip: needs('cli') }, async (t) => {
@@ -114,7 +109,10 @@ test('reasons, strategies and rebalancing on three nodes', { skip: needs('cli') 
       /db\.1\.\w+ will move without its data: volume data is on node-3/,
     )
     const left = /db\.1 moved to node-[12], but its data in volume data stayed on node-3/
-    await eventually('the status', async () => left.test(await skep(cluster.node(2), 'status')))
+    await eventually('the status to fail', async () => {
+      const { code, stdout } = await runSkep(cluster.node(2), ['status'])
+      return code === 1 && left.test(stdout)
+    })
     assert.match(await skep(first, 'explain', 'db'), left)
     assert.match(
       await docker.ok(`events --since 1 --until ${Date.now() / 1000} --filter volume=data`),
