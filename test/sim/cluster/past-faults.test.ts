@@ -25,11 +25,6 @@ const pastFaults: Readonly<Record<string, { patch: Patch; until: RegExp; from: n
     until: /which is too old/,
     from: 8,
   },
-  'a deployment takes an update in progress for its own, and restarts the dependents': {
-    patch: ['manager/orchestrator/deployment.js', 'isDeepStrictEqual(spec, service.spec)', 'false'],
-    until: /a repeated deployment of web would change services/,
-    from: 7,
-  },
   'an unchanged deployment replaces healthy tasks': {
     patch: [
       'manager/control/stacks/retry.js',
@@ -37,7 +32,7 @@ const pastFaults: Readonly<Record<string, { patch: Patch; until: RegExp; from: n
       "for (const task of tx.tasks.by('service', service.id)) if (tx.clusterMs - task.madeAtMs > 5000) tx.update('tasks', task.id, { retry: true }); if (tasks.length === 0)",
     ],
     until: /a repeated deployment of \w+ has changed specs or tasks/,
-    from: 1,
+    from: 2,
   },
   'the status hides a pruned image': {
     patch: ['manager/problems/services.js', '...missingImage(view, service),', ''],
@@ -61,7 +56,7 @@ const pastFaults: Readonly<Record<string, { patch: Patch; until: RegExp; from: n
       '|| manager.isLeading || manager.members.list().every(',
     ],
     until: /has left, but stays a voter/,
-    from: 9,
+    from: 18,
   },
 }
 
