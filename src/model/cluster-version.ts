@@ -12,7 +12,7 @@ import type { Node, TableName } from './objects.js'
 /** The highest cluster version that this build supports. */
 export const latestClusterVersion: number = 1
 
-/** What a cluster version adds. The swarm refuses each part until it has that version. */
+/** The additions of a cluster version. The swarm refuses each part until it has that version. */
 export interface Feature {
   readonly since: number
   /** Names the feature in the error "… needs cluster version 2". */

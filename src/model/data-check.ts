@@ -7,7 +7,7 @@ import { formatTime } from './time.js'
  * have recorded. See "The data rule" in `manager/scheduler/DESIGN.md`.
  */
 
-/** What a node sees of a volume or host path. */
+/** A volume or host path, as its node sees it. */
 export interface DataFacts {
   /** False for network file systems, memory, sockets and devices. */
   readonly isLocal: boolean

@@ -396,7 +396,7 @@ export interface Stamp {
   readonly hasFiles?: boolean
 }
 
-/** What a task may find in one of its mounts. */
+/** The data that a task may find in one of its mounts. */
 export interface ExpectedData {
   /** The data must be at least as new as this stamp. */
   readonly stamp?: Stamp

@@ -16,7 +16,7 @@ import { hasChanges, planText, type DeployPlan } from './text.js'
 /** The default of `--timeout`. */
 export const defaultTimeout = '10m'
 
-/** What the preparation of a stack has found out. */
+/** The results of preparing a stack. */
 export interface Remarks {
   /** Messages about the stack's mounts. They are printed with the deployment plan, before those from the daemon. */
   readonly notes?: readonly string[]

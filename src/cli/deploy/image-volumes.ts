@@ -62,7 +62,7 @@ export async function findAnonymousData(
   return new Map(started.map((spec) => [spec.Name, targetsOf(spec)]))
 }
 
-/** What a service had before the deployment. */
+/** The state of a service before the deployment. */
 export interface FormerVolumes {
   readonly spec: ServiceSpec | undefined
   /** From `findAnonymousData`. */

@@ -24,7 +24,7 @@ interface Distribution {
   readonly Platforms?: readonly RegistryPlatform[] | null
 }
 
-/** What decides whether a service keeps an older image. */
+/** The facts that decide whether a service keeps an older image. */
 export interface PinOptions {
   readonly known: KnownServices
   /** Whether the user has asked for the newest image of the service. */

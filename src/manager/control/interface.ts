@@ -291,7 +291,7 @@ export interface Control {
     readonly nodeId: string
     /** The node whose replicas switch. */
     readonly from?: string | undefined
-    /** What the node has just reported of its copy. */
+    /** The stamp that the node has just reported for its copy. */
     readonly stamp: Stamp
   }): Promise<{ readonly former: readonly MoveEnd[]; readonly oldSinceMs?: number }>
   /**

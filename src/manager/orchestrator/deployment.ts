@@ -14,7 +14,7 @@ import { isPaused, statusTimeMs } from './spec.js'
 import { slotsOf } from './status/service-state.js'
 import { isPausedNode, needOf, type RolloutSlot } from './update/slot-update.js'
 
-/** What a deployment asks the orchestrator. The answers come from the planners of the loops, and write nothing. */
+/** A deployment's questions to the orchestrator. The answers come from the planners of the loops, and write nothing. */
 
 /** How many of a service's slots get a new task because of a new spec, and how many keep their task. */
 export interface SpecEffect {
@@ -34,7 +34,7 @@ export function effectOfSpec(view: View, service: Service, spec: ServiceSpec): S
   return { replaced: replaced.length, kept: slots.length - replaced.length }
 }
 
-/** What a deployment must do for a service besides storing its spec. */
+/** The work that a deployment must do for a service besides storing its spec. */
 export interface RetryPlan {
   /** The tasks to replace now (see `Task.retry`). None of them runs. */
   readonly tasks: readonly Task[]

@@ -38,7 +38,7 @@ export interface Problem {
   readonly services: readonly string[]
 }
 
-/** What a manager knows about the swarm. */
+/** A manager's knowledge of the swarm. */
 export interface ProblemFacts {
   readonly view: View
   /** Cluster time. */

@@ -43,7 +43,7 @@ const InspectSchema = Type.Object({
 const inspectShape = new Shape(InspectSchema)
 type Inspected = Static<typeof InspectSchema>
 
-/** What a host must remember about a container, because the migration changes it. */
+/** The settings of a container that the migration changes, and the host must remember. */
 export const StandaloneSchema = Type.Object({
   id: text,
   name: text,

@@ -44,7 +44,7 @@ export async function askNodes(
   return answers
 }
 
-/** What a search says about where a task should start. */
+/** The result of a search: where a task should start. */
 interface Finding {
   /** The nodes that have files. If none has, those that have an empty folder, unless all have one. */
   readonly holders: readonly (Answer & { readonly facts: DataFacts })[]
