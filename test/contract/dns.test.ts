@@ -73,7 +73,7 @@ test('the processes of the DNS server', { skip: needs('nftables') }, async (t) =
   })
 
   await t.test('parse queries without privileges, files or a network', () => {
-    assert.match(status(), /^Uid:(\t65534){4}\nGid:(\t65534){4}$/m)
+    assert.match(status(), /^Uid:(\t65520){4}\nGid:(\t65520){4}$/m)
     assert.match(status(), /^CapPrm:\t0+$/m)
     const [pid] = pidsOf('server')
     assert.equal(machine.run(`ls -A /proc/${pid}/root/`), '')

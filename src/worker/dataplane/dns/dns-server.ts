@@ -2,6 +2,7 @@ import { Socket as UdpSocket } from 'node:dgram'
 import { mkdtempSync, rmdirSync } from 'node:fs'
 import { Server } from 'node:net'
 import { resolve } from 'node:path'
+import { becomeUser } from '../../../env/helper-users.js'
 import { silentLog } from '../../../env/log.js'
 import { systemEnv } from '../../../env/system.js'
 import { Channel } from './channel.js'
@@ -11,16 +12,12 @@ import { DnsServer } from './server/server.js'
 
 /** The unprivileged process that answers DNS queries. It can use only the sockets that its privileged helper sends. */
 
-const nobody = 65_534
-
 // Chroot into a deleted directory, so that this process can neither see nor create any files.
 const root = resolve(mkdtempSync('dns-root-'))
 process.chdir(root)
 rmdirSync(root)
 chroot('.')
-process.setgroups?.([])
-process.setgid?.(nobody)
-process.setuid?.(nobody)
+becomeUser('dnsServer')
 
 const server = new DnsServer(systemEnv(silentLog), (request) => monitor.request(request))
 const monitor: Channel<DialRequest, DialResponse> = new Channel(process, async ({ body, socket }) => {

@@ -7,6 +7,7 @@
 import { once } from 'node:events'
 import { fstatSync, openSync } from 'node:fs'
 import { createServer, isIPv4 } from 'node:net'
+import { becomeUser } from '../../../env/helper-users.js'
 import { silentLog } from '../../../env/log.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import { systemEnv } from '../../../env/system.js'
@@ -14,7 +15,6 @@ import { ownTurn } from '../../../env/turns.js'
 import { gatewayAddress6 } from '../addresses.js'
 import { openForwarding, type ForwardingSocket } from './sockets.js'
 
-const nobody = 65534
 const checkIntervalMs = 1000
 /** Size limit for a request on the control socket. It is large enough for a list of every TCP and UDP port. */
 const maxRequestLength = 4 * 1024 * 1024
@@ -79,7 +79,5 @@ process.title = 'skep-ipv6-proxy'
 process.umask(0o177)
 await once(control.listen(process.argv[2]), 'listening')
 exitWithFolder(openSync('.', 'r'))
-process.setgroups?.([])
-process.setgid?.(nobody)
-process.setuid?.(nobody)
+becomeUser('ipv6Proxy')
 process.stdout.write('ready\n')

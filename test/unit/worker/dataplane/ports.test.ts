@@ -273,7 +273,7 @@ test("the proxy's program keeps each target's port, refuses invalid requests, an
   await import('../../../../src/worker/dataplane/ports/ipv6-proxy-main.js')
   assert.deepEqual(
     changes.map(({ mock }) => mock.calls[0]?.arguments),
-    [[0o177], [[]], [65_534], [65_534]],
+    [[0o177], [[]], [65_521], [65_521]],
   )
   const { bound, restoreClose } = aHolder(t)
 

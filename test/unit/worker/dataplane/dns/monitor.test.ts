@@ -371,7 +371,7 @@ test("the server's program drops its privileges, serves the sockets that it gets
   await import('../../../../../src/worker/dataplane/dns/dns-server.js')
   assert.deepEqual(
     [systemCalls.splice(0), readdirSync(folder)],
-    [['chroot', 'setgroups []', 'setgid 65534', 'setuid 65534'], []],
+    [['chroot', 'setgroups []', 'setgid 65520', 'setuid 65520'], []],
   )
 
   for (const name of ['change', 'listen', 'close'] as const)
