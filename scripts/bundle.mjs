@@ -90,9 +90,13 @@ async function bundleProgram(folder, name, source) {
     target: 'node20',
     external: [...separatePackages, ...unusedPackages],
     plugins: [requireOutsiders],
-    // Bundled CommonJS packages need `require` to load Node's built-in modules.
     banner: {
-      js: "import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);",
+      js: [
+        // Bundled CommonJS packages need `require` to load Node's built-in modules.
+        "import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);",
+        // Without a listener, SIGUSR1 opens the debugger of Node.js on 127.0.0.1:9229, where any user can run code.
+        "if (process.listenerCount('SIGUSR1') === 0) process.on('SIGUSR1', () => {});",
+      ].join(''),
     },
     // Minify, because Node.js parses the whole text at each start and keeps it in memory. Keep names, for stack traces
     // and profiles.

@@ -37,8 +37,6 @@ async function mainOfPlugin(args: readonly string[]): Promise<void> {
   return main(call.args)
 }
 
-// Without a handler, SIGUSR1 makes Node.js open its debugger on a port that every local user can reach.
-process.on('SIGUSR1', () => undefined)
 process.on('uncaughtException', (error) => {
   console.error(stackTrace(error))
   process.exit(1)

@@ -17,8 +17,6 @@ const refreshMs = 5000
  */
 const lingerMs = 60_000
 
-// Without a handler, SIGUSR1 makes Node.js open its debugger on a port that every local user can reach.
-process.on('SIGUSR1', () => undefined)
 const settings = JSON.parse(Buffer.from(process.argv[2] ?? '', 'base64url').toString()) as MigrationSettings
 const env = withSystemIo(systemEnv(pino({ base: null }, pino.destination({ dest: 2, sync: true }))))
 const service = new MigrationService(await openHost(env, settings))

@@ -26,8 +26,6 @@ function printSizes(): void {
   }
 }
 
-// Ignores SIGUSR1, which would otherwise start the Node.js debugger.
-process.on('SIGUSR1', () => undefined)
 try {
   if (command === 'pack') pack(root, stdout)
   else if (command === 'unpack') unpack(stdin, root)
