@@ -32,6 +32,8 @@ export interface DaemonConfig {
   readonly simulated: { readonly cpus: number | undefined; readonly memoryBytes: number | undefined }
   readonly defaultAdvertiseAddr: string | undefined
   readonly tls: TlsFiles | undefined
+  /** True if TCP listeners serve every client. Otherwise they serve only root, the daemon's user, and certified clients. */
+  readonly allowsInsecureTcp: boolean
   readonly browsers: BrowserRules
   readonly ui: 'off' | UiMode
   readonly debug: boolean
@@ -107,6 +109,7 @@ export function loadConfig(flags: RawOptions, machine: Machine): DaemonConfig {
     simulated: { cpus: options['sim-cpus'], memoryBytes: options['sim-memory'] },
     defaultAdvertiseAddr: options['swarm-default-advertise-addr'],
     tls,
+    allowsInsecureTcp: openTcp,
     browsers: browserRules(options, listeners, tls),
     ui: oneOf('--ui', options.ui ?? 'full', ['off', 'read', 'full'] as const),
     debug: options.debug ?? false,

@@ -261,7 +261,7 @@ async function start(
   cleanup.add('the API', () => app.close())
   await Promise.all([node.start(), app.ready()])
 
-  const listeners = new Listeners(app.server, guard, config.tls, config.socketGroup)
+  const listeners = new Listeners(env.log, app.server, guard, config)
   cleanup.add('the listeners', () => listeners.close())
   if (config.metrics !== undefined && metrics !== undefined) {
     const text = () =>
@@ -280,7 +280,7 @@ async function start(
       .discoveryUpstreamPath()
       .then(async (path) => {
         const server = (await import('./discovery.js')).discoveryServer(env, node, version)
-        const limited = new Listeners(server, guard, undefined)
+        const limited = new Listeners(env.log, server, guard)
         cleanup.add('the discovery socket', () => limited.close())
         await limited.listen({ kind: 'unix', path })
       })

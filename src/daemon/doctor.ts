@@ -17,7 +17,7 @@ import { defaultClusterPort, parseHostPort, type HostPort } from '../node/addres
 import type { Node } from '../node/node.js'
 import { countManagers, managersIn } from '../routes/manager-count.js'
 import { formatAddress } from './banner.js'
-import { isLoopback, type DaemonConfig } from './config.js'
+import type { DaemonConfig } from './config.js'
 
 /** Behaviour: moby daemon/cluster, defaultDataPathPort. */
 const defaultDataPort = 4789
@@ -25,7 +25,7 @@ const leaderTimeoutMs = 3000
 
 /** The components of this daemon that `skep doctor` checks. */
 export interface DoctorTarget {
-  readonly config: Pick<DaemonConfig, 'dataRoot' | 'listeners' | 'tls'>
+  readonly config: Pick<DaemonConfig, 'dataRoot' | 'listeners' | 'allowsInsecureTcp' | 'tls'>
   readonly engine: HostEngine
   /** This node's networking. Undefined if the daemon runs with the simulated engine. */
   readonly network: NodeNetwork | undefined
@@ -157,7 +157,7 @@ function backupTimes(env: Env, node: Node): Facts['backup'] {
   return { nowMs: env.nowMs(), swarmCreatedMs, ...(lastMs !== undefined && { lastMs }) }
 }
 
-function openListeners({ listeners, tls }: DoctorTarget['config']): readonly string[] {
-  if (tls?.clientCa !== undefined) return []
-  return listeners.filter((one) => one.kind === 'tcp' && !isLoopback(one.host)).map(formatAddress)
+function openListeners({ listeners, tls, allowsInsecureTcp }: DoctorTarget['config']): readonly string[] {
+  if (tls?.clientCa !== undefined || !allowsInsecureTcp) return []
+  return listeners.filter((one) => one.kind === 'tcp').map(formatAddress)
 }

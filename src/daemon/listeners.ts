@@ -3,67 +3,87 @@ import { createConnection, createServer, type Server, type Socket } from 'node:n
 import type { Server as HttpServer } from 'node:http'
 import { dirname } from 'node:path'
 import { createServer as createTlsServer } from 'node:tls'
+import type { Logger } from '../env/log.js'
 import { systemFiles } from '../env/system-files.js'
 import { anonymousCounter, type ConnectionCounter } from '../node/cluster-port/connection-limits.js'
 import type { BrowserGuard } from '../routes/http/browsers.js'
+import { peerUidsOf, type PeerUid } from '../worker/dataplane/netlink/peer-uid.js'
 import { formatAddress } from './banner.js'
-import type { ListenAddress, TlsFiles } from './config.js'
+import type { DaemonConfig, ListenAddress, TlsFiles } from './config.js'
 import { OptionError } from './options.js'
 
-/** Applies only to the TLS handshake. After that, the HTTP server's own timeouts apply. */
+/** Applies only until a client is admitted. After that, the HTTP server's own timeouts apply. */
 const handshakeTimeoutMs = 20_000
 /** The reply to a client that sends plain HTTP to a TLS port. Behaviour: Go net/http, as dockerd serves it. */
 const plainHttpResponse = 'HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n'
 
+export type ListenerOptions = Partial<Pick<DaemonConfig, 'tls' | 'socketGroup' | 'allowsInsecureTcp'>>
+type Accept = (socket: Socket) => void
+
 /** Listens on all API addresses, and passes their connections to one shared HTTP server. */
 export class Listeners {
+  readonly #log: Logger
   readonly #http: HttpServer
   readonly #guard: BrowserGuard
-  readonly #tls: TlsFiles | undefined
-  readonly #socketGroup: number | undefined
+  readonly #options: ListenerOptions
   readonly #servers: Server[] = []
   readonly #sockets = new Set<Socket>()
-  readonly #handshakes = anonymousCounter(systemFiles)
+  readonly #strangers = anonymousCounter(systemFiles)
 
-  /** @param socketGroup ID of the group that should own the unix socket files. */
-  constructor(http: HttpServer, guard: BrowserGuard, tls: TlsFiles | undefined, socketGroup?: number) {
+  constructor(log: Logger, http: HttpServer, guard: BrowserGuard, options: ListenerOptions = {}) {
+    this.#log = log
     this.#http = http
     this.#guard = guard
-    this.#tls = tls
-    this.#socketGroup = socketGroup
+    this.#options = options
     // Node.js enforces request timeouts only after the `listening` event, and this HTTP server never listens itself.
     http.emit('listening')
   }
 
   /** @returns the bound address, with the actual port. @throws {OptionError} if it cannot be bound. */
   async listen(address: ListenAddress): Promise<ListenAddress> {
-    let isUnix = false
-    const serve = (socket: Socket) => {
-      if (isUnix) this.#guard.trust(socket)
-      this.#http.emit('connection', socket)
-    }
-    const accept =
-      address.kind === 'tcp' && this.#tls !== undefined ? withTls(this.#tls, this.#handshakes, serve) : serve
     // Clients may half-close the connection after their last request and still wait for the response.
     const server = createServer({ allowHalfOpen: true }, (socket) => {
       this.#sockets.add(socket)
-      socket.once('close', () => this.#sockets.delete(socket))
-      accept(socket)
+      socket.on('error', () => socket.destroy()).once('close', () => this.#sockets.delete(socket))
+      void accepting.then((accept) => accept(socket))
     })
     if (address.kind === 'unix') await prepareSocketPath(address.path)
     await bind(server, address)
+    const accepting = this.#acceptorOf(server)
     this.#servers.push(server)
     const bound = server.address()
-    // For a unix socket, `address()` returns its path, or null if the socket was passed in by systemd.
-    isUnix = bound === null || typeof bound === 'string'
     if (address.kind === 'unix') {
+      const { socketGroup } = this.#options
       chmodSync(address.path, 0o660)
-      if (this.#socketGroup !== undefined) chownSync(address.path, -1, this.#socketGroup)
+      if (socketGroup !== undefined) chownSync(address.path, -1, socketGroup)
       return address
     }
     return address.kind === 'tcp' && typeof bound === 'object' && bound !== null
       ? { ...address, port: bound.port }
       : address
+  }
+
+  /** Returns the connection handler of a listening server. Only now is the kind of a socket from systemd known. */
+  async #acceptorOf(server: Server): Promise<Accept> {
+    const { tls, allowsInsecureTcp = false } = this.#options
+    const serve: Accept = (socket) => void this.#http.emit('connection', socket)
+    const bound = server.address()
+    // For a unix socket, `address()` returns its path, or null if the socket was passed in by systemd.
+    if (bound === null || typeof bound === 'string')
+      return (socket) => {
+        this.#guard.trust(socket)
+        serve(socket)
+      }
+    const secured = (next: Accept) => (tls === undefined ? next : withTls(tls, this.#strangers, next))
+    if (tls?.clientCa !== undefined) return secured(serve)
+    const peerUid = allowsInsecureTcp ? undefined : await peerUidsOf(server)
+    if (peerUid !== undefined) return secured(onlyForOwner(peerUid, this.#strangers, serve))
+    const url = formatAddress({ kind: 'tcp', host: bound.address, port: bound.port })
+    this.#log.warn(
+      {},
+      `${url} has no --tlsverify: everyone who reaches it, including every user of this machine, gets root access through the engine`,
+    )
+    return secured(serve)
   }
 
   /** Stops listening, and ends all connections. */
@@ -73,12 +93,24 @@ export class Listeners {
   }
 }
 
+/** Returns a connection handler that passes only the connections of root and of this process's user to `serve`. */
+function onlyForOwner(peerUid: PeerUid, strangers: ConnectionCounter, serve: Accept): Accept {
+  const owner = process.getuid?.() ?? 0
+  const message = `this port serves only root and the user who started skepd (uid ${owner}), on this machine: to serve others, use a unix socket with --group, or --tlsverify, or --allow-insecure-tcp`
+  const body = `${JSON.stringify({ message })}\n`
+  const refusal = `HTTP/1.1 403 Forbidden\r\nContent-Type: application/json\r\nContent-Length: ${body.length}\r\nConnection: close\r\n\r\n${body}`
+  return (socket) => {
+    const uid = peerUid(socket)
+    if (uid === 0 || uid === owner) return serve(socket)
+    strangers.arrived(socket)
+    socket.setTimeout(handshakeTimeoutMs, () => socket.destroy())
+    // Wait for the request, because Docker's client drops a response that comes before it.
+    socket.once('data', () => socket.end(refusal)).on('error', () => socket.destroy())
+  }
+}
+
 /** Returns a connection handler that performs the TLS handshake and then passes the socket to `serve`. */
-function withTls(
-  tls: TlsFiles,
-  handshakes: ConnectionCounter,
-  serve: (socket: Socket) => void,
-): (socket: Socket) => void {
+function withTls(tls: TlsFiles, handshakes: ConnectionCounter, serve: Accept): Accept {
   const server = createTlsServer(tlsOptions(tls)).on('secureConnection', (socket) => {
     handshakes.admitted(socket)
     serve(socket)
@@ -87,7 +119,6 @@ function withTls(
   server.on('tlsClientError', (_, socket) => socket.destroy())
   return (socket) => {
     handshakes.arrived(socket)
-    socket.on('error', () => socket.destroy())
     socket.setTimeout(handshakeTimeoutMs, () => socket.destroy())
     socket.once('readable', () => {
       const start: unknown = socket.read()

@@ -140,7 +140,7 @@ export const optionSpecs = [
     flag: 'allow-insecure-tcp',
     configKey: 'allow-insecure-tcp',
     type: 'boolean',
-    help: 'Allow TCP beyond loopback without --tlsverify: anyone who reaches the port is root',
+    help: 'Serve all users and machines over TCP without --tlsverify: anyone who reaches the port is root',
   },
   {
     flag: 'allowed-host',

@@ -21,7 +21,7 @@ async function listen(t: TestContext, http: Server, tls?: TlsFiles): Promise<{ p
     acceptsPrivateNames: false,
     origins: [],
   })
-  const listeners = new Listeners(http, guard, tls)
+  const listeners = new Listeners(silentLog, http, guard, { tls })
   t.after(() => {
     listeners.close()
     http.close()

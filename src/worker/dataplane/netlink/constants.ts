@@ -8,6 +8,8 @@ export const NLM_F_REQUEST = 1
 export const NLM_F_DUMP = 0x300
 export const NLMSG_ERROR = 2
 
+export const SOCK_DIAG_BY_FAMILY = 20
+
 export const RTM_NEWLINK = 16
 export const RTM_DELLINK = 17
 export const RTM_GETLINK = 18

@@ -1,5 +1,5 @@
 import type { Programs } from '../apply/programs.js'
-import { AF_INET, AF_INET6, NLM_F_DUMP } from '../netlink/constants.js'
+import { AF_INET, AF_INET6, NLM_F_DUMP, SOCK_DIAG_BY_FAMILY } from '../netlink/constants.js'
 import { SystemCallError, type Libc } from '../netlink/libc.js'
 import { attributeIp } from '../netlink/messages.js'
 import { NetlinkSocket } from '../netlink/socket.js'
@@ -43,7 +43,6 @@ export async function listeningSockets(
   )
 }
 
-const SOCK_DIAG_BY_FAMILY = 20
 /** IP protocol numbers, and the socket state to list: `TCP_LISTEN` (10), or `TCP_CLOSE` (7) for unconnected UDP. */
 const tcp = { name: 'tcp', number: 6, state: 10 }
 const udp = { name: 'udp', number: 17, state: 7 }
