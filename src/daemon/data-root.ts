@@ -1,43 +1,35 @@
 import Database from 'better-sqlite3'
-import { chmodSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { lockFile } from '../env/file-lock.js'
 import { OptionError } from './options.js'
 
 /**
- * Locks the data root for this process. The lock is an SQLite lock on a dedicated file, so the kernel releases it even
- * if the process crashes.
+ * Locks the data root for this process.
  * @returns a function that releases the lock.
  * @throws {OptionError} if another daemon holds the lock, or the directory is not writable.
  */
 export function lockDataRoot(dataRoot: string): () => void {
   const pidPath = join(dataRoot, 'skepd.pid')
+  loadSqlite()
+  const unlock = tryLock(dataRoot)
+  if (unlock === undefined)
+    throw new OptionError(`another skepd (pid ${readPid(pidPath)}) already uses the data root ${dataRoot}`)
+  writeFileSync(pidPath, `${process.pid}\n`)
+  return () => {
+    rmSync(pidPath, { force: true })
+    unlock()
+  }
+}
+
+function tryLock(dataRoot: string): (() => void) | undefined {
   try {
     mkdirSync(dataRoot, { recursive: true, mode: 0o711 })
+    return lockFile(join(dataRoot, 'skepd.lock'))
   } catch (error) {
     throw new OptionError(`cannot use the data root ${dataRoot}: ${(error as Error).message}`, {
       cause: error,
     })
-  }
-  let lock: Database.Database | undefined
-  loadSqlite()
-  try {
-    const path = join(dataRoot, 'skepd.lock')
-    // Keep the lock file private, because any user who can read it could lock it.
-    writeFileSync(path, '', { mode: 0o600, flag: 'a' })
-    chmodSync(path, 0o600)
-    lock = new Database(path, { timeout: 0 })
-    lock.exec('BEGIN EXCLUSIVE')
-  } catch (error) {
-    lock?.close()
-    const isTaken = (error as { code?: string }).code === 'SQLITE_BUSY'
-    if (!isTaken) throw new OptionError(`cannot use the data root ${dataRoot}: ${(error as Error).message}`)
-    throw new OptionError(`another skepd (pid ${readPid(pidPath)}) already uses the data root ${dataRoot}`)
-  }
-  writeFileSync(pidPath, `${process.pid}\n`)
-  const held = lock
-  return () => {
-    rmSync(pidPath, { force: true })
-    held.close()
   }
 }
 

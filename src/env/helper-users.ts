@@ -3,7 +3,7 @@
  * each helper has its own. Debian reserves this range, and systemd leaves it unused. It is below 65536, so it also
  * exists in user namespaces.
  */
-export const helperIds = { dnsServer: 65_520, ipv6Proxy: 65_521 } as const
+const helperIds = { dnsServer: 65_520, ipv6Proxy: 65_521 } as const
 
 /** Gives up root for good. */
 export function becomeUser(helper: keyof typeof helperIds): void {

@@ -129,13 +129,6 @@ test('the sockets of the data path withstand any input', { skip }, async (t) => 
     serves,
     attacks: streamAttacks(dial({ path: pluginSocketPath }), calls),
   })
-
-  const lock = { path: '\0skep-dataplane' }
-  await fuzz(t, 'lock of the data path', {
-    gauges,
-    serves: () => text(connect(lock)),
-    attacks: streamAttacks(dial(lock), anyStream, 0),
-  })
 })
 
 test('the sockets of published ports withstand any input', { skip }, async (t) => {

@@ -10,7 +10,6 @@ const rowsByCall: Readonly<Record<string, readonly (readonly string[])[]>> = {
   'src/cli/ui/command.ts': [['`skep ui`']],
   'src/daemon/listeners.ts': [['API over a unix socket'], ['API over TCP']],
   'src/daemon/metrics-server.ts': [['metrics']],
-  'src/worker/dataplane/apply/lock.ts': [['lock of the data path']],
   'src/worker/dataplane/attach/plugin.ts': [['network plugin']],
   'src/worker/dataplane/dns/monitor/sockets.ts': [['DNS server'], ['DNS server']],
   'src/worker/dataplane/ports/ipv6-proxy-main.ts': [['control socket of the IPv6 proxy']],

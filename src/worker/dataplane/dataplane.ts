@@ -65,7 +65,7 @@ export class KernelDataPath implements DataPath {
   readonly #facts: HostFacts
   readonly #tunnel: Tunnel
   readonly #file: BootFile<LocalState>
-  readonly #release: () => Promise<void>
+  readonly #release: () => void
   readonly #hostReads = new SerialQueue()
   #addresses: HostAddresses
   #hostIpv6 = false
@@ -96,7 +96,7 @@ export class KernelDataPath implements DataPath {
     programs: Programs,
     facts: HostFacts,
     tunnel: Tunnel,
-    release: () => Promise<void>,
+    release: () => void,
   ) {
     this.#env = env
     this.#addr = addr
@@ -382,7 +382,7 @@ export class KernelDataPath implements DataPath {
     await this.#dns?.close()
     this.#listeners.close()
     this.#ports.close()
-    await this.#release()
+    this.#release()
   }
 
   async remove(): Promise<void> {

@@ -40,10 +40,12 @@ export class NodeNetwork {
   /**
    * Opens the data path and starts the network plugin. Call it before the engine starts.
    * @param stateDir is created if it does not exist.
+   * @param runFolder has the locks. Default: `/run`.
    */
-  static async open(env: Env, stateDir: string): Promise<NodeNetwork> {
+  static async open(env: Env, stateDir: string, runFolder?: string): Promise<NodeNetwork> {
     await mkdir(stateDir, { recursive: true, mode: 0o700 })
-    const dataPath = await openDataPath({ env, stateDir, addr: '', dns: new DnsSupervisor(env, stateDir) })
+    const dns = new DnsSupervisor(env, stateDir)
+    const dataPath = await openDataPath({ env, stateDir, addr: '', dns }, runFolder)
     try {
       const { problem } = dataPath.description
       const recordsPath = join(stateDir, 'engine-networks.json')

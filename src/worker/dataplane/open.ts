@@ -14,12 +14,12 @@ import { NoDataPath } from './no-data-path.js'
  * Sets up container networking on this host. If the host cannot support it, returns a `NoDataPath` stub that reports
  * why.
  */
-export async function openDataPath(options: KernelDataPathOptions): Promise<DataPath> {
+export async function openDataPath(options: KernelDataPathOptions, runFolder = '/run'): Promise<DataPath> {
   const { env, addr, stateDir } = options
   const programs = new DirectPrograms()
   const probed = await probeHost(programs, new BootFile(join(stateDir, 'trials.json')))
   if ('problem' in probed) return new NoDataPath(addr, probed.problem)
-  const release = await lockHostNetwork()
+  const release = lockHostNetwork(runFolder)
   if (release === undefined) {
     return new NoDataPath(
       addr,
@@ -36,7 +36,7 @@ export async function openDataPath(options: KernelDataPathOptions): Promise<Data
     await dataplane.start()
     return dataplane
   } catch (error) {
-    await release()
+    release()
     throw error
   }
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
 import files from 'node:fs/promises'
-import net, { Server, Socket, type TcpNetConnectOpts } from 'node:net'
+import net, { Socket, type TcpNetConnectOpts } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
@@ -9,6 +9,7 @@ import koffi from 'koffi'
 import { silentLog } from '../../../../src/env/log.js'
 import type { DataPathNode, NetworkTable } from '../../../../src/model/data-path.js'
 import { SwarmError } from '../../../../src/model/errors.js'
+import { lockHostNetwork } from '../../../../src/worker/dataplane/apply/lock.js'
 import { DirectPrograms } from '../../../../src/worker/dataplane/apply/direct-programs.js'
 import { NamespaceFile } from '../../../../src/worker/dataplane/apply/namespace-file.js'
 import { Namespace } from '../../../../src/worker/dataplane/apply/namespace.js'
@@ -65,7 +66,7 @@ async function aHost(t: TestContext, { hasDns = false, wireguard = false, ipv6 =
     '-d -batch': '[{"ifname":"sko1"},{"ifname":"skg1"}]',
   })
   const facts = { ipv6, idleTimeouts: true, broadcast: false, wireguard: undefined }
-  const release = t.mock.fn(() => Promise.resolve())
+  const release = t.mock.fn()
   const dns = new DnsSupervisor(env, stateDir)
   const dnsUpdate = t.mock.method(dns, 'update', () => Promise.resolve())
   const start = async () => {
@@ -566,11 +567,7 @@ function aNode(t: TestContext, { uid = 0, isLocked = false } = {}) {
   for (const { prototype } of [DirectPrograms, HostPrograms])
     t.mock.method(prototype, 'run', programs.run.bind(programs))
   t.mock.method(process as Required<typeof process>, 'getuid', () => uid)
-  t.mock.method(Server.prototype, 'listen', function (this: Server, _: string, done: () => void) {
-    if (isLocked) this.emit('error', { code: 'EADDRINUSE' })
-    else done()
-  })
-  const unlock = t.mock.method(Server.prototype, 'close', (done: () => void) => done())
+  if (isLocked) t.after(lockHostNetwork(folder) ?? assert.fail('the lock is taken'))
   // Without koffi, nothing subscribes to the kernel's notifications.
   t.mock.method(koffi, 'load', () => assert.fail('no koffi'))
   const stop = t.mock.fn()
@@ -579,10 +576,14 @@ function aNode(t: TestContext, { uid = 0, isLocked = false } = {}) {
     env,
     folder,
     programs,
-    unlock,
+    isUnlocked: () => {
+      const release = lockHostNetwork(folder)
+      release?.()
+      return release !== undefined
+    },
     plugin,
     stop,
-    open: () => NodeNetwork.open(env, join(folder, 'a/b')),
+    open: () => NodeNetwork.open(env, join(folder, 'a/b'), folder),
   }
 }
 
@@ -621,16 +622,16 @@ test('a host that cannot have a data path gets a stand-in, which refuses network
 })
 
 test("an unexpected failure to open the node's network is thrown, and frees the lock", async (t) => {
-  const { programs, unlock, plugin, open } = aNode(t)
+  const { programs, isUnlocked, plugin, open } = aNode(t)
   plugin.mock.mockImplementation(() => Promise.reject(new Error('a bug')))
   await assert.rejects(open(), /a bug/)
   programs.outputs['list chains'] = new Error('no memory')
   await assert.rejects(open(), /no memory/)
-  assert.equal(unlock.mock.callCount(), 2)
+  assert.ok(isUnlocked())
 })
 
 test('a node probes its peers only if there is an ingress network, and avoids the silent ones', async (t) => {
-  const { env, programs, stop, unlock, open } = aNode(t)
+  const { env, programs, stop, isUnlocked, open } = aNode(t)
   t.mock.method(net, 'connect', ({ host, port }: TcpNetConnectOpts) => {
     const socket = new Socket()
     // Only a reset proves that a peer is up.
@@ -660,9 +661,10 @@ test('a node probes its peers only if there is an ingress network, and avoids th
   await node.remove()
   assert.deepEqual([node.peers, node.tables, programs.take(/skep_probe/).length], [[], undefined, 1])
   await node.close()
+  assert.ok(isUnlocked())
   assert.deepEqual(
-    [setTables, remove, stop, unlock].map((one) => one?.mock.callCount()),
-    [2, 1, 1, 1],
+    [setTables, remove, stop].map((one) => one?.mock.callCount()),
+    [2, 1, 1],
   )
   assert.equal(env.nextDueMs(), undefined)
 })

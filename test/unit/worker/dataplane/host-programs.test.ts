@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
-import { once } from 'node:events'
-import { connect, Server } from 'node:net'
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { test } from 'node:test'
 import koffi from 'koffi'
 import { forgetConnections, forgetUnaccepted } from '../../../../src/worker/dataplane/apply/connections.js'
@@ -17,26 +18,21 @@ import { ScriptedPrograms } from './scripted-programs.js'
 const notInstalled = new ProgramError('ip6tables', 'not found', undefined, '')
 const failure = (stderr: string) => new ProgramError('program', '', 1, stderr)
 
-test('only one process holds the lock of the host, and other errors are reported', async (t) => {
-  // Uses another name, because a skepd on this machine may hold the real one.
-  let name = `\0skep-test-${process.pid}`
-  const listen: (this: Server, path: string, listener: () => void) => Server = Reflect.get(
-    Server.prototype,
-    'listen',
-  )
-  t.mock.method(Server.prototype, 'listen', function (this: Server, _name: string, listener: () => void) {
-    return listen.call(this, name, listener)
-  })
+test('only one process holds the lock of the host, and other users can open no lock', (t) => {
+  const run = mkdtempSync(join(tmpdir(), 'skep-run-'))
+  t.after(() => rmSync(run, { recursive: true }))
+  mkdirSync(join(run, 'netns'), { mode: 0o755 })
   for (let round = 0; round < 2; round++) {
-    const release = (await lockHostNetwork()) ?? assert.fail('the lock is taken')
-    assert.equal(await lockHostNetwork(), undefined)
-    // A client cannot delay the release, because its connection is closed at once.
-    await once(connect(name).resume(), 'close')
-    await release()
-    await assert.rejects(release(), { code: 'ERR_SERVER_NOT_RUNNING' })
+    const release = lockHostNetwork(run) ?? assert.fail('the lock is taken')
+    assert.equal(lockHostNetwork(run), undefined)
+    release()
   }
-  name = '/dev/null/lock'
-  await assert.rejects(lockHostNetwork(), { syscall: 'listen' })
+  const locks = ['netns', ...readdirSync(join(run, 'skep')).map((name) => `skep/${name}`)]
+  assert.deepEqual(
+    locks.map((path) => statSync(join(run, path)).mode & 0o777),
+    [0o700, 0o600],
+  )
+  assert.throws(() => lockHostNetwork('/dev/null'), { code: 'ENOTDIR' })
 })
 
 test("a repair of iptables adds missing rules, deletes Skep's outdated ones, and leaves all others", async () => {
