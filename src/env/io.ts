@@ -57,6 +57,17 @@ export interface Files {
   /** Removes a file or a whole folder, if it exists. */
   remove(path: string): Promise<void>
   syncFolder(path: string): Promise<void>
+  /** Measures the file system that holds `path`. @throws if the path does not exist. */
+  space(path: string): DiskSpace
+}
+
+/** The size of a file system, and the part that users other than root can still fill. */
+export interface DiskSpace {
+  readonly freeBytes: number
+  readonly totalBytes: number
+  readonly freeInodes: number
+  /** 0 if the file system has no fixed number of inodes, like Btrfs. */
+  readonly totalInodes: number
 }
 
 /** Replaces a file atomically: a crash leaves the old or the new content. Resolves once the new one is durable. */

@@ -1,4 +1,12 @@
-import { createReadStream, existsSync, mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import {
+  createReadStream,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  statfsSync,
+  statSync,
+} from 'node:fs'
 import { open, rename, rm, writeFile } from 'node:fs/promises'
 import type { Files } from './io.js'
 
@@ -35,5 +43,9 @@ export const systemFiles: Files = {
     } finally {
       await folder.close()
     }
+  },
+  space(path) {
+    const { bavail, blocks, bsize, ffree, files } = statfsSync(path)
+    return { freeBytes: bavail * bsize, totalBytes: blocks * bsize, freeInodes: ffree, totalInodes: files }
   },
 }

@@ -33,6 +33,7 @@ export const infoShape = new Shape(
     /** Entries such as `name=rootless`. */
     SecurityOptions: texts,
     DockerRootDir: text,
+    DriverStatus: orNull(Type.Array(Type.Array(Type.String()))),
     CgroupDriver: text,
     CgroupVersion: text,
     MemoryLimit: flag,

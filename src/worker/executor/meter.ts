@@ -1,3 +1,4 @@
+import type { DiskSpace } from '../../env/io.js'
 import type { AssignedTask } from '../../model/assigned-task.js'
 
 /** Measures the resources that a node and its tasks use. */
@@ -32,9 +33,4 @@ export interface Counters {
   readonly cpuSeconds: number
   /** Memory in use, without the file cache that the kernel can easily drop. */
   readonly memoryBytes: number
-}
-
-export interface DiskSpace {
-  readonly freeBytes: number
-  readonly totalBytes: number
 }

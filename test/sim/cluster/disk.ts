@@ -99,6 +99,7 @@ export class SimulatedDisk {
           await io()
           this.#sync()
         },
+        space: () => ({ freeBytes: 2 ** 36, totalBytes: 2 ** 37, freeInodes: 0, totalInodes: 0 }),
       },
       openDatabase: async (path, schema) => {
         await io()

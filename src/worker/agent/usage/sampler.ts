@@ -1,4 +1,5 @@
 import type { Env } from '../../../env/env.js'
+import type { DiskSpace } from '../../../env/io.js'
 import { groupBy } from '../../../env/group-by.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import { errorText } from '../../../model/errors.js'
@@ -6,7 +7,7 @@ import { TaskState } from '../../../model/task-state.js'
 import { handle, type Handler } from '../../../wire/transfer/calls.js'
 import { usageCall, usageStepMs, type UsageReport } from '../../../wire/transfer/usage-call.js'
 import type { AssignedTask } from '../../executor/interface.js'
-import type { Counters, DiskSpace, Meter, Reading } from '../../executor/meter.js'
+import type { Counters, Meter, Reading } from '../../executor/meter.js'
 import type { TaskManager } from '../task-manager.js'
 import { UsageHistory, type Use } from './history.js'
 
@@ -97,7 +98,7 @@ export class UsageSampler {
     return {
       node,
       tasks: Array.from(tasks, ([id, use]) => ({ id, ...use })),
-      ...(disk !== undefined && { disk }),
+      ...(disk !== undefined && { disk: { freeBytes: disk.freeBytes, totalBytes: disk.totalBytes } }),
       history: this.#history.read(serviceIds),
     }
   }

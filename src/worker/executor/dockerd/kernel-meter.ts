@@ -1,9 +1,11 @@
 import { existsSync, readFileSync } from 'node:fs'
-import { readdir, statfs } from 'node:fs/promises'
+import { readdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { Env } from '../../../env/env.js'
+import type { DiskSpace } from '../../../env/io.js'
+import { systemFiles } from '../../../env/system-files.js'
 import { inSlices } from '../../../env/turns.js'
-import type { Counters, DiskSpace, MeasuredTask, Meter, Reading } from '../meter.js'
+import type { Counters, MeasuredTask, Meter, Reading } from '../meter.js'
 import type { EngineApi } from './api.js'
 
 /** `/proc/stat` reports CPU time in ticks of 1/100 s (USER_HZ). */
@@ -79,8 +81,7 @@ export class KernelMeter implements Meter {
 
   async diskSpace(): Promise<DiskSpace> {
     this.#engineFolder ??= (await this.#api.info()).DockerRootDir
-    const { bavail, blocks, bsize } = await statfs(this.#engineFolder ?? '')
-    return { freeBytes: bavail * bsize, totalBytes: blocks * bsize }
+    return systemFiles.space(this.#engineFolder ?? '')
   }
 
   /**

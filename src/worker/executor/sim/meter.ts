@@ -1,8 +1,9 @@
 import type { Env } from '../../../env/env.js'
-import type { Counters, DiskSpace, MeasuredTask, Meter, Reading } from '../meter.js'
+import type { DiskSpace } from '../../../env/io.js'
+import type { Counters, MeasuredTask, Meter, Reading } from '../meter.js'
 
 const defaults = { NanoCPUs: 2e7, MemoryBytes: 32 * 2 ** 20 }
-const disk = { freeBytes: 80 * 2 ** 30, totalBytes: 100 * 2 ** 30 }
+const disk = { freeBytes: 80 * 2 ** 30, totalBytes: 100 * 2 ** 30, freeInodes: 0, totalInodes: 0 }
 
 /**
  * Fakes CPU and memory usage. A simulated task uses half of its reservation, or half of its limit if it has no
