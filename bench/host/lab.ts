@@ -144,6 +144,7 @@ export class Lab {
     const AdvertiseAddr = this.#manager === undefined ? host.address : outsideAddress
     await this.manager('POST', '/swarm/init', { ListenAddr: '0.0.0.0:2377', AdvertiseAddr })
     if (this.#manager !== undefined && this.#skepd !== undefined) {
+      await this.#manager.allowSimulatedNodes()
       const body = {
         ListenAddr: '0.0.0.0:2377',
         RemoteAddrs: [outsideAddress],

@@ -187,6 +187,7 @@ async function createNode(
     labels: config.labels,
     dataRoot: config.dataRoot,
     simulated: config.simulated,
+    isSystemService: isSystemService(),
     awaitsMigration: isSystemService() && spawned === undefined,
   })
   cleanup.add('the connection to the engine', () => engine.close())

@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import Type from 'typebox'
 import Value from 'typebox/value'
+import { isSystemService } from '../env/detached.js'
 import { replaceFile } from '../env/io.js'
 import { systemFiles } from '../env/system-files.js'
 import { dockerSocket, isDockerSocket, movedDockerSocket } from '../model/docker-socket.js'
@@ -92,18 +93,19 @@ export function followDockerSocket({ engine, known }: EngineChoice, isMoved: boo
 }
 
 /**
- * Chooses the engine to open. With `--engine auto`, a node that has used the simulated engine keeps using it.
+ * Chooses the engine to open. With `--engine auto`, a node that has used the simulated engine keeps using it,
+ * unless skepd is a system service.
  * @param asked the value of `--engine`.
  */
 export function engineToOpen(
   env: Env,
   asked: string,
   known: EngineOfTasks | undefined,
-  sockets = usualSockets(process.env['XDG_RUNTIME_DIR']),
+  { sockets = usualSockets(process.env['XDG_RUNTIME_DIR']), isService = isSystemService() } = {},
 ): EngineChoice {
   if (known === undefined) return { engine: asked }
   if ('facts' in known) return { engine: asked, known }
-  if (asked !== 'auto') return { engine: asked }
+  if (asked !== 'auto' || isService) return { engine: asked }
   const found = sockets.find((path) => existsSync(path))
   if (found !== undefined) {
     env.log.warn(

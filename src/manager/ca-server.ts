@@ -25,6 +25,12 @@ import { nanosPerMs } from '../model/duration.js'
 import { clusterOf } from '../model/cluster-of.js'
 import { SwarmError, clusterError, errorText } from '../model/errors.js'
 import type { Cluster, Role } from '../model/objects.js'
+import {
+  allowSimulatedCommand,
+  allowsSimulatedNodes,
+  isRealNode,
+  isSimulatedNode,
+} from '../model/simulated-nodes.js'
 import type { Store, View } from '../store/store.js'
 import type { IssuedCertificate } from '../wire/index.js'
 
@@ -37,6 +43,8 @@ export const CertificateRequestSchema = Type.Object({
   ),
   /** The new node joins as a witness. Requires the manager token. */
   witness: Type.Optional(Type.Literal(true)),
+  /** Whether the new node's engine is simulated. Absent for a witness, which has none. */
+  simulated: Type.Optional(Type.Boolean()),
   /** The new node's `epoch`. */
   epoch: Type.Optional(Type.Integer()),
   /** The highest cluster version that the node supports. */
@@ -80,7 +88,8 @@ export class CaServer {
    * Issues a certificate to a known node, with the role in the store, or to a new node with a join token.
    * @param peer the requester's identity, proven by its current certificate.
    * @throws {SwarmError} InvalidArgument for an invalid token or request; NotFound if the node no longer exists;
-   * FailedPrecondition for a second witness or an outdated manager; Unavailable if the external CAs are unreachable;
+   * FailedPrecondition for a second witness, an outdated manager or the wrong kind of engine;
+   * Unavailable if the external CAs are unreachable;
    * Unknown if they refuse.
    */
   async issue(args: unknown, peer: NodeIdentity | undefined): Promise<IssuedCertificate> {
@@ -197,8 +206,8 @@ export class CaServer {
 
 /**
  * Identifies the requester as a known node or a new one.
- * @throws {SwarmError} InvalidArgument for an invalid token; NotFound; FailedPrecondition for a second witness or an
- * outdated manager; Unknown for a manager whose port is in use.
+ * @throws {SwarmError} InvalidArgument for an invalid token; NotFound; FailedPrecondition for a second witness, an
+ * outdated manager or the wrong kind of engine; Unknown for a manager whose port is in use.
  */
 function requesterIn(
   view: Pick<View, 'clusters' | 'nodes'>,
@@ -232,7 +241,20 @@ function requesterIn(
   }
   if (isWitness) checkWitness(view, role)
   else if (role === 'manager') requireManagerVersion(view, 'this node', request.clusterVersion)
+  if (request.simulated !== undefined) checkEngineKind(view, request.simulated)
   return { id: newNodeId, role, isWitness, isNew: true }
+}
+
+/** Keeps simulated and real nodes in separate swarms, unless the swarm's label allows both. */
+function checkEngineKind(view: Pick<View, 'clusters' | 'nodes'>, isSimulated: boolean): void {
+  if (allowsSimulatedNodes(view)) return
+  const nodes = view.nodes.unsorted()
+  const isRealSwarm = nodes.some(isRealNode)
+  if (isSimulated ? !isRealSwarm : isRealSwarm || !nodes.some(isSimulatedNode)) return
+  const reason = isSimulated
+    ? 'this node is simulated, but the swarm has real nodes. Start skepd with a container engine'
+    : "this node is real, but the swarm's nodes are simulated. Start their skepd with a container engine"
+  throw clusterError('FailedPrecondition', `${reason}, or run \`${allowSimulatedCommand}\` on a manager`)
 }
 
 /** Allows only one witness (a Raft voter without cluster state), because two could outvote the real managers. */

@@ -12,6 +12,7 @@ import { checkRemoteAccessLabel, remoteAccessLabel } from './remote-access.js'
 import { projectPathsLabel } from './service-data.js'
 import { shippedFilesLabel, shippedTargets } from './shipped-files.js'
 import { parseSimLabels, simLabelNames } from './sim-labels.js'
+import { checkSimulatedNodesLabel, simulatedNodesLabel } from './simulated-nodes.js'
 import { updateDeadlineLabel, updateDeadlineMs } from './update-deadline.js'
 
 /** `skep.*` labels set options that Swarm's spec lacks. We reject unknown ones, so that typos are noticed. */
@@ -62,6 +63,7 @@ export const swarmSettingLabels: readonly string[] = [
   brakeDelayLabel,
   remoteAccessLabel,
   ...swarmLabelNames,
+  simulatedNodesLabel,
 ]
 
 /** Validates the swarm's `skep.*` labels. @throws {SwarmError} InvalidArgument if one is unknown or malformed. */
@@ -77,6 +79,7 @@ export function checkSwarmLabels(labels: Readonly<Record<string, string>>): void
   checkAllowLabel(labels)
   checkBrakeLabel(labels)
   checkRemoteAccessLabel(labels)
+  checkSimulatedNodesLabel(labels)
 }
 
 /** Returns the sorted names of all `skep.*` labels. */

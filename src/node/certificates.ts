@@ -41,6 +41,8 @@ export interface JoinTarget {
   readonly token: string
   readonly availability: 'active' | 'pause' | 'drain'
   readonly witness?: true
+  /** Whether the node's engine is simulated. Absent for a witness. */
+  readonly simulated?: boolean
   /** The address to listen on if the node becomes a manager or a witness. Absent if the node never listens. */
   readonly state?: { readonly listenAddr: string }
   /** The result of `fetchRoot`, if the caller has it. */
@@ -66,7 +68,7 @@ export async function joinCluster(
   target: JoinTarget,
   signal: AbortSignal,
 ): Promise<Joined> {
-  const { address, token, availability, witness, state } = target
+  const { address, token, availability, witness, simulated, state } = target
   const rootPem = target.rootPem ?? (await fetchRoot(env, target, signal))
   const key = generateKey(env)
   // If this node cannot listen on its port, tell the manager instead of failing here. Workers do not need the port, and
@@ -79,6 +81,7 @@ export async function joinCluster(
     token,
     availability,
     ...(witness && { witness }),
+    ...(simulated !== undefined && { simulated }),
     ...(cannotListen !== undefined && { cannotListen }),
   }
   const response = await withRetries(env, signal, () =>

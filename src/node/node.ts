@@ -389,7 +389,8 @@ export class Node {
   }
 
   async #join(plan: JoinPlan, signal: AbortSignal): Promise<void> {
-    const { keys, localAddress, managers } = await joinCluster(this.#env, this.#directory, plan, signal)
+    const target = { ...plan, simulated: this.#options.host.network.description.simulated === true }
+    const { keys, localAddress, managers } = await joinCluster(this.#env, this.#directory, target, signal)
     signal.throwIfAborted()
     const state = { ...plan.state, localAddr: plan.state.localAddr || localAddress, managers: [...managers] }
     await this.#directory.writeState(state)

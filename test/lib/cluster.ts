@@ -74,9 +74,12 @@ export class TestCluster {
     return node
   }
 
-  /** Runs `docker swarm init` on a node, and returns its stdout. */
+  /** Runs `docker swarm init` on a node, and returns its stdout. If only some nodes are simulated, it allows that. */
   async init(number = 1, flags: readonly string[] = []): Promise<string> {
-    return this.node(number).docker.ok(['swarm init', ...this.#addressFlags(number), ...flags].join(' '))
+    const { docker, skepd } = this.node(number)
+    const output = await docker.ok(['swarm init', ...this.#addressFlags(number), ...flags].join(' '))
+    if (new Set(this.nodes.map((node) => node.skepd.isSimulated)).size > 1) await skepd.allowSimulatedNodes()
+    return output
   }
 
   async token(role: 'worker' | 'manager', from = 1): Promise<string> {

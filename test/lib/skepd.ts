@@ -1,11 +1,13 @@
+import { execFile } from 'node:child_process'
 import { mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { promisify } from 'node:util'
 import { DaemonProcess } from './daemon-process.js'
 import { documented } from './documented-responses.js'
 import { eventually } from './eventually.js'
 import { request, type Reply, type RequestOptions } from './http-client.js'
-import { skepdPath } from './programs.js'
+import { skepdPath, skepPath } from './programs.js'
 import { removeFolder } from './remove-folder.js'
 
 export interface SkepdOptions {
@@ -60,8 +62,11 @@ export class Skepd {
 
   /** Whether SIGKILL leaves nothing behind on this machine, such as the socket of the network plugin. */
   get isIsolated(): boolean {
-    const { engine = 'simulated', wrap } = this.#options
-    return engine === 'simulated' || wrap !== undefined
+    return this.isSimulated || this.#options.wrap !== undefined
+  }
+
+  get isSimulated(): boolean {
+    return (this.#options.engine ?? 'simulated') === 'simulated'
   }
 
   get running(): boolean {
@@ -76,6 +81,12 @@ export class Skepd {
   /** Makes one API call, and checks the response against the OpenAPI document. */
   async request(method: string, path: string, options?: RequestOptions): Promise<Reply> {
     return documented(method, path, await request({ socketPath: this.socketPath }, method, path, options))
+  }
+
+  /** Lets simulated and real nodes share the swarm of this manager. */
+  async allowSimulatedNodes(): Promise<void> {
+    const args = [skepPath, 'label', '--host', this.host, 'skep.simulated-nodes=allow']
+    await promisify(execFile)(process.execPath, args)
   }
 
   /** Returns the current process's stdout and stderr. */

@@ -20,7 +20,8 @@ Skep reads these labels:
   skep.placement.strategy  Default of all services: spread, binpack or random
   skep.rebalance           Default of all services: auto or off
   skep.sticky              Default of all services: prefer, require or off
-  skep.remote-access       Whether 'docker exec' on a manager reaches containers on other nodes: on or off`,
+  skep.remote-access       Whether 'docker exec' on a manager reaches containers on other nodes: on or off
+  skep.simulated-nodes     Whether simulated and real nodes may share the swarm: allow or refuse`,
   )
   .argument('[KEY=VALUE...]')
   .option('--rm <KEY>', 'Remove this label (may be repeated)', repeated, [])

@@ -48,9 +48,10 @@ export class Fleet {
    * @throws {SwarmError} as soon as one node is refused, or cannot reach a manager in time.
    */
   async join(signal: AbortSignal, onJoined: () => void): Promise<void> {
-    const { names, manager, token } = this.#options
+    const { names, manager, token, shape } = this.#options
     const rootPem = await fetchRoot(this.#env, { address: manager, token }, signal)
-    const swarm: JoinTarget = { address: manager, token, rootPem, availability: 'active' }
+    const simulated = shape.dataPathAddrOf === undefined
+    const swarm: JoinTarget = { address: manager, token, rootPem, availability: 'active', simulated }
     const failed = new AbortController()
     const ended = anySignal([signal, failed.signal]).signal
     const waiting = [...names]

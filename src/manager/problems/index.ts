@@ -1,6 +1,6 @@
 import { clusterOf } from '../../model/cluster-of.js'
 import { clusterVolumeProblems, leftDataProblems, moveProblems, unmountedDataProblems } from './data.js'
-import { nodeProblems, noLeader } from './nodes.js'
+import { nodeProblems, noLeader, simulatedNodeProblems } from './nodes.js'
 import { problemKinds, type Problem, type ProblemFacts } from './problem.js'
 import { serviceProblems } from './services.js'
 
@@ -28,6 +28,7 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
   const services = view.services.unsorted().filter(({ spec }) => hasService(spec.Name ?? ''))
   const found = [
     ...nodeProblems(facts),
+    ...simulatedNodeProblems(view),
     ...leftDataProblems(view),
     ...unmountedDataProblems(view),
     ...moveProblems(view),

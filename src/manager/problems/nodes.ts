@@ -1,5 +1,12 @@
 import type { Node } from '../../model/objects.js'
+import {
+  allowSimulatedCommand,
+  allowsSimulatedNodes,
+  isRealNode,
+  isSimulatedNode,
+} from '../../model/simulated-nodes.js'
 import { hostnameOf } from '../../store/local-images.js'
+import type { View } from '../../store/schema.js'
 import { nodeArgument, problemId, shell, type Advice, type Problem, type ProblemFacts } from './problem.js'
 
 export const noLeader: Problem = {
@@ -31,6 +38,24 @@ export function nodeProblems(facts: ProblemFacts): readonly Problem[] {
     ]
     return { ...problem, kind: 'manager-unreachable', text: `manager ${name} is unreachable`, advice }
   })
+}
+
+/** Finds simulated nodes in a swarm with real ones. Their tasks count as running, but do not exist. */
+export function simulatedNodeProblems(view: View): readonly Problem[] {
+  const nodes = view.nodes.unsorted()
+  if (allowsSimulatedNodes(view) || !nodes.some(isRealNode)) return []
+  return nodes
+    .filter((node) => isSimulatedNode(node) && node.status.state !== 'down')
+    .map((node) => ({
+      id: problemId('node-simulated', node.id),
+      kind: 'node-simulated',
+      text: `node ${hostnameOf(node)} only simulates its tasks, but other nodes are real`,
+      advice: [
+        { text: `Start skepd on ${hostnameOf(node)} with a container engine.` },
+        { text: 'If you want simulated nodes in this swarm, allow them.', command: allowSimulatedCommand },
+      ],
+      services: [],
+    }))
 }
 
 function removal({ view }: ProblemFacts, node: Node): Advice {

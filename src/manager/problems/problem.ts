@@ -7,6 +7,7 @@ export const problemKinds = [
   'no-leader',
   'node-down',
   'manager-unreachable',
+  'node-simulated',
   'second-writer',
   'data-left-behind',
   'data-unreachable',

@@ -1,6 +1,7 @@
 import { isOnDataPath } from '../../model/data-path.js'
 import { hasDataMounts } from '../../model/local-volumes.js'
 import type { Task } from '../../model/objects.js'
+import { isRealNode } from '../../model/simulated-nodes.js'
 import type { View } from '../../store/schema.js'
 import { stickinessOf } from '../../store/stickiness.js'
 import { ClusterFacts } from './cluster-facts.js'
@@ -67,6 +68,7 @@ function fitTest(view: View, task: Task, others: readonly Task[]): (nodeId: stri
   const nodes = new NodeSet()
   for (const node of [
     view.nodes.list().find(isOnDataPath),
+    view.nodes.list().find(isRealNode),
     ...partners.map((partner) => view.nodes.get(partner.nodeId ?? '')),
   ]) {
     if (node !== undefined) nodes.setNode(node)

@@ -72,6 +72,8 @@ export interface Neighbours {
   activeByNode(serviceId: string): ReadonlyMap<NodeInfo, number>
   /** Whether at least one node in the cluster supports overlay networks. */
   readonly isDataPathInUse: boolean
+  /** Whether at least one node in the cluster is not simulated. */
+  readonly hasRealNodes: boolean
 }
 
 /** A node with its tasks' load and its free resources. Only `NodeSet` changes it. */
@@ -115,6 +117,10 @@ export class NodeInfo {
 
   get isDataPathInUse(): boolean {
     return this.#neighbours.isDataPathInUse
+  }
+
+  get hasRealNodes(): boolean {
+    return this.#neighbours.hasRealNodes
   }
 
   activeOf(serviceId: string): number {

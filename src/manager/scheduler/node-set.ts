@@ -1,5 +1,6 @@
 import { isOnDataPath } from '../../model/data-path.js'
 import type { Node, Task } from '../../model/objects.js'
+import { isRealNode } from '../../model/simulated-nodes.js'
 import type { GenericResource } from '../../model/spec/index.js'
 import { addTo, loadOf, loadOn, NodeInfo, sameLoad, type Load, type Neighbours } from './node-info.js'
 
@@ -27,6 +28,7 @@ export class NodeSet implements Neighbours {
   #order = 0
   /** The number of nodes that support overlay networks. */
   #onDataPath = 0
+  #real = 0
 
   get size(): number {
     return this.#nodes.size
@@ -50,9 +52,13 @@ export class NodeSet implements Neighbours {
     return this.#onDataPath > 0
   }
 
+  get hasRealNodes(): boolean {
+    return this.#real > 0
+  }
+
   setNode(node: Node): void {
     const state = this.#nodes.get(node.id)
-    this.#countDataPath(state?.node, node)
+    this.#countKinds(state?.node, node)
     if (state === undefined) this.#addNode(node)
     else if (countsDifferently(state.node, node)) {
       state.node = node
@@ -71,7 +77,7 @@ export class NodeSet implements Neighbours {
       this.#count(load, undefined)
     }
     this.#nodes.delete(nodeId)
-    this.#countDataPath(state.node, undefined)
+    this.#countKinds(state.node, undefined)
     state.removed = true
     state.eligibility++
     this.#changed(state)
@@ -110,14 +116,16 @@ export class NodeSet implements Neighbours {
   }
 
   /**
-   * Updates the count of nodes that support overlay networks. The scheduler requires that support only if some node has
-   * it, so all nodes are re-evaluated when the count reaches or leaves zero.
+   * Updates the counts of real nodes, and of nodes that support overlay networks. The scheduler requires these
+   * properties only if some node has them, so all nodes are re-evaluated when a count reaches or leaves zero.
    */
-  #countDataPath(before: Node | undefined, after: Node | undefined): void {
-    const wasInUse = this.isDataPathInUse
-    if (before !== undefined && isOnDataPath(before)) this.#onDataPath--
-    if (after !== undefined && isOnDataPath(after)) this.#onDataPath++
-    if (wasInUse === this.isDataPathInUse) return
+  #countKinds(before: Node | undefined, after: Node | undefined): void {
+    const { isDataPathInUse, hasRealNodes } = this
+    const change = (has: (node: Node) => boolean) =>
+      Number(after !== undefined && has(after)) - Number(before !== undefined && has(before))
+    this.#onDataPath += change(isOnDataPath)
+    this.#real += change(isRealNode)
+    if (isDataPathInUse === this.isDataPathInUse && hasRealNodes === this.hasRealNodes) return
     for (const state of this.#nodes.values()) {
       state.eligibility++
       this.#improved(state)

@@ -3,6 +3,7 @@ import { tryParseConstraints, type Constraint } from '../../model/constraint.js'
 import type { Task } from '../../model/objects.js'
 import { placementOf, spreadDescriptors, type AffinityTerm, type Strategy } from '../../model/placement.js'
 import type { Platform } from '../../model/spec/index.js'
+import { allowsSimulatedNodes } from '../../model/simulated-nodes.js'
 import type { ClusterFacts } from './cluster-facts.js'
 import { clusterMountsOf, type ClusterMount, type VolumeSet } from './volume-set.js'
 
@@ -39,6 +40,8 @@ export interface Requirements {
   readonly features: readonly Feature[]
   /** Whether the task joins overlay networks (ingress included), and whether any of them is encrypted. */
   readonly overlay: 'none' | 'plain' | 'encrypted'
+  /** Whether the task may run on a simulated node although the swarm has real ones. */
+  readonly allowsSimulated: boolean
   readonly hostPorts: readonly HostModePort[]
   /** Maximum number of the service's tasks per node. 0 means no limit. */
   readonly maxReplicas: number
@@ -86,6 +89,7 @@ export function requirementsOf(task: Task, facts: ClusterFacts): Requirements {
     platforms: Placement?.Platforms ?? [],
     features: featuresOf(task),
     overlay: overlayOf(task, facts),
+    allowsSimulated: allowsSimulatedNodes(facts.view),
     hostPorts: hostPortsOf(task),
     maxReplicas: Placement?.MaxReplicas ?? 0,
     serviceId: task.serviceId,

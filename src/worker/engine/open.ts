@@ -10,7 +10,7 @@ import type { HostEngine } from './interface.js'
 import { SimulatedEngine } from './sim/engine.js'
 import { SimJournal } from './sim/journal.js'
 import { SimWorld } from './sim/world.js'
-import { startingEngine } from './starting.js'
+import { installedEngine, startingEngine } from './starting.js'
 
 export interface OpenEngineOptions {
   /** `auto`, `simulated` or `unix:///path`. */
@@ -22,6 +22,8 @@ export interface OpenEngineOptions {
   readonly known?: KnownEngine | undefined
   /** If true, accept an engine that is still in Docker's swarm mode, so that `skep migrate` can take the swarm over. */
   readonly awaitsMigration?: boolean
+  /** If true, `auto` never simulates. It waits for an engine instead. */
+  readonly isSystemService?: boolean
   /** The folder in which the simulated engine saves its state. */
   readonly dataRoot: string
   readonly simulated: { readonly cpus: number | undefined; readonly memoryBytes: number | undefined }
@@ -40,9 +42,9 @@ export async function openEngine(env: Env, options: OpenEngineOptions): Promise<
     const found = await findEngine(env, awaitsMigration)
     if (found !== undefined) return found
     const starting = await startingEngine()
-    return starting === undefined
-      ? openSimulatedEngine(env, options)
-      : DockerEngine.expect(env, unknownEngine(starting))
+    if (starting !== undefined) return DockerEngine.expect(env, unknownEngine(starting))
+    if (options.isSystemService !== true) return openSimulatedEngine(env, options)
+    return openNamed(env, unknownEngine(await installedEngine()), awaitsMigration)
   }
   if (engine.startsWith('unix://')) {
     const socketPath = engine.slice('unix://'.length)

@@ -12,17 +12,25 @@ const units = [
  * its containers' network plugins when it starts.
  * @returns undefined if no engine is starting, or there is no systemd.
  */
-export async function startingEngine(): Promise<string | undefined> {
-  for (const [unit, socketPath] of units) if (await isStarting(unit)) return socketPath
+export function startingEngine(): Promise<string | undefined> {
+  // `Job` is set while the unit is queued.
+  return firstEngine(/^(ActiveState=activating|Job=\d+)$/m)
+}
+
+/** Returns the socket of an engine that has a systemd unit, running or not. Without one, it returns Docker's. */
+export async function installedEngine(): Promise<string> {
+  return (await firstEngine(/^LoadState=loaded$/m)) ?? dockerSocket
+}
+
+async function firstEngine(state: RegExp): Promise<string | undefined> {
+  for (const [unit, socketPath] of units) if (state.test(await stateOf(unit))) return socketPath
   return undefined
 }
 
-/** Whether systemd has queued the unit (`Job` is set) or is starting it (`activating`). */
-async function isStarting(unit: string): Promise<boolean> {
-  const state = await new Promise<string>((resolve) => {
-    execFile('systemctl', ['show', '--property=ActiveState,Job', unit], (error, stdout) => {
+function stateOf(unit: string): Promise<string> {
+  return new Promise((resolve) => {
+    execFile('systemctl', ['show', '--property=LoadState,ActiveState,Job', unit], (error, stdout) => {
       resolve(error === null ? stdout : '')
     })
   })
-  return /^(ActiveState=activating|Job=\d+)$/m.test(state)
 }

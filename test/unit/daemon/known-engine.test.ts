@@ -44,10 +44,11 @@ test('a node that started on the simulated engine stays on it, and logs how to s
   const known = await readEngineOfTasks(env, dataRoot)
 
   const socket = join(dataRoot, 'docker.sock')
-  assert.deepEqual(engineToOpen(env, 'auto', known, [socket]), { engine: 'simulated' })
+  assert.deepEqual(engineToOpen(env, 'auto', known, { sockets: [socket] }), { engine: 'simulated' })
   assert.deepEqual(said, [])
   writeFileSync(socket, '')
-  assert.deepEqual(engineToOpen(env, 'auto', known, [socket]), { engine: 'simulated' })
+  assert.deepEqual(engineToOpen(env, 'auto', known, { sockets: [socket] }), { engine: 'simulated' })
   assert.match(said.join(), new RegExp(`stay on the simulated engine.*skepd with --engine unix://${socket}`))
   assert.deepEqual(engineToOpen(env, `unix://${socket}`, known), { engine: `unix://${socket}` })
+  assert.deepEqual(engineToOpen(env, 'auto', known, { isService: true }), { engine: 'auto' })
 })

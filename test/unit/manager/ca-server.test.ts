@@ -116,6 +116,22 @@ test('a manager whose cluster port is in use cannot join, but a worker can', asy
   assert.equal(store.view.nodes.size, 1)
 })
 
+test('simulated and real nodes share a swarm only if its label allows it', async () => {
+  for (const simulated of [true, false]) {
+    const { store, ca, cluster, update } = await newSwarm()
+    const join = (simulated: boolean) =>
+      ca.issue(newRequest({ token: cluster().joinTokens.worker, simulated }), undefined)
+    const { nodeId } = await join(!simulated)
+    const dataPath = { addr: '', ...(!simulated && { simulated: true as const }) }
+    await store.update((tx) => void tx.update('nodes', nodeId, { dataPath }))
+    await assert.rejects(join(simulated), /this node is (simulated|real), but .*skep.simulated-nodes=allow/)
+    await join(!simulated)
+    await update({ spec: { ...defaultSwarmSpec, Labels: { 'skep.simulated-nodes': 'allow' } } })
+    await join(simulated)
+    assert.equal(store.view.nodes.size, 3)
+  }
+})
+
 test('a renewal takes role and expiry from the store, and a removed node must join again', async () => {
   const { store, ca, cluster, update } = await newSwarm()
   const first = await ca.issue(newRequest({ token: cluster().joinTokens.worker }), undefined)

@@ -63,6 +63,19 @@ test('a node that is down or a manager that is unreachable is a problem, and a r
   assert.deepEqual(await of({ ...manager, status: { ...down, state: 'disconnected' } }), [])
 })
 
+test('a simulated node is a problem only beside real ones', async () => {
+  const simulated = { addr: '', simulated: true } as const
+  const beside = (dataPath: NonNullable<Node['dataPath']>) =>
+    problemsAfter((tx) => [
+      tx.update('nodes', 'id-a', { dataPath }),
+      tx.update('nodes', 'id-b', { dataPath: simulated }),
+    ])
+  assert.deepEqual(await beside(simulated), [])
+  assert.deepEqual(outline(await beside({ addr: '10.0.0.1' })), [
+    ['node-simulated', undefined, 'skep label skep.simulated-nodes=allow'],
+  ])
+})
+
 test('a command names a node by its ID if its hostname is ambiguous or dangerous', async () => {
   for (const Hostname of ['a', '--force', '$(reboot)']) {
     const problems = await problemsAfter((tx) =>

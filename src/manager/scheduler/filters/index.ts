@@ -11,6 +11,7 @@ import { platform } from './platform.js'
 import { plugins } from './plugins.js'
 import { ready } from './ready.js'
 import { resources } from './resources.js'
+import { simulated } from './simulated.js'
 import { version } from './version.js'
 import { volumes } from './volumes.js'
 
@@ -19,6 +20,7 @@ export type { Filter } from './filter.js'
 /** All filters, in the order in which they are checked. Behaviour: moby/swarmkit manager/scheduler/filter.go, pipeline.go. */
 export const filters: readonly Filter[] = [
   ready,
+  simulated,
   resources,
   plugins,
   constraints,

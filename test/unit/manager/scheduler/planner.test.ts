@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { test, type TestContext } from 'node:test'
 import { latestClusterVersion } from '../../../../src/model/cluster-version.js'
 import { inventFeature } from '../../../lib/invented-feature.js'
 import type { Node, Task } from '../../../../src/model/objects.js'
@@ -7,7 +7,7 @@ import { TaskState } from '../../../../src/model/task-state.js'
 import { ClusterFacts } from '../../../../src/manager/scheduler/cluster-facts.js'
 import { Planner, type Decision } from '../../../../src/manager/scheduler/planner.js'
 import { emptyTables } from '../../../../src/store/schema.js'
-import { aNetwork, aNode, aTask } from '../../../lib/builders.js'
+import { aCluster, aNetwork, aNode, aTask } from '../../../lib/builders.js'
 
 const running = { state: TaskState.Running, timestampMs: 0, message: 'started' }
 const id = (prefix: string, at: number) => `${prefix}${String(at).padStart(5, '0')}`
@@ -206,7 +206,25 @@ test('a task gets no node that is too old for one of its labels, not even as a g
 
 const joining = (networkId: string) => ({ networks: [{ networkId, addresses: [], aliases: [] }] })
 
-test('overlay tasks run only on nodes with a data path, once any node has one', () => {
+function allowSimulated(t: TestContext, made: Planner): void {
+  tables.clusters.set(
+    'swarm',
+    aCluster({ id: 'swarm', spec: { Labels: { 'skep.simulated-nodes': 'allow' } } }),
+  )
+  t.after(() => tables.clusters.set('swarm', undefined))
+  made.nodes.improve()
+}
+
+test('a simulated node gets no tasks once another node is real', () => {
+  const nodes = manyNodes(2, () => ({ dataPath: { addr: '', simulated: true } }))
+  const made = planner(nodes, manyTasks(2))
+  assert.deepEqual(tasksPerNode(decideAll(made)), { n00000: 1, n00001: 1 })
+  made.setNode(aNode({ id: 'n00001', dataPath: { addr: '' } }))
+  for (const task of manyTasks(2, { serviceId: 'u' })) made.setTask(task)
+  assert.deepEqual(tasksPerNode(decideAll(made)), { n00001: 2 })
+})
+
+test('overlay tasks run only on nodes with a data path, once any node has one', (t) => {
   const nodes = [
     aNode({ id: 'old' }),
     aNode({ id: 'rootless', dataPath: { addr: '', problem: 'skepd does not run as root' } }),
@@ -220,7 +238,9 @@ test('overlay tasks run only on nodes with a data path, once any node has one', 
   assert.deepEqual(tasksPerNode(decisions), { able: 2 })
   assert.deepEqual(reasons(decisions), ['no suitable node (overlay networks not available on 3 nodes)'])
   made.setNode(aNode({ id: 'simulated', dataPath: { addr: '', simulated: true } }))
-  assert.deepEqual(tasksPerNode(decideAll(made, 1000)), { simulated: 2 })
+  assert.deepEqual(tasksPerNode(decideAll(made, 1000)), {}, 'the swarm has real nodes')
+  allowSimulated(t, made)
+  assert.deepEqual(tasksPerNode(decideAll(made, 1500)), { simulated: 2 })
   made.removeNode('simulated')
   for (const task of manyTasks(1, { ...joining('web'), serviceId: 'w' })) made.setTask(task)
   made.removeNode('able')

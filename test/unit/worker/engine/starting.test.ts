@@ -3,7 +3,7 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { startingEngine } from '../../../../src/worker/engine/starting.js'
+import { installedEngine, startingEngine } from '../../../../src/worker/engine/starting.js'
 
 /** Puts a fake `systemctl` into PATH. It prints `response` for `unit`, and reports all other units as inactive. */
 function fakeSystemctl(t: TestContext, unit: string, response: string): void {
@@ -32,4 +32,13 @@ test('skepd waits for an engine that is starting', async (t) => {
 test('skepd does not wait for an engine that is installed but disabled', async (t) => {
   fakeSystemctl(t, 'docker.service', 'ActiveState=inactive')
   assert.equal(await startingEngine(), undefined)
+})
+
+test('the installed engine is the one with a unit, or else Docker', async (t) => {
+  fakeSystemctl(t, 'podman.service', 'LoadState=loaded\nActiveState=inactive')
+  assert.equal(await installedEngine(), '/run/podman/podman.sock')
+  await t.test('without a unit', async (t) => {
+    fakeSystemctl(t, 'podman.service', 'LoadState=not-found')
+    assert.equal(await installedEngine(), '/var/run/docker.sock')
+  })
 })
