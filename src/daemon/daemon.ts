@@ -280,10 +280,8 @@ async function start(
     void prepared.socketMounts
       .discoveryUpstreamPath()
       .then(async (path) => {
-        const server = (await import('./discovery.js')).discoveryServer(env, node, version)
-        const limited = new Listeners(env.log, server, guard)
-        cleanup.add('the discovery socket', () => limited.close())
-        await limited.listen({ kind: 'unix', path })
+        const { serveDiscovery } = await import('./discovery.js')
+        cleanup.add('the discovery socket', await serveDiscovery(env, node, version, path))
       })
       .catch((error: unknown) =>
         env.log.error({ err: errorText(error) }, 'cannot serve the discovery socket'),

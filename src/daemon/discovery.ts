@@ -1,4 +1,6 @@
-import type { Server } from 'node:http'
+import { once } from 'node:events'
+import { chmod, rm } from 'node:fs/promises'
+import { createServer, type Socket } from 'node:net'
 import { cached } from '../env/cached.js'
 import type { Env } from '../env/env.js'
 import { SwarmError } from '../model/errors.js'
@@ -7,11 +9,20 @@ import type { ManagerClient } from '../node/manager-client.js'
 import type { Node } from '../node/node.js'
 import { discoveryApi } from '../routes/discovery.js'
 
-/** Creates the read-only API server for this node's tasks that have the label `skep.api=discover`. */
-export function discoveryServer(env: Env, node: Node, version: string): Server {
+/**
+ * Serves the read-only API for this node's tasks that have the label `skep.api=discover`.
+ * @param path the socket that the relays connect to.
+ * @returns a function that stops listening.
+ */
+export async function serveDiscovery(
+  env: Env,
+  node: Node,
+  version: string,
+  path: string,
+): Promise<() => void> {
   // Start a new cache each time the node joins a swarm, so that it never serves data from its previous swarm.
   const copyOf = cached((managers: ManagerClient) => new DiscoveryCopy(env, managers))
-  return discoveryApi(env, version, () => {
+  const serve = discoveryApi(env, version, () => {
     const managers = node.membership?.managers
     if (managers === undefined)
       throw new SwarmError(
@@ -19,5 +30,24 @@ export function discoveryServer(env: Env, node: Node, version: string): Server {
         `this node cannot ask a manager, because its state is ${node.status().state}`,
       )
     return copyOf(managers).read()
+  })
+  const server = createServer({ allowHalfOpen: true }, (socket) => {
+    socket.on('error', () => socket.destroy())
+    readTaskId(socket, (taskId) => serve(socket, taskId))
+  })
+  await rm(path, { force: true })
+  await once(server.listen(path), 'listening')
+  await chmod(path, 0o600)
+  return () => void server.close()
+}
+
+/** Reads the line with which a relay starts each connection. The relay writes it in one piece. */
+function readTaskId(socket: Socket, onRead: (taskId: string) => void): void {
+  socket.once('readable', () => {
+    const start: unknown = socket.read()
+    const end = start instanceof Buffer ? start.indexOf('\n') : -1
+    if (!(start instanceof Buffer) || end === -1) return void socket.destroy()
+    socket.unshift(start.subarray(end + 1))
+    onRead(start.toString('latin1', 0, end))
   })
 }

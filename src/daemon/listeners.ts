@@ -17,7 +17,7 @@ const handshakeTimeoutMs = 20_000
 /** The reply to a client that sends plain HTTP to a TLS port. Behaviour: Go net/http, as dockerd serves it. */
 const plainHttpResponse = 'HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n'
 
-export type ListenerOptions = Partial<Pick<DaemonConfig, 'tls' | 'socketGroup' | 'allowsInsecureTcp'>>
+type ListenerOptions = Partial<Pick<DaemonConfig, 'tls' | 'socketGroup' | 'allowsInsecureTcp'>>
 type Accept = (socket: Socket) => void
 
 /** Listens on all API addresses, and passes their connections to one shared HTTP server. */
@@ -30,7 +30,7 @@ export class Listeners {
   readonly #sockets = new Set<Socket>()
   readonly #strangers = anonymousCounter(systemFiles)
 
-  constructor(log: Logger, http: HttpServer, guard: BrowserGuard, options: ListenerOptions = {}) {
+  constructor(log: Logger, http: HttpServer, guard: BrowserGuard, options: ListenerOptions) {
     this.#log = log
     this.#http = http
     this.#guard = guard

@@ -1,5 +1,5 @@
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
-import { Readable } from 'node:stream'
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
+import { Readable, type Duplex } from 'node:stream'
 import { Budget } from '../env/budget.js'
 import { sleep, type Env } from '../env/env.js'
 import { limitRequests } from '../env/http-limits.js'
@@ -40,7 +40,7 @@ const maxFilterValues = 16
  * finished, even though Docker clients do not pipeline.
  */
 const maxPipelined = 2
-/** The maximum number of queued requests, including those whose clients have disconnected. */
+/** The maximum number of queued requests of one task, including those whose clients have disconnected. */
 const maxWaiting = 128
 
 /** Computes a response, and sends it. @returns the number of objects in it. */
@@ -48,16 +48,27 @@ type Responder = (response: ServerResponse) => number
 
 /**
  * Creates the read-only API server for tasks with `skep.api=discover`. It cannot reach the engine and shares no routes
- * with the full API, so a route added there is never exposed here. The caller passes connections to the server.
+ * with the full API, so a route added there is never exposed here. The tasks take turns, so a flood from one of them
+ * delays another's request by at most one response.
  * @param read returns the redacted objects. Filters see only these, so they cannot reveal a hidden field.
+ * @returns a function that serves a connection of a task.
  */
-export function discoveryApi(env: Env, skepVersion: string, read: () => Promise<Discovered>): Server {
+export function discoveryApi(
+  env: Env,
+  skepVersion: string,
+  read: () => Promise<Discovered>,
+): (socket: Duplex, taskId: string) => void {
   const budget = new Budget(env, timeShare)
   const queue = new SerialQueue()
-  let waiting = 0
+  const taskOf = new WeakMap<Duplex, string>()
+  /** The requests of each task that has any. Only the first of them waits in `queue`. */
+  const lines = new Map<string, { readonly queue: SerialQueue; waiting: number }>()
 
-  async function serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const respond = await route(request, skepVersion, read).catch(failure)
+  async function serve(
+    request: IncomingMessage,
+    response: ServerResponse,
+    respond: Responder,
+  ): Promise<void> {
     await queue.run(async () => {
       if (request.socket.destroyed) return
       await (budget.waitMs > 0 ? sleep(env, budget.waitMs) : ownTurn(env))
@@ -74,20 +85,31 @@ export function discoveryApi(env: Env, skepVersion: string, read: () => Promise<
 
   // This server has no `upgrade` listener, so clients can never hijack a connection.
   const server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
-    if (waiting >= maxWaiting) {
+    const taskId = taskOf.get(request.socket) ?? ''
+    const line = lines.get(taskId) ?? { queue: new SerialQueue(), waiting: 0 }
+    if (line.waiting >= maxWaiting) {
       request.socket.destroy()
       return
     }
-    waiting++
+    lines.set(taskId, line)
+    line.waiting++
     response.setHeader('Api-Version', maxApiVersion).setHeader('Ostype', 'linux')
     response.setHeader('Content-Type', 'application/json')
     if (!isPlain(request)) response.setHeader('Connection', 'close')
-    void serve(request, response).finally(() => waiting--)
+    void route(request, skepVersion, read)
+      .catch(failure)
+      .then((respond) => line.queue.run(() => serve(request, response, respond)))
+      .finally(() => --line.waiting === 0 && lines.delete(taskId))
   })
   // A client that half-closes the connection after its request still gets the response.
   Object.assign(server, { httpAllowHalfOpen: true })
   limitRequests(server, maxPipelined)
-  return server
+  // Node.js enforces request timeouts only after the `listening` event, and this server never listens itself.
+  server.emit('listening')
+  return (socket, taskId) => {
+    taskOf.set(socket, taskId)
+    server.emit('connection', socket)
+  }
 }
 
 /** False if the request has a body or an `Upgrade` header. */

@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict'
-import { readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { test } from 'node:test'
 import { SimulatedEngine, SimWorld } from '../../src/worker/engine/index.js'
 import { maxDiscoveryClients } from '../../src/worker/executor/socket-mounts/index.js'
-import { discoveryFolder, relaySource } from '../../src/worker/executor/socket-mounts/sources.js'
 import { EngineServer } from '../lib/engine-server.js'
 import { eventually } from '../lib/eventually.js'
 import { fuzz } from '../lib/fuzz/fuzz.js'
@@ -32,13 +31,32 @@ test('the socket of a task with skep.api=discover withstands any input', { skip 
   })
   const Source = '/run/docker.sock'
   const ContainerSpec = { Image: 'traefik', Mounts: [{ Type: 'bind', Source, Target: Source }] }
-  const body = { Name: 'proxy', Labels: { 'skep.api': 'discover' }, TaskTemplate: { ContainerSpec } }
+  const body = {
+    Name: 'proxy',
+    Labels: { 'skep.api': 'discover' },
+    TaskTemplate: { ContainerSpec },
+    Mode: { Replicated: { Replicas: 2 } },
+  }
   await skepd.request('POST', '/services/create', { body })
-  const socketPath = relaySource(skepd.dataRoot, Source, discoveryFolder)
-  await eventually('a container that mounts the relay', async () => {
-    const { text } = await request({ socketPath: engine.socketPath }, 'GET', '/containers/json')
-    return text.includes(socketPath)
-  })
+  const [socketPath = '', otherPath = ''] = await eventually(
+    'two containers that mount the relay',
+    async () => {
+      const { text } = await request({ socketPath: engine.socketPath }, 'GET', '/containers/json')
+      const paths = [...new Set(text.match(/[^"]+\.api\.sock/g))]
+      return paths.length === 2 && paths
+    },
+  )
+
+  // One task takes all connections that it can get.
+  const held = Array.from({ length: 2 * maxDiscoveryClients }, () =>
+    connect(socketPath).on('error', String).resume(),
+  )
+  await eventually(
+    'the relay to close the rest',
+    () => held.filter(({ closed }) => !closed).length === maxDiscoveryClients,
+  )
+  assert.equal((await request({ socketPath: otherPath }, 'GET', '/services')).status, 200)
+  for (const socket of held) socket.destroy()
 
   const relayPid = await eventually('the relay', () =>
     readdirSync('/proc').find(
@@ -71,4 +89,7 @@ test('the socket of a task with skep.api=discover withstands any input', { skip 
       assert.equal((await request({ socketPath }, 'GET', '/swarm')).status, 403)
     },
   })
+
+  await skepd.request('DELETE', '/services/proxy')
+  await eventually('the sockets to end with their tasks', () => ![socketPath, otherPath].some(existsSync))
 })

@@ -8,6 +8,7 @@ const rowsByCall: Readonly<Record<string, readonly (readonly string[])[]>> = {
   'src/routes/app.ts': [['API over a unix socket', 'API over TCP']],
   'src/cli/migrate/control-socket.ts': [['migration socket']],
   'src/cli/ui/command.ts': [['`skep ui`']],
+  'src/daemon/discovery.ts': [['discovery socket']],
   'src/daemon/listeners.ts': [['API over a unix socket'], ['API over TCP']],
   'src/daemon/metrics-server.ts': [['metrics']],
   'src/worker/dataplane/attach/plugin.ts': [['network plugin']],

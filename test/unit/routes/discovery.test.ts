@@ -120,10 +120,10 @@ async function setUp() {
     },
   }
   const copy = new DiscoveryCopy(env, link)
-  const server = discoveryApi(env, '0.1.0', () => copy.read())
+  const serve = discoveryApi(env, '0.1.0', () => copy.read())
 
   /** Sends bytes on a new connection, and returns all that the server sends until it closes the connection. */
-  function exchange(bytes: string): Promise<string> {
+  function exchange(bytes: string, taskId = 'task'): Promise<string> {
     let received = ''
     const socket = new Duplex({
       read: () => undefined,
@@ -132,7 +132,7 @@ async function setUp() {
         done()
       },
     })
-    server.emit('connection', socket)
+    serve(socket, taskId)
     socket.push(bytes)
     socket.push(null)
     return new Promise((resolve) => socket.once('close', () => resolve(received)))
@@ -327,6 +327,19 @@ test('a flood of requests is slowed down, and never reaches a manager', async ()
   assert.equal(link.sent.length, calls)
   await runFor(env, 10)
   await flooding
+})
+
+test("one task's flood neither blocks nor outwaits another task", async () => {
+  const { env, exchange, send } = await setUp()
+  await send('GET /tasks')
+  const order: string[] = []
+  const ask = async (taskId: string) => {
+    if ((await exchange('GET /tasks HTTP/1.0\r\n\r\n', taskId)).includes(' 200 ')) order.push(taskId)
+  }
+  const asked = [...Array.from({ length: 300 }, () => ask('hostile')), ask('other')]
+  await runFor(env, 1000)
+  await Promise.all(asked)
+  assert.ok(order.slice(0, 3).includes('other'), order.join())
 })
 
 test('without managers, a read waits for the first copy, and later gets the last one', async () => {

@@ -135,7 +135,7 @@ export class DockerController implements Controller {
     // inside skepd's own data root.
     const mounted = (this.#task.volumes ?? []).map(({ id }) => this.#dependencies.volumePath?.(id))
     const binds = sourcesOf('bind').filter((path) => !mounted.includes(path))
-    return socketMounts.restrict(config, { binds, volumes })
+    return socketMounts.restrict(this.#task.id, config, { binds, volumes })
   }
 
   async #writeFiles(files: readonly PlannedFile[], signal: AbortSignal): Promise<readonly FileMount[]> {
@@ -324,8 +324,9 @@ export class DockerController implements Controller {
     }
   }
 
-  removeFiles(): Promise<void> {
-    return this.#host.files.remove(this.#task.id)
+  async removeFiles(): Promise<void> {
+    await this.#host.files.remove(this.#task.id)
+    await this.#host.socketMounts?.removeTaskSockets((id) => id === this.#task.id)
   }
 
   async remove(signal: AbortSignal): Promise<void> {

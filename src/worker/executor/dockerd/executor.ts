@@ -103,7 +103,9 @@ export class DockerExecutor implements Executor {
     }))
     if (!this.#swept) {
       this.#swept = true
-      await this.#host.files.keepOnly(new Set(tasks.map(({ taskId }) => taskId)))
+      const kept = new Set(tasks.map(({ taskId }) => taskId))
+      await this.#host.files.keepOnly(kept)
+      await this.#host.socketMounts?.removeTaskSockets((id) => !kept.has(id))
       await this.#host.networks.tidy()
       this.#warnAboutOtherNodes(new Set(tasks.map((task) => task.nodeId).filter((id) => id !== nodeId)))
     }
@@ -132,6 +134,7 @@ export class DockerExecutor implements Executor {
       await api.removeContainer(containerId)
       const taskId = Config.Labels?.[taskIdLabel]
       if (taskId !== undefined && taskId !== '') await files.remove(taskId)
+      await this.#host.socketMounts?.removeTaskSockets((id) => id === taskId)
       await networks.tidy()
     } catch (error) {
       if (!hasCode(error, 'NotFound')) throw error

@@ -37,7 +37,7 @@ export async function renewDeadMounts(env: Env, engine: HostEngine): Promise<voi
 
 async function hasDeadMount(pid: number): Promise<boolean> {
   try {
-    return (await readFile(`/proc/${pid}/mountinfo`, 'utf8')).includes(`/${relaySocket}//deleted `)
+    return (await readFile(`/proc/${pid}/mountinfo`, 'utf8')).includes(`${relaySocket}//deleted `)
   } catch (error) {
     // The container has exited.
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false

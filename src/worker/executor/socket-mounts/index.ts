@@ -1,5 +1,5 @@
 import { closeSync, mkdirSync, openSync, readdirSync, type Stats } from 'node:fs'
-import { chmod, chown, mkdir, rmdir, stat } from 'node:fs/promises'
+import { chmod, chown, mkdir, readdir, rm, rmdir, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { mountsShape } from '../../engine/responses.js'
 import { bypassText } from '../../../model/discovery.js'
@@ -12,7 +12,7 @@ import { SerialQueue } from '../../../env/serial-queue.js'
 import { errorText, isTransient, SwarmError } from '../../../model/errors.js'
 import { findBypass, resolveLinks } from './bypass.js'
 import { renewDeadMounts } from './dead-mounts.js'
-import { startRelay } from './relay.js'
+import { openTaskSocket, startRelay } from './relay.js'
 import {
   bindSources,
   discoveryFolder,
@@ -21,17 +21,14 @@ import {
   relayFolders,
   relaySocket,
   relaySource,
+  taskOfSocket,
+  taskSocket,
   upstreamSocket,
   userSource,
 } from './sources.js'
 
 const checkIntervalMs = 2000
-/**
- * Owner and mode of the service discovery socket. It is world-writable, because clients such as Prometheus do not run
- * as root. On the host, the parent folder keeps other users out.
- */
-const discoveryAccess = { uid: 0, gid: 0, mode: 0o666 }
-/** Connection limit for a discovery socket, so that a hostile task cannot exhaust memory or file descriptors. */
+/** Connection limit for one task's discovery socket, so that a hostile task cannot exhaust memory or descriptors. */
 export const maxDiscoveryClients = 64
 
 type WithHostConfig = Pick<ContainerCreateBody, 'HostConfig'>
@@ -115,16 +112,17 @@ export class SocketMounts {
     const sockets = [engine.socketPath, ...this.#apiSockets]
     // Stack files often mount docker.sock even on Podman hosts. Redirect that path too if there is no socket there.
     if ((await statSocket(dockerSocket)) === undefined) sockets.push(dockerSocket)
-    return this.#withRelays(engine, body, await leadingTo(sockets, sources), mountsFolder)
+    return this.#withRelays(engine, body, await leadingTo(sockets, sources))
   }
 
   /**
    * Like `redirect`, but for a task labelled `skep.api=discover`: its API socket mounts get the read-only service
-   * discovery API instead of the full API.
+   * discovery API instead of the full API. Each task has a socket of its own, so it cannot use up another's limits.
    * @param paths the host paths of the task's bind mounts and volumes, except secret files and cluster volumes.
    * @throws {SwarmError} PermissionDenied if a mount could expose the full API; Unknown if a relay cannot start.
    */
   async restrict<T extends WithHostConfig>(
+    taskId: string,
     body: T,
     paths: Record<'binds' | 'volumes', readonly string[]>,
   ): Promise<T> {
@@ -135,22 +133,36 @@ export class SocketMounts {
     const others = [...paths.binds.filter((path) => !sources.includes(path)), ...paths.volumes]
     const bypass = await findBypass(others, [...sockets, this.#dataRoot])
     if (bypass !== undefined) throw new SwarmError('PermissionDenied', bypassText(`the mount of ${bypass}`))
-    return this.#withRelays(engine, body, sources, discoveryFolder)
+    return this.#withRelays(engine, body, sources, taskId)
   }
 
+  /** Deletes the discovery sockets of the tasks that `isGone` selects. The relays then close them. */
+  async removeTaskSockets(isGone: (taskId: string) => boolean): Promise<void> {
+    for (const folder of [...this.#relays].filter(isForDiscovery).map(dirname))
+      for (const name of await readdir(folder)) {
+        const taskId = taskOfSocket(name)
+        if (taskId !== undefined && isGone(taskId))
+          await rm(join(folder, name), { force: true, recursive: true })
+      }
+  }
+
+  /** @param taskId given for a task that gets only the discovery API. */
   async #withRelays<T extends WithHostConfig>(
     engine: DockerEngine,
     body: T,
     sources: readonly string[],
-    folder: string,
+    taskId?: string,
   ): Promise<T> {
     if (sources.length === 0) return body
+    const folder = taskId === undefined ? mountsFolder : discoveryFolder
     const relayOf = (source: string) => relaySource(this.#dataRoot, source, folder)
-    for (const source of sources) await this.#ensureRelay(relayOf(source))
+    const socketOf = (source: string) =>
+      taskId === undefined ? relayOf(source) : join(dirname(relayOf(source)), taskSocket(taskId))
+    for (const source of sources) await this.#ensureRelay(relayOf(source), taskId)
     // With `--userns-remap`, the container's root user needs group access to the folder to reach the socket.
     await chownIfAllowed(join(this.#dataRoot, folder), { uid: -1, gid: engine.containerRoot.gid })
     const HostConfig = mapBindSources(body.HostConfig ?? {}, (source) =>
-      sources.includes(source) ? relayOf(source) : source,
+      sources.includes(source) ? socketOf(source) : source,
     )
     return { ...body, HostConfig }
   }
@@ -177,9 +189,10 @@ export class SocketMounts {
     this.#env.after(checkIntervalMs, () => void this.#supervise())
   }
 
-  async #ensureRelay(path: string): Promise<void> {
+  async #ensureRelay(path: string, taskId?: string): Promise<void> {
     try {
       await this.#queue.run(() => this.#reconcile(path))
+      if (taskId !== undefined) await openTaskSocket(dirname(path), taskId)
     } catch (error) {
       const text = `cannot serve the API to containers that mount ${userSource(path)}: ${errorText(error)}`
       throw new SwarmError('Unknown', text, { cause: error })
@@ -193,13 +206,13 @@ export class SocketMounts {
     // A relay's socket copies the owner and mode of the socket that the user asked to mount. At boot, that one may not
     // exist yet, so fall back to the socket file that the previous relay left behind.
     const desired = isLimited
-      ? discoveryAccess
+      ? { uid: 0, gid: 0, mode: 0o600 }
       : ((await statSocket(source)) ?? (await statSocket(path)) ?? { uid: 0, gid: 0, mode: 0o660 })
     if (!(await isListening(path))) {
       await mkdir(dirname(path), { recursive: true })
       // If a container started while the socket was missing, the engine has created a directory in its place.
       if ((await statIfPresent(path))?.isDirectory()) await rmdir(path)
-      await startRelay(this.#env, dirname(path), isLimited ? maxDiscoveryClients : Infinity)
+      await startRelay(this.#env, dirname(path), isLimited ? maxDiscoveryClients : undefined)
       this.#env.log.info({ source }, 'started the relay for containers that mount this socket')
       this.#relays.add(path)
       if (isLimited) this.#onDiscovery?.()

@@ -14,6 +14,15 @@ export const relaySocket = 'api.sock'
 /** The file name of the socket on which skepd accepts connections from the relays, in each of `relayFolders`. */
 export const upstreamSocket = 'skepd.sock'
 
+/**
+ * Returns the file name of a task's own discovery socket. It lies beside `relaySocket`, which no container mounts in
+ * `discoveryFolder`.
+ */
+export const taskSocket = (taskId: string): string => `${taskId}.${relaySocket}`
+
+/** The inverse of `taskSocket`. Returns undefined for other names. */
+export const taskOfSocket = (name: string): string | undefined => /^(\w+)\.api\.sock$/.exec(name)?.[1]
+
 /** Returns the path of the relay socket that the engine mounts instead of `source`. */
 export function relaySource(dataRoot: string, source: string, folder = mountsFolder): string {
   return join(dataRoot, folder, encodeURIComponent(source), relaySocket)
@@ -21,8 +30,8 @@ export function relaySource(dataRoot: string, source: string, folder = mountsFol
 
 /** Recovers the path that the user mounted from a `relaySource` path. Returns other paths unchanged. */
 export function userSource(source: string): string {
-  const [folder = '', name = '', file] = source.split('/').slice(-3)
-  return relayFolders.includes(folder) && file === relaySocket ? unescape(name) : source
+  const [folder = '', name = '', file = ''] = source.split('/').slice(-3)
+  return relayFolders.includes(folder) && file.endsWith(relaySocket) ? unescape(name) : source
 }
 
 /** A container's `HostConfig`, or a container as inspect and list show it. */
