@@ -46,8 +46,9 @@ function readTaskId(socket: Socket, onRead: (taskId: string) => void): void {
   socket.once('readable', () => {
     const start: unknown = socket.read()
     const end = start instanceof Buffer ? start.indexOf('\n') : -1
-    if (!(start instanceof Buffer) || end === -1) return void socket.destroy()
-    socket.unshift(start.subarray(end + 1))
-    onRead(start.toString('latin1', 0, end))
+    if (start instanceof Buffer && end !== -1) {
+      socket.unshift(start.subarray(end + 1))
+      onRead(start.toString('latin1', 0, end))
+    } else socket.destroy()
   })
 }
