@@ -25,8 +25,8 @@ interface Pending {
   readonly index: number
   readonly data: Uint8Array
   readonly changes: readonly Change[]
-  readonly resolve: () => void
-  readonly reject: (error: SwarmError) => void
+  /** The transaction that wrote this entry, and later ones that wrote nothing but may have read it. */
+  readonly waiters: { readonly settle: () => void; readonly reject: (error: SwarmError) => void }[]
 }
 
 /** The error for a write whose outcome is unknown, because this member lost leadership before the commit. */
@@ -71,35 +71,17 @@ export class Store {
   /**
    * Runs `fn` on the newest state, including entries in flight, and proposes its writes as one log entry. Resolves with
    * the result of `fn` once that entry is committed and applied here. If `fn` throws, nothing changes. Transactions do
-   * not wait for each other's commits.
+   * not wait for each other's commits, but their outcomes do: the promise settles only after all entries that `fn` could
+   * see are committed, even if `fn` throws or writes nothing.
    * @throws {SwarmError} Unavailable if this member does not lead. Unknown if it lost leadership before it saw the
    * commit; the write may or may not take effect.
    */
   update<T>(fn: (tx: Tx) => NotPromise<T>): Promise<T> {
     return new Promise<T>((resolve, reject) => {
-      if (this.#isDrafting) throw new Error('a transaction cannot start another one')
-      const draft = new Draft(this.env, this.clock, this.#head, this.#completers)
-      let result: T
-      this.#isDrafting = true
-      try {
-        result = fn(draft)
-        draft.close()
-        if (draft.actions.length > 0) {
-          this.#propose(draft, () => resolve(result), reject)
-          return
-        }
-      } catch (error) {
-        draft.close()
-        draft.undo()
-        reject(error)
-        return
-      } finally {
-        this.#isDrafting = false
-      }
-      // This transaction wrote nothing, but it may have read uncommitted writes, so wait until those are committed.
+      const settle = this.#transact(fn, resolve, reject)
       const last = this.#pending.at(-1)
-      if (last === undefined) resolve(result)
-      else this.#pending[this.#pending.length - 1] = alsoSettle(last, () => resolve(result), reject)
+      if (last === undefined) settle()
+      else last.waiters.push({ settle, reject })
     })
   }
 
@@ -118,7 +100,7 @@ export class Store {
       for (const change of own.changes) put(this.#committed, change.table, change.id, change.after)
       this.#publish(index, own.changes)
       this.env.measure('transaction', this.env.monotonicMs() - own.proposedAtMs)
-      own.resolve()
+      for (const { settle } of own.waiters) settle()
       return
     }
     // Another leader's entry came before our pending one, or replaced it. So this member has lost leadership, but has
@@ -143,7 +125,7 @@ export class Store {
       for (const { table, id } of changes.toReversed())
         put(this.#head, table, id, this.#committed[table].get(id))
     }
-    for (const { reject } of lost) {
+    for (const { reject } of lost.flatMap(({ waiters }) => waiters)) {
       reject(new SwarmError('Unknown', lostLeadershipText))
     }
   }
@@ -195,7 +177,30 @@ export class Store {
     this.#publish(index, changes)
   }
 
-  #propose(draft: Draft, resolve: () => void, reject: (error: SwarmError) => void): void {
+  /** Runs a transaction and proposes its writes. Returns the function that reports its outcome. */
+  #transact<T>(
+    fn: (tx: Tx) => T,
+    resolve: (result: T) => void,
+    reject: (error: unknown) => void,
+  ): () => void {
+    if (this.#isDrafting) throw new Error('a transaction cannot start another one')
+    const draft = new Draft(this.env, this.clock, this.#head, this.#completers)
+    this.#isDrafting = true
+    try {
+      const result = fn(draft)
+      draft.close()
+      if (draft.actions.length > 0) this.#propose(draft)
+      return () => resolve(result)
+    } catch (error) {
+      draft.close()
+      draft.undo()
+      return () => reject(error)
+    } finally {
+      this.#isDrafting = false
+    }
+  }
+
+  #propose(draft: Draft): void {
     const data = encodeActions(draft.actions)
     if (data.length > maxEntryBytes) {
       throw clusterError(
@@ -206,26 +211,12 @@ export class Store {
     const index = this.#proposer.propose(data)
     draft.commitAs(index)
     const proposedAtMs = this.env.monotonicMs()
-    this.#pending.push({ proposedAtMs, index, data, changes: draft.changes, resolve, reject })
+    this.#pending.push({ proposedAtMs, index, data, changes: draft.changes, waiters: [] })
   }
 
   #publish(index: number, changes: readonly Change[]): void {
     this.#appliedIndex = index
     for (const listener of this.#listeners) listener({ index, changes })
-  }
-}
-
-function alsoSettle(pending: Pending, resolve: () => void, reject: (error: SwarmError) => void): Pending {
-  return {
-    ...pending,
-    resolve: () => {
-      pending.resolve()
-      resolve()
-    },
-    reject: (error) => {
-      pending.reject(error)
-      reject(error)
-    },
   }
 }
 

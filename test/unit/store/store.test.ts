@@ -5,7 +5,7 @@ import { tableNames } from '../../../src/model/objects.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { decodeActions, encodeActions } from '../../../src/store/action.js'
 import { stateHash } from '../../../src/store/state-hash.js'
-import { Store, type Commit, type Tx } from '../../../src/store/store.js'
+import { lostLeadershipText, Store, type Commit, type Tx } from '../../../src/store/store.js'
 import { aCluster, aNode, aService, aTask, newObject } from '../../lib/builders.js'
 import { inventFeature } from '../../lib/invented-feature.js'
 import { memoryStore } from '../../lib/memory-log.js'
@@ -162,6 +162,37 @@ test('a transaction that only reads waits for the writes that it has seen', asyn
   await written
 })
 
+test('a refusal waits for the writes that it has seen, so that a read after it shows them', async () => {
+  const { store, log } = open()
+  log.held = true
+  const create = () => store.update((tx) => void tx.create('services', service('s')))
+  const written = create()
+  const shownAfterRefusal = assert
+    .rejects(create(), { code: 'AlreadyExists' })
+    .then(() => store.view.services.size)
+  await settle()
+  log.commit()
+  assert.equal(await shownAfterRefusal, 1)
+  await written
+})
+
+test('a refusal is not sent if the write behind it is lost', async () => {
+  const { store, log } = open()
+  log.held = true
+  const all = [1, 2].map(() => store.update((tx) => void tx.create('services', service('s'))))
+  store.leadershipLost()
+  for (const write of all) await assert.rejects(write, { code: 'Unknown', message: lostLeadershipText })
+})
+
+test('any number of transactions can wait for one write', async () => {
+  const { store, log } = open()
+  log.held = true
+  const written = store.update((tx) => void tx.create('services', service('s')))
+  const reads = Array.from({ length: 20_000 }, () => store.update((tx) => tx.services.size))
+  log.commit()
+  await Promise.all([written, ...reads])
+})
+
 test('a transaction changes nothing if the log refuses its entry', async () => {
   const { store, log } = open()
   log.leads = false
@@ -190,7 +221,7 @@ test('1.6 names are unique whatever their case, also among writes in flight, and
   const named = (id: string, Name: string) => service(id, { spec: { Name } })
   log.held = true
   const first = store.update((tx) => void tx.create('services', named('a', 'web')))
-  await assert.rejects(
+  const second = assert.rejects(
     store.update((tx) => tx.create('services', named('b', 'WEB'))),
     {
       message:
@@ -199,7 +230,7 @@ test('1.6 names are unique whatever their case, also among writes in flight, and
   )
   log.held = false
   log.commit()
-  await first
+  await Promise.all([first, second])
   await store.update((tx) => tx.create('services', named('b', 'db')))
   await assert.rejects(
     store.update((tx) => tx.update('services', 'b', { spec: { Name: 'Web' } })),
