@@ -54,6 +54,8 @@ export class RaftDriver {
   readonly #saves: Saves
   readonly #snapshots: Snapshots
   #installing = false
+  /** A `Ready` that changes the members. Nothing is sent or applied until it is on disk. */
+  #held: Ready | undefined
   readonly #changes = new PendingChanges()
   #leadership: Leadership = { isLeader: false, leaderId: undefined, term: 0 }
   #membership: RaftMembership
@@ -276,6 +278,7 @@ export class RaftDriver {
     if (this.#installing) throw new Error('a snapshot is being installed')
     await this.#snapshots.receive(message, content)
     try {
+      while (this.#held !== undefined && !this.#stopped) await this.#saves.idle()
       if (this.#stopped) return
       this.#step(message)
       this.#process()
@@ -331,7 +334,7 @@ export class RaftDriver {
   }
 
   #process(): void {
-    if (this.#stopped || this.#installing) return
+    if (this.#stopped || this.#installing || this.#held !== undefined) return
     if (this.#isResting && !this.#isSoleLeader()) {
       this.#cancelTick?.()
       this.#scheduleTick()
@@ -350,12 +353,19 @@ export class RaftDriver {
   }
 
   #handle(ready: Ready): void {
-    this.#send(ready.messages)
     if (ready.snapshot !== undefined) {
+      this.#send(ready.messages)
       void this.#install(ready, ready.snapshot)
       return
     }
     this.#saves.add(ready)
+    if (ready.changesMembers) this.#held = ready
+    else this.#carryOut(ready)
+  }
+
+  /** Sends the messages of a `Ready` whose write has started, and applies its entries. */
+  #carryOut(ready: Ready): void {
+    this.#send(ready.messages)
     this.#afterSaves()
     // If this member has just lost leadership, tell the listeners before applying any entries from the new leader.
     if (this.#leadership.isLeader && !this.#isLeader()) this.#updateLeadership()
@@ -374,6 +384,9 @@ export class RaftDriver {
     for (let ready = this.#takeSaved(); ready !== undefined; ready = this.#takeSaved()) {
       this.#send(ready.messagesAfterPersist)
       this.#core.advance(ready)
+      if (ready !== this.#held) continue
+      this.#held = undefined
+      this.#carryOut(ready)
     }
   }
 

@@ -487,8 +487,10 @@ export class RaftCore {
   #commitTo(index: number): void {
     const before = this.#log.committed
     if (index <= before) return
+    const { membership } = this
     this.#log.commitTo(index)
     this.#applyMembership(before)
+    if (this.membership !== membership) this.#outbox.membersChanged()
     this.#leader?.onCommit()
   }
 

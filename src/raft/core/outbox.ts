@@ -8,6 +8,7 @@ export class Outbox {
   #takenTerm: number
   #takenVote: MemberId | undefined
   #snapshot: SnapshotMetadata | undefined
+  #changesMembers = false
   #messages: Message[] = []
   #messagesAfterPersist: Message[] = []
   #readStates: ReadState[] = []
@@ -34,6 +35,11 @@ export class Outbox {
     this.#snapshot = snapshot
   }
 
+  /** Makes the next `Ready` write the commit index, which otherwise reaches the disk only with the next entry. */
+  membersChanged(): void {
+    this.#changesMembers = true
+  }
+
   addReadStates(states: readonly ReadState[]): void {
     this.#readStates.push(...states)
   }
@@ -44,7 +50,8 @@ export class Outbox {
     const entries = this.#log.takeUnsaved()
     const committedEntries = this.#log.takeCommitted(this.#maxApplyBytes)
     const voteChanged = term !== this.#takenTerm || votedFor !== this.#takenVote
-    const mustPersist = voteChanged || entries.length > 0 || this.#snapshot !== undefined
+    const changesMembers = this.#changesMembers
+    const mustPersist = voteChanged || changesMembers || entries.length > 0 || this.#snapshot !== undefined
     const idle =
       !mustPersist &&
       committedEntries.length === 0 &&
@@ -54,6 +61,7 @@ export class Outbox {
     if (idle) return undefined
     const ready: Ready = {
       mustPersist,
+      changesMembers,
       hardState,
       snapshot: this.#snapshot,
       entries,
@@ -66,6 +74,7 @@ export class Outbox {
     this.#takenTerm = term
     this.#takenVote = votedFor
     this.#snapshot = undefined
+    this.#changesMembers = false
     this.#messages = []
     this.#messagesAfterPersist = []
     this.#readStates = []

@@ -91,6 +91,11 @@ export interface ReadState {
  */
 export interface Ready {
   readonly mustPersist: boolean
+  /**
+   * True if `hardState.commit` has passed a membership change. The driver must then finish the write before it does
+   * anything else, because a restart takes the members from the commit index on disk.
+   */
+  readonly changesMembers: boolean
   readonly hardState: HardState
   /** A snapshot that replaces the whole log. The state machine must load the data that was sent with it. */
   readonly snapshot: SnapshotMetadata | undefined
