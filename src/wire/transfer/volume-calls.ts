@@ -1,10 +1,11 @@
 import { Type, type Static } from 'typebox'
 import { volumeNamePattern } from '../../model/volume-move.js'
-import { ContainerName, Id, Time } from '../bounds.js'
+import { ContainerName, Id, Time, WholeNumber } from '../bounds.js'
 import { defineCall } from './calls.js'
 
 const Name = Type.String({ pattern: volumeNamePattern.source })
 const Bytes = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER })
+const Size = Type.Object({ bytes: Bytes, inodes: WholeNumber })
 const Labels = Type.Record(Type.String(), Type.String())
 const Nothing = Type.Null()
 const copy = { moveId: Name, name: Name }
@@ -37,7 +38,7 @@ export const volumeCalls = {
   checkSource: defineCall(
     'check-volume-source',
     Type.Object({ name: Name }),
-    Type.Object({ sizeBytes: Bytes, labels: Labels, userMapping: Type.String() }),
+    Type.Object({ size: Size, labels: Labels, userMapping: Type.String() }),
   ),
   checkTarget: defineCall(
     'check-volume-target',
@@ -45,7 +46,7 @@ export const volumeCalls = {
       ...copy,
       labels: Labels,
       replace: Type.Boolean(),
-      sizeBytes: Bytes,
+      size: Size,
       userMapping: Type.String(),
     }),
     Nothing,

@@ -75,16 +75,16 @@ export class MoveStep {
   async #check(): Promise<void> {
     const { id: moveId, volumes, from, to, replace } = this.#move
     const { checkSource, checkTarget } = volumeCalls
-    let totalBytes = 0
+    let size = { bytes: 0, inodes: 0 }
     for (const name of volumes) {
       await this.#checkUsersFit(name)
       await this.#checkPaths(name)
       const facts = await invoke({ peer: this.#peer(from), call: checkSource, args: { name } }, this.#signal)
-      totalBytes += facts.sizeBytes
-      const args = { ...facts, moveId, name, replace, sizeBytes: totalBytes }
+      size = { bytes: size.bytes + facts.size.bytes, inodes: size.inodes + facts.size.inodes }
+      const args = { ...facts, moveId, name, replace, size }
       await invoke({ peer: this.#peer(to), call: checkTarget, args }, this.#signal)
     }
-    await this.#write((tx) => holdVolumes(tx, tx.update('volumeMoves', moveId, { totalBytes })))
+    await this.#write((tx) => holdVolumes(tx, tx.update('volumeMoves', moveId, { totalBytes: size.bytes })))
   }
 
   /**

@@ -18,7 +18,7 @@ function printSizes(): void {
   for (const path of readFileSync(stdin, 'latin1').split('\0')) {
     let size = ''
     try {
-      size = String(measure(path))
+      size = JSON.stringify(measure(path))
     } catch {
       // The path could not be measured. Print an empty line, which skepd reads as "size unknown".
     }

@@ -1,5 +1,22 @@
-/** Disk space that a volume copy must leave free on the target, for skepd and the containers. */
-export const reservedBytes = 256 * 1024 * 1024
+import { statfsSync } from 'node:fs'
+
+export interface DiskUse {
+  readonly bytes: number
+  readonly inodes: number
+}
+
+/** A volume copy must leave this much free on the target, for skepd and the containers. */
+const reserve: DiskUse = { bytes: 256 * 1024 * 1024, inodes: 10_000 }
+
+/** Returns how much a copy may still use on the file system of `path`. */
+export function roomOn(path: string | Buffer): DiskUse {
+  const { bavail, bsize, ffree, files } = statfsSync(path)
+  return {
+    bytes: Math.max(0, bavail * bsize - reserve.bytes),
+    // A file system without a fixed number of inodes, like Btrfs, reports none.
+    inodes: files === 0 ? Infinity : Math.max(0, ffree - reserve.inodes),
+  }
+}
 
 /** Exit code of the archive process if a retry may help. Source: `EX_TEMPFAIL` in sysexits.h. */
 export const temporaryFailure = 75

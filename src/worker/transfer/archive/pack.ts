@@ -1,9 +1,9 @@
 import { createCipheriv, createHash } from 'node:crypto'
-import { closeSync, constants, openSync, readlinkSync, readSync } from 'node:fs'
+import { closeSync, readlinkSync, readSync } from 'node:fs'
 import { errorText } from '../../../model/errors.js'
 import { blockBytes, writeRecord, type ArchiveRecord, type ArchiveEntry } from './format.js'
 import { bytesOf, dataRanges, readAttributes } from './syscalls.js'
-import { sharedInode, walk, type Visit } from './walk.js'
+import { changedText, openFile, sharedInode, walk, type Visit } from './walk.js'
 
 /** Receives one archive record. `data` is valid only during the call. */
 type Emit = (record: ArchiveRecord, data?: Buffer) => void
@@ -13,9 +13,7 @@ export function pack(root: string, fd: number): void {
   try {
     const before = changeTimes(root)
     const checksum = scan(root, (record, data) => writeRecord(fd, record, data))
-    if (changeTimes(root) !== before) {
-      throw new Error('files changed during the copy: stop the program that writes to the volume')
-    }
+    if (changeTimes(root) !== before) throw new Error(changedText)
     writeRecord(fd, { type: 'end', checksum })
   } catch (error) {
     writeRecord(fd, { type: 'error', message: errorText(error) })
@@ -78,7 +76,7 @@ const zeros = Buffer.alloc(blockBytes)
  * does not depend on where a file system puts the holes in a sparse file.
  */
 function scanContent(path: string, checksum: Checksum, emit: Emit): void {
-  const fd = openSync(bytesOf(path), constants.O_RDONLY | constants.O_NOFOLLOW)
+  const fd = openFile(path)
   try {
     let blockStart = -blockBytes
     for (const [start, end] of dataRanges(fd)) {

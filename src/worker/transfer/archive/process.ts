@@ -4,7 +4,7 @@ import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { SwarmError } from '../../../model/errors.js'
 import { pump } from '../../../wire/transfer/pump.js'
-import { temporaryFailure } from './limits.js'
+import { temporaryFailure, type DiskUse } from './limits.js'
 
 const program = fileURLToPath(new URL('./archive-main.js', import.meta.url))
 
@@ -42,14 +42,14 @@ export async function unpackDirectory(archive: Readable, path: string, signal: A
   if (error !== undefined) throw error
 }
 
-/** Returns each directory's size in bytes, or undefined if it is unreadable or `signal` aborts before it is measured. */
+/** Returns each directory's size, or undefined if it is unreadable or `signal` aborts before it is measured. */
 export async function measureDirectories(
   paths: readonly string[],
   signal: AbortSignal,
-): Promise<readonly (number | undefined)[]> {
+): Promise<readonly (DiskUse | undefined)[]> {
   if (paths.length === 0) return []
   const { child } = start(['measure'], signal)
   child.stdin.end(paths.join('\0'))
   const lines = (await text(child.stdout)).split('\n')
-  return paths.map((_path, at) => ((lines[at] ?? '') === '' ? undefined : Number(lines[at])))
+  return paths.map((_path, at) => (lines[at] ? (JSON.parse(lines[at]) as DiskUse) : undefined))
 }

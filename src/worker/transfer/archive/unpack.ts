@@ -8,13 +8,12 @@ import {
   mkdirSync,
   openSync,
   rmSync,
-  statfsSync,
   symlinkSync,
 } from 'node:fs'
 import { dirname } from 'node:path'
 import { errorText } from '../../../model/errors.js'
 import { ArchiveReader, malformed, writeFully, type ArchiveEntry } from './format.js'
-import { reservedBytes } from './limits.js'
+import { roomOn } from './limits.js'
 import { scan } from './pack.js'
 import {
   bytesOf,
@@ -103,6 +102,7 @@ class TreeWriter {
     else if (type === S_IFLNK) symlinkSync(bytesOf(entry.target), bytesOf(path))
     else createSpecialFile(path, type, entry.device)
     this.#open.push({ path, entry, fd })
+    for (const [, value] of entry.attributes) this.#account(value.length)
     if (entry.linkId !== undefined) this.#linkPaths.set(entry.linkId, path)
   }
 
@@ -144,13 +144,14 @@ class TreeWriter {
     return `${parent.path}/${name}`
   }
 
-  /** Counts written bytes. Once per `writebackBytes`, checks free disk space and returns true to request writeback. */
+  /** Counts written bytes. Once per `writebackBytes`, checks the disk's room and returns true to request writeback. */
   #account(bytes: number): boolean {
     this.#uncheckedBytes += Math.max(bytes, pageBytes)
     if (this.#uncheckedBytes < writebackBytes) return false
     this.#uncheckedBytes = 0
-    const { bavail, bsize } = statfsSync(bytesOf(this.#root))
-    if (bavail * bsize < reservedBytes) throw new Error('the disk is almost full')
+    const room = roomOn(bytesOf(this.#root))
+    if (room.bytes === 0) throw new Error('the disk is almost full')
+    if (room.inodes === 0) throw new Error('the disk has almost no inodes left')
     return true
   }
 }

@@ -1,30 +1,62 @@
-import { lstatSync, readdirSync, type BigIntStats } from 'node:fs'
+import { closeSync, constants, fstatSync, lstatSync, openSync, readdirSync, type BigIntStats } from 'node:fs'
+import type { DiskUse } from './limits.js'
 import { bytesOf } from './syscalls.js'
 
+const { O_DIRECTORY, O_NOFOLLOW, O_RDONLY } = constants
+/** Gets a handle for a file of any type, without opening the file itself. Node.js does not export this flag. */
+const O_PATH = 0o10000000
+
+export const changedText = 'files changed during the copy: stop the program that writes to the volume'
+
 export interface Visit {
+  /** Valid until the next visit. A link can replace its last part, so use it only with calls that follow no links. */
   readonly path: string
   readonly name: string
   readonly depth: number
   readonly stats: BigIntStats
 }
 
-/** Visits a tree depth first, sorted by name. Does not follow symbolic links, and skips files that vanish. */
+const pathOf = (fd: number) => `/proc/self/fd/${fd}`
+
+/**
+ * Visits a tree depth first, sorted by name, and skips files that vanish. It reaches each file through the open
+ * descriptor of its directory, so a container that swaps a directory for a symbolic link cannot lead it out of the tree.
+ */
 export function* walk(path: string, name = 'root', depth = 0): Generator<Visit> {
   const stats = lstatSync(bytesOf(path), { bigint: true, throwIfNoEntry: depth === 0 })
   if (stats === undefined) return
   yield { path, name, depth, stats }
-  if (!stats.isDirectory()) return
-  for (const child of namesIn(path)) {
-    yield* walk(`${path}/${child}`, child, depth + 1)
+  const fd = stats.isDirectory() ? openDirectory(path) : undefined
+  if (fd === undefined) return
+  try {
+    for (const child of readdirSync(pathOf(fd), 'latin1').toSorted())
+      yield* walk(`${pathOf(fd)}/${child}`, child, depth + 1)
+  } finally {
+    closeSync(fd)
   }
 }
 
-function namesIn(directory: string): readonly string[] {
+/** Returns undefined if the path is no longer a directory. */
+function openDirectory(path: string): number | undefined {
   try {
-    return readdirSync(bytesOf(directory), 'latin1').toSorted()
+    return openSync(bytesOf(path), O_RDONLY | O_DIRECTORY | O_NOFOLLOW)
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return []
+    if (['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '')) return undefined
     throw error
+  }
+}
+
+/**
+ * Opens a regular file for reading.
+ * @throws {Error} if anything else has replaced it, such as a FIFO or a device node for a disk of the host.
+ */
+export function openFile(path: string): number {
+  const handle = openSync(bytesOf(path), O_PATH | O_NOFOLLOW)
+  try {
+    if (!fstatSync(handle).isFile()) throw new Error(changedText)
+    return openSync(pathOf(handle), O_RDONLY)
+  } finally {
+    closeSync(handle)
   }
 }
 
@@ -33,15 +65,16 @@ export function sharedInode(stats: BigIntStats): string | undefined {
   return stats.nlink > 1n && !stats.isDirectory() ? `${stats.dev}:${stats.ino}` : undefined
 }
 
-/** Returns the total size of a tree's regular files in bytes, without holes. Hard links count once. */
-export function measure(root: string): number {
+/** Counts a tree's inodes, and the bytes of its regular files without holes. Hard links count once. */
+export function measure(root: string): DiskUse {
   const seen = new Set<string>()
-  let total = 0
+  const total = { bytes: 0, inodes: 0 }
   for (const { stats } of walk(root)) {
     const inode = sharedInode(stats)
-    if (!stats.isFile() || (inode !== undefined && seen.has(inode))) continue
+    if (inode !== undefined && seen.has(inode)) continue
     if (inode !== undefined) seen.add(inode)
-    total += Math.min(Number(stats.size), Number(stats.blocks) * 512)
+    total.inodes++
+    if (stats.isFile()) total.bytes += Math.min(Number(stats.size), Number(stats.blocks) * 512)
   }
   return total
 }

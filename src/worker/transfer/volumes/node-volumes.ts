@@ -63,7 +63,7 @@ export class NodeVolumes {
     )
     const sizeByPath = new Map(paths.map((path, at) => [path, sizes[at]]))
     return volumes.map(({ Name, Driver, Mountpoint }) => {
-      const sizeBytes = sizeByPath.get(Mountpoint)
+      const sizeBytes = sizeByPath.get(Mountpoint)?.bytes
       return {
         name: Name,
         driver: Driver,
@@ -79,11 +79,11 @@ export class NodeVolumes {
   async #checkSource(name: string, signal: AbortSignal) {
     const { Mountpoint, Labels } = await this.#source(name)
     await this.#mustBeUnused(name, { exceptByTasks: true })
-    const [sizeBytes] = await this.#files.measure([Mountpoint], signal)
-    if (sizeBytes === undefined) {
+    const [size] = await this.#files.measure([Mountpoint], signal)
+    if (size === undefined) {
       throw refusal(`cannot read ${Mountpoint}: skepd must run as root, on the same host as the engine`)
     }
-    return { sizeBytes, labels: Labels ?? {}, userMapping: await this.#volumes.userMapping() }
+    return { size, labels: Labels ?? {}, userMapping: await this.#volumes.userMapping() }
   }
 
   /** Checks that a volume can be moved to this node, and creates the staging volume with the source's labels. */
@@ -97,10 +97,13 @@ export class NodeVolumes {
     await this.#volumeToReplace(args)
     await this.#mustBeUnused(args.name, { exceptByTasks: true })
     const staging = await this.#volumes.ensure(stagingName(args), args.labels)
-    const room = await this.#files.room(staging.Mountpoint)
-    if (room < args.sizeBytes) {
-      throw refusal(`the move needs ${byteText(args.sizeBytes)}, but the disk has room for ${byteText(room)}`)
-    }
+    const [{ bytes, inodes }, room] = [args.size, this.#files.room(staging.Mountpoint)]
+    if (room.bytes < bytes)
+      throw refusal(`the move needs ${byteText(bytes)}, but the disk has room for ${byteText(room.bytes)}`)
+    if (room.inodes < inodes)
+      throw refusal(
+        `the move needs ${inodes} inodes, but the disk has room for ${room.inodes}: remove files there`,
+      )
     return null
   }
 

@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs'
-import { chmod, mkdir, opendir, readdir, rename, rm, statfs } from 'node:fs/promises'
+import { chmod, mkdir, opendir, readdir, rename, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { Readable } from 'node:stream'
 import { systemFiles } from '../../../env/system-files.js'
-import { reservedBytes } from '../archive/limits.js'
+import { roomOn } from '../archive/limits.js'
 import { measureDirectories, packDirectory, unpackDirectory } from '../archive/process.js'
 
 /** File operations on the contents of volumes. Each path is a volume's mount point. */
@@ -11,8 +11,7 @@ export interface VolumeFiles {
   readonly measure: typeof measureDirectories
   readonly pack: typeof packDirectory
   isEmpty(path: string): Promise<boolean>
-  /** Returns the free space on the file system of `path`, in bytes, minus a safety reserve. */
-  room(path: string): Promise<number>
+  readonly room: typeof roomOn
   /** Unpacks and verifies an archive in a staging volume, replacing any earlier attempt. */
   stage(archive: Readable, staging: string, signal: AbortSignal): Promise<void>
   stateOf(staging: string): Promise<'incomplete' | 'verified' | 'installed'>
@@ -55,10 +54,7 @@ export const hostFiles: VolumeFiles = {
       throw error
     }
   },
-  async room(path) {
-    const { bavail, bsize } = await statfs(path)
-    return Math.max(0, bavail * bsize - reservedBytes)
-  },
+  room: roomOn,
   async stage(archive, staging, signal) {
     // Keep local users out. Unpacking restores file ownership, so they could otherwise modify the unverified copy.
     await chmod(staging, 0o700)
@@ -83,12 +79,14 @@ export const hostFiles: VolumeFiles = {
   wasCreated: (staging) => existsSync(join(staging, createdMarker)),
 }
 
+const nothing = { bytes: 0, inodes: 0 }
+
 /** A stand-in for the simulated engine, whose volumes are empty and whose mount points must not be touched. */
 export const simulatedFiles: VolumeFiles = {
-  measure: (paths) => Promise.resolve(paths.map(() => 0)),
+  measure: (paths) => Promise.resolve(paths.map(() => nothing)),
   pack: () => Readable.from([]),
   isEmpty: () => Promise.resolve(true),
-  room: () => Promise.resolve(0),
+  room: () => nothing,
   stage: () => Promise.resolve(),
   stateOf: () => Promise.resolve('verified'),
   install: () => Promise.resolve(),

@@ -385,6 +385,14 @@ test('a move leaves out what the service no longer mounts', async (t) => {
   assert.deepEqual(store.view.volumeMoves.get(id)?.volumes, ['data'])
 })
 
+test('a move fails before it stops a task if the target has too few inodes', async (t) => {
+  const { move } = await setUp(t)
+  t.mock.method(hostFiles, 'room', () => ({ bytes: 1e9, inodes: 1 }))
+  const { error, totalBytes } = await move()
+  assert.match(error ?? '', /the move needs 2 inodes, but the disk has room for 1: remove files/)
+  assert.equal(totalBytes, 0)
+})
+
 test('a move fails early if the target lacks a path that the service reads', async (t) => {
   const { store, a, b, move } = await setUp(t)
   const Mounts = [{ Type: 'bind', Source: '/srv/conf', Target: '/c', ReadOnly: true }]

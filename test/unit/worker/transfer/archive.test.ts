@@ -1,17 +1,21 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import {
+import fs, {
   closeSync,
   constants,
+  linkSync,
   mkdirSync,
   mkdtempSync,
   openSync,
   readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
   statSync,
+  symlinkSync,
   writeFileSync,
 } from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, test } from 'node:test'
@@ -20,12 +24,13 @@ import {
   type ArchiveRecord,
   type ArchiveEntry,
 } from '../../../../src/worker/transfer/archive/format.js'
-import { pack } from '../../../../src/worker/transfer/archive/pack.js'
+import { pack, scan } from '../../../../src/worker/transfer/archive/pack.js'
 import {
   measureDirectories,
   packDirectory,
   unpackDirectory,
 } from '../../../../src/worker/transfer/archive/process.js'
+import { createSpecialFile } from '../../../../src/worker/transfer/archive/syscalls.js'
 import { unpack } from '../../../../src/worker/transfer/archive/unpack.js'
 import { describeTree, fillTree } from '../../../lib/file-tree.js'
 
@@ -61,8 +66,8 @@ test('a copy equals its source, and replaces an earlier attempt', async () => {
 
 test('sizes exclude holes, and are unknown for a missing directory', async ({ signal }) => {
   await fillTree(at('source'), 1)
-  const [missing, size = 0] = await measureDirectories([at('missing'), at('source')], signal)
-  assert.deepEqual([missing, Math.round(size / 2 ** 20)], [undefined, 3])
+  const [missing, size] = await measureDirectories([at('missing'), at('source')], signal)
+  assert.deepEqual([missing, Math.round((size?.bytes ?? 0) / 2 ** 20)], [undefined, 3])
 })
 
 test('a changed byte fails the verification, and a truncated archive can be retried', () => {
@@ -93,6 +98,58 @@ test('a write to the source during the copy makes it fail', async ({ signal }) =
     code: 'FailedPrecondition',
     message: /files changed during the copy/,
   })
+})
+
+/** Scans the source, and calls `attack` when the entry `name` has been seen. Returns all that would be sent. */
+function scanUnderAttack(name: string, attack: () => void): string {
+  let sent = ''
+  scan(at('source'), (record, data) => {
+    sent += JSON.stringify(record) + String(data ?? '')
+    if (record.type === 'entry' && record.name === name) attack()
+  })
+  return sent
+}
+
+for (const moment of ['folder', 'a', 'b']) {
+  test(`nothing outside the source is sent if a link replaces a folder when the scan is at "${moment}"`, () => {
+    for (const [path, text] of Object.entries({ 'source/folder': 'own', host: 'secret' })) {
+      mkdirSync(at(path))
+      for (const name of ['a', 'b', text]) writeFileSync(at(`${path}/${name}`), text)
+    }
+    const sent = scanUnderAttack(moment, () => {
+      renameSync(at('source/folder'), at('source/away'))
+      symlinkSync(at('host'), at('source/folder'))
+    })
+    assert.doesNotMatch(sent, /secret/)
+  })
+}
+
+test('a special file that replaces a file is not opened, because it could be a disk of the host', () => {
+  writeFileSync(at('source/a'), 'own')
+  createSpecialFile(at('fifo'), S_IFIFO | 0o600, 0)
+  // Without a writer, a scan that opens the FIFO would hang.
+  const writer = openSync(at('fifo'), 'r+')
+  const attack = () => renameSync(at('fifo'), at('source/a'))
+  assert.throws(() => scanUnderAttack('a', attack), /files changed during the copy/)
+  closeSync(writer)
+})
+
+test('a copy stops before it takes the last inodes or bytes of the disk', (t) => {
+  writeFileSync(at('source/0'), '')
+  // Hard links count like files, and are much faster to create.
+  for (let name = 1; name < 2100; name++) linkSync(at('source/0'), at(`source/${name}`))
+  packSource()
+  const disk = { bsize: 4096, blocks: 1e6, bavail: 1e6, files: 1e6, ffree: 1e6 }
+  t.mock.method(fs, 'statfsSync', () => disk)
+  syncBuiltinESMExports()
+  t.after(() => (t.mock.reset(), syncBuiltinESMExports()))
+  disk.ffree = 3000
+  assert.throws(unpackCopy, /almost no inodes left/)
+  // Btrfs has no limit, and reports zeros.
+  disk.ffree = disk.files = 0
+  unpackCopy()
+  disk.bavail = 100
+  assert.throws(unpackCopy, /almost full/)
 })
 
 test('a hostile archive changes nothing outside its root', () => {
