@@ -3,11 +3,25 @@ import { newId } from '../env/id.js'
 import { managerAddressPatch } from '../model/node-address.js'
 import { predefinedNetworkLabel, type Cluster, type NodeCertificate } from '../model/objects.js'
 import type { NodeSpec } from '../model/spec/index.js'
+import { doubtVolumes } from '../store/cluster-volumes.js'
 import type { Store, Tx } from '../store/store.js'
 
 /** The initial state that the first leader writes to a new cluster. */
 export interface NewCluster {
   readonly cluster: Omit<Cluster, 'version' | 'createdAtMs' | 'updatedAtMs'>
+}
+
+/** A restore or recovery, after which the store may lack the swarm's latest writes. */
+export interface Recovery {
+  readonly isFromBackup: boolean
+  /** Called once the store has recorded the loss. Until it resolves, the next start must repeat the recovery. */
+  readonly finish: () => Promise<void>
+}
+
+/** Runs on the first leader after a recovery, before it acts on what the store says. */
+export async function completeRecovery(store: Store, { isFromBackup, finish }: Recovery): Promise<void> {
+  await store.update((tx) => doubtVolumes(tx, isFromBackup))
+  await finish()
 }
 
 export interface LeaderNode {

@@ -26,7 +26,7 @@ import type { ImageSource } from '../wire/transfer/image-calls.js'
 import { volumeMoverLoop } from './transfer/volumes/mover.js'
 import type { Connection } from '../wire/index.js'
 import { CaServer } from './ca-server.js'
-import { bootstrap, type LeaderNode, type NewCluster } from './bootstrap.js'
+import { bootstrap, completeRecovery, type LeaderNode, type NewCluster, type Recovery } from './bootstrap.js'
 import { forwardingControl, gatedControl, serviceSpecIn, type Forward } from './forwarding-control.js'
 import { hasNotReachedLeader, LeaderAccess, noLeaderText } from './leader-access.js'
 import { readLogs, type LogReaderHost } from './log-reader.js'
@@ -86,6 +86,7 @@ export class Manager {
   readonly #raft: RaftMember
   readonly #node: LeaderNode
   readonly #newCluster: NewCluster | undefined
+  #recovery: Recovery | undefined
   /** Queues starting and stopping the leader's components, because leadership can change before either is done. */
   readonly #transitions = new SerialQueue()
   #loops: LoopRunner | undefined
@@ -110,6 +111,7 @@ export class Manager {
       readonly raft: RaftMember
       readonly node: LeaderNode
       readonly newCluster: NewCluster | undefined
+      readonly recovery?: Recovery | undefined
       /** Forwards a write to the leader. */
       readonly forward: Forward
       /** Looks up a host-local network on the engine by name or ID, and returns its name if it exists. */
@@ -132,6 +134,7 @@ export class Manager {
     this.#raft = options.raft
     this.#node = options.node
     this.#newCluster = options.newCluster
+    this.#recovery = options.recovery
     const own = { nodeId: options.node.id, images: options.images }
     this.#transferLoops = [
       dataSearchLoop(inspectThrough(env, options.openTunnel)),
@@ -364,6 +367,8 @@ export class Manager {
     try {
       const isMember = (nodeId: string) => this.members.has(nodeId)
       await bootstrap(this.#env, this.#store, this.#newCluster, this.#node, isMember)
+      if (this.#recovery !== undefined) await completeRecovery(this.#store, this.#recovery)
+      this.#recovery = undefined
     } catch (error) {
       // Leadership was lost while initializing the cluster's objects. The next leader tries again.
       this.#env.log.warn({ err: errorText(error) }, 'could not take up leadership of the swarm')

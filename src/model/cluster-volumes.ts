@@ -17,6 +17,11 @@ export function isExclusive({ spec }: Volume): boolean {
   return Scope !== 'multi' || Sharing === 'none'
 }
 
+/** Whether tasks on several nodes may use the volume without regard for each other. */
+export function isFreelyShared(volume: Volume): boolean {
+  return !isExclusive(volume) && volume.spec.AccessMode?.Sharing !== 'onewriter'
+}
+
 /** Whether the volume is being released from a node: no task there needs it, but it may still be attached. */
 export function isReleasing({ state }: VolumePublishStatus): boolean {
   return state === 'pending-node-unpublish' || state === 'pending-controller-unpublish'

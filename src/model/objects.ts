@@ -319,6 +319,11 @@ export interface Volume extends Meta {
   readonly info?: VolumeInfo
   /** The nodes that need the volume, and the publish state on each. */
   readonly publishStatus?: readonly VolumePublishStatus[]
+  /**
+   * The nodes that may have the volume, whatever `publishStatus` says, because a restore or recovery has lost the latest
+   * writes. No task mounts the volume until each has confirmed. Absent instead of empty.
+   */
+  readonly unconfirmed?: readonly UnconfirmedNode[]
   readonly pendingDelete?: boolean
   /** Why the last attempt to create or delete the volume failed. */
   readonly error?: string
@@ -342,6 +347,8 @@ export interface VolumePublishStatus {
   /** Why the last attempt to publish or unpublish the volume on this node failed. */
   readonly error?: string
 }
+
+export type UnconfirmedNode = Pick<VolumePublishStatus, 'nodeId' | 'pluginNodeId' | 'error'>
 
 /** A cluster volume that is assigned to a task. */
 export interface TaskVolume {

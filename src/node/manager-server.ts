@@ -2,6 +2,7 @@ import type { KeyReadWriter, NodeIdentity } from '../ca/index.js'
 import type { IoEnv } from '../env/io.js'
 import { Manager, noLeaderText } from '../manager/manager.js'
 import { clusterError, errorText } from '../model/errors.js'
+import type { Recovery } from '../manager/bootstrap.js'
 import type { Cluster } from '../model/objects.js'
 import type { Store } from '../store/store.js'
 import type { NodeImages } from '../worker/transfer/index.js'
@@ -24,6 +25,7 @@ export interface ManagerServerOptions {
   readonly state: SavedNodeState
   /** Set only when this manager creates the swarm. */
   readonly bootstrap?: Bootstrap | undefined
+  readonly recovery?: Recovery | undefined
   readonly images: Pick<NodeImages, 'find' | 'save'>
   readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
   /** Called once the cluster port is open, to save the node's addresses. Port 0 is replaced by the actual port. */
@@ -161,7 +163,16 @@ function newManager(
   env: IoEnv,
   replica: Replica,
   { leader, tunnels }: { readonly leader: LeaderCalls; readonly tunnels: Tunnels },
-  { keys, identity, state, bootstrap, findLocalNetwork, images, isAgentAlive }: ManagerServerOptions,
+  {
+    keys,
+    identity,
+    state,
+    bootstrap,
+    recovery,
+    findLocalNetwork,
+    images,
+    isAgentAlive,
+  }: ManagerServerOptions,
 ): Manager {
   return new Manager(env, replica.store, {
     raft: replica.raft,
@@ -172,6 +183,7 @@ function newManager(
       certificate: { role: 'manager', status: 'issued', certificatePem: keys.credentials.certificatePem },
     },
     newCluster: bootstrap?.newCluster,
+    recovery,
     openTunnel: (nodeId, purpose) => tunnels.open(nodeId, purpose),
     findLocalNetwork,
     images,

@@ -18,6 +18,8 @@ const NodeStateSchema = Type.Object({
   raftMemberId: Type.Optional(Type.String()),
   /** If true, the next start makes this manager the only Raft member, because the others are lost. */
   newCluster: Type.Optional(Type.Boolean()),
+  /** Set with `newCluster` if the data comes from a backup. */
+  isFromBackup: Type.Optional(Type.Boolean()),
   /** The last known list of managers. */
   managers: Type.Optional(
     Type.Array(

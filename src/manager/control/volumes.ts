@@ -119,7 +119,7 @@ export async function removeVolume(
   await store.update((tx) => {
     const volume = force ? findIfThere(tx, ref) : findVolume(tx, ref)
     if (volume === undefined) return
-    if (!force && (volume.publishStatus ?? []).length > 0) {
+    if (!force && (volume.unconfirmed ?? volume.publishStatus ?? []).length > 0) {
       throw clusterError('FailedPrecondition', 'volume is still in use')
     }
     if (force || volume.info === undefined) tx.remove('volumes', volume.id)

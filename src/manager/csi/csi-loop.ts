@@ -57,7 +57,7 @@ class CsiLoop implements Loop {
     for (const volume of view.volumes.list()) {
       if (stepsOf(volume).length > 0) this.#note(volume.id, this.#env.monotonicMs() + takeOverMs)
       // Only the former leader knew when a node was removed, so the wait for its containers starts again.
-      for (const { nodeId } of volume.publishStatus ?? [])
+      for (const { nodeId } of volume.unconfirmed ?? volume.publishStatus ?? [])
         if (view.nodes.get(nodeId) === undefined) this.#noteLeaving(nodeId)
     }
   }
@@ -154,9 +154,10 @@ class CsiLoop implements Loop {
     signal: AbortSignal,
   ): Promise<void> {
     signal.throwIfAborted()
+    const before = publishStatusOn(volume, status?.nodeId)
     await this.#store.update((tx) => {
       const current = tx.volumes.get(volume.id)
-      if (current !== undefined && publishStatusOn(current, status?.nodeId) === status) write(tx, current)
+      if (current !== undefined && publishStatusOn(current, status?.nodeId) === before) write(tx, current)
     })
   }
 }

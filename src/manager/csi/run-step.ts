@@ -1,11 +1,13 @@
 import type { Duplex } from 'node:stream'
-import type { Volume, VolumePublishStatus } from '../../model/objects.js'
-import { csiVolumeOf, setPublishStatus } from '../../store/cluster-volumes.js'
+import { hasCode } from '../../model/errors.js'
+import type { UnconfirmedNode, Volume, VolumePublishStatus } from '../../model/objects.js'
+import { isDead } from '../../model/task-predicates.js'
+import { csiVolumeOf, publishStatusOn, setPublishStatus } from '../../store/cluster-volumes.js'
 import { hostnameOf } from '../../store/local-images.js'
 import type { Tx, View } from '../../store/store.js'
 import { invoke, type Callee } from '../../wire/transfer/calls.js'
 import { csiCalls } from '../../wire/transfer/csi-calls.js'
-import type { CsiStep } from './steps.js'
+import { keeps, type CsiStep } from './steps.js'
 
 export interface CsiAccess {
   /** The ID of the leader's node. As in Docker, the CSI plugin on that node acts as the controller. */
@@ -55,8 +57,58 @@ export async function runStep(
     case 'detach':
       await invoke({ peer, call: csiCalls.detach, args: onNode }, signal)
       return (tx, current) => setPublishStatus(tx, current, status.nodeId)
+    case 'confirm':
+      return confirm({ controller: peer, node: calleeOf(status.nodeId) }, view, stored, status, signal)
     default:
       return call satisfies never
+  }
+}
+
+/**
+ * Makes the store's record of a volume true for one node, after a restore or recovery. The node confirms that only the
+ * store's tasks use the volume. The controller then attaches the volume if there are such tasks, and otherwise detaches it.
+ */
+async function confirm(
+  peers: { readonly controller: Callee; readonly node: Callee },
+  view: View,
+  stored: Volume,
+  { nodeId, pluginNodeId: formerId }: UnconfirmedNode,
+  signal: AbortSignal,
+): Promise<RecordOutcome> {
+  const volume = csiVolumeOf(view, stored)
+  const tasks = view.tasks.by('volume', stored.id).filter((task) => task.nodeId === nodeId && !isDead(task))
+  const args = { volume, taskIds: tasks.map(({ id }) => id) }
+  const currentId =
+    view.nodes.get(nodeId) === undefined
+      ? null
+      : await invoke({ peer: peers.node, call: csiCalls.confirm, args }, signal)
+  const keptId = keeps(stored, nodeId) ? currentId : null
+  const on = (pluginNodeId: string) => ({ peer: peers.controller, args: { volume, pluginNodeId } })
+  // The two IDs differ if the node was restored on another machine.
+  for (const id of new Set([formerId ?? null, currentId])) {
+    // A node must not cut off another one that may still write, by reporting its ID.
+    const isOfOther = stored.unconfirmed?.some(
+      (other) => other.nodeId !== nodeId && other.pluginNodeId === id,
+    )
+    if (id === null || id === keptId || isOfOther === true) continue
+    await invoke({ ...on(id), call: csiCalls.detach }, signal).catch((error: unknown) => {
+      // Most of these nodes never had the volume, and some plugins say so.
+      if (!hasCode(error, 'NotFound') || publishStatusOn(stored, nodeId) !== undefined) throw error
+    })
+  }
+  const status =
+    keptId === null
+      ? undefined
+      : ({
+          nodeId,
+          pluginNodeId: keptId,
+          state: 'published',
+          publishContext: await invoke({ ...on(keptId), call: csiCalls.attach }, signal),
+        } as const)
+  return (tx, current) => {
+    const others = current.unconfirmed?.filter((other) => other.nodeId !== nodeId) ?? []
+    setPublishStatus(tx, current, nodeId, status)
+    tx.update('volumes', current.id, { unconfirmed: others.length > 0 ? others : undefined })
   }
 }
 
@@ -71,10 +123,15 @@ function advance(
  * Returns a function that saves the error of a failed CSI call, so that tasks and `docker volume inspect` can show it.
  * It skips the write if the same error is already stored.
  */
-export function recordFailure({ status }: CsiStep, error: string): RecordOutcome {
+export function recordFailure({ call, status }: CsiStep, error: string): RecordOutcome {
   return (tx, current) => {
     if ((status ?? current).error === error) return
     if (status === undefined) tx.update('volumes', current.id, { error })
-    else setPublishStatus(tx, current, status.nodeId, { ...status, error })
+    else if (call === 'confirm') {
+      const unconfirmed = current.unconfirmed?.map((one) =>
+        one.nodeId === status.nodeId ? { ...one, error } : one,
+      )
+      tx.update('volumes', current.id, { unconfirmed })
+    } else setPublishStatus(tx, current, status.nodeId, { ...status, error })
   }
 }

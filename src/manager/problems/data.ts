@@ -10,6 +10,7 @@ import {
 import type { LocalVolume, Service, Task, VolumeMove } from '../../model/objects.js'
 import { isRunning } from '../../model/task-predicates.js'
 import { hasEnded } from '../../model/volume-move.js'
+import { doubtAbout } from '../../store/cluster-volumes.js'
 import { copiesOf } from '../../store/local-volumes.js'
 import type { View } from '../../store/schema.js'
 import { unmountedData } from '../../store/service-data.js'
@@ -218,5 +219,31 @@ export function clusterVolumeProblems(view: View): readonly Problem[] {
       advice: [{ text: 'Repair the plugin or its storage. Skep retries by itself.' }],
       services: [],
     }
+  })
+}
+
+/** Finds the cluster volumes that no task may mount, because a restore or recovery has lost track of them. */
+export function doubtedVolumeProblems(view: View): readonly Problem[] {
+  return view.volumes.unsorted().flatMap((volume): Problem | readonly [] => {
+    const { Name, Availability } = volume.spec
+    const { text, failed } = doubtAbout(view, volume) ?? {}
+    if (text === undefined || (failed === undefined && Availability !== 'pause')) return []
+    const advice: readonly Advice[] =
+      failed === undefined
+        ? [
+            {
+              text: 'Switch off the old manager and all nodes that joined after the backup. Then activate the volume.',
+              command: shell`docker volume update --availability active ${Name}`,
+            },
+          ]
+        : [
+            { text: 'Start the node, or repair its plugin. Skep retries by itself.' },
+            {
+              text: 'If the node will not return, switch it off and remove it.',
+              command: shell`docker node rm --force ${nodeArgument(view, failed.nodeId, failed.hostname)}`,
+            },
+          ]
+    const id = problemId('cluster-volume', volume.id, 'confirm', failed?.nodeId)
+    return { id, kind: 'cluster-volume', text: `cluster volume ${Name} ${text}`, advice, services: [] }
   })
 }

@@ -1,5 +1,11 @@
 import { clusterOf } from '../../model/cluster-of.js'
-import { clusterVolumeProblems, leftDataProblems, moveProblems, unmountedDataProblems } from './data.js'
+import {
+  clusterVolumeProblems,
+  doubtedVolumeProblems,
+  leftDataProblems,
+  moveProblems,
+  unmountedDataProblems,
+} from './data.js'
 import { nodeProblems, noLeader, simulatedNodeProblems } from './nodes.js'
 import { problemKinds, type Problem, type ProblemFacts } from './problem.js'
 import { serviceProblems } from './services.js'
@@ -33,6 +39,7 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
     ...unmountedDataProblems(view),
     ...moveProblems(view),
     ...clusterVolumeProblems(view),
+    ...doubtedVolumeProblems(view),
     ...services.flatMap((service) => serviceProblems(facts, service)),
   ]
     .filter(({ services: names }) => (names.length === 0 ? hasSwarm : names.some(hasService)))

@@ -2,6 +2,7 @@ import { isExclusive, isReleasing, pluginOn } from '../../model/cluster-volumes.
 import type { Node, Task, TaskVolume, Volume, VolumePublishStatus } from '../../model/objects.js'
 import type { Topology } from '../../model/spec/index.js'
 import { isDead } from '../../model/task-predicates.js'
+import { doubtAbout } from '../../store/cluster-volumes.js'
 import { hostnameOf } from '../../store/local-images.js'
 import type { View } from '../../store/schema.js'
 
@@ -146,6 +147,8 @@ export class VolumeSet {
   #obstacle(volume: Volume, mount: ClusterMount, node: Node, taken: readonly string[]): string | undefined {
     const { spec, info } = volume
     if (volume.pendingDelete === true) return 'is being removed'
+    const doubt = doubtAbout(this.#view, volume)
+    if (doubt !== undefined) return doubt.text
     if (spec.Availability !== undefined && spec.Availability !== 'active')
       return `has availability ${spec.Availability}`
     if (info === undefined) return withError('is not created yet', volume.error)

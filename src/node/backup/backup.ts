@@ -57,7 +57,10 @@ export async function createBackup(
     }
     const { managers: _others, ...state } = source.state
     const files: readonly BackupFile[] = [
-      { name: 'node-state.json', content: Buffer.from(JSON.stringify({ ...state, newCluster: true })) },
+      {
+        name: 'node-state.json',
+        content: Buffer.from(JSON.stringify({ ...state, newCluster: true, isFromBackup: true })),
+      },
       ...certificates,
       {
         name: 'raft/manager.db',

@@ -185,6 +185,7 @@ export class ManagerRole {
         membership.save({ ...membership.state, listenAddr, advertiseAddr }),
       onRemoved: () => this.#onEvicted(raftMemberId),
       bootstrap,
+      recovery: this.#recovery(),
     })
     this.#server = server
     managers.own = {
@@ -193,12 +194,22 @@ export class ManagerRole {
       issue: (csrPem) =>
         server.leads ? server.manager.caServer.issue({ csrPem }, membership.identity) : undefined,
     }
-    // Clear the force-new-cluster flag, so that a restart does not remove the managers that join from now on.
-    const { newCluster, ...state } = membership.state
-    if (newCluster === true) await membership.save(state)
     const others = managers.remotes.managers.filter((other) => other.nodeId !== nodeId)
-    managers.remotes.learn([...others, { nodeId, addr: state.advertiseAddr }])
+    managers.remotes.learn([...others, { nodeId, addr: membership.state.advertiseAddr }])
     if (bootstrap === undefined) this.#joining = this.#joinRaft(server, raftMemberId)
+  }
+
+  #recovery(): ManagerServerOptions['recovery'] {
+    const membership = this.#membership
+    if (membership.state.newCluster !== true) return undefined
+    return {
+      isFromBackup: membership.state.isFromBackup === true,
+      finish: () => {
+        // Clear the flags, so that a restart does not remove the managers that join from now on.
+        const { newCluster: _done, isFromBackup: _restored, ...state } = membership.state
+        return membership.save(state)
+      },
+    }
   }
 
   async #stopServer(): Promise<void> {

@@ -10,7 +10,9 @@ import { head, unlessEmpty } from './meta.js'
 export function toVolume(volume: Volume): object {
   const { spec, info, publishStatus } = volume
   const { Name, Labels, Driver, ...clusterSpec } = spec
-  const errors = [volume, ...(publishStatus ?? [])].flatMap(({ error }) => error ?? [])
+  const errors = [volume, ...(publishStatus ?? []), ...(volume.unconfirmed ?? [])].flatMap(
+    ({ error }) => error ?? [],
+  )
   return {
     ClusterVolume: {
       ...head(volume),

@@ -1,7 +1,7 @@
 import { Type } from 'typebox'
 import type { CsiVolume } from '../../model/cluster-volumes.js'
 import type { VolumeInfo } from '../../model/objects.js'
-import { Lines, WholeNumber } from '../bounds.js'
+import { Id, Lines, WholeNumber } from '../bounds.js'
 import { defineCall } from './calls.js'
 
 /** The volume's fields are not validated here, because the managers have already validated them. */
@@ -26,7 +26,7 @@ const VolumeInfoSchema = Type.Unsafe<VolumeInfo>(
 )
 
 /**
- * Calls from the leader to a node's CSI plugin. All are safe to retry. `unmount` goes to the node that has the volume,
+ * Calls from the leader to a node's CSI plugin. All are safe to retry. `unmount` and `confirm` go to the node in question,
  * and all others to the leader's own node.
  */
 export const csiCalls = {
@@ -37,4 +37,13 @@ export const csiCalls = {
   detach: defineCall('detach-cluster-volume', onNode, Nothing),
   /** Fails if a task on that node may still be using the volume. */
   unmount: defineCall('unmount-cluster-volume', volume, Nothing),
+  /**
+   * Fails if a task other than `taskIds` may still be using the volume. If there are none, also unmounts it. Returns the
+   * plugin's ID for the node, or null if the node lacks the plugin.
+   */
+  confirm: defineCall(
+    'confirm-cluster-volume',
+    Type.Object({ volume, taskIds: Type.Array(Id) }),
+    Type.Union([Text, Type.Null()]),
+  ),
 }

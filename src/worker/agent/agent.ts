@@ -364,7 +364,7 @@ export class Agent {
    * only after the worker has started.
    */
   get csiHandlers(): readonly Handler[] {
-    return this.#csi.handlers(async (volumeId, signal) => this.#parts?.worker.requireUnused(volumeId, signal))
+    return this.#csi.handlers(async (...args) => this.#parts?.worker.requireUnused(...args))
   }
 
   /** Returns the ID of the local task that owns the container, if any. */

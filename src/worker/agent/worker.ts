@@ -165,9 +165,15 @@ export class Worker implements TaskManagerHost {
    * a task as ended without hearing from its node, for example after a long partition.
    * @throws {SwarmError} Unavailable while a task may still be using the volume.
    */
-  async requireUnused(volumeId: string, signal: AbortSignal): Promise<void> {
+  async requireUnused(
+    volumeId: string,
+    signal: AbortSignal,
+    exceptTaskIds: readonly string[] = [],
+  ): Promise<void> {
     await this.#sets.idle()
-    const users = [...this.#managers.values()].filter(({ task }) => usesVolume(task, volumeId))
+    const users = [...this.#managers.values()].filter(
+      ({ task }) => usesVolume(task, volumeId) && !exceptTaskIds.includes(task.id),
+    )
     const active =
       users.find(({ status }) => status.state <= TaskState.Running) ??
       [...this.#removals.values()].find(({ task }) => usesVolume(task, volumeId))

@@ -19,8 +19,12 @@ const infoTimeoutMs = 10_000
 
 type PluginInfo = NonNullable<NodeDescription['CSIInfo']>[number]
 
-/** Resolves if no task on this node uses the volume. Otherwise rejects with an error that explains why it is in use. */
-type RequireUnused = (volumeId: string, signal: AbortSignal) => Promise<void>
+/** Resolves if no task on this node uses the volume, apart from `exceptTaskIds`. Otherwise rejects with the reason. */
+type RequireUnused = (
+  volumeId: string,
+  signal: AbortSignal,
+  exceptTaskIds?: readonly string[],
+) => Promise<void>
 
 /** This node's CSI plugins, and the cluster volumes that they mount. */
 export class NodeCsi {
@@ -80,6 +84,13 @@ export class NodeCsi {
       handle(csiCalls.unmount, async (volume, { signal }) => {
         await this.#unmount(volume, requireUnused, signal)
         return done
+      }),
+      handle(csiCalls.confirm, async ({ volume, taskIds }, { signal }) => {
+        await requireUnused(volume.id, signal, taskIds)
+        const plugin = await this.#pluginOf(volume, 'node')
+        if (plugin === undefined) return { result: null }
+        if (taskIds.length === 0) await this.#unmount(volume, requireUnused, signal)
+        return { result: (await plugin.call('Node/NodeGetInfo', {}, signal)).nodeId }
       }),
     ]
   }
@@ -154,13 +165,17 @@ export class NodeCsi {
     )
   }
 
+  async #pluginOf(volume: CsiVolume, role: CsiPlugin['roles'][number]): Promise<CsiPlugin | undefined> {
+    const plugins = await this.#listPlugins()
+    return plugins.find(({ name, roles }) => isPluginOf(volume, name) && roles.includes(role))
+  }
+
   async #calls(
     volume: CsiVolume,
     role: CsiPlugin['roles'][number],
     signal: AbortSignal,
   ): Promise<VolumeCalls> {
-    const plugins = await this.#listPlugins()
-    const plugin = plugins.find(({ name, roles }) => isPluginOf(volume, name) && roles.includes(role))
+    const plugin = await this.#pluginOf(volume, role)
     if (plugin !== undefined) return new VolumeCalls(plugin, volume, signal)
     const where = role === 'node' ? 'this node' : 'every manager'
     throw new SwarmError(

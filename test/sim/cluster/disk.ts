@@ -1,8 +1,11 @@
 import { dirname } from 'node:path'
+import { Readable } from 'node:stream'
+import { text as textOf } from 'node:stream/consumers'
 import { DatabaseConnection } from '../../../src/env/db/connection.js'
 import { DatabaseError, type Database } from '../../../src/env/db/index.js'
 import type { Write } from '../../../src/env/db/messages.js'
 import type { IoEnv } from '../../../src/env/io.js'
+import { dumpDatabase, loadDatabase, sqliteHeader } from './database-dump.js'
 import { systemError } from './socket.js'
 import type { Life, World } from './world.js'
 
@@ -15,10 +18,6 @@ interface Inode {
 }
 
 type Names = Map<string, Inode>
-
-const unsupported = (): never => {
-  throw new Error('the simulated disk has no backups')
-}
 
 /**
  * A machine's disk. Like ext4, it keeps changes of names in order, and `syncFolder` makes all earlier ones durable. A
@@ -65,7 +64,7 @@ export class SimulatedDisk {
     return {
       files: {
         read: (path) => this.#names.get(path)?.text,
-        stream: unsupported,
+        stream: (path) => Readable.from([Buffer.from(this.#names.get(path)?.text ?? '')]),
         size: (path) => this.#names.get(path)?.text.length,
         list: (path) =>
           [...this.#names.keys()].flatMap((name) =>
@@ -80,7 +79,7 @@ export class SimulatedDisk {
           await io()
           const inode = this.#inode(path)
           inode.synced = ''
-          inode.text = typeof content === 'string' ? content : unsupported()
+          inode.text = typeof content === 'string' ? content : await textOf(Readable.from(content))
           await io()
           inode.synced = inode.text
         },
@@ -106,10 +105,11 @@ export class SimulatedDisk {
         const inode = this.#inode(path)
         if (inode.sqlite === undefined) {
           this.#databases.push((inode.sqlite = new DatabaseConnection(':memory:', [])))
-          inode.text = inode.synced = 'SQLite format 3'
+          loadDatabase(inode.sqlite, inode.text)
+          inode.text = inode.synced = sqliteHeader
           this.#sync()
         }
-        const database = openDatabase(path, inode.sqlite, io)
+        const database = openDatabase(path, inode.sqlite, io, (copy, text) => (this.#inode(copy).text = text))
         await database.write(schema.map((sql) => ({ sql, params: [] })))
         return database
       },
@@ -137,7 +137,12 @@ export class SimulatedDisk {
 }
 
 /** Commits in groups. A crash loses the waiting writes, and can come between a commit and its acknowledgement. */
-function openDatabase(path: string, sqlite: DatabaseConnection, io: () => Promise<void>): Database {
+function openDatabase(
+  path: string,
+  sqlite: DatabaseConnection,
+  io: () => Promise<void>,
+  writeFile: (path: string, text: string) => void,
+): Database {
   let group:
     { readonly writes: Write[]; readonly done: Promise<ReturnType<typeof sqlite.commit>> } | undefined
   let last: Promise<unknown> = Promise.resolve()
@@ -169,7 +174,10 @@ function openDatabase(path: string, sqlite: DatabaseConnection, io: () => Promis
       await io()
       return sqlite.read({ sql, params })
     },
-    copyTo: unsupported,
+    async copyTo(copy) {
+      await io()
+      writeFile(copy, dumpDatabase(sqlite))
+    },
     async close() {
       isClosed = true
       await last

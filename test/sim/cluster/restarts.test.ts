@@ -1,8 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { Readable } from 'node:stream'
+import { buffer } from 'node:stream/consumers'
+import { formatUnlockKey } from '../../../src/ca/index.js'
+import { findProblems } from '../../../src/manager/problems/index.js'
 import { latestClusterVersion } from '../../../src/model/cluster-version.js'
 import { firstSeed, seedCount } from '../seeds.js'
 import type { Cluster } from './cluster.js'
+import { unfinishedWork } from './convergence.js'
+import { SimulatedStorage, writerName } from './csi-storage.js'
 import { Invariants } from './invariants.js'
 import type { Machine } from './machine.js'
 import { Operator } from './operator.js'
@@ -18,6 +24,7 @@ function history(name: string, play: (cluster: Cluster, operator: Operator) => P
     for (let seed = firstSeed; seed < firstSeed + seedCount(2); seed++) {
       const { failure } = await simulateHistory(seed, async (cluster) => {
         const operator = new Operator(cluster, new Invariants(cluster))
+        cluster.storage = new SimulatedStorage(cluster.world)
         await operator.init(build)
         await play(cluster, operator)
       })
@@ -62,3 +69,136 @@ for (const role of ['witness', 'manager'] as const) {
     },
   )
 }
+
+const holderOf = ({ storage }: Cluster) => storage?.disks.get(writerName)?.mountedOn
+const idOf = ({ membership }: Machine) => membership?.identity.nodeId ?? ''
+
+async function converge(cluster: Cluster): Promise<void> {
+  await cluster.until(300_000, () => unfinishedWork(cluster).length === 0, 500)
+  assert.deepEqual(unfinishedWork(cluster), [])
+}
+
+/** Returns the texts and commands of the leader's problems with cluster volumes. */
+function volumeProblems({ leader }: Cluster): string {
+  const manager = leader?.manager ?? assert.fail()
+  const facts = { view: manager.view, nowMs: 0, hasLeader: true, managerStatus: () => undefined }
+  return findProblems(facts)
+    .open.filter(({ kind }) => kind === 'cluster-volume')
+    .flatMap(({ text, advice }) => [text, ...advice.map(({ command }) => command)])
+    .join('\n')
+}
+
+/** Starts the writer on the first worker, and makes a backup. Returns the function that restores it. */
+async function backUpWriter(cluster: Cluster, operator: Operator): Promise<() => Promise<void>> {
+  const manager = cluster.leader ?? assert.fail()
+  const node = manager.node ?? assert.fail()
+  await operator.updateNode(idOf(manager), { Availability: 'drain' })
+  await operator.join(build, 'worker')
+  await operator.deployWriter()
+  await converge(cluster)
+  await operator.join(build, 'worker')
+  await pause(cluster.world, 3000)
+  const unlockKey = formatUnlockKey(Buffer.alloc(32, 1))
+  const archive = await buffer((await node.backup({ unlockKey, stale: false })).content)
+  return async () => {
+    // The restored Raft log has other entries at the same indexes.
+    cluster.observers.length = 0
+    await node.leave(true)
+    await node.restore(Readable.from([archive]), { listenAddr: '', advertiseAddr: '' })
+    await node.unlock(unlockKey)
+    await pause(cluster.world, 90_000)
+  }
+}
+
+/** Drains the nodes that have the writer's volume until `target` has it. */
+async function moveWriterTo(
+  cluster: Cluster,
+  operator: Operator,
+  target: Machine | undefined,
+): Promise<void> {
+  for (const machine of cluster.machines)
+    if (machine !== target) await operator.updateNode(idOf(machine), { Availability: 'drain' })
+  await cluster.until(120_000, () => holderOf(cluster) === target)
+  await converge(cluster)
+  assert.equal(holderOf(cluster), target)
+}
+
+function activateVolume(cluster: Cluster): Promise<unknown> {
+  return cluster.call('activate the volume', ({ view, control }) => {
+    const { id, version } = view.volumes.list()[0] ?? assert.fail()
+    return control.updateVolume({ id, version, availability: 'active' })
+  })
+}
+
+history(
+  'a restored swarm takes a volume from its later node only after that node has confirmed',
+  async (cluster, operator) => {
+    const restore = await backUpWriter(cluster, operator)
+    const later = cluster.machines[2] ?? assert.fail()
+    await moveWriterTo(cluster, operator, later)
+    later.kill()
+    await restore()
+    await activateVolume(cluster)
+    await pause(cluster.world, 90_000)
+    assert.match(volumeProblems(cluster), /writer may be in use on host3.*\n.*docker node rm --force host3/s)
+    await cluster.start(later)
+    await converge(cluster)
+    assert.equal(volumeProblems(cluster), '')
+  },
+)
+
+history(
+  'a restored swarm leaves a volume alone until a user has ruled out nodes that joined later',
+  async (cluster, operator) => {
+    const restore = await backUpWriter(cluster, operator)
+    await operator.join(build, 'worker')
+    const unknown = cluster.machines[3] ?? assert.fail()
+    await moveWriterTo(cluster, operator, unknown)
+    unknown.kill()
+    await restore()
+    assert.equal(holderOf(cluster), unknown)
+    assert.match(
+      volumeProblems(cluster),
+      /joined after the backup.*docker volume update --availability active writer/s,
+    )
+  },
+)
+
+history('a task that has kept its volume since the backup runs on', async (cluster, operator) => {
+  const restore = await backUpWriter(cluster, operator)
+  const containers = () =>
+    holderOf(cluster)
+      ?.engine.containers()
+      .map(({ id, state }) => `${id} ${state}`)
+  const before = containers()
+  await restore()
+  await activateVolume(cluster)
+  await converge(cluster)
+  assert.deepEqual(containers(), before)
+})
+
+history(
+  'a swarm that recovers from a lagging manager takes a volume from its later node first',
+  async (cluster, operator) => {
+    await backUpWriter(cluster, operator)
+    for (const role of ['manager', 'manager'] as const) await operator.join(build, role)
+    const [first, , later, second, lagging] = cluster.machines
+    assert.ok(first && second && lagging)
+    await pause(cluster.world, 3000)
+    lagging.kill()
+    for (const machine of cluster.machines)
+      if (machine !== later && machine !== lagging)
+        await operator.updateNode(idOf(machine), { Availability: 'drain' })
+    assert.ok(await cluster.until(120_000, () => holderOf(cluster) === later))
+    const lostIds = [first, second].map(idOf)
+    for (const machine of [first, second]) machine.losePower()
+    cluster.observers.length = 0
+    await cluster.start(lagging)
+    await lagging.node?.recover({ force: true, listenAddr: '', advertiseAddr: '' })
+    await pause(cluster.world, 60_000)
+    for (const id of lostIds)
+      await cluster.call(`remove ${id}`, ({ control }) => control.removeNode({ id, force: true }))
+    for (const machine of [first, second]) cluster.machines.splice(cluster.machines.indexOf(machine), 1)
+    await converge(cluster)
+  },
+)

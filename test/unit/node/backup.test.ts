@@ -181,7 +181,11 @@ test('a backup of a locked manager has its key file, and a database that matches
     [result.manifest.lockedBy, text('raft/manager.db'), text('certificates/swarm-node.key')],
     ['unlockKey', 'copy 2', realEnv.files.read(directory.keyFile)],
   )
-  assert.deepEqual(JSON.parse(text('node-state.json')), { ...addresses, newCluster: true })
+  assert.deepEqual(JSON.parse(text('node-state.json')), {
+    ...addresses,
+    newCluster: true,
+    isFromBackup: true,
+  })
 
   const failed = backUp((path) =>
     realEnv.files.write(path, 'half', 0o600).then(() => assert.fail('disk full')),

@@ -6,6 +6,7 @@ import { reclaimed, released } from '../../../../src/model/cluster-volumes.js'
 import { SwarmError } from '../../../../src/model/errors.js'
 import type { Volume, VolumePublishStatus } from '../../../../src/model/objects.js'
 import type { Patch } from '../../../../src/store/action.js'
+import { doubtVolumes } from '../../../../src/store/cluster-volumes.js'
 import { LoopRunner } from '../../../../src/store/loop.js'
 import { tunnelStream } from '../../../../src/wire/index.js'
 import { EngineProxy } from '../../../../src/worker/agent/index.js'
@@ -183,4 +184,29 @@ test('a new leader also lets a removed node end its containers', async (t) => {
   assert.equal(states(), 'silent pending-node-unpublish')
   await env.advanceAsync(5000)
   await until(() => states() === '')
+})
+
+test('after a restore on another machine, the old machine loses the volume before the new one gets it', async (t) => {
+  const { store, plugin, leader, volume, change, until } = await setUp(t)
+  const task = aTask({ id: 't', nodeId: 'a', volumes: [{ id: 'v', source: 'data', target: '/data' }] })
+  await store.update((tx) => tx.create('tasks', newObject(task)))
+  await change({ publishStatus: [on('a', 'published')] })
+  await store.update((tx) => doubtVolumes(tx, false))
+  leader.start()
+  await until(() => volume()?.unconfirmed?.some(({ error }) => error !== undefined) === true)
+  assert.match(JSON.stringify(volumeAssignment(store.view, task)), /data may be in use on silent/)
+  assert.deepEqual(plugin.calls, [])
+  await store.update((tx) => tx.remove('nodes', 'silent'))
+  await until(() => volume()?.unconfirmed === undefined)
+  assert.deepEqual(plugin.calls, ['ControllerUnpublishVolume', 'ControllerPublishVolume'])
+  const nodeIds = plugin.calls.map((call) => (plugin.requests.get(call) as { nodeId: string }).nodeId)
+  assert.deepEqual(nodeIds, ['machine-a', 'machine-1'])
+})
+
+test('a node cannot have a volume detached from another one by reporting its ID', async (t) => {
+  const { plugin, leader, volume, change, until } = await setUp(t)
+  await change({ unconfirmed: [{ nodeId: 'a' }, { nodeId: 'silent', pluginNodeId: 'machine-1' }] })
+  leader.start()
+  await until(() => volume()?.unconfirmed?.length === 1)
+  assert.deepEqual(plugin.calls, ['NodeUnpublishVolume', 'NodeUnstageVolume'])
 })
