@@ -18,8 +18,14 @@ async function configs(node: ClusterNode): Promise<readonly Stored[]> {
   })
 }
 
-test('clients lose nothing when daemons die, hang or have a damaged database', { skip: needs('cli') }, (t) =>
-  surviveFaults(t, ['kill-leader-and-worker', 'sigstop-leader', 'corrupt-last-page'], { isolated: false }),
+test(
+  'clients lose nothing when daemons die, hang or have a damaged database',
+  { skip: needs('cli') },
+  async (t) => {
+    await surviveFaults(t, ['kill-leader-and-worker', 'sigstop-leader', 'corrupt-last-page'], {
+      isolated: false,
+    })
+  },
 )
 
 test('a manager that is too far behind the log gets a snapshot', { skip: needs('cli') }, async (t) => {

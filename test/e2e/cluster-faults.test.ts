@@ -10,5 +10,7 @@ if (isSoak) names.push('kill-follower')
 test(
   'clients lose nothing when the leader is cut off or the disk of a follower is full',
   { skip: needs('cli', 'nftables') },
-  (t) => surviveFaults(t, names, { isolated: true }),
+  async (t) => {
+    await surviveFaults(t, names, { isolated: true })
+  },
 )

@@ -1,40 +1,11 @@
 import type { ClusterNode } from '../lib/cluster.js'
-import type { Reply } from '../lib/http-client.js'
+import { call, isRefusal, type Config } from './api.js'
+import { contest } from './contest.js'
 import type { History, Register, Shown } from './history.js'
 
-/** Request timeout, which limits how long a broken manager can block a client. */
-const responseTimeoutMs = 4000
 const pauseMs = 15
 
-interface Config {
-  readonly ID: string
-  readonly Version: { readonly Index: number }
-  readonly Spec: { readonly Name: string; readonly Labels: Readonly<Record<string, string>> }
-}
-
 const countLabel = 'count'
-
-/** Makes an API call. Returns undefined if it failed or timed out, so that its outcome is unknown. */
-async function call(
-  { skepd }: ClusterNode,
-  method: string,
-  path: string,
-  body?: unknown,
-  timeoutMs = responseTimeoutMs,
-): Promise<Reply | undefined> {
-  try {
-    return await skepd.request(method, path, { timeoutMs, ...(body !== undefined && { body }) })
-  } catch {
-    return undefined
-  }
-}
-
-/** Whether the reply is an error that is acceptable while the swarm has no leader, or the node no manager. */
-function isRefusal(history: History, { status, text }: Reply): boolean {
-  if (status !== 500 && status !== 503) return false
-  history.refused(text)
-  return true
-}
 
 /** Creates a config, and returns whether the write was acknowledged. */
 export async function create(
@@ -145,14 +116,22 @@ export class Client {
   readonly #history: History
   readonly #node: ClusterNode
   readonly #name: string
+  readonly #contested: string
   readonly #random: () => number
   readonly #stopped = new AbortController()
   readonly #running: Promise<void>
 
-  constructor(history: History, node: ClusterNode, name: string, random: () => number) {
+  /** @param names its own name, and that of the config for which it competes with other clients. */
+  constructor(
+    history: History,
+    node: ClusterNode,
+    names: { readonly own: string; readonly contested: string },
+    random: () => number,
+  ) {
     this.#history = history
     this.#node = node
-    this.#name = name
+    this.#name = names.own
+    this.#contested = names.contested
     this.#random = random
     this.#running = this.#run()
   }
@@ -172,6 +151,8 @@ export class Client {
 
   async #turn(turn: number): Promise<boolean> {
     const history = this.#history
+    if (turn % 2 === 1)
+      return contest(history, this.#node, this.#contested, `${this.#name}-${turn}`, this.#random)
     const { registers, createdCount } = history
     const register = registers[Math.floor(this.#random() * registers.length)]
     const created = history.createdAt(Math.floor(this.#random() * createdCount))

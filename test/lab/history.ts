@@ -77,12 +77,27 @@ class Register {
 
 export type { Register }
 
+/** A call for a config that clients compete for. `porcupine/main.go` reads it as JSON. */
+export interface RecordedCall {
+  readonly config: string
+  readonly kind: 'read' | 'create' | 'update' | 'remove'
+  /** The label that the call wrote or read. No two writes have the same one, so it identifies a version. */
+  readonly value: string | undefined
+  /** The value of the version that an update expects. */
+  readonly from?: string | undefined
+  readonly outcome: 'ok' | 'not-found' | 'conflict' | 'out-of-sequence' | 'unknown'
+  readonly startMs: number
+  readonly endMs: number
+}
+
 /**
  * Records what a cluster's clients did and saw, and reports violations of linearizability. All clients run in one
  * process, so the order of calls is their order in time.
  */
 export class History {
   readonly violations: string[] = []
+  /** This class does not judge these calls. Porcupine does (`linearizability.soak.test.ts`). */
+  readonly calls: RecordedCall[] = []
   /** The number of refused calls, by error text. */
   readonly refusals = new Map<string, number>()
   readonly #created: string[] = []

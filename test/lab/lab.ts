@@ -1,4 +1,4 @@
-import { TestCluster, type ClusterNode } from '../lib/cluster.js'
+import { TestCluster, type ClusterNode, type ClusterOptions } from '../lib/cluster.js'
 import { eventually, waitTimeoutMs } from '../lib/eventually.js'
 import type { Host } from '../lib/host.js'
 import { Hosts } from '../lib/hosts.js'
@@ -29,7 +29,7 @@ export interface Round {
   readonly note?: string
 }
 
-export interface LabOptions {
+export interface LabOptions extends Pick<ClusterOptions, 'program'> {
   readonly random: () => number
   /** Whether each node has its own network and disk. Otherwise, all nodes use 127.0.0.x. */
   readonly isolated: boolean
@@ -75,7 +75,7 @@ export class Lab {
     const started: { cluster?: TestCluster } = {}
     try {
       const isolated = hosts && { sites: hosts.all, port: 2377, detectAddresses: true }
-      started.cluster = await TestCluster.start(nodeCount, [], isolated)
+      started.cluster = await TestCluster.start(nodeCount, [], { ...isolated, program: options.program })
       const lab = new Lab(started.cluster, hosts, options)
       await lab.#found()
       return lab
@@ -160,7 +160,11 @@ export class Lab {
     const clients = this.managers.flatMap((manager) =>
       [1, 2].map((index) => {
         const random = seededRandom(Math.floor(this.random() * 2 ** 32))
-        return new Client(this.history, manager, `r${number}-${manager.name}-${index}`, random)
+        const names = {
+          own: `r${number}-${manager.name}-${index}`,
+          contested: `r${number}-contested-${index}`,
+        }
+        return new Client(this.history, manager, names, random)
       }),
     )
     this.#clients = clients

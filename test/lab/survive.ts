@@ -2,15 +2,16 @@ import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { seededRandom } from '../lib/simulated-env.js'
 import { faults } from './faults.js'
-import { Lab } from './lab.js'
+import type { History } from './history.js'
+import { Lab, type LabOptions } from './lab.js'
 import { describeRound } from './report.js'
 
-/** Injects each of the given faults once, and checks the clients' history. Times are only printed. */
+/** Injects each of the given faults once, and checks the clients' history, which it returns. Times are only printed. */
 export async function surviveFaults(
   t: TestContext,
   names: readonly string[],
-  options: { readonly isolated: boolean },
-): Promise<void> {
+  options: Pick<LabOptions, 'isolated' | 'program'>,
+): Promise<History> {
   const seed = Number(process.env['SKEP_SEED'] ?? Date.now() % 100_000)
   t.diagnostic(`SKEP_SEED=${seed}`)
   const lab = await Lab.start({ ...options, random: seededRandom(seed), holdMs: 500 })
@@ -21,4 +22,5 @@ export async function surviveFaults(
     t.diagnostic(describeRound(await lab.round(fault)))
     assert.deepEqual(lab.history.violations, [])
   }
+  return lab.history
 }

@@ -13,26 +13,30 @@ export const invented: Feature = {
   needsWorker: true,
 }
 
+/** Copies this build of skepd, and gives it a higher cluster version and the invented feature. */
+export function buildOfVersion(clusterVersion: number): string {
+  const definition = /(?<=\blatestClusterVersion=\s*)\d+/
+  return patchedBuild(definition, (text) =>
+    text
+      .replace(definition, String(clusterVersion))
+      .replace(/\bvar features\d*=\s*\[(?=\])/, `$&${JSON.stringify(invented)}`),
+  )
+}
+
 /**
- * Copies this build of skepd, and gives it a higher cluster version and the invented feature. The copy lasts until the
- * test process ends.
+ * Copies this build of skepd, and applies `patch` to the files that match `pattern`. The copy lasts until the test
+ * process ends.
  * @returns the path of its program.
  */
-export function buildOfVersion(clusterVersion: number): string {
+export function patchedBuild(pattern: RegExp, patch: (text: string) => string): string {
   // Put the copy beside the original, so that it finds the same packages.
   const folder = mkdtempSync(`${dirname(skepdPath)}-`)
   process.once('exit', () => rmSync(folder, { recursive: true }))
   cpSync(dirname(skepdPath), folder, { recursive: true, filter: (path) => !path.endsWith('.map') })
-  const definition = /(?<=\blatestClusterVersion=\s*)\d+/
   const files = readdirSync(folder)
     .map((name) => join(folder, name))
-    .filter((path) => path.endsWith('.js') && definition.test(readFileSync(path, 'utf8')))
-  assert.notDeepEqual(files, [], 'the bundle defines no latestClusterVersion')
-  for (const path of files) {
-    const text = readFileSync(path, 'utf8')
-      .replace(definition, String(clusterVersion))
-      .replace(/\bvar features\d*=\s*\[(?=\])/, `$&${JSON.stringify(invented)}`)
-    writeFileSync(path, text)
-  }
+    .filter((path) => path.endsWith('.js') && pattern.test(readFileSync(path, 'utf8')))
+  assert.notDeepEqual(files, [], `nothing in the bundle matches ${pattern}`)
+  for (const path of files) writeFileSync(path, patch(readFileSync(path, 'utf8')))
   return join(folder, 'skepd.js')
 }
