@@ -1,15 +1,9 @@
 import { SwarmError } from '../model/errors.js'
 import type { Certificate } from './certificate.js'
+import type { NodeIdentity, NodeRole } from '../model/node-identity.js'
 
 /** The role in a node certificate. A witness only votes in Raft: it has neither manager nor worker permissions. */
-export type NodeRole = 'manager' | 'worker' | 'witness'
-
-/** Identity in a node certificate: CN, OU and O of its subject. */
-export interface NodeIdentity {
-  readonly nodeId: string
-  readonly role: NodeRole
-  readonly clusterId: string
-}
+export type { NodeIdentity, NodeRole }
 
 /** The OU of a manager's certificate. Nodes also use it as the TLS server name when they call a manager. */
 export const managerOu = 'swarm-manager'

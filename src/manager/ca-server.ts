@@ -1,6 +1,4 @@
 import { isDeepStrictEqual } from 'node:util'
-import Type, { type Static } from 'typebox'
-import Value from 'typebox/value'
 import {
   certificateIdentity,
   createSigner,
@@ -32,27 +30,7 @@ import {
   isSimulatedNode,
 } from '../model/simulated-nodes.js'
 import type { Store, View } from '../store/store.js'
-import type { IssuedCertificate } from '../wire/index.js'
-
-/** A node's request for its first certificate, which needs a join token, or for a renewal. */
-export const CertificateRequestSchema = Type.Object({
-  csrPem: Type.String({ maxLength: 8192 }),
-  token: Type.Optional(Type.String({ maxLength: 256 })),
-  availability: Type.Optional(
-    Type.Union([Type.Literal('active'), Type.Literal('pause'), Type.Literal('drain')]),
-  ),
-  /** The new node joins as a witness. Requires the manager token. */
-  witness: Type.Optional(Type.Literal(true)),
-  /** Whether the new node's engine is simulated. Absent for a witness, which has none. */
-  simulated: Type.Optional(Type.Boolean()),
-  /** The new node's `epoch`. */
-  epoch: Type.Optional(Type.Integer()),
-  /** The highest cluster version that the node supports. */
-  clusterVersion: Type.Optional(Type.Integer()),
-  /** The error, if the new node cannot listen on the cluster port. The node then cannot join as a manager. */
-  cannotListen: Type.Optional(Type.String({ maxLength: 512 })),
-})
-export type CertificateRequest = Static<typeof CertificateRequestSchema>
+import type { CertificateRequest, IssuedCertificate } from '../wire/calls/manager-calls.js'
 
 interface Requester {
   readonly id: string
@@ -92,10 +70,7 @@ export class CaServer {
    * Unavailable if the external CAs are unreachable;
    * Unknown if they refuse.
    */
-  async issue(args: unknown, peer: NodeIdentity | undefined): Promise<IssuedCertificate> {
-    if (!Value.Check(CertificateRequestSchema, args)) {
-      throw clusterError('InvalidArgument', 'malformed request for a certificate')
-    }
+  async issue(args: CertificateRequest, peer: NodeIdentity | undefined): Promise<IssuedCertificate> {
     const publicKeyDer = parseCsr(args.csrPem)
     const newNodeId = newId(this.#env)
     const seen = clusterIn(this.#store.view)

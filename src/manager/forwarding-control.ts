@@ -80,20 +80,17 @@ export function gatedControl(control: Control, view: VersionView): Control {
  */
 export function applyForwarded(
   controlFor: (findLocalNetwork: (nameOrId: string) => Promise<string | undefined>) => Control,
-  call: unknown,
+  {
+    name,
+    args,
+    localNetworks,
+  }: Pick<ForwardedWrite, 'localNetworks'> & { readonly name: string; readonly args?: unknown },
 ): Promise<unknown> {
-  const { name, args, localNetworks } = (typeof call === 'object' && call !== null ? call : {}) as Record<
-    string,
-    unknown
-  >
-  if (typeof name !== 'string' || !Object.hasOwn(names, name)) {
-    throw clusterError('Unimplemented', `the leader knows no write ${String(name)}`)
+  if (!Object.hasOwn(names, name)) {
+    throw clusterError('Unimplemented', `the leader knows no write ${name}`)
   }
-  const known = new Map(Object.entries(localNetworks ?? {}))
-  const control = controlFor((nameOrId) => {
-    const found: unknown = known.get(nameOrId)
-    return Promise.resolve(typeof found === 'string' ? found : undefined)
-  })
+  const known = new Map(Object.entries(localNetworks))
+  const control = controlFor((nameOrId) => Promise.resolve(known.get(nameOrId)))
   return writeOf(control, name as keyof Control)(args)
 }
 

@@ -1,5 +1,3 @@
-import Type from 'typebox'
-import Value from 'typebox/value'
 import type { NodeIdentity } from '../ca/index.js'
 import type { RaftMembers } from './control/context.js'
 import { requireManagerVersion } from '../model/cluster-version.js'
@@ -15,6 +13,7 @@ import {
 } from '../raft/index.js'
 import { memberRemovedText } from '../raft/transport/index.js'
 import type { Store } from '../store/store.js'
+import type { JoinRaftRequest } from '../wire/calls/manager-calls.js'
 
 /** The part of the Raft driver that manages membership. */
 export type MemberLog = Pick<
@@ -36,15 +35,6 @@ export interface ManagerMember extends MemberStatus {
 }
 
 export type Reachability = 'unknown' | 'unreachable' | 'reachable'
-
-/** A manager's request to join Raft, or to update its address. */
-export const JoinRaftSchema = Type.Object({
-  memberId: Type.String({ minLength: 1, maxLength: 64 }),
-  /** The manager's address. `0.0.0.0:2377` if it does not know its own. */
-  addr: Type.String({ minLength: 1, maxLength: 256 }),
-  /** The highest cluster version that the node supports. */
-  clusterVersion: Type.Optional(Type.Integer()),
-})
 
 /** Manages Raft membership: lists, adds and removes managers, and reports whether they are reachable. */
 export class ManagerMembers implements RaftMembers {
@@ -122,11 +112,8 @@ export class ManagerMembers implements RaftMembers {
     )
   }
 
-  learnReachabilities(reported: unknown): void {
-    if (!Value.Check(Type.Record(Type.String(), Type.String()), reported)) return
-    const known = (word: string): Reachability =>
-      word === 'reachable' || word === 'unreachable' ? word : 'unknown'
-    this.#reported = new Map(Object.entries(reported).map(([nodeId, word]) => [nodeId, known(word)]))
+  learnReachabilities(reported: Readonly<Record<string, Reachability>>): void {
+    this.#reported = new Map(Object.entries(reported))
   }
 
   /**
@@ -136,12 +123,10 @@ export class ManagerMembers implements RaftMembers {
    * if the node is not a manager, unreachable, too old, or was removed before.
    */
   async join(
-    args: unknown,
+    args: JoinRaftRequest,
     caller: { readonly identity: NodeIdentity; readonly remoteAddress: string },
     probe: (addr: string, nodeId: string) => Promise<void>,
   ): Promise<{ readonly addr: string }> {
-    if (!Value.Check(JoinRaftSchema, args))
-      throw clusterError('InvalidArgument', 'malformed request to join raft')
     const { nodeId } = caller.identity
     const node = this.#store.view.nodes.get(nodeId)
     if (node === undefined) throw clusterError('NotFound', `node ${nodeId} not found`)

@@ -1,4 +1,3 @@
-import type { Duplex } from 'node:stream'
 import { allocatorLoop } from './allocator/index.js'
 import type { Certificate, NodeCredentials, NodeIdentity, NodeRole } from '../ca/index.js'
 import { createControl } from './control/index.js'
@@ -22,7 +21,7 @@ import { dataSearchLoop, obstaclesOn, rebalancerLoop, schedulerLoop } from './sc
 import { LoopRunner, type LoopFactory } from '../store/loop.js'
 import type { Store, View } from '../store/store.js'
 import { imageLoop } from './transfer/images/image-loop.js'
-import type { ImageSource } from '../wire/transfer/image-calls.js'
+import type { ImageSource } from '../wire/calls/image-calls.js'
 import { volumeMoverLoop } from './transfer/volumes/mover.js'
 import type { Connection } from '../wire/index.js'
 import { CaServer } from './ca-server.js'
@@ -37,7 +36,9 @@ import { nodesWithOtherRoles, presentRole } from './present-role.js'
 import { resign } from './resign.js'
 import { RoleManager } from './role-manager.js'
 import { RootRotator, clusterTlsInfo, unconvergedNodes } from './root-rotation.js'
-import { inspectThrough } from '../wire/transfer/inspect-data.js'
+import type { TunnelRequest } from '../wire/calls/manager-calls.js'
+import type { CalleeOf } from '../wire/rpc/index.js'
+import { inspectThrough } from '../wire/calls/inspect-data.js'
 import { versionLoop } from './version-loop.js'
 
 /** The part of the Raft driver that a manager uses. */
@@ -52,13 +53,6 @@ export interface LeaderRelay {
   readonly dialSessions: () => Promise<Connection>
   /** Calls `Dispatcher.logs` on the leader. */
   readonly logs: (request: LogRequest, signal: AbortSignal) => AsyncIterable<LogBatch>
-}
-
-/** A request for a node to open a tunnel to a manager. */
-export interface TunnelRequest {
-  readonly nodeId: string
-  readonly tunnelId: string
-  readonly purpose: string
 }
 
 export { noLeaderText } from './leader-access.js'
@@ -118,7 +112,7 @@ export class Manager {
       readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
       readonly images: ImageSource
       readonly leader: LeaderRelay
-      readonly openTunnel: (nodeId: string, purpose: string) => Promise<Duplex>
+      readonly calleeOf: CalleeOf
       /** This node's log of changes to the store. */
       readonly events: EventLog
       /** This node's TLS credentials, for calls to external CAs. */
@@ -137,10 +131,10 @@ export class Manager {
     this.#recovery = options.recovery
     const own = { nodeId: options.node.id, images: options.images }
     this.#transferLoops = [
-      dataSearchLoop(inspectThrough(env, options.openTunnel)),
-      volumeMoverLoop(obstaclesOn, options.openTunnel),
-      imageLoop(options.openTunnel, own),
-      csiLoop({ ownNodeId: own.nodeId, openTunnel: options.openTunnel }),
+      dataSearchLoop(inspectThrough(env, options.calleeOf)),
+      volumeMoverLoop(obstaclesOn, options.calleeOf),
+      imageLoop(options.calleeOf, own),
+      csiLoop({ ownNodeId: own.nodeId, calleeOf: options.calleeOf }),
     ]
     this.events = options.events
     this.changes = new ChangeFeed(store)

@@ -1,18 +1,20 @@
 /** The gRPC error codes, as swarmkit uses them. Only `src/routes` maps them to HTTP statuses. */
-export type ErrorCode =
-  | 'InvalidArgument'
-  | 'FailedPrecondition'
-  | 'OutOfRange'
-  | 'Unauthenticated'
-  | 'PermissionDenied'
-  | 'NotFound'
-  | 'AlreadyExists'
-  | 'Unimplemented'
-  | 'Unavailable'
-  | 'DeadlineExceeded'
-  | 'Aborted'
-  | 'Internal'
-  | 'Unknown'
+export const errorCodes = [
+  'InvalidArgument',
+  'FailedPrecondition',
+  'OutOfRange',
+  'Unauthenticated',
+  'PermissionDenied',
+  'NotFound',
+  'AlreadyExists',
+  'Unimplemented',
+  'Unavailable',
+  'DeadlineExceeded',
+  'Aborted',
+  'Internal',
+  'Unknown',
+] as const
+export type ErrorCode = (typeof errorCodes)[number]
 
 /** An expected failure. `message` is the whole text that a user sees. */
 export class SwarmError extends Error {

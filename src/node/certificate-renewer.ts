@@ -9,7 +9,7 @@ import {
 import { backoffMs } from '../env/backoff.js'
 import type { Env } from '../env/env.js'
 import { errorText } from '../model/errors.js'
-import type { IssuedCertificate } from '../wire/index.js'
+import type { IssuedCertificate } from '../wire/calls/manager-calls.js'
 import { checkIssued } from './certificates.js'
 
 /** Behaviour: moby/swarmkit ca/config.go, renewal backoff: uniform in [0, 5 s + 5 s * 2^(n-1)), at most 1 h. */

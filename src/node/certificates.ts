@@ -10,25 +10,20 @@ import {
   verifyChain,
 } from '../ca/index.js'
 import type { KeyObject } from 'node:crypto'
-import Value from 'typebox/value'
+import type { TLSSocket } from 'node:tls'
 import { sleep, type Env } from '../env/env.js'
 import type { IoEnv } from '../env/io.js'
 import { latestClusterVersion } from '../model/cluster-version.js'
 import { epoch } from '../model/data-format.js'
-import { SwarmError, clusterError, errorText, isTransient } from '../model/errors.js'
-import { IssuedCertificateSchema, type IssuedCertificate } from '../wire/index.js'
+import { SwarmError, errorText, isTransient } from '../model/errors.js'
+import { certificateCall, rootCaCall, type IssuedCertificate } from '../wire/calls/manager-calls.js'
+import { CallClient } from '../wire/rpc/index.js'
 import { defaultClusterPort, formatHostPort, parseHostPort, type HostPort } from './addresses.js'
-import { callNode } from './cluster-port/cluster-calls.js'
+import { managerPeer } from './cluster-port/connect.js'
 import { tryToListen } from './cluster-port/listen.js'
 import type { WeightedManager } from './remotes.js'
 import type { SwarmDirectory } from './state-file.js'
 
-/** Names of the calls that fetch the root CA and issue certificates. */
-export const rootCaCall = 'root-ca'
-export const certificateCall = 'certificate'
-
-/** Long enough for the leader to try two external CAs, in case the first does not respond. */
-export const certificateTimeoutMs = 15_000
 /**
  * How many times a joining node tries to reach a manager, and how long it waits between attempts.
  * Behaviour: moby/swarmkit ca/certificates.go.
@@ -84,17 +79,14 @@ export async function joinCluster(
     ...(simulated !== undefined && { simulated }),
     ...(cannotListen !== undefined && { cannotListen }),
   }
-  const response = await withRetries(env, signal, () =>
-    callNode(env, address, certificateCall, request, {
-      tls: joinTlsOptions(rootPem),
-      timeoutMs: certificateTimeoutMs,
-    }),
-  )
-  const issued = readIssued(response.result)
+  let localAddress = ''
+  const verify = (socket: TLSSocket) => (localAddress = socket.localAddress ?? '')
+  const manager = new CallClient(env).to(managerPeer(env, address, { tls: joinTlsOptions(rootPem), verify }))
+  const issued = await withRetries(env, signal, () => manager.call(certificateCall, request))
   checkIssued(env, issued, key, rootPem)
   const credentials = { key, certificatePem: issued.certificatePem, rootPem }
   const keys = await KeyReadWriter.create(env.files, directory.certificates, credentials, unlockKeyOf(issued))
-  return { keys, managers: managersOf(issued, address), localAddress: response.localAddress }
+  return { keys, managers: managersOf(issued, address), localAddress }
 }
 
 /**
@@ -139,14 +131,6 @@ async function whyNotListen(env: IoEnv, listenAddr: string): Promise<string | un
   }
 }
 
-/** Validates the response to a certificate request. @throws {SwarmError} Internal if it is malformed. */
-export function readIssued(result: unknown): IssuedCertificate {
-  if (!Value.Check(IssuedCertificateSchema, result)) {
-    throw clusterError('Internal', 'malformed answer to the request for a certificate')
-  }
-  return result
-}
-
 /**
  * Verifies a newly issued certificate.
  * @throws {ChainError} if it does not chain to `rootPem`.
@@ -175,16 +159,11 @@ function unlockKeyOf(issued: IssuedCertificate): { unlockKey?: Buffer; kekVersio
 
 /**
  * Fetches the root CA certificate from `address` over an unverified connection. The caller must verify it.
- * @throws {SwarmError} the errors of `callNode`; Internal for a malformed response.
+ * @throws {SwarmError} Unavailable or DeadlineExceeded if no manager replies.
  */
 export async function askForRoot(env: IoEnv, address: HostPort): Promise<string> {
-  const tls = joinTlsOptions()
-  const { result } = await callNode(env, address, rootCaCall, {}, { tls })
-  const rootPem =
-    typeof result === 'object' && result !== null && 'rootPem' in result ? result.rootPem : undefined
-  if (typeof rootPem !== 'string')
-    throw clusterError('Internal', 'malformed answer to the request for the root')
-  return rootPem
+  const manager = new CallClient(env).to(managerPeer(env, address, { tls: joinTlsOptions() }))
+  return (await manager.call(rootCaCall, null)).rootPem
 }
 
 /** Retries while the manager is unreachable, because it may still be starting. Does not retry a refusal. */

@@ -1,26 +1,25 @@
-import type { Agent } from 'node:https'
 import type { ConnectionOptions } from 'node:tls'
-import type { WebSocket } from 'ws'
+import type { TSchema } from 'typebox'
 import { nodeTlsOptions, type KeyReadWriter } from '../ca/index.js'
 import type { IoEnv } from '../env/io.js'
-import { SwarmError, clusterError, errorText } from '../model/errors.js'
+import { SwarmError, clusterError, errorText, hasCode } from '../model/errors.js'
 import type { LogBatch, LogRequest } from '../model/logs.js'
+import type { Spec } from '../model/spec/index.js'
 import { noLeaderText, type LeaderRelay } from '../manager/manager.js'
 import type { MemberContext } from '../raft/index.js'
-import { webSocketConnection, type Connection } from '../wire/index.js'
+import { logsCall } from '../wire/calls/manager-calls.js'
+import { decodeLogFrame, encodeLogStarts, webSocketConnection, type Connection } from '../wire/index.js'
+import { CallClient, managersOnlyText, type Call, type Callee, type Origin } from '../wire/rpc/index.js'
 import { defaultClusterPort, parseHostPort, type HostPort } from './addresses.js'
-import { callNode, keepAliveAgent, type Caller } from './cluster-port/cluster-calls.js'
-import { logsPath, readLogs } from './log-relay.js'
+import { managerPeer } from './cluster-port/connect.js'
 import { openSocket } from './cluster-port/open-socket.js'
-import { managersOnlyText, noManagerText } from './refusals.js'
+import { noManagerText } from './refusals.js'
 
 /** WebSocket path over which a follower relays agent sessions to the leader. */
 export const relayPath = '/relay'
 
-/** Timeout for a call that is forwarded to the leader. It equals the time limit for a client's request. */
-const forwardTimeoutMs = 20_000
-/** Closes idle connections to the leader before the leader's own keep-alive timeout does. */
-const idleTimeoutMs = 15_000
+/** Closes idle connections to the leader before the leader does. */
+const idleMs = 15_000
 /** Timeout for opening a WebSocket to the leader. Kept short, as the leader may change after an election timeout. */
 const relayHandshakeTimeoutMs = 2000
 
@@ -29,13 +28,13 @@ export class LeaderCalls implements LeaderRelay {
   readonly #env: IoEnv
   readonly #keys: KeyReadWriter
   readonly #leaderOf: () => MemberContext | undefined
-  readonly #agent: Agent
+  readonly #client: CallClient
 
   /** @param leaderOf returns the current leader, as far as this manager knows. */
   constructor(env: IoEnv, keys: KeyReadWriter, leaderOf: () => MemberContext | undefined) {
     this.#env = env
     this.#keys = keys
-    this.#agent = keepAliveAgent(env, idleTimeoutMs)
+    this.#client = new CallClient(env)
     this.#leaderOf = leaderOf
   }
 
@@ -43,20 +42,13 @@ export class LeaderCalls implements LeaderRelay {
    * Calls the leader, for this manager or on behalf of `origin`.
    * @throws {SwarmError} the leader's error; Unavailable if there is no leader, or if this node was demoted.
    */
-  async call(
-    name: string,
-    args: unknown,
-    origin?: Pick<Caller, 'identity' | 'remoteAddress'>,
-  ): Promise<unknown> {
-    const { address, tls } = this.#leader()
+  async call<Request extends TSchema, Reply extends TSchema>(
+    call: Call<Request, Reply>,
+    request: Spec<Request>,
+    origin?: Origin,
+  ): Promise<Spec<Reply>> {
     try {
-      const { result } = await callNode(this.#env, address, name, args, {
-        tls,
-        timeoutMs: forwardTimeoutMs,
-        agent: this.#agent,
-        origin,
-      })
-      return result
+      return await this.#callee().call(call, request, origin && { origin })
     } catch (error) {
       // If this node was just demoted, the leader may reject the call before we have heard of the demotion.
       const isDemoted = origin === undefined && errorText(error).includes(managersOnlyText)
@@ -67,27 +59,45 @@ export class LeaderCalls implements LeaderRelay {
   }
 
   async dialSessions(): Promise<Connection> {
-    return webSocketConnection(await this.#dial(relayPath))
+    const { address, tls } = this.#leader()
+    return webSocketConnection(
+      await openSocket(this.#env, address, relayPath, { tls, timeoutMs: relayHandshakeTimeoutMs }),
+    )
   }
 
-  logs(request: LogRequest, signal: AbortSignal): AsyncIterable<LogBatch> {
-    return readLogs(() => this.#dial(logsPath), request, signal)
+  /**
+   * Streams logs from the leader until `signal` aborts. Connects only on the first read.
+   * @throws {SwarmError} the errors of the leader's `Dispatcher.logs`; Unavailable if there is no leader, or the
+   * connection to it breaks.
+   */
+  async *logs({ selector, options, starts }: LogRequest, signal: AbortSignal): AsyncIterable<LogBatch> {
+    const request = { selector, options, starts: encodeLogStarts(starts) }
+    try {
+      const { output } = await this.#callee().open(logsCall, request, { signal })
+      for await (const frame of output as AsyncIterable<Buffer>) yield decodeLogFrame(frame)
+    } catch (error) {
+      if (signal.aborted) return
+      throw hasCode(error, 'DeadlineExceeded')
+        ? clusterError('Unavailable', 'the leader does not answer')
+        : error
+    }
   }
 
   close(): void {
-    this.#agent.destroy()
+    this.#client.close()
+  }
+
+  #callee(): Callee {
+    const { nodeId, address, tls } = this.#leader()
+    const peer = managerPeer(this.#env, address, { tls })
+    return this.#client.to({ ...peer, id: `${nodeId} ${peer.id}`, idleMs })
   }
 
   /** Returns the leader's address, and TLS options that fail the connection if a different node answers there. */
-  #leader(): { readonly address: HostPort; readonly tls: ConnectionOptions } {
+  #leader(): { readonly nodeId: string; readonly address: HostPort; readonly tls: ConnectionOptions } {
     const { nodeId = '', addr = '' } = this.#leaderOf() ?? {}
     const address = parseHostPort(addr, defaultClusterPort)
     if (address === undefined || address.host === '') throw clusterError('Unavailable', noLeaderText)
-    return { address, tls: nodeTlsOptions(this.#keys.credentials, nodeId) }
-  }
-
-  async #dial(path: string): Promise<WebSocket> {
-    const { address, tls } = this.#leader()
-    return openSocket(this.#env, address, path, { tls, timeoutMs: relayHandshakeTimeoutMs })
+    return { nodeId, address, tls: nodeTlsOptions(this.#keys.credentials, nodeId) }
   }
 }

@@ -1,32 +1,31 @@
-import { Type } from 'typebox'
+import type { TSchema } from 'typebox'
 import { nodeTlsOptions, type KeyReadWriter, type NodeIdentity } from '../ca/index.js'
 import type { IoEnv } from '../env/io.js'
+import { taskAssignment } from '../manager/dispatcher/assignment-set.js'
+import { applyForwarded } from '../manager/forwarding-control.js'
+import { noLeaderText, repeatable } from '../manager/leader-access.js'
 import type { Manager } from '../manager/manager.js'
 import { clusterError } from '../model/errors.js'
-import { Shape } from '../model/shape.js'
-import { applyForwarded } from '../manager/forwarding-control.js'
-import { repeatable } from '../manager/leader-access.js'
+import type { LogBatch } from '../model/logs.js'
+import type { Spec } from '../model/spec/index.js'
+import {
+  certificateCall,
+  joinRaftCall,
+  leaveRaftCall,
+  logsCall,
+  probeCall,
+  reachabilityCall,
+  rootCaCall,
+  tunnelCall,
+  writeCall,
+} from '../wire/calls/manager-calls.js'
+import { decodeLogStarts, encodeLogFrame } from '../wire/index.js'
+import { CallClient, handle, handleStream, type Call, type Caller, type Handler } from '../wire/rpc/index.js'
 import { defaultClusterPort, parseHostPort } from './addresses.js'
-import { attachmentHandlers } from './attachments/calls.js'
-import { certificateCall, rootCaCall } from './certificates.js'
-import { callNode, type Caller } from './cluster-port/cluster-calls.js'
-import type { CallHandler } from './cluster-port/cluster-server.js'
+import { attachmentCalls } from './attachments/calls.js'
+import { managerPeer } from './cluster-port/connect.js'
 import { discover, discoverCall } from './discovery/calls.js'
 import type { LeaderCalls } from './leader-calls.js'
-import { joinRaftCall, leaveRaftCall, probeCall } from './raft-membership.js'
-import { managersOnlyText } from './refusals.js'
-
-/** Asks the leader which managers it can reach. */
-export const reachabilityCall = 'reachability'
-
-/** Asks the leader to make a node open a tunnel to the calling manager. */
-export const tunnelCall = 'open-tunnel'
-const tunnelShape = new Shape(
-  Type.Object({ nodeId: Type.String(), tunnelId: Type.String(), purpose: Type.String() }),
-)
-
-/** Forwards an API write from a follower to the leader. */
-export const writeCall = 'write'
 
 interface ManagerCallOptions {
   readonly keys: KeyReadWriter
@@ -36,102 +35,104 @@ interface ManagerCallOptions {
   readonly leader: LeaderCalls
 }
 
-type LeaderHandler = (args: unknown, caller: Caller, manager: Manager) => Promise<unknown>
+/** Returns a handler that runs only on the leader. */
+type OnLeader = <Request extends TSchema, Reply extends TSchema>(
+  call: Call<Request, Reply>,
+  run: (request: Spec<Request>, manager: Manager, caller: Caller) => Spec<Reply> | Promise<Spec<Reply>>,
+) => Handler
 
-/** Returns the handlers of the calls that managers serve, by call name. */
-export function managerCalls(env: IoEnv, options: ManagerCallOptions): ReadonlyMap<string, CallHandler> {
-  const { keys, identity } = options
-  const onLeader = (name: string, handler: LeaderHandler): [string, CallHandler] => [
-    name,
-    leaderOnly(options, name, handler),
-  ]
-  return new Map<string, CallHandler>([
-    [probeCall, () => Promise.resolve({ nodeId: identity.nodeId })],
-    onLeader(rootCaCall, (_args, _caller, manager) =>
-      Promise.resolve({ rootPem: manager.caServer.rootPem() }),
-    ),
-    onLeader(certificateCall, async (args, caller, manager) => ({
-      ...(await repeatable(() => manager.caServer.issue(args, caller.identity))),
-      managers: manager.dispatcher.managers,
+/** Returns the handlers of the calls that managers serve. */
+export function managerCalls(env: IoEnv, options: ManagerCallOptions): readonly Handler[] {
+  const { keys, identity, running } = options
+  const onLeader = leaderOnly(options)
+  return [
+    handle(probeCall, () => ({ nodeId: identity.nodeId })),
+    onLeader(rootCaCall, (_request, { caServer }) => ({ rootPem: caServer.rootPem() })),
+    onLeader(certificateCall, async (request, { caServer, dispatcher }, caller) => ({
+      ...(await repeatable(() => caServer.issue(request, caller.identity))),
+      managers: dispatcher.managers,
     })),
-    onLeader(joinRaftCall, (args, caller, manager) =>
-      repeatable(() =>
-        manager.members.join(args, voterOf(caller), (addr, nodeId) => probe(env, keys, addr, nodeId)),
-      ),
-    ),
-    onLeader(leaveRaftCall, (_args, caller, manager) =>
-      repeatable(() => manager.resign(managerOf(caller).identity.nodeId)),
-    ),
-    onLeader(writeCall, (args, caller, manager) => {
-      managerOf(caller)
-      return applyForwarded(manager.controlFor, args)
+    onLeader(joinRaftCall, (request, { members }, caller) => {
+      const member = { identity: nodeOf(caller), remoteAddress: caller.remoteAddress }
+      return repeatable(() => members.join(request, member, (addr, nodeId) => probe(env, keys, addr, nodeId)))
     }),
-    onLeader(tunnelCall, (args, caller, manager) => {
-      const { nodeId } = managerOf(caller).identity
-      if (!tunnelShape.validate(args)) throw clusterError('InvalidArgument', 'malformed request for a tunnel')
-      return Promise.resolve(manager.openTunnel(args, nodeId))
+    onLeader(leaveRaftCall, async (_request, manager, caller) => {
+      await repeatable(() => manager.resign(nodeOf(caller).nodeId))
+      return null
     }),
-    ...Object.entries(attachmentHandlers).map(([name, handler]) =>
-      onLeader(name, (args, caller, manager) => handler(manager, memberOf(caller).nodeId, args)),
-    ),
-    onLeader(discoverCall, async (args, caller, manager) => {
-      const { nodeId } = memberOf(caller)
+    onLeader(writeCall, async (write, { controlFor }) => ({
+      result: await applyForwarded(controlFor, write),
+    })),
+    onLeader(tunnelCall, (request, manager, caller) => {
+      manager.openTunnel(request, nodeOf(caller).nodeId)
+      return null
+    }),
+    onLeader(discoverCall, async (request, manager, caller) => {
       // Confirm leadership first. A deposed leader's stale store could grant access for a task that has since ended.
       await repeatable(() => manager.readBarrier())
-      return discover(manager, nodeId, args)
+      return discover(manager, nodeOf(caller).nodeId, request)
     }),
-    onLeader(reachabilityCall, (_args, caller, manager) => {
-      managerOf(caller)
-      return Promise.resolve(manager.members.reachabilities())
+    onLeader(reachabilityCall, (_request, { members }) => members.reachabilities()),
+    handleStream(logsCall, async ({ starts, ...request }, { signal }) => {
+      const dispatcher = running()?.dispatcher
+      if (dispatcher === undefined) throw clusterError('Unavailable', noLeaderText)
+      const batches = dispatcher.logs({ ...request, starts: decodeLogStarts(starts) }, signal)
+      return { reply: null, output: logFrames(batches) }
     }),
-  ])
+    ...attachmentHandlers(onLeader),
+  ]
 }
 
-/** Wraps a handler so that it runs only on the leader. A follower forwards the call, unless it was already forwarded. */
-function leaderOnly(
-  { running, leader }: ManagerCallOptions,
-  name: string,
-  handler: LeaderHandler,
-): CallHandler {
-  return async (args, caller) => {
-    const here = running()
-    if (here?.isLeading === true) return handler(args, caller, here)
-    if (caller.isForwarded) {
-      throw clusterError('Unavailable', `more than one redirect to leader from: ${caller.remoteAddress}`)
-    }
-    const { identity, remoteAddress } = caller
-    return leader.call(name, args, { identity, remoteAddress })
-  }
+/** A node can access only the attachments of its own containers. */
+function attachmentHandlers(onLeader: OnLeader): readonly Handler[] {
+  const { find, attach, rename, detach, list } = attachmentCalls
+  return [
+    onLeader(find, ({ network }, { attachments }) => attachments.find(network)),
+    onLeader(attach, async (request, { attachments, view }, caller) =>
+      taskAssignment(view, await attachments.attach({ ...request, nodeId: nodeOf(caller).nodeId })),
+    ),
+    onLeader(rename, async ({ id, containerId, names }, { attachments }, caller) => {
+      await attachments.rename(nodeOf(caller).nodeId, id, containerId, names)
+      return null
+    }),
+    onLeader(detach, async ({ id }, { attachments }, caller) => {
+      await attachments.detach(nodeOf(caller).nodeId, id)
+      return null
+    }),
+    onLeader(list, ({ containerId }, { attachments, view }, caller) =>
+      attachments.list(nodeOf(caller).nodeId, containerId).map((task) => taskAssignment(view, task)),
+    ),
+  ]
 }
 
-/** Returns the caller's identity. Throws unless the caller is a manager or a worker. */
-function memberOf({ identity }: Caller): NodeIdentity {
-  if (identity === undefined || identity.role === 'witness') {
-    throw clusterError('PermissionDenied', 'Permission denied: only nodes of the swarm may do that')
-  }
+/** A follower forwards the call to the leader, unless it was already forwarded. */
+function leaderOnly({ running, leader }: ManagerCallOptions): OnLeader {
+  return (call, run) =>
+    handle(call, (request, { caller }) => {
+      const here = running()
+      if (here?.isLeading === true) return run(request, here, caller)
+      const { identity, remoteAddress, isForwarded } = caller
+      if (isForwarded)
+        throw clusterError('Unavailable', `more than one redirect to leader from: ${remoteAddress}`)
+      return leader.call(call, request, { ...(identity && { identity }), remoteAddress })
+    })
+}
+
+/** Returns the caller of a call that is not open to anyone. */
+function nodeOf({ identity }: Caller): NodeIdentity {
+  if (identity === undefined) throw new TypeError('the call has no authenticated caller')
   return identity
 }
 
-/** Returns the caller. Throws unless it is a manager or a witness, the only roles that can be Raft members. */
-function voterOf(caller: Caller): { readonly identity: NodeIdentity; readonly remoteAddress: string } {
-  const { identity, remoteAddress } = caller
-  return identity?.role === 'witness' ? { identity, remoteAddress } : managerOf(caller)
-}
-
-function managerOf(caller: Caller): { readonly identity: NodeIdentity; readonly remoteAddress: string } {
-  const { identity, remoteAddress } = caller
-  if (identity?.role !== 'manager') {
-    throw clusterError('PermissionDenied', managersOnlyText)
-  }
-  return { identity, remoteAddress }
+async function* logFrames(batches: AsyncIterable<LogBatch>): AsyncIterable<Buffer> {
+  for await (const batch of batches) yield encodeLogFrame({ subscriptionId: '', ...batch })
 }
 
 /** Rejects unless the node `nodeId` responds at `addr`. */
 async function probe(env: IoEnv, keys: KeyReadWriter, addr: string, nodeId: string): Promise<void> {
   const address = parseHostPort(addr, defaultClusterPort)
   if (address === undefined) throw clusterError('InvalidArgument', `malformed address ${addr}`)
-  const tls = nodeTlsOptions(keys.credentials, nodeId)
-  const { result } = await callNode(env, address, probeCall, {}, { tls, maxResponseBytes: 1024 })
-  const responder = typeof result === 'object' && result !== null && 'nodeId' in result ? result.nodeId : ''
-  if (responder !== nodeId) throw clusterError('FailedPrecondition', `another node answers at ${addr}`)
+  const peer = managerPeer(env, address, { tls: nodeTlsOptions(keys.credentials, nodeId) })
+  const responder = await new CallClient(env).to(peer).call(probeCall, null)
+  if (responder.nodeId !== nodeId) throw clusterError('FailedPrecondition', `another node answers at ${addr}`)
 }

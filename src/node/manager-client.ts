@@ -1,4 +1,5 @@
-import type { WebSocket } from 'ws'
+import type { TLSSocket } from 'node:tls'
+import type { TSchema } from 'typebox'
 import {
   certificateIdentity,
   clientTlsOptions,
@@ -6,15 +7,20 @@ import {
   peerIdentity,
   type KeyReadWriter,
 } from '../ca/index.js'
+import { withDeadline } from '../env/deadline.js'
 import type { IoEnv } from '../env/io.js'
-import { webSocketConnection, type Connection, type IssuedCertificate } from '../wire/index.js'
+import type { Spec } from '../model/spec/index.js'
+import { certificateCall, type IssuedCertificate } from '../wire/calls/manager-calls.js'
+import { webSocketConnection, type Connection } from '../wire/index.js'
+import { CallClient, type Call, type Callee, type CallOptions } from '../wire/rpc/index.js'
 import { formatHostPort, type HostPort } from './addresses.js'
-import { askForRoot, certificateCall, certificateTimeoutMs, readIssued } from './certificates.js'
-import { callNode, type CallOptions } from './cluster-port/cluster-calls.js'
+import { askForRoot } from './certificates.js'
+import { connectForCalls, managerPeer, tunnelPath, type ConnectOptions } from './cluster-port/connect.js'
 import { openSocket } from './cluster-port/open-socket.js'
 import { Remotes, type WeightedManager } from './remotes.js'
 
 export const sessionPath = '/session'
+const tunnelTimeoutMs = 5000
 
 /** The manager that runs on this node. */
 export interface OwnManager {
@@ -34,6 +40,7 @@ export class ManagerClient {
   readonly #env: IoEnv
   readonly #keys: KeyReadWriter
   readonly #nodeId: string
+  readonly #client: CallClient
   readonly #onForeignRoot: (rootPem: string) => void
 
   /**
@@ -48,6 +55,7 @@ export class ManagerClient {
   ) {
     this.#env = env
     this.#keys = keys
+    this.#client = new CallClient(env)
     this.#nodeId = certificateIdentity(keys.certificate).nodeId
     this.remotes = new Remotes(env, managers)
     this.#onForeignRoot = onForeignRoot
@@ -57,18 +65,23 @@ export class ManagerClient {
    * Sends a call to the leader through any manager, trying the managers in turn until one responds.
    * @throws {SwarmError} the error in the response, or Unavailable if no manager responded.
    */
-  call(
-    name: string,
-    args: unknown,
-    { othersOnly = false, ...options }: Partial<CallOptions> & { readonly othersOnly?: boolean } = {},
-  ): Promise<unknown> {
+  call<Request extends TSchema, Reply extends TSchema>(
+    call: Call<Request, Reply>,
+    request: Spec<Request>,
+    { othersOnly = false, ...options }: CallOptions & { readonly othersOnly?: boolean } = {},
+  ): Promise<Spec<Reply>> {
     return this.remotes.ask(
-      async (address) => {
-        const tls = clientTlsOptions(this.#keys.credentials)
-        return (await callNode(this.#env, this.#reachable(address), name, args, { tls, ...options })).result
-      },
+      (address) => this.calleeAt(address).call(call, request, options),
       () => (othersOnly ? this.remotes.pick(this.#nodeId) : this.#pick()),
     )
+  }
+
+  /** Returns the means to call one manager. */
+  calleeAt(
+    address: HostPort,
+    options: ConnectOptions = { tls: clientTlsOptions(this.#keys.credentials) },
+  ): Callee {
+    return this.#client.to(managerPeer(this.#env, this.#reachable(address), options))
   }
 
   /**
@@ -80,8 +93,7 @@ export class ManagerClient {
     const own = this.own?.issue(csrPem)
     if (own !== undefined) return own
     const { credentials } = this.#keys
-    const options: CallOptions = {
-      timeoutMs: certificateTimeoutMs,
+    const options: ConnectOptions = {
       tls: lenientTlsOptions(clientTlsOptions(credentials)),
       verify: (socket) => {
         if (socket.authorized) return
@@ -90,7 +102,10 @@ export class ManagerClient {
         if (peer?.role !== 'manager' || !isKnown) throw new Error('this node does not know it as a manager')
       },
     }
-    return readIssued(await this.call(certificateCall, { csrPem }, options))
+    return this.remotes.ask(
+      (address) => this.calleeAt(address, options).call(certificateCall, { csrPem }),
+      () => this.#pick(),
+    )
   }
 
   /** Opens the connection for a session. @throws {Error} if the manager does not respond, or refuses. */
@@ -99,7 +114,8 @@ export class ManagerClient {
     if (address === undefined) throw new Error('no manager is known')
     const addr = formatHostPort(address)
     try {
-      const socket = await this.open(address, sessionPath, timeoutMs)
+      const tls = clientTlsOptions(this.#keys.credentials)
+      const socket = await openSocket(this.#env, this.#reachable(address), sessionPath, { tls, timeoutMs })
       this.remotes.succeeded(addr)
       // When the session ends, for any reason, mark this manager as failed so that the next session prefers another.
       socket.once('close', () => this.remotes.failed(addr))
@@ -112,10 +128,13 @@ export class ManagerClient {
     }
   }
 
-  /** Opens a WebSocket to one path of the given manager. */
-  open(address: HostPort, path: string, timeoutMs: number): Promise<WebSocket> {
+  /** Opens the tunnel that the manager at `address` has asked for. @throws {Error} if the connection fails. */
+  openTunnel(address: HostPort, tunnelId: string): Promise<TLSSocket> {
+    const path = `${tunnelPath}?${encodeURIComponent(tunnelId)}`
     const tls = clientTlsOptions(this.#keys.credentials)
-    return openSocket(this.#env, this.#reachable(address), path, { tls, timeoutMs })
+    return withDeadline(this.#env, tunnelTimeoutMs, (signal) =>
+      connectForCalls(this.#env, this.#reachable(address), path, { tls }, signal),
+    )
   }
 
   /**

@@ -4,16 +4,18 @@ import { Manager, noLeaderText } from '../manager/manager.js'
 import { clusterError, errorText } from '../model/errors.js'
 import type { Recovery } from '../manager/bootstrap.js'
 import type { Cluster } from '../model/objects.js'
+import { hostnameOf } from '../store/local-images.js'
 import type { Store } from '../store/store.js'
+import { reachabilityCall, tunnelCall, writeCall } from '../wire/calls/manager-calls.js'
+import type { CalleeOf } from '../wire/rpc/index.js'
 import type { NodeImages } from '../worker/transfer/index.js'
 import type { HostPort } from './addresses.js'
 import { bind } from './cluster-port/bind.js'
-import { certificateCall } from './certificates.js'
 import { ClusterServer } from './cluster-port/cluster-server.js'
 import type { Bootstrap } from './bootstrap.js'
 import { hostProbeOf } from './host-probes.js'
 import { LeaderCalls } from './leader-calls.js'
-import { managerCalls, reachabilityCall, tunnelCall, writeCall } from './manager-calls.js'
+import { managerCalls } from './manager-calls.js'
 import { managerSockets } from './manager-sockets.js'
 import { Replica, type ReplicaOptions } from './replica.js'
 import type { SavedNodeState, SwarmDirectory } from './state-file.js'
@@ -41,7 +43,7 @@ export interface ManagerServerOptions {
 export class ManagerServer {
   readonly manager: Manager
   readonly replica: Replica
-  readonly tunnels: Tunnels
+  readonly calleeOf: CalleeOf
   /** The node's state, with the assigned port if the user asked for port 0. */
   readonly state: SavedNodeState
   /** The address at which this node's own agent connects to this manager. */
@@ -56,14 +58,14 @@ export class ManagerServer {
     port: {
       readonly server: ClusterServer
       readonly leader: LeaderCalls
-      readonly tunnels: Tunnels
+      readonly calleeOf: CalleeOf
       readonly state: SavedNodeState
       readonly listen: HostPort
     },
   ) {
     this.manager = manager
     this.replica = replica
-    this.tunnels = port.tunnels
+    this.calleeOf = port.calleeOf
     this.state = port.state
     this.ownAddress = ownAddress(port.listen)
     this.#server = port.server
@@ -89,8 +91,8 @@ export class ManagerServer {
       else await leader.call(tunnelCall, request)
     })
     const server = new ClusterServer(env, identity.clusterId, keys.credentials, {
-      sockets: managerSockets(env, running, tunnels),
-      expiredMayCall: new Set([certificateCall]),
+      sockets: managerSockets(env, running),
+      acceptTunnel: (socket, tunnelId, node) => tunnels.accept(socket, tunnelId, node),
       calls: managerCalls(env, { keys, identity, leader, running: () => running()?.manager }),
       roleOf: (node, certificate) => {
         const here = running()
@@ -102,13 +104,17 @@ export class ManagerServer {
       await options.onBound(state)
       const isBootstrapping = bootstrap !== undefined
       const replica = await Replica.open(env, directory, { ...options, state, isBootstrapping })
-      const manager = newManager(env, replica, { leader, tunnels }, { ...options, state })
+      const calleeOf: CalleeOf = (nodeId) => {
+        const node = replica.store.view.nodes.get(nodeId)
+        return tunnels.calleeOf(nodeId, node === undefined ? nodeId : hostnameOf(node))
+      }
+      const manager = newManager(env, replica, { leader, calleeOf }, { ...options, state })
       followUnlockKey(env, replica.store, keys)
       replica.connect()
       replica.raft.onLeadershipChange(({ isLeader }) => manager.onLeadership(isLeader))
       if (replica.raft.leadership.isLeader) manager.onLeadership(true)
       manager.onRolesChanged((nodeIds) => server.recheck(nodeIds))
-      started = new ManagerServer(manager, replica, { server, leader, tunnels, state, listen })
+      started = new ManagerServer(manager, replica, { server, leader, calleeOf, state, listen })
       return started
     } catch (error) {
       await server.close()
@@ -129,7 +135,7 @@ export class ManagerServer {
 
   /** Asks the leader which managers it can reach. Calls the leader directly, because other managers may be down. */
   async learnReachabilities(): Promise<void> {
-    this.manager.members.learnReachabilities(await this.#leader.call(reachabilityCall, {}))
+    this.manager.members.learnReachabilities(await this.#leader.call(reachabilityCall, null))
   }
 
   get stopped(): AbortSignal {
@@ -137,8 +143,8 @@ export class ManagerServer {
   }
 
   /** Lists the endpoints served on the manager's cluster port. */
-  get paths(): readonly string[] {
-    return this.#server.paths
+  get routes(): readonly string[] {
+    return this.#server.routes
   }
 
   useCredentials({ credentials }: KeyReadWriter): void {
@@ -162,7 +168,7 @@ export class ManagerServer {
 function newManager(
   env: IoEnv,
   replica: Replica,
-  { leader, tunnels }: { readonly leader: LeaderCalls; readonly tunnels: Tunnels },
+  { leader, calleeOf }: { readonly leader: LeaderCalls; readonly calleeOf: CalleeOf },
   {
     keys,
     identity,
@@ -184,13 +190,13 @@ function newManager(
     },
     newCluster: bootstrap?.newCluster,
     recovery,
-    openTunnel: (nodeId, purpose) => tunnels.open(nodeId, purpose),
+    calleeOf,
     findLocalNetwork,
     images,
     events: replica.events,
-    forward: (write) => {
-      if (replica.leader === undefined) return Promise.reject(clusterError('Unknown', noLeaderText))
-      return leader.call(writeCall, write)
+    forward: async (write) => {
+      if (replica.leader === undefined) throw clusterError('Unknown', noLeaderText)
+      return (await leader.call(writeCall, write)).result
     },
     leader,
     credentials: () => keys.credentials,

@@ -1,4 +1,3 @@
-import type { WebSocket } from 'ws'
 import type { Env } from '../env/env.js'
 import type { Manager } from '../manager/manager.js'
 import { PeerClose } from '../raft/transport/index.js'
@@ -6,12 +5,10 @@ import { asksForLogs, CloseCode, maxManagerMessageBytes, webSocketConnection } f
 import type { SocketRoute } from './cluster-port/cluster-server.js'
 import { maxWitnessFrameBytes, sessionCost, witnessCost } from './cluster-port/costs.js'
 import { relayPath } from './leader-calls.js'
-import { logsPath, serveLogs } from './log-relay.js'
 import { peerConnection } from './cluster-port/peer-socket.js'
 import { raftPath } from './raft-dial.js'
 import { sessionPath } from './manager-client.js'
 import type { Replica } from './replica.js'
-import { tunnelPath, type Tunnels } from './tunnels.js'
 
 const startingText = 'this manager is starting'
 /**
@@ -26,16 +23,10 @@ const maxUnreadBytes = 64 * 1024
 type FindServer = () => { readonly manager: Manager; readonly replica: Replica } | undefined
 
 /** WebSockets that other nodes can open on a manager's port, by path. */
-export function managerSockets(
-  env: Env,
-  running: FindServer,
-  tunnels: Tunnels,
-): ReadonlyMap<string, SocketRoute> {
+export function managerSockets(env: Env, running: FindServer): ReadonlyMap<string, SocketRoute> {
   return new Map([
     [sessionPath, sessionRoute(env, running)],
     [relayPath, relayRoute(running)],
-    [logsPath, logsRoute(env, running)],
-    [tunnelPath, { roles: ['manager', 'worker'], accept: (socket, peer) => tunnels.accept(socket, peer) }],
     [raftPath, raftRoute(running)],
   ])
 }
@@ -62,28 +53,13 @@ function sessionRoute(env: Env, running: FindServer): SocketRoute {
 
 /** The WebSocket route over which followers relay their agents' sessions to the leader. */
 function relayRoute(running: FindServer): SocketRoute {
-  return managersOnly(running, (socket, manager) =>
-    manager.dispatcher.acceptRelay(webSocketConnection(socket)),
-  )
-}
-
-function logsRoute(env: Env, running: FindServer): SocketRoute {
-  return managersOnly(running, (socket, { dispatcher }) =>
-    serveLogs(env, socket, (request, signal) => dispatcher.logs(request, signal)),
-  )
-}
-
-function managersOnly(
-  running: FindServer,
-  accept: (socket: WebSocket, manager: Manager) => void,
-): SocketRoute {
   return {
     roles: ['manager'],
     maxMessageBytes: maxManagerMessageBytes,
     accept: (socket) => {
       const manager = running()?.manager
       if (manager === undefined) socket.close(CloseCode.NotLeader, startingText)
-      else accept(socket, manager)
+      else manager.dispatcher.acceptRelay(webSocketConnection(socket))
     },
   }
 }

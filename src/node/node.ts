@@ -1,4 +1,3 @@
-import type { Duplex } from 'node:stream'
 import { certificateIdentity, parseUnlockKey, type KeyReadWriter } from '../ca/index.js'
 import { abortable } from '../env/abortable.js'
 import { backoffMs } from '../env/backoff.js'
@@ -11,6 +10,7 @@ import type { Manager } from '../manager/manager.js'
 import { SwarmError, errorText, hasCode } from '../model/errors.js'
 import type { StopScope } from '../model/node-absence.js'
 import type { SwarmInitRequest, SwarmJoinRequest } from '../model/spec/index.js'
+import type { Callee } from '../wire/rpc/index.js'
 import { currentAddresses } from './addresses.js'
 import type { ContainerAttachments } from './attachments/container-attachments.js'
 import type { Backup } from './backup/backup.js'
@@ -125,9 +125,9 @@ export class Node {
     return manager
   }
 
-  /** Connects to another node's engine. @throws {SwarmError} Unavailable. */
-  async connectToEngine(nodeId: string, purpose: string): Promise<Duplex> {
-    return this.#server().tunnels.open(nodeId, purpose)
+  /** @throws {SwarmError} Unavailable if this node is not a manager. */
+  calleeOf(nodeId: string): Callee {
+    return this.#server().calleeOf(nodeId)
   }
 
   /**

@@ -1,25 +1,15 @@
-import Value from 'typebox/value'
-import Type from 'typebox'
 import { backoffMs } from '../env/backoff.js'
 import { sleep, type Env } from '../env/env.js'
 import { latestClusterVersion } from '../model/cluster-version.js'
 import { errorText, isTransient, hasCode } from '../model/errors.js'
 import { memberRemovedText } from '../raft/transport/connection.js'
-
-/** The RPC that a manager calls to join Raft, or to report its new address. */
-export const joinRaftCall = 'join-raft'
-/** The RPC that a manager calls when it leaves the swarm, to be demoted and removed from Raft. */
-export const leaveRaftCall = 'leave-raft'
-/** The RPC that returns the ID of the node listening at an address. */
-export const probeCall = 'probe'
-
-const ResponseSchema = Type.Object({ addr: Type.String() })
+import { joinRaftCall, leaveRaftCall } from '../wire/calls/manager-calls.js'
+import type { Callee } from '../wire/rpc/index.js'
 
 const backoff = { firstMs: 100, maxMs: 5000 }
 
-/** How long a leaving manager retries its removal from Raft, and the timeout of each attempt. */
+/** How long a leaving manager retries its removal from Raft. */
 const leaveTimeoutMs = 12_000
-const leaveCallTimeoutMs = 4000
 
 /**
  * Asks the leader to add this manager to Raft with its current address. Retries until `signal` aborts.
@@ -35,21 +25,16 @@ export async function joinRaft(
     readonly isMember: () => boolean
     /** Delay before the first join request. It gives an existing Raft log time to load, in case we already joined. */
     readonly firstDelayMs: number
-    readonly callManagers: (name: string, args: unknown) => Promise<unknown>
+    readonly managers: Pick<Callee, 'call'>
   },
   signal: AbortSignal,
 ): Promise<{ readonly addr: string } | 'removed' | 'stopped'> {
-  const { memberId, addr, isMember, firstDelayMs, callManagers } = options
+  const { memberId, addr, isMember, firstDelayMs, managers } = options
   if (firstDelayMs > 0) await sleep(env, firstDelayMs, signal).catch(() => undefined)
   for (let failures = 1; !signal.aborted; failures++) {
     if (isMember()) return { addr }
     try {
-      const response = await callManagers(joinRaftCall, {
-        memberId,
-        addr,
-        clusterVersion: latestClusterVersion,
-      })
-      if (Value.Check(ResponseSchema, response)) return response
+      return await managers.call(joinRaftCall, { memberId, addr, clusterVersion: latestClusterVersion })
     } catch (error) {
       const text = errorText(error)
       if (text.includes(memberRemovedText)) return 'removed'
@@ -69,13 +54,13 @@ export async function joinRaft(
 export async function leaveRaft(
   env: Env,
   ready: () => Promise<void>,
-  callManagers: (name: string, timeoutMs: number) => Promise<unknown>,
+  managers: Pick<Callee, 'call'>,
 ): Promise<void> {
   const endMs = env.monotonicMs() + leaveTimeoutMs
   for (;;) {
     await ready()
     try {
-      await callManagers(leaveRaftCall, leaveCallTimeoutMs)
+      await managers.call(leaveRaftCall, null)
       return
     } catch (error) {
       // An earlier attempt already demoted this node, but its response was lost.

@@ -11,8 +11,6 @@ export const alreadyInSwarmText =
   'This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join another one.'
 
 /** The leader's error for a worker that makes a manager-only call. */
-export const managersOnlyText = 'Permission denied: only managers may do that'
-
 export const lockedText =
   'Swarm is encrypted and needs to be unlocked before it can be used. Please use "docker swarm unlock" to unlock it.'
 

@@ -1,4 +1,3 @@
-import type { Duplex } from 'node:stream'
 import type { Control } from '../manager/control/interface.js'
 import type { UsageSampler } from '../worker/agent/index.js'
 import type { PortMapping } from '../worker/dataplane/local-endpoint.js'
@@ -17,6 +16,7 @@ import type { NodeStatus } from '../node/status.js'
 import type { BackupRequest, Recovered, RecoverRequest, RestoreRequest } from '../node/recovery.js'
 import type { ClusterClock } from '../store/cluster-clock.js'
 import type { View } from '../store/store.js'
+import type { Callee } from '../wire/rpc/index.js'
 
 /** Everything that the HTTP routes need from the rest of the daemon. `src/node` provides it; route tests fake it. */
 export interface Backend {
@@ -91,12 +91,8 @@ export interface SwarmBackend {
    * `/events` and `/info` use this, because they must work without a leader.
    */
   localManager(): ManagerBackend | undefined
-  /**
-   * Opens a connection to another node's engine, for one request about a task's container.
-   * @param purpose describes the caller and the action, for that node's log.
-   * @throws {SwarmError} Unavailable if the node is unreachable, or this node is not a manager.
-   */
-  connectToEngine(nodeId: string, purpose: string): Promise<Duplex>
+  /** Returns the means to call a node. @throws {SwarmError} Unavailable if this node is not a manager. */
+  calleeOf(nodeId: string): Callee
   /** Measures the resource usage of this node and its tasks. Undefined outside a cluster. */
   readonly usage?: Pick<UsageSampler, 'sample' | 'diskSpace'> | undefined
   /** Attaches this node's standalone containers to cluster networks. Undefined outside a cluster. */

@@ -52,7 +52,7 @@ export function engineRoutes(app: FastifyInstance, { backend: { engine }, remote
         onRequest: async (request, reply) => {
           const call = remote.find(request.method, request.url)
           if (call === undefined) handOver(engine, request, reply)
-          else await remote.forward(call, request, reply)
+          else await remote.forward(call, reply)
         },
         handler: (_request, reply) => reply,
       })
@@ -117,7 +117,8 @@ export function acceptUpgrades(
     }
     const call = remote.find(request.method ?? '', path)
     if (call === undefined) engine.upgrade(request, socket, head, path, version)
-    else if (isAcceptable(() => remote.mustBeAllowed())) remote.upgrade(call, request, socket, head, version)
+    else if (isAcceptable(() => remote.mustBeAllowed()))
+      void remote.upgrade(call, request, socket, head, version)
     else readAgain(env, server, request, socket, head)
   })
 }

@@ -7,7 +7,6 @@ export {
   encodeMessage,
 } from './codec.js'
 export { CloseCode, closeReason, type Connection } from './connection.js'
-export { IssuedCertificateSchema, type IssuedCertificate } from './issued-certificate.js'
 export { checkJsonWeight, jsonWeight, maxJsonWeight } from './json-weight.js'
 export {
   decodeAgentLogFrame,
@@ -16,11 +15,9 @@ export {
   encodeLogFrame,
   encodeLogStarts,
   logFrameHeader,
-  LogStartsSchema,
   type LogFrame,
 } from './log-frame.js'
 export {
-  LogOptionsSchema,
   logMessageBytes,
   maxLogErrors,
   maxStatusTextLength,
@@ -49,5 +46,4 @@ export {
   type RelayedPeer,
   type RelayFrame,
 } from './relay-frame.js'
-export { tunnelStream, withoutFrames } from './tunnel-stream.js'
 export { wholeBuffer, webSocketConnection } from './web-socket-connection.js'

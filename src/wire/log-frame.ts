@@ -2,6 +2,7 @@ import { Type, type Static } from 'typebox'
 import type { LogBatch, LogPosition, LogSource, LogStart, LogStarts } from '../model/logs.js'
 import { SwarmError } from '../model/errors.js'
 import { Shape } from '../model/shape.js'
+import type { Spec } from '../model/spec/index.js'
 import { plain } from './bounds.js'
 import { checkJsonWeight } from './json-weight.js'
 
@@ -135,7 +136,7 @@ export function encodeLogStarts(starts: LogStarts): Static<typeof LogStartsSchem
   )
 }
 
-export function decodeLogStarts(starts: Static<typeof LogStartsSchema>): LogStarts {
+export function decodeLogStarts(starts: Spec<typeof LogStartsSchema>): LogStarts {
   return new Map(
     starts.map((start): [string, LogStart] => [
       start.taskId,

@@ -158,8 +158,8 @@ const LogSubscribeSchema = Type.Object({
 export type LogSubscribeMessage = Static<typeof LogSubscribeSchema>
 
 /**
- * Asks the node to open a tunnel, so that a manager can reach a task's container through the node's engine. The node
- * opens a WebSocket to the manager at `addr`, and presents `tunnelId` there.
+ * Asks the node to open a tunnel, on which a manager makes a call. The node connects to the manager at `addr`,
+ * and presents `tunnelId` there.
  */
 const TunnelSchema = Type.Object({
   type: Type.Literal('tunnel'),

@@ -4,19 +4,23 @@ import { connect } from 'node:net'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { clientTlsOptions, privateKeyPem } from '../../src/ca/index.js'
+import { clientTlsOptions, joinTlsOptions, privateKeyPem } from '../../src/ca/index.js'
 import { remoteHost } from '../../src/cli/migrate/port.js'
 import { epoch } from '../../src/model/data-format.js'
 import type { HostPort } from '../../src/node/addresses.js'
+import { managerPeer } from '../../src/node/cluster-port/connect.js'
+import { probeCall } from '../../src/wire/calls/manager-calls.js'
+import { CallClient } from '../../src/wire/rpc/index.js'
 import { stolenCredentials } from '../lib/attacker.js'
 import { TestCluster } from '../lib/cluster.js'
 import { DaemonProcess } from '../lib/daemon-process.js'
 import { eventually } from '../lib/eventually.js'
+import { callProtocol } from '../lib/fuzz/calls.js'
 import { allOf, fuzz } from '../lib/fuzz/fuzz.js'
 import { installGauges } from '../lib/fuzz/gauge.js'
 import { httpProtocol, type HttpSample } from '../lib/fuzz/http.js'
 import { streamAttacks } from '../lib/fuzz/stream-attacks.js'
-import { dialTls, handshakeProtocol, respondsOverTls } from '../lib/fuzz/tls.js'
+import { dialTls, handshakeProtocol } from '../lib/fuzz/tls.js'
 import { request } from '../lib/http-client.js'
 import { needs } from '../lib/needs.js'
 import { realEnv } from '../lib/real-env.js'
@@ -24,7 +28,6 @@ import { WitnessProcess } from '../lib/witness-process.js'
 import { newNode, newRoot } from '../unit/ca/helpers.js'
 import { aPlan } from '../unit/cli/migrate/fixture.js'
 
-const probe = { line: 'POST /call/probe', body: {} }
 const description = { Hostname: 'evil', Resources: { NanoCPUs: 1e9 } }
 const status = { state: 512, timestampMs: 0, message: 'started' }
 const session = [
@@ -35,17 +38,18 @@ const session = [
   { type: 'resync' },
 ]
 const samples: readonly HttpSample[] = [
-  probe,
-  ...['root-ca', 'find-network', 'attach-network', 'join-raft', 'write'].map((name) => ({
-    line: `POST /call/${name}`,
-    body: {},
-  })),
-  {
-    line: 'POST /call/certificate',
-    body: { token: 'SWMTKN-1-a-b', csr: '-----BEGIN CERTIFICATE REQUEST-----' },
-  },
+  { line: 'POST /call', body: {} },
   ...['/session', '/session', '/tunnel', '/raft'].map((path) => ({ line: `GET ${path}`, messages: session })),
 ]
+const calls = callProtocol({
+  probe: null,
+  'root-ca': null,
+  'find-network': { network: 'a' },
+  'attach-network': { containerId: 'a', network: 'a', addresses: [], names: ['a'] },
+  'join-raft': { memberId: 'a', addr: '127.0.0.1:1' },
+  write: { name: 'removeService', args: { id: 'a' }, localNetworks: {} },
+  certificate: { token: 'SWMTKN-1-a-b', csrPem: '-----BEGIN CERTIFICATE REQUEST-----' },
+})
 
 test('cluster ports withstand any input', { skip: needs('cli', 'schedstat') }, async (t) => {
   const { gaugeOf } = await installGauges(t)
@@ -61,14 +65,16 @@ test('cluster ports withstand any input', { skip: needs('cli', 'schedstat') }, a
     state: { listenAddr: '127.0.0.1:0' },
   })
   const handshake = await handshakeProtocol()
-  const calls = httpProtocol(samples)
+  const protocols = [httpProtocol(samples), calls]
   const onPort = (port: HostPort) => ({
     attacks: allOf(
       streamAttacks(() => ({ socket: connect(port) }), handshake),
-      streamAttacks(dialTls(port), calls, 'no flood'),
-      streamAttacks(dialTls(port, clientTlsOptions(stolen)), calls, 'no flood'),
+      ...[dialTls(port), dialTls(port, clientTlsOptions(stolen))].flatMap((dial) =>
+        protocols.map((protocol) => streamAttacks(dial, protocol, 'no flood')),
+      ),
     ),
-    serves: () => respondsOverTls(port, probe),
+    serves: () =>
+      new CallClient(realEnv).to(managerPeer(realEnv, port, { tls: joinTlsOptions() })).call(probeCall, null),
   })
 
   await fuzz(t, 'cluster port', {
@@ -106,13 +112,10 @@ test("the migration's sockets withstand any input", { skip: needs('schedstat') }
 
   // The cluster port has the same server, and gets the attacks of strangers.
   const step = { step: 'prepare', plan: aPlan() } as const
-  const calls = httpProtocol([
-    { line: 'POST /call/step', body: step },
-    { line: 'POST /call/inventory', body: { goal: 'undo', unlockKeys: ['SWMKEY-1-a'] } },
-  ])
+  const orders = callProtocol({ step, inventory: { goal: 'undo', unlockKeys: ['SWMKEY-1-a'], paths: [] } })
   await fuzz(t, 'migration port', {
     ...target,
-    attacks: streamAttacks(dialTls(port, clientTlsOptions(manager)), calls, 'no flood'),
+    attacks: streamAttacks(dialTls(port, clientTlsOptions(manager)), orders, 'no flood'),
     serves: () => remoteHost(realEnv, manager, 'm1', port).step(step),
   })
 

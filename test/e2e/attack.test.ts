@@ -3,6 +3,7 @@ import { readdirSync } from 'node:fs'
 import { after, before, describe, test } from 'node:test'
 import type { WebSocket } from 'ws'
 import { Attacker, closed, stolenCredentials } from '../lib/attacker.js'
+import { callBytes, callPreface } from '../lib/calls.js'
 import { TestCluster, type ClusterNode } from '../lib/cluster.js'
 import { eventually } from '../lib/eventually.js'
 import { evilHello as hello, floods } from '../lib/floods.js'
@@ -12,7 +13,7 @@ import { firstSeed, isSoak, seedCount } from '../sim/seeds.js'
 
 // `npm run attack` runs more seeds.
 
-const paths = ['/session', '/tunnel', '/raft', '/relay', '/logs', '/none']
+const paths = ['/session', '/tunnel', '/raft', '/relay', '/none']
 const calls = ['probe', 'root-ca', 'certificate', 'join-raft', 'write', 'attach-network', 'none']
 /** A file descriptor limit that is low enough for a hundred anonymous clients to exhaust it. */
 const openFiles = 200
@@ -130,7 +131,7 @@ describe('a swarm under attack keeps working', { skip: needs('cli') }, () => {
         attacker.hold()
         attacker.hold('\u0016\u0003\u0001')
         attacker.holdTls()
-        attacker.holdTls('POST /call/certificate HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n{')
+        attacker.holdTls(Buffer.concat([callPreface(), callBytes('certificate', '{').subarray(0, -1)]))
       }
       await Promise.all(paths.map((path) => attacker.open(path)))
     }),
@@ -139,12 +140,9 @@ describe('a swarm under attack keeps working', { skip: needs('cli') }, () => {
   test(
     'messages that are too long',
     byAll(async (attacker) => {
-      for (const path of ['/session', '/tunnel']) {
-        const socket = await attacker.open(path)
-        if (socket === undefined) continue
-        socket.send('x'.repeat(longest))
-        await closed(socket)
-      }
+      const socket = await attacker.open('/session')
+      socket?.send('x'.repeat(longest))
+      if (socket !== undefined) await closed(socket)
       const long = Buffer.alloc(9 * 1024 * 1024, 0x20)
       await attacker.call('write', long)
     }),

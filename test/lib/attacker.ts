@@ -7,10 +7,10 @@ import type { WebSocket } from 'ws'
 import { clientTlsOptions, type NodeCredentials } from '../../src/ca/index.js'
 import type { HostPort } from '../../src/node/addresses.js'
 import { joinCluster, type JoinTarget } from '../../src/node/certificates.js'
-import { callPrefix } from '../../src/node/cluster-port/cluster-calls.js'
 import { openSocket } from '../../src/node/cluster-port/open-socket.js'
 import { SwarmDirectory } from '../../src/node/state-file.js'
 import { realEnv } from './real-env.js'
+import { callBytes, callPreface } from './calls.js'
 
 /** Joins a node to the swarm, and returns its credentials for an attacker to use. */
 export async function stolenCredentials(target: JoinTarget): Promise<NodeCredentials> {
@@ -47,20 +47,14 @@ export class Attacker {
   }
 
   /** Connects with TLS, sends `text`, and keeps the connection open. */
-  holdTls(text = ''): Socket {
+  holdTls(text: string | Buffer = ''): Socket {
     return this.#keep(connectTls({ ...this.#address, ...this.#tls }), text)
   }
 
-  /** Makes a call with an arbitrary body, and waits until the manager closes the connection. */
-  async call(name: string, body: string | Buffer): Promise<void> {
-    const length = `Content-Length: ${Buffer.byteLength(body)}`
-    const socket = this.holdTls(
-      `POST ${callPrefix}${name} HTTP/1.1\r\nHost: a\r\nConnection: close\r\n${length}\r\n\r\n`,
-    )
-    socket.write(body)
-    // Drain the response, because the close is only seen after it.
-    socket.resume()
-    await closed(socket)
+  /** Makes a call with an arbitrary request, and hangs up when the manager replies. */
+  async call(name: string, request: string | Buffer): Promise<void> {
+    const socket = this.holdTls(Buffer.concat([callPreface(), callBytes(name, request)]))
+    await closed(socket.once('data', () => socket.destroy()))
   }
 
   /** Opens a WebSocket. Returns undefined if the manager refuses it. */
@@ -84,7 +78,7 @@ export class Attacker {
     return { ...(this.#credentials && clientTlsOptions(this.#credentials)), rejectUnauthorized: false }
   }
 
-  #keep(socket: Socket, text: string): Socket {
+  #keep(socket: Socket, text: string | Buffer): Socket {
     this.#held.add(socket)
     socket.on('error', () => undefined).once('close', () => this.#held.delete(socket))
     if (text !== '') socket.write(text)

@@ -1,5 +1,5 @@
 import { mkdtempSync, rmSync } from 'node:fs'
-import { Agent } from 'node:https'
+import { once } from 'node:events'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { WebSocket } from 'ws'
@@ -16,16 +16,19 @@ import type { Manager } from '../../src/manager/manager.js'
 import { latestClusterVersion } from '../../src/model/cluster-version.js'
 import { formatHostPort, type HostPort } from '../../src/node/addresses.js'
 import { joinCluster, type JoinTarget } from '../../src/node/certificates.js'
-import { callNode } from '../../src/node/cluster-port/cluster-calls.js'
+import { connectForCalls, managerPeer } from '../../src/node/cluster-port/connect.js'
 import { ClusterServer } from '../../src/node/cluster-port/cluster-server.js'
 import { bootstrapCluster, type Bootstrap } from '../../src/node/bootstrap.js'
 import { planInit } from '../../src/node/init-request.js'
 import { ManagerServer } from '../../src/node/manager-server.js'
 import { openSocket } from '../../src/node/cluster-port/open-socket.js'
-import { joinRaft, joinRaftCall, probeCall } from '../../src/node/raft-membership.js'
+import { joinRaft } from '../../src/node/raft-membership.js'
 import { Replica } from '../../src/node/replica.js'
 import { SwarmDirectory, type SavedNodeState } from '../../src/node/state-file.js'
 import { eventually } from './eventually.js'
+import { joinRaftCall, probeCall } from '../../src/wire/calls/manager-calls.js'
+import { CallClient, handle } from '../../src/wire/rpc/index.js'
+import { looseCall, managersReplying } from './calls.js'
 
 const anyPort = '127.0.0.1:0'
 
@@ -79,7 +82,7 @@ export class PortCluster {
         addr: advertiseAddr,
         isMember: () => run.isMemberAt(advertiseAddr),
         firstDelayMs: 0,
-        callManagers: (name, args) => peer.call(name, args),
+        managers: managersReplying((name, args) => peer.call(name, args)),
       },
       run.stopped,
     )
@@ -103,13 +106,13 @@ export class PortCluster {
     const { nodeId, clusterId } = peer.identity
     const server = new ClusterServer(this.#env, clusterId, peer.keys.credentials, {
       sockets: new Map(),
-      calls: new Map([[probeCall, () => Promise.resolve({ nodeId })]]),
+      calls: [handle(probeCall, () => ({ nodeId }))],
       roleOf: ({ role }) => role,
     })
     this.#closing.push(() => server.close())
     const addr = formatHostPort(await server.listen({ host: '127.0.0.1', port: 0 }))
     const memberId = newId(this.#env)
-    await peer.call(joinRaftCall, { memberId, addr, clusterVersion: latestClusterVersion })
+    await peer.call(joinRaftCall.name, { memberId, addr, clusterVersion: latestClusterVersion })
     return memberId
   }
 
@@ -178,8 +181,6 @@ export class ClusterPeer {
   readonly #address: HostPort
   readonly #keys: KeyReadWriter | undefined
   readonly #rootPem: string
-  /** Reuses connections, because the TLS handshake is most of a call's cost. */
-  readonly #agent = new Agent({ keepAlive: true })
 
   constructor(env: IoEnv, address: HostPort, keys?: KeyReadWriter, rootPem = '') {
     this.#env = env
@@ -209,8 +210,20 @@ export class ClusterPeer {
 
   /** @throws {SwarmError} the manager's error. */
   async call(name: string, args: unknown): Promise<unknown> {
-    const options = { tls: this.#tls(), agent: this.#agent }
-    return (await callNode(this.#env, this.#address, name, args, options)).result
+    const peer = managerPeer(this.#env, this.#address, { tls: this.#tls() })
+    return new CallClient(this.#env).to(peer).call(looseCall(name), args)
+  }
+
+  /** Opens a tunnel that nobody has asked for, and returns the manager's response. */
+  async offerTunnel(): Promise<string> {
+    const socket = await connectForCalls(
+      this.#env,
+      this.#address,
+      '/tunnel?a',
+      { tls: this.#tls() },
+      neverAborted,
+    )
+    return String(await once(socket, 'data').finally(() => socket.destroy()))
   }
 
   #tls() {

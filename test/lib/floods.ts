@@ -3,6 +3,7 @@ import type { WebSocket } from 'ws'
 import { epoch } from '../../src/model/data-format.js'
 import { encodeLogFrame } from '../../src/wire/index.js'
 import { closed, type Attacker } from './attacker.js'
+import { callBytes, callPreface } from './calls.js'
 
 /** Floods the leader with a worker's messages until `signal` aborts. */
 export type Flood = (attacker: Attacker, signal: AbortSignal) => Promise<void>
@@ -48,10 +49,9 @@ const saying = (message: string | Buffer, count: number, everyMs?: number) =>
 
 /** Makes calls continuously on ten keep-alive connections. */
 const calls: Flood = async (attacker, signal) => {
-  const body = '{"id":"none"}'
-  const call = `POST /call/detach-network HTTP/1.1\r\nHost: a\r\nContent-Length: ${body.length}\r\n\r\n${body}`
+  const call = callBytes('detach-network', '{"id":"none"}')
   const sockets = Array.from({ length: 10 }, () => {
-    const socket = attacker.holdTls(call)
+    const socket = attacker.holdTls(Buffer.concat([callPreface(), call]))
     return socket.on('data', () => (signal.aborted ? socket.destroy() : socket.write(call)))
   })
   await Promise.all(sockets.map(closed))

@@ -23,7 +23,7 @@ const rowsByCall: Readonly<Record<string, readonly (readonly string[])[]>> = {
   ],
   'src/routes/discovery.ts': [['discovery socket']],
   'src/routes/web-sockets.ts': [['API over a unix socket']],
-  // This server never listens. It gets its connections from the node's own tunnel to a manager.
+  // This server never listens. Its one connection is in memory.
   'src/worker/agent/engine-proxy.ts': [[]],
   // This server never listens. It only writes the OpenAPI document.
   'src/routes/openapi.ts': [[]],

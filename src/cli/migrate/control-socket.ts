@@ -2,12 +2,11 @@
 import { once } from 'node:events'
 import { rmSync } from 'node:fs'
 import { createServer, type IncomingMessage, type Server } from 'node:http'
-import Type from 'typebox'
+import Type, { type Static, type TSchema } from 'typebox'
 import { limitRequests } from '../../env/http-limits.js'
 import { errorText, SwarmError } from '../../model/errors.js'
 import { Shape } from '../../model/shape.js'
 import type { Coordinator } from './coordinator.js'
-import { checked } from './port.js'
 import { GoalSchema } from './protocol.js'
 import type { MigrationService } from './service.js'
 
@@ -54,4 +53,10 @@ async function readBody(request: IncomingMessage): Promise<unknown> {
     if (text.length > maxBodyBytes) throw new SwarmError('InvalidArgument', 'the request body is too long')
   }
   return text === '' ? undefined : JSON.parse(text)
+}
+
+/** @throws {SwarmError} InvalidArgument if the message does not match `shape`. */
+function checked<S extends TSchema>(shape: Shape<S>, value: unknown): Static<S> {
+  if (shape.validate(value)) return value
+  throw new SwarmError('InvalidArgument', `a message has an unknown format${shape.errors(value)}`)
 }

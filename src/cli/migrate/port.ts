@@ -1,19 +1,27 @@
 // The server and client that hosts use to talk to each other during a migration. Both sides authenticate with their
 // node certificates.
-import type { TSchema } from 'typebox'
+import type { TLSSocket } from 'node:tls'
 import {
   certificateIdentity,
   nodeTlsOptions,
   parseCertificate,
+  peerCertificate,
   type NodeCredentials,
 } from '../../ca/index.js'
 import type { IoEnv } from '../../env/io.js'
-import { errorText, SwarmError } from '../../model/errors.js'
-import { Shape } from '../../model/shape.js'
+import { SwarmError } from '../../model/errors.js'
 import type { Spec } from '../../model/spec/index.js'
-import type { HostPort } from '../../node/addresses.js'
-import { callNode } from '../../node/cluster-port/cluster-calls.js'
-import { ClusterServer, type CallHandler } from '../../node/cluster-port/cluster-server.js'
+import { formatHostPort, type HostPort } from '../../node/addresses.js'
+import { ClusterServer } from '../../node/cluster-port/cluster-server.js'
+import { callPath, connectForCalls } from '../../node/cluster-port/connect.js'
+import {
+  CallClient,
+  defineNodeCall,
+  handle,
+  megabytes,
+  untrustedPeer,
+  type CallContext,
+} from '../../wire/rpc/index.js'
 import {
   InventoryCallSchema,
   InventorySchema,
@@ -29,19 +37,18 @@ export interface HostCalls {
   step(args: Spec<typeof StepCallSchema>): Promise<StepResult>
 }
 
-const shapes = {
-  inventoryCall: new Shape(InventoryCallSchema),
-  inventory: new Shape(InventorySchema),
-  stepCall: new Shape(StepCallSchema),
-  stepResult: new Shape(StepResultSchema),
+const limits = { requestBytes: 8 * megabytes, replyBytes: 4 * megabytes, timeoutMs: 30_000, perPeer: 8 }
+
+export const migrationCalls = {
+  inventory: defineNodeCall({
+    name: 'inventory',
+    request: InventoryCallSchema,
+    reply: InventorySchema,
+    // The host queries dockerd, which responds slowly when its swarm has no leader.
+    limits: { ...limits, timeoutMs: 45_000 },
+  }),
+  step: defineNodeCall({ name: 'step', request: StepCallSchema, reply: StepResultSchema, limits }),
 }
-/**
- * Timeout for each type of request. `inventory` gets longer because it queries dockerd, which responds slowly when its
- * swarm has no leader.
- */
-const timeoutsMs = { inventory: 45_000, step: 30_000 }
-/** Limits the size of responses, because they may come from workers, which are less trusted than managers. */
-const maxResponseBytes = 16 * 1024 * 1024
 
 /**
  * Creates the server for the migration port. It refuses clients that lack a manager certificate of this swarm.
@@ -52,26 +59,19 @@ export function migrationServer(
   credentials: NodeCredentials,
   callsOf: (callerId: string) => HostCalls,
 ): ClusterServer {
-  const handler =
-    <S extends TSchema>(
-      shape: Shape<S>,
-      call: (calls: HostCalls, args: Spec<S>) => Promise<unknown>,
-    ): CallHandler =>
-    async (args, { sender }) => {
-      if (sender?.role !== 'manager')
-        throw new SwarmError('PermissionDenied', 'only a manager of this swarm can order a migration')
-      return call(callsOf(sender.nodeId), checked(shape, args)).catch((cause: unknown) => {
-        // The server only passes on the message of a `SwarmError`, so wrap other errors to let the user see them.
-        throw cause instanceof SwarmError ? cause : new SwarmError('Unknown', errorText(cause), { cause })
-      })
-    }
+  const callsFor = ({ caller }: CallContext) => {
+    // Nobody forwards these calls, so the caller must be the owner of the connection's certificate.
+    if (caller.identity === undefined || caller.isForwarded)
+      throw new SwarmError('PermissionDenied', 'only a manager of this swarm can order a migration')
+    return callsOf(caller.identity.nodeId)
+  }
   const { clusterId } = certificateIdentity(parseCertificate(credentials.certificatePem))
   return new ClusterServer(env, clusterId, credentials, {
     sockets: new Map(),
-    calls: new Map([
-      ['inventory', handler(shapes.inventoryCall, (calls, args) => calls.inventory(args))],
-      ['step', handler(shapes.stepCall, (calls, args) => calls.step(args))],
-    ]),
+    calls: [
+      handle(migrationCalls.inventory, (args, context) => callsFor(context).inventory(args)),
+      handle(migrationCalls.step, (args, context) => callsFor(context).step(args)),
+    ],
     roleOf: ({ role }) => role,
   })
 }
@@ -83,33 +83,16 @@ export function remoteHost(
   nodeId: string,
   address: HostPort,
 ): HostCalls {
-  const call = async (name: keyof HostCalls, args: object) => {
-    const options = {
-      tls: nodeTlsOptions(credentials, nodeId),
-      timeoutMs: timeoutsMs[name],
-      maxResponseBytes,
-    }
-    try {
-      return (await callNode(env, address, name, args, options)).result
-    } catch (error) {
-      if (!(error instanceof SwarmError)) throw error
-      const text = error.message.replace(
-        /^rpc error: .*desc = (?:"transport: (?:Error while dialing: )?)?|"$/g,
-        '',
-      )
-      throw new SwarmError(error.code, error.message.startsWith('rpc') ? text : error.message, {
-        cause: error,
-      })
-    }
+  let certificatePem = ''
+  const options = {
+    tls: nodeTlsOptions(credentials, nodeId),
+    verify: (socket: TLSSocket) => (certificatePem = peerCertificate(socket)?.pem ?? ''),
   }
+  const connect = (signal: AbortSignal) => connectForCalls(env, address, callPath, options, signal)
+  const host = new CallClient(env).to(untrustedPeer(nodeId, formatHostPort(address), connect))
   return {
-    inventory: async (args) => checked(shapes.inventory, await call('inventory', args)),
-    step: async (args) => checked(shapes.stepResult, await call('step', args)),
+    // The swarm will store the certificate, so it comes from the TLS handshake, and not from the host's reply.
+    inventory: async (args) => ({ ...(await host.call(migrationCalls.inventory, args)), certificatePem }),
+    step: (args) => host.call(migrationCalls.step, args),
   }
-}
-
-/** Validates a message against `shape`. @throws {SwarmError} InvalidArgument if it does not match. */
-export function checked<S extends TSchema>(shape: Shape<S>, value: unknown): Spec<S> {
-  if (shape.validate(value)) return value as Spec<S>
-  throw new SwarmError('InvalidArgument', `a message has an unknown format${shape.errors(value)}`)
 }

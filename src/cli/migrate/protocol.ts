@@ -1,13 +1,14 @@
 // The messages between the hosts of a migration, and the records in their journals.
 import Type, { type TProperties } from 'typebox'
 import { GenericResourceSchema, type Spec } from '../../model/spec/index.js'
+import { volumeNamePattern } from '../../model/volume-move.js'
 
 /** The TCP port of each host's migration service. It cannot use the cluster port, which dockerd is listening on. */
 export const migrationPort = 2378
 /** The socket through which `skep migrate` reaches this host's migration service. */
 export const migrationSocket = '/run/skep-migrate.sock'
 
-const text = Type.String()
+const text = Type.String({ maxLength: 8192 })
 const texts = Type.Array(text)
 const listOf = <P extends TProperties>(fields: P) => Type.Array(Type.Object(fields))
 
@@ -44,7 +45,15 @@ const HostSchema = Type.Object({
 })
 export type PlannedHost = Spec<typeof HostSchema>
 
-const anonymousVolumes = listOf({ name: text, target: text })
+/** The swarm stores these, and they become mounts. */
+const anonymousVolumes = Type.Array(
+  Type.Object({
+    name: Type.String({ pattern: volumeNamePattern.source }),
+    target: Type.String({ pattern: '^/', maxLength: 4096 }),
+  }),
+  { maxItems: 64 },
+)
+const ImageId = Type.String({ pattern: '^(sha256:)?[0-9a-f]{1,64}$' })
 
 /**
  * Records which nodes hold a service's tasks and data. When a migration is undone, this is used to put the tasks back
@@ -98,7 +107,6 @@ export type MigrationObstacle = Spec<typeof ObstacleSchema>
 export const InventorySchema = Type.Object({
   release: text,
   clusterVersion: Type.Integer(),
-  certificatePem: text,
   /** `hostname` and `genericResources` are skepd's settings, which replace dockerd's after the migration. */
   hostname: text,
   genericResources: Type.Array(GenericResourceSchema),
@@ -114,7 +122,7 @@ export const InventorySchema = Type.Object({
   obstacles: Type.Array(ObstacleSchema),
   warnings: texts,
   /** This host's task containers. `imageId` is set if the container's image tag now points to another image. */
-  taskContainers: listOf({ taskId: text, imageId: Type.Optional(text), volumes: anonymousVolumes }),
+  taskContainers: listOf({ taskId: text, imageId: Type.Optional(ImageId), volumes: anonymousVolumes }),
   /** The names of the volumes with the driver `local`. */
   volumes: texts,
   /** The requested host paths that have data on a local disk. */
@@ -124,7 +132,7 @@ export const InventorySchema = Type.Object({
   /** Running standalone containers that will not come back after the migration restarts the engine. */
   lostContainers: listOf({ name: text, reason: text }),
 })
-export type Inventory = Spec<typeof InventorySchema>
+export type Inventory = Spec<typeof InventorySchema> & { readonly certificatePem: string }
 
 /** The inventories of the hosts that responded, by node ID. */
 export type Inventories = ReadonlyMap<string, Inventory>

@@ -7,13 +7,12 @@ import type { Volume } from '../../model/objects.js'
 import { publishStatusOn } from '../../store/cluster-volumes.js'
 import type { Loop, LoopFactory } from '../../store/loop.js'
 import type { Commit, Store, View } from '../../store/store.js'
+import { csiTimeoutMs } from '../../wire/calls/csi-calls.js'
 import { recordFailure, runStep, type CsiAccess, type RecordOutcome } from './run-step.js'
 import { stepKey, stepsOf, type CsiStep } from './steps.js'
 
-/** Source: moby/swarmkit manager/csi/manager.go. */
-const callTimeoutMs = 15_000
 /** How long a new leader waits before it resumes work on a volume: the old leader may have a CSI call in flight. */
-const takeOverMs = callTimeoutMs + 5000
+const takeOverMs = csiTimeoutMs + 5000
 /** How long a node that is removed while connected may need to stop its containers and unmount (`Agent.leave`). */
 const removalMs = 30_000
 const retryBackoff = { firstMs: 1000, maxMs: 30_000 }
@@ -134,9 +133,9 @@ class CsiLoop implements Loop {
 
   #call(volume: Volume, step: CsiStep, signal: AbortSignal): Promise<RecordOutcome> {
     const run = (until: AbortSignal) => runStep(this.#access, this.#store.view, volume, step, until)
-    return withDeadline(this.#env, callTimeoutMs, (deadline) =>
+    return withDeadline(this.#env, csiTimeoutMs, (deadline) =>
       withAnySignal([signal, deadline], run).catch((error: unknown) => {
-        const late = `plugin ${volume.spec.Driver.Name} did not ${step.call} it in ${callTimeoutMs / 1000} s`
+        const late = `plugin ${volume.spec.Driver.Name} did not ${step.call} it in ${csiTimeoutMs / 1000} s`
         throw deadline.aborted ? new SwarmError('DeadlineExceeded', late) : error
       }),
     )

@@ -1,18 +1,16 @@
-import type { Duplex } from 'node:stream'
 import { hasCode } from '../../model/errors.js'
 import type { UnconfirmedNode, Volume, VolumePublishStatus } from '../../model/objects.js'
 import { isDead } from '../../model/task-predicates.js'
 import { csiVolumeOf, publishStatusOn, setPublishStatus } from '../../store/cluster-volumes.js'
-import { hostnameOf } from '../../store/local-images.js'
 import type { Tx, View } from '../../store/store.js'
-import { invoke, type Callee } from '../../wire/transfer/calls.js'
-import { csiCalls } from '../../wire/transfer/csi-calls.js'
+import type { Callee, CalleeOf } from '../../wire/rpc/index.js'
+import { csiCalls } from '../../wire/calls/csi-calls.js'
 import { keeps, type CsiStep } from './steps.js'
 
 export interface CsiAccess {
   /** The ID of the leader's node. As in Docker, the CSI plugin on that node acts as the controller. */
   readonly ownNodeId: string
-  readonly openTunnel: (nodeId: string, purpose: string) => Promise<Duplex>
+  readonly calleeOf: CalleeOf
 }
 
 /** Writes the result of a CSI plugin call to the store. @param current the volume as read in `tx`. */
@@ -23,42 +21,38 @@ export type RecordOutcome = (tx: Tx, current: Volume) => void
  * @throws {SwarmError} with the node's name and the plugin's error, or if the node cannot be reached.
  */
 export async function runStep(
-  { ownNodeId, openTunnel }: CsiAccess,
+  { ownNodeId, calleeOf }: CsiAccess,
   view: View,
   stored: Volume,
   { call, status }: CsiStep,
   signal: AbortSignal,
 ): Promise<RecordOutcome> {
-  const calleeOf = (nodeId: string): Callee => {
-    const node = view.nodes.get(nodeId)
-    return { name: node === undefined ? nodeId : hostnameOf(node), openTunnel: () => openTunnel(nodeId, '') }
-  }
-  const peer = calleeOf(ownNodeId)
+  const controller = calleeOf(ownNodeId)
   const volume = csiVolumeOf(view, stored)
   const onNode = { volume, pluginNodeId: status?.pluginNodeId ?? '' }
   switch (call) {
     case 'create': {
-      const info = await invoke({ peer, call: csiCalls.create, args: volume }, signal)
+      const info = await controller.call(csiCalls.create, volume, { signal })
       return (tx, { id }) => tx.update('volumes', id, { info, error: undefined })
     }
     case 'delete':
-      await invoke({ peer, call: csiCalls.delete, args: volume }, signal)
+      await controller.call(csiCalls.delete, volume, { signal })
       return (tx, { id }) => tx.remove('volumes', id)
     case 'attach': {
-      const publishContext = await invoke({ peer, call: csiCalls.attach, args: onNode }, signal)
+      const publishContext = await controller.call(csiCalls.attach, onNode, { signal })
       return advance(status, { state: 'published', publishContext })
     }
     case 'unmount':
       // Skip the unmount only if the node was removed from the swarm. An unreachable node may still write to the
       // volume.
       if (view.nodes.get(status.nodeId) !== undefined)
-        await invoke({ peer: calleeOf(status.nodeId), call: csiCalls.unmount, args: volume }, signal)
+        await calleeOf(status.nodeId).call(csiCalls.unmount, volume, { signal })
       return advance(status, { state: 'pending-controller-unpublish' })
     case 'detach':
-      await invoke({ peer, call: csiCalls.detach, args: onNode }, signal)
+      await controller.call(csiCalls.detach, onNode, { signal })
       return (tx, current) => setPublishStatus(tx, current, status.nodeId)
     case 'confirm':
-      return confirm({ controller: peer, node: calleeOf(status.nodeId) }, view, stored, status, signal)
+      return confirm({ controller, node: calleeOf(status.nodeId) }, view, stored, status, signal)
     default:
       return call satisfies never
   }
@@ -79,11 +73,9 @@ async function confirm(
   const tasks = view.tasks.by('volume', stored.id).filter((task) => task.nodeId === nodeId && !isDead(task))
   const args = { volume, taskIds: tasks.map(({ id }) => id) }
   const currentId =
-    view.nodes.get(nodeId) === undefined
-      ? null
-      : await invoke({ peer: peers.node, call: csiCalls.confirm, args }, signal)
+    view.nodes.get(nodeId) === undefined ? null : await peers.node.call(csiCalls.confirm, args, { signal })
   const keptId = keeps(stored, nodeId) ? currentId : null
-  const on = (pluginNodeId: string) => ({ peer: peers.controller, args: { volume, pluginNodeId } })
+  const on = (pluginNodeId: string) => ({ volume, pluginNodeId })
   // The two IDs differ if the node was restored on another machine.
   for (const id of new Set([formerId ?? null, currentId])) {
     // A node must not cut off another one that may still write, by reporting its ID.
@@ -91,9 +83,10 @@ async function confirm(
       (other) => other.nodeId !== nodeId && other.pluginNodeId === id,
     )
     if (id === null || id === keptId || isOfOther === true) continue
-    await invoke({ ...on(id), call: csiCalls.detach }, signal).catch((error: unknown) => {
+    await peers.controller.call(csiCalls.detach, on(id), { signal }).catch((error: unknown) => {
       // Most of these nodes never had the volume, and some plugins say so.
-      if (!hasCode(error, 'NotFound') || publishStatusOn(stored, nodeId) !== undefined) throw error
+      const isUnknown = error instanceof Error && hasCode(error.cause, 'NotFound')
+      if (!isUnknown || publishStatusOn(stored, nodeId) !== undefined) throw error
     })
   }
   const status =
@@ -103,7 +96,7 @@ async function confirm(
           nodeId,
           pluginNodeId: keptId,
           state: 'published',
-          publishContext: await invoke({ ...on(keptId), call: csiCalls.attach }, signal),
+          publishContext: await peers.controller.call(csiCalls.attach, on(keptId), { signal }),
         } as const)
   return (tx, current) => {
     const others = current.unconfirmed?.filter((other) => other.nodeId !== nodeId) ?? []

@@ -1,17 +1,7 @@
 import { Type, type Static, type TSchema } from 'typebox'
 import type { NetworkIdentity } from '../../manager/control/attachments.js'
-import { taskAssignment } from '../../manager/dispatcher/assignment-set.js'
-import type { Manager } from '../../manager/manager.js'
 import type { AssignedTask } from '../../model/assigned-task.js'
-import { clusterError } from '../../model/errors.js'
-import { Shape } from '../../model/shape.js'
-
-/** Names of the RPCs to the leader that attach standalone containers to swarm networks. */
-const findCall = 'find-network'
-const attachCall = 'attach-network'
-const nameAttachmentCall = 'name-attachment'
-const detachCall = 'detach-network'
-const attachmentsCall = 'network-attachments'
+import { defineCall, kilobytes, megabytes, type Callee } from '../../wire/rpc/index.js'
 
 /** The length is limited because every manager stores these names. */
 const Name = Type.String({ maxLength: 255 })
@@ -22,15 +12,49 @@ const AttachSchema = Type.Object({
   addresses: Type.Array(Name, { maxItems: 2 }),
   names: Names,
 })
-const NameSchema = Type.Object({ id: Type.String(), containerId: Name, names: Names })
-const FindSchema = Type.Object({ network: Name })
-const DetachSchema = Type.Object({ id: Type.String() })
-const ListSchema = Type.Object({ containerId: Type.Optional(Name) })
+/** The fields are not validated here, because the managers have already validated them. */
+const Attachment = Type.Unsafe<AssignedTask>({ type: 'object' })
+
+const attachmentCall = <Request extends TSchema, Reply extends TSchema>(
+  name: string,
+  request: Request,
+  reply: Reply,
+) =>
+  defineCall({
+    name,
+    callers: ['manager', 'worker'],
+    servedBy: 'manager',
+    request,
+    reply,
+    // The time is longer than the leader's own wait for an address.
+    limits: { requestBytes: 256 * kilobytes, replyBytes: 64 * megabytes, timeoutMs: 15_000, perPeer: 32 },
+  })
 
 /**
- * The RPCs that a node sends to the leader to attach standalone containers to swarm networks. They are documented on
- * `Attachments` in `src/manager/control`.
+ * The calls that attach a node's standalone containers to swarm networks. They are documented on `Attachments` in
+ * `src/manager/control`.
  */
+export const attachmentCalls = {
+  find: attachmentCall(
+    'find-network',
+    Type.Object({ network: Name }),
+    Type.Unsafe<NetworkIdentity>({ type: 'object' }),
+  ),
+  attach: attachmentCall('attach-network', AttachSchema, Attachment),
+  rename: attachmentCall(
+    'name-attachment',
+    Type.Object({ id: Type.String(), containerId: Name, names: Names }),
+    Type.Null(),
+  ),
+  detach: attachmentCall('detach-network', Type.Object({ id: Type.String() }), Type.Null()),
+  list: attachmentCall(
+    'network-attachments',
+    Type.Object({ containerId: Type.Optional(Name) }),
+    Type.Array(Attachment),
+  ),
+}
+
+/** A node's side of `attachmentCalls`. */
 export interface AttachmentClient {
   find(network: string): Promise<NetworkIdentity>
   attach(args: Static<typeof AttachSchema>): Promise<AssignedTask>
@@ -39,42 +63,13 @@ export interface AttachmentClient {
   list(containerId?: string): Promise<readonly AssignedTask[]>
 }
 
-export function attachmentClient(call: (name: string, args: unknown) => Promise<unknown>): AttachmentClient {
+export function attachmentClient(managers: Pick<Callee, 'call'>): AttachmentClient {
+  const { find, attach, rename, detach, list } = attachmentCalls
   return {
-    find: (network) => call(findCall, { network }) as Promise<NetworkIdentity>,
-    attach: (args) => call(attachCall, args) as Promise<AssignedTask>,
-    rename: (id, containerId, names) => call(nameAttachmentCall, { id, containerId, names }),
-    detach: (id) => call(detachCall, { id }),
-    list: (containerId) => call(attachmentsCall, { containerId }) as Promise<readonly AssignedTask[]>,
-  }
-}
-
-type AttachmentHandler = (manager: Manager, nodeId: string, args: unknown) => Promise<unknown>
-
-/** The leader's handlers for attachment calls, by name. A node can only access the attachments of its own containers. */
-export const attachmentHandlers: Readonly<Record<string, AttachmentHandler>> = {
-  [findCall]: checked(FindSchema, ({ attachments }, _nodeId, { network }) =>
-    Promise.resolve(attachments.find(network)),
-  ),
-  [attachCall]: checked(AttachSchema, async (manager, nodeId, args) =>
-    taskAssignment(manager.view, await manager.attachments.attach({ ...args, nodeId })),
-  ),
-  [nameAttachmentCall]: checked(NameSchema, (manager, nodeId, { id, containerId, names }) =>
-    manager.attachments.rename(nodeId, id, containerId, names),
-  ),
-  [detachCall]: checked(DetachSchema, (manager, nodeId, { id }) => manager.attachments.detach(nodeId, id)),
-  [attachmentsCall]: checked(ListSchema, ({ attachments, view }, nodeId, { containerId }) =>
-    Promise.resolve(attachments.list(nodeId, containerId).map((task) => taskAssignment(view, task))),
-  ),
-}
-
-function checked<S extends TSchema>(
-  schema: S,
-  handler: (manager: Manager, nodeId: string, args: Static<S>) => Promise<unknown>,
-): AttachmentHandler {
-  const shape = new Shape(schema)
-  return (manager, nodeId, args) => {
-    if (!shape.validate(args)) throw clusterError('InvalidArgument', 'malformed request about an attachment')
-    return handler(manager, nodeId, args)
+    find: (network) => managers.call(find, { network }),
+    attach: (args) => managers.call(attach, args),
+    rename: (id, containerId, names) => managers.call(rename, { id, containerId, names }),
+    detach: (id) => managers.call(detach, { id }),
+    list: (containerId) => managers.call(list, containerId === undefined ? {} : { containerId }),
   }
 }

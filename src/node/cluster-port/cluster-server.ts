@@ -1,4 +1,4 @@
-import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { TLSSocket } from 'node:tls'
@@ -15,10 +15,11 @@ import {
 import { sleep } from '../../env/env.js'
 import type { IoEnv, TlsNetwork } from '../../env/io.js'
 import { limitRequests } from '../../env/http-limits.js'
-import { SwarmError, errorText } from '../../model/errors.js'
-import { checkJsonWeight, CloseCode, maxAgentMessageBytes } from '../../wire/index.js'
+import { SwarmError, errorText, hasCode } from '../../model/errors.js'
+import { CloseCode, maxAgentMessageBytes } from '../../wire/index.js'
+import { CallServer, type Caller, type Handler, type Origin, type Sender } from '../../wire/rpc/index.js'
 import type { HostPort } from '../addresses.js'
-import { callPrefix, decodeOrigin, encodeError, originHeader, type Caller } from './cluster-calls.js'
+import { callPath, tunnelPath } from './connect.js'
 import { ConnectionCounter, connectionLimits, type ConnectionLimits } from './connection-limits.js'
 import { bytesCost, callCost } from './costs.js'
 import { FairShares, limitedSocketOptions, refusePings, type FairShare } from './fair-share.js'
@@ -53,15 +54,12 @@ export interface SocketRoute {
   readonly acceptsRemoved?: true
 }
 
-/** Handles one call. If it throws a `SwarmError`, the caller receives its code and message. */
-export type CallHandler = (args: unknown, caller: Caller) => Promise<unknown>
-
 export interface ClusterRoutes {
   /** WebSocket routes by path, such as `/session`. */
   readonly sockets: ReadonlyMap<string, SocketRoute>
-  readonly calls: ReadonlyMap<string, CallHandler>
-  /** Names of the calls that also accept an expired certificate, so that a node can renew it. */
-  readonly expiredMayCall?: ReadonlySet<string>
+  readonly calls: readonly Handler[]
+  /** Takes over a connection that a node has opened for this manager's calls. Returns false if nobody awaits it. */
+  readonly acceptTunnel?: (socket: Duplex, tunnelId: string, identity: NodeIdentity) => boolean
   /**
    * Returns a node's current role, which may differ from the role in its certificate, or undefined for a removed node.
    * @param certificate the node's certificate. Absent if another manager forwarded the call.
@@ -69,25 +67,21 @@ export interface ClusterRoutes {
   readonly roleOf: (identity: NodeIdentity, certificate?: Certificate) => NodeRole | undefined
 }
 
-/** The route and the peer's certificate of an open WebSocket. */
-interface OpenSocket {
-  readonly route: SocketRoute
+/** The rules for who may open a path. */
+type Access = Pick<SocketRoute, 'roles' | 'acceptsExpired' | 'acceptsRemoved'>
+
+/** A node's open connection. */
+interface Opened {
   readonly certificate: Certificate
+  /** The roles that may keep it. */
+  readonly roles: readonly NodeRole[]
+  /** Tells the node why the connection is about to be cut, and stops reading. Only a WebSocket can. */
+  readonly dismiss?: (code: number, reason: string) => void
 }
 
-/** Body size limit for clients without a certificate. A certificate signing request is about 500 bytes. */
-const maxAnonymousBodyBytes = 16 * 1024
-const maxNodeBodyBytes = 256 * 1024
-/** Body size limit for calls from managers. It is large because they forward the write requests of API clients. */
-const maxManagerBodyBytes = 8 * 1024 * 1024
-/**
- * Limits the JSON complexity (roughly, the number of values) of a request body from a non-manager. The largest
- * legitimate request lists a container's 256 DNS names.
- */
-const maxBodyWeight = 1024
+const tunnelAccess: Access = { roles: ['manager', 'worker'] }
 /** A call is refused if its node's rate limit would delay it longer than this. Callers time out after 5 seconds. */
 const maxCallWaitMs = 4000
-const requestTimeoutMs = 30_000
 /** Applies separately to the TLS handshake and to the HTTP headers. Matches the agents' longest connect timeout. */
 const waitTimeoutMs = 20_000
 const timeoutCheckMs = 5000
@@ -95,12 +89,10 @@ const timeoutCheckMs = 5000
 const demotedGraceMs = 5000
 /** Time that a rejected node gets to read the reason before its connection is cut. */
 const closeGraceMs = 1000
-/** Idle timeout of HTTP connections. Followers reuse their connections to the leader, and close idle ones sooner. */
-const keepAliveTimeoutMs = 60_000
 
 /**
- * Serves the port for all cluster traffic, over TLS with certificates from the cluster's CA. WebSockets need a
- * certificate with the right role. Some calls are open to anyone, because a joining node has no certificate yet.
+ * Serves the port for all cluster traffic, over TLS with certificates from the cluster's CA. WebSockets and
+ * tunnels need a certificate with the right role. Some calls are open to anyone, because a joining node has no certificate yet.
  */
 export class ClusterServer {
   readonly #env: IoEnv
@@ -112,9 +104,9 @@ export class ClusterServer {
   /** WebSocket servers by path: one for managers, and one with stricter limits for other nodes. */
   readonly #webSockets: ReadonlyMap<string, Record<'managers' | 'limited', WebSocketServer>>
   readonly #shares: FairShares
-  /** Connections that have a call in progress or are about to close. A further call on them is a protocol violation. */
-  readonly #busy = new WeakSet<Socket>()
-  readonly #opened = new Map<WebSocket, OpenSocket>()
+  readonly #calls: CallServer
+  /** The connections that have left the HTTP server. Those of clients without a certificate have no value. */
+  readonly #opened = new Map<Duplex, Opened | undefined>()
   /** Functions that cancel the pending timers. */
   readonly #timers = new Set<() => void>()
 
@@ -133,22 +125,21 @@ export class ClusterServer {
       ...serverTlsOptions(credentials),
       handshakeTimeout: waitTimeoutMs,
       headersTimeout: waitTimeoutMs,
-      requestTimeout: requestTimeoutMs,
       connectionsCheckingInterval: timeoutCheckMs,
-      keepAliveTimeout: keepAliveTimeoutMs,
       keepAlive: true,
       keepAliveInitialDelay: keepAliveMs,
     })
     this.#server.maxConnections = limits.all
     this.#connections = new ConnectionCounter(limits)
     this.#shares = new FairShares(env)
+    this.#calls = new CallServer(env, routes.calls)
     this.#webSockets = new Map([...routes.sockets].map(([path, route]) => [path, webSocketServers(route)]))
     this.#server.on('connection', (socket: Socket) => this.#connections.arrived(socket))
     this.#server.on('secureConnection', (socket: TLSSocket) => this.#authenticate(socket))
-    this.#server.on('request', (request, response) => this.#call(request, response))
-    this.#server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
-      this.#upgrade(request, socket, head)
-    })
+    this.#server.on('request', (_request, response) => response.writeHead(404, { Connection: 'close' }).end())
+    this.#server.on('upgrade', (request: IncomingMessage, socket: TLSSocket, head: Buffer) =>
+      this.#upgrade(request, socket, head),
+    )
     limitRequests(this.#server)
     this.#server.on('tlsClientError', (error: Error) =>
       env.log.debug({ err: error.message }, 'TLS handshake failed'),
@@ -173,34 +164,35 @@ export class ClusterServer {
     this.#server.setSecureContext(serverTlsOptions(credentials))
   }
 
-  /** The URL paths of all WebSocket routes and RPCs that this port serves. */
-  get paths(): readonly string[] {
-    const calls = [...this.#routes.calls.keys()].map((name) => `${callPrefix}${name}`)
-    return [...this.#routes.sockets.keys(), ...calls]
+  /** The paths and the names of the calls that this port serves. */
+  get routes(): readonly string[] {
+    const { sockets, calls, acceptTunnel } = this.#routes
+    return [...sockets.keys(), ...(acceptTunnel ? [tunnelPath] : []), ...calls.map(({ call }) => call.name)]
   }
 
-  /** Call this when nodes are removed or change roles. Closes any WebSockets that they are no longer entitled to. */
+  /** Call this when nodes are removed or change roles. Closes the connections that they are no longer entitled to. */
   recheck(nodeIds: ReadonlySet<string>): void {
     this.#dismiss(nodeIds, false)
     this.#later(demotedGraceMs, () => this.#dismiss(nodeIds, true))
   }
 
-  /** Closes the WebSockets of removed (and optionally demoted) nodes, and ignores anything that they still send. */
+  /** Closes the connections of removed (and optionally demoted) nodes. */
   #dismiss(nodeIds: ReadonlySet<string>, alsoDemoted: boolean): void {
-    const dismissed: WebSocket[] = []
-    for (const [socket, { certificate, route }] of this.#opened) {
+    const dismissed: Duplex[] = []
+    for (const [socket, opened] of this.#opened) {
+      if (opened === undefined) continue
+      const { certificate, roles, dismiss } = opened
       const identity = certificateIdentity(certificate)
       if (!nodeIds.has(identity.nodeId)) continue
       const role = this.#routes.roleOf(identity, certificate)
-      if (role === undefined) socket.close(CloseCode.NodeRemoved, removedText(identity))
-      else if (alsoDemoted && !route.roles.includes(role)) socket.close(CloseCode.Refused, 'another role')
+      if (role === undefined) dismiss?.(CloseCode.NodeRemoved, removedText(identity))
+      else if (alsoDemoted && !roles.includes(role)) dismiss?.(CloseCode.Refused, 'another role')
       else continue
-      socket.pause()
       dismissed.push(socket)
     }
     if (dismissed.length === 0) return
     this.#later(closeGraceMs, () => {
-      for (const socket of dismissed) socket.terminate()
+      for (const socket of dismissed) socket.destroy()
     })
   }
 
@@ -215,7 +207,7 @@ export class ClusterServer {
 
   async close(): Promise<void> {
     for (const cancel of this.#timers) cancel()
-    for (const socket of this.#opened.keys()) socket.terminate()
+    for (const socket of this.#opened.keys()) socket.destroy()
     await new Promise<void>((resolve) => {
       this.#server.close(() => resolve())
       this.#server.closeAllConnections()
@@ -241,40 +233,65 @@ export class ClusterServer {
     }
   }
 
-  #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
+  #upgrade(request: IncomingMessage, socket: TLSSocket, head: Buffer): void {
     socket.on('error', (error) =>
       this.#env.log.debug({ err: error.message }, 'lost the connection from another node'),
     )
-    const route = this.#routes.sockets.get(request.url ?? '')
-    const webSockets = this.#webSockets.get(request.url ?? '')
-    if (route === undefined || webSockets === undefined) {
-      refuse(socket, '404 Not Found', `no such path: ${request.url ?? ''}`)
-      return
-    }
-    let certificate: Certificate
-    let identity: NodeIdentity
+    this.#opened.set(socket, undefined)
+    socket.once('close', () => this.#opened.delete(socket))
+    if (head.length > 0) socket.unshift(head)
+    const [path = '', query = ''] = (request.url ?? '').split('?')
     try {
-      certificate = this.#requireCertificate(socket as TLSSocket, route)
-      identity = this.#authorize(certificate, route)
+      if (path === callPath) this.#serveCalls(socket)
+      else if (path === tunnelPath) this.#acceptTunnel(socket, query)
+      else this.#acceptWebSocket(request, socket, path)
     } catch (error) {
-      refuse(socket, '403 Forbidden', errorText(error))
-      return
+      refuse(socket, hasCode(error, 'NotFound') ? '404 Not Found' : '403 Forbidden', errorText(error))
     }
-    const share = this.#shareOf(identity, request.url ?? '')
-    webSockets[share === undefined ? 'managers' : 'limited'].handleUpgrade(
-      request,
-      socket,
-      head,
-      (webSocket) => {
-        // Without an error listener, a malformed frame would crash the process. We cannot rely on the route's handler
-        // to add one, because it may reject the node first.
-        webSocket.on('error', (error) => this.#env.log.debug({ err: error.message }, 'a WebSocket failed'))
-        if (share !== undefined) refusePings(webSocket)
-        this.#opened.set(webSocket, { route, certificate })
-        webSocket.once('close', () => this.#opened.delete(webSocket))
-        route.accept(webSocket, identity, request.socket.remoteAddress ?? '', share)
-      },
-    )
+  }
+
+  #serveCalls(socket: TLSSocket): void {
+    const node = this.#nodeOf(socket)
+    const certificate = node && this.#certificate(socket, true)
+    if (node && certificate) this.#opened.set(socket, { certificate, roles: [node.role] })
+    // A manager that is demoted or removed loses this connection, so its role need not be looked up for each call.
+    const share = () => this.#shareOf(node, callPath)
+    const sender: Sender = {
+      isAnonymous: node === undefined,
+      identify: ({ acceptsExpired }, origin) => this.#caller(socket, acceptsExpired === true, origin),
+      admit: (bytes) => this.#awaitShare(share(), bytes),
+      charge: (bytes) => share()?.spend(bytesCost(bytes)),
+    }
+    void this.#calls.serve(socket, sender)
+  }
+
+  #acceptTunnel(socket: TLSSocket, tunnelId: string): void {
+    const { certificate, identity } = this.#authorize(socket, tunnelAccess)
+    if (this.#routes.acceptTunnel?.(socket, tunnelId, identity) !== true)
+      throw new SwarmError('NotFound', 'nobody waits for this tunnel')
+    this.#opened.set(socket, { certificate, roles: tunnelAccess.roles })
+  }
+
+  #acceptWebSocket(request: IncomingMessage, socket: TLSSocket, path: string): void {
+    const route = this.#routes.sockets.get(path)
+    const webSockets = this.#webSockets.get(path)
+    if (route === undefined || webSockets === undefined)
+      throw new SwarmError('NotFound', `no such path: ${path}`)
+    const { certificate, identity } = this.#authorize(socket, route)
+    const share = this.#shareOf(identity, path)
+    const server = webSockets[share === undefined ? 'managers' : 'limited']
+    server.handleUpgrade(request, socket, Buffer.alloc(0), (webSocket) => {
+      // Without an error listener, a malformed frame would crash the process. We cannot rely on the route's handler
+      // to add one, because it may reject the node first.
+      webSocket.on('error', (error) => this.#env.log.debug({ err: error.message }, 'a WebSocket failed'))
+      if (share !== undefined) refusePings(webSocket)
+      const dismiss = (code: number, reason: string) => {
+        webSocket.close(code, reason)
+        webSocket.pause()
+      }
+      this.#opened.set(socket, { certificate, roles: route.roles, dismiss })
+      route.accept(webSocket, identity, socket.remoteAddress ?? '', share)
+    })
   }
 
   /**
@@ -285,17 +302,14 @@ export class ClusterServer {
     return node === undefined || node.role === 'manager' ? undefined : this.#shares.of(node.nodeId, purpose)
   }
 
-  /** Returns the peer's certificate. @throws {SwarmError} PermissionDenied or Unauthenticated if missing or invalid. */
-  #requireCertificate(socket: TLSSocket, { acceptsExpired }: SocketRoute): Certificate {
-    const certificate = this.#certificate(socket, acceptsExpired === true)
-    if (certificate !== undefined) return certificate
-    throw new SwarmError('PermissionDenied', 'a certificate of this swarm is needed')
-  }
-
   /**
-   * Checks that the node may use the route, and returns its current identity. @throws {SwarmError} PermissionDenied.
+   * Checks that the peer may open a path, and returns its certificate and current identity.
+   * @throws {SwarmError} PermissionDenied; Unauthenticated if the certificate is invalid.
    */
-  #authorize(certificate: Certificate, { roles, acceptsRemoved }: SocketRoute): NodeIdentity {
+  #authorize(socket: TLSSocket, { roles, acceptsExpired, acceptsRemoved }: Access) {
+    const certificate = this.#certificate(socket, acceptsExpired === true)
+    if (certificate === undefined)
+      throw new SwarmError('PermissionDenied', 'a certificate of this swarm is needed')
     const identity = certificateIdentity(certificate)
     if (identity.clusterId !== this.#clusterId) {
       throw new SwarmError('PermissionDenied', 'the certificate is of another swarm')
@@ -308,7 +322,7 @@ export class ClusterServer {
     if (!roles.includes(role)) {
       throw new SwarmError('PermissionDenied', `a node with the role ${role} may not make this request`)
     }
-    return { ...identity, role }
+    return { certificate, identity: { ...identity, role } }
   }
 
   #certificate(socket: TLSSocket, acceptsExpired: boolean): Certificate | undefined {
@@ -317,76 +331,25 @@ export class ClusterServer {
       : peerCertificate(socket)
   }
 
-  #call(request: IncomingMessage, response: ServerResponse): void {
-    request.on('error', (error) =>
-      this.#env.log.debug({ err: error.message }, 'a call from another node was interrupted'),
-    )
-    const { socket } = request
-    // Refuse pipelined requests and chunked bodies. Real nodes send neither, and an attacker could pack thousands of
-    // requests or chunks into one socket read.
-    if (this.#busy.has(socket) || request.headers['transfer-encoding'] !== undefined) {
-      socket.destroy()
-      return
-    }
-    this.#busy.add(socket)
-    const respond = (status: number, body: string, isLast: boolean) => {
-      if (isLast) response.setHeader('Connection', 'close')
-      else this.#busy.delete(socket)
-      sendJson(response, status, body)
-    }
-    // Clients without a certificate get no keep-alive. They are joining nodes, which make only one or two calls.
-    const isAnonymous = this.#connections.isAnonymous(socket)
-    const url = request.url ?? ''
-    const name = url.startsWith(callPrefix) ? url.slice(callPrefix.length) : ''
-    const handler = this.#routes.calls.get(name)
-    if (handler === undefined || request.method !== 'POST') {
-      response.writeHead(404, { Connection: 'close' }).end()
-      return
-    }
-    this.#handle(name, handler, request).then(
-      (body) => respond(200, body, isAnonymous),
-      (error: unknown) => {
-        if (!(error instanceof SwarmError)) {
-          this.#env.log.error({ err: errorText(error), call: url }, 'a cluster call failed')
-        }
-        // Close the connection if the client is anonymous, or if we did not read the whole body. Otherwise, a client
-        // could keep sending large bodies that are never charged to its rate limit.
-        respond(400, JSON.stringify(encodeError(error)), isAnonymous || !request.readableEnded)
-      },
-    )
-  }
-
-  /** Runs the handler within the caller's rate limit, and returns the response as JSON. */
-  async #handle(name: string, handler: CallHandler, request: IncomingMessage): Promise<string> {
-    const caller = this.#caller(request, this.#routes.expiredMayCall?.has(name) === true)
-    const share = this.#shareOf(caller.sender, callPrefix)
-    if (share !== undefined) await this.#awaitShare(share, Number(request.headers['content-length'] ?? 0))
-    const result = await handler(await readJson(request, caller.sender), caller)
-    const body = JSON.stringify({ result: result ?? null })
-    share?.spend(bytesCost(body.length))
-    return body
-  }
-
   /** Waits until the node's rate limit allows a call. @throws {SwarmError} Unavailable if the wait is too long. */
-  async #awaitShare(share: FairShare, bytes: number): Promise<void> {
+  async #awaitShare(share: FairShare | undefined, bytes: number): Promise<void> {
+    if (share === undefined) return
     const { waitMs } = share
     if (waitMs > maxCallWaitMs) {
       // Wait before returning the error. Otherwise, the rate-limited node would retry in a tight loop.
       await sleep(this.#env, closeGraceMs)
       throw new SwarmError('Unavailable', 'this node makes too many calls: try again later')
     }
-    share.spend(callCost + bytesCost(Math.min(bytes, maxNodeBodyBytes)))
+    share.spend(callCost + bytesCost(bytes))
     if (waitMs > 0) await sleep(this.#env, waitMs)
   }
 
-  /** Identifies the caller by its certificate or, if a manager forwarded the call, by the origin header. */
-  #caller(request: IncomingMessage, acceptsExpired: boolean): Caller {
-    const certificate = this.#certificate(request.socket as TLSSocket, acceptsExpired)
+  /** Identifies the caller by its certificate or, if a manager forwarded the call, by `origin`. */
+  #caller(socket: TLSSocket, acceptsExpired: boolean, origin: Origin | undefined): Caller {
+    const certificate = this.#certificate(socket, acceptsExpired)
     const sender = certificate && this.#withCurrentRole(certificateIdentity(certificate), certificate)
-    const remoteAddress = request.socket.remoteAddress ?? ''
-    const header = request.headers[originHeader]
-    if (typeof header !== 'string') return { identity: sender, sender, remoteAddress, isForwarded: false }
-    const origin = decodeOrigin(header)
+    if (origin === undefined)
+      return { identity: sender, remoteAddress: socket.remoteAddress ?? '', isForwarded: false }
     // Only managers may forward calls on behalf of other nodes. Any node may forward a call that it made itself, which
     // is how a demoted manager requests its worker certificate.
     const isOwn = sender !== undefined && origin.identity?.nodeId === sender.nodeId
@@ -398,8 +361,8 @@ export class ClusterServer {
       )
     }
     return {
-      identity: origin.identity && this.#withCurrentRole(origin.identity),
-      sender,
+      // A node that forwards its own call must not claim a higher role than its certificate has.
+      identity: isOwn ? sender : origin.identity && this.#withCurrentRole(origin.identity),
       remoteAddress: origin.remoteAddress,
       isForwarded: true,
     }
@@ -434,37 +397,6 @@ function webSocketServers({
 
 function removedText({ nodeId }: NodeIdentity): string {
   return `node ${nodeId} was removed from swarm`
-}
-
-function maxBodyBytes(sender: NodeIdentity | undefined): number {
-  if (sender === undefined) return maxAnonymousBodyBytes
-  return sender.role === 'manager' ? maxManagerBodyBytes : maxNodeBodyBytes
-}
-
-/** Reads a JSON request body. @throws {SwarmError} InvalidArgument if it is too large, too complex or malformed. */
-async function readJson(request: IncomingMessage, sender: NodeIdentity | undefined): Promise<unknown> {
-  const maxBytes = maxBodyBytes(sender)
-  const chunks: Buffer[] = []
-  let length = 0
-  for await (const chunk of request as AsyncIterable<Buffer>) {
-    length += chunk.length
-    if (length > maxBytes) throw new SwarmError('InvalidArgument', 'the request body is too long')
-    chunks.push(chunk)
-  }
-  const text = Buffer.concat(chunks).toString()
-  if (sender?.role !== 'manager') checkJsonWeight(text, maxBodyWeight)
-  try {
-    return JSON.parse(text) as unknown
-  } catch (error) {
-    throw new SwarmError('InvalidArgument', 'the request body is not JSON', { cause: error })
-  }
-}
-
-function sendJson(response: ServerResponse, status: number, json: string): void {
-  const bytes = Buffer.from(json)
-  response
-    .writeHead(status, { 'Content-Type': 'application/json', 'Content-Length': bytes.length })
-    .end(bytes)
 }
 
 /** Sends an HTTP error and closes the socket. Otherwise, the client could keep the connection open indefinitely. */

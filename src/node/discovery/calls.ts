@@ -3,15 +3,10 @@ import type { Manager } from '../../manager/manager.js'
 import { apiLabel, usesDiscovery } from '../../model/discovery.js'
 import { clusterError } from '../../model/errors.js'
 import type { Task } from '../../model/objects.js'
-import { Shape } from '../../model/shape.js'
 import { isDesired, mayRun } from '../../model/task-predicates.js'
 import type { View } from '../../store/store.js'
+import { defineCall, kilobytes, megabytes } from '../../wire/rpc/index.js'
 import { redact, type Discoverable } from './redact.js'
-
-/**
- * Asks the leader for the objects shown on the discovery socket, a restricted Docker API for proxies such as Traefik.
- */
-export const discoverCall = 'discover'
 
 export const discoverableTables = ['nodes', 'networks', 'services', 'tasks'] as const
 
@@ -24,7 +19,6 @@ const RequestSchema = Type.Union([
   /** Requests the next page of objects of one type, such as services, sorted by ID. */
   Type.Object({ table: Type.Enum(discoverableTables), afterId: Type.String() }),
 ])
-const requestShape = new Shape(RequestSchema)
 export type DiscoveryRequest = Static<typeof RequestSchema>
 
 /** The current state of one object. `object` is absent if it was removed, or if discovery does not expose it. */
@@ -49,19 +43,29 @@ export interface DiscoveryResponse {
 }
 
 /**
+ * Asks the leader for the objects shown on the discovery socket, a restricted Docker API for proxies such as Traefik.
+ */
+export const discoverCall = defineCall({
+  name: 'discover',
+  callers: ['manager', 'worker'],
+  servedBy: 'manager',
+  request: RequestSchema,
+  reply: Type.Unsafe<DiscoveryResponse>({ type: 'object' }),
+  limits: { requestBytes: kilobytes, replyBytes: 96 * megabytes, timeoutMs: 5000, perPeer: 2 },
+})
+
+/**
  * Responds to a node's `discoverCall`.
- * @throws {SwarmError} PermissionDenied unless the node has a task labelled `skep.api=discover`; InvalidArgument.
+ * @throws {SwarmError} PermissionDenied unless the node has a task labelled `skep.api=discover`.
  */
 export function discover(
   manager: Pick<Manager, 'view' | 'changes' | 'managerStatus'>,
   nodeId: string,
-  request: unknown,
+  request: DiscoveryRequest,
 ): DiscoveryResponse {
   const { view, changes: feed } = manager
   if (!view.tasks.by('node', nodeId).some(mayDiscover))
     throw clusterError('PermissionDenied', `node ${nodeId} has no task with the label ${apiLabel}=discover`)
-  if (!requestShape.validate(request))
-    throw clusterError('InvalidArgument', 'malformed request for discovery')
   const changed = 'since' in request ? feed.since(request.since, pageLength) : page(view, request)
   const changes = changed?.flatMap(({ table, id }) => {
     const known = discoverableTables.find((name) => name === table)

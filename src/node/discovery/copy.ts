@@ -2,12 +2,12 @@ import { inTime } from '../../env/deadline.js'
 import { sleep, type Env } from '../../env/env.js'
 import { errorText, hasCode, SwarmError } from '../../model/errors.js'
 import { emptyTables, type TableSet, type View } from '../../store/schema.js'
+import type { Callee } from '../../wire/rpc/index.js'
 import {
   discoverableTables,
   discoverCall,
   pageLength,
   type DiscoveredChange,
-  type DiscoveryRequest,
   type DiscoveryResponse,
 } from './calls.js'
 import type { Discoverable } from './redact.js'
@@ -28,7 +28,7 @@ const pollMs = 100
 /** A node's cache of the redacted objects that the discovery socket serves. It is refreshed only when it is read. */
 export class DiscoveryCopy {
   readonly #env: Env
-  readonly #managers: { call(name: string, args: unknown): Promise<unknown> }
+  readonly #managers: Pick<Callee, 'call'>
   #copy: (Discovered & { readonly view: TableSet }) | undefined
   /** The store version that the cache reflects. -1 makes the next refresh fetch everything. */
   #version = -1
@@ -37,7 +37,7 @@ export class DiscoveryCopy {
   #dueMs = -Infinity
   #refreshed: Promise<void> | undefined
 
-  constructor(env: Env, managers: { call(name: string, args: unknown): Promise<unknown> }) {
+  constructor(env: Env, managers: Pick<Callee, 'call'>) {
     this.#env = env
     this.#managers = managers
   }
@@ -69,7 +69,7 @@ export class DiscoveryCopy {
   async #refresh(): Promise<void> {
     this.#dueMs = Infinity
     try {
-      const { version, changes, managers } = await this.#call({ since: this.#version })
+      const { version, changes, managers } = await this.#managers.call(discoverCall, { since: this.#version })
       // A full listing can include changes after `version`. The next refresh applies them again, which is harmless.
       const view = changes === undefined || this.#copy === undefined ? await this.#list() : this.#copy.view
       for (const change of changes ?? []) apply(view, change)
@@ -94,16 +94,15 @@ export class DiscoveryCopy {
     const view = emptyTables()
     for (const table of discoverableTables) {
       for (let afterId: string | undefined = ''; afterId !== undefined;) {
-        const { changes = [] }: DiscoveryResponse = await this.#call({ table, afterId })
+        const { changes = [] }: DiscoveryResponse = await this.#managers.call(discoverCall, {
+          table,
+          afterId,
+        })
         for (const change of changes) apply(view, change)
         afterId = changes[pageLength - 1]?.id
       }
     }
     return view
-  }
-
-  async #call(request: DiscoveryRequest): Promise<DiscoveryResponse> {
-    return (await this.#managers.call(discoverCall, request)) as DiscoveryResponse
   }
 }
 

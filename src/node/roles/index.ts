@@ -31,9 +31,6 @@ interface StartOptions {
   readonly onUnsupported: (error: Error) => void
 }
 
-/** Timeout for network attachment calls. It is longer than the leader's own wait for address allocation. */
-const attachTimeoutMs = 15_000
-
 /**
  * Starts all roles, or none.
  * @throws {SwarmError} if the cluster port is taken or a database is damaged.
@@ -61,9 +58,7 @@ export async function startRoles(
   const attachments = new ContainerAttachments(env, {
     executor: host.executor,
     engine: host.engine,
-    managers: attachmentClient((name, args) =>
-      membership.managers.call(name, args, { timeoutMs: attachTimeoutMs }),
-    ),
+    managers: attachmentClient(membership.managers),
   })
   void membership.registered.then(() => attachments.sweep())
   directory.create()

@@ -90,11 +90,7 @@ export class ManagerRole {
     const { nodeId, managers } = this.#membership
     if (manager === undefined || manager.members.list().every((member) => member.nodeId === nodeId)) return
     try {
-      await leaveRaft(
-        this.#env,
-        () => manager.ready(),
-        (name, timeoutMs) => managers.call(name, {}, { timeoutMs }),
-      )
+      await leaveRaft(this.#env, () => manager.ready(), managers)
     } catch (error) {
       this.#env.log.warn({ err: errorText(error) }, 'could not resign from raft; leaving the swarm anyway')
     }
@@ -231,7 +227,7 @@ export class ManagerRole {
         addr,
         isMember: () => server.isMemberAt(addr),
         firstDelayMs: server.replica.hasLog ? logReadMs : 0,
-        callManagers: (name, args) => managers.call(name, args, { othersOnly: !server.leads }),
+        managers: { call: (call, request) => managers.call(call, request, { othersOnly: !server.leads }) },
       },
       anySignal([stopping, server.stopped]).signal,
     )

@@ -4,13 +4,15 @@ import type { IoEnv } from '../../env/io.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import type { NodeDescription } from '../../model/spec/index.js'
 import { PeerClose } from '../../raft/transport/index.js'
+import { probeCall } from '../../wire/calls/manager-calls.js'
+import { handle } from '../../wire/rpc/index.js'
 import { SessionClient } from '../../worker/agent/session-client.js'
 import { bind } from '../cluster-port/bind.js'
 import { ClusterServer, type SocketRoute } from '../cluster-port/cluster-server.js'
 import { peerConnection } from '../cluster-port/peer-socket.js'
 import type { Membership } from '../membership.js'
 import { raftPath } from '../raft-dial.js'
-import { joinRaft, probeCall } from '../raft-membership.js'
+import { joinRaft } from '../raft-membership.js'
 import type { WitnessDirectory, WitnessState } from './witness-directory.js'
 import { WitnessMember } from './witness-member.js'
 
@@ -53,7 +55,7 @@ export class WitnessRole {
     }
     this.#server = new ClusterServer(env, identity.clusterId, keys.credentials, {
       sockets: new Map([[raftPath, raft]]),
-      calls: new Map([[probeCall, () => Promise.resolve({ nodeId })]]),
+      calls: [handle(probeCall, () => ({ nodeId }))],
       roleOf: (peer) => (this.#isManager(peer) ? peer.role : undefined),
     })
     const facts = () => ({
@@ -143,7 +145,7 @@ export class WitnessRole {
         addr: state.advertiseAddr,
         isMember: () => false,
         firstDelayMs: 0,
-        callManagers: (name, args) => managers.call(name, args),
+        managers,
       },
       stopping,
     )

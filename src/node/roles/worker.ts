@@ -1,12 +1,14 @@
+import { peerIdentity } from '../../ca/index.js'
 import type { IoEnv } from '../../env/io.js'
 import { errorText } from '../../model/errors.js'
+import { doctorCall } from '../../wire/calls/doctor-call.js'
 import type { TunnelMessage } from '../../wire/index.js'
+import { CallServer, handle } from '../../wire/rpc/index.js'
 import { Agent, EngineProxy, type AgentOptions } from '../../worker/agent/index.js'
-import { DataInspector, NodeImages } from '../../worker/transfer/index.js'
+import { DataInspector, NodeImages, NodeVolumes } from '../../worker/transfer/index.js'
 import { defaultClusterPort, parseHostPort } from '../addresses.js'
 import type { Host } from '../host.js'
 import type { Membership } from '../membership.js'
-import { serveTunnel, tunnelPath, tunnelTimeoutMs } from '../tunnels.js'
 
 type WorkerRoleOptions = Pick<Host, 'hostname' | 'executor' | 'engine' | 'examine' | 'csiPlugins'> &
   Pick<AgentOptions, 'network' | 'openStorage' | 'onRemoved'> &
@@ -21,7 +23,7 @@ export class WorkerRole {
   readonly #options: WorkerRoleOptions
   readonly #inspector: DataInspector
   /** Created on first use, because most simulated nodes (`skep sim`) are never asked to open a tunnel. */
-  #proxy: EngineProxy | undefined
+  #calls: CallServer | undefined
 
   constructor(env: IoEnv, membership: Membership, options: WorkerRoleOptions) {
     this.#env = env
@@ -55,20 +57,26 @@ export class WorkerRole {
     if (purpose !== '')
       this.#env.log.info({ manager: addr, purpose }, 'a manager opens a tunnel to the engine')
     try {
-      const socket = await this.#membership.managers.open(address, tunnelPath, tunnelTimeoutMs)
-      const { engine, examine } = this.#options
-      const taskOf = (containerId: string) => this.agent.taskOfContainer(containerId)
-      this.#proxy ??= new EngineProxy(this.#env, engine, taskOf, examine, {
-        handlers: [
-          this.#inspector.handler,
-          ...this.images.handlers,
-          this.agent.usage.handler,
-          ...this.agent.csiHandlers,
-        ],
-      })
-      serveTunnel(socket, tunnelId, this.#proxy)
+      const socket = await this.#membership.managers.openTunnel(address, tunnelId)
+      const caller = { identity: peerIdentity(socket), remoteAddress: address.host, isForwarded: false }
+      this.#calls ??= this.#callServer()
+      await this.#calls.serve(socket, { isAnonymous: false, identify: () => caller })
     } catch (error) {
       this.#env.log.warn({ manager: addr, err: errorText(error) }, 'could not open the tunnel to the manager')
     }
+  }
+
+  /** Returns the server of all calls that managers may make to this node. */
+  #callServer(): CallServer {
+    const { engine, examine } = this.#options
+    return new CallServer(this.#env, [
+      new EngineProxy(this.#env, engine, (containerId) => this.agent.taskOfContainer(containerId)).handler,
+      handle(doctorCall, () => examine()),
+      ...new NodeVolumes(this.#env, engine).handlers,
+      this.#inspector.handler,
+      ...this.images.handlers,
+      this.agent.usage.handler,
+      ...this.agent.csiHandlers,
+    ])
   }
 }

@@ -40,7 +40,7 @@ export function inspectRoutes(
   const inspect = async (request: FastifyRequest, reply: FastifyReply): Promise<unknown> => {
     const call = remote.find(request.method, request.url)
     if (call !== undefined) {
-      const response = await remote.get(call, reply)
+      const response = await remote.fetch(call, reply)
       if (response.status !== 200) return relay(reply, response)
       const container = withUserSources(contentOf(response) as InspectedContainer)
       return sendJson(reply, withTaskNetworking(container, swarm.localManager()?.view, call.container.taskId))

@@ -1,7 +1,7 @@
-import { inspectThrough, type InspectData } from '../../wire/transfer/inspect-data.js'
+import { inspectThrough, type InspectData } from '../../wire/calls/inspect-data.js'
 import type { RouteContext } from '../context.js'
 
 /** Returns the function with which a route asks a node about its volumes and paths. */
 export function inspectorOf({ env, backend }: RouteContext): InspectData {
-  return inspectThrough(env, (nodeId, purpose) => backend.swarm.connectToEngine(nodeId, purpose))
+  return inspectThrough(env, (nodeId) => backend.swarm.calleeOf(nodeId))
 }

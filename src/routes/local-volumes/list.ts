@@ -1,4 +1,3 @@
-import { withDeadline } from '../../env/deadline.js'
 import { errorText } from '../../model/errors.js'
 import { secondOf } from '../../model/data-check.js'
 import { isCurrent, isTemplate, userOf, type VolumeName } from '../../model/local-volumes.js'
@@ -6,14 +5,11 @@ import type { LocalVolume, Node } from '../../model/objects.js'
 import { copyOn, isUnknown, tasksUsing } from '../../store/local-volumes.js'
 import type { View } from '../../store/schema.js'
 import { activeMoveOf, namedVolume } from '../../store/volume-moves.js'
-import { invoke } from '../../wire/transfer/calls.js'
-import { volumeCalls, type NodeVolume } from '../../wire/transfer/volume-calls.js'
+import { volumeCalls, type NodeVolume } from '../../wire/calls/volume-calls.js'
 import type { RouteContext } from '../context.js'
 import { inTurns } from '../../env/in-turns.js'
 import type { NodeVolumeList } from '../schema/local-volumes.js'
 
-/** How long to wait for a node's volume list. Must be longer than the node takes to measure the volumes' sizes. */
-const nodeTimeoutMs = 25_000
 const nodesAtOnce = 100
 
 type Row = NodeVolumeList['volumes'][number]
@@ -68,17 +64,13 @@ export async function listVolumes(context: RouteContext, view: View): Promise<No
   }
 }
 
-async function askNode({ env, backend }: RouteContext, node: Node): Promise<NodeReport> {
+async function askNode({ backend }: RouteContext, node: Node): Promise<NodeReport> {
   const hostname = node.description?.Hostname || node.id
   const report = { nodeId: node.id, hostname, volumes: [] }
   if (node.status.state !== 'ready') return { ...report, warning: `${hostname} is ${node.status.state}` }
-  const peer = { name: hostname, openTunnel: () => backend.swarm.connectToEngine(node.id, 'skep volume ls') }
-  const invocation = { peer, call: volumeCalls.list, args: null }
   try {
-    return {
-      ...report,
-      volumes: await withDeadline(env, nodeTimeoutMs, (signal) => invoke(invocation, signal)),
-    }
+    const callee = backend.swarm.calleeOf(node.id)
+    return { ...report, volumes: await callee.call(volumeCalls.list, null, { purpose: 'skep volume ls' }) }
   } catch (error) {
     return { ...report, warning: errorText(error) }
   }

@@ -21,7 +21,7 @@ import { isDesired, isRunning } from '../../model/task-predicates.js'
 import { copiesOf, copyOn, isUnknown, tasksUsing } from '../../store/local-volumes.js'
 import type { View } from '../../store/schema.js'
 import { stickinessOfService } from '../../store/stickiness.js'
-import type { InspectData } from '../../wire/transfer/inspect-data.js'
+import type { InspectData } from '../../wire/calls/inspect-data.js'
 
 /** A service that mounts a volume or path. */
 interface Use {

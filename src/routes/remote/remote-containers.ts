@@ -1,16 +1,22 @@
-import type { IncomingMessage } from 'node:http'
-import type { Duplex } from 'node:stream'
+import { STATUS_CODES, type IncomingMessage } from 'node:http'
+import { PassThrough, type Duplex, type Readable, type Writable } from 'node:stream'
 import { TLSSocket } from 'node:tls'
-import type { FastifyReply, FastifyRequest } from 'fastify'
-import { readAll, sendThrough } from '../../worker/engine/docker/connection.js'
-import type { EngineDialer } from '../../worker/engine/docker/dialer.js'
-import { passThrough, upgrade } from '../../worker/engine/docker/proxy.js'
-import type { EngineResponse } from '../../worker/engine/interface.js'
+import type { FastifyReply } from 'fastify'
+import { Type } from 'typebox'
+import { anySignal } from '../../env/any-signal.js'
+import { withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
-import { SwarmError, errorText } from '../../model/errors.js'
+import { SwarmError, errorText, hasCode } from '../../model/errors.js'
 import { mustAllowRemoteAccess } from '../../model/remote-access.js'
+import { Shape } from '../../model/shape.js'
+import { engineCall, type RelayedRequest } from '../../wire/calls/engine-call.js'
+import { jsonWeight } from '../../wire/index.js'
+import { megabytes, type CallOptions } from '../../wire/rpc/index.js'
+import { bodyOfUpgrade, refusedUpgrade } from '../../worker/engine/docker/upgrade-request.js'
+import type { EngineResponse } from '../../worker/engine/interface.js'
 import type { SwarmBackend } from '../backend.js'
 import { readBody } from '../http/body.js'
+import { contentOf, relay } from '../http/engine.js'
 import { takeOver } from '../http/take-over.js'
 import { locate, type TaskContainer } from './locate.js'
 
@@ -30,12 +36,13 @@ const containerVerbs: Readonly<Record<string, readonly string[]>> = {
 }
 /** The number of exec IDs to remember. The oldest are dropped, because they have almost certainly finished. */
 const maxExecs = 10_000
-const maxExecBytes = 1024 * 1024
-/** Limits a worker's response, so that a worker cannot fill a manager's memory. */
-const maxResponseBytes = 8 * 1024 * 1024
-const longestPurpose = 500
+const maxRequestBytes = megabytes
+/** The limits of a response that this manager reads itself. They suffice for a container with the largest spec. */
+const maxResponseBytes = 2 * megabytes
+const responseTimeoutMs = 30_000
+const createdExecShape = new Shape(Type.Object({ Id: Type.String({ pattern: '^[0-9a-f]{1,128}$' }) }))
 
-/** Gives a manager's API access to task containers on other nodes. Each request is tunnelled to that node's engine. */
+/** Gives a manager's API access to task containers on other nodes. That node sends each request to its engine. */
 export class RemoteContainers {
   readonly #env: Env
   readonly #swarm: SwarmBackend
@@ -75,88 +82,153 @@ export class RemoteContainers {
    * Forwards a request, whose body must still be unread, to the container's node and relays the response.
    * @throws {SwarmError} only before the response has started.
    */
-  async forward(call: RemoteCall, request: FastifyRequest, reply: FastifyReply): Promise<void> {
-    this.mustBeAllowed()
-    const path = `/v${request.apiVersion}${call.path}`
+  async forward(call: RemoteCall, reply: FastifyReply): Promise<void> {
     if (call.verb === 'exec') {
-      await this.#createExec(call, request.raw, reply, path)
+      const response = await this.fetch(call, reply)
+      if (response.status === 201) this.#remember(contentOf(response), call.container)
+      await relay(reply, response)
       return
     }
+    const { reply: head, output } = await this.#send(call, reply)
     takeOver(reply)
-    passThrough(this.#env, this.#dialer(call, request.raw, ''), request.raw, reply.raw, path, () => undefined)
+    const { raw } = reply
+    if (head.mediaType !== undefined) raw.setHeader('Content-Type', head.mediaType)
+    raw.setHeader('X-Content-Type-Options', 'nosniff')
+    if (call.verb === 'attach' || call.verb === 'start') {
+      // Without an upgrade, Docker sends the raw stream of a process until it closes the connection.
+      raw.removeHeader('Transfer-Encoding')
+      raw.shouldKeepAlive = false
+    }
+    raw.writeHead(head.status).flushHeaders()
+    output.once('error', () => raw.destroy()).pipe(raw)
   }
 
-  /** Forwards a request that hijacks the connection. The caller must call `mustBeAllowed` first. */
-  upgrade(
+  /**
+   * Like `forward`, but returns the complete response. Its body is cheap to parse as JSON.
+   * @throws {SwarmError} PermissionDenied; Unavailable.
+   */
+  async fetch(call: RemoteCall, reply: FastifyReply): Promise<EngineResponse> {
+    return withDeadline(this.#env, responseTimeoutMs, async (deadline) => {
+      const { reply: head, output } = await this.#send(call, reply, deadline)
+      const body = await readResponse(output).catch((error: unknown) => {
+        throw unreachable(call, error)
+      })
+      return { status: head.status, headers: { 'content-type': head.mediaType ?? 'text/plain' }, body }
+    })
+  }
+
+  /** Forwards a request that hijacks the connection. The caller must call `mustBeAllowed` first. Never rejects. */
+  async upgrade(
     call: RemoteCall,
     request: IncomingMessage,
     socket: Duplex,
     head: Buffer,
     apiVersion: string,
-  ): void {
-    upgrade(this.#env, this.#dialer(call, request, ''), request, socket, head, `/v${apiVersion}${call.path}`)
+  ): Promise<void> {
+    try {
+      const signal = closingOf(socket)
+      const { body, rest } = await bodyOfUpgrade(request, socket, head)
+      // The call destroys its input when it ends, while the socket may still have output to send.
+      const input = new PassThrough()
+      input.write(rest)
+      socket.pipe(input)
+      const relayed = { apiVersion, body: body.toString(), isUpgrade: true }
+      const { reply, output } = await this.#open(call, request, relayed, { signal, input })
+      socket.write(responseHead(reply.status, reply.mediaType))
+      output.once('error', () => socket.destroy()).pipe(socket)
+    } catch (error) {
+      const status = hasCode(error, 'PermissionDenied') ? '403 Forbidden' : '503 Service Unavailable'
+      socket.end(refusedUpgrade(status, errorText(error)))
+    }
+    // Discard the client's remaining input. Otherwise, we would never see it close the connection.
+    socket.once('finish', () => socket.unpipe().resume())
   }
 
-  /** Forwards a GET request and returns the complete response. @throws {SwarmError} PermissionDenied; Unavailable. */
-  async get(call: RemoteCall, { request, raw }: FastifyReply): Promise<EngineResponse> {
+  async #send(call: RemoteCall, { request, raw }: FastifyReply, ...deadline: AbortSignal[]) {
     this.mustBeAllowed()
-    const dialer = this.#dialer(call, request.raw, '')
-    const closed = new AbortController()
-    raw.once('close', () => closed.abort(new SwarmError('Aborted', 'the client hung up')))
-    const path = `/v${request.apiVersion}${call.path}`
-    const response = await sendThrough(dialer, { method: 'GET', path }, closed.signal)
+    const { signal } = anySignal([closingOf(raw), ...deadline])
+    const body = request.method === 'GET' ? '' : await readBody(this.#env, request.raw, maxRequestBytes)
+    const relayed = { apiVersion: request.apiVersion, body: body.toString(), isUpgrade: false }
+    const opened = await this.#open(call, request.raw, relayed, { signal })
+    if (opened.reply.status !== 101) return opened
+    opened.output.destroy()
+    throw unreachable(call, new Error('it switched protocols unasked'))
+  }
+
+  /** Calls the container's node. Each exec and attach is logged for audit, here and on that node. */
+  async #open(
+    call: RemoteCall,
+    request: IncomingMessage,
+    relayed: Omit<RelayedRequest, 'method' | 'path'>,
+    options: CallOptions,
+  ) {
+    const { container, verb, path } = call
+    let purpose = ''
+    if (verb === 'exec' || verb === 'attach') {
+      const client = clientOf(request)
+      const command = verb === 'exec' ? commandOf(relayed.body) : ''
+      this.#env.log.info(
+        { client, node: container.nodeId, task: container.taskId, command },
+        `${verb} on another node`,
+      )
+      purpose = `${verb} by ${client}: ${command}`
+    }
     try {
-      return { ...response, body: await readBody(this.#env, response.body, maxResponseBytes, Infinity) }
+      const callee = this.#swarm.calleeOf(container.nodeId)
+      return await callee.open(
+        engineCall,
+        { ...relayed, method: request.method ?? 'GET', path },
+        { ...options, purpose },
+      )
     } catch (error) {
-      throw dialer.unreachable(new Error('its response is incomplete or too large', { cause: error }))
+      throw hasCode(error, 'FailedPrecondition')
+        ? new SwarmError('PermissionDenied', error.message)
+        : unreachable(call, error)
     }
   }
 
-  /** Creates an exec and remembers its ID, so that later requests for that exec go to the same node. */
-  async #createExec(
-    call: RemoteCall,
-    request: IncomingMessage,
-    reply: FastifyReply,
-    path: string,
-  ): Promise<void> {
-    const body = await readJson(request)
-    const dialer = this.#dialer(call, request, commandOf(body))
-    const response = await sendThrough(dialer, { method: 'POST', path, body })
-    const content = await readAll(response.body)
-    if (response.status === 201) this.#remember(content, call.container)
-    reply.raw.setHeader('Content-Type', response.headers['content-type'] ?? 'application/json')
-    await reply.code(response.status).send(content)
-  }
-
-  #remember(response: Buffer, container: TaskContainer): void {
-    const { Id } = JSON.parse(response.toString()) as { Id?: unknown }
-    if (typeof Id !== 'string') return
-    this.#execs.set(Id, container)
+  #remember(created: unknown, container: TaskContainer): void {
+    // A node must not take over the exec of another node.
+    if (!createdExecShape.validate(created) || this.#execs.has(created.Id))
+      throw new SwarmError('Unavailable', `node ${container.nodeId} returned an invalid exec ID`)
+    this.#execs.set(created.Id, container)
     const [oldest] = this.#execs.keys()
     if (this.#execs.size > maxExecs && oldest !== undefined) this.#execs.delete(oldest)
   }
+}
 
-  /** Returns a dialer for the container's node. Each exec and attach is logged for audit, here and on that node. */
-  #dialer({ container, verb }: RemoteCall, request: IncomingMessage, command: string): EngineDialer {
-    const { nodeId, taskId, containerId } = container
-    const isAudited = verb === 'exec' || verb === 'attach'
-    const client = clientOf(request)
-    const purpose = isAudited ? `${verb} by ${client}: ${command}`.slice(0, longestPurpose) : ''
-    return {
-      connect: () => {
-        if (isAudited) {
-          this.#env.log.info({ client, node: nodeId, task: taskId, command }, `${verb} on another node`)
-        }
-        return this.#swarm.connectToEngine(nodeId, purpose)
-      },
-      unreachable: (error) =>
-        new SwarmError(
-          'Unavailable',
-          `container ${containerId.slice(0, 12)} is on node ${nodeId}, whose engine cannot be reached: ${errorText(error)}`,
-          { cause: error },
-        ),
-    }
+function unreachable({ container: { containerId, nodeId } }: RemoteCall, cause: unknown): SwarmError {
+  const text = `container ${containerId.slice(0, 12)} is on node ${nodeId}, whose engine cannot be reached`
+  return new SwarmError('Unavailable', `${text}: ${errorText(cause)}`, { cause })
+}
+
+/** Returns a signal that aborts when the client's connection or response closes. */
+function closingOf(client: Writable): AbortSignal {
+  const closed = new AbortController()
+  const abort = () => closed.abort(new SwarmError('Aborted', 'the client hung up'))
+  if (client.destroyed) abort()
+  else client.once('close', abort)
+  return closed.signal
+}
+
+async function readResponse(output: Readable): Promise<Buffer> {
+  // One buffer is filled, because a node could send millions of tiny chunks.
+  const whole = Buffer.allocUnsafe(maxResponseBytes)
+  let length = 0
+  for await (const chunk of output as AsyncIterable<Buffer>) {
+    if (length + chunk.length > maxResponseBytes) throw new Error('its response is too large')
+    length += chunk.copy(whole, length)
   }
+  const body = whole.subarray(0, length)
+  if (jsonWeight(body.toString()) === Infinity) throw new Error('its response has too many values')
+  return body
+}
+
+/** Returns the head of the response to an upgrade request, as dockerd writes it. */
+function responseHead(status: number, mediaType = 'application/vnd.docker.raw-stream'): string {
+  const [reason, connection] =
+    status === 101 ? ['UPGRADED', 'Upgrade\r\nUpgrade: tcp'] : [STATUS_CODES[status] ?? '', 'close']
+  return `HTTP/1.1 ${status} ${reason}\r\nContent-Type: ${mediaType}\r\nConnection: ${connection}\r\n\r\n`
 }
 
 /** Decodes a URL-encoded container reference. A malformed one matches nothing, so the local engine reports the error. */
@@ -168,24 +240,15 @@ function decode(reference: string): string {
   }
 }
 
-async function readJson(request: IncomingMessage): Promise<unknown> {
-  const chunks: Buffer[] = []
-  let size = 0
-  for await (const chunk of request as AsyncIterable<Buffer>) {
-    size += chunk.length
-    if (size > maxExecBytes) throw new SwarmError('InvalidArgument', 'the request is too large')
-    chunks.push(chunk)
-  }
+/** Returns the command in the JSON of an exec. @throws {SwarmError} InvalidArgument if it is not JSON. */
+function commandOf(json: string): string {
   try {
-    return JSON.parse(Buffer.concat(chunks).toString()) as unknown
+    const body: unknown = JSON.parse(json)
+    const command: unknown = typeof body === 'object' && body !== null && 'Cmd' in body ? body.Cmd : undefined
+    return Array.isArray(command) ? command.join(' ') : ''
   } catch (error) {
     throw new SwarmError('InvalidArgument', `invalid JSON: ${errorText(error)}`, { cause: error })
   }
-}
-
-function commandOf(body: unknown): string {
-  const command: unknown = typeof body === 'object' && body !== null && 'Cmd' in body ? body.Cmd : undefined
-  return Array.isArray(command) ? command.join(' ') : ''
 }
 
 /** Identifies a client for the log: by the common name in its certificate, or else by its address. */

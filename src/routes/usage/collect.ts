@@ -1,21 +1,17 @@
-import { inTime } from '../../env/deadline.js'
-import type { Env } from '../../env/env.js'
 import { groupBy } from '../../env/group-by.js'
 import { errorText } from '../../model/errors.js'
 import type { Node } from '../../model/objects.js'
 import type { View } from '../../store/schema.js'
-import { invoke } from '../../wire/transfer/calls.js'
-import { sumOfSeries, usageCall, usageStepMs, type UsageReport } from '../../wire/transfer/usage-call.js'
+import { sumOfSeries, usageCall, usageStepMs, type UsageReport } from '../../wire/calls/usage-call.js'
 import type { SwarmBackend } from '../backend.js'
 import { inTurns } from '../../env/in-turns.js'
 import type { Usage } from '../schema/usage.js'
 import { hostnameOf, nodeRow, serviceRow, taskRows } from './rows.js'
 
-const nodeTimeoutMs = 5000
 /** How many nodes to query at once. More concurrent TLS handshakes would delay each other until they time out. */
 const nodesAtOnce = 32
 
-type NodeAccess = Pick<SwarmBackend, 'connectToEngine'>
+type NodeAccess = Pick<SwarmBackend, 'calleeOf'>
 
 export interface UsageSelection {
   /** The services to report on. Defaults to all. */
@@ -26,7 +22,6 @@ export interface UsageSelection {
 
 /** Collects resource usage from the nodes, and adds reservations and limits. Warns about nodes that send no report. */
 export async function collectUsage(
-  env: Env,
   swarm: NodeAccess,
   view: View,
   { serviceIds, node: only }: UsageSelection,
@@ -35,7 +30,7 @@ export async function collectUsage(
   const selected = serviceIds && new Set(serviceIds)
   const parts = await Promise.all(
     inTurns(nodes, nodesAtOnce, async (node) => {
-      const { report, warning } = await ask(env, swarm, node, serviceIds)
+      const { report, warning } = await ask(swarm, node, serviceIds)
       const all = taskRows(view, node, report)
       const tasks = all.filter(({ serviceId }) => selected?.has(serviceId) ?? true)
       return { row: nodeRow(view, node, report), tasks, history: report?.history, warning }
@@ -60,24 +55,18 @@ export async function collectUsage(
 }
 
 async function ask(
-  env: Env,
   swarm: NodeAccess,
   node: Node,
   serviceIds: string[] | undefined,
 ): Promise<{ readonly report?: UsageReport; readonly warning?: string }> {
   const name = hostnameOf(node)
   if (node.status.state !== 'ready') return { warning: `${name} is ${node.status.state}` }
-  // The empty second argument (`purpose`) tells the node not to log this connection. Otherwise, an open dashboard would
-  // flood the node's log with its polling.
-  const peer = { name, openTunnel: () => swarm.connectToEngine(node.id, '') }
-  const invocation = { peer, call: usageCall, args: serviceIds === undefined ? {} : { serviceIds } }
-  const ended = new AbortController()
   try {
-    const report = await inTime(env, nodeTimeoutMs, invoke(invocation, ended.signal))
-    return report === undefined ? { warning: `${name} does not answer` } : { report }
+    // The call names no purpose, because an open dashboard would flood the node's log with its polling.
+    return {
+      report: await swarm.calleeOf(node.id).call(usageCall, serviceIds === undefined ? {} : { serviceIds }),
+    }
   } catch (error) {
     return { warning: errorText(error) }
-  } finally {
-    ended.abort()
   }
 }

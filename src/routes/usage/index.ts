@@ -6,7 +6,7 @@ import { usageOperation } from '../schema/usage.js'
 import { selectServices } from '../status.js'
 
 /** The route behind `skep top` and the dashboard's charts. */
-export function usageRoute(app: FastifyInstance, { env, backend: { swarm } }: RouteContext): void {
+export function usageRoute(app: FastifyInstance, { backend: { swarm } }: RouteContext): void {
   app.get<Plain>('/skep/v1/usage', { schema: usageOperation }, async ({ query }, reply) => {
     const { view } = await swarm.manager()
     const { name = '', node = '' } = query
@@ -16,6 +16,6 @@ export function usageRoute(app: FastifyInstance, { env, backend: { swarm } }: Ro
     }
     // Imported lazily, because it loads the scheduler's code, which workers never need.
     const { collectUsage } = await import('./collect.js')
-    return sendJson(reply, await collectUsage(env, swarm, view, selection))
+    return sendJson(reply, await collectUsage(swarm, view, selection))
   })
 }

@@ -2,7 +2,7 @@ import { reservedOn } from '../../manager/scheduler/index.js'
 import type { Node } from '../../model/objects.js'
 import { isDead, isDesired, isRunning } from '../../model/task-predicates.js'
 import type { View } from '../../store/schema.js'
-import type { UsageReport } from '../../wire/transfer/usage-call.js'
+import type { UsageReport } from '../../wire/calls/usage-call.js'
 import type { ResourceUsage, Usage } from '../schema/usage.js'
 
 type TaskRow = Usage['tasks'][number]

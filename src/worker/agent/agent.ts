@@ -19,7 +19,7 @@ import type {
   SessionMessage,
   TunnelMessage,
 } from '../../wire/index.js'
-import type { Handler } from '../../wire/transfer/calls.js'
+import type { Handler } from '../../wire/rpc/index.js'
 import type { Inspector } from './data-guard.js'
 import { EngineWatch } from './engine-watch.js'
 import { LogPublisher } from './log-publisher.js'

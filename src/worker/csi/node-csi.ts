@@ -6,8 +6,8 @@ import { SerialQueue } from '../../env/serial-queue.js'
 import { isPluginOf, type AttachedVolume, type CsiVolume } from '../../model/cluster-volumes.js'
 import { errorText, SwarmError } from '../../model/errors.js'
 import type { NodeDescription } from '../../model/spec/index.js'
-import { handle, type Handler } from '../../wire/transfer/calls.js'
-import { csiCalls } from '../../wire/transfer/csi-calls.js'
+import { handle, type Handler } from '../../wire/rpc/index.js'
+import { csiCalls } from '../../wire/calls/csi-calls.js'
 import type { CsiPlugin, ListCsiPlugins } from './plugin.js'
 import { VolumeCalls } from './volume-calls.js'
 
@@ -65,32 +65,29 @@ export class NodeCsi {
   /** Returns the handlers for the CSI requests that the leader sends to this node. */
   handlers(requireUnused: RequireUnused): readonly Handler[] {
     const controller = (volume: CsiVolume, signal: AbortSignal) => this.#calls(volume, 'controller', signal)
-    const done = { result: null }
     return [
-      handle(csiCalls.create, async (volume, { signal }) => ({
-        result: await (await controller(volume, signal)).create(),
-      })),
+      handle(csiCalls.create, async (volume, { signal }) => (await controller(volume, signal)).create()),
       handle(csiCalls.delete, async (volume, { signal }) => {
         await (await controller(volume, signal)).delete()
-        return done
+        return null
       }),
-      handle(csiCalls.attach, async ({ volume, pluginNodeId }, { signal }) => ({
-        result: await (await controller(volume, signal)).attach(pluginNodeId),
-      })),
+      handle(csiCalls.attach, async ({ volume, pluginNodeId }, { signal }) =>
+        (await controller(volume, signal)).attach(pluginNodeId),
+      ),
       handle(csiCalls.detach, async ({ volume, pluginNodeId }, { signal }) => {
         await (await controller(volume, signal)).detach(pluginNodeId)
-        return done
+        return null
       }),
       handle(csiCalls.unmount, async (volume, { signal }) => {
         await this.#unmount(volume, requireUnused, signal)
-        return done
+        return null
       }),
       handle(csiCalls.confirm, async ({ volume, taskIds }, { signal }) => {
         await requireUnused(volume.id, signal, taskIds)
         const plugin = await this.#pluginOf(volume, 'node')
-        if (plugin === undefined) return { result: null }
+        if (plugin === undefined) return null
         if (taskIds.length === 0) await this.#unmount(volume, requireUnused, signal)
-        return { result: (await plugin.call('Node/NodeGetInfo', {}, signal)).nodeId }
+        return (await plugin.call('Node/NodeGetInfo', {}, signal)).nodeId
       }),
     ]
   }

@@ -7,6 +7,8 @@ import type { View } from '../../../src/store/schema.js'
 import type { Cluster } from './cluster.js'
 import type { Machine } from './machine.js'
 import { pause } from './world.js'
+import { discoverCall, type DiscoveryRequest } from '../../../src/node/discovery/calls.js'
+import { managersReplying } from '../../lib/calls.js'
 
 export const proxyName = 'proxy_main'
 
@@ -16,13 +18,13 @@ const hasProxy = (view: View) => view.services.countBy('name', proxyName) > 0
 export class DiscoverySockets {
   readonly #cluster: Cluster
   readonly #copyOf = cached((process: NonNullable<Machine['process']>) => {
-    const call = async (name: string, args: unknown) => {
-      const response = await process.node?.membership?.managers.call(name, args)
+    const managers = managersReplying(async (_name, args) => {
+      const response = await process.node?.membership?.managers.call(discoverCall, args as DiscoveryRequest)
       if (JSON.stringify(response ?? '').includes('REVISION'))
         this.#cluster.world.fail(new Error('a manager has sent an environment for discovery'))
       return response
-    }
-    return new DiscoveryCopy(process.env, { call })
+    })
+    return new DiscoveryCopy(process.env, managers)
   })
 
   constructor(cluster: Cluster) {

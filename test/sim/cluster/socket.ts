@@ -89,6 +89,10 @@ export class SimulatedSocket extends Duplex {
     return this
   }
 
+  setNoDelay(): this {
+    return this
+  }
+
   ref(): this {
     return this
   }

@@ -14,7 +14,7 @@ export async function readUsage(cluster: Cluster, { name, node, build, env }: Ma
   if (node?.status().controlAvailable !== true || env === undefined) return undefined
   const outcome = await cluster.attempt(`top on ${name}`, async () => {
     const { view } = await node.manager()
-    return build.collectUsage(env, node, view, { serviceIds: view.services.list().map(({ id }) => id) })
+    return build.collectUsage(node, view, { serviceIds: view.services.list().map(({ id }) => id) })
   })
   for (const { taskName, nanoCpus, memoryBytes } of outcome?.result.tasks ?? []) {
     const { used = ofTask.nanoCpus } = nanoCpus

@@ -13,7 +13,7 @@ import {
 } from '../../../src/ca/index.js'
 import { silentLog } from '../../../src/env/log.js'
 import { systemEnv } from '../../../src/env/system.js'
-import { CaServer, type CertificateRequest } from '../../../src/manager/ca-server.js'
+import { CaServer } from '../../../src/manager/ca-server.js'
 import { defaultSwarmSpec } from '../../../src/model/cluster-defaults.js'
 import { epoch } from '../../../src/model/data-format.js'
 import type { Cluster } from '../../../src/model/objects.js'
@@ -22,6 +22,7 @@ import { CfsslServer } from '../../lib/cfssl-server.js'
 import { instantStore } from '../../lib/instant-store.js'
 import { newNode } from '../ca/helpers.js'
 import { realEnv } from '../../lib/real-env.js'
+import type { CertificateRequest } from '../../../src/wire/calls/manager-calls.js'
 
 // External CAs are real servers, and OpenSSL compares dates with the machine's clock.
 const env = systemEnv(silentLog)

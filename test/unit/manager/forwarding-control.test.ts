@@ -70,8 +70,8 @@ test('the engine is not asked about networks of the cluster', async () => {
 test('only known writes can be forwarded', async () => {
   const { store } = await cluster()
   const control = createControl(new SimulatedEnv(1), store)
-  for (const call of [undefined, {}, { name: 'toString' }, { name: 3 }])
-    assert.throws(() => applyForwarded(() => control, call), { code: 'Unimplemented' })
+  for (const name of ['', 'toString'])
+    assert.throws(() => applyForwarded(() => control, { name, localNetworks: {} }), { code: 'Unimplemented' })
 })
 
 test('the writes and labels of the next cluster version are refused until the swarm has it', async (t) => {

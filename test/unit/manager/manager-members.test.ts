@@ -105,7 +105,5 @@ test('the leader decides which managers are reachable', async () => {
   assert.equal(members.statusOf('n1')?.reachability, 'reachable')
   members.learnReachabilities(reported)
   assert.equal(members.statusOf('n2')?.reachability, 'unreachable')
-  members.learnReachabilities('nonsense')
-  assert.equal(members.statusOf('n2')?.reachability, 'unreachable')
   assert.equal(members.statusOf('n9'), undefined)
 })

@@ -45,7 +45,7 @@ async function restarted(t: TestContext) {
     },
     newCluster: undefined,
     forward: nobody,
-    openTunnel: nobody,
+    calleeOf: () => assert.fail(),
     images: { find: nobody, save: nobody },
     findLocalNetwork: () => Promise.resolve(undefined),
     leader: { dialSessions: nobody, logs: () => ({ [Symbol.asyncIterator]: () => ({ next: nobody }) }) },

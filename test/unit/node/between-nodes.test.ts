@@ -1,14 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { once } from 'node:events'
-import { SwarmError } from '../../../src/model/errors.js'
 import { formatHostPort } from '../../../src/node/addresses.js'
-import { decodeError, decodeOrigin, encodeError } from '../../../src/node/cluster-port/cluster-calls.js'
 import { lookUpNames, nodeAddresses } from '../../../src/node/host-names.js'
 import { peerConnection } from '../../../src/node/cluster-port/peer-socket.js'
 import { managerSockets } from '../../../src/node/manager-sockets.js'
-import { Tunnels } from '../../../src/node/tunnels.js'
-import { readIssued } from '../../../src/node/certificates.js'
 import { CloseCode } from '../../../src/wire/index.js'
 import { PeerClose } from '../../../src/raft/transport/connection.js'
 import { hostProbeOf } from '../../../src/node/host-probes.js'
@@ -18,28 +14,6 @@ import { webSocketPair } from '../../lib/web-socket-pair.js'
 import { instantStore } from '../../lib/instant-store.js'
 import { aNode, newObject } from '../../lib/builders.js'
 import { FairShare } from '../../../src/node/cluster-port/fair-share.js'
-
-test('an error keeps its code between nodes, and an unexpected one reveals nothing', () => {
-  const passed = (error: unknown) => {
-    const { code, message } = decodeError(encodeError(error))
-    return `${code}: ${message}`
-  }
-  assert.equal(passed(new SwarmError('NotFound', 'no such task')), 'NotFound: no such task')
-  assert.match(passed(new Error('secret')), /^Internal: the manager could not do this/)
-  assert.deepEqual([decodeError({ code: 'Newer' }).code, decodeError(7).code], ['Unknown', 'Internal'])
-})
-
-test('the origin of a forwarded call may have any role of a node', () => {
-  const origin = (role: string) => ({ identity: { nodeId: 'n', role, clusterId: 'c' }, remoteAddress: 'a' })
-  for (const role of ['manager', 'worker', 'witness'])
-    assert.deepEqual(decodeOrigin(JSON.stringify(origin(role))), origin(role))
-  assert.throws(() => decodeOrigin(JSON.stringify(origin('root'))), { code: 'InvalidArgument' })
-})
-
-test('a malformed origin of a forwarded call is refused', () => {
-  for (const text of ['{', '{}', '{"remoteAddress":"a","identity":{}}'])
-    assert.throws(() => decodeOrigin(text), { code: 'InvalidArgument' })
-})
 
 test('an IPv6 address gets brackets before its port', () => {
   assert.deepEqual(
@@ -67,10 +41,6 @@ test("the daemon's default address may be a DNS name", async (t) => {
   assert.equal(env.nextDueMs(), undefined)
 })
 
-test('a malformed response to a request for a certificate is refused', () => {
-  assert.throws(() => readIssued({}), { code: 'Internal' })
-})
-
 test('a Raft connection keeps its messages and its end for a late listener', async (t) => {
   const { near, far } = await webSocketPair(t)
   const [sender, receiver] = [peerConnection(near), peerConnection(far)]
@@ -96,11 +66,10 @@ test('a Raft connection that breaks gives the error of its socket as the reason'
 
 test('a manager that is starting closes each connection with a code that allows a retry', async (t) => {
   const env = new SimulatedEnv()
-  const routes = managerSockets(env, () => undefined, new Tunnels(env, () => Promise.resolve()))
+  const routes = managerSockets(env, () => undefined)
   for (const [path, code] of [
     ['/session', CloseCode.NotLeader],
     ['/relay', CloseCode.NotLeader],
-    ['/logs', CloseCode.NotLeader],
     ['/raft', PeerClose.NotReady],
   ] as const) {
     const { near, far } = await webSocketPair(t)
@@ -140,7 +109,7 @@ test('only a host with a real, working data path and an address can be probed', 
 
 test('a manager cuts off a witness that sends, but leaves more than 64 KiB unread', async (t) => {
   const env = new SimulatedEnv()
-  const routes = managerSockets(env, () => undefined, new Tunnels(env, () => Promise.resolve()))
+  const routes = managerSockets(env, () => undefined)
   const { far } = await webSocketPair(t)
   const terminate = t.mock.method(far, 'terminate')
   const share = new FairShare(env)
@@ -156,7 +125,7 @@ test('a manager cuts off a witness that sends, but leaves more than 64 KiB unrea
 
 test('the routes that carry a stream of messages from other roles take one for each turn', () => {
   const env = new SimulatedEnv()
-  const routes = managerSockets(env, () => undefined, new Tunnels(env, () => Promise.resolve()))
+  const routes = managerSockets(env, () => undefined)
   const paths = [...routes].filter(([, { isOnePerTurn }]) => isOnePerTurn).map(([path]) => path)
   assert.deepEqual(paths, ['/session', '/raft'])
 })

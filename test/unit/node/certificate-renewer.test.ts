@@ -9,7 +9,7 @@ import {
   type NodeRole,
   type Signer,
 } from '../../../src/ca/index.js'
-import type { IssuedCertificate } from '../../../src/wire/index.js'
+import type { IssuedCertificate } from '../../../src/wire/calls/manager-calls.js'
 import { SwarmError } from '../../../src/model/errors.js'
 import { CertificateRenewer, type RenewerOptions } from '../../../src/node/certificate-renewer.js'
 import { sleep } from '../../../src/env/env.js'

@@ -5,8 +5,6 @@ import { certificateIdentity, createCsr, generateKey, parseCertificate } from '.
 import type { IoEnv } from '../../../src/env/io.js'
 import { epoch } from '../../../src/model/data-format.js'
 import { SwarmError } from '../../../src/model/errors.js'
-import { readIssued } from '../../../src/node/certificates.js'
-import { callPrefix } from '../../../src/node/cluster-port/cluster-calls.js'
 import type { ManagerServer } from '../../../src/node/manager-server.js'
 import { encodeMemberContext } from '../../../src/raft/index.js'
 import { helloFrame, messagesFrame, transportVersion } from '../../../src/raft/transport/frames.js'
@@ -17,6 +15,9 @@ import { latestClusterVersion } from '../../../src/model/cluster-version.js'
 import { PortCluster, type ClusterPeer } from '../../lib/cluster-port.js'
 import { eventually } from '../../lib/eventually.js'
 import { realEnv } from '../../lib/real-env.js'
+import type { IssuedCertificate } from '../../../src/wire/calls/manager-calls.js'
+import { handle } from '../../../src/wire/rpc/index.js'
+import { looseCall } from '../../lib/calls.js'
 
 // OpenSSL compares dates with the machine's clock. No test here waits for a timeout, so a busy machine must not cause
 // one: a silent session, for example, would be closed after five seconds.
@@ -27,25 +28,25 @@ const lines = readFileSync('docs/security.md', 'utf8').split('\n')
 /** Parses the access table of `docs/security.md`, by route and then by role. */
 function readTable(): ReadonlyMap<string, ReadonlyMap<string, string>> {
   const cellsOf = (line: string) => line.split('|').map((cell) => cell.trim().replaceAll('`', ''))
-  const roles = cellsOf(lines.find((line) => line.startsWith('| Route |')) ?? '')
+  const start = lines.findIndex((line) => line.startsWith('| Route |'))
+  const roles = cellsOf(lines[start] ?? '')
   return new Map(
-    lines
-      .filter((line) => line.startsWith('| `/'))
-      .map((line) => {
-        const cells = cellsOf(line)
-        return [cells[1] ?? '', new Map(roles.map((role, at) => [role, cells[at] ?? '']))]
-      }),
+    lines.slice(start + 2, lines.indexOf('', start)).map((line) => {
+      const cells = cellsOf(line)
+      return [cells[1] ?? '', new Map(roles.map((role, at) => [role, cells[at] ?? '']))]
+    }),
   )
 }
 
 /** Tries a route as `peer`, and returns the outcome in the wording of the access table. */
 async function outcome(peer: ClusterPeer, route: string): Promise<string> {
-  return route.startsWith(callPrefix) ? called(peer, route.slice(callPrefix.length)) : opened(peer, route)
+  if (route === '/tunnel') return (await peer.offerTunnel()).includes('nobody waits') ? 'when asked' : 'no'
+  return route.startsWith('/') ? opened(peer, route) : called(peer, route)
 }
 
 async function called(peer: ClusterPeer, name: string): Promise<string> {
   try {
-    await peer.call(name, { csrPem: createCsr(generateKey(env)) })
+    await peer.call(name, { csrPem: createCsr(generateKey(env)), since: 0 })
   } catch (error) {
     if (!(error instanceof SwarmError)) throw error
     if (/has no task with/.test(error.message)) return 'with a task'
@@ -138,7 +139,7 @@ describe('the cluster port', () => {
 
   test('each role can do what docs/security.md says, on every route', async () => {
     const table = readTable()
-    assert.deepEqual([...table.keys()].sort(), [...cluster.run.paths].sort())
+    assert.deepEqual([...table.keys()].sort(), [...cluster.run.routes].sort())
     const wrong: string[] = []
     const tryAll = async (run: ManagerServer, role: string, client: ClusterPeer) => {
       const where = run === follower ? 'follower' : 'leader'
@@ -159,7 +160,7 @@ describe('the cluster port', () => {
       csrPem: createCsr(generateKey(env)),
       epoch,
     })
-    const { certificatePem } = readIssued(response)
+    const { certificatePem } = response as IssuedCertificate
     assert.equal(certificateIdentity(parseCertificate(certificatePem)).role, 'worker')
   })
 
@@ -167,7 +168,7 @@ describe('the cluster port', () => {
     const response = await peerOf('worker')
       .at(follower)
       .call('certificate', { csrPem: createCsr(generateKey(env)) })
-    const { managers = [] } = readIssued(response)
+    const { managers = [] } = response as IssuedCertificate
     const weightOf = (run: ManagerServer) =>
       managers.find(({ addr }) => addr === run.state.advertiseAddr)?.weight ?? 0
     assert.ok(weightOf(cluster.run) > 0)
@@ -177,14 +178,10 @@ describe('the cluster port', () => {
   test('a removed node loses its connections to every manager, including idle ones', async () => {
     const gone = await cluster.join('worker')
     const stays = await peerOf('worker').at(follower).open('/session')
-    const sockets = await Promise.all(
-      [cluster.run, follower].flatMap((run) =>
-        ['/session', '/tunnel'].map((path) => gone.at(run).open(path)),
-      ),
-    )
+    const sockets = await Promise.all([cluster.run, follower].map((run) => gone.at(run).open('/session')))
     const codes = sockets.map((socket) => new Promise((resolve) => socket.once('close', resolve)))
     await cluster.leader.leaderControl.removeNode({ id: gone.identity.nodeId, force: true })
-    assert.deepEqual(await Promise.all(codes), Array(4).fill(CloseCode.NodeRemoved))
+    assert.deepEqual(await Promise.all(codes), Array(2).fill(CloseCode.NodeRemoved))
     assert.equal(stays.readyState, stays.OPEN)
     stays.terminate()
   })
@@ -194,12 +191,12 @@ describe('the cluster port', () => {
     const join = (addr: string) =>
       peer.call('join-raft', { memberId: 'm', addr, clusterVersion: latestClusterVersion })
     for (const result of [{ nodeId: 'another' }, {}, null]) {
-      const calls = new Map([['probe', () => Promise.resolve(result)]])
+      const calls = [handle(looseCall('probe'), () => result)]
       const routes = { sockets: new Map(), calls, roleOf: () => undefined }
       const server = new ClusterServer(env, peer.identity.clusterId, peer.keys.credentials, routes)
       const { port } = await server.listen({ host: '127.0.0.1', port: 0 })
       t.after(() => server.close())
-      await assert.rejects(join(`127.0.0.1:${port}`), /another node answers/)
+      await assert.rejects(join(`127.0.0.1:${port}`), /another node answers|reply to probe is malformed/)
     }
   })
 

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
-import { connect, type Socket } from 'node:net'
+import { createServer } from 'node:http'
+import { connect, type AddressInfo, type Socket } from 'node:net'
 import { test, type TestContext } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { connect as connectTls } from 'node:tls'
 import {
   clientTlsOptions,
-  joinTlsOptions,
   KeyReadWriter,
   lenientTlsOptions,
   peerIdentity,
@@ -16,7 +16,12 @@ import {
   type NodeRole,
 } from '../../../src/ca/index.js'
 import type { IoEnv } from '../../../src/env/io.js'
-import { callNode, type Caller } from '../../../src/node/cluster-port/cluster-calls.js'
+import {
+  callPath,
+  connectForCalls,
+  managerPeer,
+  type ConnectOptions,
+} from '../../../src/node/cluster-port/connect.js'
 import {
   ClusterServer,
   type ClusterRoutes,
@@ -29,7 +34,7 @@ import { SwarmError } from '../../../src/model/errors.js'
 import { tryToListen } from '../../../src/node/cluster-port/listen.js'
 import { bind } from '../../../src/node/cluster-port/bind.js'
 import { dialMember } from '../../../src/node/raft-dial.js'
-import { formatHostPort } from '../../../src/node/addresses.js'
+import { formatHostPort, type HostPort } from '../../../src/node/addresses.js'
 import { encodeMemberContext } from '../../../src/raft/index.js'
 import { askForRoot } from '../../../src/node/certificates.js'
 import { ManagerClient } from '../../../src/node/manager-client.js'
@@ -39,6 +44,8 @@ import { findProgram } from '../../lib/needs.js'
 import { aManager, newNode, newRoot, temporaryFolder } from '../ca/helpers.js'
 import { realEnv as env } from '../../lib/real-env.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { CallClient, handle, type CallContext, type Origin } from '../../../src/wire/rpc/index.js'
+import { callBytes, callPreface, looseCall } from '../../lib/calls.js'
 
 // OpenSSL compares dates with the machine's clock.
 const root = newRoot(env)
@@ -48,6 +55,15 @@ const timeoutMs = 60_000
 /** An environment whose clock stands still, so that a call with a fixed timeout cannot time out. */
 const stillEnv = () => new SimulatedEnv(1, { startMs: env.nowMs() })
 const expired = { expiryMs: -60_000 }
+
+function callNode(
+  address: HostPort,
+  name: string,
+  request: unknown,
+  options: ConnectOptions & { origin?: Origin },
+) {
+  return new CallClient(env).to(managerPeer(env, address, options)).call(looseCall(name), request, options)
+}
 
 /** Starts a cluster port with one route and one call of each kind. It treats the node `gone` as removed. */
 async function listen(
@@ -62,18 +78,18 @@ async function listen(
     ...fields,
   })
   const stays: SocketRoute = { roles: ['manager', 'worker'], accept: () => undefined, acceptsRemoved: true }
-  const whoCalls = (_args: unknown, { identity }: Caller) => Promise.resolve(identity?.nodeId ?? 'nobody')
+  const whoCalls = (_args: unknown, { caller }: CallContext) => caller.identity?.nodeId ?? 'nobody'
   const routes: ClusterRoutes = {
     sockets: new Map([
       ['/plain', route({})],
       ['/raft', route({ acceptsExpired: true })],
       ['/session', stays],
     ]),
-    calls: new Map([
-      ['next', whoCalls],
-      ['other', whoCalls],
-    ]),
-    expiredMayCall: new Set(['next']),
+    calls: [
+      handle(looseCall('next', { acceptsExpired: true }), whoCalls),
+      handle(looseCall('other'), whoCalls),
+      handle(looseCall('role'), (_request, { caller }) => caller.identity?.role),
+    ],
     roleOf: ({ nodeId, role }) => (nodeId === 'gone' ? undefined : role),
   }
   const server = new ClusterServer(clock, aManager.clusterId, own, routes, limits)
@@ -87,8 +103,8 @@ async function listen(
     socket.terminate()
     return 'open'
   }
-  const call = async (name: string, credentials: NodeCredentials) =>
-    (await callNode(env, address, name, {}, { tls: clientTlsOptions(credentials), timeoutMs })).result
+  const call = (name: string, credentials: NodeCredentials) =>
+    callNode(address, name, {}, { tls: clientTlsOptions(credentials) })
   return { server, address, open, call }
 }
 
@@ -133,7 +149,7 @@ test('a demoted manager keeps its connections for a moment, and loses those that
       ['/session', { roles: ['manager', 'worker'], ...route }],
       ['/relay', { roles: ['manager'], ...route }],
     ]),
-    calls: new Map(),
+    calls: [],
     roleOf: () => role,
   })
   t.after(() => server.close())
@@ -199,19 +215,17 @@ test('a node can identify a manager whose certificate has expired', async (t) =>
   const lenient = { rootPem: root.certificate.pem, nowMs: env.nowMs() }
   const callWith = (mayRespond: (identity: NodeIdentity | undefined) => boolean) =>
     callNode(
-      env,
       address,
       'next',
       {},
       {
         tls: lenientTlsOptions(clientTlsOptions(worker)),
-        timeoutMs,
         verify: (socket) => {
           if (!mayRespond(peerIdentity(socket, lenient))) throw new Error('somebody else')
         },
       },
     )
-  assert.equal((await callWith((identity) => identity?.nodeId === aManager.nodeId)).result, 'worker1')
+  assert.equal(await callWith((identity) => identity?.nodeId === aManager.nodeId), 'worker1')
   await assert.rejects(
     callWith(() => false),
     { code: 'Unavailable', message: /somebody else/ },
@@ -285,34 +299,24 @@ test('a worker that sends pings or fragments loses its connection', async (t) =>
   await eventually('the connections to end', () => attacker.held === 0)
 })
 
-test('pipelined and chunked calls get no response', async (t) => {
-  const { address } = await listen(t)
-  const attacker = new Attacker(address, node({ role: 'worker' }))
-  const head = 'POST /call/other HTTP/1.1\r\nHost: a\r\n'
-  const call = `${head}Content-Length: 1\r\n\r\n1`
-  for (const text of [call + call, `${head}Transfer-Encoding: chunked\r\n\r\n1\r\n1\r\n0\r\n\r\n`]) {
-    const socket = attacker.holdTls(text)
-    const responded = new Promise((resolve) => socket.once('data', resolve))
-    assert.equal(await Promise.race([closed(socket), responded]), undefined)
-  }
-})
-
 test('only managers may make heavy calls, and a worker waits after many calls', async (t) => {
   const waits: number[] = []
   const frozen: IoEnv = {
     ...env,
     monotonicMs: () => 0,
     after: (ms, fn) => {
+      if (ms >= 20_000) return env.after(ms, fn)
       waits.push(ms)
       return env.after(0, fn)
     },
   }
   const { address } = await listen(t, node(aManager), undefined, frozen)
   const call = (role: NodeRole, args: unknown) =>
-    callNode(env, address, 'other', args, { tls: clientTlsOptions(node({ role })), timeoutMs })
+    callNode(address, 'other', args, { tls: clientTlsOptions(node({ role })) })
   const heavy = Array.from({ length: 2000 }, () => 0)
   await call('manager', heavy)
-  await assert.rejects(call('worker', heavy), /too many values/)
+  await assert.rejects(call('worker', heavy), /malformed request/)
+  waits.length = 0
   // Each call costs 12 ms. The burst allows 500 ms, and the longest wait of 4 seconds adds 200 ms.
   const large = () => call('worker', 'x'.repeat(200_000))
   for (let made = 0; made < 40; made++) await large()
@@ -326,39 +330,21 @@ test('a connection counts as that of a node only if the node belongs to the swar
   const proven = t.mock.method(ConnectionCounter.prototype, 'proven')
   const { address } = await listen(t)
   for (const nodeId of ['gone', 'known'])
-    await callNode(env, address, 'other', {}, { tls: clientTlsOptions(node({ nodeId })), timeoutMs })
+    await callNode(address, 'other', {}, { tls: clientTlsOptions(node({ nodeId })) })
   assert.deepEqual(
     proven.mock.calls.map((call) => call.arguments[1].nodeId),
     ['known'],
   )
 })
 
-test('the body of a call is limited by the role of its sender', async (t) => {
-  const { address } = await listen(t)
-  const cases = [
-    [joinTlsOptions(), 16 * 1024],
-    [clientTlsOptions(node({ role: 'worker' })), 256 * 1024],
-  ] as const
-  for (const [tls, maxBytes] of cases) {
-    // JSON adds two quotes.
-    const call = (bytes: number) => callNode(env, address, 'other', 'x'.repeat(bytes - 2), { tls, timeoutMs })
-    await call(maxBytes)
-    // The server may close the connection before the client has read the reason.
-    await assert.rejects(call(maxBytes + 1), SwarmError)
-  }
-  await callNode(env, address, 'other', 'x'.repeat(300_000), { tls: clientTlsOptions(node({})), timeoutMs })
-})
-
 test('a manager may forward the call of any node, and a worker only its own', async (t) => {
   const { address } = await listen(t)
   const forward = async (sender: Partial<NodeIdentity>, nodeId?: string) => {
-    const identity = nodeId === undefined ? undefined : { ...aManager, nodeId }
     const options = {
       tls: clientTlsOptions(node(sender)),
-      origin: { identity, remoteAddress: '' },
-      timeoutMs,
+      origin: { ...(nodeId !== undefined && { identity: { ...aManager, nodeId } }), remoteAddress: '' },
     }
-    return (await callNode(env, address, 'other', {}, options)).result
+    return callNode(address, 'other', {}, options)
   }
   const worker = { nodeId: 'w', role: 'worker' } as const
   assert.deepEqual(
@@ -367,48 +353,74 @@ test('a manager may forward the call of any node, and a worker only its own', as
   )
   await assert.rejects(forward(worker, 'other'), { code: 'PermissionDenied' })
   await assert.rejects(forward(worker), { code: 'PermissionDenied' })
+  const claim = { identity: { ...aManager, nodeId: 'w' }, remoteAddress: '' }
+  assert.equal(
+    await callNode(address, 'role', {}, { tls: clientTlsOptions(node(worker)), origin: claim }),
+    'worker',
+  )
   // A former manager gets an error that lets its caller try another manager.
   await assert.rejects(forward({ nodeId: 'gone' }, 'w'), { code: 'Unavailable', message: /only managers/ })
 })
 
-test('only a node keeps its connection after a call, and unknown requests are refused', async (t) => {
+test('only a node can make a second call on a connection, and unknown requests are refused', async (t) => {
   const { address, open, call } = await listen(t)
-  const manager = node({})
-  const post = (body: string) => `POST /call/other HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\n${body}`
-  const cases = [
-    [manager, post('1'), /^HTTP.1.1 200 .*application.json.*keep-alive.*"node1"/s],
-    [manager, post('{'), /^HTTP.1.1 400 .*keep-alive.*is not JSON/s],
-    [node({ nodeId: 'gone' }), post('1'), /^HTTP.1.1 200 .*Connection: close/s],
-    [node({ nodeId: 'gone' }), post('{'), /^HTTP.1.1 400 .*Connection: close/s],
-    [manager, post('1').replace('POST', 'PUT'), /^HTTP.1.1 404 .*Connection: close/s],
-    [manager, post('1').replace('call', 'fail'), /^HTTP.1.1 404 /],
-  ] as const
-  for (const [credentials, request, response] of cases) {
-    const socket = connectTls({ ...address, ...clientTlsOptions(credentials) })
-    socket.write(request)
-    assert.match(String(await once(socket, 'data')), response)
-    socket.destroy()
+  const twoCalls = Buffer.concat([callPreface(), callBytes('other', '1'), callBytes('other', '2')])
+  for (const [nodeId, replies] of [
+    ['node1', /"node1".*"node1"/s],
+    ['gone', /^.{5}"nobody"$/s],
+  ] as const) {
+    const socket = new Attacker(address, node({ nodeId })).holdTls(twoCalls)
+    let received = ''
+    socket.on('data', (chunk) => (received += String(chunk)).split('node1').length === 3 && socket.destroy())
+    await closed(socket)
+    assert.match(received, replies)
   }
-  await assert.rejects(open('/unknown', manager), /refuses this node: 404/)
-  await assert.rejects(call('unknown', manager), { code: 'Unimplemented' })
+  const plain = new Attacker(address, node({})).holdTls('GET /call HTTP/1.1\r\nHost: a\r\n\r\n')
+  assert.match(String(await once(plain, 'data')), /^HTTP.1.1 404 .*Connection: close/s)
+  await assert.rejects(open('/unknown', node({})), /refuses this node: 404/)
+  await assert.rejects(call('unknown', node({})), { code: 'Unimplemented' })
 })
 
-test('a client refuses a response that is too long, and a server that it cannot verify', async (t) => {
+test('a removed node loses its connection for calls', async (t) => {
+  let role: NodeRole | undefined = 'manager'
+  const calls = [handle(looseCall('other'), () => null)]
+  const server = new ClusterServer(env, aManager.clusterId, node(aManager), {
+    sockets: new Map(),
+    calls,
+    roleOf: () => role,
+  })
+  t.after(() => server.close())
+  const address = await server.listen({ host: '127.0.0.1', port: 0 })
+  const tls = clientTlsOptions(node({ nodeId: 'removed' }))
+  const socket = await connectForCalls(env, address, callPath, { tls }, new AbortController().signal)
+  socket.write(callBytes('other', '1'))
+  await once(socket, 'data')
+  role = undefined
+  server.recheck(new Set(['removed']))
+  await eventually('the connection to close', () => socket.destroyed)
+})
+
+test('a client refuses a server that it cannot verify', async (t) => {
   const { address } = await listen(t)
-  const options = { tls: clientTlsOptions(node({})), timeoutMs }
-  const call = (maxResponseBytes: number) =>
-    callNode(env, address, 'other', {}, { ...options, maxResponseBytes })
-  const { length } = '{"result":"node1"}'
-  assert.deepEqual(await call(length), { result: 'node1', localAddress: '127.0.0.1' })
-  await assert.rejects(call(length - 1), { code: 'Internal' })
-  const verify = () => assert.fail('somebody else')
-  await assert.rejects(openSocket(env, address, '/session', { ...options, verify }), /somebody else/)
+  const options = { tls: clientTlsOptions(node({})), timeoutMs, verify: () => assert.fail('somebody else') }
+  await assert.rejects(openSocket(env, address, '/session', options), /somebody else/)
+})
+
+test("a port without TLS is reported with Go's error text", async (t) => {
+  const server = createServer().listen(0, '127.0.0.1')
+  t.after(() => server.close())
+  await once(server, 'listening')
+  const { port } = server.address() as AddressInfo
+  await assert.rejects(callNode({ host: '127.0.0.1', port }, 'root-ca', {}, { tls: {} }), {
+    code: 'Unavailable',
+    message: /handshake failed: tls: first record does not look like a TLS handshake"$/,
+  })
 })
 
 test('a port that is in use is reported, and port 0 is replaced by the bound one', async (t) => {
   const { address } = await listen(t)
   await assert.rejects(tryToListen(env.network, address), /could not listen on 127.0.0.1:\d+ .*EADDRINUSE/)
-  const routes = { sockets: new Map(), calls: new Map(), roleOf: () => undefined }
+  const routes = { sockets: new Map(), calls: [], roleOf: () => undefined }
   for (const advertisedPort of [0, 4000]) {
     const server = new ClusterServer(env, aManager.clusterId, node({}), routes)
     t.after(() => server.close())
@@ -439,7 +451,7 @@ test('a Raft connection opens only to the manager or witness that the member nam
 
 /** Starts a cluster port whose call `name` has this handler. */
 async function responding(t: TestContext, name: string, handler: () => Promise<unknown>, own = node({})) {
-  const calls = new Map([[name, handler]])
+  const calls = [handle(looseCall(name), handler)]
   const server = new ClusterServer(env, aManager.clusterId, own, {
     sockets: new Map(),
     calls,
@@ -452,7 +464,7 @@ async function responding(t: TestContext, name: string, handler: () => Promise<u
 test('a malformed root is refused, and a failed handler reveals nothing', async (t) => {
   for (const result of [null, 'text', {}, { rootPem: 7 }]) {
     const address = await responding(t, 'root-ca', () => Promise.resolve(result))
-    await assert.rejects(askForRoot(stillEnv(), address), /malformed answer to the request for the root/)
+    await assert.rejects(askForRoot(stillEnv(), address), /its reply to root-ca is malformed/)
   }
   const address = await responding(t, 'root-ca', () => Promise.reject(new Error('secret')))
   await assert.rejects(askForRoot(stillEnv(), address), { code: 'Internal', message: /its log says why/ })

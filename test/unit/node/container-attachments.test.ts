@@ -31,6 +31,7 @@ import { settle, SimulatedEnv } from '../../lib/simulated-env.js'
 import { FakeEngine } from '../routes/fake-backend.js'
 import { FakeExecutor } from '../../lib/fake-executor.js'
 import { logged } from './logged.js'
+import { managersReplying } from '../../lib/calls.js'
 
 const attachment = (
   id: string,
@@ -635,11 +636,13 @@ test('a node watches events again after a break, and does nothing after it has s
 test('a current leader gets one call for each request', async () => {
   const task = attachment('a1', 'box', '10.0.1.2')
   const calls: unknown[] = []
-  const client = attachmentClient((name, args) => {
-    calls.push([name, args])
-    if (name === 'find-network') return failWith('NotFound')()
-    return Promise.resolve(name === 'network-attachments' ? [task] : task)
-  })
+  const client = attachmentClient(
+    managersReplying((name, args) => {
+      calls.push([name, args])
+      if (name === 'find-network') return failWith('NotFound')()
+      return Promise.resolve(name === 'network-attachments' ? [task] : task)
+    }),
+  )
   const args = { containerId: 'box', network: 'web', addresses: [], names: [] }
   await assert.rejects(client.find('web'), { code: 'NotFound' })
   assert.deepEqual(
@@ -651,7 +654,7 @@ test('a current leader gets one call for each request', async () => {
   assert.deepEqual(calls, [
     ['find-network', { network: 'web' }],
     ['attach-network', args],
-    ['network-attachments', { containerId: undefined }],
+    ['network-attachments', {}],
     ['network-attachments', { containerId: 'box' }],
     ['name-attachment', { id: 'a1', containerId: 'box', names: ['name'] }],
     ['detach-network', { id: 'a1' }],

@@ -1,7 +1,6 @@
 // Runs real nodes on the machines of the cluster simulation, so that long timeouts take no time.
 import assert from 'node:assert/strict'
 import { mock, test } from 'node:test'
-import { once } from 'node:events'
 import { formatUnlockKey, KeyReadWriter } from '../../../src/ca/index.js'
 import { clusterOf } from '../../../src/model/cluster-of.js'
 import { latestClusterVersion } from '../../../src/model/cluster-version.js'
@@ -33,6 +32,9 @@ import { memberRemovedText, PeerTransport } from '../../../src/raft/transport/in
 import { ObjectPersistence } from '../../../src/store/persistence.js'
 import { ManagerRole } from '../../../src/node/roles/manager.js'
 import { ClusterServer } from '../../../src/node/cluster-port/cluster-server.js'
+import { doctorCall } from '../../../src/wire/calls/doctor-call.js'
+import { joinRaftCall, rootCaCall } from '../../../src/wire/calls/manager-calls.js'
+import { looseCall, managersReplying } from '../../lib/calls.js'
 
 const build = { ...program, clusterVersion: latestClusterVersion }
 const ListenAddr = '0.0.0.0:2377'
@@ -460,9 +462,9 @@ history(
     const managers = managersOf(worker)
     const call = (name: string, args: unknown) => {
       managers.remotes.learn([{ nodeId: idOf(follower), addr: `${follower.address}:2377` }])
-      return managers.call(name, args)
+      return managers.call(looseCall(name), args)
     }
-    const client = attachmentClient(call)
+    const client = attachmentClient(managersReplying(call))
     assert.equal((await client.find('web')).name, 'web')
     const task = await client.attach({ containerId: 'a', network: 'web', addresses: [], names: ['old'] })
     assert.deepEqual([ownerOf(task), addressesOf(task).length], ['a', 1])
@@ -475,7 +477,7 @@ history(
     await client.detach(task.id)
     assert.deepEqual(await client.list(), [])
     for (const name of ['find-network', 'attach-network', 'name-attachment', 'detach-network'])
-      await assert.rejects(call(name, {}), /malformed request about an attachment/)
+      await assert.rejects(call(name, {}), /malformed request for/)
     await assert.rejects(call('find-network', { network: 'x'.repeat(256) }), /malformed request/)
     await assert.rejects(
       call('attach-network', { containerId: 'c', names: [], network: 'web', addresses: ['', '', ''] }),
@@ -486,21 +488,24 @@ history(
     await assert.rejects(call('network-attachments', { containerId: 7 }), /malformed request/)
 
     // Only managers may name the origin of a call, and a forwarded call is not forwarded again.
-    const origin = { identity: first.membership?.identity, remoteAddress: 'elsewhere' }
-    await assert.rejects(managers.call('root-ca', {}, { origin }), { code: 'PermissionDenied' })
+    const origin = { identity: first.membership?.identity ?? assert.fail(), remoteAddress: 'elsewhere' }
+    await assert.rejects(managers.call(rootCaCall, null, { origin }), { code: 'PermissionDenied' })
     await assert.rejects(
-      managersOf(first).call('root-ca', {}, { origin, othersOnly: true }),
+      managersOf(first).call(rootCaCall, null, { origin, othersOnly: true }),
       /more than one redirect to leader from: elsewhere/,
     )
-    assert.deepEqual(await call('probe', {}), { nodeId: idOf(follower) })
+    assert.deepEqual(await call('probe', null), { nodeId: idOf(follower) })
     const joinAt = (addr: string) =>
-      managersOf(follower).call('join-raft', { memberId: 'new', addr, clusterVersion: latestClusterVersion })
+      managersOf(follower).call(joinRaftCall, { memberId: 'new', addr, clusterVersion: latestClusterVersion })
     await assert.rejects(joinAt('a:b'), /malformed address a:b/)
     await assert.rejects(
       joinAt(`${first.address}:2377`),
       /could not connect to prospective new cluster member/,
     )
-    await assert.rejects(managersOf(first).call('open-tunnel', {}), /malformed request for a tunnel/)
+    await assert.rejects(
+      managersOf(first).call(looseCall('open-tunnel'), {}),
+      /malformed request for open-tunnel/,
+    )
   },
 )
 
@@ -510,10 +515,8 @@ history('each manager reaches the engine and the logs of a worker', async (swarm
   await swarm.operator.deployDatabase()
   await swarm.converge()
   for (const machine of [first, follower]) {
-    const tunnel = await nodeOf(machine).connectToEngine(idOf(worker), machine === first ? '' : 'exec by me')
-    tunnel.write('GET /_ping HTTP/1.1\r\nHost: engine\r\n\r\n')
-    assert.match(String(await once(tunnel, 'data')), /^HTTP\/1.1 /)
-    tunnel.destroy()
+    const purpose = machine === first ? '' : 'exec by me'
+    assert.ok(Array.isArray(await nodeOf(machine).calleeOf(idOf(worker)).call(doctorCall, null, { purpose })))
     const manager = await nodeOf(machine).manager()
     const selector = { serviceIds: manager.view.services.list().map(({ id }) => id), taskIds: [] }
     const options = { follow: false, stdout: true, stderr: true }
@@ -829,8 +832,8 @@ history('a manager logs the failures that it can survive', async (swarm, first) 
   mock.method(KeyReadWriter.prototype, 'setUnlockKey', failWith('no lock'), once)
   await swarm.operator.changeAutolock()
   await pause(swarm.cluster.world, 6000)
-  mock.method(ManagerClient.prototype, 'open', failWith('no tunnel'), once)
-  await assert.rejects(nodeOf(first).connectToEngine(idOf(first), ''), { code: 'Unavailable' })
+  mock.method(ManagerClient.prototype, 'openTunnel', failWith('no tunnel'), once)
+  await assert.rejects(nodeOf(first).calleeOf(idOf(first)).call(doctorCall, null), { code: 'Unavailable' })
   mock.method(RaftDriver.prototype, 'transferLeadership', failWith('no successor'), once)
   await first.stop()
   const texts = [

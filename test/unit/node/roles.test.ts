@@ -21,6 +21,7 @@ import { openSocket } from '../../../src/node/cluster-port/open-socket.js'
 import { LeaderCalls } from '../../../src/node/leader-calls.js'
 import { WitnessRole } from '../../../src/node/roles/witness.js'
 import { PeerClose } from '../../../src/raft/transport/index.js'
+import { probeCall } from '../../../src/wire/calls/manager-calls.js'
 
 // TLS checks certificates against the real clock.
 const env = new SimulatedEnv(1, { startMs: Date.now() })
@@ -127,7 +128,7 @@ test('a node that knows no manager, or no address of the leader, does not dial',
   await assert.rejects(managers.dialSession(1000), /no manager is known/)
   for (const leader of [undefined, { nodeId: 'n', addr: ':2377' }, { nodeId: 'n', addr: 'a:b' }]) {
     const calls = new LeaderCalls(env, keys, () => leader)
-    for (const attempt of [() => calls.call('probe', {}), () => calls.dialSessions()])
+    for (const attempt of [() => calls.call(probeCall, null), () => calls.dialSessions()])
       await assert.rejects(attempt, { code: 'Unavailable', message: /does not have a leader/ })
   }
 })

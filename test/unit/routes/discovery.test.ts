@@ -6,7 +6,12 @@ import { sleep } from '../../../src/env/env.js'
 import { SwarmError } from '../../../src/model/errors.js'
 import type { Task } from '../../../src/model/objects.js'
 import { TaskState } from '../../../src/model/task-state.js'
-import { discover, pageLength } from '../../../src/node/discovery/calls.js'
+import {
+  discover,
+  discoverCall,
+  pageLength,
+  type DiscoveryRequest,
+} from '../../../src/node/discovery/calls.js'
 import { DiscoveryCopy } from '../../../src/node/discovery/copy.js'
 import { discoveryApi } from '../../../src/routes/discovery.js'
 import { aNetwork, aNode, aService, aTask, newObject } from '../../lib/builders.js'
@@ -14,6 +19,7 @@ import { documented } from '../../lib/documented-responses.js'
 import { runFor } from '../../lib/run-for.js'
 import { settle, SimulatedEnv } from '../../lib/simulated-env.js'
 import { testApp } from './fake-backend.js'
+import { managersReplying } from '../../lib/calls.js'
 
 const hidden = 'HIDDEN'
 const running = { state: TaskState.Running, timestampMs: 0, message: '' }
@@ -114,12 +120,15 @@ async function setUp() {
     fault: undefined as (() => Promise<never>) | undefined,
     async call(_name: string, args: unknown): Promise<unknown> {
       await link.fault?.()
-      const text = JSON.stringify(discover(manager, 'worker', args))
+      const text = JSON.stringify(discover(manager, 'worker', args as DiscoveryRequest))
       link.sent.push(text)
       return JSON.parse(text)
     },
   }
-  const copy = new DiscoveryCopy(env, link)
+  const copy = new DiscoveryCopy(
+    env,
+    managersReplying((name, args) => link.call(name, args)),
+  )
   const serve = discoveryApi(env, '0.1.0', () => copy.read())
 
   /** Sends bytes on a new connection, and returns all that the server sends until it closes the connection. */
@@ -267,9 +276,7 @@ test('a manager serves a node only while it should run a task with the label', a
   const { store, manager, send } = await setUp()
   const denied = { code: 'PermissionDenied' }
   assert.throws(() => discover(manager, 'manager', { since: 0 }), denied)
-  assert.throws(() => discover(manager, 'worker', { table: 'secrets', afterId: '' }), {
-    code: 'InvalidArgument',
-  })
+  assert.equal(discoverCall.request.validate({ table: 'secrets', afterId: '' }), false)
   const change = (fields: Partial<Task>) =>
     store.update((tx) => void tx.update('tasks', proxyTask.id, { ...newObject(proxyTask), ...fields }))
   await change({ desiredState: TaskState.Complete })

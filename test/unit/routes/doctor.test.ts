@@ -1,6 +1,4 @@
 import assert from 'node:assert/strict'
-import { createServer } from 'node:http'
-import { duplexPair } from 'node:stream'
 import { test, type TestContext } from 'node:test'
 import type { Examination } from '../../../src/cli/doctor/text.js'
 import { aNode } from '../../lib/builders.js'
@@ -8,30 +6,21 @@ import type { Role } from '../../../src/model/objects.js'
 import { systemEnv } from '../../../src/env/system.js'
 import { silentLog } from '../../../src/env/log.js'
 import { finding, inactive, testApp } from './fake-backend.js'
+import { handle } from '../../../src/wire/rpc/index.js'
+import { calleeServing, looseCall } from '../../lib/calls.js'
 
-/** Requests the doctor's findings for all nodes, from a manager whose only peer responds with `body`. */
-async function examineAll(t: TestContext, body: string, status = 200, role: Role = 'worker') {
+/** Requests the doctor's findings for all nodes, from a manager whose only peer sends `reply`. */
+async function examineAll(t: TestContext, reply: unknown, role: Role = 'worker') {
   const { app, store, swarm } = testApp(systemEnv(silentLog))
   t.after(() => app.close())
   store.restore(1, [
     { table: 'nodes', object: aNode({ id: swarm.state.nodeId, role: 'manager' }) },
     { table: 'nodes', object: aNode({ id: 'other', role }) },
   ])
-  const asked: string[] = []
-  const node = createServer((request, response) => {
-    asked.push(`${request.method} ${request.url}`)
-    response.writeHead(status).end(body)
-  })
-  swarm.connectToEngine = (nodeId) => {
-    asked.push(nodeId)
-    const [near, far] = duplexPair()
-    node.emit('connection', far)
-    return Promise.resolve(near)
-  }
-  const reply = await app.inject('/skep/v1/doctor?all=true')
-  assert.equal(reply.statusCode, 200, reply.body)
-  assert.deepEqual(asked, ['other', 'GET /skep/v1/doctor'])
-  const [own, other] = reply.json<Examination>().nodes
+  swarm.calleeOf = (nodeId) => calleeServing(nodeId, [handle(looseCall('examine'), () => reply)])
+  const response = await app.inject('/skep/v1/doctor?all=true')
+  assert.equal(response.statusCode, 200, response.body)
+  const [own, other] = response.json<Examination>().nodes
   assert.deepEqual(own?.findings, [finding])
   return other?.findings
 }
@@ -39,23 +28,22 @@ async function examineAll(t: TestContext, body: string, status = 200, role: Role
 test('a manager returns the findings of other nodes', async (t) => {
   const found = { ...finding, result: 'warn', fix: 'Do something' }
   const said = { ...found, fix: '\u001bDo something', more: 1 }
-  assert.deepEqual(await examineAll(t, JSON.stringify([said])), [found])
+  assert.deepEqual(await examineAll(t, [said]), [found])
 })
 
 test('an invalid response from a node is reported as a fault of that node', async (t) => {
-  const faultOf = async (body: string, status?: number) => {
-    const [fault, ...more] = (await examineAll(t, body, status)) ?? []
+  const faultOf = async (reply: unknown) => {
+    const [fault, ...more] = (await examineAll(t, reply)) ?? []
     assert.deepEqual([fault?.check, fault?.result, more], ['node', 'fail', []])
     return fault?.measured ?? ''
   }
-  assert.match(await faultOf('[{"check":1}]'), /its answer is malformed$/)
-  assert.match(await faultOf(`"${'x'.repeat(300_000)}"`), /its answer is too long$/)
-  assert.match(await faultOf('{}', 403), /its skepd is too old/)
+  assert.match(await faultOf([{ check: 1 }]), /^other cannot be reached: its reply to examine is malformed$/)
+  assert.match(await faultOf('x'.repeat(300_000)), /its message is too long$/)
 })
 
 test('the suggested command for removing a lost manager demotes it first', async (t) => {
   const commandFor = async (role: Role) =>
-    (await examineAll(t, '', 500, role))?.[0]?.fix.match(/run `(.*)`/)?.[1]
+    (await examineAll(t, null, role))?.[0]?.fix.match(/run `(.*)`/)?.[1]
   assert.equal(await commandFor('worker'), 'docker node rm --force other')
   assert.equal(await commandFor('manager'), 'docker node demote other && docker node rm --force other')
 })

@@ -17,7 +17,7 @@ import type { Env } from '../../../src/env/env.js'
 import { Sealer } from '../../../src/env/db/index.js'
 import { ChangeFeed } from '../../../src/manager/events/change-feed.js'
 import { EventLog } from '../../../src/manager/events/event-log.js'
-import { SwarmError } from '../../../src/model/errors.js'
+import type { SwarmError } from '../../../src/model/errors.js'
 import type { BackupManifest } from '../../../src/node/backup/format.js'
 import type { LogBatch, LogOptions, LogSelector } from '../../../src/model/logs.js'
 import type { Backend, ManagerBackend, NetworkDiff, SwarmBackend } from '../../../src/routes/backend.js'
@@ -26,6 +26,7 @@ import { Store } from '../../../src/store/store.js'
 import { documented } from '../../lib/documented-responses.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 import type { NodeStatus } from '../../../src/node/status.js'
+import { unreachableCallee } from '../../lib/calls.js'
 
 /** Returns a store without Raft: each proposal is applied in the next turn of the event loop. */
 function soloStore(env: Env): Store {
@@ -245,7 +246,7 @@ export function testApp(
       swarm.refusal === undefined ? Promise.resolve(managerBackend) : Promise.reject(swarm.refusal),
     localManager: () => (swarm.state.controlAvailable ? managerBackend : undefined),
     attachments: undefined,
-    connectToEngine: () => Promise.reject(new SwarmError('Unavailable', 'no other node is there')),
+    calleeOf: (nodeId) => unreachableCallee(nodeId, 'no other node is there'),
   }
   const backend: Backend = {
     swarm,

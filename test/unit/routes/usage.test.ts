@@ -1,19 +1,16 @@
 import assert from 'node:assert/strict'
-import { createServer } from 'node:http'
 import { test, type TestContext } from 'node:test'
 import { usageText } from '../../../src/cli/top/text.js'
 import { silentLog } from '../../../src/env/log.js'
 import { systemEnv } from '../../../src/env/system.js'
-import { SwarmError } from '../../../src/model/errors.js'
 import type { Node, Task } from '../../../src/model/objects.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import type { Usage } from '../../../src/routes/schema/usage.js'
-import { tunnelStream } from '../../../src/wire/index.js'
-import { handle, serveCall } from '../../../src/wire/transfer/calls.js'
-import { usageCall, type UsageReport } from '../../../src/wire/transfer/usage-call.js'
+import { handle } from '../../../src/wire/rpc/index.js'
+import { usageCall, type UsageReport } from '../../../src/wire/calls/usage-call.js'
 import { aNode, aService, aTask } from '../../lib/builders.js'
-import { webSocketPair } from '../../lib/web-socket-pair.js'
 import { testApp } from './fake-backend.js'
+import { calleeServing, unreachableCallee } from '../../lib/calls.js'
 
 const mib = 2 ** 20
 const Resources = {
@@ -51,25 +48,14 @@ function setUp(t: TestContext, more: { nodes?: Node[]; tasks?: Task[] } = {}) {
     ['b', reportOf(['web2'], [7])],
   ])
   const asked: string[] = []
-  swarm.connectToEngine = async (nodeId) => {
-    const result = reports.get(nodeId)
-    if (result === undefined) throw new SwarmError('Unavailable', 'it has no session')
+  swarm.calleeOf = (nodeId) => {
+    const report = reports.get(nodeId)
+    if (report === undefined) return unreachableCallee(nodeId, 'it has no session')
     const handler = handle(usageCall, ({ serviceIds = ['all'] }) => {
       asked.push(`${nodeId}: ${serviceIds.join()}`)
-      return Promise.resolve({ result })
+      return report
     })
-    const { near, far } = await webSocketPair(t)
-    createServer()
-      .on(
-        'upgrade',
-        (_request, socket) =>
-          void serveCall(
-            handler,
-            socket.on('error', () => undefined),
-          ),
-      )
-      .emit('connection', tunnelStream(far))
-    return tunnelStream(near)
+    return calleeServing(nodeId, [handler])
   }
   async function top(name = '', node = '') {
     const reply = await app.inject(`/skep/v1/usage?name=${name}&node=${node}`)
@@ -138,7 +124,7 @@ test('a node cannot report on the tasks of another node, or send impossible valu
   reports.set('a', reportOf(['web1'], [-1]))
   reports.set('b', reportOf(['web1', 'web2'], []))
   const { tasks, warnings } = await top('web')
-  assert.deepEqual(warnings, ['a sent a malformed response to read-usage'])
+  assert.deepEqual(warnings, ['a cannot be reached: its reply to read-usage is malformed'])
   assert.deepEqual(
     tasks.map(({ nanoCpus }) => nanoCpus.used),
     [undefined, 1e8],

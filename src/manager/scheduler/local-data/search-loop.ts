@@ -10,7 +10,7 @@ import type { Loop, LoopFactory } from '../../../store/loop.js'
 import { stickinessOf } from '../../../store/stickiness.js'
 import type { Commit, Store, Tx, View } from '../../../store/store.js'
 import { Work } from '../../../store/work.js'
-import type { InspectData } from '../../../wire/transfer/inspect-data.js'
+import type { InspectData } from '../../../wire/calls/inspect-data.js'
 import { homesOf } from '../data-homes.js'
 import { askNodes, findingOf, type Answer, type Question } from './search.js'
 

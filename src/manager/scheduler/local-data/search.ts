@@ -2,7 +2,7 @@ import { inTurns } from '../../../env/in-turns.js'
 import { mayHaveData, type DataFacts } from '../../../model/data-check.js'
 import { volumeKey, type VolumeName } from '../../../model/local-volumes.js'
 import type { Node } from '../../../model/objects.js'
-import type { InspectData } from '../../../wire/transfer/inspect-data.js'
+import type { InspectData } from '../../../wire/calls/inspect-data.js'
 
 const nodesAtOnce = 100
 

@@ -1,19 +1,17 @@
-import type { Duplex } from 'node:stream'
-import { anySignal, withAnySignal } from '../../../env/any-signal.js'
-import { withDeadline } from '../../../env/deadline.js'
+import type { Readable } from 'node:stream'
 import type { Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
 import type { Node } from '../../../model/objects.js'
 import { hostnameOf, setHolder, acceptsImageCalls } from '../../../store/local-images.js'
 import type { Store } from '../../../store/store.js'
-import { invoke, relay, upload, type Callee } from '../../../wire/transfer/calls.js'
-import { imageCalls, type ImageSource } from '../../../wire/transfer/image-calls.js'
+import type { CalleeOf } from '../../../wire/rpc/index.js'
+import { imageCalls, type ImageSource } from '../../../wire/calls/image-calls.js'
 import { FellBehind, type SharedExports } from './shared-exports.js'
 
 export interface ImageContext {
   readonly env: Env
   readonly store: Store
-  readonly openTunnel: (nodeId: string, purpose: string) => Promise<Duplex>
+  readonly calleeOf: CalleeOf
   /**
    * The leader's own node. The leader exports images from its engine directly, because opening a tunnel to itself would
    * triple the TLS work.
@@ -21,23 +19,6 @@ export interface ImageContext {
   readonly own: { readonly nodeId: string; readonly images: Pick<ImageSource, 'save'> }
   /** The image exports currently in progress on the leader's own engine. */
   readonly exports: SharedExports
-}
-
-/** Timeout for the image RPCs that do not stream an image's data. */
-export const callTimeoutMs = 120_000
-/**
- * An image transfer is aborted after this long without data. The timeout is generous, because an engine sends nothing
- * while it prepares an export or unpacks an image.
- */
-const stallTimeoutMs = 10 * 60_000
-
-/**
- * Returns a handle for making transfer RPCs to a node.
- * @param purpose why the connection is opened, for the node's log. If it is empty, the node does not log the
- * connection.
- */
-export function calleeOf({ openTunnel }: ImageContext, node: Node, purpose = ''): Callee {
-  return { name: hostnameOf(node), openTunnel: () => openTunnel(node.id, purpose) }
 }
 
 /**
@@ -104,61 +85,38 @@ export class ImageCopy {
   }
 
   async #check(node: Node): Promise<boolean> {
-    const call = {
-      peer: calleeOf(this.#context, node),
-      call: imageCalls.check,
-      args: { digest: this.#digest },
-    }
-    const holds = await withDeadline(this.#context.env, callTimeoutMs, (late) =>
-      withAnySignal([late, this.#abort.signal], (signal) => invoke(call, signal)),
-    )
+    const { signal } = this.#abort
+    const holds = await this.#context
+      .calleeOf(node.id)
+      .call(imageCalls.check, { digest: this.#digest }, { signal })
     const isRecorded = this.#context.store.view.localImages.get(this.#digest)?.holders.includes(node.id)
     if (holds !== isRecorded) await this.#record(node, holds)
     return holds
   }
 
   async #relayFrom(source: Node): Promise<void> {
-    const { env, own, exports } = this.#context
+    const { env, own, exports, calleeOf } = this.#context
     const args = { digest: this.#digest }
     const purpose = `copy image ${this.#digest} from ${hostnameOf(source)} to ${hostnameOf(this.#target)}`
-    const stalled = new AbortController()
+    const { signal } = this.#abort
     const startMs = env.monotonicMs()
     let bytes = 0
-    let cancelWatch: () => void = () => undefined
-    const watch = (seen: number) => {
-      cancelWatch = env.after(stallTimeoutMs, () =>
-        bytes === seen ? stalled.abort(new Error('the copy makes no progress')) : watch(bytes),
-      )
+    const count = async function* (archive: AsyncIterable<Buffer>) {
+      for await (const chunk of archive) {
+        bytes += chunk.length
+        yield chunk
+      }
     }
-    watch(0)
-    const target = { peer: calleeOf(this.#context, this.#target, purpose), call: imageCalls.receive, args }
-    const onBytes = (count: number) => (bytes += count)
-    const { signal, release } = anySignal([stalled.signal, this.#abort.signal])
-    try {
-      if (source.id === own.nodeId)
-        await upload(
-          (until) => Promise.resolve(exports.open(this.#digest, until)),
-          target,
-          onBytes,
-          signal,
-        ).catch((error: unknown) => {
-          if (!(error instanceof FellBehind)) throw error
-          return upload((until) => own.images.save(this.#digest, until), target, onBytes, signal)
-        })
-      else
-        await relay(
-          { peer: calleeOf(this.#context, source, purpose), call: imageCalls.send, args },
-          target,
-          onBytes,
-          signal,
-        )
-    } catch (error) {
-      stalled.signal.throwIfAborted()
-      throw error
-    } finally {
-      cancelWatch()
-      release()
-    }
+    const send = (archive: Readable) =>
+      calleeOf(this.#target.id)
+        .call(imageCalls.receive, args, { signal, purpose, input: count(archive) })
+        .finally(() => archive.destroy())
+    if (source.id === own.nodeId)
+      await send(exports.open(this.#digest, signal)).catch(async (error: unknown) => {
+        if (!(error instanceof FellBehind)) throw error
+        return send(await own.images.save(this.#digest, signal))
+      })
+    else await send((await calleeOf(source.id).open(imageCalls.send, args, { signal, purpose })).output)
     const [from, to] = [source, this.#target].map(hostnameOf)
     env.log.info(
       { image: this.#digest, from, to, bytes, ms: Math.round(env.monotonicMs() - startMs) },

@@ -200,9 +200,9 @@ function rejectTasks(tx: Tx, digest: string, nodeId: string, reason: string): vo
   }
 }
 
-export function imageLoop(openTunnel: ImageContext['openTunnel'], own: ImageContext['own']): LoopFactory {
+export function imageLoop(calleeOf: ImageContext['calleeOf'], own: ImageContext['own']): LoopFactory {
   return (env, store, wake) => {
     const exports = new SharedExports(env, (digest, signal) => own.images.save(digest, signal))
-    return new ImageLoop({ env, store, openTunnel, own, exports }, wake)
+    return new ImageLoop({ env, store, calleeOf, own, exports }, wake)
   }
 }

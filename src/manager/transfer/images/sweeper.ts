@@ -1,12 +1,9 @@
-import { withAnySignal } from '../../../env/any-signal.js'
-import { withDeadline } from '../../../env/deadline.js'
 import { errorText } from '../../../model/errors.js'
 import type { Node } from '../../../model/objects.js'
 import { setHolder, acceptsImageCalls } from '../../../store/local-images.js'
-import { invoke } from '../../../wire/transfer/calls.js'
-import { calleeOf, callTimeoutMs, type ImageContext } from './copy.js'
+import type { ImageContext } from './copy.js'
 import type { ImageUse } from './plan.js'
-import { imageCalls } from '../../../wire/transfer/image-calls.js'
+import { imageCalls } from '../../../wire/calls/image-calls.js'
 
 export const sweepEveryMs = 60_000
 /** The interval for a node with an image that is unused, or that a prune would delete unnoticed. */
@@ -64,14 +61,10 @@ export class Sweeper {
   }
 
   async #sweep(node: Node, used: string[]): Promise<void> {
-    const { env, store } = this.#context
+    const { calleeOf, store } = this.#context
     const before = store.view.localImages.unsorted()
-    const call = { peer: calleeOf(this.#context, node), call: imageCalls.sweep, args: { used } }
-    const held = new Set(
-      await withDeadline(env, callTimeoutMs, (late) =>
-        withAnySignal([late, this.#stopped.signal], (signal) => invoke(call, signal)),
-      ),
-    )
+    const { signal } = this.#stopped
+    const held = new Set(await calleeOf(node.id).call(imageCalls.sweep, { used }, { signal }))
     const wrong = before.filter(({ id, holders }) => held.has(id) !== holders.includes(node.id))
     if (wrong.length === 0 || this.#stopped.signal.aborted) return
     await store.update((tx) => {

@@ -1,4 +1,4 @@
-import type { Duplex } from 'node:stream'
+import type { TSchema } from 'typebox'
 import { inTime } from '../../../env/deadline.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { isDockerSocket } from '../../../model/docker-socket.js'
@@ -7,6 +7,7 @@ import { isTemplate, serviceOfUser, userOf, volumeKey } from '../../../model/loc
 import type { MoveEnd, Task, VolumeMove } from '../../../model/objects.js'
 import { TaskState } from '../../../model/task-state.js'
 import { hasEnded } from '../../../model/volume-move.js'
+import type { Spec } from '../../../model/spec/index.js'
 import { copyOn, tasksUsing } from '../../../store/local-volumes.js'
 import type { Store, View } from '../../../store/store.js'
 import type { Tx } from '../../../store/transaction.js'
@@ -18,8 +19,8 @@ import {
   namedVolume,
   releaseVolumes,
 } from '../../../store/volume-moves.js'
-import { invoke, relay, type Callee } from '../../../wire/transfer/calls.js'
-import { volumeCalls } from '../../../wire/transfer/volume-calls.js'
+import type { Call, Callee, CalleeOf, CallOptions } from '../../../wire/rpc/index.js'
+import { volumeCalls } from '../../../wire/calls/volume-calls.js'
 
 const progressEveryMs = 1000
 const stopPollMs = 100
@@ -35,8 +36,7 @@ export interface MoverContext {
     nodeId: string,
     signal: AbortSignal,
   ) => Promise<readonly string[]>
-  /** Opens a tunnel to a node. `purpose` is text for the node's log. */
-  readonly openTunnel: (nodeId: string, purpose: string) => Promise<Duplex>
+  readonly calleeOf: CalleeOf
 }
 
 /** One attempt at the current step of a volume move. Every step is safe to repeat, even on a new leader. */
@@ -79,10 +79,10 @@ export class MoveStep {
     for (const name of volumes) {
       await this.#checkUsersFit(name)
       await this.#checkPaths(name)
-      const facts = await invoke({ peer: this.#peer(from), call: checkSource, args: { name } }, this.#signal)
+      const facts = await this.#call(from, checkSource, { name })
       size = { bytes: size.bytes + facts.size.bytes, inodes: size.inodes + facts.size.inodes }
       const args = { ...facts, moveId, name, replace, size }
-      await invoke({ peer: this.#peer(to), call: checkTarget, args }, this.#signal)
+      await this.#call(to, checkTarget, args)
     }
     await this.#write((tx) => holdVolumes(tx, tx.update('volumeMoves', moveId, { totalBytes: size.bytes })))
   }
@@ -120,8 +120,7 @@ export class MoveStep {
       .map(({ Source = '' }) => ({ type: 'bind', source: Source }) as const)
       .filter((path) => !isTemplate(path) && !isDockerSocket(path.source))
     if (args.length === 0) return
-    const ask = (end: MoveEnd) =>
-      invoke({ peer: this.#peer(end), call: volumeCalls.inspect, args }, this.#signal)
+    const ask = (end: MoveEnd) => this.#call(end, volumeCalls.inspect, args)
     // A skepd in a container sees neither node's paths.
     const [before, after] = [await ask(from), await ask(to)]
     const missing = args.find((_, at) => before[at]?.exists === true && after[at]?.exists === false)
@@ -147,18 +146,29 @@ export class MoveStep {
   async #copy(): Promise<void> {
     const { id, volumes, from, to } = this.#move
     let copiedBytes = 0
-    const count = (bytes: number) => (copiedBytes += bytes)
+    const count = async function* (archive: AsyncIterable<Buffer>) {
+      for await (const chunk of archive) {
+        copiedBytes += chunk.length
+        yield chunk
+      }
+    }
     const saveProgress = (tx: Tx) => {
       if (copiedBytes === tx.volumeMoves.get(id)?.copiedBytes) return
       tx.update('volumeMoves', id, { copiedBytes, error: undefined })
     }
     for (const name of volumes) {
       const args = { moveId: id, name }
-      const source = { peer: this.#peer(from), call: volumeCalls.send, args }
-      const target = { peer: this.#peer(to), call: volumeCalls.receive, args }
-      const copied = relay(source, target, count, this.#signal)
-      while ((await inTime(this.#context.env, progressEveryMs, copied)) === undefined) {
-        await this.#write(saveProgress)
+      const { output } = await this.#callee(from).open(volumeCalls.send, args, this.#options)
+      try {
+        const copied = this.#callee(to).call(volumeCalls.receive, args, {
+          ...this.#options,
+          input: count(output),
+        })
+        while ((await inTime(this.#context.env, progressEveryMs, copied)) === undefined) {
+          await this.#write(saveProgress)
+        }
+      } finally {
+        output.destroy()
       }
     }
     await this.#write((tx) =>
@@ -171,7 +181,7 @@ export class MoveStep {
     const backups: string[] = []
     for (const name of volumes) {
       const args = { moveId, name, replace }
-      const { backup } = await invoke({ peer: this.#peer(to), call: volumeCalls.install, args }, this.#signal)
+      const { backup } = await this.#call(to, volumeCalls.install, args)
       if (backup !== undefined) backups.push(backup)
     }
     await this.#write((tx) => completeMove(tx, this.#move, backups))
@@ -184,7 +194,7 @@ export class MoveStep {
     try {
       for (const name of this.#context.store.view.nodes.get(to.nodeId) === undefined ? [] : volumes) {
         const args = { moveId, name, undo }
-        await invoke({ peer: this.#peer(to), call: volumeCalls.cleanUp, args }, this.#signal)
+        await this.#call(to, volumeCalls.cleanUp, args)
       }
     } catch (error) {
       if (undo) await this.#write((tx) => holdForRestore(tx, move, errorText(error)))
@@ -196,10 +206,22 @@ export class MoveStep {
     })
   }
 
-  #peer(end: MoveEnd): Callee {
+  #call<Request extends TSchema, Reply extends TSchema>(
+    end: MoveEnd,
+    call: Call<Request, Reply>,
+    request: Spec<Request>,
+  ): Promise<Spec<Reply>> {
+    return this.#callee(end).call(call, request, this.#options)
+  }
+
+  #callee(end: MoveEnd): Callee {
     this.#mustBeReady(end)
-    const purpose = `move of volume ${this.#move.volumes.join(', ')}: ${this.#move.state}`
-    return { name: end.hostname, openTunnel: () => this.#context.openTunnel(end.nodeId, purpose) }
+    return this.#context.calleeOf(end.nodeId)
+  }
+
+  get #options(): CallOptions {
+    const { volumes, state } = this.#move
+    return { signal: this.#signal, purpose: `move of volume ${volumes.join(', ')}: ${state}` }
   }
 
   #mustBeReady({ nodeId, hostname }: MoveEnd): void {

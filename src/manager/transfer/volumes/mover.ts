@@ -81,7 +81,7 @@ class VolumeMover implements Loop {
 
 export function volumeMoverLoop(
   obstaclesOn: MoverContext['obstaclesOn'],
-  openTunnel: MoverContext['openTunnel'],
+  calleeOf: MoverContext['calleeOf'],
 ): LoopFactory {
-  return (env, store) => new VolumeMover({ env, store, obstaclesOn, openTunnel })
+  return (env, store) => new VolumeMover({ env, store, obstaclesOn, calleeOf })
 }

@@ -3,7 +3,7 @@ import {
   usageSteps,
   type UsageReport,
   type UsageSeries,
-} from '../../../wire/transfer/usage-call.js'
+} from '../../../wire/calls/usage-call.js'
 
 export type Use = UsageReport['node']
 
@@ -17,7 +17,7 @@ export const maxFormerServices = 500
 export class UsageHistory {
   readonly #node = emptySeries()
   /** Usage by service ID, ordered by when each service last ran on this node, oldest first. */
-  readonly #services = new Map<string, UsageSeries>()
+  readonly #services = new Map<string, GrowingSeries>()
 
   /**
    * Appends one data point to each series, and drops those that are older than an hour.
@@ -43,9 +43,11 @@ export class UsageHistory {
   }
 }
 
-const emptySeries = (): UsageSeries => ({ nanoCpus: [], memoryBytes: [] })
+type GrowingSeries = Record<keyof UsageSeries, number[]>
 
-function append(series: UsageSeries, parts: readonly Use[]): void {
+const emptySeries = (): GrowingSeries => ({ nanoCpus: [], memoryBytes: [] })
+
+function append(series: GrowingSeries, parts: readonly Use[]): void {
   for (const key of ['nanoCpus', 'memoryBytes'] as const) {
     series[key].push(parts.reduce((sum, part) => sum + (part[key] ?? 0), 0))
     if (series[key].length > usageSteps) series[key].shift()

@@ -4,8 +4,8 @@ import { groupBy } from '../../../env/group-by.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import { errorText } from '../../../model/errors.js'
 import { TaskState } from '../../../model/task-state.js'
-import { handle, type Handler } from '../../../wire/transfer/calls.js'
-import { usageCall, usageStepMs, type UsageReport } from '../../../wire/transfer/usage-call.js'
+import { handle, type Handler } from '../../../wire/rpc/index.js'
+import { usageCall, usageStepMs, type UsageReport } from '../../../wire/calls/usage-call.js'
 import type { AssignedTask } from '../../executor/interface.js'
 import type { Counters, Meter, Reading } from '../../executor/meter.js'
 import type { TaskManager } from '../task-manager.js'
@@ -45,7 +45,7 @@ export class UsageSampler {
 
   /** Handles the managers' requests for a usage report. */
   get handler(): Handler {
-    return handle(usageCall, async ({ serviceIds }) => ({ result: await this.report(serviceIds) }))
+    return handle(usageCall, ({ serviceIds }) => this.report(serviceIds))
   }
 
   /** Starts sampling usage periodically for the history. */

@@ -25,57 +25,49 @@ export class EngineConnection {
     this.dialer = unixDialer(socketPath)
   }
 
-  /** Sends a request to this socket. See `sendThrough`. */
+  /**
+   * Sends a request, and resolves when the response headers arrive. The path must include the API version prefix.
+   * Aborting `signal` closes the connection, even while the body is being read.
+   * @throws {SwarmError} Unavailable if the engine cannot be reached.
+   * @throws the signal's reason if the request is aborted.
+   */
   send(request: EngineRequest, signal?: AbortSignal): Promise<EngineStream> {
-    return sendThrough(this.dialer, request, signal)
+    const { dialer } = this
+    return new Promise((resolve, reject) => {
+      if (signal?.aborted === true) {
+        reject(signal.reason as Error)
+        return
+      }
+      const { archive } = request
+      const body = request.body === undefined ? undefined : Buffer.from(JSON.stringify(request.body))
+      const outgoing: ClientRequest = httpRequest({
+        agent: new DialerAgent(dialer),
+        method: request.method,
+        path: request.path,
+        headers: {
+          ...keepOpen,
+          // Docker requires a Host header. A Unix socket has no host name, so this is a placeholder.
+          Host: 'docker',
+          ...request.headers,
+          ...(body !== undefined && { 'Content-Type': 'application/json', 'Content-Length': body.length }),
+          ...(archive !== undefined && { 'Content-Type': 'application/x-tar' }),
+        },
+      })
+      const onAbort = () => outgoing.destroy(signal?.reason as Error)
+      signal?.addEventListener('abort', onAbort, { once: true })
+      outgoing.once('close', () => signal?.removeEventListener('abort', onAbort))
+      outgoing.once('error', (error) => {
+        reject(signal?.aborted === true ? (signal.reason as Error) : dialer.unreachable(error))
+      })
+      outgoing.once('response', (incoming) => {
+        // An error in a body that nobody reads must not crash the process. A reader still sees the error.
+        incoming.on('error', () => undefined)
+        resolve({ status: incoming.statusCode ?? 0, headers: incoming.headers, body: incoming })
+      })
+      if (archive === undefined) outgoing.end(body)
+      else archive.on('error', (error) => outgoing.destroy(error)).pipe(outgoing)
+    })
   }
-}
-
-/**
- * Sends a request, and resolves when the response headers arrive. The path must include the API version prefix.
- * Aborting `signal` closes the connection, even while the body is being read.
- * @throws {SwarmError} Unavailable if the engine cannot be reached.
- * @throws the signal's reason if the request is aborted.
- */
-export function sendThrough(
-  dialer: EngineDialer,
-  request: EngineRequest,
-  signal?: AbortSignal,
-): Promise<EngineStream> {
-  return new Promise((resolve, reject) => {
-    if (signal?.aborted === true) {
-      reject(signal.reason as Error)
-      return
-    }
-    const { archive } = request
-    const body = request.body === undefined ? undefined : Buffer.from(JSON.stringify(request.body))
-    const outgoing: ClientRequest = httpRequest({
-      agent: new DialerAgent(dialer),
-      method: request.method,
-      path: request.path,
-      headers: {
-        ...keepOpen,
-        // Docker requires a Host header. A Unix socket has no host name, so this is a placeholder.
-        Host: 'docker',
-        ...request.headers,
-        ...(body !== undefined && { 'Content-Type': 'application/json', 'Content-Length': body.length }),
-        ...(archive !== undefined && { 'Content-Type': 'application/x-tar' }),
-      },
-    })
-    const onAbort = () => outgoing.destroy(signal?.reason as Error)
-    signal?.addEventListener('abort', onAbort, { once: true })
-    outgoing.once('close', () => signal?.removeEventListener('abort', onAbort))
-    outgoing.once('error', (error) => {
-      reject(signal?.aborted === true ? (signal.reason as Error) : dialer.unreachable(error))
-    })
-    outgoing.once('response', (incoming) => {
-      // An error in a body that nobody reads must not crash the process. A reader still sees the error.
-      incoming.on('error', () => undefined)
-      resolve({ status: incoming.statusCode ?? 0, headers: incoming.headers, body: incoming })
-    })
-    if (archive === undefined) outgoing.end(body)
-    else archive.on('error', (error) => outgoing.destroy(error)).pipe(outgoing)
-  })
 }
 
 export async function readAll(body: AsyncIterable<Buffer>): Promise<Buffer> {

@@ -12,15 +12,14 @@ import { readAll } from './connection.js'
 const maxBodyBytes = 1024 * 1024
 
 /**
- * Serializes an upgrade request for the engine, with its whole body and any bytes that followed it.
+ * Reads the whole body of an upgrade request. `rest` has the bytes that followed it.
  * @throws {Error} if the client disconnects before the body ends, or announces a body that is too large.
  */
-export async function requestForEngine(
+export async function bodyOfUpgrade(
   request: IncomingMessage,
   socket: Duplex,
   head: Buffer,
-  path: string,
-): Promise<Buffer> {
+): Promise<{ readonly body: Buffer; readonly rest: Buffer }> {
   const parsed = await readAll(request)
   let rest = head
   const missing = parsed.length > 0 ? 0 : Number(request.headers['content-length'] ?? 0)
@@ -31,7 +30,18 @@ export async function requestForEngine(
     if (chunk === null) await once(socket, 'readable')
     else rest = Buffer.concat([rest, chunk])
   }
-  return Buffer.concat([headOf(request, path, parsed), parsed, rest])
+  return { body: Buffer.concat([parsed, rest.subarray(0, missing)]), rest: rest.subarray(missing) }
+}
+
+/** Serializes an upgrade request for the engine, with its body and what followed it. Throws as `bodyOfUpgrade` does. */
+export async function requestForEngine(
+  request: IncomingMessage,
+  socket: Duplex,
+  head: Buffer,
+  path: string,
+): Promise<Buffer> {
+  const { body, rest } = await bodyOfUpgrade(request, socket, head)
+  return Buffer.concat([headOf(request, path, body), body, rest])
 }
 
 const offers = ['upgrade', 'connection', 'http2-settings']

@@ -3,7 +3,6 @@ import type { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { SwarmError } from '../../../model/errors.js'
-import { pump } from '../../../wire/transfer/pump.js'
 import { temporaryFailure, type DiskUse } from './limits.js'
 
 const program = fileURLToPath(new URL('./archive-main.js', import.meta.url))
@@ -37,7 +36,8 @@ export function packDirectory(path: string, signal: AbortSignal): Readable {
  */
 export async function unpackDirectory(archive: Readable, path: string, signal: AbortSignal): Promise<void> {
   const { child, failure } = start(['unpack', path], signal)
-  pump(archive, child.stdin)
+  // If the archive is cut off, the helper notices that and fails.
+  archive.on('error', () => child.stdin.end()).pipe(child.stdin)
   const error = await failure
   if (error !== undefined) throw error
 }

@@ -6,10 +6,10 @@ import type { Env } from '../../../env/env.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import { errorText } from '../../../model/errors.js'
 import { localImageTag, type FoundImage } from '../../../model/local-images.js'
-import { handle, type CallContext, type Handler } from '../../../wire/transfer/calls.js'
+import { handle, handleStream, type CallContext, type Handler } from '../../../wire/rpc/index.js'
 import { configDigestIn, verifiedImage } from './archive.js'
 import { EngineImages, type ListedImage } from './engine-images.js'
-import { imageCalls } from '../../../wire/transfer/image-calls.js'
+import { imageCalls } from '../../../wire/calls/image-calls.js'
 import { planRemoval, taggedDigest, type Removal } from './removal.js'
 
 /**
@@ -22,16 +22,16 @@ const exportTimeoutMs = 10 * 60_000
 /** Manages this node's images: looks them up for the API, and handles the leader's calls to copy and remove them. */
 export class NodeImages {
   readonly handlers: readonly Handler[] = [
-    handle(imageCalls.check, async ({ digest }) => ({ result: await this.#check(digest) })),
-    handle(imageCalls.send, async ({ digest }, { signal }) => ({
-      result: null,
+    handle(imageCalls.check, ({ digest }) => this.#check(digest)),
+    handleStream(imageCalls.send, async ({ digest }, { signal }) => ({
+      reply: null,
       output: await this.save(digest, signal),
     })),
     handle(imageCalls.receive, async ({ digest }, context) => {
       await this.#receive(digest, context)
-      return { result: null }
+      return null
     }),
-    handle(imageCalls.sweep, async ({ used }) => ({ result: await this.#sweep(new Set(used)) })),
+    handle(imageCalls.sweep, ({ used }) => this.#sweep(new Set(used))),
   ]
 
   readonly #env: Env
@@ -98,9 +98,7 @@ export class NodeImages {
 
   async #receive(digest: string, { input, signal }: CallContext): Promise<void> {
     const [tag, copyTag] = [localImageTag(digest), localImageTag(digest, 'copy')]
-    // Keep the stream open after reading it, because the response is sent over the same tunnel.
-    const chunks = input.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>
-    const archive = writeTar(verifiedImage(chunks, digest, [copyTag]))
+    const archive = writeTar(verifiedImage(input, digest, [copyTag]))
     // Ignores the event, because the catch block below reads the error from `archive.errored`.
     archive.on('error', () => undefined)
     try {

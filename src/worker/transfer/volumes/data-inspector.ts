@@ -7,8 +7,8 @@ import type { DataFacts } from '../../../model/data-check.js'
 import { errorText } from '../../../model/errors.js'
 import { isNetworkFileSystem, keepsLocalData, type VolumeName } from '../../../model/local-volumes.js'
 import type { Stamp } from '../../../model/objects.js'
-import { handle, type Handler } from '../../../wire/transfer/calls.js'
-import { volumeCalls } from '../../../wire/transfer/volume-calls.js'
+import { handle, type Handler } from '../../../wire/rpc/index.js'
+import { volumeCalls } from '../../../wire/calls/volume-calls.js'
 import type { HostEngine } from '../../engine/index.js'
 import type { EngineVolume } from '../../engine/responses.js'
 import { EngineVolumes, isPlain, type VolumeUser } from './engine-volumes.js'
@@ -22,9 +22,9 @@ export interface InspectedData extends DataFacts {
 
 /** Looks at the volumes and host paths of this node, and stamps those that tasks use. */
 export class DataInspector {
-  readonly handler: Handler = handle(volumeCalls.inspect, async (names) => ({
-    result: (await this.inspect(names)).map(({ folder: _folder, ...facts }) => facts),
-  }))
+  readonly handler: Handler = handle(volumeCalls.inspect, async (names) =>
+    (await this.inspect(names)).map(({ folder: _folder, ...facts }) => facts),
+  )
 
   readonly #env: Env
   readonly #volumes: EngineVolumes

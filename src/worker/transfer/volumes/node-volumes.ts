@@ -5,9 +5,9 @@ import { withDeadline } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import { SwarmError } from '../../../model/errors.js'
 import { byteText } from '../../../model/units.js'
-import { handle, type CallContext, type Handler } from '../../../wire/transfer/calls.js'
+import { handle, handleStream, type CallContext, type Handler } from '../../../wire/rpc/index.js'
 import { EngineVolumes, isPlain } from './engine-volumes.js'
-import { volumeCalls, type ArgsOf, type NodeVolume } from '../../../wire/transfer/volume-calls.js'
+import { volumeCalls, type ArgsOf, type NodeVolume } from '../../../wire/calls/volume-calls.js'
 import { hostFiles, simulatedFiles, type VolumeFiles } from './volume-files.js'
 
 /** Time limit for measuring volumes. A volume list omits the sizes that are not known by then. */
@@ -31,12 +31,10 @@ export class NodeVolumes {
   readonly #calls = new Map<string, { readonly abort: AbortController; readonly done: Promise<unknown> }>()
 
   readonly handlers: readonly Handler[] = [
-    handle(volumeCalls.list, async () => ({ result: await this.#list() })),
-    handle(volumeCalls.checkSource, async ({ name }, { signal }) => ({
-      result: await this.#checkSource(name, signal),
-    })),
-    handle(volumeCalls.send, async ({ name }, { signal }) => ({
-      result: null,
+    handle(volumeCalls.list, () => this.#list()),
+    handle(volumeCalls.checkSource, ({ name }, { signal }) => this.#checkSource(name, signal)),
+    handleStream(volumeCalls.send, async ({ name }, { signal }) => ({
+      reply: null,
       output: await this.#send(name, signal),
     })),
     handle(volumeCalls.checkTarget, (args, context) =>
@@ -233,7 +231,7 @@ export class NodeVolumes {
     copy: Copy,
     { signal }: CallContext,
     work: (signal: AbortSignal) => Promise<T>,
-  ): Promise<{ result: T }> {
+  ): Promise<T> {
     const key = stagingName(copy)
     const previous = this.#calls.get(key)
     previous?.abort.abort()
@@ -242,7 +240,7 @@ export class NodeVolumes {
     const done = Promise.allSettled([previous?.done]).then(() => work(abort.signal))
     this.#calls.set(key, { abort, done })
     try {
-      return { result: await done }
+      return await done
     } finally {
       if (this.#calls.get(key)?.done === done) this.#calls.delete(key)
     }

@@ -3,17 +3,24 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import type { AddressInfo, Server } from 'node:net'
 import { join, resolve } from 'node:path'
 import { describe, it, type TestContext } from 'node:test'
-import { createUnlockKey, formatUnlockKey, type NodeCredentials } from '../../../../src/ca/index.js'
+import {
+  createUnlockKey,
+  formatUnlockKey,
+  parseCertificate,
+  type NodeCredentials,
+} from '../../../../src/ca/index.js'
 import type { HostContext } from '../../../../src/cli/migrate/host/context.js'
 import { SwarmFolders } from '../../../../src/cli/migrate/host/folders.js'
 import { pathsWithData } from '../../../../src/cli/migrate/host/inventory.js'
 import { HostKeys } from '../../../../src/cli/migrate/host/keys.js'
 import { stageNode } from '../../../../src/cli/migrate/host/stage.js'
-import { remoteHost } from '../../../../src/cli/migrate/port.js'
+import type { Inventory } from '../../../../src/cli/migrate/protocol.js'
+import { migrationCalls, migrationServer, remoteHost } from '../../../../src/cli/migrate/port.js'
 import { MigrationService } from '../../../../src/cli/migrate/service.js'
 import type { Files, IoEnv } from '../../../../src/env/io.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
 import { newNode, newRoot, temporaryFolder } from '../../ca/helpers.js'
+import { anInventory } from '../../../lib/imported-swarm.js'
 import { aPlan, fakeApi } from './fixture.js'
 
 /** TLS needs the real date. Timers never fire, so no call times out on a slow machine. */
@@ -176,9 +183,9 @@ describe("the migration's port", () => {
     const { callsAs, folders } = await serve(t)
     await folders.save()
     const intruders: readonly (readonly [string, NodeCredentials, RegExp])[] = [
-      ['m1', newNode(env, root, { nodeId: 'm1', role: 'worker' }), /only a manager of this swarm/],
-      ['m1', newNode(env, root, { nodeId: 'm1', clusterId: 'other' }), /only a manager of this swarm/],
-      ['m1', newNode(env, otherRoot, { nodeId: 'm1' }), /only a manager of this swarm|certificate/],
+      ['m1', newNode(env, root, { nodeId: 'm1', role: 'worker' }), /only managers may do that/],
+      ['m1', newNode(env, root, { nodeId: 'm1', clusterId: 'other' }), /only managers may do that/],
+      ['m1', newNode(env, otherRoot, { nodeId: 'm1' }), /only managers may do that|certificate/],
       ['demoted', newNode(env, root, { nodeId: 'demoted' }), /does not know node demoted as a manager/],
     ]
     for (const [nodeId, credentials, reason] of intruders) {
@@ -193,6 +200,23 @@ describe("the migration's port", () => {
     assert.equal(folders.isSaved, true)
     assert.deepEqual(await callsAs(manager).step(cleanBy('m1')), [])
     assert.equal(folders.isSaved, false)
+  })
+
+  it('cannot choose the certificate that the swarm stores for it, or report impossible volumes', async (t) => {
+    let inventory: Inventory = { ...anInventory(), certificatePem: 'x' }
+    const server = migrationServer(env, own, () => ({
+      inventory: async () => inventory,
+      step: async () => [],
+    }))
+    t.after(() => server.close())
+    const host = remoteHost(env, manager, 'w1', await server.listen({ host: '127.0.0.1', port: 0 }))
+    const ask = () => host.inventory({ goal: 'switch', unlockKeys: [], paths: [] })
+    assert.deepEqual(
+      parseCertificate((await ask()).certificatePem).der,
+      parseCertificate(own.certificatePem).der,
+    )
+    inventory = { ...inventory, taskContainers: [{ taskId: 't', volumes: [{ name: '/etc', target: '/a' }] }] }
+    await assert.rejects(ask(), new RegExp(`its reply to ${migrationCalls.inventory.name} is malformed`))
   })
 
   it('must belong to the node that the coordinator expects', async (t) => {

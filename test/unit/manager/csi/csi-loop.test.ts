@@ -3,21 +3,17 @@ import { test, type TestContext } from 'node:test'
 import { csiLoop } from '../../../../src/manager/csi/csi-loop.js'
 import { volumeAssignment } from '../../../../src/manager/dispatcher/volume-assignment.js'
 import { reclaimed, released } from '../../../../src/model/cluster-volumes.js'
-import { SwarmError } from '../../../../src/model/errors.js'
 import type { Volume, VolumePublishStatus } from '../../../../src/model/objects.js'
 import type { Patch } from '../../../../src/store/action.js'
 import { doubtVolumes } from '../../../../src/store/cluster-volumes.js'
 import { LoopRunner } from '../../../../src/store/loop.js'
-import { tunnelStream } from '../../../../src/wire/index.js'
-import { EngineProxy } from '../../../../src/worker/agent/index.js'
 import { NodeCsi } from '../../../../src/worker/csi/node-csi.js'
-import { SimulatedEngine, SimWorld } from '../../../../src/worker/engine/index.js'
 import { aNode, aTask, newObject } from '../../../lib/builders.js'
 import { eventually } from '../../../lib/eventually.js'
 import { csiVolume, FakeCsiPlugin } from '../../../lib/fake-csi-plugin.js'
 import { instantStore } from '../../../lib/instant-store.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
-import { webSocketPair } from '../../../lib/web-socket-pair.js'
+import { calleeServing, unreachableCallee } from '../../../lib/calls.js'
 
 const on = (nodeId: string, state: VolumePublishStatus['state']): VolumePublishStatus => ({
   nodeId,
@@ -26,38 +22,16 @@ const on = (nodeId: string, state: VolumePublishStatus['state']): VolumePublishS
   publishContext: {},
 })
 
-/** Node a leads and has the plugin. Node `silent` cannot be reached. Time passes only between calls. */
+/** Node a leads and has the plugin. Node `silent` cannot be reached. Time passes only during `until`. */
 async function setUp(t: TestContext) {
   const env = new SimulatedEnv()
   const store = instantStore(env)
   const plugin = new FakeCsiPlugin()
-  const engine = new SimulatedEngine(env, new SimWorld(env, { hostname: 'a', cpus: 1, memoryBytes: 1e9 }))
   const handlers = new NodeCsi(env, () => Promise.resolve([plugin])).handlers(() => Promise.resolve())
-  const proxy = new EngineProxy(
-    env,
-    engine,
-    () => undefined,
-    () => Promise.resolve([]),
-    { handlers },
-  )
-  const cleanUps: (() => void)[] = []
-  const pairs: Promise<unknown>[] = []
-  let openTunnels = 0
-  const openTunnel = async (nodeId: string) => {
-    if (nodeId !== 'a') throw new SwarmError('Unavailable', 'no session')
-    openTunnels++
-    const pair = webSocketPair({ after: (cleanUp) => cleanUps.push(cleanUp) })
-    pairs.push(pair)
-    const { near, far } = await pair
-    proxy.serve(tunnelStream(far))
-    return tunnelStream(near).once('close', () => openTunnels--)
-  }
-  const leader = new LoopRunner(env, store, [csiLoop({ ownNodeId: 'a', openTunnel })])
-  t.after(async () => {
-    await leader.stop()
-    await Promise.all(pairs)
-    for (const cleanUp of cleanUps) cleanUp()
-  })
+  const calleeOf = (nodeId: string) =>
+    nodeId === 'a' ? calleeServing('a', handlers, env) : unreachableCallee(nodeId, 'no session')
+  const leader = new LoopRunner(env, store, [csiLoop({ ownNodeId: 'a', calleeOf })])
+  t.after(() => leader.stop())
   const times = { createdAtMs: 0, updatedAtMs: 0 }
   await store.update((tx) => {
     for (const id of ['a', 'silent'])
@@ -70,7 +44,7 @@ async function setUp(t: TestContext) {
   const change = (patch: Patch<Volume>) => store.update((tx) => void tx.update('volumes', 'v', patch))
   const until = (isTrue: () => boolean) =>
     eventually(isTrue.toString(), async () => {
-      if (openTunnels === 0 && !isTrue()) await env.advanceAsync(1000)
+      if (!isTrue()) await env.advanceAsync(1000)
       return isTrue()
     })
   const states = () =>

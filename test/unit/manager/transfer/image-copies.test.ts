@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { EngineProxy } from '../../../../src/worker/agent/index.js'
 import { createControl } from '../../../../src/manager/control/index.js'
 import { pinningControl } from '../../../../src/manager/control/services/pin-images.js'
 import { SimulatedEngine, SimWorld } from '../../../../src/worker/engine/index.js'
@@ -12,12 +11,11 @@ import { LoopRunner } from '../../../../src/store/loop.js'
 import { imageUse } from '../../../../src/manager/transfer/images/plan.js'
 import { imageLoop } from '../../../../src/manager/transfer/images/image-loop.js'
 import { NodeImages } from '../../../../src/worker/transfer/index.js'
-import { tunnelStream } from '../../../../src/wire/index.js'
 import { aNode, aTask, newObject } from '../../../lib/builders.js'
 import { eventually } from '../../../lib/eventually.js'
 import { instantStore } from '../../../lib/instant-store.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
-import { webSocketPair } from '../../../lib/web-socket-pair.js'
+import { calleeServing } from '../../../lib/calls.js'
 
 const local = { 'skep.image': 'local' }
 const specOf = (Image: string, Labels: ServiceSpec['Labels'] = local): ServiceSpec => ({
@@ -33,36 +31,12 @@ async function setUp(t: TestContext) {
   const newNode = (hostname: string) => {
     const engine = new SimulatedEngine(env, new SimWorld(env, { hostname, cpus: 1, memoryBytes: 1e9 }))
     const images = new NodeImages(env, engine)
-    const gate = new EngineProxy(
-      env,
-      engine,
-      () => undefined,
-      () => Promise.resolve([]),
-      images,
-    )
-    return { engine, images, gate, stored: engine.world.images }
+    return { engine, images, callee: calleeServing(hostname, images.handlers), stored: engine.world.images }
   }
   const nodes = { a: newNode('a'), b: newNode('b'), c: newNode('c') }
-  const cleanUps: (() => void)[] = []
-  const pairs: Promise<unknown>[] = []
-  const leader = new LoopRunner(env, store, [
-    imageLoop(
-      async (nodeId) => {
-        const pair = webSocketPair({ after: (cleanUp) => cleanUps.push(cleanUp) })
-        pairs.push(pair)
-        const { near, far } = await pair
-        nodes[nodeId as keyof typeof nodes].gate.serve(tunnelStream(far))
-        return tunnelStream(near)
-      },
-      { nodeId: 'a', images: nodes.a.images },
-    ),
-  ])
-  t.after(async () => {
-    await leader.stop()
-    // The loop may be opening a tunnel when the test ends.
-    await Promise.all(pairs)
-    for (const cleanUp of cleanUps) cleanUp()
-  })
+  const calleeOf = (nodeId: string) => nodes[nodeId as keyof typeof nodes].callee
+  const leader = new LoopRunner(env, store, [imageLoop(calleeOf, { nodeId: 'a', images: nodes.a.images })])
+  t.after(() => leader.stop())
   await store.update((tx) => {
     for (const id of Object.keys(nodes)) tx.create('nodes', newObject(aNode({ id })))
   })

@@ -14,13 +14,11 @@ import { obstaclesOn } from '../../../../src/manager/scheduler/index.js'
 import { copyOn, ensureCopy } from '../../../../src/store/local-volumes.js'
 import { LoopRunner } from '../../../../src/store/loop.js'
 import { volumeMoverLoop } from '../../../../src/manager/transfer/volumes/mover.js'
-import { tunnelStream } from '../../../../src/wire/index.js'
 import { hostFiles, simulatedFiles } from '../../../../src/worker/transfer/volumes/volume-files.js'
 import { aNode, aService, aTask, newObject } from '../../../lib/builders.js'
 import { eventually } from '../../../lib/eventually.js'
 import { instantStore } from '../../../lib/instant-store.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
-import { webSocketPair } from '../../../lib/web-socket-pair.js'
 import { FolderNode } from '../../worker/transfer/folder-node.js'
 
 /** Nodes a, b and c. Slot db.1 has its volume `data` on a. The mover runs only during `until`. */
@@ -30,12 +28,7 @@ async function setUp(t: TestContext) {
   const control = createControl(env, store)
   const folder = mkdtempSync(join(tmpdir(), 'skep-moves-'))
   const [a, b] = [new FolderNode(env, join(folder, 'a')), new FolderNode(env, join(folder, 'b'))]
-  const mover = volumeMoverLoop(obstaclesOn, async (nodeId) => {
-    const { near, far } = await webSocketPair(t)
-    const node = nodeId === 'a' ? a : b
-    node.serve(tunnelStream(far))
-    return tunnelStream(near)
-  })
+  const mover = volumeMoverLoop(obstaclesOn, (nodeId) => (nodeId === 'a' ? a : b).callee)
   let leader: LoopRunner | undefined
   const changeLeader = async () => {
     await leader?.stop()

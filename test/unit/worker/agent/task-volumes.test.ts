@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
-import { Readable } from 'node:stream'
 import { test } from 'node:test'
 import type { AssignedTask } from '../../../../src/model/assigned-task.js'
 import { TaskState } from '../../../../src/model/task-state.js'
-import { csiCalls } from '../../../../src/wire/transfer/csi-calls.js'
+import { csiCalls } from '../../../../src/wire/calls/csi-calls.js'
 import { csiVolume, FakeCsiPlugin } from '../../../lib/fake-csi-plugin.js'
 import { assignment, Fixture } from './fixture.js'
+import { aCallContext } from '../../../lib/calls.js'
 
 const attached = { clusterVolumes: { attached: [{ ...csiVolume, publishContext: {} }] } }
 const mountCalls = ['NodeStageVolume', 'NodePublishVolume']
@@ -23,8 +23,8 @@ async function setUp() {
   }
   const status = () => manager.of('status').at(-1)?.updates.at(-1)?.status
   const unmount = async () => {
-    const handler = f.agent.csiHandlers.find(({ name }) => name === csiCalls.unmount.name)
-    await handler?.run(csiVolume, { input: Readable.from([]), signal: new AbortController().signal })
+    const handler = f.agent.csiHandlers.find(({ call }) => call === csiCalls.unmount)
+    await handler?.run(csiVolume, aCallContext())
   }
   return { plugin, f, manager, assign, status, unmount }
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TaskState } from '../../../../src/model/task-state.js'
-import { usageStepMs, usageSteps } from '../../../../src/wire/transfer/usage-call.js'
+import { usageStepMs, usageSteps } from '../../../../src/wire/calls/usage-call.js'
 import { maxFormerServices, UsageHistory } from '../../../../src/worker/agent/usage/history.js'
 import { minReadingGapMs, UsageSampler } from '../../../../src/worker/agent/usage/sampler.js'
 import type { Meter } from '../../../../src/worker/executor/meter.js'

@@ -1,13 +1,12 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { createServer } from 'node:http'
-import { join } from 'node:path'
-import type { Duplex } from 'node:stream'
+import { basename, join } from 'node:path'
 import type { EngineRequest } from '../../../../src/worker/engine/index.js'
 import type { Env } from '../../../../src/env/env.js'
 import { SwarmError } from '../../../../src/model/errors.js'
-import { handle, serveCall } from '../../../../src/wire/transfer/calls.js'
-import { volumeCalls } from '../../../../src/wire/transfer/volume-calls.js'
+import { handle, type Callee, type Handler } from '../../../../src/wire/rpc/index.js'
+import { volumeCalls } from '../../../../src/wire/calls/volume-calls.js'
 import { NodeVolumes } from '../../../../src/worker/transfer/index.js'
+import { calleeServing } from '../../../lib/calls.js'
 
 /** Runs a node's real handlers for volume moves, on a fake engine whose volumes are plain folders. */
 export class FolderNode {
@@ -20,8 +19,8 @@ export class FolderNode {
   beforeChange: () => void = () => undefined
   /** Makes every request to the engine fail. */
   isDead = false
+  readonly callee: Callee
   readonly #root: string
-  readonly #server = createServer()
 
   constructor(env: Env, root: string) {
     this.#root = root
@@ -36,23 +35,13 @@ export class FolderNode {
         }),
     })
     const inspect = handle(volumeCalls.inspect, (names) =>
-      Promise.resolve({
-        result: names.map(({ source }) => ({ isLocal: true, exists: this.hostPaths.includes(source) })),
-      }),
+      names.map(({ source }) => ({ isLocal: true, exists: this.hostPaths.includes(source) })),
     )
-    this.#server.on('upgrade', ({ url = '' }, tunnel) => {
-      for (const { name, run } of [...handlers, inspect].filter((handler) => url.endsWith(handler.name))) {
-        const observed: typeof run = (...args) => run(...args).finally(() => this.afterCall(name))
-        serveCall({ name, run: observed }, tunnel).catch(() => undefined)
-      }
+    const observed = (handler: Handler): Handler => ({
+      call: handler.call,
+      run: (...args) => handler.run(...args).finally(() => this.afterCall(handler.call.name)),
     })
-  }
-
-  serve(tunnel: Duplex): void {
-    this.#server.emit(
-      'connection',
-      tunnel.on('error', () => undefined),
-    )
+    this.callee = calleeServing(basename(root), [...handlers, inspect].map(observed))
   }
 
   path(volume: string): string {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
-import { Readable } from 'node:stream'
 import { test } from 'node:test'
 import { localImageTag } from '../../../../src/model/local-images.js'
 import { NodeImages } from '../../../../src/worker/transfer/index.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { aCallContext } from '../../../lib/calls.js'
 
 const id = `sha256:${'a'.repeat(64)}`
 const [ours, copy, unused] = [localImageTag(id), localImageTag(id, 'copy'), localImageTag(id, 'unused')]
@@ -42,9 +42,11 @@ function setUp(tags: readonly string[], isBuilt: boolean) {
   /** Advances the clock, runs a sweep, and returns the remaining tags. */
   async function sweep(afterMs: number, used: readonly string[] = []) {
     env.advance(afterMs)
-    const context = { input: Readable.from([]), signal: new AbortController().signal }
-    const response = await images.handlers.find(({ name }) => name === 'sweep-images')?.run({ used }, context)
-    assert.deepEqual(response?.result, image.tags.includes(ours) ? [id] : [])
+    const context = aCallContext()
+    const response = await images.handlers
+      .find(({ call }) => call.name === 'sweep-images')
+      ?.run({ used }, context)
+    assert.deepEqual(response?.reply, image.tags.includes(ours) ? [id] : [])
     return image.exists ? image.tags : 'gone'
   }
   return { image, images, sweep }

@@ -2,7 +2,7 @@ import { Type } from 'typebox'
 import type { CsiVolume } from '../../model/cluster-volumes.js'
 import type { VolumeInfo } from '../../model/objects.js'
 import { Id, Lines, WholeNumber } from '../bounds.js'
-import { defineCall } from './calls.js'
+import { defineNodeCall, kilobytes, megabytes } from '../rpc/index.js'
 
 /** The volume's fields are not validated here, because the managers have already validated them. */
 const volume = Type.Unsafe<CsiVolume>({ type: 'object' })
@@ -25,25 +25,35 @@ const VolumeInfoSchema = Type.Unsafe<VolumeInfo>(
   }),
 )
 
+/** The time for a plugin's operation. Source: moby/swarmkit manager/csi/manager.go. */
+export const csiTimeoutMs = 15_000
+const limits = {
+  requestBytes: 8 * megabytes,
+  replyBytes: 256 * kilobytes,
+  timeoutMs: csiTimeoutMs,
+  perPeer: 64,
+}
+
 /**
  * Calls from the leader to a node's CSI plugin. All are safe to retry. `unmount` and `confirm` go to the node in question,
  * and all others to the leader's own node.
  */
 export const csiCalls = {
-  create: defineCall('create-cluster-volume', volume, VolumeInfoSchema),
-  delete: defineCall('delete-cluster-volume', volume, Nothing),
+  create: defineNodeCall({ name: 'create-cluster-volume', request: volume, reply: VolumeInfoSchema, limits }),
+  delete: defineNodeCall({ name: 'delete-cluster-volume', request: volume, reply: Nothing, limits }),
   /** Returns the CSI publish context, which the node needs to mount the volume. */
-  attach: defineCall('attach-cluster-volume', onNode, Texts),
-  detach: defineCall('detach-cluster-volume', onNode, Nothing),
+  attach: defineNodeCall({ name: 'attach-cluster-volume', request: onNode, reply: Texts, limits }),
+  detach: defineNodeCall({ name: 'detach-cluster-volume', request: onNode, reply: Nothing, limits }),
   /** Fails if a task on that node may still be using the volume. */
-  unmount: defineCall('unmount-cluster-volume', volume, Nothing),
+  unmount: defineNodeCall({ name: 'unmount-cluster-volume', request: volume, reply: Nothing, limits }),
   /**
    * Fails if a task other than `taskIds` may still be using the volume. If there are none, also unmounts it. Returns the
    * plugin's ID for the node, or null if the node lacks the plugin.
    */
-  confirm: defineCall(
-    'confirm-cluster-volume',
-    Type.Object({ volume, taskIds: Type.Array(Id) }),
-    Type.Union([Text, Type.Null()]),
-  ),
+  confirm: defineNodeCall({
+    name: 'confirm-cluster-volume',
+    request: Type.Object({ volume, taskIds: Type.Array(Id) }),
+    reply: Type.Union([Text, Type.Null()]),
+    limits,
+  }),
 }

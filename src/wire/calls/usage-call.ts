@@ -1,5 +1,6 @@
-import { Type, type Static } from 'typebox'
-import { defineCall } from './calls.js'
+import { Type } from 'typebox'
+import type { Spec } from '../../model/spec/index.js'
+import { defineNodeCall, kilobytes, megabytes } from '../rpc/index.js'
 
 /** The interval between samples in a node's CPU and memory history, which covers one hour. */
 export const usageStepMs = 15_000
@@ -19,18 +20,19 @@ const UsageReportSchema = Type.Object({
   /** Samples, oldest first. They have no timestamps, so the nodes' clocks do not have to agree. */
   history: Type.Object({ nanoCpus: Series, memoryBytes: Series }),
 })
-export type UsageReport = Static<typeof UsageReportSchema>
+export type UsageReport = Spec<typeof UsageReportSchema>
 export type UsageSeries = UsageReport['history']
 
 /**
  * Asks a node for its resource usage. With `serviceIds`, the history is the total of those services; without, it covers
  * the whole node.
  */
-export const usageCall = defineCall(
-  'read-usage',
-  Type.Object({ serviceIds: Type.Optional(Type.Array(Type.String())) }),
-  UsageReportSchema,
-)
+export const usageCall = defineNodeCall({
+  name: 'read-usage',
+  request: Type.Object({ serviceIds: Type.Optional(Type.Array(Type.String())) }),
+  reply: UsageReportSchema,
+  limits: { requestBytes: megabytes, replyBytes: 256 * kilobytes, timeoutMs: 5000, perPeer: 4 },
+})
 
 /** Sums usage histories sample by sample. They may differ in length, so they are aligned at their newest sample. */
 export function sumOfSeries(parts: readonly UsageSeries[]): UsageSeries {

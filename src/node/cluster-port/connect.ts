@@ -1,0 +1,82 @@
+import { once } from 'node:events'
+import type { ConnectionOptions, TLSSocket } from 'node:tls'
+import type { IoEnv } from '../../env/io.js'
+import { asError } from '../../env/as-error.js'
+import { SwarmError, clusterError } from '../../model/errors.js'
+import type { CallPeer } from '../../wire/rpc/index.js'
+import { formatHostPort, type HostPort } from '../addresses.js'
+import { keepAliveMs } from './open-socket.js'
+
+/** The path of a connection for calls to the node that listens. */
+export const callPath = '/call'
+/** The path of a connection for calls in the other direction. The tunnel's ID follows it as the query. */
+export const tunnelPath = '/tunnel'
+
+export interface ConnectOptions {
+  readonly tls: ConnectionOptions
+  /** Checks the peer after the TLS handshake, before anything is sent. If it throws, the connection fails. */
+  readonly verify?: (socket: TLSSocket) => void
+}
+
+/**
+ * Opens a connection for calls on another node's cluster port. The port also serves WebSockets, so the connection
+ * starts with an HTTP upgrade. That gets no HTTP response: a caller never parses HTTP from another node.
+ * @throws {Error} if the connection fails, or `signal` aborts first.
+ */
+export async function connectForCalls(
+  env: IoEnv,
+  address: HostPort,
+  path: string,
+  { tls, verify }: ConnectOptions,
+  signal: AbortSignal,
+): Promise<TLSSocket> {
+  const socket = env.network.connect({ ...tls, ...address }) as TLSSocket
+  // The channel that takes over the socket reports errors. Until then, `once` does.
+  socket.on('error', () => undefined)
+  try {
+    await once(socket, 'secureConnect', { signal })
+    verify?.(socket)
+  } catch (error) {
+    socket.destroy()
+    throw error
+  }
+  socket.setNoDelay(true).setKeepAlive(true, keepAliveMs)
+  socket.write(`GET ${path} HTTP/1.1\r\nHost: skep\r\nConnection: Upgrade\r\nUpgrade: skep-call\r\n\r\n`)
+  return socket
+}
+
+/** Returns the manager at an address as the peer of calls. Its errors reach the caller unchanged. */
+export function managerPeer(env: IoEnv, address: HostPort, options: ConnectOptions): CallPeer {
+  return {
+    id: formatHostPort(address),
+    connect: (signal) => connectForCalls(env, address, callPath, options, signal),
+    unreachable: (cause) => (cause instanceof SwarmError ? cause : unreachable(address, asError(cause))),
+  }
+}
+
+const systemTexts: Readonly<Record<string, string>> = {
+  ECONNREFUSED: 'connect: connection refused',
+  EHOSTUNREACH: 'connect: no route to host',
+  ENETUNREACH: 'connect: network is unreachable',
+  ETIMEDOUT: 'i/o timeout',
+  ECONNRESET: 'read: connection reset by peer',
+}
+
+/** OpenSSL's errors for a plain-text response, such as one from the API port. */
+const notTls = /wrong version number|packet length too long/
+/** Source: Go crypto/tls, RecordHeaderError. */
+const notTlsText = 'tls: first record does not look like a TLS handshake'
+
+/**
+ * Formats a connection error with gRPC's wording, because clients print this text.
+ * Behaviour: google.golang.org/grpc, as dockerd 28 shows it.
+ */
+function unreachable(address: HostPort, error: Error): SwarmError {
+  const { code = '' } = error as NodeJS.ErrnoException
+  const system = systemTexts[code]
+  const desc =
+    system === undefined
+      ? `authentication handshake failed: ${notTls.test(error.message) ? notTlsText : error.message}`
+      : `Error while dialing: dial tcp ${formatHostPort(address)}: ${system}`
+  return clusterError('Unavailable', `connection error: desc = "transport: ${desc}"`, { cause: error })
+}

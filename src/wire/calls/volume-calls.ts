@@ -1,0 +1,103 @@
+import { Type } from 'typebox'
+import type { Spec } from '../../model/spec/index.js'
+import { volumeNamePattern } from '../../model/volume-move.js'
+import { ContainerName, Id, Time, WholeNumber } from '../bounds.js'
+import { defineNodeCall, kilobytes, megabytes } from '../rpc/index.js'
+
+const Name = Type.String({ pattern: volumeNamePattern.source })
+const Bytes = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER })
+const Size = Type.Object({ bytes: Bytes, inodes: WholeNumber })
+const Labels = Type.Record(Type.String(), Type.String())
+const Nothing = Type.Null()
+const copy = { moveId: Name, name: Name }
+
+const NodeVolumeSchema = Type.Object({
+  name: Type.String(),
+  driver: Type.String(),
+  sizeBytes: Type.Optional(Bytes),
+  /** The names of the standalone containers that mount the volume, running or not. */
+  containers: Type.Array(Type.String()),
+})
+export type NodeVolume = Spec<typeof NodeVolumeSchema>
+
+const DataFactsSchema = Type.Object({
+  isLocal: Type.Boolean(),
+  exists: Type.Boolean(),
+  hasFiles: Type.Optional(Type.Boolean()),
+  stamp: Type.Optional(Type.Object({ id: Id, atMs: Time })),
+  writer: Type.Optional(ContainerName),
+})
+
+/** A step of a move may read or flush a whole volume before it replies. */
+const moveLimits = {
+  requestBytes: 512 * kilobytes,
+  replyBytes: kilobytes,
+  timeoutMs: 60 * 60_000,
+  perPeer: 16,
+}
+const stallMs = 5 * 60_000
+
+/** Calls from managers to nodes about volumes. `NodeVolumes` and `DataInspector` describe each call. All are safe to retry. */
+export const volumeCalls = {
+  list: defineNodeCall({
+    name: 'list-volumes',
+    request: Nothing,
+    reply: Type.Array(NodeVolumeSchema),
+    // The time must be longer than a node takes to measure its volumes.
+    limits: { requestBytes: kilobytes, replyBytes: 2 * megabytes, timeoutMs: 25_000, perPeer: 2 },
+  }),
+  inspect: defineNodeCall({
+    name: 'inspect-data',
+    request: Type.Array(Type.Object({ type: Type.Enum(['volume', 'bind']), source: Type.String() })),
+    reply: Type.Array(DataFactsSchema),
+    limits: { requestBytes: 4 * megabytes, replyBytes: megabytes, timeoutMs: 10_000, perPeer: 8 },
+  }),
+  checkSource: defineNodeCall({
+    name: 'check-volume-source',
+    request: Type.Object({ name: Name }),
+    reply: Type.Object({ size: Size, labels: Labels, userMapping: Type.String() }),
+    limits: { ...moveLimits, replyBytes: 64 * kilobytes },
+  }),
+  checkTarget: defineNodeCall({
+    name: 'check-volume-target',
+    request: Type.Object({
+      ...copy,
+      labels: Labels,
+      replace: Type.Boolean(),
+      size: Size,
+      userMapping: Type.String(),
+    }),
+    reply: Nothing,
+    limits: { ...moveLimits, timeoutMs: 60_000 },
+  }),
+  send: defineNodeCall({
+    name: 'send-volume',
+    request: Type.Object(copy),
+    reply: Nothing,
+    limits: { ...moveLimits, timeoutMs: 60_000 },
+    streams: { output: true, stallMs },
+  }),
+  receive: defineNodeCall({
+    name: 'receive-volume',
+    request: Type.Object(copy),
+    reply: Nothing,
+    limits: moveLimits,
+    streams: { input: true, stallMs },
+  }),
+  install: defineNodeCall({
+    name: 'install-volume',
+    request: Type.Object({ ...copy, replace: Type.Boolean() }),
+    reply: Type.Object({ backup: Type.Optional(Name) }),
+    limits: moveLimits,
+  }),
+  cleanUp: defineNodeCall({
+    name: 'clean-up-volume',
+    request: Type.Object({ ...copy, undo: Type.Boolean() }),
+    reply: Nothing,
+    limits: moveLimits,
+  }),
+}
+
+export type ArgsOf<Name extends keyof typeof volumeCalls> = Spec<
+  (typeof volumeCalls)[Name]['request']['schema']
+>

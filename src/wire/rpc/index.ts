@@ -1,0 +1,26 @@
+export {
+  defineCall,
+  defineNodeCall,
+  kilobytes,
+  megabytes,
+  type Call,
+  type Caller,
+  type Origin,
+} from './call.js'
+export {
+  CallClient,
+  untrustedPeer,
+  type CallOptions,
+  type Callee,
+  type CalleeOf,
+  type CallPeer,
+} from './client.js'
+export {
+  CallServer,
+  handle,
+  handleStream,
+  managersOnlyText,
+  type CallContext,
+  type Handler,
+  type Sender,
+} from './server.js'

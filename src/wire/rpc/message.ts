@@ -1,0 +1,50 @@
+import { Type, type TSchema } from 'typebox'
+import { errorCodes, SwarmError } from '../../model/errors.js'
+import { Shape } from '../../model/shape.js'
+import type { Spec } from '../../model/spec/index.js'
+import { plain } from '../bounds.js'
+import { jsonWeight, maxJsonWeight } from '../json-weight.js'
+
+/** The payload of a `Failure` frame. */
+export const failureShape = new Shape(
+  Type.Object({
+    code: Type.String(),
+    message: Type.String(),
+    /** Set if the server closes the connection, so that the caller does not use it again. */
+    isLast: Type.Optional(Type.Literal(true)),
+  }),
+)
+
+export function errorOfFailure({ code, message }: Spec<typeof failureShape.schema>): SwarmError {
+  return new SwarmError(errorCodes.find((known) => known === code) ?? 'Unknown', message)
+}
+
+/**
+ * Parses and validates a JSON message. Returns undefined if it is malformed. It gives no reason, because a reason
+ * could quote hostile or secret text.
+ * @param maxWeight limits the cost of parsing: see `jsonWeight`. Pass `Infinity` only for a manager's message.
+ */
+export function parseMessage<S extends TSchema>(
+  shape: Shape<S>,
+  payload: Buffer,
+  maxWeight: number,
+): { readonly value: Spec<S> } | undefined {
+  const text = payload.toString()
+  if (maxWeight !== Infinity && jsonWeight(text, maxWeight) > maxWeight) return undefined
+  try {
+    const value: unknown = JSON.parse(text)
+    return shape.validate(value) ? { value: value as Spec<S> } : undefined
+  } catch {
+    return undefined
+  }
+}
+
+/** Like `parseMessage`, for a hostile node's reply. Also removes unknown fields and unprintable characters. */
+export function parseHostileMessage<S extends TSchema>(
+  shape: Shape<S>,
+  payload: Buffer,
+): { readonly value: Spec<S> } | undefined {
+  const parsed = parseMessage(shape, payload, maxJsonWeight)
+  const value = parsed && plain(shape.schema, parsed.value)
+  return parsed && shape.validate(value) ? { value: value as Spec<S> } : undefined
+}

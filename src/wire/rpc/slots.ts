@@ -1,0 +1,25 @@
+/** Counting semaphores by key, which limit how many calls run at once. */
+export class Slots {
+  /** The holders of each key's slots, followed by those that wait. Each function grants a slot to its owner. */
+  readonly #queues = new Map<string, (() => void)[]>()
+
+  /**
+   * Waits for one of the key's `limit` slots, and holds it until `signal` aborts.
+   * @throws the signal's reason if it aborts first.
+   */
+  take(key: string, limit: number, signal: AbortSignal): Promise<void> {
+    return new Promise((grant, reject) => {
+      signal.throwIfAborted()
+      const queue = this.#queues.get(key) ?? []
+      this.#queues.set(key, queue)
+      if (queue.push(grant) <= limit) grant()
+      signal.addEventListener('abort', () => {
+        reject(signal.reason)
+        queue.splice(queue.indexOf(grant), 1)
+        // Granting a slot to its holder again has no effect.
+        queue[limit - 1]?.()
+        if (queue.length === 0) this.#queues.delete(key)
+      })
+    })
+  }
+}
