@@ -16,7 +16,7 @@ export interface DaemonConfig {
   readonly listeners: readonly ListenAddress[]
   /** True after `skep socket on`: skepd listens on Docker's default socket, and dockerd listens elsewhere. */
   readonly ownsDockerSocket: boolean
-  /** Group ID of the unix sockets. If undefined, they keep the daemon's group. */
+  /** Group ID of the unix sockets. If undefined, only the daemon's user can open them. */
   readonly socketGroup: number | undefined
   /** Directory that holds Skep's own state. */
   readonly dataRoot: string

@@ -54,8 +54,9 @@ export class Listeners {
     const bound = server.address()
     if (address.kind === 'unix') {
       const { socketGroup } = this.#options
-      chmodSync(address.path, 0o660)
       if (socketGroup !== undefined) chownSync(address.path, -1, socketGroup)
+      // The daemon's own group gets no access. Containers often run with gid 0, and users may share a primary group.
+      chmodSync(address.path, socketGroup === undefined ? 0o600 : 0o660)
       return address
     }
     return address.kind === 'tcp' && typeof bound === 'object' && bound !== null

@@ -57,7 +57,7 @@ describe('the daemon', () => {
     const skepd = await Skepd.start({ args: ['--pidfile', pidfile, '--config-file', config] })
     t.after(() => skepd.stop())
     assert.equal(readFileSync(pidfile, 'utf8'), String(skepd.pid))
-    assert.equal(statSync(skepd.socketPath).mode & 0o777, 0o660)
+    assert.equal(statSync(skepd.socketPath).mode & 0o777, 0o600)
     const info = (await skepd.request('GET', '/info')).json() as { Name: string; Labels: string[] }
     assert.deepEqual([info.Name, info.Labels], ['configured', ['rack=7']])
     const line =

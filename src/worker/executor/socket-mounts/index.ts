@@ -55,7 +55,7 @@ export class SocketMounts {
     this.#dataRoot = dataRoot
     this.#apiSockets = apiSockets
     for (const folder of relayFolders.map((name) => join(dataRoot, name))) {
-      mkdirSync(folder, { recursive: true, mode: 0o710 })
+      mkdirSync(folder, { recursive: true, mode: 0o700 })
       for (const entry of readdirSync(folder, { withFileTypes: true }))
         if (entry.isDirectory()) this.#relays.add(join(folder, entry.name, relaySocket))
     }
@@ -159,8 +159,11 @@ export class SocketMounts {
     const socketOf = (source: string) =>
       taskId === undefined ? relayOf(source) : join(dirname(relayOf(source)), taskSocket(taskId))
     for (const source of sources) await this.#ensureRelay(relayOf(source), taskId)
-    // With `--userns-remap`, the container's root user needs group access to the folder to reach the socket.
-    await chownIfAllowed(join(this.#dataRoot, folder), { uid: -1, gid: engine.containerRoot.gid })
+    // With `--userns-remap`, the container's root user needs group access to the folder to reach the socket. Group 0
+    // gets none, because unprivileged containers often have it.
+    const { gid } = engine.containerRoot
+    await chownIfAllowed(join(this.#dataRoot, folder), { uid: -1, gid })
+    await chmod(join(this.#dataRoot, folder), gid === 0 ? 0o700 : 0o710)
     const HostConfig = mapBindSources(body.HostConfig ?? {}, (source) =>
       sources.includes(source) ? socketOf(source) : source,
     )
