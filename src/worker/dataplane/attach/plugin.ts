@@ -59,7 +59,8 @@ export class NetworkPlugin {
     // Never closes idle connections: Docker reuses them, and waits a second before it retries on a closed one.
     server.keepAliveTimeout = 0
     limitRequests(server)
-    await mkdir(dirname(socketPath), { recursive: true })
+    // At boot, skepd creates `/run/docker` before dockerd does, and dockerd keeps the mode that it finds.
+    await mkdir(dirname(socketPath), { recursive: true, mode: 0o700 })
     if (await isServed(socketPath)) {
       throw new SwarmError(
         'FailedPrecondition',
