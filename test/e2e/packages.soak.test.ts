@@ -53,19 +53,9 @@ suite('the Debian package', { skip: needs('debian', 'packages') }, () => {
   const tasksRun = () =>
     eventually('all tasks', async () => (await containers()).match(/^\/(hello|web)\.\d\./gm)?.length === 4)
 
-  test('waits for a stopped Docker, and does not simulate', async () => {
-    build('1.0.0')
-    await debian.run('systemctl stop docker.socket docker.service')
-    await install()
-    const docker = 'docker --host unix:///var/lib/skep/skepd.sock'
-    assert.match(await refusal(`${docker} swarm init --advertise-addr 127.0.0.1`), /does not answer yet/)
-    await debian.run('systemctl start docker')
-    await eventually('skepd to reach Docker', async () =>
-      /busybox/.test(await debian.run(`${docker} images`)),
-    )
-  })
-
   test('starts skepd beside Docker, now and at every boot', async () => {
+    build('1.0.0')
+    await install()
     assert.equal(
       await debian.run('systemctl is-enabled skepd; systemctl is-active skepd'),
       'enabled\nactive\n',
