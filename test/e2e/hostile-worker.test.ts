@@ -1,0 +1,147 @@
+import assert from 'node:assert/strict'
+import { connect } from 'node:net'
+import { test } from 'node:test'
+import { stolenCredentials } from '../lib/attacker.js'
+import { TestCluster, type ClusterNode } from '../lib/cluster.js'
+import { eventually } from '../lib/eventually.js'
+import { badReplies } from '../lib/fuzz/bad-replies.js'
+import { fuzz, type Attack } from '../lib/fuzz/fuzz.js'
+import { installGauges } from '../lib/fuzz/gauge.js'
+import { httpRequest, type HttpSample } from '../lib/fuzz/http.js'
+import { below, pick } from '../lib/fuzz/mutations.js'
+import { HostileWorker } from '../lib/hostile-worker.js'
+import { needs } from '../lib/needs.js'
+import { realEnv } from '../lib/real-env.js'
+import { seededRandom } from '../lib/simulated-env.js'
+import { FrameType } from '../../src/wire/rpc/channel.js'
+import { frameBytes } from '../lib/calls.js'
+import { isSoak } from '../sim/seeds.js'
+
+// `unit/wire/calls` gives each bad reply to each call of the table. This test shows what real managers do with them.
+
+const container = `/containers/${HostileWorker.containerId}`
+const execId = 'ab'
+const upgrade = ['Connection: Upgrade', 'Upgrade: tcp']
+const withVolume = (name: string) => ({
+  Name: name,
+  TaskTemplate: {
+    ContainerSpec: { Image: 'busybox', Mounts: [{ Type: 'volume', Source: name, Target: '/a' }] },
+  },
+})
+
+/** The API requests that make a manager call the hostile worker. */
+const requests: readonly HttpSample[] = [
+  ...['json', 'logs?stdout=1', 'top', 'stats', 'changes'].map((verb) => ({
+    line: `GET ${container}/${verb}`,
+  })),
+  { line: `POST ${container}/exec`, body: { Cmd: ['ls'] } },
+  { line: `POST ${container}/resize?h=1&w=1` },
+  { line: `POST ${container}/attach?stream=1` },
+  { line: `POST ${container}/attach?stream=1`, headers: upgrade },
+  { line: `GET /exec/${execId}/json` },
+  { line: `POST /exec/${execId}/resize?h=1&w=1` },
+  { line: `POST /exec/${execId}/start`, body: {}, headers: upgrade },
+  { line: 'GET /skep/v1/usage' },
+  { line: 'GET /skep/v1/volumes' },
+  { line: 'GET /skep/v1/doctor?all=true' },
+  { line: 'POST /skep/v1/volumes/use?name=data&node=evil' },
+]
+
+test('managers withstand any reply of a worker', { skip: needs('cli', 'schedstat') }, async (t) => {
+  const { gaugeOf } = await installGauges(t)
+  const cluster = await TestCluster.start(3)
+  t.after(() => cluster.stop())
+  await cluster.init()
+  await cluster.join(2, 'manager')
+  await cluster.join(3, 'worker')
+  const managers = [cluster.node(1), cluster.node(2)]
+  const [leader, follower] = [cluster.node(1), cluster.node(2)]
+  const token = await cluster.token('worker')
+  const address = { host: follower.address, port: cluster.port }
+  const evil = await HostileWorker.connect(
+    address,
+    await stolenCredentials({ address, token, availability: 'active' }),
+  )
+  t.after(() => evil.stop())
+
+  await leader.docker.ok('service create -d --name victim --constraint node.hostname==evil busybox')
+  await leader.docker.ok('service create -d --name honest --constraint node.hostname==node-3 busybox')
+  evil.onCall = (_call, connection) =>
+    connection.write(
+      Buffer.concat([
+        frameBytes(FrameType.Message, '{"status":201}'),
+        frameBytes(FrameType.Chunk, `{"Id":"${execId}"}`),
+        frameBytes(FrameType.End, ''),
+      ]),
+    )
+  for (const { skepd } of managers)
+    await eventually('an exec on the hostile worker', async () => {
+      return (await skepd.request('POST', `${container}/exec`, { body: {} })).status === 201
+    })
+  const elections = () => managers.map(({ skepd }) => skepd.log().match(/leader|election/g)?.length)
+  const electionsBefore = elections()
+
+  const attack = (manager: ClusterNode, request: HttpSample, manner: string, seed: number): Attack => ({
+    name: `${manner} for ${request.line} on ${manager.name}`,
+    run: async (victim) => {
+      // A repeated attack must be the same, because only its best run counts.
+      const random = seededRandom(seed)
+      let isCalled = false
+      evil.onCall = (call, connection) => {
+        isCalled = true
+        badReplies[manner]?.({ env: realEnv, call, connection, random })
+      }
+      const client = connect(manager.skepd.socketPath).on('error', () => undefined)
+      client.write(httpRequest(request))
+      // Half of the clients do not read, so that the manager would have to keep what the worker sends.
+      if (random() < 0.5) client.resume()
+      try {
+        await eventually('the call', () => isCalled)
+        const untilMs = performance.now() + (isSoak ? 1000 : 50)
+        await victim.settle(() => performance.now() > untilMs)
+        await victim.assertBounded()
+      } finally {
+        client.destroy()
+        evil.hangUp()
+      }
+    },
+  })
+  const manners = Object.keys(badReplies)
+  // The short form has the two requests with the largest replies that a manager parses.
+  const fixed = requests
+    .filter(({ line }) => isSoak || [`GET ${container}/json`, 'GET /skep/v1/volumes'].includes(line))
+    .flatMap((request) =>
+      manners.map((manner, at) => attack(at % 2 ? leader : follower, request, manner, at)),
+    )
+  await fuzz(t, 'replies of a worker', {
+    gauges: await Promise.all(managers.map(({ skepd }) => gaugeOf(skepd.pid))),
+    log: () => managers.map(({ skepd }) => skepd.log()).join(),
+    attacks: {
+      fixed,
+      random: (random) =>
+        attack(pick(random, managers), pick(random, requests), pick(random, manners), below(random, 1e6)),
+    },
+    serves: () => follower.docker.ok('node ls'),
+  })
+
+  await t.test("other nodes' work goes on while the worker answers nothing", async () => {
+    evil.onCall = () => undefined
+    const waiting = requests.map((request) => {
+      const client = connect(leader.skepd.socketPath).on('error', () => undefined)
+      client.write(httpRequest(request))
+      return client
+    })
+    t.after(() => waiting.forEach((client) => client.destroy()))
+    const task = (await leader.docker.ok('service ps -q --no-trunc honest')).trim()
+    await leader.docker.ok(`logs honest.1.${task}`)
+    const spec = withVolume('data2')
+    const Placement = { Constraints: ['node.hostname!=evil'] }
+    const body = { ...spec, TaskTemplate: { ...spec.TaskTemplate, Placement } }
+    assert.equal((await follower.skepd.request('POST', '/services/create', { body })).status, 201)
+    await eventually('the new service to run', async () =>
+      /Running.*Running/.test(await leader.docker.ok('service ps data2')),
+    )
+  })
+  assert.ok(electionsBefore.every(Boolean))
+  assert.deepEqual(elections(), electionsBefore)
+})
