@@ -43,5 +43,5 @@ test('`skep doctor` examines one node, or all through a manager', { skip: needs(
   const { code, stdout } = await skep(manager, ['doctor', '--all'])
   assert.equal(code, 1)
   assert.match(stdout, /^node-2: \d+ checks ok$/m)
-  assert.match(stdout, /^ {2}fail {2}node +node-3 does not answer: .*\n +Start skepd there: /m)
+  assert.match(stdout, /^ {2}fail {2}node +node-3 cannot be reached: .*\n +Start skepd there: /m)
 })
