@@ -88,16 +88,6 @@ export const engineFlags: readonly EngineFlag[] = [
   { flag: 'userns-remap' },
 ]
 
-/** Keys of `daemon.json` that have no matching flag. */
-export const engineDirectives: readonly string[] = [
-  'builder',
-  'deprecated-key-path',
-  'host-gateway-ips',
-  'proxies',
-  'swarm-raft-election-tick',
-  'swarm-raft-heartbeat-tick',
-]
-
 /** Flags of dockerd that skepd rejects, each with the reason for the error message. */
 export const refusedFlags: readonly (EngineFlag & { readonly why: string })[] = [
   {

@@ -1,4 +1,4 @@
-import { engineDirectives, engineFlags, refusedFlags } from './engine-flags.js'
+import { engineFlags, refusedFlags } from './engine-flags.js'
 import { optionSpecs, type OptionSpec } from './option-table.js'
 import { OptionError, parseFlags, type FlagArity, type GivenFlag } from './pflag.js'
 
@@ -97,26 +97,17 @@ export function parseConfigFile(path: string, text: string): RawOptions {
   if (typeof json !== 'object' || json === null || Array.isArray(json)) throw fail('it must be a JSON object')
   const options: Record<string, unknown> = {}
   const engine: Record<string, unknown> = {}
-  const unknown: string[] = []
   for (const [key, value] of Object.entries(json)) {
     const spec = optionSpecs.find(({ flag, configKey }) => flag === key || configKey === key)
     const refused = refusedFlags.find(({ flag, configKey }) => flag === key || configKey === key)
     if (refused !== undefined) throw fail(`"${key}" is not supported: ${refused.why}`)
-    if (isEngineDirective(key)) engine[key] = value
-    else if (spec === undefined || spec.flag === 'config-file') unknown.push(key)
+    // dockerd judges its own settings, because each release adds some.
+    if (spec === undefined || spec.flag === 'config-file') engine[key] = value
     else if (!fits(spec, value))
       throw fail(`"${key}" must be a ${spec.type === 'list' ? 'list of strings' : spec.type}`)
     else options[spec.flag] = value
   }
-  if (unknown.length > 0)
-    throw fail(`the following directives don't match any configuration option: ${unknown.join(', ')}`)
   return Object.keys(engine).length === 0 ? options : { ...options, engineDirectives: engine }
-}
-
-function isEngineDirective(key: string): boolean {
-  return (
-    engineDirectives.includes(key) || engineFlags.some(({ flag, configKey }) => (configKey ?? flag) === key)
-  )
 }
 
 /**

@@ -119,7 +119,7 @@ describe('configuration file', () => {
   })
 
   test('unknown keys, wrong types and invalid JSON are rejected', () => {
-    refused(/don't match any configuration option: zz/, '--config-file', fileWith({ zz: 1 }))
+    refused(/^"zz" in the configuration file is not a setting of skepd/, '--config-file', fileWith({ zz: 1 }))
     refused(/"hosts" must be a list of strings/, '--config-file', fileWith({ hosts: 'tcp://x' }))
     refused(/invalid JSON/, '--config-file', fileWith('{'))
     refused(/must be a JSON object/, '--config-file', fileWith('[]'))

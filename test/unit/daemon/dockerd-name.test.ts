@@ -93,7 +93,7 @@ describe("dockerd's flags", () => {
       'simulated',
     )
     refused(/^--exec-root concerns/, '--exec-root', '/x')
-    refused(/^"dns" in the configuration file concerns/, '--config-file', fileWith({ dns: ['1.1.1.1'] }))
+    refused(/^"dns" in the configuration file is not/, '--config-file', fileWith({ dns: ['1.1.1.1'] }))
     refused(/^--authorization-plugin is not supported/, '--authorization-plugin', 'x')
     refused(/the path must be absolute/, '--engine', 'spawn:dockerd')
     refused(/invalid argument "maybe" for "--iptables" flag/, '--iptables=maybe')
@@ -103,9 +103,10 @@ describe("dockerd's flags", () => {
 
   test('directives of daemon.json reach the engine unchanged; one that is also a flag is rejected', () => {
     const pools = [{ base: '10.1.0.0/16', size: 24 }]
-    const path = fileWith({ 'default-address-pools': pools, labels: ['x=y'], builder: { gc: {} } })
+    const directives = { 'default-address-pools': pools, 'min-api-version': '1.24', 'of-next-year': true }
+    const path = fileWith({ ...directives, labels: ['x=y'] })
     const { spawn, labels } = configOf('dockerd', '--config-file', path)
-    assert.deepEqual(spawn?.directives, { 'default-address-pools': pools, builder: { gc: {} } })
+    assert.deepEqual(spawn?.directives, directives)
     assert.deepEqual(labels, ['x=y'])
     const double = fileWith({ dns: ['1.1.1.1'] })
     refused(
