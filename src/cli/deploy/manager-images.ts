@@ -1,4 +1,5 @@
 import { errorText } from '../../model/errors.js'
+import { readProgress } from '../../worker/engine/responses.js'
 import { parseImageReference } from '../../model/image-reference.js'
 import { DaemonError, readAll, type DaemonClient } from '../daemon-client.js'
 import { pullHeaders } from './registry-headers.js'
@@ -40,7 +41,7 @@ export class ManagerImages {
       const path = `/images/create?${queryOf('fromImage', name)}`
       const progress = await readAll(await this.#api.open('POST', path, undefined, await pullHeaders(name)))
       const last = progress.toString().trim().split('\n').at(-1) || '{}'
-      return (JSON.parse(last) as { readonly error?: string }).error
+      return readProgress('POST /images/create', last).error
     } catch (error) {
       return errorText(error)
     }

@@ -204,8 +204,19 @@ export const eventShape = new Shape(
 /** The response to `GET /images/NAME/json`. */
 export const imageShape = new Shape(Type.Object({ Config: orNull(Type.Object({ Volumes: names })) }))
 
-/** One progress line in the response to an image pull (`POST /images/create`). */
-export const pullProgressShape = new Shape(Type.Object({ error: text }))
+const progressShape = new Shape(
+  Type.Object({ error: text, errorDetail: orNull(Type.Object({ message: text })), stream: text }),
+)
+
+/**
+ * Parses one progress line of an image's pull or load. Docker 29 deprecates its field `error`, and Podman may lack
+ * `errorDetail`.
+ * @throws the errors of `readResponse`.
+ */
+export function readProgress(call: string, line: string): { error: string | undefined; stream: string } {
+  const { error, errorDetail, stream = '' } = readResponse(progressShape, call, line)
+  return { error: errorDetail?.message || error, stream }
+}
 
 /**
  * Parses an engine's JSON response, and validates its shape.

@@ -10,7 +10,7 @@ import {
   imageShape,
   infoShape,
   networksShape,
-  pullProgressShape,
+  readProgress,
   readResponse,
   volumeShape,
   type ContainerInspect,
@@ -143,7 +143,7 @@ export class EngineApi {
     for await (const line of readLines(body)) {
       const text = line.toString('utf8').trim()
       if (text === '') continue
-      const { error } = readResponse(pullProgressShape, 'POST /images/create', text)
+      const { error } = readProgress('POST /images/create', text)
       if (error !== undefined) throw new SwarmError('Unknown', error)
     }
   }

@@ -1,7 +1,7 @@
 import type { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { Type, type TSchema } from 'typebox'
-import { readResponse } from '../../engine/responses.js'
+import { readProgress, readResponse } from '../../engine/responses.js'
 import type { EngineRequest, HostEngine } from '../../engine/index.js'
 import { SwarmError } from '../../../model/errors.js'
 import { Shape } from '../../../model/shape.js'
@@ -28,9 +28,6 @@ const imagesShape = new Shape(
 )
 const containersShape = new Shape(Type.Array(Type.Object({ ImageID: Type.String() })))
 const infoShape = new Shape(Type.Object({ DriverStatus: orNull(Type.Array(Type.Array(Type.String()))) }))
-const progressShape = new Shape(
-  Type.Object({ error: Type.Optional(Type.String()), stream: Type.Optional(Type.String()) }),
-)
 
 export interface ImageDetails {
   /** The image ID, in the form `sha256:…`. */
@@ -117,7 +114,7 @@ export class EngineImages {
     const request = { method: 'POST', path: '/images/load?quiet=1', archive } as const
     const lines = (await text(await this.#stream(request, signal))).split('\n')
     for (const line of lines.filter((one) => one.startsWith('{'))) {
-      const { error, stream = '' } = readResponse(progressShape, 'POST /images/load', line)
+      const { error, stream } = readProgress('POST /images/load', line)
       // The containerd store reports a full disk in a progress message instead of an error.
       if (error !== undefined || stream.startsWith('Error unpacking')) throw refusal(request, error ?? stream)
     }
