@@ -243,6 +243,19 @@ export function describeStandalone({ orchestrator, engine, role }: StandaloneOpt
       assert.equal(await endpoint(), undefined)
     })
 
+    test('a created container gets an alias in a network that it already has', async () => {
+      // The engine behaves differently once it has the network.
+      await run('--network web')
+      await docker.ok('create --name again --network web whoami')
+      await docker.ok('network connect --alias second web again')
+      await docker.ok('start again')
+      assert.match(
+        await docker.ok('inspect -f {{.NetworkSettings.Networks.web.Aliases}} again'),
+        /^\[second\b/,
+      )
+      await resolves('second', 'again')
+    })
+
     test('the steps of a build reach services', async () => {
       const { code, stdout, stderr } = await docker.run(['build', '--network', 'web', '-'], {
         input: `FROM busybox\n${'RUN ping -c 1 -w 30 observer\n'.repeat(2)}`,

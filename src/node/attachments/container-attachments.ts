@@ -168,7 +168,11 @@ export class ContainerAttachments {
     const { name: network, id: networkId } = identity
     const request = { network, networkId, settings: chosenSettings(settings) }
     if (!activeStates.has(found.State.Status) && !this.#engine.isPodman) {
-      await this.#engine.connect(network, found.Id, localEndpoint(request))
+      // In a swarm network, Docker replaces the endpoint of a stopped container. In one of its own, it keeps the old one.
+      const memberships = membershipsOf(found, await this.#engine.networks())
+      const { endpoint, mode } = memberships.find((membership) => membership.network === network) ?? {}
+      if (endpoint !== undefined) await this.#engine.disconnect(endpoint.name, found.Id)
+      await this.#engine.connect(network, found.Id, localEndpoint({ ...request, ...(mode && { mode }) }))
       return true
     }
     return this.#change(found.Id, async (reconciler) => {
