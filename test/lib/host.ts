@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { importArchive, importBusybox } from './busybox.js'
 import { removeCgroups } from './cgroups.js'
 import type { Site } from './cluster.js'
+import { dockerUsesNftables } from './current-docker.js'
 import type { DaemonProcess } from './daemon-process.js'
 import { DockerCli } from './docker-cli.js'
 import { cgroupParent } from './dockerd.js'
@@ -30,6 +31,8 @@ export interface HostOptions {
  * newest, unless SKEP_TEST_TOOLS sets a suite for all.
  */
 function toolsSuite(host: number): string | undefined {
+  // An old `nft` crashes on the tables that dockerd writes with the newest.
+  if (dockerUsesNftables()) return 'sid'
   return (
     process.env['SKEP_TEST_TOOLS'] ?? (host % 2 === 0 && needs('current-tools') === false ? 'sid' : undefined)
   )
@@ -73,6 +76,7 @@ export class Host implements Site {
     this.#switch.connect(this.number, this.#machine.initPid)
     const { gateway, gateway6 } = this.#switch
     const usual = this.#options.engine === 'podman' ? 'podman/podman.sock' : 'docker.sock'
+    const usesNftables = this.#options.engine === 'docker-current' && dockerUsesNftables()
     const lines = [
       `ip addr add ${this.address}/24 dev eth0`,
       `ip addr add ${this.address6}/64 dev eth0 nodad`,
@@ -82,7 +86,7 @@ export class Host implements Site {
       `ln -s ${this.socketPath} /run/${usual}`,
       // Set the forwarding policy as dockerd does on a real host. Here, dockerd may find forwarding enabled and skip
       // that.
-      ...(this.#options.engine === undefined
+      ...(this.#options.engine === undefined || usesNftables
         ? []
         : ['iptables -P FORWARD DROP', 'ip6tables -P FORWARD DROP']),
     ]

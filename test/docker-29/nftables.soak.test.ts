@@ -1,0 +1,3 @@
+import { describeDocker29 } from './suites.js'
+
+await describeDocker29('nftables')
