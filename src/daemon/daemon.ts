@@ -5,6 +5,7 @@ import type { NodeNetwork } from '../worker/dataplane/node-network.js'
 import { dockerSocket } from '../model/docker-socket.js'
 import { DockerEngine, openEngine, openSpawnedEngine, type SpawnedEngine } from '../worker/engine/index.js'
 import { listManagedPlugins } from '../worker/csi/managed-plugins.js'
+import { NetworkExaminer } from '../worker/doctor/index.js'
 import { findLocalNetwork } from '../worker/engine/local-networks.js'
 import type { Env } from '../env/env.js'
 import { systemEnv } from '../env/system.js'
@@ -194,6 +195,8 @@ async function createNode(
   // A simulated engine needs no host networking. The network was opened anyway, because with `--engine auto` we only
   // learn here which kind of engine we have.
   const network = engine.kind === 'simulated' ? undefined : opened
+  const examiner = network && new NetworkExaminer(env, network)
+  if (examiner !== undefined) cleanup.add('the examiner of the network', () => examiner.close())
   cleanup.add('the record of the engine', await trackEngineOfTasks(env, config.dataRoot, engine))
   if (engine instanceof DockerEngine) socketMounts?.useEngine(engine)
   const executor = createExecutor(env, engine, {
@@ -215,13 +218,13 @@ async function createNode(
       isEngineQueued: async () => isSystemService() && (await startingEngine()) !== undefined,
       csiPlugins: () => listManagedPlugins(engine),
       findLocalNetwork: (nameOrId) => findLocalNetwork(engine, nameOrId),
-      network: hostNetwork(env, network),
+      network: hostNetwork(env, network, examiner),
       examine: () => doctor.examine(),
     },
     defaultAdvertiseAddr: config.defaultAdvertiseAddr,
   })
   cleanup.add('the node', async () => node.stop(await stopScope(spawned)))
-  const doctor = createDoctor(env, { config, engine, network, node })
+  const doctor = createDoctor(env, { config, engine, network, examiner, node })
   return { engine, network, node, doctor }
 }
 

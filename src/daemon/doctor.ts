@@ -1,13 +1,13 @@
 import { arch, release, type } from 'node:os'
-import { foreignFirewalls, firewallWarning, missingPrograms } from '../worker/dataplane/apply/probe.js'
+import { missingPrograms } from '../worker/dataplane/apply/probe.js'
 import { HostPrograms } from '../worker/dataplane/apply/programs.js'
 import type { NodeNetwork } from '../worker/dataplane/node-network.js'
 import type { Facts } from '../worker/doctor/facts.js'
-import { Doctor } from '../worker/doctor/index.js'
+import { Doctor, type NetworkExaminer } from '../worker/doctor/index.js'
 import { freeSpace, syncTime } from '../worker/doctor/measure/disk.js'
 import { engineState, leftovers } from '../worker/doctor/measure/engine.js'
 import { managerLink } from '../worker/doctor/measure/managers.js'
-import { findClashes, iptablesState, portHolder } from '../worker/doctor/measure/network.js'
+import { findClashes, portHolder } from '../worker/doctor/measure/network.js'
 import { DockerEngine, type HostEngine } from '../worker/engine/index.js'
 import { inTime } from '../env/deadline.js'
 import type { Env } from '../env/env.js'
@@ -29,19 +29,18 @@ export interface DoctorTarget {
   readonly engine: HostEngine
   /** This node's networking. Undefined if the daemon runs with the simulated engine. */
   readonly network: NodeNetwork | undefined
+  readonly examiner: NetworkExaminer | undefined
   readonly node: Node
 }
 
 /** Creates the `skep doctor` checks for this daemon's engine, network and node. */
-export function createDoctor(env: Env, { config, engine, network, node }: DoctorTarget): Doctor {
+export function createDoctor(env: Env, { config, engine, network, examiner, node }: DoctorTarget): Doctor {
   const programs = new HostPrograms()
   const url = engine instanceof DockerEngine ? `unix://${engine.known.socketPath}` : ''
   return new Doctor(env, {
     engine: () => engineState(engine, url),
     leftovers: () => leftovers(engine, node.status().nodeId),
     network: async () => network && networkState(programs, network),
-    iptables: () =>
-      iptablesState(programs, network?.description.problem === undefined ? network?.tables : undefined),
     async clusterPort() {
       const listenAddr = node.membership?.state.listenAddr ?? ''
       const isManager = node.membership?.identity.role === 'manager'
@@ -57,10 +56,7 @@ export function createDoctor(env: Env, { config, engine, network, node }: Doctor
       const holder = await holderOf(programs, 'udp', { host: '0.0.0.0', port })
       return { port, isNeeded: node.membership !== undefined, ...holder }
     },
-    peers: () => {
-      const port = network?.port ?? defaultDataPort
-      return Promise.resolve((network?.peers ?? []).map((peer) => ({ ...peer, port })))
-    },
+    packets: async () => examiner?.examine(),
     swarmError() {
       const { state, error } = node.status()
       return Promise.resolve(state === 'error' ? error : '')
@@ -114,14 +110,11 @@ async function holderOf(programs: HostPrograms, protocol: 'tcp' | 'udp', address
 async function networkState(programs: HostPrograms, network: NodeNetwork): Promise<Facts['network']> {
   const { problem, warnings = [] } = network.description
   const missing = await missingPrograms(programs)
-  const firewalls = missing.size > 0 ? [] : await foreignFirewalls(programs)
-  const ofFirewalls = firewalls.map(firewallWarning)
   return {
     missingPackages: [...new Set(missing.values())],
     ...(problem !== undefined && { problem }),
     failures: network.dataPath.failures.map(({ what }) => what),
-    firewalls,
-    portWarnings: warnings.filter((text) => !ofFirewalls.includes(text)),
+    portWarnings: warnings,
   }
 }
 

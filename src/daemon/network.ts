@@ -2,6 +2,7 @@ import { join } from 'node:path'
 import { simulatedNetwork } from '../worker/agent/index.js'
 import type { LocalEndpoint } from '../worker/dataplane/local-endpoint.js'
 import { NodeNetwork } from '../worker/dataplane/node-network.js'
+import type { NetworkExaminer } from '../worker/doctor/index.js'
 import type { Env } from '../env/env.js'
 import { SwarmError } from '../model/errors.js'
 import type { HostNetwork } from '../node/host.js'
@@ -18,11 +19,22 @@ export async function openNetwork(
 }
 
 /** Returns the network for this node's containers: the real data plane, or a stand-in for the simulated engine. */
-export function hostNetwork(env: Env, network: NodeNetwork | undefined): HostNetwork {
+export function hostNetwork(
+  env: Env,
+  network: NodeNetwork | undefined,
+  examiner: NetworkExaminer | undefined,
+): HostNetwork {
   if (network === undefined) return { ...simulatedNetwork, remove: () => Promise.resolve() }
   const { problem } = network.description
   if (problem !== undefined) env.log.warn({ problem }, 'overlay networks do not work on this node')
-  return network
+  return {
+    get description() {
+      const faults = examiner?.faults ?? []
+      return { ...network.description, ...(faults.length > 0 && { faults }) }
+    },
+    setTables: (tables) => network.setTables(tables),
+    remove: () => network.remove(),
+  }
 }
 
 /** Adapts the data plane to the interface that the API routes use. */

@@ -26,6 +26,14 @@ export interface DataPathDescription {
   readonly simulated?: true
   /** Warnings for operators, one sentence each, such as a published port that another program uses. */
   readonly warnings?: readonly string[]
+  /** The parts of the node's data plane that are broken now. Absent if there are none. */
+  readonly faults?: readonly DataPathFault[]
+}
+
+export interface DataPathFault {
+  readonly text: string
+  /** The node that cannot be reached. Absent if the fault concerns no other node. */
+  readonly peerId?: string
 }
 
 /** Whether the node is able to take part in overlay networks. */

@@ -7,7 +7,7 @@ import type {
   DataPathService,
 } from '../model/data-path.js'
 import { PortConfigSchema } from '../model/spec/index.js'
-import { Lines, WholeNumber } from './bounds.js'
+import { Id, Lines, WholeNumber } from './bounds.js'
 
 /** The messages in which managers and agents exchange overlay network state. `model/data-path.ts` defines the types. */
 
@@ -36,6 +36,11 @@ export const DataPathDescriptionSchema = typed<DataPathDescription>(
     publicKeys: PublicKeysSchema,
     simulated: SimulatedSchema,
     warnings: Type.Optional(Type.Array(Lines(maxDataPathTextLength), { maxItems: maxDataPathWarnings })),
+    faults: Type.Optional(
+      Type.Array(Type.Object({ text: Lines(maxDataPathTextLength), peerId: Type.Optional(Id) }), {
+        maxItems: maxDataPathWarnings,
+      }),
+    ),
   }),
 )
 

@@ -43,7 +43,9 @@ suite('`skep doctor` on hosts with faults', { skip: needs('cli', 'engine', 'nfta
     const { stdout } = await skep(cluster.node(number), ['doctor', '--format', 'json'])
     const { nodes } = JSON.parse(stdout) as Examination
     const findings = nodes.flatMap(({ findings }) => findings)
-    return findings.filter(({ check, result }) => result !== 'ok' && !check.startsWith('disk'))
+    return findings.filter(
+      ({ check, result }) => ['warn', 'fail'].includes(result) && !check.startsWith('disk'),
+    )
   }
   const isHealthy = (host: Host) =>
     eventually(`${host.name} to be healthy`, async () => {
@@ -77,7 +79,7 @@ suite('`skep doctor` on hosts with faults', { skip: needs('cli', 'engine', 'nfta
     manager.run('iptables -A INPUT -p tcp --dport 2377 -j DROP')
     const [example] = commandsOf('docs/doctor.md', 'skep doctor')
     // The counts depend on how busy the disk is.
-    const varying = /\d+(?= checks ok| fail)|, \d+ warn|\S+ at unix:\S+/g
+    const varying = /\d+(?= checks ok| fail)|, \d+ (skip|warn)|\S+ at unix:\S+/g
     const [fault] = await Promise.all([
       finds(worker, 'managers', /^manager 10\.201\.0\.1:2377 .* ETIMEDOUT$/),
       eventually('the output in docs/doctor.md', async () => {
@@ -93,7 +95,11 @@ suite('`skep doctor` on hosts with faults', { skip: needs('cli', 'engine', 'nfta
   test('the data path’s port is closed', async () => {
     const [one, two] = [hosts.host(1), hosts.host(2)]
     two.run('iptables -A INPUT -p udp --dport 4789 -j DROP')
-    await fix(await finds(one, 'data path', /^10\.201\.0\.2 does not answer on UDP port 4789/), two)
+    const [, named] = await Promise.all([
+      finds(one, 'to nodes', /to 10\.201\.0\.2.* get no answer: UDP .* leaves through eth0$/),
+      finds(two, 'to nodes', /the rule "-p udp -m udp --dport 4789 -j DROP" of chain INPUT /),
+    ])
+    await fix(named, two)
     await isHealthy(one)
   })
 
@@ -106,25 +112,6 @@ suite('`skep doctor` on hosts with faults', { skip: needs('cli', 'engine', 'nfta
     await isHealthy(hosts.host(2))
     hosts.outside.run('nft delete table bridge narrow')
     for (const host of hosts.all) host.run('ip link set dev eth0 mtu 1500')
-  })
-
-  test('another firewall drops containers’ packets', async () => {
-    const host = hosts.host(2)
-    const chain = 'chain forwarded { type filter hook forward priority 0; policy drop; }'
-    host.run('nft -f -', `table inet wall {\n${chain}\n}\n`)
-    await fix(await finds(host, 'firewall', /^nftables chain inet wall forwarded /), host)
-    await isHealthy(host)
-  })
-
-  test('a rule in DOCKER-USER names a published port', async () => {
-    const host = hosts.host(2)
-    const ask = () => hosts.outside.ask(host.address, 8080)
-    host.run('iptables -I DOCKER-USER -i eth0 -p tcp --dport 8080 -j DROP')
-    await eventually('a response despite the rule', ask)
-    await fix(await finds(host, 'rules for Docker', /sees port 80 instead of the published port 8080/), host)
-    await isHealthy(host)
-    assert.deepEqual(await Promise.all([ask(), ask()]), [undefined, undefined])
-    host.run('iptables -F DOCKER-USER')
   })
 
   test('a program of the data path is missing', async () => {

@@ -27,6 +27,7 @@ export const anInventory = (fields: Partial<Inventory> = {}): Inventory => ({
   phase: 'docker',
   obstacles: [],
   warnings: [],
+  networkFaults: [],
   taskContainers: [],
   volumes: [],
   paths: [],

@@ -18,7 +18,7 @@ interface SwarmInfo {
 
 interface Finding {
   readonly check: string
-  readonly result: 'ok' | 'warn' | 'fail'
+  readonly result: 'ok' | 'skip' | 'warn' | 'fail'
   readonly measured: string
   readonly fix: string
 }
@@ -107,8 +107,13 @@ function Join({ address }: { readonly address: string }) {
   )
 }
 
-const marks: Readonly<Record<Finding['result'], Mark>> = { ok: 'ok', warn: 'wait', fail: 'fail' }
-const words: Readonly<Record<Finding['result'], string>> = { ok: 'ok', warn: 'warning', fail: 'fault' }
+const marks: Readonly<Record<Finding['result'], Mark>> = { ok: 'ok', skip: 'off', warn: 'wait', fail: 'fail' }
+const words: Readonly<Record<Finding['result'], string>> = {
+  ok: 'ok',
+  skip: 'not tried',
+  warn: 'warning',
+  fail: 'fault',
+}
 
 const findingColumns: readonly Column<Examined>[] = [
   { title: 'Check', cell: ({ check }) => check },
@@ -134,7 +139,7 @@ function Examination() {
       `/skep/v1/doctor?all=${all}`,
     ),
   )
-  const worstFirst = { fail: 0, warn: 1, ok: 2 }
+  const worstFirst = { fail: 0, warn: 1, skip: 2, ok: 3 }
   const findings = (data?.nodes ?? [])
     .flatMap((node) => node.findings.map((finding) => ({ ...finding, node: node.hostname })))
     .sort((a, b) => worstFirst[a.result] - worstFirst[b.result])

@@ -8,7 +8,7 @@ export interface Examination {
 
 interface Finding {
   readonly check: string
-  readonly result: 'ok' | 'warn' | 'fail'
+  readonly result: 'ok' | 'skip' | 'warn' | 'fail'
   readonly measured: string
   readonly fix: string
 }
@@ -18,23 +18,23 @@ export function resultOf({ nodes }: Examination): Finding['result'] {
   return (['fail', 'warn'] as const).find((result) => results.has(result)) ?? 'ok'
 }
 
-/** Formats the results of `skep doctor`, one paragraph per node. With several nodes, passed checks are only counted. */
+/** Formats the results of `skep doctor`, one paragraph per node. With several nodes, it lists only faults. */
 export function examinationText({ nodes }: Examination): string {
   const isLong = nodes.length === 1
   const width = Math.max(...nodes.flatMap(({ findings }) => findings.map(({ check }) => check.length)))
   const paragraphs = nodes.map(({ hostname, findings }) => {
-    const faults = findings.filter(({ result }) => result !== 'ok')
-    const shown = isLong ? findings : faults
-    const summary = `${hostname}: ${findings.length - faults.length} checks ok${countsOf(faults)}`
+    const others = findings.filter(({ result }) => result !== 'ok')
+    const shown = isLong ? findings : others.filter(({ result }) => result !== 'skip')
+    const summary = `${hostname}: ${findings.length - others.length} checks ok${countsOf(others)}`
     return [summary, ...shown.flatMap((finding) => findingLines(finding, width))].join('\n')
   })
   return paragraphs.join('\n')
 }
 
-function countsOf(faults: readonly Finding[]): string {
-  const counts = (['warn', 'fail'] as const).map((result) => ({
+function countsOf(findings: readonly Finding[]): string {
+  const counts = (['skip', 'warn', 'fail'] as const).map((result) => ({
     result,
-    count: faults.filter((one) => one.result === result).length,
+    count: findings.filter((one) => one.result === result).length,
   }))
   return counts.map(({ result, count }) => (count === 0 ? '' : `, ${count} ${result}`)).join('')
 }

@@ -13,6 +13,7 @@ import { readJsonFile, writeJsonFile } from './json-file.js'
 import { Order, OrderSchema, type SavedOrder } from './order.js'
 import { lacksReplicas } from './plan/homes.js'
 import { idleData } from './plan/idle-data.js'
+import { isEncrypted } from './plan/networks.js'
 import { importObjects } from './plan/objects.js'
 import {
   hostsOf,
@@ -234,7 +235,7 @@ export class Coordinator {
     const paths = idleData(objects).flatMap(({ volume }) => (volume.type === 'bind' ? volume.source : []))
     const [hidden, responses, plugins] = await Promise.all([
       readHiddenData(env.files, folders.docker, node.keys.dataKeys),
-      this.#ask(hostsOf(objects), 'switch', paths),
+      this.#ask(hostsOf(objects), 'switch', paths, objects.networks.some(isEncrypted)),
       readServices(dockerd, { runtime: ['plugin'] }),
     ])
     const { inventories } = responses
@@ -271,6 +272,7 @@ export class Coordinator {
     hosts: readonly PlannedHost[],
     goal: Goal,
     paths: readonly string[] = [],
+    needsTunnels = false,
   ): Promise<HostResponses> {
     const inventories = new Map<string, Inventory>()
     const failures = new Map<string, string>()
@@ -278,10 +280,11 @@ export class Coordinator {
       // Undoing the migration requires the original Docker swarm's unlock key, so send managers the keys that this host
       // knows. A manager has lost the original key if it rebooted after a key rotation.
       const unlockKeys = isManager(host) && goal === 'undo' ? this.#host.keys.unlockKeys : []
+      const tunnelPeers = needsTunnels ? hosts.filter((other) => other !== host).map(({ addr }) => addr) : []
       try {
         inventories.set(
           host.nodeId,
-          await (await this.#peers.callsOf(host)).inventory({ goal, unlockKeys, paths }),
+          await (await this.#peers.callsOf(host)).inventory({ goal, unlockKeys, paths, tunnelPeers }),
         )
       } catch (error) {
         failures.set(host.nodeId, errorText(error))

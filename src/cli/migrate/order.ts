@@ -54,6 +54,7 @@ const stepTexts: Readonly<Record<HostStep, string>> = {
   'start-containers': 'starting containers',
   'attach-containers': 'starting containers',
   'check-containers': 'checking containers',
+  'check-network': 'sending probes',
   recall: 'preparing',
   'pause-skep': 'pausing the nodes',
   'leave-skep': "leaving Skep's swarm",

@@ -58,6 +58,9 @@ export async function runSwitch(order: Order, { dockerd, skepd }: OwnDaemons): P
     await order.steps(host, 'check-containers')
     order.show('done', [host])
   })
+  // The probes need the other hosts.
+  await order.onEachHost((host) => order.steps(host, 'check-network'))
+  order.show('done')
   return []
 }
 

@@ -24,6 +24,7 @@ const StepSchema = Type.Enum([
   'start-containers',
   'attach-containers',
   'check-containers',
+  'check-network',
   'recall',
   'pause-skep',
   'leave-skep',
@@ -98,7 +99,15 @@ export const StepCallSchema = Type.Object({ step: StepSchema, plan: PlanSchema }
 /** The result of a migration step: its warnings if it has completed, or null if it is still running. */
 export const StepResultSchema = Type.Union([texts, Type.Null()])
 export type StepResult = readonly string[] | null
-export const InventoryCallSchema = Type.Object({ goal: GoalSchema, unlockKeys: texts, paths: texts })
+export const InventoryCallSchema = Type.Object({
+  goal: GoalSchema,
+  unlockKeys: texts,
+  /** The host paths to examine for data. */
+  paths: texts,
+  /** The addresses of the other nodes, if the swarm has encrypted networks. */
+  tunnelPeers: texts,
+})
+export type InventoryCall = Spec<typeof InventoryCallSchema>
 
 const ObstacleSchema = Type.Object({ problem: text, cure: text })
 export type MigrationObstacle = Spec<typeof ObstacleSchema>
@@ -121,6 +130,8 @@ export const InventorySchema = Type.Object({
   phase: Type.Enum(['docker', 'prepared', 'switching', 'skep']),
   obstacles: Type.Array(ObstacleSchema),
   warnings: texts,
+  /** The failed probes of the host's network. */
+  networkFaults: texts,
   /** This host's task containers. `imageId` is set if the container's image tag now points to another image. */
   taskContainers: listOf({ taskId: text, imageId: Type.Optional(ImageId), volumes: anonymousVolumes }),
   /** The names of the volumes with the driver `local`. */
@@ -142,6 +153,7 @@ export interface MigrationReport {
   readonly goal: Goal
   readonly summary: readonly string[]
   readonly differences: readonly string[]
+  readonly networkFaults: readonly string[]
   readonly lostChanges: readonly string[]
   readonly lostContainers: readonly string[]
   readonly obstacles: readonly MigrationObstacle[]

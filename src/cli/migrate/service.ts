@@ -110,14 +110,15 @@ export class MigrationService {
 
   #callsFor(callerId: string): HostCalls {
     return {
-      inventory: async ({ goal, unlockKeys, paths }) => {
+      inventory: async (call) => {
+        const { unlockKeys } = call
         await this.#runner.requireManager(callerId)
         for (const key of unlockKeys) {
           await this.#host.keys.unlock(key).catch((error: unknown) => {
             if (!hasCode(error, 'Unauthenticated')) throw error
           })
         }
-        return takeInventory(this.#host, goal, paths)
+        return takeInventory(this.#host, call)
       },
       step: ({ step, plan }) => this.#runner.run(callerId, step, plan),
     }

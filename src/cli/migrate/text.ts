@@ -26,12 +26,13 @@ export const goalTexts: Readonly<Record<Goal, GoalTexts>> = {
 }
 
 export function reportText(report: MigrationReport): string {
-  const { goal, summary, differences, lostChanges, lostContainers, obstacles } = report
+  const { goal, summary, differences, networkFaults, lostChanges, lostContainers, obstacles } = report
   const section = (title: string, items: readonly string[]) =>
     items.length === 0 ? [] : [[`${title}:`, ...items.map((item) => `  - ${item}`)].join('\n')]
   return [
     ...section(goalTexts[goal].summary, summary),
     ...section('Will be different', differences),
+    ...section('Faults of the network', networkFaults),
     ...section('Will be lost', lostChanges),
     ...section('Containers that will not return', lostContainers),
     ...section(

@@ -6,7 +6,7 @@ import {
   moveProblems,
   unmountedDataProblems,
 } from './data.js'
-import { nodeProblems, noLeader, simulatedNodeProblems } from './nodes.js'
+import { networkProblems, nodeProblems, noLeader, simulatedNodeProblems } from './nodes.js'
 import { problemKinds, type Problem, type ProblemFacts } from './problem.js'
 import { serviceProblems } from './services.js'
 
@@ -35,6 +35,7 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
   const found = [
     ...nodeProblems(facts),
     ...simulatedNodeProblems(view),
+    ...networkProblems(view),
     ...leftDataProblems(view),
     ...unmountedDataProblems(view),
     ...moveProblems(view),

@@ -1,3 +1,4 @@
+import { joinedNetworks } from '../../model/joined-networks.js'
 import type { Node } from '../../model/objects.js'
 import {
   allowSimulatedCommand,
@@ -56,6 +57,38 @@ export function simulatedNodeProblems(view: View): readonly Problem[] {
       ],
       services: [],
     }))
+}
+
+/** Finds the nodes whose data plane is broken. A node that is down has a problem of its own, which explains the rest. */
+export function networkProblems(view: View): readonly Problem[] {
+  const isReady = (id: string) => view.nodes.get(id)?.status.state === 'ready'
+  return view.nodes.unsorted().flatMap((node): Problem | readonly [] => {
+    const { problem, faults = [] } = node.dataPath ?? {}
+    const own = faults.filter(({ peerId }) => peerId === undefined || isReady(peerId))
+    const [first, ...others] = problem !== undefined && usesDataPath(view) ? [{ text: problem }] : own
+    if (first === undefined || !isReady(node.id)) return []
+    const name = hostnameOf(node)
+    const more = others.length === 0 ? '' : `, and ${others.length} more`
+    return {
+      id: problemId('network', node.id, ...own.map(({ peerId }) => peerId)),
+      kind: 'network-broken',
+      text: `the network of node ${name} is broken: ${first.text.replaceAll('\n', ' ')}${more}`,
+      advice: [{ text: 'Examine the nodes, and do what the result says.', command: 'skep doctor --all' }],
+      services: [],
+    }
+  })
+}
+
+/** A node that cannot carry overlay networks harms no one until a service joins one, or uses the routing mesh. */
+function usesDataPath(view: View): boolean {
+  const isOverlay = (id: string) => (view.networks.get(id)?.spec.Driver || 'overlay') === 'overlay'
+  return view.services
+    .unsorted()
+    .some(
+      ({ spec }) =>
+        spec.EndpointSpec?.Ports?.some(({ PublishMode }) => PublishMode !== 'host') === true ||
+        joinedNetworks(spec).some(({ Target = '' }) => isOverlay(Target)),
+    )
 }
 
 function removal({ view }: ProblemFacts, node: Node): Advice {

@@ -8,6 +8,7 @@ export const problemKinds = [
   'node-down',
   'manager-unreachable',
   'node-simulated',
+  'network-broken',
   'second-writer',
   'data-left-behind',
   'data-unreachable',

@@ -8,11 +8,13 @@ export const FindingSchema = responseStruct(
   {
     check: example('disk latency', text('Name of the check.')),
     result: oneOf(
-      ['ok', 'warn', 'fail'],
-      '`fail`: something does not work. `warn`: something can break, or is not as it should be.',
+      ['ok', 'skip', 'warn', 'fail'],
+      '`fail`: something does not work. `warn`: something can break, or is not as it should be. `skip`: the check could not try what it is about.',
     ),
     measured: text('What the check measured, or what is wrong.'),
-    fix: text('How to fix the fault, with commands between backticks. Empty if the result is `ok`.'),
+    fix: text(
+      'How to fix the fault, with commands between backticks. Empty if the result is `ok` or `skip`.',
+    ),
   },
   'What one check found.',
 )

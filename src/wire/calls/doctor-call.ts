@@ -8,7 +8,7 @@ export const doctorCall = defineNodeCall({
   reply: Type.Array(
     Type.Object({
       check: Type.String(),
-      result: Type.Enum(['ok', 'warn', 'fail']),
+      result: Type.Enum(['ok', 'skip', 'warn', 'fail']),
       measured: Type.String(),
       fix: Type.String(),
     }),

@@ -229,11 +229,16 @@ function changedRows<T extends { readonly id: string }>(
 
 /** Truncates the texts and lists in this node's data path description to the sizes that managers accept. */
 export function boundedDescription(description: DataPathDescription): DataPathDescription {
-  const { problem, warnings, otherAddrs } = description
+  const { problem, warnings, faults, otherAddrs } = description
   return {
     ...description,
     ...(problem !== undefined && { problem: problem.slice(0, maxDataPathTextLength) }),
     ...(otherAddrs !== undefined && { otherAddrs: otherAddrs.slice(0, maxOtherAddrs) }),
+    ...(faults !== undefined && {
+      faults: faults
+        .slice(0, maxDataPathWarnings)
+        .map((fault) => ({ ...fault, text: fault.text.slice(0, maxDataPathTextLength) })),
+    }),
     ...(warnings !== undefined && {
       warnings: warnings.slice(0, maxDataPathWarnings).map((text) => text.slice(0, maxDataPathTextLength)),
     }),

@@ -18,8 +18,7 @@ export const loopbackSubnet = '127.0.0.0/8'
 /** The address of the DNS server inside every container, as in Docker. */
 export const resolverAddress = '127.0.0.11'
 
-/** The usual subnet and gateway of Docker's `docker_gwbridge`. Many monitoring stacks hard-code this gateway IP. */
-export const dockerGatewaySubnet = '172.18.0.0/16'
+/** The usual gateway of Docker's `docker_gwbridge`. Many monitoring stacks hard-code this gateway IP. */
 export const dockerGateway = '172.18.0.1'
 
 /** Returns the IPv4 address at `offset` in a /8 block. For example, `addressIn(240, 5)` is `240.0.0.5`. */

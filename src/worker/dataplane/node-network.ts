@@ -66,14 +66,6 @@ export class NodeNetwork {
     return this.dataPath.description
   }
 
-  /** The nodes to which this node forwards connections. `isSilent` means that a node no longer answers probes. */
-  get peers(): readonly { readonly addr: string; readonly isSilent: boolean }[] {
-    return [...this.#probes.probed].map((id) => ({
-      addr: this.#tables?.nodes.get(id)?.addr ?? '',
-      isSilent: this.#probes.silent.has(id),
-    }))
-  }
-
   /** The latest network state from the managers. Undefined until it first arrives. */
   get tables(): NetworkTables | undefined {
     return this.#tables

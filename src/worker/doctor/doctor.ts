@@ -9,7 +9,7 @@ import type { Finding } from './finding.js'
 export type Gauges = { readonly [K in keyof Facts]: () => Promise<Facts[K]> }
 
 /** Timeout for each measurement that the checks use. A timeout is itself reported as a problem. */
-const measureMs = 8000
+const measureMs = 12_000
 
 /** Runs all health checks on this node, for `skep doctor`. */
 export class Doctor {
@@ -39,10 +39,9 @@ export class Doctor {
       engine: this.#inTime(gauges.engine),
       leftovers: this.#inTime(gauges.leftovers),
       network: this.#inTime(gauges.network),
-      iptables: this.#inTime(gauges.iptables),
       clusterPort: this.#inTime(gauges.clusterPort),
       dataPort: this.#inTime(gauges.dataPort),
-      peers: this.#inTime(gauges.peers),
+      packets: this.#inTime(gauges.packets),
       swarmError: this.#inTime(gauges.swarmError),
       managers: this.#inTime(gauges.managers),
       certificate: this.#inTime(gauges.certificate),

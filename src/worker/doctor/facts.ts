@@ -1,4 +1,5 @@
 import type { EngineInfo } from '../engine/responses.js'
+import type { PathProbeResult } from './packets/probe.js'
 
 /** The measurements of this node that the doctor's diagnostic checks evaluate. Each field is measured independently. */
 export interface Facts {
@@ -7,12 +8,11 @@ export interface Facts {
   readonly leftovers: ReadonlyMap<string, number>
   /** The state of overlay networking. Undefined if the node only simulates its containers. */
   readonly network: NetworkState | undefined
-  readonly iptables: IptablesState
   readonly clusterPort: PortState
   /** The state of the UDP port for overlay traffic. Undefined if the node only simulates its containers. */
   readonly dataPort: PortState | undefined
-  /** The other nodes that run containers to which this node routes connections. */
-  readonly peers: readonly CheckedPeer[]
+  /** The packets that were sent from a container's place. Undefined if the node only simulates its containers. */
+  readonly packets: readonly PathProbeResult[] | undefined
   /** Why this node failed to join its swarm, or to start up as a member of it. Empty if there was no error. */
   readonly swarmError: string
   /** The connectivity to each manager on another host. */
@@ -48,23 +48,8 @@ export interface NetworkState {
   readonly problem?: string
   /** One line for each failure to set up networking on this host. */
   readonly failures: readonly string[]
-  /** Other firewalls' chains that drop forwarded packets, such as `inet firewalld filter_FORWARD`. */
-  readonly firewalls: readonly string[]
   /** One message for each published port that this host cannot serve. */
   readonly portWarnings: readonly string[]
-}
-
-export interface IptablesState {
-  /** The output of `iptables -S` and `ip6tables -S`, by program. Empty if overlay networking is not running. */
-  readonly listings: Readonly<Record<string, string>>
-  /** The ports that the routing mesh publishes. */
-  readonly ports: readonly {
-    readonly protocol: string
-    readonly published: number
-    readonly target: number
-  }[]
-  /** True if none of the host's networks contains the usual gateway address of Docker's `docker_gwbridge`. */
-  readonly isDockerGatewayFree: boolean
 }
 
 export interface PortState {
@@ -73,12 +58,6 @@ export interface PortState {
   readonly holder?: { readonly program: string; readonly pid: number }
   /** True if this node needs the port now, rather than only after it joins a swarm or is promoted. */
   readonly isNeeded: boolean
-}
-
-export interface CheckedPeer {
-  readonly addr: string
-  readonly isSilent: boolean
-  readonly port: number
 }
 
 export interface ManagerLink {

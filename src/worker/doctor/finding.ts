@@ -5,13 +5,15 @@ export interface Finding extends Verdict {
 }
 
 export interface Verdict {
-  readonly result: 'ok' | 'warn' | 'fail'
+  /** `skip`: the check could not try what it is about. */
+  readonly result: 'ok' | 'skip' | 'warn' | 'fail'
   /** What the check found, as one sentence or figure. It names the thing that was checked. */
   readonly measured: string
-  /** The fix, with commands between backticks. Empty if the result is `ok`. */
+  /** The fix, with commands between backticks. Empty if the result is `ok` or `skip`. */
   readonly fix: string
 }
 
 export const ok = (measured: string): Verdict => ({ result: 'ok', measured, fix: '' })
+export const skip = (measured: string): Verdict => ({ result: 'skip', measured, fix: '' })
 export const warn = (measured: string, fix: string): Verdict => ({ result: 'warn', measured, fix })
 export const fail = (measured: string, fix: string): Verdict => ({ result: 'fail', measured, fix })

@@ -76,6 +76,25 @@ test('a simulated node is a problem only beside real ones', async () => {
   ])
 })
 
+test('a broken data plane is a problem, unless a dead peer explains it or no service needs it', async () => {
+  const texts = async (dataPath: object, write: (tx: Tx) => unknown = () => undefined) => {
+    const problems = await problemsAfter((tx) => {
+      tx.update('nodes', 'id-a', { dataPath: { addr: '', ...dataPath } })
+      write(tx)
+    })
+    return problems.filter(({ kind }) => kind === 'network-broken').map(({ text }) => text)
+  }
+  const faults = [{ text: 'b is silent', peerId: 'id-b' }]
+  assert.deepEqual(await texts({ faults }), ['the network of node a is broken: b is silent'])
+  for (const id of ['id-a', 'id-b'])
+    assert.deepEqual(await texts({ faults }, (tx) => tx.update('nodes', id, { status: down })), [])
+  assert.deepEqual(await texts({ problem: 'no VXLAN' }, (tx) => addDatabase(tx, 0)), [])
+  const publish = (tx: Tx) => addDatabase(tx, 0, { EndpointSpec: { Ports: [{ TargetPort: 80 }] } })
+  assert.deepEqual(await texts({ problem: 'no VXLAN' }, publish), [
+    'the network of node a is broken: no VXLAN',
+  ])
+})
+
 test('a command names a node by its ID if its hostname is ambiguous or dangerous', async () => {
   for (const Hostname of ['a', '--force', '$(reboot)']) {
     const problems = await problemsAfter((tx) =>

@@ -8,31 +8,29 @@ import { inspectPath, readMountInfo } from '../../../worker/transfer/volumes/dat
 import { checkHost, tryEach } from '../../socket/daemons.js'
 import { execute } from '../../socket/systemd.js'
 import { obstacleIf } from '../plan/obstacles.js'
-import type { Goal, Inventory } from '../protocol.js'
+import type { Goal, Inventory, InventoryCall } from '../protocol.js'
 import { taskData } from './containers.js'
 import type { HostContext } from './context.js'
 import { readJournal } from './journal.js'
+import { faultsBeforeSwitch } from './network.js'
 import { surveyStandalone } from './standalone.js'
 
 type Findings = Pick<Inventory, 'obstacles' | 'warnings'>
 
-/**
- * Collects what the migration's coordinator must know about this host to plan `goal`. Changes nothing.
- * @param paths the host paths to examine for data.
- */
+/** Collects what the migration's coordinator must know about this host to plan `goal`. Changes nothing. */
 export async function takeInventory(
   host: HostContext,
-  goal: Goal,
-  paths: readonly string[],
+  { goal, paths, tunnelPeers }: InventoryCall,
 ): Promise<Inventory> {
   const { settings, keys } = host
   const phase = phaseOf(host)
   const docker = await keys.docker()
   const checks = { switch: checkSwitch, undo: checkUndo, finish: () => ({ obstacles: [], warnings: [] }) }
-  const [findings, containers, wireGuard] = await Promise.all([
+  const [findings, containers, wireGuard, networkFaults] = await Promise.all([
     checks[goal](host),
     containersFor(host, goal, phase),
     tryEach(() => execute('wg', ['--version'])),
+    goal === 'switch' && phase === 'docker' ? faultsBeforeSwitch(host, tunnelPeers) : [],
   ])
   return {
     release: packageVersion(),
@@ -42,6 +40,7 @@ export async function takeInventory(
     genericResources: parseGenericResources(settings.genericResources),
     hasWireGuard: wireGuard.length === 0,
     phase,
+    networkFaults,
     paths: await pathsWithData(paths),
     ...findings,
     ...containers,

@@ -6,7 +6,7 @@ import { stickinessOfSpec } from '../../../store/stickiness.js'
 import type { Inventories } from '../protocol.js'
 import type { ApiNetwork, ApiService, ApiTask, SwarmObjects } from '../swarm-objects.js'
 import { anonymousVolumesIn, runningTasksIn } from './homes.js'
-import { hasIpv6 } from './networks.js'
+import { hasIpv6, isEncrypted } from './networks.js'
 
 /** The properties of a service that `rules` checks to predict whether it will behave differently under Skep. */
 interface ServiceFacts extends Pick<ApiService, 'Spec'> {
@@ -34,14 +34,14 @@ const rules: readonly (readonly [text: string, concerns: (service: ServiceFacts)
   ],
   [
     'Encrypted networks use WireGuard. Open 51820/udp and 51821/udp between the nodes',
-    ({ networks }) => networks.some(({ Options }) => Options?.['encrypted'] !== undefined),
+    ({ networks }) => networks.some(isEncrypted),
   ],
   [
     'A network with the IPv6 flag but without an IPv6 subnet loses the flag. Its containers had no IPv6 address',
     ({ networks }) => networks.some((network) => network.EnableIPv6 === true && !hasIpv6(network)),
   ],
   [
-    'Other containers cannot reach an address that a container adds to its interface, as keepalived does',
+    "NET_ADMIN: a task cannot be another one's gateway, as a VPN container is. Other containers cannot reach an address that it adds to its interface, as keepalived does",
     ({ Spec, networks }) =>
       networks.length > 0 &&
       (Spec.TaskTemplate?.ContainerSpec?.CapabilityAdd ?? []).some((name) => /NET_ADMIN|ALL/.test(name)),

@@ -59,3 +59,5 @@ function headOf({ Id, Created }: ApiNetwork) {
   const createdAtMs = parseTime(Created) ?? 0
   return { id: Id, createdAtMs, updatedAtMs: createdAtMs }
 }
+
+export const isEncrypted = ({ Options }: ApiNetwork): boolean => Options?.['encrypted'] !== undefined

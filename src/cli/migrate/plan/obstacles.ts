@@ -15,7 +15,7 @@ import {
   type ApiService,
   type ApiTask,
 } from '../swarm-objects.js'
-import { networkSpecOf } from './networks.js'
+import { isEncrypted, networkSpecOf } from './networks.js'
 import type { DockerSwarm } from './objects.js'
 
 type Found = readonly MigrationObstacle[]
@@ -28,7 +28,7 @@ export const obstacleIf = (condition: boolean, problem: string, cure: string): F
 export function obstaclesOf(swarm: DockerSwarm, nowMs: number): Found {
   const { objects, hidden, inventories } = swarm
   const { RootRotationInProgress, TLSInfo, Spec } = objects.swarm
-  const isEncrypted = objects.networks.some(({ Options }) => Options?.['encrypted'] !== undefined)
+  const needsWireGuard = objects.networks.some(isEncrypted)
   return [
     ...obstacleIf(
       RootRotationInProgress,
@@ -39,7 +39,7 @@ export function obstaclesOf(swarm: DockerSwarm, nowMs: number): Found {
       checkImportedRoot(nowMs, TLSInfo.TrustRoot, hidden.rootKeyPem || undefined),
     ),
     ...refusal("the swarm's labels", 'Remove the label', () => checkSwarmLabels(Spec.Labels ?? {})),
-    ...objects.nodes.flatMap((node) => ofNode(node, inventories.get(node.ID), isEncrypted)),
+    ...objects.nodes.flatMap((node) => ofNode(node, inventories.get(node.ID), needsWireGuard)),
     ...objects.services.flatMap((service) => ofService(service, objects.tasks)),
     ...objects.networks.flatMap((network) => ofNetwork(network, swarm)),
     ...objects.secrets.flatMap(({ ID, Spec: { Name, Driver } }) =>

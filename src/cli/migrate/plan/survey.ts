@@ -213,6 +213,7 @@ function reportHosts(goal: Goal, { hosts, inventories, failures }: HostResponses
     goal,
     summary: [],
     differences: each(({ warnings }, name) => warnings.map((text) => `${name}: ${text}`)),
+    networkFaults: each(({ networkFaults }, name) => networkFaults.map((text) => `On ${name}, ${text}`)),
     lostChanges: [],
     lostContainers: each(({ lostContainers }, hostname) =>
       lostContainers.map(({ name, reason }) => `${name} on ${hostname}: ${reason}`),

@@ -68,11 +68,6 @@ export class PeerProbes {
     this.#cancel ??= this.#tickLater()
   }
 
-  /** The IDs of the nodes that are being probed. */
-  get probed(): Iterable<string> {
-    return this.#peers.keys()
-  }
-
   get silent(): ReadonlySet<string> {
     return this.#silent
   }

@@ -1,7 +1,7 @@
 import type { PortState } from '../facts.js'
 import { fail, ok, warn, type Verdict } from '../finding.js'
+import { goalChecks } from '../packets/verdicts.js'
 import { check } from './check.js'
-import { iptablesCheck } from './iptables.js'
 
 const restart = 'systemctl restart skepd'
 
@@ -30,33 +30,9 @@ export const networkChecks = [
   }),
   check('cluster port', 'clusterPort', (state) => judgePort('TCP', state)),
   check('data path port', 'dataPort', (state) => (state === undefined ? [] : judgePort('UDP', state))),
-  check('data path', 'peers', (peers) => {
-    const silent = peers.filter(({ isSilent }) => isSilent)
-    return silent.length === 0
-      ? ok(
-          peers.length === 0
-            ? 'no containers on other nodes to reach'
-            : `${peers.length} of ${peers.length} nodes answer`,
-        )
-      : silent.map(({ addr, port }) =>
-          fail(
-            `${addr} does not answer on UDP port ${port}, so containers do not reach each other`,
-            `Open the port on both nodes, and on firewalls between them: \`iptables -I INPUT -p udp --dport ${port} -j ACCEPT\``,
-          ),
-        )
-  }),
-  check('firewall', 'network', (network) => {
-    if (network === undefined) return []
-    return network.firewalls.length === 0
-      ? ok('no firewall drops packets of containers')
-      : network.firewalls.map((chain) =>
-          warn(
-            `nftables chain ${chain} drops containers’ packets`,
-            `Accept them: \`nft '${acceptRules(chain)}'\`, and in the firewall’s own configuration`,
-          ),
-        )
-  }),
-  iptablesCheck,
+  ...goalChecks.map(({ name, judge }) =>
+    check(name, 'packets', (results) => (results ? judge(results) : [])),
+  ),
   check('published ports', 'network', (network) =>
     (network?.portWarnings ?? []).map((text) =>
       warn(text, 'End that program, or publish another port: `docker service update --publish-add …`'),
@@ -79,11 +55,4 @@ function judgePort(protocol: string, { port, holder, isNeeded }: PortState): Ver
   const measured = `${holder.program} (process ${holder.pid}) uses ${protocol} port ${port}`
   const fix = `End that program: \`kill ${holder.pid}\``
   return isNeeded ? fail(measured, fix) : warn(`${measured}, which this node may need later`, fix)
-}
-
-function acceptRules(chain: string): string {
-  return ['iifname', 'oifname']
-    .flatMap((side) => ['skg*', 'skmesh'].map((device) => `${side} "${device}"`))
-    .map((match) => `insert rule ${chain} ${match} accept`)
-    .join('; ')
 }

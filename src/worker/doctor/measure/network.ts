@@ -1,9 +1,6 @@
-import { findHostAddresses } from '../../dataplane/apply/host-addresses.js'
-import { Iptables } from '../../dataplane/apply/iptables.js'
 import type { Programs } from '../../dataplane/apply/programs.js'
-import type { NetworkTables } from '../../../model/data-path.js'
 import { doSubnetsOverlap, parseIpSubnet } from '../../../model/ip.js'
-import type { Clash, IptablesState, PortState } from '../facts.js'
+import type { Clash, PortState } from '../facts.js'
 import type { Address } from './managers.js'
 
 const wildcards = ['0.0.0.0', '*', '[::]']
@@ -24,26 +21,6 @@ export async function portHolder(
     if (program !== '' && isInTheWay && Number(pid) !== process.pid) return { program, pid: Number(pid) }
   }
   return undefined
-}
-
-/**
- * Collects the host's iptables state.
- * @param tables the node's view of its overlay networks and their services, or undefined if it has no overlay support.
- */
-export async function iptablesState(
-  programs: Programs,
-  tables: NetworkTables | undefined,
-): Promise<IptablesState> {
-  if (tables === undefined) return { listings: {}, ports: [], isDockerGatewayFree: false }
-  const ports = [...tables.networks.values()]
-    .flatMap(({ services }) => [...services.values()].flatMap((service) => service.ports))
-    .map(({ Protocol = 'tcp', PublishedPort = 0, TargetPort = 0 }) => ({
-      protocol: Protocol,
-      published: PublishedPort,
-      target: TargetPort,
-    }))
-  const { isDockerGatewayFree } = await findHostAddresses(programs, '', undefined)
-  return { listings: await new Iptables(programs).listings(), ports, isDockerGatewayFree }
 }
 
 interface Route {

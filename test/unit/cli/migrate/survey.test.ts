@@ -81,7 +81,7 @@ describe('a new difference is', () => {
   const textsOf = ({ objects, inventories }: RecordedSwarm) => differencesOf(objects, inventories)
   const usual = textsOf(new RecordedSwarm())
   const cases: Cases = {
-    'dual: Other containers cannot reach an address': (swarm) =>
+    "dual: NET_ADMIN: a task cannot be another one's gateway": (swarm) =>
       (swarm.container('dual').CapabilityAdd = ['CAP_NET_ADMIN']),
     'agent: The mounted Docker socket': (swarm) =>
       (swarm.container('agent').Mounts = [{ Type: 'bind', Source: '/var/run/docker.sock', Target: '/sock' }]),

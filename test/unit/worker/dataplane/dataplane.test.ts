@@ -647,19 +647,12 @@ test('a node probes its peers only if there is an ingress network, and avoids th
   )
   assert.deepEqual([node.port, node.description.problem], [undefined, undefined])
   await node.setTables(tables)
-  assert.deepEqual(
-    [node.peers, node.tables, node.port, programs.take(/skep_probe/).length],
-    [[], tables, 4789, 1],
-  )
+  assert.deepEqual([node.tables, node.port, programs.take(/skep_probe/).length], [tables, 4789, 1])
   await node.setTables({ ...networkTables([table, networkTable({ id: 'ingress', ingress: true })]), nodes })
   await env.advanceAsync(2000)
-  assert.deepEqual(node.peers, [
-    { addr: '192.0.2.2', isSilent: false },
-    { addr: '192.0.2.3', isSilent: true },
-  ])
   assert.deepEqual(setSilentPeers?.mock.calls[0]?.arguments, [new Set(['node-3'])])
   await node.remove()
-  assert.deepEqual([node.peers, node.tables, programs.take(/skep_probe/).length], [[], undefined, 1])
+  assert.deepEqual([node.tables, programs.take(/skep_probe/).length], [undefined, 1])
   await node.close()
   assert.ok(isUnlocked())
   assert.deepEqual(

@@ -23,28 +23,26 @@ const quorum: Quorum = {
   lags: new Map([['b', 2]]),
 }
 const engine = { description: 'Docker 28.2.2 at unix:///run/docker.sock', url: 'unix:///run/docker.sock' }
-const network = { missingPackages: [], failures: [], firewalls: [], portWarnings: [] }
+const network = { missingPackages: [], failures: [], portWarnings: [] }
 const certificate = { nowMs: 10 * day, issuedMs: 0, expiresMs: 90 * day }
-
-const withRules = (...rules: readonly string[]) => ({
-  iptables: {
-    listings: { iptables: rules.map((rule) => `-A ${rule}\n`).join('') },
-    ports: [
-      { protocol: 'tcp', published: 8000, target: 80 },
-      { protocol: 'tcp', published: 443, target: 443 },
-    ],
-    isDockerGatewayFree: true,
-  },
-})
 
 const healthy: Facts = {
   engine: { ...engine, response: { CgroupVersion: '2', CgroupDriver: 'systemd', MemoryLimit: true } },
   leftovers: new Map(),
   network,
-  ...withRules(),
   clusterPort: { port: 2377, isNeeded: true },
   dataPort: { port: 4789, isNeeded: true },
-  peers: [{ addr: '10.0.0.2', isSilent: false, port: 4789 }],
+  packets: [
+    {
+      probe: {
+        goal: 'node',
+        target: '10.0.0.2',
+        packets: [{ protocol: 'icmp', address: '', bytes: 'full' }],
+      },
+      outcome: 'answered',
+      bytes: 1450,
+    },
+  ],
   swarmError: '',
   managers: [manager],
   certificate,
@@ -66,10 +64,10 @@ async function examine(faults: Partial<Facts>) {
   return (await Promise.all(checks.map((check) => check.examine(measurements)))).flat()
 }
 
-/** Returns each finding that is not ok as one line, such as `warn clock: 61 s behind manager … -> Set both …`. */
+/** Returns each fault as one line, such as `warn clock: 61 s behind manager … -> Set both …`. */
 async function faultsIn(facts: Partial<Facts>): Promise<readonly string[]> {
   return (await examine(facts))
-    .filter(({ result }) => result !== 'ok')
+    .filter(({ result }) => result === 'warn' || result === 'fail')
     .map(({ check, result, measured, fix }) => `${result} ${check}: ${measured} -> ${fix}`)
 }
 
@@ -88,8 +86,12 @@ test('a healthy node has no faults, and every check reports what it measured', a
       'ok kernel and programs: this node can use overlay networks',
       'ok cluster port: TCP port 2377 is free for skepd',
       'ok data path port: UDP port 4789 is free for skepd',
-      'ok data path: 1 of 1 nodes answer',
-      'ok firewall: no firewall drops packets of containers',
+      'skip to the host: not tried: containers of this node have no network yet',
+      'skip to the gateway: not tried: containers of this node have no network yet, or the host has no default route',
+      'skip to the outside: not tried: containers of this node have no network yet, or the host has no default route',
+      'ok to nodes: 10.0.0.2 answers 1450 bytes',
+      'skip to a virtual IP: not tried: no container of this node shares a network with a running service that has one',
+      'skip to published ports: not tried: no running service publishes a TCP port at all addresses',
       'ok subnets: no network has addresses that this host uses',
       'ok managers: 10.0.0.1:2377 can be reached',
       'ok path MTU: packets of 1500 bytes arrive',
@@ -178,59 +180,16 @@ const faults: Readonly<
       [/^fail data path port: perl \(process 7\) uses UDP port 4789 .*`kill 7`/],
     ],
   ],
-  'a closed port between nodes': [
-    [
-      { peers: [...healthy.peers, { addr: '10.0.0.3', isSilent: true, port: 4790 }] },
-      [/^fail data path: 10.0.0.3 .* UDP port 4790.*`iptables -I INPUT -p udp --dport 4790 -j ACCEPT`/],
-    ],
-  ],
   'a plan that the host refuses': [
     [
       { network: { ...network, failures: ['cannot set up network front: nft: syntax error'] } },
       [/^fail kernel and programs: cannot set up network front: nft: syntax error -> /],
     ],
   ],
-  'iptables rules that were written for Docker’s swarm': [
+  'a published port that is taken': [
     [
-      withRules(
-        'DOCKER-USER -j mine',
-        'mine -i lo -j RETURN',
-        'mine -p tcp -m multiport --dports 443,7000:9000 -j DROP',
-      ),
-      [
-        /sees port 80 instead of .* 8000\/tcp .*`iptables -I mine 2 -p tcp -m conntrack --ctorigdstport 8000 --ctdir ORIGINAL -j DROP`/,
-      ],
-    ],
-    [
-      withRules('DOCKER-USER -p tcp -m tcp ! --dport 8000 -j DROP'),
-      [
-        /`iptables -R DOCKER-USER 1 -p tcp -m tcp ! --dport 8000 -m conntrack ! --ctorigdstport 8000 -j DROP`/,
-      ],
-    ],
-    [
-      withRules(
-        'INPUT -s 172.18.0.0/16 -d 172.18.0.1/32 -j ACCEPT',
-        'DOCKER-USER -o docker_gwbridge -j DROP',
-      ),
-      [/-R INPUT 1 -s 242.0.0.0\/16 -d 242.0.0.1\/32 -j ACCEPT`/, /-R DOCKER-USER 1 -o skg\+ -j DROP`/],
-    ],
-    [
-      withRules(
-        'INPUT -p tcp -m tcp --dport 8000 -j DROP',
-        'DOCKER-USER -p udp -m udp --dport 8000 -j DROP',
-        'DOCKER-USER -p tcp -m tcp --dport 443 -j DROP',
-        'FORWARD -i docker_gwbridge -j ACCEPT',
-      ),
-      [],
-    ],
-  ],
-  'firewalls and taken ports that keep the mesh from working': [
-    [
-      { network: { ...network, firewalls: ['inet wall fwd'], portWarnings: ['port 22/tcp is taken'] } },
-      [
-        /^warn firewall: nftables chain inet wall fwd .*`nft 'insert rule inet wall fwd iifname "skg\*" accept; /,
-        /^warn published ports: port 22\/tcp is taken -> /,
-      ],
+      { network: { ...network, portWarnings: ['port 22/tcp is taken'] } },
+      [/^warn published ports: port 22\/tcp is taken -> /],
     ],
   ],
   'a network that overlaps with a route of the host': [
@@ -301,7 +260,7 @@ const faults: Readonly<
   ],
 
   'a node outside of a swarm needs no further checks': [
-    [{ certificate: undefined, quorum: undefined, managers: [], peers: [], backup: undefined }, []],
+    [{ certificate: undefined, quorum: undefined, managers: [], backup: undefined }, []],
   ],
 }
 

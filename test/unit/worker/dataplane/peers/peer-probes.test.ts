@@ -79,12 +79,13 @@ test('with many peers, each is probed less often', async (t) => {
 })
 
 test('draining containers, local ones and those of unknown nodes cause no probes', (t) => {
-  const { probes } = start(t)
+  const { env, asked, probes } = start(t)
   const endpoints = [1, 2, 3, 9].map((at) =>
     endpoint(`t${at}`, [], { nodeId: `node-${at}`, serving: at !== 2 }),
   )
   probes.update({ ...networkTables([networkTable({ id: 'web' }, endpoints)]), nodes: tablesOf(3).nodes })
-  assert.deepEqual([...probes.probed], ['node-3'])
+  env.advance(500)
+  assert.deepEqual(asked, [3])
 })
 
 test('a peer is silent after exactly three timeouts, and remains so in new tables unless its index changes', (t) => {

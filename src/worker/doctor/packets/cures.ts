@@ -1,0 +1,98 @@
+// Writes the commands that make a firewall accept the packets that it has dropped. Pure.
+import type { DroppingRule } from './rules.js'
+import type { PacketEnd } from './tracer.js'
+
+/** The packets to accept. Empty values match all. */
+interface Passage {
+  readonly input: string
+  readonly output: string
+  readonly source?: string
+  readonly protocol?: string
+  readonly port?: number
+  /** Matches only packets of existing connections. */
+  readonly isReply?: boolean
+}
+
+/** Returns a sentence with the commands that let the packets through, in the words of the firewall that owns the rule. */
+export function cureOf(end: PacketEnd, rule: DroppingRule): string {
+  const passages = passagesOf(end)
+  const managed = ufwCommand(end, rule, passages[0]) ?? firewalldCommand(end, rule)
+  if (managed !== undefined) return `If they should pass: \`${managed}\``
+  const commands = passages.map((one) => (rule.program === 'nft' ? nftCommand : iptablesCommand)(rule, one))
+  return `If they should pass: \`${commands.join(' && ')}\`. Add this to the firewall’s own configuration too`
+}
+
+function passagesOf(end: PacketEnd): readonly [Passage, ...Passage[]] {
+  const { hook, input, output, source, protocol, port, isReply } = end
+  // iptables cannot match the input interface after routing.
+  const interfaces = { input: hook === 'postrouting' ? '' : input, output }
+  if (isReply) return [{ ...interfaces, isReply }]
+  if (hook === 'forward') return [interfaces, { input: output, output: input, isReply: true }]
+  // A UDP packet comes from another node. No one else needs that port.
+  return [{ ...interfaces, protocol, port, ...(protocol === 'udp' && input !== '' && { source }) }]
+}
+
+/** Joins each option with its value, and leaves out those without one. */
+const options = (values: Readonly<Record<string, string | number | false | undefined>>): string =>
+  Object.entries(values)
+    .flatMap(([option, value]) => (value ? `${option} ${value}` : []))
+    .join(' ')
+
+function iptablesCommand({ program, table, chain }: DroppingRule, passage: Passage): string {
+  const { input, output, source, protocol, port, isReply } = passage
+  return `${program} ${options({
+    '-t': table !== 'filter' && table,
+    '-I': chain,
+    '-i': input,
+    '-o': output,
+    '-s': source,
+    '-p': protocol,
+    '--dport': port,
+    '-m conntrack --ctstate': isReply && 'RELATED,ESTABLISHED',
+    '-j': 'ACCEPT',
+  })}`
+}
+
+function nftCommand({ table, chain }: DroppingRule, passage: Passage): string {
+  const { input, output, source, protocol, port, isReply } = passage
+  const match = options({
+    iifname: input && `"${input}"`,
+    oifname: output && `"${output}"`,
+    [source?.includes(':') ? 'ip6 saddr' : 'ip saddr']: source,
+    'meta l4proto': protocol,
+    'th dport': port,
+    'ct state': isReply && 'established,related',
+  })
+  return `nft 'insert rule ${table} ${chain} ${match} accept'`
+}
+
+/** Undefined if the rule is not one of ufw, or if its command cannot name these packets. */
+function ufwCommand({ hook, chains }: PacketEnd, { chain, text }: DroppingRule, passage: Passage) {
+  const { input, output, source, protocol, port, isReply } = passage
+  const isOwner = (text === undefined ? chains : [chain]).some((name) =>
+    /^ufw6?-(user|after|reject)-/.test(name),
+  )
+  if (!isOwner || isReply || protocol === 'icmp') return undefined
+  const match = options({
+    'in on': input,
+    'out on': output,
+    proto: protocol,
+    from: source,
+    'to any port': port,
+  })
+  return `ufw ${hook === 'forward' ? 'route ' : ''}prepend allow ${match}`
+}
+
+function firewalldCommand(
+  { hook, input, chains, protocol, port, isReply }: PacketEnd,
+  { table }: DroppingRule,
+) {
+  if (table !== 'inet firewalld' || isReply) return undefined
+  const zone = chains.map((name) => /^filter_IN_([^_]+)$/.exec(name)?.[1]).find((name) => name !== undefined)
+  const opening = protocol === 'icmp' ? '--add-protocol=icmp' : `--add-port=${port}/${protocol}`
+  const change =
+    hook === 'forward'
+      ? `--zone=trusted --change-interface=${input}`
+      : `${zone ? `--zone=${zone} ` : ''}${opening}`
+  return `firewall-cmd ${change} && firewall-cmd --permanent ${change}`
+}

@@ -1,0 +1,113 @@
+// Reads the kernel's trace of packets through netfilter (`meta nftrace`). Pure.
+import {
+  attributeIp,
+  attributeText,
+  decodeAttributes,
+  type NetlinkMessage,
+} from '../../dataplane/netlink/messages.js'
+
+export const hooks = ['prerouting', 'input', 'forward', 'output', 'postrouting'] as const
+export type Hook = (typeof hooks)[number]
+
+/** The name of the trace table's chains that run after all others. A packet that reaches one has passed the host. */
+export const lastChain = (hook: Hook): string => `after_${hook}`
+
+/** The way of one packet through the host, with its headers as they were at the last hook. */
+export interface Journey {
+  hook: Hook
+  /** Indexes of interfaces. 0 if the hook has none. */
+  input: number
+  output: number
+  header: Header
+  /** The names of the chains in which a rule matched or a policy applied. */
+  readonly chains: string[]
+  hasPassed: boolean
+  /** The nftables chain that dropped or rejected the packet. Without `handle`, its policy did. */
+  drop?: { readonly family: string; readonly table: string; readonly chain: string; readonly handle?: number }
+}
+
+export interface Header {
+  readonly source: string
+  readonly destination: string
+  readonly protocol: 'icmp' | 'tcp' | 'udp'
+  /** The destination port. 0 for ICMP. */
+  readonly port: number
+  readonly bytes: number
+  /** True for an answer to a probe, unless it is inside a tunnel's packet. */
+  readonly isReply: boolean
+}
+
+const NFTA_TRACE = {
+  TABLE: 1,
+  CHAIN: 2,
+  RULE_HANDLE: 3,
+  VERDICT: 5,
+  ID: 6,
+  NETWORK_HEADER: 8,
+  TRANSPORT_HEADER: 9,
+  IIF: 10,
+  OIF: 12,
+  POLICY: 16,
+}
+const NFTA_VERDICT_CODE = 1
+const NF_DROP = 0
+const families: Readonly<Record<number, string>> = { 1: 'inet', 2: 'ip', 5: 'netdev', 7: 'bridge', 10: 'ip6' }
+
+/**
+ * Returns the journeys of the packets that a rule of `table` has traced, in the order in which they began.
+ * @param mark the source port of the probe.
+ */
+export function journeysOf(messages: readonly NetlinkMessage[], table: string, mark: number): Journey[] {
+  const journeys: Journey[] = []
+  const byId = new Map<number, Journey>()
+  for (const { payload } of messages) {
+    const attributes = decodeAttributes(payload, 4)
+    const number = (type: number) => attributes.get(type)?.readUInt32BE(0)
+    const place = {
+      family: families[payload.readUInt8(0)] ?? '',
+      table: attributeText(attributes.get(NFTA_TRACE.TABLE)),
+      chain: attributeText(attributes.get(NFTA_TRACE.CHAIN)),
+    }
+    const id = number(NFTA_TRACE.ID) ?? 0
+    const handle = attributes.get(NFTA_TRACE.RULE_HANDLE)?.readUInt32BE(4)
+    const hook = hooks.find((name) => place.table === table && [name, lastChain(name)].includes(place.chain))
+    const header = headerOf(attributes, mark)
+    if (hook !== undefined && header !== undefined) {
+      const now = { hook, header, input: number(NFTA_TRACE.IIF) ?? 0, output: number(NFTA_TRACE.OIF) ?? 0 }
+      if (handle !== undefined) {
+        const journey = { ...now, chains: [], hasPassed: false }
+        journeys.push(journey)
+        byId.set(id, journey)
+      }
+      Object.assign(byId.get(id) ?? {}, now, { hasPassed: place.chain === lastChain(hook) })
+    }
+    const journey = byId.get(id)
+    if (journey === undefined || place.table === table) continue
+    journey.chains.push(place.chain)
+    const verdict = attributes.get(NFTA_TRACE.VERDICT)
+    const code = verdict && decodeAttributes(verdict).get(NFTA_VERDICT_CODE)?.readInt32BE(0)
+    if (number(NFTA_TRACE.POLICY) === NF_DROP) journey.drop = place
+    else if (code === NF_DROP && handle !== undefined) journey.drop = { ...place, handle }
+  }
+  return journeys
+}
+
+/** Only the first message of each base chain has the packet's headers. */
+function headerOf(attributes: ReadonlyMap<number, Buffer>, mark: number): Header | undefined {
+  const ip = attributes.get(NFTA_TRACE.NETWORK_HEADER)
+  const transport = attributes.get(NFTA_TRACE.TRANSPORT_HEADER)
+  if (ip === undefined || transport === undefined) return undefined
+  const isIpv4 = ip.readUInt8(0) >> 4 === 4
+  const [at, size] = isIpv4 ? [12, 4] : [8, 16]
+  const number = ip.readUInt8(isIpv4 ? 9 : 6)
+  const protocol = number === 6 ? 'tcp' : number === 17 ? 'udp' : 'icmp'
+  const port = protocol === 'icmp' ? 0 : transport.readUInt16BE(2)
+  return {
+    source: attributeIp(ip.subarray(at, at + size)),
+    destination: attributeIp(ip.subarray(at + size, at + 2 * size)),
+    protocol,
+    port,
+    bytes: isIpv4 ? ip.readUInt16BE(2) : 40 + ip.readUInt16BE(4),
+    isReply: protocol === 'icmp' ? transport.readUInt8(0) !== 8 : port === mark,
+  }
+}

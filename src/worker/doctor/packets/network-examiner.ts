@@ -1,0 +1,80 @@
+import { existsSync } from 'node:fs'
+import type { Env } from '../../../env/env.js'
+import type { DataPathFault } from '../../../model/data-path.js'
+import { isIpv6 } from '../../dataplane/addresses.js'
+import { HostPrograms } from '../../dataplane/apply/programs.js'
+import { namespaceOf } from '../../dataplane/interface.js'
+import { gatewayNetworkId } from '../../dataplane/local-endpoint.js'
+import { loadLibc } from '../../dataplane/netlink/libc.js'
+import type { NodeNetwork } from '../../dataplane/node-network.js'
+import { nodeProbes, portProbes, virtualIpProbes, type ProbeScene } from './plan.js'
+import type { PathProbeResult } from './probe.js'
+import { Prober } from './prober.js'
+import { verdictOf } from './verdicts.js'
+import { FaultWatch } from './watch.js'
+
+/** How many other nodes each node tries regularly. */
+const watchedNodes = 10
+
+/** Sends probes through this node's data plane: all on request, and regularly those that no service notices. */
+export class NetworkExaminer {
+  readonly #env: Env
+  readonly #network: NodeNetwork
+  readonly #programs = new HostPrograms()
+  readonly #watch: FaultWatch
+
+  constructor(env: Env, network: NodeNetwork) {
+    this.#env = env
+    this.#network = network
+    this.#watch = new FaultWatch(env, () => this.#findFaults())
+  }
+
+  /** The lasting faults of the data plane. */
+  get faults(): readonly DataPathFault[] {
+    return this.#watch.faults
+  }
+
+  /** Sends all probes. It also renews `faults`, because people examine a node after they have repaired it. */
+  async examine(): Promise<readonly PathProbeResult[]> {
+    const scene = this.#scene()
+    if (scene === undefined) return []
+    this.#watch.hurry()
+    const prober = new Prober(this.#env, this.#programs, await loadLibc(), 'doctor')
+    const outward = prober.outwardProbes(scene.gatewayNamespace)
+    const own = scene.tables.nodes.get(scene.tables.nodeId)?.addr
+    const address =
+      own === undefined || isIpv6(own) ? outward.find(({ goal }) => goal === 'host')?.target : own
+    const ports = address === undefined ? [] : portProbes(scene, address)
+    return prober.run([...outward, ...virtualIpProbes(scene), ...ports, ...nodeProbes(scene)])
+  }
+
+  close(): void {
+    this.#watch.close()
+  }
+
+  async #findFaults(): Promise<readonly DataPathFault[]> {
+    const { failures } = this.#network.dataPath
+    if (failures.length > 0) return failures.map(({ what }) => ({ text: what }))
+    const scene = this.#scene()
+    // Skep works without koffi. `skep doctor` then says that it cannot send packets.
+    const libc = scene && (await loadLibc().catch(() => undefined))
+    if (scene === undefined || libc === undefined) return []
+    const prober = new Prober(this.#env, this.#programs, libc, 'watch')
+    const results = await prober.run([
+      ...prober.outwardProbes(scene.gatewayNamespace).filter(({ goal }) => goal !== 'host'),
+      ...nodeProbes(scene, watchedNodes),
+    ])
+    return results.flatMap((one) => {
+      const { result, measured } = verdictOf(one)
+      const { nodeId } = one.probe
+      return result === 'fail' ? { text: measured, ...(nodeId !== undefined && { peerId: nodeId }) } : []
+    })
+  }
+
+  #scene(): ProbeScene | undefined {
+    const { tables, dataPath, description } = this.#network
+    if (tables === undefined || description.problem !== undefined) return undefined
+    const path = `/run/netns/${namespaceOf(gatewayNetworkId)}`
+    return { tables, endpoints: dataPath.endpoints(), gatewayNamespace: existsSync(path) ? path : undefined }
+  }
+}

@@ -1,0 +1,113 @@
+// Chooses the probes between nodes and to services. Pure.
+import { groupBy } from '../../../env/group-by.js'
+import type { DataPathNode, DataPathService, NetworkTable, NetworkTables } from '../../../model/data-path.js'
+import { isIpv6, nodeAddress, probePort } from '../../dataplane/addresses.js'
+import { portOf } from '../../dataplane/encryption/slots.js'
+import type { LocalEndpoint } from '../../dataplane/local-endpoint.js'
+import type { PathProbe } from './probe.js'
+
+export interface ProbeScene {
+  readonly tables: NetworkTables
+  readonly endpoints: readonly Pick<LocalEndpoint, 'networkId' | 'sandbox'>[]
+  /** The path of the namespace through which all containers leave. Absent if the node has none. */
+  readonly gatewayNamespace?: string | undefined
+}
+
+export const tunnelPorts = [portOf(0), portOf(1)]
+/** How many containers, virtual IPs or ports to try. */
+const sampleSize = 3
+
+/**
+ * Returns a probe of full size for each other node, and another for each that shares an encrypted network.
+ * @param limit how many nodes to try. They follow this one by index, so each node is tried by as many others.
+ */
+export function nodeProbes(scene: ProbeScene, limit = Infinity): readonly PathProbe[] {
+  const { tables, gatewayNamespace } = scene
+  const own = tables.nodes.get(tables.nodeId)?.index ?? 0
+  const distance = ({ index }: DataPathNode) => (index - own) & 0xffff
+  const peers = [...tables.nodes.values()]
+    .filter(({ id, simulated }) => id !== tables.nodeId && simulated !== true)
+    .sort((a, b) => distance(a) - distance(b))
+    .slice(0, limit)
+  const hasMesh = gatewayNamespace !== undefined && ingressOf(tables) !== undefined
+  const shared = sharedNetworks(scene).map(({ network, endpoints, namespace }) => ({
+    network,
+    namespace,
+    byNode: groupBy(serving(endpoints), ({ nodeId }) => nodeId),
+  }))
+  return peers.flatMap(({ id, index, addr }) => {
+    const inNetwork = (isEncrypted: boolean): readonly PathProbe[] => {
+      const one = shared.find(({ network, byNode }) => network.encrypted === isEncrypted && byNode.has(id))
+      const addresses = one?.byNode.get(id)?.flatMap((endpoint) => endpoint.addresses) ?? []
+      const details = { nodeId: id, udpPorts: isEncrypted ? tunnelPorts : [tables.port], isEncrypted }
+      return nodeProbe(`${addr} in network ${one?.network.name}`, one?.namespace, addresses, details)
+    }
+    const details = { nodeId: id, udpPorts: [tables.port] }
+    return [
+      ...(hasMesh ? nodeProbe(addr, gatewayNamespace, [nodeAddress(index)], details) : inNetwork(false)),
+      ...inNetwork(true),
+    ]
+  })
+}
+
+/** Returns a probe that pings some of a node's addresses with full size, or none if it has no IPv4 address. */
+export function nodeProbe(
+  target: string,
+  namespace: string | undefined,
+  addresses: readonly string[],
+  details: Pick<PathProbe, 'nodeId' | 'udpPorts' | 'isEncrypted'>,
+): readonly PathProbe[] {
+  const [first, ...others] = addresses
+    .filter((address) => !isIpv6(address))
+    .slice(0, sampleSize)
+    .map((address) => ({ namespace, protocol: 'icmp', address, bytes: 'full' }) as const)
+  return first === undefined ? [] : [{ goal: 'node', target, packets: [first, ...others], ...details }]
+}
+
+/** Returns probes of some virtual IPs. They use a port on which no one listens, so a container refuses them. */
+export function virtualIpProbes(scene: ProbeScene): readonly PathProbe[] {
+  const probes = sharedNetworks(scene).flatMap(({ namespace, ...table }) =>
+    runningServices(table).flatMap(({ names: [name], virtualIps: [address] }): PathProbe | [] => {
+      if (address === undefined || isIpv6(address)) return []
+      const packet = { namespace, protocol: 'tcp', address, port: probePort } as const
+      return { goal: 'virtual IP', target: `${name} at ${address}`, packets: [packet] }
+    }),
+  )
+  return probes.slice(0, sampleSize)
+}
+
+/** Returns probes that connect to some published ports at an IPv4 address of the host. */
+export function portProbes(
+  { tables, gatewayNamespace: namespace }: ProbeScene,
+  address: string,
+): PathProbe[] {
+  const ingress = ingressOf(tables)
+  if (ingress === undefined || namespace === undefined) return []
+  return runningServices(ingress)
+    .filter(({ options }) => options.publishAddr.length === 0 && options.ingress !== 'local')
+    .flatMap(({ ports }) => ports.filter(({ Protocol = 'tcp' }) => Protocol === 'tcp'))
+    .slice(0, sampleSize)
+    .map(({ PublishedPort: port = 0 }) => ({
+      goal: 'published port',
+      target: `${address}:${port}`,
+      packets: [{ namespace, protocol: 'tcp', address, port }],
+    }))
+}
+
+const ingressOf = ({ networks }: NetworkTables) =>
+  [...networks.values()].find(({ network }) => network.ingress)
+
+const serving = (endpoints: NetworkTable['endpoints']) => [...endpoints.values()].filter((one) => one.serving)
+
+function runningServices({ endpoints, services }: NetworkTable): readonly DataPathService[] {
+  const ids = new Set(serving(endpoints).map(({ serviceId }) => serviceId))
+  return [...services.values()].filter(({ id }) => ids.has(id))
+}
+
+/** Returns the networks that have a container on this node, each with the namespace of one. */
+function sharedNetworks({ tables, endpoints }: ProbeScene) {
+  return [...tables.networks.values()].flatMap((table) => {
+    const namespace = endpoints.find(({ networkId }) => networkId === table.network.id)?.sandbox
+    return namespace === undefined ? [] : { ...table, namespace }
+  })
+}

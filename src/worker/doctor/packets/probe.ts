@@ -1,0 +1,33 @@
+import type { Packet } from './send.js'
+import type { PacketEnd } from './tracer.js'
+
+export type ProbeGoal = 'host' | 'gateway' | 'outside' | 'node' | 'virtual IP' | 'published port'
+
+/** An attempt to reach something that containers need. */
+export interface PathProbe {
+  readonly goal: ProbeGoal
+  /** Names the destination for the user, such as `10.0.0.2 in network db`. */
+  readonly target: string
+  /** One answer is enough. Several packets keep one container with a firewall of its own from looking like a fault. */
+  readonly packets: readonly [Packet, ...Packet[]]
+  /** The other node. */
+  readonly nodeId?: string
+  /** The UDP ports that the other node must have open, such as `4789`. */
+  readonly udpPorts?: readonly number[]
+  readonly isEncrypted?: boolean
+}
+
+export interface PathProbeResult {
+  readonly probe: PathProbe
+  /** `refused`: either the destination has answered that its port is closed, or a firewall has. */
+  readonly outcome: 'answered' | 'refused' | 'lost' | 'untried'
+  /** The size of the ping. */
+  readonly bytes: number
+  /** If a ping of full size was lost, the largest one that was answered. 0 if none was. */
+  readonly largestBytes?: number
+  /** True if the host gets the answer that its containers do not get. */
+  readonly isAnsweredForHost?: boolean
+  readonly end?: PacketEnd
+  /** Why the probe could not be sent. */
+  readonly reason?: string
+}

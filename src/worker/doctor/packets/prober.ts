@@ -1,0 +1,119 @@
+import { readFileSync } from 'node:fs'
+import type { Env } from '../../../env/env.js'
+import { inTurns } from '../../../env/in-turns.js'
+import { errorText } from '../../../model/errors.js'
+import type { Programs } from '../../dataplane/apply/programs.js'
+import type { Libc } from '../../dataplane/netlink/libc.js'
+import type { PathProbe, PathProbeResult } from './probe.js'
+import { PacketSender, smallBytes, type Packet } from './send.js'
+import { withTrace } from './tracer.js'
+
+const answerMs = 1500
+/** How long a trace waits for the answer to return to the host. */
+const traceMs = 250
+/** The most probes to trace in one run. Traces take turns. */
+const maxTraces = 8
+const probesAtOnce = 100
+/** How much smaller than full size the pings get. From 1500 bytes, this gives the usual MTUs down to 1280. */
+const reductions = [8, 20, 40, 50, 60, 80, 100, 120, 150, 220]
+/** An address that is reserved for documentation, so it follows the default route. */
+const outsideAddress = '192.0.2.1'
+
+/** Sends probes, and finds out where on this host the lost ones end. */
+export class Prober {
+  readonly #env: Env
+  readonly #programs: Programs
+  readonly #libc: Libc
+  readonly #sender: PacketSender
+  readonly #table: string
+
+  /** @param user names the nftables table of the traces. Probers that may run at the same time need different names. */
+  constructor(env: Env, programs: Programs, libc: Libc, user: string) {
+    this.#env = env
+    this.#programs = programs
+    this.#libc = libc
+    this.#sender = new PacketSender(env, libc)
+    this.#table = `skep_trace_${user}`
+  }
+
+  /**
+   * Returns the probes of the host, its gateway and the way out.
+   * @param namespace one whose default route leads to the host. Without one, there are no probes.
+   */
+  outwardProbes(namespace: string | undefined): readonly PathProbe[] {
+    const host = namespace && this.#defaultRoute(namespace)
+    const gateway = this.#defaultRoute(undefined)
+    if (!host) return []
+    const ping = { namespace, protocol: 'icmp' } as const
+    const probes: PathProbe[] = [{ goal: 'host', target: host, packets: [{ ...ping, address: host }] }]
+    if (gateway === undefined) return probes
+    if (gateway !== '0.0.0.0')
+      probes.push({
+        goal: 'gateway',
+        target: gateway,
+        packets: [{ ...ping, address: gateway, bytes: 'full' }],
+      })
+    const packets = [{ ...ping, address: outsideAddress, hops: 2 }] as const
+    return [...probes, { goal: 'outside', target: 'the first router', packets }]
+  }
+
+  /** @throws {ProgramError} if a probe is lost, and `nft` cannot trace it. */
+  async run(probes: readonly PathProbe[]): Promise<readonly PathProbeResult[]> {
+    const results = await Promise.all(inTurns(probes, probesAtOnce, (probe) => this.#try(probe)))
+    const lost = results
+      .filter(({ outcome }) => outcome === 'lost' || outcome === 'refused')
+      .slice(0, maxTraces)
+    if (lost.length === 0) return results
+    const tunnelPorts = [...new Set(lost.flatMap(({ probe }) => (probe.isEncrypted && probe.udpPorts) || []))]
+    const options = { table: this.#table, mark: this.#mark(), tunnelPorts }
+    const traced = new Map<PathProbeResult, PathProbeResult>()
+    await withTrace(this.#programs, this.#libc, options, async (trace) => {
+      for (const result of lost) {
+        const packet = { ...result.probe.packets[0], bytes: result.largestBytes ? result.bytes : smallBytes }
+        const send = () => this.#sender.send(packet, options.mark, traceMs)
+        const end = await trace(send, result.probe.isEncrypted === true)
+        if (end !== undefined) traced.set(result, { ...result, end })
+      }
+    })
+    return results.map((result) => traced.get(result) ?? result)
+  }
+
+  async #try(probe: PathProbe): Promise<PathProbeResult> {
+    const [first] = probe.packets
+    try {
+      const answers = await Promise.all(probe.packets.map((packet) => this.#send(packet)))
+      const { outcome, bytes = 0 } = answers.find((one) => one.outcome === 'answered') ?? answers[0] ?? {}
+      if (outcome === 'answered') return { probe, outcome, bytes }
+      if (outcome === 'ECONNREFUSED' && first.protocol !== 'icmp') return { probe, outcome: 'refused', bytes }
+      const sizes = first.bytes === 'full' ? [...reductions.map((less) => bytes - less), smallBytes] : []
+      const arrives = async (packet: Packet) => (await this.#send(packet)).outcome === 'answered'
+      const [isAnsweredForHost, ...arrived] = await Promise.all([
+        probe.goal === 'gateway' && arrives({ protocol: 'icmp', address: first.address }),
+        ...sizes.map((size) => size >= smallBytes && arrives({ ...first, bytes: size })),
+      ])
+      const largestBytes = Math.max(0, ...sizes.filter((_, at) => arrived[at]))
+      return { probe, outcome: 'lost', bytes, largestBytes, isAnsweredForHost }
+    } catch (error) {
+      // The container has ended meanwhile.
+      return { probe, outcome: 'untried', bytes: 0, reason: errorText(error) }
+    }
+  }
+
+  #send(packet: Packet) {
+    return this.#sender.send(packet, this.#mark(), answerMs)
+  }
+
+  /** Returns a port above those that the kernel chooses. */
+  #mark(): number {
+    return 61_000 + this.#env.randomInt(4000)
+  }
+
+  /** Returns the next hop of a namespace's default route: `0.0.0.0` if that names only an interface. */
+  #defaultRoute(namespace: string | undefined): string | undefined {
+    const routes = this.#libc.inNamespace(namespace, () =>
+      readFileSync('/proc/thread-self/net/route', 'utf8'),
+    )
+    const [, hop] = /^\S+\t0{8}\t(\w{8})\t(?:\S+\t){4}0{8}\t/m.exec(routes) ?? []
+    return hop && Buffer.from(hop, 'hex').reverse().join('.')
+  }
+}

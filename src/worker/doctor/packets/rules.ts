@@ -1,0 +1,77 @@
+// Finds the text of the firewall rule that dropped a packet.
+import { ProgramError, type Programs } from '../../dataplane/apply/programs.js'
+import type { Hook, Journey } from './journeys.js'
+
+export interface DroppingRule {
+  /** The program that lists and changes the rule. */
+  readonly program: 'nft' | 'iptables' | 'ip6tables' | 'iptables-legacy'
+  /** For `nft`, with the family: `inet filter`. */
+  readonly table: string
+  readonly chain: string
+  /** The rule in the syntax of `program`. Absent if the chain's policy dropped the packet. */
+  readonly text?: string
+}
+
+/** Describes a rule of nftables. If iptables has written it, this uses the syntax of iptables. */
+export async function nftablesRule(
+  programs: Programs,
+  { family, table, chain, handle }: NonNullable<Journey['drop']>,
+): Promise<DroppingRule> {
+  const lines = (program: string, ...args: string[]) =>
+    programs.run(program, args).then(
+      (output) => output.split('\n'),
+      // Each program fails on some rules of the other, or of its own newer versions.
+      (error: unknown) => (error instanceof ProgramError ? [] : Promise.reject(error as Error)),
+    )
+  const program = family === 'ip6' ? 'ip6tables' : 'iptables'
+  const [listing, asIptables] = await Promise.all([
+    lines('nft', '--handle', '--terse', '--stateless', 'list', 'table', family, table),
+    family.startsWith('ip') ? lines(program, '-t', table, '-S', chain) : [],
+  ])
+  const rules = listing.slice(listing.findIndex((line) => line.startsWith(`\tchain ${chain} {`)) + 1)
+  const ofChain = rules.filter((line) => / # handle \d+$/.test(line))
+  const position = ofChain.findIndex((line) => line.endsWith(` # handle ${handle}`))
+  const isIptables = asIptables.some((line) => /^-[PN] /.test(line))
+  const found = isIptables
+    ? asIptables.filter((line) => line.startsWith('-A '))[position]?.replace(`-A ${chain} `, '')
+    : ofChain[position]?.replace(/ # handle \d+$/, '').trim()
+  return {
+    ...(isIptables ? { program, table } : { program: 'nft', table: `${family} ${table}` }),
+    chain,
+    ...(handle !== undefined && { text: found ?? `handle ${handle}` }),
+  }
+}
+
+/**
+ * Finds the rule of iptables-legacy that dropped a packet, by its counter. That firewall has no trace.
+ * @param before the output of `iptables-legacy-save -c` before the packet was sent.
+ * @param bytes the packet's size. It tells the rule from others that count foreign packets.
+ */
+export function legacyRule(
+  before: string,
+  after: string,
+  { hook, bytes }: { readonly hook: Hook; readonly bytes: number },
+): Omit<DroppingRule, 'program'> | undefined {
+  const old = new Map(droppers(before).map(({ key, bytes }) => [key, bytes]))
+  const risen = droppers(after)
+    .map((one) => ({ ...one, bytes: one.bytes - (old.get(one.key) ?? 0) }))
+    .filter(
+      (one) => one.bytes >= bytes && (one.rule.text !== undefined || one.rule.chain === hook.toUpperCase()),
+    )
+  return (risen.find((one) => one.bytes % bytes === 0) ?? risen[0])?.rule
+}
+
+/** Returns the rules and policies that drop packets, each with the bytes that it has counted. */
+function droppers(saved: string) {
+  let table = ''
+  return saved.split('\n').flatMap((line, at) => {
+    if (line.startsWith('*')) table = line.slice(1)
+    const { chain, bytes, text } =
+      /^:(?<chain>\S+) DROP \[\d+:(?<bytes>\d+)\]/.exec(line)?.groups ??
+      /^\[\d+:(?<bytes>\d+)\] -A (?<chain>\S+) (?<text>.*-j (DROP|REJECT)\b.*)/.exec(line)?.groups ??
+      {}
+    if (chain === undefined) return []
+    const rule: Omit<DroppingRule, 'program'> = { table, chain, ...(text !== undefined && { text }) }
+    return { key: `${at} ${chain} ${text}`, bytes: Number(bytes), rule }
+  })
+}

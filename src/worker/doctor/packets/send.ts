@@ -1,0 +1,146 @@
+import { closeSync } from 'node:fs'
+import { constants } from 'node:os'
+import { sleep, type Env } from '../../../env/env.js'
+import { AF_INET } from '../../dataplane/netlink/constants.js'
+import { SystemCallError, type Libc } from '../../dataplane/netlink/libc.js'
+
+/** An IPv4 packet that asks for an answer: a ping, the start of a TCP connection, or a datagram. */
+export interface Packet {
+  /** The path of the network namespace that sends it. Absent for the host's. */
+  readonly namespace?: string | undefined
+  readonly protocol: 'icmp' | 'tcp' | 'udp'
+  readonly address: string
+  readonly port?: number
+  /** The size of a ping. `full` is the largest that the sender would not fragment. Default: a small one. */
+  readonly bytes?: number | 'full'
+  /** Makes a ping expire after this many hops. The error of the router there counts as its answer. */
+  readonly hops?: number
+}
+
+export interface PacketAnswer {
+  /** `answered`, `lost`, or the code of the error, such as `ECONNREFUSED`. */
+  readonly outcome: string
+  /** The size of the last ping that was sent. */
+  readonly bytes: number
+}
+
+export const smallBytes = 64
+
+const { EAGAIN, EALREADY, EINPROGRESS, EMSGSIZE } = constants.errno
+const NONBLOCK_CLOEXEC = 0x800 | 0x8_0000
+const sockets = { tcp: [1, 0], udp: [2, 0], icmp: [3, 1] } as const
+const [SOL_IP, IP_TTL, IP_MTU_DISCOVER, IP_MTU, IP_PMTUDISC_DO] = [0, 2, 10, 14, 2]
+const [SOL_SOCKET, SO_REUSEADDR] = [1, 2]
+const icmp = { echoReply: 0, echo: 8, timeExceeded: 11 }
+const ipHeaderBytes = 20
+const pollMs = 25
+/** The packet is sent again after this many polls. */
+const resendPolls = 16
+
+/** Sends packets from any network namespace. Node.js has neither raw sockets nor namespaces. */
+export class PacketSender {
+  readonly #env: Env
+  readonly #libc: Libc
+  readonly #calls
+
+  constructor(env: Env, libc: Libc) {
+    this.#env = env
+    this.#libc = libc
+    const { bind } = libc
+    this.#calls = {
+      socket: bind('int', 'socket', 'int, int, int'),
+      bind: bind('int', 'bind', 'int, void *, int'),
+      connect: bind('int', 'connect', 'int, void *, int', EINPROGRESS, EALREADY),
+      setsockopt: bind('int', 'setsockopt', 'int, int, int, void *, int'),
+      getsockopt: bind('int', 'getsockopt', 'int, int, int, void *, void *'),
+      sendto: bind('long', 'sendto', 'int, void *, size_t, int, void *, int', EMSGSIZE),
+      recv: bind('long', 'recv', 'int, void *, size_t, int', EAGAIN, EMSGSIZE),
+    }
+  }
+
+  /**
+   * Sends a packet until it is answered. It counts polls instead of time, so a busy process does not miss an answer.
+   * @param mark the ID of the ping, or the source port.
+   * @throws if the namespace is gone.
+   */
+  async send(packet: Packet, mark: number, waitMs: number): Promise<PacketAnswer> {
+    const [type, protocol] = sockets[packet.protocol]
+    const fd = this.#libc.inNamespace(packet.namespace, () =>
+      this.#calls.socket(AF_INET, type | NONBLOCK_CLOEXEC, protocol),
+    )
+    let bytes = 0
+    try {
+      this.#prepare(fd, packet, mark)
+      for (let poll = 0; poll <= waitMs / pollMs; poll++) {
+        if (poll > 0) await sleep(this.#env, pollMs)
+        // The size falls when a router reports a smaller MTU.
+        const size = packet.bytes === 'full' ? this.#mtu(fd) : (packet.bytes ?? smallBytes)
+        const isDue = poll % resendPolls === 0 || size !== bytes
+        bytes = size
+        if (isDue && packet.protocol !== 'tcp') this.#transmit(fd, packet, ping(mark, bytes))
+        if (this.#isAnswered(fd, packet, mark)) return { outcome: 'answered', bytes }
+      }
+      return { outcome: 'lost', bytes }
+    } catch (error) {
+      if (error instanceof SystemCallError) return { outcome: error.code, bytes }
+      throw error
+    } finally {
+      closeSync(fd)
+    }
+  }
+
+  #prepare(fd: number, packet: Packet, mark: number): void {
+    const set = (level: number, option: number, value: number) =>
+      this.#calls.setsockopt(fd, level, option, Int32Array.of(value), 4)
+    set(SOL_IP, IP_MTU_DISCOVER, IP_PMTUDISC_DO)
+    set(SOL_SOCKET, SO_REUSEADDR, 1)
+    if (packet.protocol !== 'icmp')
+      this.#calls.bind(fd, socketAddress({ address: '0.0.0.0', port: mark }), 16)
+    // A connected socket would not receive the router's error.
+    if (packet.hops !== undefined) set(SOL_IP, IP_TTL, packet.hops)
+    else if (packet.protocol !== 'tcp') this.#calls.connect(fd, socketAddress(packet), 16)
+  }
+
+  #mtu(fd: number): number {
+    const value = new Int32Array(1)
+    this.#calls.getsockopt(fd, SOL_IP, IP_MTU, value, Int32Array.of(4))
+    return value[0] ?? 0
+  }
+
+  #transmit(fd: number, packet: Packet, payload: Buffer): void {
+    this.#calls.sendto(fd, payload, payload.length, 0, socketAddress(packet), 16)
+  }
+
+  #isAnswered(fd: number, packet: Packet, mark: number): boolean {
+    if (packet.protocol === 'tcp') return this.#calls.connect(fd, socketAddress(packet), 16) === 0
+    const received = Buffer.alloc(128)
+    while (this.#calls.recv(fd, received, received.length, 0) > 0) {
+      if (packet.protocol === 'udp' || answers(received.subarray(ipHeaderBytes), mark)) return true
+    }
+    return false
+  }
+}
+
+/** Whether an ICMP message is the reply to a ping, or says that the ping has expired. */
+function answers(message: Buffer, mark: number): boolean {
+  const quoted = message.subarray(8 + ipHeaderBytes)
+  if (message[0] === icmp.timeExceeded) return quoted.readUInt16BE(4) === mark
+  return message[0] === icmp.echoReply && message.readUInt16BE(4) === mark
+}
+
+/** Returns an ICMP echo request that makes an IP packet of `bytes`. */
+function ping(mark: number, bytes: number): Buffer {
+  const message = Buffer.alloc(bytes - ipHeaderBytes)
+  message[0] = icmp.echo
+  message.writeUInt16BE(mark, 4)
+  const sum = (icmp.echo << 8) + mark
+  message.writeUInt16BE(~((sum & 0xffff) + (sum >> 16)) & 0xffff, 2)
+  return message
+}
+
+/** Returns a `struct sockaddr_in`. */
+function socketAddress({ address, port = 0 }: Pick<Packet, 'address' | 'port'>): Buffer {
+  const bytes = Buffer.alloc(16)
+  bytes.set([AF_INET, 0, port >> 8, port, ...address.split('.').map(Number)])
+  return bytes
+}

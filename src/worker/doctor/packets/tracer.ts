@@ -1,0 +1,117 @@
+import { readFile } from 'node:fs/promises'
+import type { Programs } from '../../dataplane/apply/programs.js'
+import type { Libc } from '../../dataplane/netlink/libc.js'
+import { NetlinkSocket } from '../../dataplane/netlink/socket.js'
+import { hooks, journeysOf, lastChain, type Header, type Hook } from './journeys.js'
+import { legacyRule, nftablesRule, type DroppingRule } from './rules.js'
+
+/** The last place on this host at which a probe or its answer was seen. */
+export interface PacketEnd extends Header {
+  readonly hook: Hook
+  /** Names of interfaces. Empty if the hook has none. */
+  readonly input: string
+  readonly output: string
+  /** True if the packet left the host, or reached one of its sockets. */
+  readonly hasPassed: boolean
+  readonly rule?: DroppingRule
+  /** The chains that the packet has passed. They show which firewall owns `rule`. */
+  readonly chains: readonly string[]
+}
+
+export interface TraceOptions {
+  /** The name of the temporary table. Traces that may run at the same time need different ones. */
+  readonly table: string
+  /** The ID of the pings, and the source port of other probes. */
+  readonly mark: number
+  /** UDP ports of encrypted tunnels. Their packets hide the mark, so a sample of all is traced. */
+  readonly tunnelPorts: readonly number[]
+}
+
+/**
+ * Runs `send`, and returns where its packets ended. Undefined if none of them entered the host's firewall.
+ * @param isEncrypted whether the packets of the encrypted tunnels count.
+ */
+export type Trace = (send: () => Promise<unknown>, isEncrypted: boolean) => Promise<PacketEnd | undefined>
+
+const NFNLGRP_NFTRACE = 9
+
+/**
+ * Makes the kernel trace marked packets through the host's firewall while `work` runs. This changes no packet's fate.
+ * @throws {ProgramError} if `nft` fails.
+ */
+export async function withTrace<T>(
+  programs: Programs,
+  libc: Libc,
+  options: TraceOptions,
+  work: (trace: Trace) => Promise<T>,
+): Promise<T> {
+  const { table, mark, tunnelPorts } = options
+  const remove = `add table inet ${table}\ndelete table inet ${table}\n`
+  const [names, hasLegacy] = await Promise.all([interfaceNames(programs), usesLegacy()])
+  const saveLegacy = async () => (hasLegacy ? programs.run('iptables-legacy-save', ['-c']) : '')
+  const socket = new NetlinkSocket(libc, {
+    protocol: 'netfilter',
+    groups: [NFNLGRP_NFTRACE],
+    bufferBytes: 4 << 20,
+  })
+  const trace: Trace = async (send, isEncrypted) => {
+    const before = await saveLegacy()
+    socket.receive()
+    await send()
+    const all = journeysOf(socket.receive().messages, table, mark).filter(
+      ({ header, hasPassed }) => !tunnelPorts.includes(header.port) || (isEncrypted && !hasPassed),
+    )
+    const journey =
+      all.find(({ drop }) => drop !== undefined) ?? all.find(({ hasPassed }) => !hasPassed) ?? all.at(-1)
+    if (journey === undefined) return undefined
+    const { hook, header, drop, hasPassed, chains } = journey
+    const legacy = hasPassed ? undefined : legacyRule(before, await saveLegacy(), { hook, ...header })
+    const rule = drop
+      ? await nftablesRule(programs, drop)
+      : legacy && { program: 'iptables-legacy' as const, ...legacy }
+    const [input = '', output = ''] = [names.get(journey.input), names.get(journey.output)]
+    return { ...header, hook, input, output, hasPassed, chains, ...(rule && { rule }) }
+  }
+  try {
+    await programs.run('nft', ['-f', '-'], remove + traceTable(options))
+    return await work(trace)
+  } finally {
+    socket.close()
+    await programs.run('nft', ['-f', '-'], remove)
+  }
+}
+
+/** Has a chain before all others at each hook, so the trace shows the hook even if no firewall has a chain there. */
+function traceTable({ table, mark, tunnelPorts }: TraceOptions): string {
+  const at = (bytes: number) => `@th,${8 * bytes},16 ${mark}`
+  // A VXLAN packet has the headers of UDP, VXLAN, Ethernet and IP before those of the probe.
+  const vxlan = 'meta l4proto udp @th,64,8 8'
+  const inner = 8 + 8 + 14 + 20
+  const matches = [
+    `icmp type { echo-request, echo-reply } ${at(4)}`,
+    `icmp type time-exceeded ${at(8 + 20 + 4)}`,
+    ...[0, 2].map((offset) => `meta l4proto { tcp, udp } ${at(offset)}`),
+    ...[0, 2, 4].map((offset) => `${vxlan} ${at(inner + offset)}`),
+    ...tunnelPorts.map((port) => `udp dport ${port} limit rate 50/second`),
+  ]
+  const chain = (name: string, hook: Hook, priority: number, rules: readonly string[] = []) =>
+    `chain ${name} {\ntype filter hook ${hook} priority ${priority};\n${rules.join('\n')}\n}\n`
+  const rules = matches.map((match) => `${match} meta nftrace set 1`)
+  const chains = [
+    ...hooks.map((hook) => chain(hook, hook, -500, ['prerouting', 'output'].includes(hook) ? rules : [])),
+    ...(['input', 'postrouting'] as const).map((hook) => chain(lastChain(hook), hook, 500)),
+  ]
+  return `table inet ${table} {\n${chains.join('')}}\n`
+}
+
+async function interfaceNames(programs: Programs): Promise<ReadonlyMap<number, string>> {
+  const links = JSON.parse(await programs.run('ip', ['-j', 'link'])) as { ifindex: number; ifname: string }[]
+  return new Map(links.map(({ ifindex, ifname }) => [ifindex, ifname]))
+}
+
+/** The file is missing if the kernel has not loaded iptables-legacy. */
+const usesLegacy = () =>
+  readFile('/proc/thread-self/net/ip_tables_names', 'utf8').then(
+    (names) => names !== '',
+    () => false,
+  )
