@@ -12,12 +12,8 @@ import type { PortConfig } from './spec/index.js'
 export interface DataPathDescription {
   /** The address to which other nodes send VXLAN packets. If empty, they use the address that managers see. */
   readonly addr: string
-  /**
-   * The host's other source addresses, IPv4 and IPv6. Other nodes use them to recognize when this host is the client of
-   * a published port. Without that, if such a connection were forwarded back to a container on this host, the container
-   * would reply to the client directly, bypassing the node that forwarded it.
-   */
-  readonly otherAddrs?: readonly string[]
+  /** Set if the node's routing mesh carries IPv6. It needs IPv6 in `docker_gwbridge`, and an MTU of 1280. */
+  readonly ipv6?: true
   /** Why the node cannot carry overlay networks. Absent if it can. */
   readonly problem?: string
   /** The public keys of the node's two WireGuard devices, in base64. Absent if it cannot carry encrypted networks. */
@@ -47,7 +43,7 @@ export interface DataPathNode {
   /** 1 to 65535, unique in the cluster. Addresses, packet marks and conntrack zones are derived from it. */
   readonly index: number
   readonly addr: string
-  readonly otherAddrs?: readonly string[]
+  readonly ipv6?: true
   readonly publicKeys?: readonly string[]
   readonly simulated?: true
 }

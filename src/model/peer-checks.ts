@@ -33,11 +33,6 @@ export function peerAddress(text: string): string | undefined {
   return address === '::1' || address?.startsWith('127.') === true ? undefined : address
 }
 
-/** Normalizes the addresses, and drops duplicates and those that other hosts cannot reach. */
-export function peerAddresses(texts: readonly string[]): readonly string[] {
-  return [...new Set(texts.flatMap((text) => peerAddress(text) ?? []))]
-}
-
 /** The prime of Curve25519. A key at or above it is a non-canonical encoding of a smaller one. */
 const prime = 2n ** 255n - 19n
 /** Low-order Curve25519 points. As public keys, they always yield an all-zero shared secret (RFC 7748, section 6.1). */
@@ -71,12 +66,8 @@ export function checkedDataPath(reported: DataPathDescription): {
     const fault = `${reported.addr} cannot be the address of a node: join again with another --data-path-addr`
     return { dataPath: { addr: '', problem: fault }, fault }
   }
-  const { otherAddrs, publicKeys, ...rest } = reported
-  const dataPath = {
-    ...rest,
-    addr,
-    ...(otherAddrs !== undefined && { otherAddrs: peerAddresses(otherAddrs) }),
-  }
+  const { publicKeys, ...rest } = reported
+  const dataPath = { ...rest, addr }
   if (publicKeys === undefined) return { dataPath }
   if (publicKeys.every(isPublicKey) && new Set(publicKeys).size === publicKeys.length)
     return { dataPath: { ...dataPath, publicKeys } }

@@ -35,7 +35,6 @@ export {
 export {
   maxDataPathTextLength,
   maxDataPathWarnings,
-  maxOtherAddrs,
   type NetworkChange,
   type NetworkTablesMessage,
 } from './network-messages.js'

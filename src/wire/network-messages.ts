@@ -17,24 +17,21 @@ const typed = <T>(schema: TSchema) => Type.Unsafe<T>(schema)
 /** Size limits for the strings and warnings in a `DataPathDescription`. Agents truncate their reports to fit. */
 export const maxDataPathTextLength = 1024
 export const maxDataPathWarnings = 20
-/** The maximum number of addresses that a host reports besides its data path address. */
-export const maxOtherAddrs = 64
 
 /** Validated strictly, because nodes write addresses into commands and packet filters. */
 const AddressSchema = Type.Union([Type.String({ format: 'ipv4' }), Type.String({ format: 'ipv6' })])
 const PublicKeysSchema = Type.Optional(
   Type.Array(Type.String({ pattern: '^[A-Za-z0-9+/]{43}=$' }), { minItems: 2, maxItems: 2 }),
 )
-const OtherAddrsSchema = Type.Optional(Type.Array(AddressSchema, { maxItems: maxOtherAddrs }))
-const SimulatedSchema = Type.Optional(Type.Literal(true))
+const FlagSchema = Type.Optional(Type.Literal(true))
 
 export const DataPathDescriptionSchema = typed<DataPathDescription>(
   Type.Object({
     addr: Type.Union([Type.Literal(''), AddressSchema]),
     problem: Type.Optional(Lines(maxDataPathTextLength)),
-    otherAddrs: OtherAddrsSchema,
+    ipv6: FlagSchema,
     publicKeys: PublicKeysSchema,
-    simulated: SimulatedSchema,
+    simulated: FlagSchema,
     warnings: Type.Optional(Type.Array(Lines(maxDataPathTextLength), { maxItems: maxDataPathWarnings })),
     faults: Type.Optional(
       Type.Array(Type.Object({ text: Lines(maxDataPathTextLength), peerId: Type.Optional(Id) }), {
@@ -49,9 +46,9 @@ const NodeSchema = typed<DataPathNode>(
     id: Type.String(),
     index: Type.Integer({ minimum: 1, maximum: 65535 }),
     addr: AddressSchema,
-    otherAddrs: OtherAddrsSchema,
+    ipv6: FlagSchema,
     publicKeys: PublicKeysSchema,
-    simulated: SimulatedSchema,
+    simulated: FlagSchema,
   }),
 )
 

@@ -147,16 +147,18 @@ export function attachSuite(name: string, open: () => Promise<AttachedEngine>): 
       const { inside } = await start([place(71, 11)])
       const addresses = await inside('ip', '-o', '-4', 'addr', 'show')
       assert.match(addresses, /eth0 +inet 10\.71\.0\.11\/24/)
-      assert.match(addresses, /eth1 +inet 242\.0\.\d+\.\d+\/16/)
-      assert.match(await inside('ip', 'route'), /^default via 242\.0\.0\.1 dev eth1/m)
+      assert.match(addresses, /eth1 +inet 172\.\d+\.\d+\.\d+\/16/)
+      assert.match(await inside('ip', 'route'), /^default via 172\.\d+\.0\.1 dev eth1/m)
       // Traffic to addresses in the same subnet also goes through the gateway.
       for (const other of ['10.71.0.99', '10.71.0.199']) {
         assert.match(await inside('ip', 'route', 'get', other), /via 10\.71\.0\.1 dev eth0/)
       }
       assert.match(await inside('ip', 'link', 'show', 'eth0'), /mtu 1450/)
       assert.match(await inside('ip', 'link', 'show', 'eth1'), /mtu 1500/)
-      for (const gateway of ['10.71.0.1', '242.0.0.1']) await inside('ping', '-c1', '-W5', gateway)
+      for (const gateway of ['10.71.0.1', gatewayAddress()]) await inside('ping', '-c1', '-W5', gateway)
     })
+
+    const gatewayAddress = () => dataPath.gateway?.subnets[0].gateway ?? 'none'
 
     it('reach other containers of their network only', async () => {
       const web = await start([place(71, 12)])
@@ -172,14 +174,19 @@ export function attachSuite(name: string, open: () => Promise<AttachedEngine>): 
     it('exist for each of several networks, with IPv6 where a network has it', async () => {
       const { inside } = await start([place(73, 11, { EnableIPv6: true }), place(74, 11)])
       const addresses = await inside('ip', '-o', 'addr', 'show')
-      for (const address of ['10.73.0.11/24', 'fd00:73::11/64', '10.74.0.11/24', '242.0.']) {
+      for (const address of [
+        '10.73.0.11/24',
+        'fd00:73::11/64',
+        '10.74.0.11/24',
+        gatewayAddress().slice(0, -3),
+      ]) {
         assert.ok(addresses.includes(address), `${address} in ${addresses}`)
       }
-      for (const gateway of ['10.73.0.1', 'fd00:73::1', '10.74.0.1', 'fd73:6b65:7000:2::1']) {
+      for (const gateway of ['10.73.0.1', 'fd00:73::1', '10.74.0.1']) {
         await inside('ping', '-c1', '-W5', gateway)
       }
       assert.match(await inside('ip', '-6', 'route', 'get', 'fd00:73::99'), /via fd00:73::1/)
-      assert.match(await inside('ip', '-6', 'route'), /^default via fd73:6b65:7000:2::1/m)
+      assert.doesNotMatch(await inside('ip', '-6', 'route'), /^default/m)
     })
 
     it('have Docker’s DNS server address and the user’s resolver options', async () => {
@@ -197,20 +204,20 @@ export function attachSuite(name: string, open: () => Promise<AttachedEngine>): 
     it('have no gateway endpoint if the network is internal', async () => {
       const { inside } = await start([place(75, 11, { Internal: true })])
       await inside('ping', '-c1', '-W5', '10.75.0.1')
-      assert.doesNotMatch(await inside('ip', 'route'), /default|242\./)
+      assert.doesNotMatch(await inside('ip', 'route'), /default|172\./)
     })
 
     it('have a gateway endpoint for the routing mesh, but no outbound access, if the network is internal', async () => {
       const { inside } = await start([place(75, 12, { Internal: true }), place(76, 12, { Ingress: true })])
-      assert.match(await inside('ip', 'route'), /^default via 242\.0\.0\.1/m)
+      assert.match(await inside('ip', 'route'), /^default via 172\.\d+\.0\.1/m)
       await assert.rejects(inside('ping', '-c1', '-W1', '10.200.0.2'), 'the host cannot be reached')
     })
 
     it('consist of only the gateway endpoint if a published task has no network', async () => {
       const ingress = place(76, 11, { Ingress: true })
       const { task, inside } = await start([ingress])
-      assert.match(await inside('ip', '-o', '-4', 'addr', 'show'), /eth0 +inet 242\.0\./)
-      assert.match(await inside('ip', 'route'), /^default via 242\.0\.0\.1 dev eth0/m)
+      assert.match(await inside('ip', '-o', '-4', 'addr', 'show'), /eth0 +inet 172\./)
+      assert.match(await inside('ip', 'route'), /^default via 172\.\d+\.0\.1 dev eth0/m)
       assert.deepEqual(
         dataPath.endpoints().flatMap(({ taskId, networkId }) => (taskId === task.id ? [networkId] : [])),
         ['gateway'],
@@ -262,7 +269,7 @@ export function attachSuite(name: string, open: () => Promise<AttachedEngine>): 
       const { status } = await engine.call({ method: 'POST', path: `/containers/${containerId}/restart?t=0` })
       assert.equal(status, 204)
       await inside('ping', '-c1', '-W5', '10.71.0.1')
-      await inside('ping', '-c1', '-W5', '242.0.0.1')
+      await inside('ping', '-c1', '-W5', gatewayAddress())
     })
 
     it('are replaced after the engine was killed', async (t) => {
@@ -271,13 +278,13 @@ export function attachSuite(name: string, open: () => Promise<AttachedEngine>): 
       await host.restart()
       await eventually('the interfaces of the lost container to go', () => dataPath.endpoints().length === 0)
       const { inside } = await start([place(71, 20)])
-      for (const gateway of ['10.71.0.1', '242.0.0.1']) await inside('ping', '-c1', '-W5', gateway)
+      for (const gateway of ['10.71.0.1', gatewayAddress()]) await inside('ping', '-c1', '-W5', gateway)
     })
 
     it('are replaced after somebody removed all unused networks', async () => {
       await engine.call({ method: 'POST', path: '/networks/prune' })
       const { inside } = await start([place(71, 19)])
-      for (const gateway of ['10.71.0.1', '242.0.0.1']) await inside('ping', '-c1', '-W5', gateway)
+      for (const gateway of ['10.71.0.1', gatewayAddress()]) await inside('ping', '-c1', '-W5', gateway)
     })
 
     it('leave nothing behind', async () => {
@@ -287,7 +294,8 @@ export function attachSuite(name: string, open: () => Promise<AttachedEngine>): 
       await executor.removeNetworks()
       assert.deepEqual(dataPath.endpoints(), [])
       const { body } = await engine.call({ method: 'GET', path: '/networks' })
-      assert.doesNotMatch(body.toString('utf8'), /skep|docker_gwbridge/)
+      assert.doesNotMatch(body.toString('utf8'), /skep/)
+      await dataPath.closeGateway()
       assert.equal(run('ip', 'netns').trim(), '')
       assert.doesNotMatch(run('ip', 'link'), /sk[cgo][0-9a-f]/)
     })

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, test } from 'node:test'
 import { DataPathLab, endpoint, network, service } from '../lib/dataplane-lab.js'
+import { dualStackGateway } from '../lib/gateway.js'
 import { findProgram, needs } from '../lib/needs.js'
 
 const skip = needs('nftables')
@@ -130,9 +131,12 @@ test(
     assert.equal(lab.run(1, 'sysctl -n net.ipv6.conf.eth0.accept_ra'), '1\n')
     await lab.hosts[0]?.call('reconcile')
     assert.equal(lab.run(1, 'iptables -S FORWARD'), '-P FORWARD ACCEPT\n', 'no network needs it yet')
-    await lab.hosts[0]?.call('openNetwork', network)
+    await lab.hosts[0]?.call('openGateway', dualStackGateway.settings)
     for (const iptables of ['iptables', 'ip6tables']) {
-      assert.match(lab.run(1, `${iptables} -S FORWARD`), /^-P FORWARD DROP\n-A FORWARD -i skg\+ -j ACCEPT\n/)
+      assert.match(
+        lab.run(1, `${iptables} -S FORWARD`),
+        /^-P FORWARD DROP\n-A FORWARD -o docker_gwbridge .*ACCEPT\n/,
+      )
     }
     assert.equal(lab.run(1, 'sysctl -n net.ipv6.conf.eth0.accept_ra'), '2\n')
     assert.equal(lab.run(1, 'sysctl -n net.ipv6.conf.all.forwarding'), '1\n')
@@ -159,7 +163,7 @@ test('rules that nft refuses are reported in one line until they load', { skip }
   const [host] = lab.hosts
   assert.ok(host !== undefined)
   const diff = async () => (await host.call('diff')).map(({ what }) => what).join('\n')
-  let undo = reserveName('sk_raw')
+  let undo = reserveName('sk_guard-tunnel')
   await assert.rejects(lab.setTables([]))
   await assert.rejects(host.call('openNetwork', network), { message: /^network front: .*syntax error.*$/ })
   assert.match(await diff(), /^cannot set up the host's network: .*syntax error.*: chain accept \{$/)
@@ -181,23 +185,6 @@ test('the probe loads the real rules, and again after an upgrade of nft', { skip
   assert.match(problem ?? '', /^nftables v9 cannot load Skep's rules .*syntax error.* chain accept \{$/)
 })
 
-test('a firewall whose name is a keyword of nft is reported', { skip }, async () => {
-  const table = { family: 'inet', name: 'wall' }
-  const chain = {
-    ...table,
-    table: 'wall',
-    name: 'fwd',
-    type: 'filter',
-    hook: 'forward',
-    prio: 0,
-    policy: 'drop',
-  }
-  for (const host of [1, 2]) lab.run(host, `nft -j ${JSON.stringify({ nftables: [{ table }, { chain }] })}`)
-  await lab.setTables([])
-  for (const host of lab.hosts)
-    assert.match((await host.call('description')).warnings?.join() ?? '', /chain inet wall fwd drops/)
-})
-
 test('nothing is left after removal', { skip }, async () => {
   const ours = () =>
     [
@@ -210,8 +197,9 @@ test('nothing is left after removal', { skip }, async () => {
       'ss -Hltun',
     ]
       .flatMap((line) => lab.run(1, line).split('\n'))
-      .filter((line) => /\bsk|\b24[0-3]\.|proto 83|fwmark|goto|:8081 /.test(line))
+      .filter((line) => /\bsk|gwbridge|\b24[0-3]\.|proto 83|fwmark|goto|:8081 /.test(line))
   const { endpoints } = await populate()
+  await lab.hosts[0]?.call('openGateway', dualStackGateway.settings)
   const tables = lab.tables(1, endpoints, service)
   const ingress = {
     network: { ...network, id: 'ingress', vxlanId: 8_000_002, ingress: true },

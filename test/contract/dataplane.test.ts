@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { DataPathLab, endpoint, network } from '../lib/dataplane-lab.js'
+import { dualStackGateway } from '../lib/gateway.js'
 import type { TrafficClient } from '../lib/traffic.js'
 import { needs } from '../lib/needs.js'
 
@@ -21,6 +22,7 @@ before(async () => {
   if (skip !== false) return
   lab = await DataPathLab.create(2)
   for (const host of lab.hosts) await host.call('openNetwork', network)
+  await lab.hosts[0]?.call('openGateway', dualStackGateway.settings)
   client = await lab.container(1, 11)
   await client.call('listen', port)
   neighbour = await lab.container(1, 12)
@@ -147,10 +149,10 @@ const harm: Readonly<Record<string, (string | RegExp)[]>> = {
   [`ip -n ${namespace} route add 10.9.9.9/32 dev gw0`]: [/^foreign route 10\.9\.9\.9\/32 /],
   'nft flush ruleset': [
     'missing nftables table inet skep',
-    'missing iptables rule FORWARD -i skg+ -j ACCEPT',
-    'missing ip6tables rule FORWARD -i skg+ -j ACCEPT',
+    'missing iptables rule FORWARD -i docker_gwbridge -m comment --comment skep -j ACCEPT',
+    'missing ip6tables rule FORWARD -i docker_gwbridge -m comment --comment skep -j ACCEPT',
   ],
-  'ip link del skhost': [/^missing link skhost /, 'missing address 242.0.0.1/32 dev skhost'],
+  'ip link del docker_gwbridge': [/^missing link uplink /],
   [`ip netns del ${namespace}`]: [`missing namespace ${namespace}`],
 }
 

@@ -111,13 +111,14 @@ test('a failing line is named in the error, and does not block the others', { sk
 })
 
 test('a veth pair replaces one with the same name, and can be removed twice', { skip }, async () => {
-  const place = { pair: { outer: 'skg1', inner: 'skc1' } }
+  const place = { pair: { outer: 'skg1', inner: 'skc1' }, outerNamespace: 'pairs', mtu: 1500 }
+  await real.run('ip', ['netns', 'add', 'pairs'])
   await createVeth(direct, place)
   await createVeth(direct, { ...place, mtu: 1300 })
   assert.match(await real.run('ip', ['link', 'show', 'skc1']), /mtu 1300/)
-  await removeVeth(direct, 'skg1', undefined)
+  await removeVeth(direct, 'skg1', 'pairs')
   assert.doesNotMatch(await real.run('ip', ['link']), /sk[gc]1/)
-  await removeVeth(direct, 'skg1', undefined)
+  await removeVeth(direct, 'skg1', 'pairs')
   await removeVeth(direct, 'skg1', 'missing')
-  await assert.rejects(removeVeth(direct, 'lo', undefined), /not supported/)
+  await assert.rejects(removeVeth(direct, 'lo', 'pairs'), /not supported/)
 })

@@ -11,6 +11,7 @@ import { ProbeResponder } from '../../src/worker/dataplane/peers/host-probe.js'
 import type { NetworkTables } from '../../src/model/data-path.js'
 import { endpoint, network, service } from '../lib/dataplane-lab.js'
 import { eventually } from '../lib/eventually.js'
+import { dualStackGateway } from '../lib/gateway.js'
 import { HeldTimers } from '../lib/held-timers.js'
 import { findProgram, needs } from '../lib/needs.js'
 import { enterOwnNetwork } from '../lib/own-network.js'
@@ -28,6 +29,7 @@ const sweepMs = 5000
 const forwarding = '/proc/sys/net/ipv4/ip_forward'
 const namespace = namespaceOf(network.id)
 const inside = `nsenter --net=/run/netns/${namespace}`
+const inGateway = 'nsenter --net=/run/netns/sk-gateway'
 const ingress = {
   ...network,
   id: 'ingress',
@@ -69,13 +71,13 @@ function tables(...local: readonly number[]): NetworkTables {
 async function startContainer(last: number): Promise<void> {
   sh(`ip netns add c${last}
     ip link add sko${last} netns ${namespace} up type veth peer name eth0 netns c${last}
-    ip link add skg${last} up type veth peer name eth1 netns c${last}`)
+    ip link add skg${last} netns sk-gateway up type veth peer name eth1 netns c${last}`)
   const shared = { sandbox: `/run/netns/c${last}`, mac: `02:42:00:00:00:${last}`, taskId: `task${last}` }
   const { addresses } = endpoint(1, last)
   await dataPath.attach({ ...shared, id: `o${last}`, networkId: network.id, device: `sko${last}`, addresses })
   const gatewayEndpoint = {
     device: `skg${last}`,
-    addresses: [`242.0.0.${last}`, `fd73:6b65:7000:2::${last}`],
+    addresses: [`172.18.0.${last}`, `fd18::${last}`],
   }
   await dataPath.attach({ ...shared, ...gatewayEndpoint, id: `g${last}`, networkId: gatewayNetworkId })
 }
@@ -94,6 +96,7 @@ before(async () => {
   if (skip !== false) return
   dataPath = await openDataPath({ env: timers.env, stateDir: '/run', addr: '' })
   await dataPath.setTables(tables(11))
+  await dataPath.openGateway(dualStackGateway.settings)
   await dataPath.openNetwork(network)
   await startContainer(11)
   await timers.quiet()
@@ -112,7 +115,7 @@ test("skepd's own changes cause no comparison", { skip }, async () => {
   await timers.quiet()
   await dataPath.setTables(tables(11))
   await Promise.all([dataPath.detach('o12'), dataPath.detach('g12')])
-  sh(`ip link del skg12; ${inside} ip link del sko12`)
+  sh(`${inGateway} ip link del skg12; ${inside} ip link del sko12`)
   await timers.quiet()
   assert.deepEqual(suspicions(), earlier)
 })
@@ -122,7 +125,7 @@ test('an interface that skepd deletes leaves no difference, and causes no compar
   await startContainer(14)
   await dataPath.setTables(tables(11, 14))
   await timers.quiet()
-  await dataPath.detach('g14', async () => void sh('ip link del skg14'))
+  await dataPath.detach('g14', async () => void sh(`${inGateway} ip link del skg14`))
   await dataPath.detach('o14', async () => void sh(`${inside} ip link del sko14`))
   await dataPath.setTables(tables(11))
   await timers.quiet()
@@ -145,35 +148,41 @@ test("neither an idle minute nor the engine's containers start a program", { ski
 
 const notified = {
   'all rules of the host': 'nft flush ruleset',
-  'a flushed chain': 'nft flush chain inet skep sk_guard-out',
-  'an added rule': 'nft insert rule inet skep sk_guard-out accept',
-  'an added set element': 'nft add element inet skep sk_internal { skg11 }',
+  'a flushed chain': 'nft flush chain inet skep sk_guard-forward',
+  'an added rule': 'nft insert rule inet skep sk_guard-forward accept',
+  'an added set element': `${inGateway} nft add element inet skep sk_internal { skg11 }`,
   'the rules of a network': `${inside} nft delete table inet skep`,
   'a flush of iptables-nft': 'iptables -F',
-  'a link': 'ip link del skmesh',
-  'a link that was down': 'ip link set skmesh down; ip link set skmesh up',
+  'a link': `${inGateway} ip link del skmesh`,
+  'a link that was down': 'ip link set docker_gwbridge down; ip link set docker_gwbridge up',
   "a link's MTU": `${inside} ip link set vx0 mtu 1300`,
-  'an address': 'ip addr del 242.0.0.1/32 dev skhost',
+  'an address': 'ip addr del 172.18.0.1/16 dev docker_gwbridge',
   'a route': `${inside} ip route del fd00:2::13`,
-  'a replaced route': 'ip route replace 242.0.0.11 dev eth0',
+  'a replaced route': 'ip route replace 172.18.0.0/17 dev eth0',
   'an added route': `${inside} ip route add 10.9.0.0/16 dev vx0`,
-  'a routing rule': 'ip rule flush protocol 83',
-  'a neighbour': 'ip neigh del 242.0.0.11 dev skg11',
+  'a routing rule': `${inGateway} ip rule flush protocol 83`,
+  'a neighbour': 'ip neigh del 172.18.0.2 dev docker_gwbridge',
   'an fdb entry': `${inside} bridge fdb del 02:53:00:00:00:02 dev vx0 self`,
   forwarding: 'sysctl -w net.ipv4.ip_forward=0',
-  "a device's forwarding": 'sysctl -w net.ipv4.conf.skg11.forwarding=0',
-  "a device's reverse path filter": 'sysctl -w net.ipv4.conf.skg11.rp_filter=1',
+  "a device's forwarding": 'sysctl -w net.ipv4.conf.docker_gwbridge.forwarding=0',
+  'the reverse path filter': `${inGateway} sysctl -w net.ipv4.conf.all.rp_filter=1`,
 }
 for (const [what, damage] of Object.entries(notified))
   test(`a notification leads to the repair of ${what}`, { skip }, () => assertRepaired(damage))
 
 const silent = {
-  'a sysctl without notifications': 'sysctl -w net.ipv4.conf.skg11.route_localnet=1',
+  'a sysctl without notifications': 'sysctl -w net.ipv4.conf.docker_gwbridge.route_localnet=1',
   'a sysctl of a network': `${inside} sysctl -w net.ipv4.conf.all.send_redirects=1`,
   "a namespace's name": `ip netns del ${namespace}`,
 }
 for (const [what, damage] of Object.entries(silent))
   test(`the next sweep repairs ${what}`, { skip }, () => assertRepaired(damage, sweepMs))
+
+test('the link to the host comes back with the addresses of both ends', { skip }, async () => {
+  await assertRepaired('ip link del docker_gwbridge')
+  await eventually('the route', () => sh('ip route show 172.18.0.0/17') !== '')
+  await timers.quiet()
+})
 
 test('IP forwarding is restored without a comparison', { skip }, async () => {
   const pid = lastPid()
@@ -184,9 +193,9 @@ test('IP forwarding is restored without a comparison', { skip }, async () => {
 })
 
 test('a conflict over a route does not delay the repair of rules', { skip }, async () => {
-  const route = () => sh('ip route show 242.0.0.11')
+  const route = () => sh('ip route show 172.18.0.0/17')
   do {
-    sh('ip route del 242.0.0.11')
+    sh('ip route del 172.18.0.0/17')
     await timers.quiet()
   } while (route() !== '')
   sh('nft delete table inet skep')
@@ -200,7 +209,7 @@ test('all repairs leave no difference', { skip }, async () => assert.deepEqual(a
 
 test('a foreign change made during one of skepd’s own is repaired', { skip }, async () => {
   const { repaired } = dataPath
-  sh('nft insert rule inet skep sk_guard-out accept')
+  sh('nft insert rule inet skep sk_guard-forward accept')
   await dataPath.setTables(tables())
   await eventually('the repair', () => dataPath.repaired > repaired)
   await dataPath.setTables(tables(11))
@@ -211,23 +220,15 @@ test(
   { skip: skip || (!isSoak && 'only in npm run soak') },
   async () => {
     const routes = `seq 12000 | awk '{ print "route add 11.0." int($1 / 250) "." $1 % 250 " dev docker0" }'`
-    await assertRepaired(`${routes} | ip -batch -; ip route del 242.0.0.11; ip link del docker0`)
+    await assertRepaired(`${routes} | ip -batch -; ip route del 172.18.0.0/17; ip link del docker0`)
     assert.match(suspicions().join('\n'), /lost notifications/)
   },
 )
 
-test("the plans follow the host's MTU, addresses and firewall", { skip }, async () => {
+test("the plans follow the host's MTU", { skip }, async () => {
   timers.skip(60_000)
   sh('ip link set eth0 mtu 1400')
   await eventually('the new MTU', () => sh(`${inside} ip link show vx0`).includes('mtu 1350'))
-  sh('ip addr add 10.200.0.77/24 dev eth0')
-  await eventually('the new address', () => dataPath.description.otherAddrs?.includes('10.200.0.77'))
-  sh(
-    "nft 'add table inet wall; add chain inet wall out { type filter hook forward priority 0; policy drop; }'",
-  )
-  await eventually('the warning', () => dataPath.description.warnings?.length === 1)
-  sh('nft add rule inet wall out iifname skmesh accept')
-  await eventually('the end of the warning', () => dataPath.description.warnings === undefined)
 })
 
 test('a port is published at an interface when its cable is plugged in', { skip }, async () => {

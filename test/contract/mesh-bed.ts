@@ -1,9 +1,7 @@
+import { gatewayRoutes } from '../../src/worker/dataplane/attach/routes.js'
+import { addressIn, withPrefixOf, type Gateway } from '../../src/worker/dataplane/gateway.js'
 import type { LocalEndpoint } from '../../src/worker/dataplane/local-endpoint.js'
-import { Namespace } from '../../src/worker/dataplane/apply/namespace.js'
-import { HostPrograms, type Programs } from '../../src/worker/dataplane/apply/programs.js'
-import { planMesh, portsOf, proxyCandidates, type MeshInput } from '../../src/worker/dataplane/plan/mesh.js'
-import type { DesiredNamespace } from '../../src/worker/dataplane/plan/desired.js'
-import { silentLog } from '../../src/env/log.js'
+import { withoutPrefix } from '../../src/model/ip.js'
 import type {
   DataPathEndpoint,
   DataPathNetwork,
@@ -12,10 +10,11 @@ import type {
   NetworkTables,
 } from '../../src/model/data-path.js'
 import { CallProcess } from '../lib/call-process.js'
+import type { DataPathCalls } from '../lib/dataplane-process.js'
+import { dualStackGateway } from '../lib/gateway.js'
 import type { Host } from '../lib/host.js'
 import { Hosts } from '../lib/hosts.js'
 import type { Machine } from '../lib/machine.js'
-import type { PortHolderCalls } from '../lib/port-holder-process.js'
 import { TrafficClient } from '../lib/traffic.js'
 
 /** The hosts and the ingress network deliberately share this subnet, because nodes must work even then. */
@@ -40,28 +39,33 @@ export class MeshBed {
   /** The host number of the outside client, for `address4`. */
   readonly outside = 254
   readonly #machines: Hosts
-  readonly #kernels: readonly Namespace[]
   readonly #traffic: TrafficClient[] = []
   readonly tasks: Task[] = []
   readonly services = new Map<string, DataPathService>()
-  /** IDs of the tasks whose containers are in an internal network. */
-  readonly internal = new Set<string>()
   /** IDs of the tasks that get no new connections. */
   readonly draining = new Set<string>()
-  readonly #holders: readonly CallProcess<PortHolderCalls>[]
+  readonly #dataPaths: readonly CallProcess<DataPathCalls>[]
+  readonly #gateways: readonly Gateway[]
 
-  private constructor(machines: Hosts) {
+  private constructor(machines: Hosts, gateways: readonly Gateway[]) {
     this.#machines = machines
-    this.#holders = machines.all.map(({ wrap }) => new CallProcess(wrap, portHolderModule))
-    this.#kernels = machines.all.map((host) => new Namespace(undefined, programsAt(host), silentLog))
+    this.#gateways = gateways
+    this.#dataPaths = machines.all.map(({ wrap }) => new CallProcess(wrap, dataPathModule, '/run'))
   }
 
-  static async create(hostCount: number): Promise<MeshBed> {
-    const bed = new MeshBed(await Hosts.create(Array.from({ length: hostCount }, () => ({}))))
+  /** @param gateways the gateway network of each host. */
+  static async create(gateways: readonly Gateway[]): Promise<MeshBed> {
+    const bed = new MeshBed(await Hosts.create(gateways.map(() => ({}))), gateways)
     for (const host of bed.hosts) {
       for (const iptables of ['iptables', 'ip6tables']) bed.run(host, `${iptables} -P FORWARD DROP`)
       bed.run(host, 'nft -f -', strictReversePath)
     }
+    await Promise.all(
+      bed.hosts.map(async (host) => {
+        await bed.dataPath(host).call('open')
+        await bed.dataPath(host).call('openGateway', bed.#gateway(host).settings)
+      }),
+    )
     return bed
   }
 
@@ -71,6 +75,10 @@ export class MeshBed {
 
   run(host: number, line: string, input?: string): string {
     return this.#machine(host).run(line, input)
+  }
+
+  #gateway(host: number): Gateway {
+    return this.#gateways[host - 1] ?? dualStackGateway
   }
 
   #machine(host: number): Host | Machine {
@@ -96,23 +104,23 @@ export class MeshBed {
     serviceId = 'web',
     { listensAt = '::', ...more }: Partial<LocalEndpoint> & { readonly listensAt?: string } = {},
   ): Promise<Task> {
-    const number = this.tasks.length + 2
+    const number = this.tasks.length + 3
     const device = `skg${id}`
     const mac = `02:42:f2:00:00:${number.toString(16).padStart(2, '0')}`
-    const addresses = [`242.0.0.${number}`, `fd73:6b65:7000:2::${number.toString(16)}`]
-    const [v4, v6] = addresses
+    const gateway = this.#gateway(host)
+    const cidrs = gateway.subnets.map(({ subnet }) => withPrefixOf(subnet, addressIn(subnet, number)))
+    const addresses = cidrs.map(withoutPrefix)
+    const { nextHops, routes } = gatewayRoutes(gateway)
     const lines = [
       `netns add ${id}`,
-      `link add ${device} type veth peer name eth0 address ${mac} netns ${id}`,
-      `link set ${device} up`,
+      `link add ${device} netns sk-gateway up type veth peer name eth0 address ${mac} netns ${id}`,
       `-n ${id} link set lo up`,
       `-n ${id} link set eth0 up`,
-      `-n ${id} addr add ${v4}/32 dev eth0`,
-      `-n ${id} addr add ${v6}/128 dev eth0 nodad`,
-      `-n ${id} route add 242.0.0.1/32 dev eth0`,
-      `-n ${id} route add default via 242.0.0.1 dev eth0`,
-      `-n ${id} route add fd73:6b65:7000:2::1/128 dev eth0`,
-      `-n ${id} route add default via fd73:6b65:7000:2::1 dev eth0`,
+      ...cidrs.map((cidr) => `-n ${id} addr add ${cidr} dev eth0${cidr.includes(':') ? ' nodad' : ''}`),
+      ...routes.map(
+        ({ destination, via }) => `-n ${id} route add ${destination}${via ? ` via ${via}` : ''} dev eth0`,
+      ),
+      ...nextHops.map((via) => `-n ${id} route add default via ${via}`),
     ]
     for (const line of lines) this.run(host, `ip ${line}`)
     const endpoint: LocalEndpoint = {
@@ -129,7 +137,16 @@ export class MeshBed {
     await traffic.call('listen', 80, listensAt)
     const task = { id, host, serviceId, endpoint, traffic }
     this.tasks.push(task)
+    await this.dataPath(host).call('attach', endpoint)
     return task
+  }
+
+  /** Puts a task's container into an internal network, which is then its only overlay network. */
+  async enclose({ host, endpoint }: Task): Promise<void> {
+    await this.dataPath(host).call('openNetwork', innerNetwork)
+    this.run(host, 'ip -n sk-inner link add skoinner type veth peer name unused')
+    const inner = { id: 'enclosed', networkId: innerNetwork.id, device: 'skoinner', addresses: ['10.9.0.2'] }
+    await this.dataPath(host).call('attach', { ...endpoint, ...inner })
   }
 
   /** Starts a container on a bridge with masquerading, as an engine would create it. */
@@ -158,52 +175,24 @@ export class MeshBed {
     return this.traffic(host, 'plain', 'plain')
   }
 
-  holder(host: number): CallProcess<PortHolderCalls> {
-    const holder = this.#holders[host - 1]
-    if (holder === undefined) throw new Error(`there is no host ${host}`)
-    return holder
-  }
-
-  #input(host: number): MeshInput {
-    return {
-      tables: this.#tables(host),
-      networks: new Map([[innerNetwork.id, innerNetwork]]),
-      endpoints: this.tasks
-        .filter((task) => task.host === host)
-        .flatMap(({ id, endpoint }) => [
-          endpoint,
-          ...(this.internal.has(id) ? [{ ...endpoint, id: `${id}.inner`, networkId: innerNetwork.id }] : []),
-        ]),
-      silent: new Set(),
-      underlay: { address: address4(host), mtu: 1500 },
-      ipv6: true,
-      idleTimeouts: true,
-      isDockerGatewayFree: true,
-    }
+  dataPath(host: number): CallProcess<DataPathCalls> {
+    const dataPath = this.#dataPaths[host - 1]
+    if (dataPath === undefined) throw new Error(`there is no host ${host}`)
+    return dataPath
   }
 
   /** Applies the current tables to all hosts. */
   async apply(): Promise<void> {
-    await Promise.all(
-      this.hosts.map(async (host) => {
-        await this.#kernels[host - 1]?.apply(await this.#plan(host))
-      }),
-    )
+    await Promise.all(this.hosts.map((host) => this.dataPath(host).call('setTables', this.#tables(host))))
   }
 
   /** Compares a host's kernel with its plan, repairs it, and returns the differences. */
   async repair(host: number): Promise<readonly string[]> {
-    return (await this.#kernels[host - 1]?.repair(await this.#plan(host))) ?? []
-  }
-
-  async #plan(host: number): Promise<DesiredNamespace> {
-    const input = this.#input(host)
-    const held = await this.holder(host).call('hold', portsOf(input))
-    return planMesh(input, held, await this.holder(host).call('proxy', proxyCandidates(input)))
+    return (await this.dataPath(host).call('reconcile')).map(({ what }) => what)
   }
 
   async stop(): Promise<void> {
-    await Promise.all([...this.#traffic, ...this.#holders].map((child) => child.kill()))
+    await Promise.all([...this.#traffic, ...this.#dataPaths].map((child) => child.kill()))
     await this.#machines.stop()
   }
 
@@ -212,7 +201,7 @@ export class MeshBed {
       id: `node${index}`,
       index,
       addr: address4(index),
-      otherAddrs: [address6(index)],
+      ...(this.#gateway(index).subnets.length > 1 && { ipv6: true }),
     }))
     const endpoints = this.tasks.map(({ id, host, serviceId }, index): DataPathEndpoint => ({
       id,
@@ -265,14 +254,4 @@ const strictReversePath = `table inet firewalld {
 }
 `
 
-const portHolderModule = new URL('../lib/port-holder-process.js', import.meta.url).pathname
-
-function programsAt({ wrap }: Host): Programs {
-  const own = new HostPrograms()
-  return {
-    run: (program, args, input) => {
-      const [command, wrapped] = wrap(program, ...args)
-      return own.run(command, wrapped, input)
-    },
-  }
-}
+const dataPathModule = new URL('../lib/dataplane-process.js', import.meta.url).pathname

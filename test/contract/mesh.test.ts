@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import type { DataPathService, ServiceNetworkOptions } from '../../src/model/data-path.js'
-import { DataPathLab } from '../lib/dataplane-lab.js'
+import { gatewayOf } from '../../src/worker/dataplane/gateway.js'
 import { eventually } from '../lib/eventually.js'
+import { dualStackGateway, gatewaySettings, ipv4Gateway } from '../lib/gateway.js'
 import { needs } from '../lib/needs.js'
 import { address4, address6, MeshBed } from './mesh-bed.js'
 import type { TrafficClient } from '../lib/traffic.js'
@@ -30,25 +31,25 @@ function service(id: string, port: number, options: Partial<ServiceNetworkOption
 const nameIn = (response: string) => response.split(' ')[0] ?? ''
 const clientIn = (response: string) => response.split(' ')[1] ?? ''
 
+let bed: MeshBed
+const clients = new Map<string, TrafficClient>()
+
+const client = (name: string): TrafficClient => {
+  const found = clients.get(name)
+  if (found === undefined) throw new Error(`there is no client ${name}`)
+  return found
+}
+const ask = async (name: string, protocol: 'tcp' | 'udp', address: string, port: number, count = tries) => {
+  const responses: string[] = []
+  for (let at = 0; at < count; at++) {
+    responses.push(await client(name).call(protocol === 'tcp' ? 'request' : 'requestUdp', address, port))
+  }
+  return responses
+}
+
 describe('published ports', { skip: needs('nftables') }, () => {
-  let bed: MeshBed
-  const clients = new Map<string, TrafficClient>()
-
-  const client = (name: string): TrafficClient => {
-    const found = clients.get(name)
-    if (found === undefined) throw new Error(`there is no client ${name}`)
-    return found
-  }
-  const ask = async (name: string, protocol: 'tcp' | 'udp', address: string, port: number, count = tries) => {
-    const responses: string[] = []
-    for (let at = 0; at < count; at++) {
-      responses.push(await client(name).call(protocol === 'tcp' ? 'request' : 'requestUdp', address, port))
-    }
-    return responses
-  }
-
   before(async () => {
-    bed = await MeshBed.create(hostCount)
+    bed = await MeshBed.create(Array(hostCount).fill(dualStackGateway))
     bed.services.set('web', service('web', 8080))
     for (const host of bed.hosts) await bed.startTask(`task${host}`, host)
     clients.set('outside', bed.traffic(bed.outside, 'outside'))
@@ -139,19 +140,16 @@ describe('published ports', { skip: needs('nftables') }, () => {
     await bed.apply()
     assert.deepEqual((await ask('outside', 'tcp', address4(2), 22, 2)).map(nameIn), ['sshd', 'sshd'])
     assert.deepEqual((await ask('outside', 'tcp', address4(3), 22, 2)).map(nameIn), ['gitea', 'gitea'])
-    assert.deepEqual(await bed.holder(2).call('warnings'), [
+    const warnings = async () => (await bed.dataPath(2).call('description')).warnings
+    assert.deepEqual(await warnings(), [
       'Port 22/tcp is not published on this node: another program has it.',
       'Port 22/udp is not published on this node: another program has it.',
     ])
 
-    const claim = { protocol: 'tcp', port: 22, at: [] } as const
-    assert.equal(await bed.holder(2).call('problem', claim), 'another program has it')
-
     await program.kill()
     await bed.apply()
-    assert.equal(await bed.holder(2).call('problem', claim), undefined)
     assert.deepEqual((await ask('outside', 'tcp', address4(2), 22, 2)).map(nameIn), ['gitea', 'gitea'])
-    assert.deepEqual(await bed.holder(2).call('warnings'), [])
+    assert.equal(await warnings(), undefined)
   })
 
   test('labels of a service set its source addresses, balancing and publish addresses', async () => {
@@ -181,9 +179,14 @@ describe('published ports', { skip: needs('nftables') }, () => {
     assert.deepEqual((await ask('node1', 'tcp', '127.0.0.1', 8086, 1)).map(nameIn), ['picky'])
 
     await client('outside').call('keep', address4(1), 8087)
-    for (const host of [1, 2]) {
+    const inGateway = 'ip netns exec sk-gateway '
+    for (const [host, place] of [
+      [1, ''],
+      [1, inGateway],
+      [2, inGateway],
+    ] as const) {
       const seconds = bed
-        .run(host, `conntrack -L -p tcp --state ESTABLISHED --src ${address4(bed.outside)}`)
+        .run(host, `${place}conntrack -L -p tcp --state ESTABLISHED --src ${address4(bed.outside)}`)
         .split('\n')
         .filter((line) => line.includes('dport=8087') || line.includes(' dport=80 '))
         .map((line) => Number(line.split(/ +/)[2]))
@@ -218,85 +221,64 @@ describe('published ports', { skip: needs('nftables') }, () => {
     await bed.apply()
     assert.deepEqual(await send(), Array(3).fill('late'))
     assert.match(bed.run(1, `conntrack -L -p udp --orig-dst ${address4(bed.outside)}`), /dport=8089/)
+
+    bed.services.delete('late')
+    await bed.apply()
+    await client('node1').call('listen', 8089)
+    assert.equal(nameIn(await client('outside').call('requestUdp', address4(1), 8089, 25001)), 'node1')
   })
 
-  describe('a server that listens only for IPv4', () => {
-    const port = 8090
-    const names = async (name: string, protocol: 'tcp' | 'udp', address: string) =>
-      [...new Set((await ask(name, protocol, address, port, 4)).map(nameIn))].sort().join()
-    const proxies = (host: number) =>
-      bed.run(host, 'ps -eo pid,user,comm').match(/\d+(?= nobody +skep-ipv6-proxy$)/gm) ?? []
-
-    before(async () => {
-      bed.services.set('old', service('old', port))
-      for (const host of [1, 2]) await bed.startTask(`old${host}`, host, 'old', { listensAt: '0.0.0.0' })
-      await bed.apply()
+  test('the host’s firewall sees the addresses and ports that it sees under Docker', async () => {
+    const { endpoint } = await bed.startTask('direct', 1, 'none', {
+      hostPorts: [{ protocol: 'tcp', hostPort: 9001, containerPort: 80 }],
     })
-
-    test('gets IPv6 clients through every node', async () => {
-      for (const name of ['outside', 'node1', 'node3', 'bridge', 'task2']) {
-        for (const address of bed.hosts.map(address6)) {
-          for (const protocol of ['tcp', 'udp'] as const) {
-            assert.equal(
-              await names(name, protocol, address),
-              'old1,old2',
-              `${name} to ${address}, ${protocol}`,
-            )
-          }
-        }
-      }
-      assert.deepEqual(
-        bed.hosts.map((host) => proxies(host).length),
-        [1, 1, 0],
-      )
-    })
-
-    test('gets IPv6 clients on a host without a route to the client', async () => {
-      bed.run(2, `ip route add unreachable ${address6(bed.outside)}`)
-      assert.equal(await names('outside', 'tcp', address6(3)), 'old1,old2')
-      bed.run(2, `ip route del unreachable ${address6(bed.outside)}`)
-    })
-
-    test('is protected by DOCKER-USER, and not blocked by INPUT', async () => {
-      bed.run(1, 'ip6tables -A INPUT -p tcp -j DROP')
-      assert.equal(await names('outside', 'tcp', address6(1)), 'old1,old2')
-      bed.run(1, 'ip6tables -D INPUT -p tcp -j DROP')
-      bed.run(1, 'ip6tables -N DOCKER-USER')
-      bed.run(1, 'ip6tables -I FORWARD -j DOCKER-USER')
-      bed.run(
-        1,
-        `ip6tables -A DOCKER-USER -p tcp -m conntrack --ctorigdstport ${port} -j REJECT --reject-with tcp-reset`,
-      )
-      await bed.repair(1)
-      assert.equal(await names('outside', 'tcp', address6(1)), 'ECONNREFUSED')
-      bed.run(1, 'ip6tables -F DOCKER-USER')
-    })
-
-    test('gets a new proxy if the proxy dies, and the proxy exits with the service', async () => {
-      const send = () => client('outside').call('requestUdp', address6(3), port, 25002)
-      const before = await send()
-      const areGone = () => bed.hosts.flatMap(proxies).length === 0
-      for (const host of [1, 2]) bed.run(host, `kill -9 ${proxies(host).join()}`)
-      await eventually('the proxies to die', areGone)
-      await bed.apply()
-      assert.match(before, /^old/)
-      assert.equal(await send(), before)
-      bed.services.delete('old')
-      await bed.apply()
-      await eventually('the proxies to end', areGone)
-    })
+    await client('outside').call('listen', 7001)
+    const allowed = [
+      '-m conntrack --ctstate ESTABLISHED',
+      '-i eth0 -o docker_gwbridge -d 172.18.0.2 -p tcp --dport 8081',
+      `-i eth0 -o docker_gwbridge -d ${endpoint.addresses[0]} -p tcp --dport 80`,
+      '-i docker_gwbridge -o eth0 -s 172.18.0.0/16',
+    ]
+    const rules = [
+      '-N DOCKER-USER',
+      // Skep's rules exist already. They must move behind this one, but stay ahead of the last.
+      '-A FORWARD -j DOCKER-USER',
+      '-A FORWARD -j REJECT',
+      ...allowed.map((match) => `-A DOCKER-USER ${match} -j RETURN`),
+      '-A DOCKER-USER -j REJECT',
+    ]
+    for (const rule of rules) bed.run(1, `iptables ${rule}`)
+    await bed.repair(1)
+    const answers = async (name: string, address: string, port: number) =>
+      (await ask(name, 'tcp', address, port, 1)).map(nameIn).join()
+    assert.deepEqual(
+      [
+        await answers('outside', address4(1), 8081),
+        await answers('outside', address4(1), 9001),
+        await answers('outside', address4(1), 8080),
+        await answers('task1', address4(bed.outside), 7001),
+      ],
+      ['solo', 'direct', 'ECONNREFUSED', 'outside'],
+    )
+    // A connection that entered at another node does not pass this host's firewall.
+    const throughOther = await ask('outside', 'tcp', address4(2), 8080)
+    assert.ok(throughOther.map(nameIn).includes('task1'), throughOther.join())
+    const state = ['ip addr', 'ip route show table all', 'ip -6 route', 'ip rule', 'conntrack -L']
+    for (const command of state) assert.doesNotMatch(bed.run(1, command), /\b24[0-2]\.0\.|fd73:|fwmark/)
+    for (const rule of ['-D FORWARD -j REJECT', '-F DOCKER-USER']) bed.run(1, `iptables ${rule}`)
   })
 
   test('containers reach the host and its published ports at 172.18.0.1, as in Docker', async () => {
     await client('node2').call('listen', 9323)
     for (const protocol of ['tcp', 'udp'] as const) {
-      assert.deepEqual((await ask('task2', protocol, '172.18.0.1', 9323, 1)).map(nameIn), ['node2'])
+      assert.deepEqual(await ask('task2', protocol, '172.18.0.1', 9323, 1), ['node2 172.18.0.4'])
+      assert.deepEqual(await ask('task2', protocol, 'fd18::1', 9323, 1), ['node2 fd18::4'])
       assert.deepEqual((await ask('task2', protocol, '172.18.0.1', 8081, 1)).map(nameIn), ['solo'])
     }
   })
 
   test('a user’s iptables rules for Skep’s interfaces are kept', async () => {
-    bed.run(3, 'iptables -A INPUT -i skg+ -p tcp --dport 9323 -j ACCEPT')
+    bed.run(3, 'iptables -A FORWARD -i docker_gwbridge -j ACCEPT')
     assert.deepEqual(await bed.repair(3), [])
   })
 
@@ -309,7 +291,8 @@ describe('published ports', { skip: needs('nftables') }, () => {
     assert.equal(neighbour.length, 2)
     // The mesh addresses of tasks cannot be used to bypass published ports either.
     const onTheWay = '241.0.0.100'
-    bed.run(bed.outside, `ip route add 240.0.0.0/4 via ${address4(2)}`)
+    for (const subnet of ['240.0.0.0/4', '172.18.0.0/16'])
+      bed.run(bed.outside, `ip route add ${subnet} via ${address4(2)}`)
     const responses = await Promise.all([
       ...[...neighbour, onTheWay].map((address) => ask('task2', 'tcp', address, 80, 1)),
       ...[neighbour[0] ?? '', onTheWay].map((address) => ask('outside', 'tcp', address, 80, 1)),
@@ -319,20 +302,19 @@ describe('published ports', { skip: needs('nftables') }, () => {
 
   test('a container of an internal network reaches neither the host nor the outside', async () => {
     bed.services.set('inner', service('inner', 8088))
-    const { traffic } = await bed.startTask('inner', 2, 'inner')
-    clients.set('inner', traffic)
-    bed.internal.add('inner')
+    const task = await bed.startTask('inner', 2, 'inner')
+    clients.set('inner', task.traffic)
+    await bed.enclose(task)
     await bed.apply()
     await bed.traffic(2, 'dns').call('listen', 53)
     for (const protocol of ['tcp', 'udp'] as const) {
       const responses = await Promise.all([
-        ask('inner', protocol, '242.0.0.1', 53, 1),
+        ask('inner', protocol, '172.18.0.1', 53, 1),
         ask('inner', protocol, address4(bed.outside), 7000, 1),
         ask('inner', protocol, address6(2), 8080, 1),
       ])
       assert.deepEqual(responses.flat().map(nameIn), ['timeout', 'timeout', 'timeout'])
     }
-    assert.deepEqual(await ask('outside', 'tcp', '242.0.0.1', 53, 1), ['timeout'])
     assert.deepEqual((await ask('outside', 'tcp', address4(1), 8088, 1)).map(nameIn), ['inner'])
   })
 
@@ -341,7 +323,7 @@ describe('published ports', { skip: needs('nftables') }, () => {
       'sysctl -qw net.ipv4.conf.eth0.route_localnet=1',
       'ip route del local 127.0.0.0/8 dev lo table local',
       'ip route del local 127.0.0.1 dev lo table local',
-      'ip route add 127.0.0.1 via 242.0.0.1 dev eth0',
+      'ip route add 127.0.0.1 via 172.18.0.1 dev eth0',
     ]
     for (const line of lines) bed.run(2, `ip netns exec game ${line}`)
     clients.set('game', bed.tasks.find(({ id }) => id === 'game')?.traffic ?? client('game'))
@@ -350,7 +332,8 @@ describe('published ports', { skip: needs('nftables') }, () => {
 
   test('VXLAN packets from unknown hosts are dropped, but those of other programs are not', async () => {
     const received = (device: string) => {
-      const [link] = JSON.parse(bed.run(1, `ip -j -s link show ${device}`)) as [
+      const place = device === 'skmesh' ? '-n sk-gateway ' : ''
+      const [link] = JSON.parse(bed.run(1, `ip ${place}-j -s link show ${device}`)) as [
         { stats64: { rx: { packets: number } } },
       ]
       return link.stats64.rx.packets
@@ -374,22 +357,20 @@ describe('published ports', { skip: needs('nftables') }, () => {
   })
 
   test('published ports refuse clients while their nftables rules are missing', async () => {
-    const holder = bed.holder(1)
-    const before = await holder.call('openFiles')
     bed.run(1, 'nft delete table inet skep')
-    for (const target of ['127.0.0.1', '::1', address4(1), address6(1)]) {
+    for (const target of ['127.0.0.1', address4(1)]) {
       assert.deepEqual(await ask('node1', 'tcp', target, 8080, 1), ['ECONNRESET'], target)
       assert.equal(await client('node1').ask(target, 8080, 'udp', 200), undefined, target)
     }
-    // Each client at ::1 leaves one socket for responses. A forwarding loop would leave thousands.
-    assert.ok((await holder.call('openFiles')) < before + 10)
     await bed.repair(1)
   })
 
   test('rules that other programs delete are restored', async () => {
     bed.run(1, 'nft flush ruleset')
     bed.run(1, 'iptables -P FORWARD DROP')
-    bed.run(1, 'ip rule flush protocol 83')
+    bed.run(1, 'ip -n sk-gateway rule flush protocol 83')
+    bed.run(2, 'ip link del docker_gwbridge')
+    assert.notDeepEqual(await bed.repair(2), [])
     assert.notDeepEqual(await bed.repair(1), [])
     const responses = await ask('outside', 'tcp', address4(1), 8080)
     assert.deepEqual([...new Set(responses.map(nameIn))].sort(), ['task1', 'task2', 'task3'])
@@ -397,35 +378,97 @@ describe('published ports', { skip: needs('nftables') }, () => {
     assert.deepEqual([...new Set(others.map(nameIn))].sort(), ['task1', 'task2', 'task3'])
     assert.deepEqual(await bed.repair(1), [])
   })
+
+  test('two containers of a node cannot publish the same port in host mode', async () => {
+    const hostPorts = [{ protocol: 'udp', hostPort: 9000, containerPort: 80 }] as const
+    await assert.rejects(
+      bed.startTask('second', 2, 'none', { hostPorts }),
+      /port 9000\/udp of the host: another container has it/,
+    )
+  })
 })
 
-test(
-  'two containers of a node cannot publish the same port in host mode',
-  { skip: needs('nftables') },
-  async () => {
-    const lab = await DataPathLab.create(1)
-    try {
-      const [host] = lab.hosts
-      const attach = (name: string, last: number, hostPort: number) => {
-        lab.run(1, `ip link add skg${name} type veth peer name ${name}`)
-        return host?.call('attach', {
-          id: name,
-          networkId: 'gateway',
-          sandbox: name,
-          device: `skg${name}`,
-          mac: '02:42:f2:00:00:02',
-          addresses: [`242.0.0.${last}`],
-          hostPorts: [{ protocol: 'tcp', hostPort, containerPort: 80 }],
-        })
-      }
-      await attach('one', 2, 8080)
-      await attach('two', 3, 8081)
-      await assert.rejects(
-        async () => attach('three', 4, 8080),
-        /port 8080\/tcp of the host: another container has it/,
-      )
-    } finally {
-      await lab.stop()
+describe('published ports of hosts whose gateway networks differ', { skip: needs('nftables') }, () => {
+  const narrow = gatewayOf(
+    gatewaySettings(['192.168.77.0/24'], {
+      'com.docker.network.bridge.name': 'gw-own',
+      'com.docker.network.driver.mtu': '1300',
+      'com.docker.network.host_ipv4': '10.201.0.22',
+    }),
+  )
+  const port = 443
+  const seen = async (name: string, protocol: 'tcp' | 'udp', address: string, at = port) =>
+    [...new Set(await ask(name, protocol, address, at, 4))].sort().join()
+  const proxies = (host: number) =>
+    bed.run(host, 'ps -eo pid,uid,comm').match(/\d+(?= +[1-9]\d* +skep-ipv6-proxy$)/gm) ?? []
+
+  before(async () => {
+    bed = await MeshBed.create([ipv4Gateway, narrow, dualStackGateway])
+    bed.services.set('old', service('old', port))
+    for (const host of [1, 2]) {
+      const { id, traffic } = await bed.startTask(`old${host}`, host, 'old', { listensAt: '0.0.0.0' })
+      clients.set(id, traffic)
     }
-  },
-)
+    clients.set('outside', bed.traffic(bed.outside, 'outside'))
+    await bed.apply()
+  })
+  after(() => bed.stop())
+
+  test('containers leave through the user’s interface, with its subnet, MTU and source address', async () => {
+    assert.match(bed.run(2, 'ip addr show gw-own'), /mtu 1300 .*inet 192\.168\.77\.1\/24 /s)
+    bed.run(2, 'ip addr add 10.201.0.22/24 dev eth0')
+    await client('outside').call('listen', 7000)
+    assert.equal(await seen('old2', 'tcp', address4(bed.outside), 7000), 'outside 10.201.0.22')
+  })
+
+  test('a host without IPv6 in its gateway network does not become an IPv6 router', () => {
+    const forwarding = (host: number) => bed.run(host, 'sysctl -n net.ipv6.conf.all.forwarding').trim()
+    assert.deepEqual(bed.hosts.map(forwarding), ['0', '0', '1'])
+  })
+
+  test('IPv6 clients reach containers without IPv6 through the proxy of every node', async () => {
+    for (const [at, source] of ['172.18.0.1', '192.168.77.1', '172.18.0.1'].entries())
+      for (const protocol of ['tcp', 'udp'] as const)
+        assert.equal(await seen('outside', protocol, address6(at + 1)), `old1 ${source},old2 ${source}`)
+  })
+
+  test('the proxy answers over UDP from the address that its client used', async () => {
+    bed.run(1, 'ip addr add fd77::11/64 dev eth0 nodad')
+    await bed.repair(1)
+    for (const address of [address6(1), 'fd77::11'])
+      assert.match(await seen('outside', 'udp', address), /^old1/)
+  })
+
+  test('the proxy’s clients pass INPUT with the published port, like those of docker-proxy', async () => {
+    bed.run(1, `ip6tables -A INPUT -p tcp --dport ${port} -j REJECT --reject-with tcp-reset`)
+    assert.equal(await seen('outside', 'tcp', address6(1)), 'ECONNREFUSED')
+    bed.run(1, 'ip6tables -F INPUT')
+  })
+
+  test('the proxy has no privilege but to listen on low ports', () => {
+    const status = bed.run(1, `cat /proc/${proxies(1).join()}/status`)
+    assert.match(status, /^CapPrm:\t0+400\nCapEff:\t0+400$/m)
+  })
+
+  test('the proxy keeps to the interfaces of skep.publish-addr', async () => {
+    for (const line of [
+      'link add vpn0 up type bridge',
+      'link add vpn1 up master vpn0 type veth peer name vpn2',
+      'link set vpn2 up',
+      'addr add fd99::1/64 dev vpn0 nodad',
+    ])
+      bed.run(1, `ip ${line}`)
+    bed.run(bed.outside, `ip route add fd99::1 via ${address6(1)}`)
+    bed.services.set('vpn', service('vpn', 8443, { publishAddr: ['vpn0'] }))
+    await bed.startTask('vpn', 1, 'vpn')
+    await bed.apply()
+    assert.match((await bed.traffic(1, 'node1').ask('fd99::1', 8443, 'tcp', 5000)) ?? '', /^vpn /)
+    assert.equal(await client('outside').ask('fd99::1', 8443, 'tcp', 300), undefined)
+  })
+
+  test('the proxy exits with the last published port', async () => {
+    bed.services.clear()
+    await bed.apply()
+    await eventually('the proxies to end', () => bed.hosts.flatMap(proxies).length === 0)
+  })
+})

@@ -27,15 +27,14 @@ function openSockets(): readonly number[] {
 
 test('a port moves to other addresses while a starting program still has its socket', { skip }, async () => {
   const env = new SimulatedEnv()
-  const holder = new PortHolder({ env })
+  const holder = new PortHolder({ env, proxy: { update: async () => [] } })
+  const claim = { protocol: 'tcp', port: 8080, isHostMode: false, to: { host: '', port: 0 } } as const
   const others = openSockets()
-  await holder.hold([{ protocol: 'tcp', port: 8080, at: [] }])
+  await holder.hold([{ ...claim, at: [] }])
   const sockets = openSockets().filter((fd) => !others.includes(fd))
   const program = spawn('sleep', ['600'], { stdio: ['ignore', 'ignore', 'ignore', ...sockets] })
   let isDone = false
-  const held = holder
-    .hold([{ protocol: 'tcp', port: 8080, at: ['127.0.0.1'] }])
-    .finally(() => (isDone = true))
+  const held = holder.hold([{ ...claim, at: ['127.0.0.1'] }]).finally(() => (isDone = true))
   await eventually('the first attempt', () => isDone || env.nextDueMs() !== undefined)
   program.kill()
   await once(program, 'exit')

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { dualStackGateway } from '../lib/gateway.js'
 import { needs } from '../lib/needs.js'
 import { service } from '../lib/network-tables.js'
 import { address4, MeshBed } from './mesh-bed.js'
@@ -13,7 +14,7 @@ const server = `${open} bind(S, pack_sockaddr_in(80, INADDR_ANY)) and listen(S, 
 const client = `${open} alarm 30; connect(S, pack_sockaddr_in(8080, inet_aton shift)) or die $!; sysread S, $_, 99; print`
 
 test('every node serves a published SCTP port', { skip: needs('nftables', 'sctp') }, async (t) => {
-  const bed = await MeshBed.create(2)
+  const bed = await MeshBed.create([dualStackGateway, dualStackGateway])
   t.after(() => bed.stop())
   const ports = [{ Protocol: 'sctp', TargetPort: 80, PublishedPort: 8080 }]
   bed.services.set('web', service('web', [], { ports }))

@@ -10,7 +10,7 @@ import { text } from 'node:stream/consumers'
 import { test, type TestContext } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { encode } from 'dns-packet'
-import { gatewayAddress6, resolverAddress } from '../../src/worker/dataplane/addresses.js'
+import { resolverAddress } from '../../src/worker/dataplane/addresses.js'
 import { pluginSocketPath } from '../../src/worker/dataplane/attach/index.js'
 import { driverOptions } from '../../src/worker/dataplane/attach/network-records.js'
 import { diffDns } from '../../src/worker/dataplane/dns/change.js'
@@ -137,20 +137,21 @@ test('the sockets of published ports withstand any input', { skip }, async (t) =
 
   const holder = new CallProcess<PortHolderCalls>(here, helper('port-holder-process'))
   t.after(() => endProcess(holder.pid, 'SIGKILL'))
-  const claim = { port: 8080, at: [], container: { host: '127.0.0.1', port: 7 } }
+  const claim = { port: 8080, at: [], isHostMode: true, to: { host: '127.0.0.1', port: 7 } }
   await holder.call('hold', [
     { ...claim, protocol: 'tcp' },
     { ...claim, protocol: 'udp' },
   ])
-  const forwarded = forwarding('::1', 8080, 8080)
-  const refused = streamAttacks(dial({ host: '127.0.0.1', port: 8080 }), anyStream, 0)
+  const reserved = { host: '127.0.0.1', port: 8080 }
   await fuzz(t, 'published port', {
-    ...forwarded,
     gauges: [await gaugeOf(holder.pid)],
-    attacks: allOf(forwarded.attacks, refused),
+    attacks: allOf(
+      streamAttacks(dial(reserved), anyStream, 0),
+      datagramAttacks(reserved.host, reserved.port, anyBytes),
+    ),
+    serves: () => assert.rejects(text(connect(reserved)), { code: 'ECONNRESET' }),
   })
 
-  ip(`address add ${gatewayAddress6}/128 dev lo nodad`)
   const proxy = new DaemonProcess('proxy', 'env', [
     '-C',
     folder,
@@ -161,36 +162,35 @@ test('the sockets of published ports withstand any input', { skip }, async (t) =
   t.after(() => proxy.signal('SIGKILL'))
   await eventually('the proxy to listen', () => proxy.log().includes('ready'))
   const control = { path: join(folder, 'control') }
-  const targets = 'tcp/127.0.0.1/7 udp/127.0.0.1/7'
-  const setTargets = async (list: string) =>
-    (await text(connect(control).end(`${list}\n`))).split(' ').map(Number)
-  const [tcpPort = 0, udpPort = 0] = await setTargets(targets)
+  const targets = 'tcp/::/8080/127.0.0.1/7\nudp/::1/8080/127.0.0.1/7'
+  const setTargets = (list: string) => text(connect(control).end(`${list}\nend\n`))
+  await setTargets(targets)
   const inProxy = { gauges: [await gaugeOf(proxy.pid)], log: () => proxy.log() }
-  await fuzz(t, 'IPv6 proxy', { ...inProxy, ...forwarding(gatewayAddress6, tcpPort, udpPort) })
+  await fuzz(t, 'IPv6 proxy', { ...inProxy, ...forwarding('::1', 8080, 8080) })
 
-  const oddTargets = ['tcp/127.0.0.1/99999', 'udp/127.0.0.1/0', 'tcp//', 'udp/a/b', '/', 'sctp/::/7']
+  const oddTargets = [
+    'tcp/::/1/127.0.0.1/99999',
+    'udp/::/1/127.0.0.1/0',
+    'tcp//',
+    'udp/a/b',
+    '/',
+    'tcp/::/0/::/7',
+  ]
   const useTarget: Attack = {
-    name: 'clients of invalid targets',
-    run: async (victim) => {
-      for (const target of oddTargets) {
-        const [port = NaN] = await setTargets(target)
-        if (Number.isNaN(port)) continue
-        const [tcp, udp] = [connect(port, gatewayAddress6).on('error', () => undefined), createSocket('udp6')]
-        udp.send('x', port, gatewayAddress6, () => udp.close())
-        await victim.settle()
-        tcp.destroy()
-      }
+    name: 'invalid targets',
+    run: async () => {
+      for (const target of oddTargets) assert.match(await setTargets(target), /^invalid socket/)
     },
   }
   const requests = streamAttacks(dial(control), {
-    grammar: (random) => Buffer.from(`${targets} ${pick(random, oddTargets)}\n`),
-    endless: { targets: ['', 'tcp/127.0.0.1/7 '] },
-    costly: { 'many targets': `${Array.from({ length: 50_000 }, (_, n) => `x/${n}`).join(' ')}\n` },
+    grammar: (random) => Buffer.from(`${targets}\n${pick(random, oddTargets)}\nend\n`),
+    endless: { targets: ['', 'tcp/::/8080/127.0.0.1/7\n'] },
+    costly: { 'many targets': `${Array.from({ length: 50_000 }, (_, n) => `x/${n}\n`).join('')}end\n` },
   })
   await fuzz(t, 'control socket of the IPv6 proxy', {
     ...inProxy,
     attacks: { ...requests, fixed: [useTarget, ...requests.fixed] },
-    serves: async () => assert.equal((await setTargets(targets)).filter((port) => port > 0).length, 2),
+    serves: async () => assert.equal(await setTargets(targets), '\n\n'),
   })
 })
 

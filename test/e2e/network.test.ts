@@ -1,11 +1,6 @@
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
-import {
-  gatewayAddress,
-  gatewayAddress6,
-  nodeAddress,
-  nodeAddress6,
-} from '../../src/worker/dataplane/addresses.js'
+import { nodeAddress } from '../../src/worker/dataplane/addresses.js'
 import { eventually } from '../lib/eventually.js'
 import type { Host } from '../lib/host.js'
 import { needs } from '../lib/needs.js'
@@ -16,6 +11,8 @@ import { NetworkBed } from './network-bed.js'
 /** The addresses of the client outside the swarm. */
 const outside4 = '10.201.0.254'
 const outside6 = 'fd77::fe'
+/** The address of each host in its `docker_gwbridge`. Servers see it in place of local clients and IPv6 clients. */
+const gateway = '172.18.0.1'
 
 interface Client {
   readonly name: string
@@ -56,14 +53,9 @@ suite(
       return [{ name: 'a client outside', ask: bed.outside }, ...(await Promise.all(onHosts)).flat()]
     }
 
-    /** Returns the source addresses that a server may see when `client` connects through the node `entry`. */
-    const sources = ({ host }: Client, entry: Host): readonly string[] => {
-      if (host === undefined) return [outside4, outside6]
-      const through = [nodeAddress(entry.number), nodeAddress6(entry.number)]
-      return host === entry
-        ? [...through, gatewayAddress, gatewayAddress6]
-        : [...through, host.address, host.address6]
-    }
+    /** Returns the source address that a server sees when `client` connects to `address` of the node `entry`. */
+    const sourceOf = ({ host }: Client, entry: Host, address: string): string =>
+      host === entry || address.includes(':') ? gateway : (host?.address ?? outside4)
 
     test('every client reaches every task through every node', async () => {
       const clients = await allClients()
@@ -73,13 +65,14 @@ suite(
       const enterAt = async (entry: Host) => {
         for (const client of clients) {
           const local = client.ask === entry ? ['127.0.0.1', '::1'] : []
-          for (const address of [entry.address, entry.address6, ...local]) {
+          const ipv6 = client.name.startsWith('a task') ? [] : [entry.address6]
+          for (const address of [entry.address, ...ipv6, ...local]) {
             for (const protocol of ['tcp', 'udp'] as const) {
               const asked = bed.hosts.all.map(() => client.ask.ask(address, 8080, protocol, 5000))
               const responses = (await Promise.all(asked)).map((response) => response ?? 'nothing').sort()
               const isRight = responses.every((response, at) => {
-                const [task, source = ''] = response.split(' ')
-                return task === `node-${at + 1}` && sources(client, entry).includes(source)
+                const [task, source] = response.split(' ')
+                return task === `node-${at + 1}` && source === sourceOf(client, entry, address)
               })
               if (!isRight)
                 wrong.push(`${client.name} to ${address} over ${protocol}: ${responses.join(', ')}`)
@@ -199,7 +192,7 @@ suite(
         const responses = await Promise.all([
           client.ask(outside4, port, 'tcp', timeoutMs),
           client.ask(member.address, 8080, 'tcp', timeoutMs),
-          client.ask(bed.hosts.host(1).address6, 8080, 'tcp', timeoutMs),
+          client.ask(bed.hosts.host(1).address, 8080, 'tcp', timeoutMs),
         ])
         const isReached = responses.map((response) => response !== undefined)
         assert.deepEqual(new Set(isReached), new Set([network === 'other']), responses.join())
@@ -216,7 +209,7 @@ suite(
           const responses = new Set(await bed.outside.call('requests', all.length, address6, 8099))
           assert.deepEqual(
             [...responses].map((line) => line.split(' ')[1]),
-            all.map(() => '242.0.0.1'),
+            all.map(() => gateway),
           )
         }
       } finally {
@@ -259,10 +252,10 @@ suite(
       await create(`${on} some --name some --label skep.publish-addr=127.0.0.1,fd77::/64 -p 8093:80`)
       const no = 'refused'
       const desired = {
-        8090: [no, no, `host ${outside4}`, `host ${outside6}`, no, no],
-        8091: [no, no, `local ${outside4}`, `local ${outside6}`, no, no],
-        8092: numbers.flatMap((number) => [`snat ${nodeAddress(number)}`, `snat ${nodeAddress6(number)}`]),
-        8093: numbers.flatMap(() => [no, `some ${outside6}`]),
+        8090: [no, no, `host ${outside4}`, `host ${gateway}`, no, no],
+        8091: [no, no, `local ${outside4}`, `local ${gateway}`, no, no],
+        8092: numbers.flatMap((number) => [`snat ${nodeAddress(number)}`, `snat ${nodeAddress(number)}`]),
+        8093: numbers.flatMap(() => [no, `some ${gateway}`]),
       }
       for (const [port, responses] of Object.entries(desired)) {
         await eventually(`the right responses at port ${port}`, async () => {
@@ -277,7 +270,10 @@ suite(
       await two.serve(22)
       await create('--name ssh --hostname ssh --constraint node.hostname==node-2 -p 22:80')
       await eventually('the other nodes to publish the port', async () => {
-        const seen = (name: string) => [`${name} ${outside4}`, `${name} ${outside6}`]
+        const seen = (name: string) => [
+          `${name} ${outside4}`,
+          `${name} ${name === 'ssh' ? gateway : outside6}`,
+        ]
         assert.deepEqual(await seenOutside(22), [...seen('ssh'), ...seen('host-2'), ...seen('ssh')])
         return true
       })

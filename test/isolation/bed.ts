@@ -101,6 +101,9 @@ export class IsolationBed {
     const lines = ['link add vpn0 up type bridge', ...vpn.map((address) => `addr add ${address} dev vpn0`)]
     this.hosts.host(1).run('ip -batch -', lines.join('\n'))
     await this.hosts.startEngines()
+    // Without IPv6 in this network, tasks could not send half of the probes.
+    const gateway = 'network create --ipv6 --subnet 172.18.0.0/16 --subnet fd18::/64 docker_gwbridge'
+    if (this.#isSkep) await Promise.all(sites.map(({ docker }) => docker.ok(gateway)))
     const engines = sites.map(({ socketPath }) => `unix://${socketPath}`)
     if (this.#isSkep) this.#cluster = await TestCluster.start(sites.length, [], { sites, engines })
     const addressOf = (host: Host) =>
@@ -205,13 +208,13 @@ export class IsolationBed {
       return (await Promise.all(found)).flat()
     }
     const nodes = [first, second].flatMap(({ address, address6 }) => [address, address6])
-    const gateways = this.#isSkep ? ['242.0.0.1', 'fd73:6b65:7000:2::1'] : ['172.18.0.1']
+    const gateways = this.#isSkep ? ['172.18.0.1', 'fd18::1'] : ['172.18.0.1']
     const overlayTargets = new Map([
       ['task in an overlay network', await each(plain, inOverlay)],
       ['task in an encrypted network', await each(secret, inOverlay)],
       ['task in an internal network', await each(closed, inOverlay)],
     ])
-    const gatewayTargets = await each([plain[0], secret[0]], /^(242|172\.18)\.|^fd73:/)
+    const gatewayTargets = await each([plain[0], secret[0]], /^172\.18\.|^fd18:/)
     const targets = new Map([
       ...overlayTargets,
       ['VXLAN frame for an overlay network', await this.#injections('plain', plain)],
@@ -225,6 +228,8 @@ export class IsolationBed {
       ['the LAN', at([outside], [lan.address, lan.address6])],
     ])
     if (this.#isSkep) {
+      const peerGateway = Place.inGateway(second)
+      await peerGateway.listen()
       const inMesh = await this.#meshAddresses()
       const nodeAddresses = [second.address, second.address6]
       const vxlanId = await this.#vxlanId('ingress')
@@ -239,10 +244,10 @@ export class IsolationBed {
       targets.set('port published in the routing mesh', at(plain, nodes, ports.mesh))
       targets.set('port published at another interface', at(secret, vpn, ports.vpn))
       targets.set('unpublished port at a mesh address', [...at(plain, inMesh), ...viaMesh])
-      targets.set(
-        'another node through the mesh or tunnel',
-        at([peer], [nodeAddress(2), nodeAddress6(2), tunnelAddress(2)]),
-      )
+      targets.set('another node through the mesh or tunnel', [
+        ...at([peerGateway], [nodeAddress(2), nodeAddress6(2)]),
+        ...at([peer], [tunnelAddress(2)]),
+      ])
     }
     const senders = new Map([
       ['member', await this.#task('member')],

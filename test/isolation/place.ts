@@ -36,6 +36,10 @@ export class Place {
     return new Place(machine.wrap)
   }
 
+  static inGateway(host: Host): Place {
+    return new Place((...line) => host.wrap('nsenter', '--net=/run/netns/sk-gateway', ...line))
+  }
+
   static async inContainer(host: Host, container: string): Promise<Place> {
     const { State } = JSON.parse((await host.request('GET', `/containers/${container}/json`)).text) as {
       State: { Pid: number }

@@ -97,19 +97,30 @@ export function describeIsolation(title: string, options: Omit<BedOptions, 'orch
       )
     })
 
-    test('a container cannot become the IPv6 router of its host', async () => {
+    test('a container cannot become the IPv6 router of the others', async () => {
       const host = bed.hosts.host(1)
-      const isRouter = () => host.run('ip -6 route show proto ra').includes(' dev skg')
+      const inGateway = ['ip', 'netns', 'exec', 'sk-gateway'] as const
+      const isRouter = () => host.run(`${inGateway.join(' ')} ip -6 route show proto ra`).includes(' dev skg')
       const advertise = () => scene.senders.get('overlay')?.advertiseRouter()
       await advertise()
       assert.equal(isRouter(), false)
-      // Control case: with `accept_ra` enabled, the attack works. skepd is paused so that it cannot repair the setting.
+      // Control case: with `accept_ra` and without the rule, the attack works. skepd is paused so that it repairs nothing.
       bed.daemons[0]?.signal('SIGSTOP')
-      await host.exec('sh', '-c', 'echo 2 | tee /proc/sys/net/ipv6/conf/skg*/accept_ra')
+      const open =
+        'echo 2 | tee /proc/sys/net/ipv6/conf/skg*/accept_ra; nft flush chain inet skep sk_guard-in'
+      await host.exec(...inGateway, 'sh', '-c', open)
       await advertise()
       assert.equal(isRouter(), true)
-      host.run('ip -6 route flush proto ra')
+      await host.exec(
+        ...inGateway,
+        'sh',
+        '-c',
+        'echo 0 | tee /proc/sys/net/ipv6/conf/skg*/accept_ra; ip -6 route flush proto ra',
+      )
       bed.daemons[0]?.signal('SIGCONT')
+      await eventually('the repair', () =>
+        host.run(`${inGateway.join(' ')} nft list chain inet skep sk_guard-in`).includes('drop'),
+      )
     })
 
     test('the isolation holds while the manager is locked and the other daemons are stopped', async () => {
@@ -182,6 +193,6 @@ export function describeIsolation(title: string, options: Omit<BedOptions, 'orch
 /** Empties the chains that only refuse packets, on the host and in its overlay networks. */
 async function removeGuards(host: Host): Promise<void> {
   const flush = `nft list table inet skep | sed -n 's/.*\\(chain\\) \\(sk_guard-.*\\) {/flush \\1 inet skep \\2/p' | nft -f -`
-  const script = `sh -c "$0"; for name in /run/netns/sk-????????????; do nsenter --net="$name" sh -c "$0"; done`
+  const script = `sh -c "$0"; for name in /run/netns/sk-???????????? /run/netns/sk-gateway; do nsenter --net="$name" sh -c "$0"; done`
   await host.exec('sh', '-ec', script, flush)
 }

@@ -1,4 +1,5 @@
 import type { DataPath } from '../../src/worker/dataplane/interface.js'
+import type { GatewaySettings } from '../../src/worker/dataplane/gateway.js'
 import type { LocalEndpoint } from '../../src/worker/dataplane/local-endpoint.js'
 import { openDataPath } from '../../src/worker/dataplane/open.js'
 import type { Env } from '../../src/env/env.js'
@@ -42,6 +43,7 @@ const calls = {
   setTables: (tables: NetworkTables) => dataplane().setTables(tables),
   setSilentPeers: (ids: ReadonlySet<string>) => dataplane().setSilentPeers(ids),
   openNetwork: (network: DataPathNetwork) => dataplane().openNetwork(network),
+  openGateway: (settings: GatewaySettings) => dataplane().openGateway(settings),
   closeNetwork: (id: string) => dataplane().closeNetwork(id),
   attach: (endpoint: LocalEndpoint) => dataplane().attach(endpoint),
   detach: (id: string) => dataplane().detach(id),

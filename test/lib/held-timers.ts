@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Env } from '../../src/env/env.js'
 import type { Logger } from '../../src/env/log.js'
 import { systemEnv } from '../../src/env/system.js'
+import { proxyTitle } from '../../src/worker/dataplane/ports/sockets.js'
 
 /** `quiet` ignores longer timers, because those repeat forever. */
 const settleMs = 200
@@ -70,7 +71,9 @@ export class HeldTimers {
 function workInProgress(): number {
   const parents = readdirSync('/proc/self/task').filter((thread) => {
     try {
-      return readFileSync(`/proc/self/task/${thread}/children`, 'utf8') !== ''
+      const children = readFileSync(`/proc/self/task/${thread}/children`, 'utf8').match(/\d+/g) ?? []
+      // The IPv6 proxy runs for as long as a port is published.
+      return children.some((pid) => readFileSync(`/proc/${pid}/comm`, 'utf8').trim() !== proxyTitle)
     } catch (error) {
       if (/^(ENOENT|ESRCH)$/.test((error as NodeJS.ErrnoException).code ?? '')) return false
       throw error

@@ -1,4 +1,5 @@
 import type { LocalEndpoint } from '../../src/worker/dataplane/local-endpoint.js'
+import { gatewayOf, type Gateway, type GatewaySettings } from '../../src/worker/dataplane/gateway.js'
 import type { DataPath } from '../../src/worker/dataplane/interface.js'
 import type { DataPathNetwork } from '../../src/model/data-path.js'
 
@@ -9,7 +10,19 @@ export class MemoryDataPath implements DataPath {
   readonly repaired = 0
   readonly open = new Map<string, DataPathNetwork>()
   readonly attached = new Map<string, LocalEndpoint>()
+  gateway: Gateway | undefined
 
+  async setGateway(settings: GatewaySettings): Promise<void> {
+    await this.openGateway(settings)
+  }
+  async openGateway(settings: GatewaySettings): Promise<Gateway> {
+    return (this.gateway = gatewayOf(settings))
+  }
+  async closeGateway(): Promise<GatewaySettings | undefined> {
+    const { gateway } = this
+    this.gateway = undefined
+    return gateway?.settings
+  }
   mtu(): number {
     return 1450
   }
@@ -38,7 +51,6 @@ export class MemoryDataPath implements DataPath {
   async announce(): Promise<void> {}
   withdraw(): void {}
   async setTables(): Promise<void> {}
-  async noteListening(): Promise<void> {}
   async setSilentPeers(): Promise<void> {}
   async reconcile(): Promise<readonly never[]> {
     return []

@@ -14,7 +14,13 @@ const rowsByCall: Readonly<Record<string, readonly (readonly string[])[]>> = {
   'src/worker/dataplane/attach/plugin.ts': [['network plugin']],
   'src/worker/dataplane/dns/monitor/sockets.ts': [['DNS server'], ['DNS server']],
   'src/worker/dataplane/ports/ipv6-proxy-main.ts': [['control socket of the IPv6 proxy']],
-  'src/worker/dataplane/ports/sockets.ts': Array.from({ length: 3 }, () => ['published port', 'IPv6 proxy']),
+  'src/worker/dataplane/ports/sockets.ts': [
+    ['published port'],
+    ['published port'],
+    ['IPv6 proxy'],
+    ['IPv6 proxy'],
+    ['IPv6 proxy'],
+  ],
   'src/worker/executor/socket-mounts/relay-main.ts': [['socket mount', 'discovery socket']],
   'src/node/cluster-port/cluster-server.ts': [
     ['cluster port', 'port of a witness', 'migration port'],

@@ -6,7 +6,6 @@ import { errorText } from '../../model/errors.js'
 import {
   maxDataPathTextLength,
   maxDataPathWarnings,
-  maxOtherAddrs,
   type NetworkChange,
   type NetworkTablesMessage,
 } from '../../wire/index.js'
@@ -229,11 +228,10 @@ function changedRows<T extends { readonly id: string }>(
 
 /** Truncates the texts and lists in this node's data path description to the sizes that managers accept. */
 export function boundedDescription(description: DataPathDescription): DataPathDescription {
-  const { problem, warnings, faults, otherAddrs } = description
+  const { problem, warnings, faults } = description
   return {
     ...description,
     ...(problem !== undefined && { problem: problem.slice(0, maxDataPathTextLength) }),
-    ...(otherAddrs !== undefined && { otherAddrs: otherAddrs.slice(0, maxOtherAddrs) }),
     ...(faults !== undefined && {
       faults: faults
         .slice(0, maxDataPathWarnings)

@@ -1,25 +1,19 @@
-import { formatIp } from '../../model/ip.js'
+import { formatIp, formatIpSubnet, parseIpSubnet, sizeOf } from '../../model/ip.js'
 import { reservedPrefix6 as prefix6 } from '../../model/reserved-ranges.js'
 
 /**
- * The internal addresses that Skep uses for traffic between nodes, and between a host and its containers. The IPv4
+ * The internal addresses that Skep uses for traffic between nodes. The IPv4
  * ranges are in 240.0.0.0/4, which Linux routes normally but user networks cannot use. The IPv6 ranges share one unique
  * local (ULA) prefix.
  */
-
-/** The subnet of the gateway endpoints, the interfaces that link containers to their host. Same on every node. */
-export const gatewaySubnet = '242.0.0.0/16'
-export const gatewayAddress = '242.0.0.1'
-export const gatewaySubnet6 = `${prefix6}:2::/64`
-export const gatewayAddress6 = `${prefix6}:2::1`
 
 export const loopbackSubnet = '127.0.0.0/8'
 
 /** The address of the DNS server inside every container, as in Docker. */
 export const resolverAddress = '127.0.0.11'
 
-/** The usual gateway of Docker's `docker_gwbridge`. Many monitoring stacks hard-code this gateway IP. */
-export const dockerGateway = '172.18.0.1'
+/** Linux switches IPv6 off on a device with a smaller MTU. */
+export const minIpv6Mtu = 1280
 
 /** Returns the IPv4 address at `offset` in a /8 block. For example, `addressIn(240, 5)` is `240.0.0.5`. */
 const addressIn = (first: number, offset: number): string =>
@@ -43,7 +37,7 @@ export const taskAddress = (offset: number): string => addressIn(241, offset)
 export const taskAddress6 = (offset: number): string =>
   `${prefix6}:1::${Math.floor(offset / 65536).toString(16)}:${(offset % 65536).toString(16)}`
 /** The subnet that contains every `taskAddress`, the internal addresses of tasks with published ports. */
-export const taskSubnet = '241.0.0.0/8'
+const taskSubnet = '241.0.0.0/8'
 
 /** The TCP port that peers probe. Each node refuses connections to it, which proves that it is reachable. */
 export const probePort = 9
@@ -54,9 +48,9 @@ export const tunnelSubnet = '243.0.0.0/16'
 /** A node's address inside the WireGuard tunnel that carries encrypted networks. */
 export const tunnelAddress = (index: number): string => addressIn(243, index)
 
-/** All address ranges that Skep reserves. They must appear only on Skep's own interfaces. */
-export const ownSubnets = [nodeSubnet, taskSubnet, gatewaySubnet, tunnelSubnet]
-export const ownSubnets6 = [`${prefix6}::/48`]
+/** The address ranges of the routing mesh. They exist only in the gateway namespace. */
+export const meshSubnets = [nodeSubnet, taskSubnet]
+export const meshSubnets6 = [`${prefix6}::/48`]
 
 /** The MAC address of a node's VXLAN devices. */
 export const nodeMac = (index: number): string =>
@@ -71,3 +65,11 @@ export const hostPrefix = (address: string): string => `${address}/${isIpv6(addr
 
 /** Whether the address is the wildcard that matches every address of its family. */
 export const isWildcard = (address: string): boolean => address === '0.0.0.0' || address === '::'
+
+/** Returns the two halves of a subnet. Routes to them override the kernel's own route to the whole subnet. */
+export function halvesOf(text: string): readonly string[] {
+  const subnet = parseIpSubnet(text)
+  if (subnet === undefined) return []
+  const lower = { ...subnet, prefixLength: subnet.prefixLength + 1 }
+  return [lower, { ...lower, base: lower.base + sizeOf(lower) }].map(formatIpSubnet)
+}

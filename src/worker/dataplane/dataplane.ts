@@ -1,31 +1,37 @@
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
+import { replaceFile } from '../../env/io.js'
+import { systemFiles } from '../../env/system-files.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import type { DataPathDescription, DataPathNetwork, NetworkTables } from '../../model/data-path.js'
 import { errorText, SwarmError } from '../../model/errors.js'
 import { forgetUnaccepted } from './apply/connections.js'
-import { findHostAddresses, isIpv6Enabled, type HostAddresses } from './apply/host-addresses.js'
-import { firewallWarning, foreignFirewalls, type HostFacts } from './apply/probe.js'
+import { Firewalld } from './apply/firewalld.js'
+import { findUnderlay, isIpv6Enabled } from './apply/host-addresses.js'
+import type { HostFacts } from './apply/probe.js'
 import { firstError, type Programs } from './apply/programs.js'
 import { BootFile } from './boot-file.js'
+import { Coalescer } from './coalescer.js'
 import { awaitTable } from './dns/await-table.js'
 import type { DnsSupervisor } from './dns/supervisor.js'
+import { deviceOf, slots } from './encryption/slots.js'
 import type { Tunnel } from './encryption/tunnel.js'
+import { gatewayNetworkName, gatewayOf, type Gateway, type GatewaySettings } from './gateway.js'
 import { namespaceOf, type DataPath, type Drift } from './interface.js'
 import { gatewayNetworkId, type LocalEndpoint } from './local-endpoint.js'
 import type { Libc } from './netlink/libc.js'
 import { hostPart, Parts } from './parts.js'
 import { concernsHost, haveSameNodes } from './plan/host-tables.js'
-import { planMesh, portsOf, proxyCandidates, type MeshInput } from './plan/mesh.js'
+import { planHost } from './plan/host.js'
+import { hasIpv6Mesh, planMesh, portsOf, type MeshInput } from './plan/mesh.js'
 import { planOverlay } from './plan/overlay.js'
-import { mtuOf, tunnelMtu } from './plan/underlay.js'
-import type { ProxiedPort, DesiredNamespace } from './plan/desired.js'
+import { mtuOf, tunnelMtu, type Underlay } from './plan/underlay.js'
+import type { DesiredNamespace } from './plan/desired.js'
+import { remember } from './plan/remember.js'
 import { claimOf, collide, meshAddresses } from './plan/published.js'
 import { PortHolder } from './ports/holder.js'
 import { Ipv6Proxy } from './ports/ipv6-proxy.js'
-import { ContainerListeners } from './ports/listeners.js'
-import { listeningSockets } from './ports/listening-sockets.js'
 import { usableNodes, type UsableNodes } from './usable-nodes.js'
 import { DriftWatch } from './watch/drift-watch.js'
 
@@ -39,7 +45,7 @@ export interface KernelDataPathOptions {
   readonly dns?: DnsSupervisor
 }
 
-/** The inputs of `findHostAddresses`: this node's address, and the address of one other node. */
+/** The inputs of `findUnderlay`: this node's address, and the address of one other node. */
 interface HostQuery {
   readonly own: string
   readonly peer: string | undefined
@@ -54,7 +60,10 @@ interface LocalState {
 /** How long an `openNetwork` error is reported in `failures`. Usually a new task tries the network again sooner. */
 const failedOpenMs = 60_000
 
-const partOf = ({ networkId }: LocalEndpoint) => (networkId === gatewayNetworkId ? hostPart : networkId)
+/** The parts that all networks share. Their plans have the same inputs. */
+const sharedParts = [gatewayNetworkId, hostPart]
+
+const withoutIpv6 = remember((gateway: Gateway): Gateway => ({ ...gateway, subnets: [gateway.subnets[0]] }))
 
 export class KernelDataPath implements DataPath {
   readonly #env: Env
@@ -67,11 +76,20 @@ export class KernelDataPath implements DataPath {
   readonly #file: BootFile<LocalState>
   readonly #release: () => void
   readonly #hostReads = new SerialQueue()
-  #addresses: HostAddresses
+  /** Holds the settings of the gateway network, which `docker network prune` deletes from the engine. */
+  readonly #gatewayPath: string
+  readonly #gatewayChanges = new SerialQueue()
+  #gateway: Gateway | undefined
+  /** False while `#gateway` is only what an earlier skepd saved. The node may have lost its swarm since then. */
+  #isGatewayOpen = false
+  readonly #firewalld: Firewalld
+  readonly #zoneUpdates = new Coalescer(() => this.#updateZones())
+  /** The update that tells firewalld about the current gateway's interface. Containers wait for it. */
+  #zoneJoin: Promise<void> | undefined
+  #underlay: Underlay
   #hostIpv6 = false
-  /** The arguments of the `findHostAddresses` call that produced `#addresses`. */
+  /** The arguments of the `findUnderlay` call that produced `#underlay`. */
   #lastQuery: HostQuery | undefined
-  #warnings: readonly string[] = []
   #tables: NetworkTables | undefined
   /** Caches the result of `usableNodes` for the latest node table. */
   #usable: (UsableNodes & { readonly of: NetworkTables['nodes'] }) | undefined
@@ -86,7 +104,6 @@ export class KernelDataPath implements DataPath {
   readonly #failedOpens = new Map<string, { readonly what: string; readonly untilMs: number }>()
   readonly #parts: Parts
   readonly #ports: PortHolder
-  readonly #listeners: ContainerListeners
   readonly #proxy: Ipv6Proxy
   readonly #watch: DriftWatch
   #closed = false
@@ -105,6 +122,8 @@ export class KernelDataPath implements DataPath {
     this.#facts = facts
     this.#tunnel = tunnel
     this.#file = new BootFile(join(stateDir, 'endpoints.json'))
+    this.#gatewayPath = join(stateDir, 'gateway.json')
+    this.#firewalld = new Firewalld(programs)
     this.#release = release
     this.#watch = new DriftWatch(env, programs, libc, {
       parts: () => this.#parts,
@@ -113,16 +132,13 @@ export class KernelDataPath implements DataPath {
       tend: () => this.#tend(),
     })
     this.#parts = new Parts(env, programs, (id) => this.#plan(id), this.#watch)
-    this.#ports = new PortHolder({ env })
-    this.#listeners = new ContainerListeners(
-      env,
-      (sandbox, withUdp) => listeningSockets(libc, programs, sandbox, withUdp),
-      () => {
-        this.#parts.apply([hostPart]).catch((error: unknown) => this.#logRetry(error))
-      },
-    )
     this.#proxy = new Ipv6Proxy(env, stateDir)
-    this.#addresses = { underlay: { address: addr, mtu: 1500 }, others: [], isDockerGatewayFree: false }
+    this.#ports = new PortHolder({
+      env,
+      proxy: this.#proxy,
+      file: new BootFile(join(stateDir, 'ports.json')),
+    })
+    this.#underlay = { address: addr, mtu: 1500 }
   }
 
   /** Restores the saved networks and endpoints, because containers keep running while skepd is stopped. */
@@ -130,25 +146,98 @@ export class KernelDataPath implements DataPath {
     const { networks, endpoints } = (await this.#file.read()) ?? { networks: [], endpoints: [] }
     for (const network of networks) this.#networks.set(network.id, network)
     for (const endpoint of endpoints) this.#endpoints.set(endpoint.id, endpoint)
+    const settings = systemFiles.read(this.#gatewayPath)
+    if (settings !== undefined) this.#gateway = gatewayOf(JSON.parse(settings) as GatewaySettings)
     await this.#readHost()
     this.#watch.start()
     void this.#updateDns()
   }
 
   get description(): DataPathDescription {
-    const { others } = this.#addresses
     const { publicKeys } = this.#tunnel
-    const warnings = [...this.#warnings, ...this.#ports.warnings, ...(this.#dns?.warnings ?? [])]
+    const warnings = [...this.#ports.warnings, ...(this.#dns?.warnings ?? [])]
     return {
       addr: this.#addr,
-      ...(others.length > 0 && { otherAddrs: others }),
+      ...(this.#hasIpv6Mesh && { ipv6: true }),
       ...(publicKeys !== undefined && { publicKeys }),
       ...(warnings.length > 0 && { warnings }),
     }
   }
 
+  get #hasIpv6Mesh(): boolean {
+    const input = this.#meshInput()
+    return input !== undefined && hasIpv6Mesh(input)
+  }
+
+  get gateway(): Gateway | undefined {
+    return this.#gateway
+  }
+
+  async setGateway(settings: GatewaySettings): Promise<void> {
+    const { isNew } = await this.#gatewayChanges.run(() => this.#setGateway(settings))
+    if (isNew) this.#applyGateway(true).catch((error: unknown) => this.#logRetry(error))
+  }
+
+  async openGateway(settings: GatewaySettings): Promise<Gateway> {
+    const { gateway, isNew } = await this.#gatewayChanges.run(() => this.#setGateway(settings))
+    try {
+      await this.#applyGateway(isNew)
+    } catch (error) {
+      const reason = `network ${gatewayNetworkName}: ${firstError(error)}`
+      throw new SwarmError('FailedPrecondition', reason, { cause: error })
+    }
+    return gateway
+  }
+
+  async #applyGateway(isNew: boolean): Promise<void> {
+    if (isNew) this.#zoneJoin = this.#zoneUpdates.run()
+    await Promise.all([this.#apply([gatewayNetworkId, ...this.#sharedIf(isNew)]), this.#zoneJoin])
+  }
+
+  async #setGateway(settings: GatewaySettings): Promise<{ gateway: Gateway; isNew: boolean }> {
+    const [old, isNew] = [this.#gateway, !this.#isGatewayOpen]
+    this.#isGatewayOpen = true
+    if (old !== undefined && isDeepStrictEqual(old.settings, settings)) return { gateway: old, isNew }
+    const gateway = gatewayOf(settings)
+    await replaceFile(systemFiles, this.#gatewayPath, JSON.stringify(settings), 0o600)
+    // Remove the old namespace, because a plan cannot change the host's end of its link.
+    this.#gateway = undefined
+    if (old !== undefined) await this.#parts.apply([gatewayNetworkId])
+    this.#gateway = gateway
+    return { gateway, isNew: true }
+  }
+
+  closeGateway(): Promise<GatewaySettings | undefined> {
+    return this.#gatewayChanges.run(async () => {
+      const settings = this.#gateway?.settings
+      this.#gateway = undefined
+      this.#isGatewayOpen = false
+      await Promise.all([
+        this.#parts.apply([gatewayNetworkId]),
+        this.#zoneUpdates.run(),
+        systemFiles.remove(this.#gatewayPath),
+      ])
+      return settings
+    })
+  }
+
+  /** Applies the plans of these parts. Then configures the host's end of the uplink, if that was missing so far. */
+  async #apply(ids: readonly string[]): Promise<void> {
+    await this.#parts.apply(ids)
+    const device = this.#gateway?.device
+    if (device === undefined || !ids.includes(gatewayNetworkId) || !this.#parts.lacks(hostPart, device))
+      return
+    this.#parts.expect(hostPart, device)
+    await this.#parts.apply([hostPart])
+  }
+
+  #updateZones(): Promise<void> {
+    const tunnels = this.#tunnel.isNeeded ? slots.map(deviceOf) : []
+    return this.#firewalld.update([this.#gateway?.device ?? [], tunnels].flat())
+  }
+
   mtu(network: DataPathNetwork): number {
-    return mtuOf(network, this.#addresses.underlay)
+    return mtuOf(network, this.#underlay)
   }
 
   /**
@@ -174,21 +263,22 @@ export class KernelDataPath implements DataPath {
     const changed = [...this.#networks.keys()].filter(
       (id) => !isSame || before?.networks.get(id) !== tables.networks.get(id),
     )
-    const parts = [...changed, ...this.#hostIf(concernsHost(before, tables))]
-    await Promise.all([this.#parts.apply(parts), this.#updateDns()])
+    const parts = [...changed, ...this.#sharedIf(concernsHost(before, tables))]
+    await Promise.all([this.#apply(parts), this.#updateDns()])
   }
 
   async setSilentPeers(nodeIds: ReadonlySet<string>): Promise<void> {
     const lost = new Set([...nodeIds].filter((id) => !this.#silent.has(id)))
     this.#silent = nodeIds
-    await this.#parts.apply([...this.#networks.keys(), hostPart])
+    await this.#apply(this.#partIds())
     for (const [id, { network, endpoints }] of this.#tables?.networks ?? []) {
       const behind = [...endpoints.values()].filter(({ nodeId }) => lost.has(nodeId))
-      if (behind.length === 0 || (!network.ingress && !this.#networks.has(id))) continue
+      const isOpen = network.ingress ? this.#gateway !== undefined : this.#networks.has(id)
+      if (behind.length === 0 || !isOpen) continue
       const addresses = behind.flatMap((endpoint) =>
-        network.ingress ? meshAddresses(network, endpoint, this.#hostIpv6) : endpoint.addresses,
+        network.ingress ? meshAddresses(network, endpoint, this.#hasIpv6Mesh) : endpoint.addresses,
       )
-      await forgetUnaccepted(this.#programs, network.ingress ? undefined : namespaceOf(id), addresses)
+      await forgetUnaccepted(this.#programs, namespaceOf(network.ingress ? gatewayNetworkId : id), addresses)
     }
   }
 
@@ -198,13 +288,13 @@ export class KernelDataPath implements DataPath {
     this.#networks.set(network.id, network)
     try {
       if (network.encrypted && !wasOpen) await this.#openTunnel()
-      await Promise.all([this.#parts.apply([network.id, ...this.#hostIf(!isSame)]), isSame || this.#save()])
+      await Promise.all([this.#apply([network.id, ...this.#sharedIf(!isSame)]), isSame || this.#save()])
       this.#failedOpens.delete(network.id)
     } catch (error) {
       // Tear down the half-created network, because the engine will not. If that fails too, `failures` reports it.
       if (!wasOpen) await Promise.allSettled([this.closeNetwork(network.id)])
       const reason = `network ${network.name}: ${firstError(error)}`
-      if (!wasOpen && !this.#parts.failures.has(hostPart)) this.#reportFailedOpen(network.id, reason)
+      if (!wasOpen && !this.#hasSharedFailure) this.#reportFailedOpen(network.id, reason)
       throw new SwarmError('FailedPrecondition', reason, { cause: error })
     }
   }
@@ -220,24 +310,24 @@ export class KernelDataPath implements DataPath {
   async #openTunnel(): Promise<void> {
     await this.#parts.apply([hostPart])
     if (this.#tunnel.problem !== undefined) throw new Error(this.#tunnel.problem)
+    await this.#zoneUpdates.run()
   }
 
   async closeNetwork(networkId: string): Promise<void> {
     if (!this.#networks.delete(networkId)) return
-    await Promise.all([this.#parts.apply([networkId, hostPart]), this.#save()])
+    await Promise.all([this.#apply([networkId, ...sharedParts]), this.#save()])
   }
 
   async attach(endpoint: LocalEndpoint): Promise<void> {
     await this.#awaitTable(endpoint)
     const { id, networkId, device } = endpoint
-    const part = partOf(endpoint)
-    if (part !== hostPart && !this.#networks.has(networkId)) {
+    if (networkId === gatewayNetworkId ? this.#gateway === undefined : !this.#networks.has(networkId)) {
       throw new SwarmError('FailedPrecondition', `network ${networkId} is not open on this node`)
     }
     this.#endpoints.set(id, endpoint)
-    this.#parts.expect(part, device)
-    await Promise.all([this.#parts.apply(this.#partsWith(endpoint)), this.#save(), this.#updateDns()])
-    const problem = this.#parts.lacks(part, device)
+    this.#parts.expect(networkId, device)
+    await Promise.all([this.#apply(this.#partsWith(endpoint)), this.#save(), this.#updateDns()])
+    const problem = this.#parts.lacks(networkId, device)
       ? `interface ${device} does not exist`
       : (this.#portProblem(endpoint) ?? this.#dns?.problem(endpoint.sandbox))
     if (problem === undefined) return
@@ -256,20 +346,16 @@ export class KernelDataPath implements DataPath {
     return undefined
   }
 
-  async noteListening(taskId: string): Promise<void> {
-    if (this.#listeners.doubt(taskId)) await this.#parts.apply([hostPart])
-  }
-
   async detach(endpointId: string, deleteDevice?: () => Promise<void>): Promise<void> {
     const endpoint = this.#endpoints.get(endpointId)
     if (endpoint === undefined) return
-    const update = () => Promise.all([this.#parts.apply(this.#partsWith(endpoint)), this.#updateDns()])
+    const update = () => Promise.all([this.#apply(this.#partsWith(endpoint)), this.#updateDns()])
     if (deleteDevice === undefined) {
       this.#endpoints.delete(endpointId)
       await Promise.all([update(), this.#save()])
       return
     }
-    await this.#parts.deleteDevice(partOf(endpoint), endpoint, async () => {
+    await this.#parts.deleteDevice(endpoint.networkId, endpoint, async () => {
       await deleteDevice()
       this.#endpoints.delete(endpointId)
     })
@@ -281,19 +367,23 @@ export class KernelDataPath implements DataPath {
 
   /** Returns the IDs of the network namespaces to update when this endpoint is attached or detached. */
   #partsWith({ networkId, sandbox }: LocalEndpoint): readonly string[] {
-    if (networkId === gatewayNetworkId) return [hostPart]
+    if (networkId === gatewayNetworkId) return sharedParts
     const hasGatewayEndpoint = this.endpoints().some(
-      (other) => other.sandbox === sandbox && partOf(other) === hostPart,
+      (other) => other.sandbox === sandbox && other.networkId === gatewayNetworkId,
     )
-    return [...(this.#networks.has(networkId) ? [networkId] : []), ...this.#hostIf(hasGatewayEndpoint)]
+    return [...(this.#networks.has(networkId) ? [networkId] : []), ...this.#sharedIf(hasGatewayEndpoint)]
   }
 
   /**
-   * Returns `[hostPart]`, the ID of the host's network namespace, if that namespace needs an update, or else `[]`. It
-   * also needs one if its last update failed, because no container may start without the host's firewall rules.
+   * Returns the IDs of the host's namespace and the gateway namespace if they need an update, or else `[]`. They also
+   * need one if their last update failed, because no container may start without their firewall rules.
    */
-  #hostIf(isChanged: boolean): readonly string[] {
-    return isChanged || this.#parts.failures.has(hostPart) ? [hostPart] : []
+  #sharedIf(isChanged: boolean): readonly string[] {
+    return isChanged || this.#hasSharedFailure ? sharedParts : []
+  }
+
+  get #hasSharedFailure(): boolean {
+    return sharedParts.some((id) => this.#parts.failures.has(id))
   }
 
   async announce(taskId: string): Promise<void> {
@@ -327,7 +417,7 @@ export class KernelDataPath implements DataPath {
   }
 
   isLost(endpoint: LocalEndpoint): boolean {
-    return this.#parts.lacks(partOf(endpoint), endpoint.device)
+    return this.#parts.lacks(endpoint.networkId, endpoint.device)
   }
 
   networks(): readonly DataPathNetwork[] {
@@ -341,10 +431,10 @@ export class KernelDataPath implements DataPath {
   get failures(): readonly Drift[] {
     const ofParts = [...this.#parts.failures].map(([networkId, reason]) => {
       const name = this.#networks.get(networkId)?.name ?? networkId
-      const part = networkId === hostPart ? "the host's network" : `network ${name}`
+      const part = sharedParts.includes(networkId) ? "the host's network" : `network ${name}`
       return { networkId, what: `cannot set up ${part}: ${reason}` }
     })
-    const { problem } = this.#proxy
+    const { problem } = this.#firewalld
     return [
       ...ofParts,
       ...this.#parts.refused,
@@ -360,16 +450,18 @@ export class KernelDataPath implements DataPath {
   async reconcile(): Promise<readonly Drift[]> {
     if (this.#isUnused) return []
     await this.#readHost()
-    return this.#parts.repair(this.#partIds())
+    const drifts = await this.#parts.repair(this.#partIds())
+    await this.#apply([gatewayNetworkId])
+    return drifts
   }
 
   async diff(networkId?: string): Promise<readonly Drift[]> {
-    const ids = networkId === undefined ? [...this.#networks.keys(), hostPart] : [networkId]
+    const ids = networkId === undefined ? [...this.#networks.keys(), ...sharedParts] : [networkId]
     // If a namespace's last update failed, report that error instead of comparing its actual and desired state. An
     // error in the host's namespace affects all networks, so it is always included.
     const differences = await this.#parts.differences(ids.filter((id) => !this.#parts.failures.has(id)))
     const failures = this.failures.filter(
-      (one) => networkId === undefined || [networkId, hostPart].includes(one.networkId),
+      (one) => networkId === undefined || [networkId, ...sharedParts].includes(one.networkId),
     )
     return [...failures, ...differences]
   }
@@ -380,12 +472,12 @@ export class KernelDataPath implements DataPath {
     this.#watch.close()
     await this.#parts.close()
     await this.#dns?.close()
-    this.#listeners.close()
     this.#ports.close()
     this.#release()
   }
 
   async remove(): Promise<void> {
+    await this.closeGateway()
     await this.#hostReads.idle()
     const open = [...this.#networks.keys()]
     this.#tables = undefined
@@ -396,32 +488,27 @@ export class KernelDataPath implements DataPath {
     await this.#dns?.remove()
     await this.#parts.apply([...open, hostPart])
     await this.#parts.removeOthers()
-    await this.#file.remove()
+    await Promise.all([this.#file.remove(), this.#zoneUpdates.run()])
   }
 
   /** True if nothing on this node needs a network. The host's network is then left unchanged. */
   get #isUnused(): boolean {
     const known = this.#tables?.networks.size ?? 0
-    return known === 0 && this.#networks.size === 0 && this.#endpoints.size === 0
+    return known === 0 && this.#networks.size === 0 && this.#endpoints.size === 0 && !this.#isGatewayOpen
   }
 
   /**
-   * Rereads the host's addresses and firewalls.
+   * Rereads the host's addresses.
    * @param next new network state from the managers. It takes effect together with the new addresses, because an update
    * that combined it with a stale address would delete the VXLAN devices.
    */
   #readHost(next?: NetworkTables): Promise<void> {
     return this.#hostReads.run(async () => {
       const query = this.#hostQuery(next ?? this.#tables)
-      const [addresses, firewalls] = await Promise.all([
-        findHostAddresses(this.#programs, query.own, query.peer),
-        foreignFirewalls(this.#programs),
-      ])
-      this.#addresses = addresses
+      this.#underlay = await findUnderlay(this.#programs, query.own, query.peer)
       this.#hostIpv6 = this.#facts.ipv6 && isIpv6Enabled()
       this.#lastQuery = query
       this.#tables = next ?? this.#tables
-      this.#warnings = firewalls.map(firewallWarning)
     })
   }
 
@@ -437,7 +524,8 @@ export class KernelDataPath implements DataPath {
 
   async #refreshHost(): Promise<void> {
     if (this.#isUnused) return
-    const { underlay } = this.#addresses
+    const underlay = this.#underlay
+    this.#zoneUpdates.run().catch((error: unknown) => this.#logRetry(error))
     try {
       await this.#readHost()
     } catch (error) {
@@ -445,8 +533,8 @@ export class KernelDataPath implements DataPath {
       throw error
     }
     // Any address change can affect published ports. Update the overlay networks too only if the underlay changed.
-    const isSame = isDeepStrictEqual(underlay, this.#addresses.underlay)
-    await this.#parts.apply(isSame ? [hostPart] : this.#partIds())
+    const isSame = isDeepStrictEqual(underlay, this.#underlay)
+    await this.#apply(isSame ? sharedParts : this.#partIds())
   }
 
   /** Periodically checks the state that kernel notifications do not cover. */
@@ -454,59 +542,75 @@ export class KernelDataPath implements DataPath {
     for (const [id, { untilMs }] of this.#failedOpens)
       if (untilMs <= this.#env.nowMs()) this.#failedOpens.delete(id)
     if (this.#isUnused) return
-    if (!isDeepStrictEqual(this.#lastQuery, this.#hostQuery(this.#tables))) this.#watch.doubtHost()
-    const isDue = this.#tunnel.isNeeded || this.#ports.warnings.length > 0 || !(await this.#proxy.isIntact())
-    if (isDue) await this.#parts.apply([hostPart])
+    const isStale = !isDeepStrictEqual(this.#lastQuery, this.#hostQuery(this.#tables))
+    if (isStale || this.#firewalld.problem !== undefined) this.#watch.doubtHost()
+    const lacksUplink = this.#parts.lacks(hostPart, this.#gateway?.device ?? '')
+    const isDue = (await this.#proxy.hasDied()) || this.#tunnel.isNeeded || this.#ports.warnings.length > 0
+    if (isDue || lacksUplink) await this.#apply(sharedParts)
   }
 
   #partIds(): readonly string[] {
-    return this.#isUnused ? [] : [...this.#networks.keys(), hostPart]
+    return this.#isUnused ? [] : [...this.#networks.keys(), ...sharedParts]
   }
 
   #logRetry(error: unknown): void {
     this.#env.log.warn({ error: errorText(error) }, 'dataplane: cannot repair the network; retrying')
   }
 
-  async #updateProxy(input: MeshInput): Promise<readonly ProxiedPort[]> {
-    // Just after skepd restarts, the managers have not sent the network state yet. Leave the IPv6 proxy as it is.
-    if (input.tables === undefined && !this.#isUnused) return []
-    return this.#proxy.update(await this.#listeners.ipv4Only(proxyCandidates(input)))
-  }
-
   #save(): Promise<void> {
     return this.#file.write({ networks: [...this.#networks.values()], endpoints: this.endpoints() })
   }
 
+  /** Returns the same object until something changes, so that the two shared parts compute their basis only once. */
+  #meshInput(): MeshInput | undefined {
+    const gateway = this.#gateway
+    if (gateway === undefined || this.#isUnused) return undefined
+    const usable = this.#hostIpv6 ? gateway : withoutIpv6(gateway)
+    const local = [...this.#networks.values(), ...this.#endpoints.values()]
+    return this.#inputOf(usable, this.#tables, this.#silent, this.#underlay, ...local)
+  }
+
+  readonly #inputOf = remember(
+    (
+      gateway: Gateway,
+      tables: NetworkTables | undefined,
+      silent: ReadonlySet<string>,
+      underlay: Underlay,
+      ...local: readonly (DataPathNetwork | LocalEndpoint)[]
+    ): MeshInput => {
+      const endpoints = local.filter((one) => 'sandbox' in one)
+      const { idleTimeouts } = this.#facts
+      return { gateway, tables, silent, underlay, networks: this.#networks, endpoints, idleTimeouts }
+    },
+  )
+
+  async #planHost(): Promise<DesiredNamespace | undefined> {
+    const [tables, underlay, input] = [this.#tables, this.#underlay, this.#meshInput()]
+    const isIncomplete = tables === undefined
+    const ports = input === undefined ? [] : portsOf(input)
+    await this.#tunnel.update({ tables, networks: this.#networks, mtu: tunnelMtu(underlay) })
+    const held = await this.#ports.hold(ports, !isIncomplete || this.#isUnused)
+    if (this.#isUnused) return undefined
+    const host = planHost({ tables, underlay, gateway: input?.gateway, ports, held })
+    return { ...this.#tunnel.plan(host), isIncomplete }
+  }
+
   /** Returns the desired state of the network namespace `part`, or undefined if it should not exist. */
   async #plan(part: string): Promise<DesiredNamespace | undefined> {
-    const { ipv6, idleTimeouts } = this.#facts
-    const { underlay } = this.#addresses
+    if (part === hostPart) return this.#planHost()
     const tables = this.#tables
     const isIncomplete = tables === undefined
-    const shared = { silent: this.#silent, underlay, idleTimeouts }
-    if (part === hostPart) {
-      const input = {
-        ...shared,
-        tables,
-        networks: this.#networks,
-        endpoints: this.endpoints(),
-        ipv6: this.#hostIpv6,
-        isDockerGatewayFree: this.#addresses.isDockerGatewayFree,
-      }
-      await this.#tunnel.update({ tables, networks: this.#networks, mtu: tunnelMtu(underlay) })
-      const held = await this.#ports.hold(portsOf(input))
-      const proxied = await this.#updateProxy(input)
-      if (this.#isUnused) return undefined
-      const mesh = planMesh(input, held, proxied)
-      return { ...this.#tunnel.plan(mesh), isIncomplete }
+    if (part === gatewayNetworkId) {
+      const input = this.#meshInput()
+      return input && { ...planMesh(input), isIncomplete }
     }
     const opened = this.#networks.get(part)
     if (opened === undefined) return undefined
     const table = tables?.networks.get(part)
     const desired = planOverlay({
-      ...shared,
-      ipv6,
-      broadcast: this.#facts.broadcast,
+      ...this.#facts,
+      silent: this.#silent,
+      underlay: this.#underlay,
       network: table?.network ?? opened,
       endpoints: table?.endpoints ?? new Map(),
       services: table?.services ?? new Map(),

@@ -1,4 +1,5 @@
 import type { DataPathDescription, DataPathNetwork, NetworkTables } from '../../model/data-path.js'
+import type { Gateway, GatewaySettings } from './gateway.js'
 import type { LocalEndpoint } from './local-endpoint.js'
 
 /** One difference between the kernel's state and the desired state. */
@@ -20,6 +21,25 @@ export interface DataPath {
   /** Replaces the desired overlay state (nodes, networks, endpoints). Resolves once the kernel matches it. */
   setTables(tables: NetworkTables): Promise<void>
 
+  /** The gateway network of the last `setGateway`. It survives reboots, until the node leaves its swarm. */
+  readonly gateway: Gateway | undefined
+
+  /**
+   * Saves the settings, and creates the gateway namespace and its link to the host in the background. Published ports
+   * need them. New settings replace both, so no container may use the old ones.
+   * @throws {RangeError} if the settings have no IPv4 subnet.
+   */
+  setGateway(settings: GatewaySettings): Promise<void>
+
+  /**
+   * Like `setGateway`, but resolves when a container can get its gateway endpoint.
+   * @throws {SwarmError} FailedPrecondition if the kernel refuses the namespace or its link.
+   */
+  openGateway(settings: GatewaySettings): Promise<Gateway>
+
+  /** Removes the gateway namespace and its link to the host. Returns the settings that it had. */
+  closeGateway(): Promise<GatewaySettings | undefined>
+
   /** Returns the MTU for the interfaces of a network's containers. */
   mtu(network: DataPathNetwork): number
 
@@ -35,15 +55,9 @@ export interface DataPath {
 
   /**
    * Adds the routes, neighbour entries and rules for a container's new interface. The caller must create the veth pair
-   * first. Its other end belongs in the overlay network's namespace (see `namespaceOf`), or in the host's namespace if
-   * this is the container's gateway interface.
+   * first. Its other end belongs in the network's namespace (see `namespaceOf`).
    */
   attach(endpoint: LocalEndpoint): Promise<void>
-  /**
-   * Call this once a task's container is listening on its ports. Resolves when the published ones are reachable over
-   * both IPv4 and IPv6.
-   */
-  noteListening(taskId: string): Promise<void>
   /**
    * Removes what `attach` has added. Does nothing for an unknown endpoint.
    * @param deleteDevice a callback that deletes the veth pair. If it is given, `detach` resolves once the pair is

@@ -1,6 +1,6 @@
 /**
  * A local container's interface in one network. It is a veth pair with one end in the container, and the other in the
- * network's namespace or, for the gateway endpoint, in the host's.
+ * network's namespace.
  */
 export interface LocalEndpoint {
   /** An ID that is unique on the node: the engine's endpoint ID, or `<task>.<network>`. */

@@ -1,5 +1,6 @@
 import type { DataPathDescription, DataPathNetwork } from '../../model/data-path.js'
 import { SwarmError } from '../../model/errors.js'
+import { gatewayNetworkName, type Gateway } from './gateway.js'
 import type { DataPath, Drift } from './interface.js'
 import type { LocalEndpoint } from './local-endpoint.js'
 
@@ -8,6 +9,7 @@ export class NoDataPath implements DataPath {
   readonly description: DataPathDescription
   readonly failures = []
   readonly repaired = 0
+  readonly gateway = undefined
   readonly #problem: string
 
   constructor(addr: string, problem: string) {
@@ -18,7 +20,6 @@ export class NoDataPath implements DataPath {
   async announce(): Promise<void> {}
   withdraw(): void {}
   async setTables(): Promise<void> {}
-  async noteListening(): Promise<void> {}
   async setSilentPeers(): Promise<void> {}
 
   mtu({ mtu = 1500 }: DataPathNetwork): number {
@@ -29,6 +30,12 @@ export class NoDataPath implements DataPath {
     return Promise.reject(this.#error(`network ${name}`))
   }
 
+  openGateway(): Promise<Gateway> {
+    return Promise.reject(this.#error(`network ${gatewayNetworkName}`))
+  }
+
+  async setGateway(): Promise<void> {}
+  async closeGateway(): Promise<undefined> {}
   async closeNetwork(): Promise<void> {}
 
   attach({ device }: LocalEndpoint): Promise<void> {

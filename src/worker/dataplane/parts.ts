@@ -9,7 +9,7 @@ import type { DesiredNamespace } from './plan/desired.js'
 
 /**
  * The data path is configured in parts, one per network namespace. This is the ID of the part for the host's own
- * namespace. Each overlay network's part uses the network's ID.
+ * namespace. Each network's part, also the gateway network's, uses the network's ID.
  */
 export const hostPart = 'host'
 
@@ -70,7 +70,7 @@ export class Parts {
     return this.#failures
   }
 
-  /** The VXLAN forwarding entries that the kernel rejected. Only traffic to those peers is affected. */
+  /** The optional parts that the kernel refused, such as a peer or IPv6. The rest of their namespaces works. */
   get refused(): readonly Drift[] {
     return [...this.#parts].flatMap(([networkId, { namespace }]) =>
       namespace.refused.map((what) => ({ networkId, what })),

@@ -1,5 +1,5 @@
 import type { DataPathNode, NetworkTables } from '../../model/data-path.js'
-import { peerAddress, peerAddresses } from '../../model/peer-checks.js'
+import { peerAddress } from '../../model/peer-checks.js'
 
 export interface UsableNodes {
   readonly nodes: NetworkTables['nodes']
@@ -20,7 +20,7 @@ export function usableNodes({ nodes: all, nodeId }: Pick<NetworkTables, 'nodes' 
       nodes.set(id, node)
       continue
     }
-    const { otherAddrs, publicKeys, ...rest } = node
+    const { publicKeys, ...rest } = node
     const addr = peerAddress(node.addr)
     if (addr === undefined) {
       faults.push(`no traffic goes to node ${id}: ${node.addr} cannot be the address of another node`)
@@ -32,7 +32,6 @@ export function usableNodes({ nodes: all, nodeId }: Pick<NetworkTables, 'nodes' 
     nodes.set(id, {
       ...rest,
       addr,
-      ...(otherAddrs !== undefined && { otherAddrs: peerAddresses(otherAddrs) }),
       ...(publicKeys !== undefined && !isCopied && { publicKeys }),
     })
   }

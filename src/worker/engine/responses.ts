@@ -68,7 +68,9 @@ const NetworkSchema = Type.Object({
   IPAM: orNull(
     Type.Object({
       Driver: text,
-      Config: orNull(Type.Array(Type.Object({ Subnet: text, Gateway: text, IPRange: text }))),
+      Config: orNull(
+        Type.Array(Type.Object({ Subnet: text, Gateway: text, IPRange: text, AuxiliaryAddresses: labels })),
+      ),
     }),
   ),
 })

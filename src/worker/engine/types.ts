@@ -154,6 +154,8 @@ interface SubnetConfig {
   readonly Subnet?: string
   readonly Gateway?: string
   readonly IPRange?: string
+  /** Addresses that the engine gives to no container, by name. */
+  readonly AuxiliaryAddresses?: Readonly<Record<string, string>> | null
 }
 
 export type HealthStatus = 'starting' | 'healthy' | 'unhealthy' | 'none'

@@ -6,13 +6,11 @@ import {
   publishedOption,
   taskOption,
 } from '../dataplane/attach/index.js'
+import { gatewayNetworkName } from '../dataplane/gateway.js'
 import type { DataPath } from '../dataplane/interface.js'
 import { dataPathNetwork } from '../../model/data-path-network.js'
 import type { AssignedTask } from './interface.js'
 import { isPublished, overlayNetworks, type OverlayDriver } from './task-networks.js'
-
-/** Docker attaches a container to the network with this name if none of its other networks has a gateway. */
-export const gatewayNetworkName = 'docker_gwbridge'
 
 /**
  * The driver for overlay networks that span nodes. It registers no aliases with the engine, whose DNS server would

@@ -4,7 +4,7 @@ import Type from 'typebox'
 import { Shape } from '../../../model/shape.js'
 import type { Spec } from '../../../model/spec/index.js'
 import { stringMap } from '../../../model/spec/schema.js'
-import { gatewayNetworkName } from '../../../worker/executor/data-path-driver.js'
+import { gatewayNetworkName } from '../../../worker/dataplane/gateway.js'
 import { tolerating, type DockerApi } from '../docker-api.js'
 
 const text = Type.String()

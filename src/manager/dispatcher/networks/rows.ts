@@ -51,12 +51,12 @@ export function nodeRow(node: Node): DataPathNode | undefined {
   if (witness === true) return undefined
   const addr = dataPathAddress(node)
   if (addr === undefined) return undefined
-  const { otherAddrs, publicKeys, simulated } = dataPath
+  const { ipv6, publicKeys, simulated } = dataPath
   return {
     id,
     index,
     addr,
-    ...(otherAddrs !== undefined && { otherAddrs }),
+    ...(ipv6 !== undefined && { ipv6 }),
     ...(publicKeys !== undefined && { publicKeys }),
     ...(simulated !== undefined && { simulated }),
   }

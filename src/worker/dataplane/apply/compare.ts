@@ -141,7 +141,7 @@ export function devicesOf({ addresses, routes, neighbours, forwarding }: Entries
 
 const deviceOf = (words: string) => / dev (\S+)/.exec(words)?.[1] ?? ''
 
-/** Whether a sysctl belongs to one device: true for `net.ipv4.conf.skmesh.rp_filter`, false for `…conf.all…`. */
+/** Whether a sysctl belongs to one device: true for `net.ipv4.conf.skwg0.rp_filter`, false for `…conf.all…`. */
 const ofDevice = (setting: string) => /^net\.ipv[46]\.(conf|neigh)\.(?!all\.|default\.)/.test(setting)
 
 /** Returns `[address]` for a /32 or /128 route in the main table, and `[]` for any other route. */

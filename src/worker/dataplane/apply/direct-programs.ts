@@ -67,7 +67,7 @@ function changeLinks({ routes }: Kernel, command: string, input: string): Work {
 }
 
 /** Sysctls that the kernel sets without taking a lock. Writing other ones may block the thread. */
-const lockFree = /\.(rp_filter|route_localnet|send_redirects|accept_ra|accept_dad)$/
+const lockFree = /\.(rp_filter|route_localnet|send_redirects|proxy_arp|proxy_delay|accept_dad)$/
 
 function writeSysctls({ libc }: Kernel, command: string): Work {
   const [, path, settings] = /^(?:nsenter --net=(\S+) )?sysctl -q -w (.+)$/.exec(command) ?? []

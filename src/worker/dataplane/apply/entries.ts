@@ -71,9 +71,13 @@ const defaultMtu = 1500
 /** Returns the `ip link add` arguments of a link, without its name and without its MTU, which can change later. */
 export function linkWords(link: DesiredLink): string {
   if (link.kind === 'bridge') return 'type bridge'
+  if (link.kind === 'veth') return vethWords(link.mac)
   const { mac, vxlanId, port, local } = link
   return `address ${mac} type vxlan id ${vxlanId} dstport ${port} local ${canonical(local)} nolearning`
 }
+
+/** Returns the arguments of a veth pair without its peer, which another namespace hides. */
+export const vethWords = (mac: string): string => `address ${mac} type veth`
 
 /** @param via the gateway, or undefined if the destination is directly on the device. */
 export function routeWords(device: string, via: string | undefined): string {

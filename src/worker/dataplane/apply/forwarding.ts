@@ -2,7 +2,7 @@ import type { KernelEntry } from './entries.js'
 import type { Iptables } from './iptables.js'
 import type { Programs } from './programs.js'
 
-export const ipv6Forwarding = 'net.ipv6.conf.all.forwarding'
+const ipv6Forwarding = 'net.ipv6.conf.all.forwarding'
 
 /**
  * Prepares a host on which IP forwarding is about to be enabled. Sets the FORWARD policy to DROP, as engines do, so

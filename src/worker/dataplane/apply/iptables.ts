@@ -1,13 +1,18 @@
-import { gatewayAddress, gatewayAddress6 } from '../addresses.js'
 import type { DesiredIptablesRule } from '../plan/desired.js'
-import { ProgramError, type Programs } from './programs.js'
+import { firstError, ProgramError, type Programs } from './programs.js'
 
 /** Manages Skep's rules in the `filter` table of `iptables` and `ip6tables`, which other programs share. */
 export class Iptables {
   readonly #programs: Programs
+  #refused: string | undefined
 
   constructor(programs: Programs) {
     this.#programs = programs
+  }
+
+  /** The reason why `ip6tables` does not work on this host, if the last `repair` needed it. IPv4 works regardless. */
+  get refused(): string | undefined {
+    return this.#refused
   }
 
   /**
@@ -16,31 +21,29 @@ export class Iptables {
    */
   async repair(desired: readonly DesiredIptablesRule[]): Promise<readonly string[]> {
     const found = await this.#compare(desired)
-    for (const { program, missing, foreign } of found) {
+    for (const { program, missing, foreign, present } of found) {
+      const kept = present.filter((line) => !foreign.includes(line))
+      // Positions refer to the chain without the new rules, so the rules for its start come last.
       const lines = [
-        ...missing.map(
-          ({ chain, position, rule }) => `${position === 'first' ? '-I' : '-A'} ${chain} ${rule}`,
-        ),
         ...foreign.map((line) => line.replace('-A', '-D')),
+        ...missing
+          .filter(({ followsEngine }) => followsEngine)
+          .map((rule) => `-I ${rule.chain} ${engineRules(kept, rule.chain) + 1} ${textOf(rule)}`),
+        ...missing
+          .filter(({ followsEngine }) => !followsEngine)
+          .map((rule) => `-I ${rule.chain} ${textOf(rule)}`),
       ]
       if (lines.length === 0) continue
       const script = ['*filter', ...lines, 'COMMIT', '']
       await this.#programs.run(`${program}-restore`, ['--noflush', '-w', lockSeconds], script.join('\n'))
     }
+    if (!desired.some(({ family }) => family === 6)) this.#refused = undefined
     return found.flatMap(describe)
   }
 
   /** Returns the differences that `repair` would fix, without changing anything. */
   async differences(desired: readonly DesiredIptablesRule[]): Promise<readonly string[]> {
     return (await this.#compare(desired)).flatMap(describe)
-  }
-
-  /** Returns the output of `iptables -S` and `ip6tables -S`, by program name. */
-  async listings(): Promise<Readonly<Record<string, string>>> {
-    const listed = Object.values(programs).map(
-      async (program) => [program, (await this.#read(program))?.join('\n') ?? ''] as const,
-    )
-    return Object.fromEntries(await Promise.all(listed))
   }
 
   /** Sets the FORWARD policy to DROP, so that the host forwards only packets that a rule accepts. */
@@ -57,19 +60,24 @@ export class Iptables {
         const present = await this.#read(program)
         if (present === undefined) return []
         const ours = desired.filter((one) => one.family === family && hasChains(present, one))
-        return [{ program, ...compare(present, ours) }]
+        return [{ program, present, ...compare(present, ours) }]
       }),
     )
     return compared.flat()
   }
 
-  /** Lists the current rules. Returns undefined if iptables is not installed, in which case Skep adds no rules. */
+  /** Lists the current rules. Returns undefined if the program is unusable, in which case Skep adds no rules. */
   async #read(program: string): Promise<readonly string[] | undefined> {
+    if (program === programs[6]) this.#refused = undefined
     try {
       return (await this.#programs.run(program, ['-w', lockSeconds, '-S'])).split('\n')
     } catch (error) {
-      if (error instanceof ProgramError && error.isMissing) return undefined
-      throw error
+      if (!(error instanceof ProgramError)) throw error
+      if (error.isMissing) return undefined
+      if (program === programs[4] || error.exitCode === undefined || error.stderr.includes('lock'))
+        throw error
+      this.#refused = firstError(error)
+      return undefined
     }
   }
 }
@@ -79,50 +87,51 @@ const programs = { 4: 'iptables', 6: 'ip6tables' } as const
 /** How long to wait for the iptables lock, which engines and firewalls hold while they change rules. */
 const lockSeconds = '10'
 
-/**
- * Recognizes the rules that skepd writes. The pattern is strict, so that it does not match rules that users have added
- * for Skep's interfaces.
- */
-const ownRule = new RegExp(
-  `^-A (FORWARD -[io] (skg\\+|skmesh) -j ACCEPT$|(FORWARD|DOCKER-ISOLATION-STAGE-1) -i skg\\+ .* -j DOCKER-ISOLATION-STAGE-2$|INPUT -d (${gatewayAddress}/32|${gatewayAddress6}/128) .*-m conntrack --(ctorigdstport 53|ctstate DNAT) )`,
-)
+/** Marks the rules that skepd writes. Users may have their own rules for the same interfaces. */
+const comment = '-m comment --comment skep'
+
+const textOf = ({ match, target }: DesiredIptablesRule) => `${match} ${comment} -j ${target}`
+const lineOf = (rule: DesiredIptablesRule) => `-A ${rule.chain} ${textOf(rule)}`
+const isOwn = (line: string) => line.includes(` ${comment} -j `)
+
+/** Returns the position in a chain of Docker's last jump to one of its chains, from 1. Returns 0 if there is none. */
+const engineRules = (lines: readonly string[], chain: string): number =>
+  lines
+    .filter((line) => line.startsWith(`-A ${chain} `))
+    .findLastIndex((line) => !isOwn(line) && line.includes(' -j DOCKER')) + 1
 
 const builtIn = new Set(['INPUT', 'FORWARD', 'ACCEPT'])
 
-function hasChains(present: readonly string[], { chain, rule }: DesiredIptablesRule): boolean {
-  const target = rule.split(' ').at(-1) ?? ''
+function hasChains(present: readonly string[], { chain, target }: DesiredIptablesRule): boolean {
   return [chain, target].every((name) => builtIn.has(name) || present.includes(`-N ${name}`))
 }
 
 interface Comparison {
   readonly program: string
+  readonly present: readonly string[]
   readonly missing: readonly DesiredIptablesRule[]
-  /** Skep's rules that are no longer desired, as lines of `iptables -S`. */
+  /** Skep's rules that are no longer desired or in the wrong place, as lines of `iptables -S`. */
   readonly foreign: readonly string[]
 }
 
 function compare(
   present: readonly string[],
   desired: readonly DesiredIptablesRule[],
-): Omit<Comparison, 'program'> {
-  const there = new Set(present.map(canonical))
-  const should = new Set(desired.map(({ chain, rule }) => canonical(`-A ${chain} ${rule}`)))
+): Pick<Comparison, 'missing' | 'foreign'> {
+  // A rule that accepts packets before DOCKER-USER has seen them would open closed ports.
+  const isInPlace = (rule: DesiredIptablesRule) =>
+    present
+      .filter((line) => line.startsWith(`-A ${rule.chain} `))
+      .slice(rule.followsEngine ? engineRules(present, rule.chain) : 0)
+      .includes(lineOf(rule))
+  const kept = new Set(desired.filter(isInPlace).map(lineOf))
   return {
-    missing: desired.filter(({ chain, rule }) => !there.has(canonical(`-A ${chain} ${rule}`))),
-    foreign: present.filter((line) => ownRule.test(line) && !should.has(canonical(line))),
+    missing: desired.filter((rule) => !kept.has(lineOf(rule))),
+    foreign: present.filter((line) => isOwn(line) && !kept.has(line)),
   }
 }
 
 const describe = ({ program, missing, foreign }: Comparison): readonly string[] => [
-  ...missing.map(({ chain, rule }) => `missing ${program} rule ${chain} ${rule}`),
+  ...missing.map((rule) => `missing ${program} rule ${rule.chain} ${textOf(rule)}`),
   ...foreign.map((line) => `foreign ${program} rule ${line}`),
 ]
-
-/** Normalizes a rule, because `iptables -S` reorders options, and adds `-m tcp`, `-m udp` and prefix lengths. */
-const canonical = (line: string) =>
-  line
-    .split(/ (?=-)/)
-    .filter((option) => !/^-m (tcp|udp)$/.test(option))
-    .map((option) => option.replace(/\/(32|128)$/, ''))
-    .sort()
-    .join(' ')

@@ -4,20 +4,25 @@ import {
   routeKey,
   routeWords,
   ruleWords,
+  vethWords,
   type Entries,
   type KernelEntry,
 } from './entries.js'
+import { hostMac, uplinkMac } from '../plan/uplink.js'
 import type { Programs } from './programs.js'
 
 /** The current state of a network namespace, as read from the kernel. */
 export interface KernelState {
   readonly entries: Entries
-  /** The names of all devices, including those of containers and other programs. */
+  /** The names of Skep's devices, including those of containers. */
   readonly devices: ReadonlySet<string>
 }
 
+export const isTunnelDevice = (name: string): boolean => /^skwg\d*$/.test(name)
+
 /** Whether a device in the host's namespace belongs to Skep. In Skep's own namespaces, all devices do. */
-export const isOurHostDevice = (name: string): boolean => /^(skhost|skmesh|skwg\d*|skg.*)$/.test(name)
+export const isOurHostDevice = ({ name, mac }: { readonly name: string; readonly mac: string }): boolean =>
+  isTunnelDevice(name) || mac === hostMac
 
 /** Returns the options that make `ip` and `bridge` operate in a namespace. */
 export const inNamespace = (name: string | undefined): readonly string[] =>
@@ -45,10 +50,16 @@ export async function readKernel(
     .split('\n')
     .filter((line) => line.startsWith('['))
     .map(records)
-  const isOurs = (device: string) => name !== undefined || isOurHostDevice(device)
+  const devices = new Set(
+    links
+      .map((link) => ({ name: text(link, 'ifname'), mac: text(link, 'address') }))
+      .filter((link) => name !== undefined || isOurHostDevice(link))
+      .map((link) => link.name),
+  )
+  const isOurs = (device: string) => devices.has(device)
   const made = links.filter((link) => isOurs(text(link, 'ifname')) && linkOf(link).length > 0)
   return {
-    devices: new Set(links.map((link) => text(link, 'ifname'))),
+    devices,
     entries: {
       links: new Map(made.flatMap(linkOf)),
       mtus: new Map(made.map((link) => [text(link, 'ifname'), text(link, 'mtu')])),
@@ -119,11 +130,12 @@ function text(record: JsonRecord, key: string): string {
   return typeof value === 'string' || typeof value === 'number' ? String(value) : ''
 }
 
-/** Converts a link reported by `ip` to a `[name, settings]` pair. Skips all but bridges and VXLAN devices. */
+/** Converts a link reported by `ip` to a `[name, settings]` pair. Skips the kinds that no plan creates. */
 function linkOf(link: JsonRecord): readonly (readonly [string, string])[] {
   const info = field(link, 'linkinfo')
   const name = text(link, 'ifname')
   if (info['info_kind'] === 'bridge') return [[name, linkWords({ kind: 'bridge', name })]]
+  if (link['address'] === uplinkMac) return [[name, vethWords(uplinkMac)]]
   if (info['info_kind'] !== 'vxlan') return []
   const data = field(info, 'info_data')
   const local = text(data, 'local') || text(data, 'local6')

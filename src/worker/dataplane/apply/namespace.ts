@@ -1,11 +1,11 @@
+import { isDeepStrictEqual } from 'node:util'
 import type { Logger } from '../../../env/log.js'
 import { asError } from '../../../env/as-error.js'
 import { errorText } from '../../../model/errors.js'
-import { emptyNamespace, type DesiredNamespace } from '../plan/desired.js'
+import { emptyNamespace, type DesiredLink, type DesiredNamespace } from '../plan/desired.js'
 import {
   additionsOf,
   addressOfHostRoute,
-  changesBetween,
   devicesOf,
   differences,
   withoutDevices,
@@ -13,20 +13,17 @@ import {
   type Changes,
 } from './compare.js'
 import { desiredEntries, type Entries } from './entries.js'
-import { ipv6Forwarding, prepareForwarding } from './forwarding.js'
+import { prepareForwarding } from './forwarding.js'
 import { Iptables } from './iptables.js'
-import { enter, inNamespace, isOurHostDevice, readKernel, type KernelState } from './kernel.js'
+import { enter, inNamespace, isTunnelDevice, readKernel, type KernelState } from './kernel.js'
 import { KnownEntries } from './known-entries.js'
 import { NamespaceFile } from './namespace-file.js'
 import { ProgramError, type Programs } from './programs.js'
-import { refusedOf } from './refusals.js'
+import { isIpv6Change, Refusals } from './refusals.js'
 import { Ruleset } from './ruleset.js'
 import { StaleConnections } from './stale-connections.js'
 import { UdpFlows } from './udp-flows.js'
 import { freeVxlanId } from './vxlan-owner.js'
-
-/** Runs the `bridge` commands that add forwarding entries for other nodes. */
-type AddPeers = (lines: readonly string[]) => Promise<void>
 
 /**
  * The state that skepd has applied to a namespace. The kernel watchers in `watch/` use it to tell skepd's own changes
@@ -64,8 +61,10 @@ export class Namespace {
   #absent = new Set<string>()
   /** True if a missing device has reappeared. Its entries must be re-added, even if the desired state is the same. */
   #isDeviceBack = false
-  /** The `bridge fdb` commands that failed in the last `repair`, each with its error. */
-  #refused: ReadonlyMap<string, string> = new Map()
+  /** The optional parts that the kernel refused in the last `repair`. */
+  #refusals = new Refusals()
+  /** The iptables rules of the last `repair`. */
+  #iptablesRules: DesiredNamespace['iptables']
 
   /**
    * @param name undefined for the host's namespace.
@@ -108,9 +107,10 @@ export class Namespace {
     return this.#absent.has(device)
   }
 
-  /** One message for each peer whose forwarding entry the kernel refused. Each repair retries these entries. */
+  /** One message for each optional part that the kernel refused, such as a peer or IPv6. Each repair retries them. */
   get refused(): readonly string[] {
-    return [...this.#refused.values()].map((reason) => `cannot add the way to another node: ${reason}`)
+    const { refused } = this.#iptables
+    return [...this.#refusals.messages, ...(refused === undefined ? [] : [`cannot set up IPv6: ${refused}`])]
   }
 
   /** Records that a device was created after the kernel was last read. */
@@ -134,10 +134,12 @@ export class Namespace {
   }
 
   async apply(desired: DesiredNamespace): Promise<void> {
+    // Only `repair` updates iptables and prepares the host for forwarding.
+    const isKnown = isDeepStrictEqual(this.#iptablesRules, desired.iptables)
     // Checks that the namespace's file still exists, because containers' interfaces are created through that name.
-    if (this.#known !== undefined && !this.#changesIpv6(desired) && (await this.#file?.exists()) !== false) {
+    if (this.#known !== undefined && isKnown && (await this.#file?.exists()) !== false) {
       try {
-        await this.#change(this.#known, desired, (lines) => this.#batch('bridge', [], lines))
+        await this.#change(this.#known, desired)
         return
       } catch (error) {
         if (!(error instanceof ProgramError)) throw error
@@ -177,19 +179,25 @@ export class Namespace {
     // Repairs the rest even if iptables fails, as it does after `nft` has rewritten its tables.
     const iptables =
       desired.iptables === undefined ? [] : await this.#iptables.repair(desired.iptables).catch(asError)
-    await this.#change(new KnownEntries(actual), desired, (lines) => this.#addPeersAlone(lines))
+    this.#iptablesRules = desired.iptables
+    const refusals = new Refusals()
+    await this.#change(new KnownEntries(actual), desired, refusals)
+    const known = this.#refusals.messages
+    for (const what of refusals.messages)
+      if (!known.includes(what))
+        this.#log.warn({ what }, 'dataplane: left out a part that the kernel refused')
+    const accepted = (entries: Entries) => refusals.without(this.#refusals.without(entries))
+    const drift = before && differences(accepted(actual), accepted(withoutDevices(before, this.#absent)))
+    this.#refusals = refusals
     if (iptables instanceof Error) {
       // `apply` skips iptables if it knows the kernel's state, so it must not succeed before the rules were added once.
       if (before === undefined) this.#known = undefined
       throw iptables
     }
-    if (before === undefined) return ruleset
+    if (drift === undefined) return ruleset
     return [
       ...(file === 'found' ? [] : [`missing namespace ${this.#name}`]),
-      ...differences(
-        this.#withoutRefused(actual),
-        this.#withoutRefused(withoutDevices(before, this.#absent)),
-      ),
+      ...drift,
       ...ruleset,
       ...iptables,
     ]
@@ -211,23 +219,21 @@ export class Namespace {
   /** Removes the namespace. In the host's namespace, removes only Skep's devices and rules. */
   async remove(): Promise<void> {
     this.#known = undefined
-    this.#refused = new Map()
+    this.#refusals = new Refusals()
     this.#udpFlows.doubt()
     if ((await this.#file?.exists()) === false) {
       await this.#file?.remove()
       return
     }
     // Delete the devices explicitly. An open socket can keep a removed namespace alive, and its VXLAN device would then
-    // block reuse of the VXLAN ID.
+    // block reuse of the VXLAN ID. The host's end of the uplink goes with the gateway namespace's end.
     const { devices, entries } = await readKernel(this.#programs, this.#name, [])
-    const ours = this.#file === undefined ? [...devices].filter(isOurHostDevice) : [...entries.links.keys()]
+    const ours = this.#file === undefined ? [...devices].filter(isTunnelDevice) : [...entries.links.keys()]
     await this.#ip(ours.map((name) => `link del ${name}`))
     if (this.#file !== undefined) {
       await this.#file.remove()
       return
     }
-    const { rules4, rules6 } = changesBetween(entries, desiredEntries(emptyNamespace)).remove
-    await this.#batches({ ip: [], bridge: [], rules4, rules6 })
     await this.#ruleset.remove()
     await this.#iptables.repair([])
   }
@@ -235,11 +241,6 @@ export class Namespace {
   /** Closes the namespace's file without changing the kernel's state. */
   async close(): Promise<void> {
     await this.#file?.close()
-  }
-
-  /** Whether IPv6 was switched on or off. Only `repair` updates iptables and prepares the host for forwarding. */
-  #changesIpv6({ sysctls }: DesiredNamespace): boolean {
-    return this.#known?.entries.sysctls.has(ipv6Forwarding) !== ipv6Forwarding in sysctls
   }
 
   /** Returns the state of a newly created namespace, without reading the kernel. */
@@ -253,35 +254,32 @@ export class Namespace {
     return [...(await this.#ruleset.differences()), ...(await this.#broadcast.differences())]
   }
 
-  async #addPeersAlone(lines: readonly string[]): Promise<void> {
-    const refused = await refusedOf(lines, (some) => this.#batch('bridge', [], some))
-    for (const [line, error] of refused)
-      if (!this.#refused.has(line)) this.#log.warn({ error }, 'dataplane: left out a peer')
-    this.#refused = refused
-  }
-
-  /** Omits the forwarding entries that the kernel refused, so that they are not reported as drift. */
-  #withoutRefused(entries: Entries): Entries {
-    const lines = [...this.#refused.keys()]
-    const others = [...entries.forwarding].filter(([key]) => !lines.some((line) => line.includes(` ${key} `)))
-    return { ...entries, forwarding: new Map(others) }
-  }
-
-  async #change(known: KnownEntries, desired: DesiredNamespace, addPeers: AddPeers): Promise<void> {
+  /** @param refusals collects the optional parts that the kernel refuses. Without it, they fail the change. */
+  async #change(known: KnownEntries, desired: DesiredNamespace, refusals?: Refusals): Promise<void> {
     if (this.#isDeviceBack) known.doubtGroups()
     this.#isDeviceBack = false
     const changes = known.advance(desired, this.#absent)
     this.#known = undefined
     if (desired.isIncomplete === true) {
       const isLoaded = await this.#ruleset.exists()
-      await this.#execute(additionsOf(changes), isLoaded ? undefined : desired.nftables, addPeers)
+      await this.#execute(
+        additionsOf(changes),
+        desired.links,
+        isLoaded ? undefined : desired.nftables,
+        refusals,
+      )
       return
     }
     this.#stale.addGone(changes.gone)
     this.#stale.addTargets(desired.targets ?? [])
-    await this.#execute(changes, desired.nftables, addPeers)
-    await this.#udpFlows.update(desired)
-    if (desired.broadcast !== undefined) await this.#broadcast.load(desired.broadcast)
+    await this.#execute(changes, desired.links, desired.nftables, refusals)
+    const optional = (part: string, work: Promise<void>) => refusals?.tolerate(part, work) ?? work
+    await optional(
+      'delete old connections',
+      this.#stale.forget().then(() => this.#udpFlows.update(desired)),
+    )
+    if (desired.broadcast !== undefined)
+      await optional('set up broadcast', this.#broadcast.load(desired.broadcast))
     this.#known = known
   }
 
@@ -289,36 +287,42 @@ export class Namespace {
    * Runs all steps even if some fail, so that one bad entry does not block the others.
    * @param nftables undefined to leave the rules unchanged.
    */
-  async #execute(changes: Changes, nftables: string | undefined, addPeers: AddPeers): Promise<void> {
+  async #execute(
+    changes: Changes,
+    links: readonly DesiredLink[],
+    nftables: string | undefined,
+    refusals?: Refusals,
+  ): Promise<void> {
     const errors: Error[] = []
     const step = (work: Promise<void>) =>
       work.catch((error: unknown) => {
         errors.push(asError(error))
       })
-    await step(this.setSysctls(changes.sysctls))
+    const run = async (lines: readonly string[], apply: (some: readonly string[]) => Promise<void>) => {
+      if (refusals === undefined) return step(apply(lines))
+      await step(apply(lines.filter((line) => !isIpv6Change(line))))
+      await step(refusals.tolerateIpv6(apply(lines.filter(isIpv6Change))))
+    }
+    const bridge = (lines: readonly string[]) => this.#batch('bridge', [], lines)
+    const batches = ({ ip, rules4, rules6 }: Batches, peers: Promise<void>) => {
+      const ofIpv6 = this.#batch('ip', ['-6'], rules6)
+      return Promise.all([
+        run(ip, (lines) => this.#ip(lines)),
+        ...[peers, this.#ip(rules4), refusals?.tolerateIpv6(ofIpv6) ?? ofIpv6].map(step),
+      ])
+    }
+    const { add, remove } = changes
+    await run(changes.sysctls, (lines) => this.setSysctls(lines))
     await step(this.#ip(changes.deletedLinks.map((name) => `link del ${name}`)))
-    for (const [name, words] of changes.newLinks) await step(this.#addLink(name, words))
-    await Promise.all([
-      step(this.#batches({ ...changes.add, bridge: [] })),
-      step(addPeers(changes.add.bridge)),
-    ])
-    await step(this.setSysctls(changes.deviceSysctls))
+    for (const [name, words] of changes.newLinks)
+      await step(this.#addLink(name, `${words}${peerWords(links, name)}`))
+    await batches(add, refusals?.addPeers(add.bridge, bridge) ?? bridge(add.bridge))
+    await run(changes.deviceSysctls, (lines) => this.setSysctls(lines))
     if (nftables !== undefined) await step(this.#ruleset.load(nftables))
-    await step(this.#batches(changes.remove))
-    await step(this.#stale.forget())
+    await batches(remove, bridge(remove.bridge))
     // Prefer an error raised by Skep, which has advice for the operator, to the raw failure of a command like `ip`.
     const first = errors.find((error) => !(error instanceof ProgramError)) ?? errors[0]
     if (first !== undefined) throw first
-  }
-
-  async #batches({ ip, bridge, rules4, rules6 }: Batches): Promise<void> {
-    const done = await Promise.allSettled([
-      this.#ip(ip),
-      this.#batch('bridge', [], bridge),
-      this.#ip(rules4),
-      this.#batch('ip', ['-6'], rules6),
-    ])
-    for (const result of done) if (result.status === 'rejected') throw result.reason
   }
 
   #ip(lines: readonly string[]): Promise<void> {
@@ -347,4 +351,10 @@ export class Namespace {
       await add()
     }
   }
+}
+
+/** Returns the `ip link add` arguments for the other end of a veth pair, or nothing for other links. */
+function peerWords(links: readonly DesiredLink[], name: string): string {
+  const link = links.find((one) => one.name === name)
+  return link?.kind === 'veth' ? ` peer name ${link.peer.name} address ${link.peer.mac} mtu ${link.mtu}` : ''
 }

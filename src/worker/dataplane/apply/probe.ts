@@ -3,7 +3,6 @@ import { errorText } from '../../../model/errors.js'
 import type { BootFile } from '../boot-file.js'
 import { broadcastRules } from '../plan/broadcast.js'
 import { redirectSample } from '../dns/monitor/redirect.js'
-import { meshDevice } from '../plan/mesh-nodes.js'
 import { sampleRules } from '../plan/sample-rules.js'
 import { ProgramError, type Programs } from './programs.js'
 
@@ -140,38 +139,4 @@ async function hasUserspaceWireguard(run: Programs): Promise<boolean> {
   } catch {
     return false
   }
-}
-
-/**
- * Returns other firewalls' chains that drop forwarded packets even if Skep accepts them, such as `inet firewalld
- * filter_FORWARD`. Skips iptables' FORWARD chain, where Skep adds its own rules, and chains that have a rule for Skep's
- * interfaces.
- */
-export async function foreignFirewalls(run: Programs): Promise<readonly string[]> {
-  const listed = JSON.parse(await run.run('nft', ['-j', 'list', 'chains'])) as {
-    readonly nftables: readonly { readonly chain?: NftChain }[]
-  }
-  const dropping = listed.nftables
-    .flatMap(({ chain }) => (chain === undefined ? [] : [chain]))
-    .filter(({ hook, policy }) => hook === 'forward' && policy === 'drop')
-    .filter(({ table, name }) => !(table === 'filter' && name === 'FORWARD'))
-  const closed: string[] = []
-  for (const { family, table, name } of dropping) {
-    // Use nft's JSON syntax, because its text syntax fails if the chain's name happens to be an nft keyword.
-    const command = { nftables: [{ list: { chain: { family, table, name } } }] }
-    const rules = await run.run('nft', ['-j', JSON.stringify(command)])
-    if (!rules.includes(meshDevice)) closed.push(`${family} ${table} ${name}`)
-  }
-  return closed
-}
-
-export const firewallWarning = (chain: string): string =>
-  `nftables chain ${chain} drops forwarded packets: accept those of interfaces skg* and skmesh there`
-
-interface NftChain {
-  readonly family: string
-  readonly table: string
-  readonly name: string
-  readonly hook?: string
-  readonly policy?: string
 }

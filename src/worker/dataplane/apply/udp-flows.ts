@@ -1,4 +1,3 @@
-import { gatewayAddress6 } from '../addresses.js'
 import type { UdpDestination, DesiredNamespace } from '../plan/desired.js'
 import { forget } from './connections.js'
 import { enter, inNamespace } from './kernel.js'
@@ -14,7 +13,7 @@ export class UdpFlows {
   readonly #name: string | undefined
   readonly #programs: Programs
   /** The NAT destinations as of the last `update`. Their stale conntrack entries have already been deleted. */
-  #known: Pick<DesiredNamespace, 'udpDestinations' | 'proxied'> = {}
+  #known: readonly UdpDestination[] = []
 
   /** @param name the namespace's name, or undefined for the host's namespace. */
   constructor(name: string | undefined, programs: Programs) {
@@ -24,27 +23,22 @@ export class UdpFlows {
 
   /** Makes the next `update` recheck the flows to all destinations. Call it if the NAT rules were missing or wrong. */
   doubt(): void {
-    this.#known = { ...this.#known, udpDestinations: [] }
+    this.#known = []
   }
 
   /** Deletes the conntrack entries that conflict with the new NAT rules. Call it after loading those rules. */
-  async update({ udpDestinations = [], proxied = [] }: DesiredNamespace): Promise<void> {
-    const added = without(udpDestinations, this.#known.udpDestinations)
+  async update({ udpDestinations = [] }: DesiredNamespace): Promise<void> {
+    const added = without(udpDestinations, this.#known)
     for (const family of new Set(added.map(({ family }) => family))) {
       await this.#forgetUntranslated(
         family,
         added.filter((one) => one.family === family),
       )
     }
-    const udp = proxied.filter(({ protocol }) => protocol === 'udp')
-    const closed = without(this.#known.proxied ?? [], udp).map(({ proxyPort }) => ({
-      address: gatewayAddress6,
-      port: proxyPort,
-    }))
-    for (const { address, port } of [...without(udp, this.#known.proxied), ...closed]) {
-      await this.#forget('ipv6', `--reply-src ${address} --reply-port-src ${port}`)
-    }
-    this.#known = { udpDestinations, proxied: udp }
+    // The host's flows to a port that is no longer published would go to the gateway namespace forever.
+    for (const { family, port } of this.#name === undefined ? without(this.#known, udpDestinations) : [])
+      await this.#forget(family, `--dst-nat --orig-port-dst ${port}`)
+    this.#known = udpDestinations
   }
 
   async #forgetUntranslated(family: string, destinations: readonly UdpDestination[]): Promise<void> {
@@ -81,7 +75,7 @@ export class UdpFlows {
 /** Matches a line of `conntrack -L` for a flow without destination NAT. Captures the destination's address and port. */
 const untranslated = / dst=(\S+) sport=\d+ dport=(\d+) .*src=\1 /g
 
-function without<T>(all: readonly T[], others: readonly T[] = []): readonly T[] {
+function without<T>(all: readonly T[], others: readonly T[]): readonly T[] {
   const known = new Set(others.map((one) => JSON.stringify(one)))
   return all.filter((one) => !known.has(JSON.stringify(one)))
 }

@@ -1,6 +1,6 @@
 import { readdir } from 'node:fs/promises'
 import { SwarmError } from '../../../model/errors.js'
-import { enter, isOurHostDevice } from './kernel.js'
+import { enter } from './kernel.js'
 import type { Programs } from './programs.js'
 
 /** Lists the namespaces that Skep has created, which it recognizes by their name prefix. */
@@ -33,11 +33,7 @@ export async function freeVxlanId(
     return
   }
   const onHost = await findDevice(vxlanId, (args) => programs.run('ip', args))
-  if (onHost !== undefined) {
-    if (!isOurHostDevice(onHost)) throw taken(vxlanId, `device ${onHost} of the host`)
-    await programs.run('ip', ['link', 'del', onHost])
-    return
-  }
+  if (onHost !== undefined) throw taken(vxlanId, `device ${onHost} of the host`)
   for (const name of await filesIn(dockerFolder)) {
     const path = `${dockerFolder}/${name}`
     const device = await findDevice(vxlanId, (args) =>

@@ -3,7 +3,7 @@ import { SerialQueue } from '../../../env/serial-queue.js'
 import type { DataPathNetwork } from '../../../model/data-path.js'
 import { SwarmError } from '../../../model/errors.js'
 import { withoutPrefix } from '../../../model/ip.js'
-import { gatewayAddress, gatewayAddress6 } from '../addresses.js'
+import { gatewayNetworkName, type Gateway } from '../gateway.js'
 import { namespaceOf, type DataPath } from '../interface.js'
 import { gatewayNetworkId, type PortMapping, type LocalEndpoint } from '../local-endpoint.js'
 import type { Programs } from '../apply/programs.js'
@@ -20,7 +20,7 @@ import {
 } from './driver-requests.js'
 import { chooseHostPorts, type DesiredHostPort } from './host-ports.js'
 import { purposeOf, type NetworkPurpose, type NetworkRecords } from './network-records.js'
-import { overlayRoutes } from './routes.js'
+import { gatewayRoutes, overlayRoutes, type ContainerRoute } from './routes.js'
 import { macOf, createVeth, removeVeth, vethNames } from './veth.js'
 
 /** Endpoint option with the ID of the container's task. The engine passes endpoint options to the driver. */
@@ -192,14 +192,17 @@ export class NetworkDriver {
     }
     const InterfaceName = { SrcName: pair.inner, DstPrefix: 'eth' }
     if (purpose.kind === 'gateway') {
-      const hasIpv6 = this.#endpoint(EndpointID)?.addresses.some((address) => address.includes(':')) === true
-      return { InterfaceName, Gateway: gatewayAddress, ...(hasIpv6 && { GatewayIPv6: gatewayAddress6 }) }
+      const {
+        nextHops: [Gateway, GatewayIPv6],
+        routes,
+      } = gatewayRoutes(this.#gateway)
+      return {
+        InterfaceName,
+        Gateway,
+        ...(GatewayIPv6 !== undefined && { GatewayIPv6, StaticRoutes: routes.map(staticRoute) }),
+      }
     }
-    const StaticRoutes = overlayRoutes(purpose.network).map(({ destination, via }) =>
-      via === undefined
-        ? { Destination: destination, RouteType: 1 }
-        : { Destination: destination, RouteType: 0, NextHop: via },
-    )
+    const StaticRoutes = overlayRoutes(purpose.network).map(staticRoute)
     // An internal network does not give its containers an interface to the host, unless they publish ports through the
     // routing mesh. That keeps them isolated even if the host's firewall rules are flushed.
     const isEnclosed = purpose.network.internal && this.#endpoint(EndpointID)?.isPublished !== true
@@ -209,15 +212,14 @@ export class NetworkDriver {
   async #attach(purpose: NetworkPurpose, endpoint: LocalEndpoint): Promise<void> {
     await this.#remove(endpoint.id)
     const pair = vethNames(endpoint.id, purpose.kind === 'gateway')
-    if (purpose.kind === 'gateway') {
-      await createVeth(this.#programs, { pair })
-    } else {
+    // Make sure that the network is set up in the kernel. After a reboot, it exists only in the engine's records.
+    if (purpose.kind === 'gateway') await this.#dataPath.openGateway(this.#gateway.settings)
+    else {
       await this.#openings.get(purpose.network.id)
-      // Make sure that the network is set up in the kernel. After a reboot, it exists only in the engine's records.
       await this.#dataPath.openNetwork(purpose.network)
-      const mtu = this.#dataPath.mtu(purpose.network)
-      await createVeth(this.#programs, { pair, outerNamespace: namespaceOf(purpose.network.id), mtu })
     }
+    const mtu = purpose.kind === 'gateway' ? this.#gateway.mtu : this.#dataPath.mtu(purpose.network)
+    await createVeth(this.#programs, { pair, outerNamespace: namespaceOf(endpoint.networkId), mtu })
     await this.#dataPath.attach(endpoint)
   }
 
@@ -241,8 +243,7 @@ export class NetworkDriver {
     const endpoint = this.#endpoint(endpointId)
     if (endpoint === undefined) return
     const { networkId, device } = endpoint
-    const namespace = networkId === gatewayNetworkId ? undefined : namespaceOf(networkId)
-    await this.#dataPath.detach(endpointId, () => removeVeth(this.#programs, device, namespace))
+    await this.#dataPath.detach(endpointId, () => removeVeth(this.#programs, device, namespaceOf(networkId)))
   }
 
   /**
@@ -256,7 +257,13 @@ export class NetworkDriver {
       const endpoint = this.#endpoint(EndpointID)
       if (endpoint?.networkId !== gatewayNetworkId || endpoint.hostPorts !== undefined) return
       const taken = this.#dataPath.endpoints().flatMap(({ hostPorts = [] }) => hostPorts)
-      const hostPorts = await chooseHostPorts(this.#env, this.#programs, desired, taken)
+      const hostPorts = await chooseHostPorts(
+        this.#env,
+        this.#programs,
+        desired,
+        taken,
+        this.#gateway.bindAddress,
+      )
       if (hostPorts.length > 0) await this.#dataPath.attach({ ...endpoint, hostPorts })
     })
     return {}
@@ -274,15 +281,29 @@ export class NetworkDriver {
     return this.#dataPath.endpoints().find((endpoint) => endpoint.id === id)
   }
 
+  get #gateway(): Gateway {
+    const { gateway } = this.#dataPath
+    if (gateway !== undefined) return gateway
+    throw unknownNetwork(gatewayNetworkName)
+  }
+
   #purpose(engineId: string): NetworkPurpose {
     const purpose = this.#records.get(engineId)
     if (purpose !== undefined) return purpose
-    throw new SwarmError(
-      'NotFound',
-      `network ${engineId} is not known to skepd: remove it with docker network rm, and skepd makes it again`,
-    )
+    throw unknownNetwork(engineId)
   }
 }
+
+const unknownNetwork = (name: string) =>
+  new SwarmError(
+    'NotFound',
+    `network ${name} is not known to skepd: remove it with docker network rm, and skepd makes it again`,
+  )
+
+const staticRoute = ({ destination, via }: ContainerRoute) =>
+  via === undefined
+    ? { Destination: destination, RouteType: 1 }
+    : { Destination: destination, RouteType: 0, NextHop: via }
 
 const checkCreateNetwork = checker('CreateNetwork', CreateNetwork)
 const checkDeleteNetwork = checker('DeleteNetwork', DeleteNetwork)

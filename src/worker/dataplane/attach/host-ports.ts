@@ -2,6 +2,7 @@ import type { Env } from '../../../env/env.js'
 import { SwarmError } from '../../../model/errors.js'
 import type { Programs } from '../apply/programs.js'
 import type { PortMapping } from '../local-endpoint.js'
+import { proxyTitle } from '../ports/sockets.js'
 import { collide, protocolOf, type HostSocket } from '../plan/published.js'
 
 /** A container port to publish on one host port in the range `from` to `to`. If both are 0, any free port will do. */
@@ -17,6 +18,7 @@ const lastFreePort = 60999
 /**
  * Chooses the host ports of a container.
  * @param taken the host ports of the other containers.
+ * @param bindAddress the host's address for ports that name none.
  * @throws {SwarmError} AlreadyExists, with Docker's text, when a port is in use.
  */
 export async function chooseHostPorts(
@@ -24,11 +26,13 @@ export async function chooseHostPorts(
   programs: Programs,
   desired: readonly DesiredHostPort[],
   taken: readonly PortMapping[],
+  bindAddress?: string,
 ): Promise<readonly PortMapping[]> {
   if (desired.length === 0) return []
   const listeners = await listListeners(programs)
   const chosen: PortMapping[] = []
-  for (const { from, to, ...port } of desired) {
+  for (const { from, to, ...given } of desired) {
+    const port = { ...(bindAddress !== undefined && { hostAddr: bindAddress }), ...given }
     const candidates = from === 0 ? anyPort(env) : range(from, to)
     const used = [...taken, ...chosen, ...listeners]
     const hostPort = candidates.find((hostPort) => {
@@ -63,7 +67,8 @@ async function listListeners(programs: Programs): Promise<readonly HostSocket[]>
   return text.split('\n').flatMap((line) => {
     const [protocol = '', , , , local = ''] = line.split(/\s+/)
     const [, address = '', port] = /^\[?(.*?)\]?:(\d+)$/.exec(local) ?? []
-    if (port === undefined || line.includes(`pid=${process.pid},`)) return []
+    if (port === undefined || line.includes(`pid=${process.pid},`) || line.includes(`"${proxyTitle}"`))
+      return []
     return [
       {
         protocol: protocolOf(protocol),

@@ -7,7 +7,6 @@ export {
   taskOption,
 } from './driver.js'
 export type { DesiredHostPort } from './host-ports.js'
-export { hostHasIpv6 } from './gateway-addresses.js'
 export { NamedNamespaces, namespacePath, type NamespaceSpec } from './named-namespaces.js'
 export { driverOptions, purposeOf } from './network-records.js'
 export { driverName, NetworkPlugin, pluginSocketPath, type PluginOptions } from './plugin.js'

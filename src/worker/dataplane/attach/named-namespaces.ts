@@ -3,13 +3,14 @@ import type { Env } from '../../../env/env.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import type { DataPathNetwork } from '../../../model/data-path.js'
 import { withoutPrefix } from '../../../model/ip.js'
-import { isIpv6, gatewayAddress, gatewayAddress6 } from '../addresses.js'
+import { isIpv6 } from '../addresses.js'
+import type { GatewaySettings } from '../gateway.js'
 import { ProgramError, type Programs } from '../apply/programs.js'
 import { namespaceOf, type DataPath } from '../interface.js'
 import { gatewayNetworkId, type LocalEndpoint } from '../local-endpoint.js'
 import { chooseHostPorts, type DesiredHostPort } from './host-ports.js'
 import { chooseGatewayAddresses } from './gateway-addresses.js'
-import { overlayRoutes, type ContainerRoute } from './routes.js'
+import { gatewayRoutes, overlayRoutes, type ContainerRoute } from './routes.js'
 import { macOf, createVeth, removeVeth, vethNames } from './veth.js'
 
 /** Describes the network namespace in which a task's container starts. */
@@ -19,6 +20,7 @@ export interface NamespaceSpec {
   readonly networks: readonly { readonly network: DataPathNetwork; readonly addresses: readonly string[] }[]
   /** True if the routing mesh sends traffic to the task. */
   readonly isPublished: boolean
+  readonly gateway: GatewaySettings
   readonly hostPorts: readonly DesiredHostPort[]
   readonly dnsServers?: readonly string[]
 }
@@ -35,7 +37,7 @@ interface Interface {
   /** Addresses with prefix length. */
   readonly addresses: readonly string[]
   readonly routes: readonly ContainerRoute[]
-  readonly mtu?: number
+  readonly mtu: number
 }
 
 /**
@@ -104,7 +106,7 @@ export class NamedNamespaces {
       await createVeth(this.#programs, {
         pair: { inner: name, outer: endpoint.device },
         innerNamespace: nameOf(taskId),
-        outerNamespace: outerNamespaceOf(endpoint),
+        outerNamespace: namespaceOf(endpoint.networkId),
         mtu,
       })
     }
@@ -115,26 +117,34 @@ export class NamedNamespaces {
     }
   }
 
-  async #gatewayEndpoint({ taskId, networks, hostPorts }: NamespaceSpec): Promise<Interface> {
+  async #gatewayEndpoint({
+    taskId,
+    networks,
+    hostPorts,
+    gateway: settings,
+  }: NamespaceSpec): Promise<Interface> {
+    const gateway = await this.#dataPath.openGateway(settings)
     const endpoints = this.#dataPath.endpoints()
     const addresses = chooseGatewayAddresses(
       this.#env,
-      new Set(endpoints.flatMap(({ addresses }) => addresses)),
+      gateway,
+      endpoints.flatMap(({ addresses }) => addresses),
     )
+    const { nextHops, routes } = gatewayRoutes(gateway)
     const taken = endpoints.flatMap((endpoint) => endpoint.hostPorts ?? [])
-    const ports = await chooseHostPorts(this.#env, this.#programs, hostPorts, taken)
+    const ports = await chooseHostPorts(this.#env, this.#programs, hostPorts, taken, gateway.bindAddress)
     return {
       name: `eth${networks.length}`,
       endpoint: {
         ...endpointOf(taskId, gatewayNetworkId, addresses),
         ...(ports.length > 0 && { hostPorts: ports }),
       },
-      addresses: addresses.map((address) => `${address}/${isIpv6(address) ? 64 : 16}`),
-      routes: addresses.map((address) =>
-        isIpv6(address)
-          ? { destination: '::/0', via: gatewayAddress6 }
-          : { destination: '0.0.0.0/0', via: gatewayAddress },
-      ),
+      addresses,
+      routes: [
+        ...routes,
+        ...nextHops.map((via) => ({ destination: isIpv6(via) ? '::/0' : '0.0.0.0/0', via })),
+      ],
+      mtu: gateway.mtu,
     }
   }
 
@@ -142,7 +152,7 @@ export class NamedNamespaces {
     const endpoints = this.#endpointsOf(taskId)
     for (const endpoint of endpoints) {
       await this.#dataPath.detach(endpoint.id, () =>
-        removeVeth(this.#programs, endpoint.device, outerNamespaceOf(endpoint)),
+        removeVeth(this.#programs, endpoint.device, namespaceOf(endpoint.networkId)),
       )
     }
     try {
@@ -181,9 +191,6 @@ function endpointOf(taskId: string, networkId: string, cidrs: readonly string[])
     addresses,
   }
 }
-
-const outerNamespaceOf = ({ networkId }: LocalEndpoint): string | undefined =>
-  networkId === gatewayNetworkId ? undefined : namespaceOf(networkId)
 
 /** Returns the `ip -batch` lines that configure an interface inside the namespace. */
 function configuration({ name, endpoint, addresses, routes }: Interface): readonly string[] {

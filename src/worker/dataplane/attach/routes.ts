@@ -1,5 +1,6 @@
 import type { DataPathNetwork } from '../../../model/data-path.js'
-import { formatIpSubnet, parseIpSubnet, sizeOf } from '../../../model/ip.js'
+import { halvesOf } from '../addresses.js'
+import type { Gateway } from '../gateway.js'
 
 /** A route inside a container. Without `via` the destination is reached directly. */
 export interface ContainerRoute {
@@ -18,9 +19,16 @@ export function overlayRoutes({ subnets }: Pick<DataPathNetwork, 'subnets'>): re
   ])
 }
 
-function halvesOf(text: string): readonly string[] {
-  const subnet = parseIpSubnet(text)
-  if (subnet === undefined) return []
-  const lower = { ...subnet, prefixLength: subnet.prefixLength + 1 }
-  return [lower, { ...lower, base: lower.base + sizeOf(lower) }].map(formatIpSubnet)
+/**
+ * Returns a container's next hops in the gateway network, IPv4 first, and the other routes that it needs there. The
+ * gateway namespace answers ARP requests for the host's address. IPv6 has no such setting, so it needs explicit routes.
+ */
+export function gatewayRoutes({ subnets: [ipv4, ...ipv6] }: Gateway): {
+  readonly nextHops: readonly string[]
+  readonly routes: readonly ContainerRoute[]
+} {
+  return {
+    nextHops: [ipv4.gateway, ...ipv6.map(({ router }) => router)],
+    routes: overlayRoutes({ subnets: ipv6.map(({ subnet, router }) => ({ subnet, gateway: router })) }),
+  }
 }

@@ -7,10 +7,7 @@ import { ProgramError, type Programs } from '../apply/programs.js'
 export interface VethPair {
   /** The name of the end that moves into the container. */
   readonly inner: string
-  /**
-   * The name of the end that stays outside the container: in the network's namespace, or in the host's if the pair
-   * connects the container to the host (a gateway endpoint).
-   */
+  /** The name of the end that stays outside the container, in the network's namespace. */
   readonly outer: string
 }
 
@@ -34,11 +31,10 @@ export function macOf(address: string): string {
 
 export interface VethSpec {
   readonly pair: VethPair
-  /** The network namespaces for the two ends of the veth pair. Undefined means the host's namespace. */
-  readonly innerNamespace?: string | undefined
-  readonly outerNamespace?: string | undefined
-  /** Undefined means the kernel's default MTU. */
-  readonly mtu?: number | undefined
+  /** Undefined means the host's namespace. */
+  readonly innerNamespace?: string
+  readonly outerNamespace: string
+  readonly mtu: number
 }
 
 /** Creates a veth pair and brings its outer end up. Replaces a pair that an interrupted call left behind. */
@@ -47,7 +43,8 @@ export async function createVeth(programs: Programs, spec: VethSpec): Promise<vo
   const end = (name: string, namespace: string | undefined) => [
     'name',
     name,
-    ...(mtu === undefined ? [] : ['mtu', String(mtu)]),
+    'mtu',
+    String(mtu),
     ...(namespace === undefined ? [] : ['netns', namespace]),
   ]
   const outer = end(pair.outer, outerNamespace)
@@ -63,14 +60,9 @@ export async function createVeth(programs: Programs, spec: VethSpec): Promise<vo
 }
 
 /** Deletes a veth pair by its outer end. Does nothing if the pair or its namespace no longer exists. */
-export async function removeVeth(
-  programs: Programs,
-  outer: string,
-  outerNamespace: string | undefined,
-): Promise<void> {
-  const options = outerNamespace === undefined ? [] : ['-n', outerNamespace]
+export async function removeVeth(programs: Programs, outer: string, outerNamespace: string): Promise<void> {
   try {
-    await programs.run('ip', [...options, 'link', 'delete', 'dev', outer])
+    await programs.run('ip', ['-n', outerNamespace, 'link', 'delete', 'dev', outer])
   } catch (error) {
     if (!isGone(error)) throw error
   }

@@ -38,23 +38,21 @@ const hashSeed = '0x5b'
  */
 export function balance(
   balancing: ServiceNetworkOptions['balancing'],
-  targets: readonly { readonly address: string; readonly port?: number }[],
+  targets: readonly string[],
+  port?: number,
 ): readonly string[] {
   const [first] = targets
   if (first === undefined) return []
-  const family = isIpv6(first.address) ? 'ip6' : 'ip'
-  const suffix = first.port === undefined ? '' : ` : ${first.port}`
+  const family = isIpv6(first) ? 'ip6' : 'ip'
+  const suffix = port === undefined ? '' : ` : ${port}`
   if (targets.length === 1) {
-    const target = first.port !== undefined && family === 'ip6' ? `[${first.address}]` : first.address
+    const target = port !== undefined && family === 'ip6' ? `[${first}]` : first
     return [`dnat ${family} to ${target}${suffix.replaceAll(' ', '')}`]
   }
   const pick =
     balancing === 'sourcehash'
       ? `jhash ${family} saddr mod ${targets.length} seed ${hashSeed}`
       : `numgen inc mod ${targets.length}`
-  const map = (values: readonly string[]) =>
-    `${pick} map { ${values.map((value, index) => `${index} : ${value}`).join(', ')} }`
-  return targets.every(({ port }) => port === first.port)
-    ? [`dnat ${family} to ${map(targets.map(({ address }) => address))}${suffix}`]
-    : [`dnat ${family} addr . port to ${map(targets.map(({ address, port }) => `${address} . ${port}`))}`]
+  const elements = targets.map((address, index) => `${index} : ${address}`)
+  return [`dnat ${family} to ${pick} map { ${elements.join(', ')} }${suffix}`]
 }

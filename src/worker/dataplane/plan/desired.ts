@@ -29,11 +29,6 @@ export interface DesiredNamespace extends DesiredEntries {
    * must be deleted, or those flows would bypass the new rule.
    */
   readonly udpDestinations?: readonly UdpDestination[]
-  /**
-   * The ports whose IPv6 traffic the nftables rules redirect to the IPv6 proxy. When a UDP port is added or removed,
-   * its stale conntrack entries are deleted.
-   */
-  readonly proxied?: readonly ProxiedPort[]
   /** Body of the nftables `table ip skep`, which copies broadcast and multicast packets. Overlay networks only. */
   readonly broadcast?: string
   /**
@@ -86,28 +81,28 @@ export interface UdpDestination {
   readonly port?: number
 }
 
-/** A port on which a local container listens only on IPv4, so IPv6 clients reach it through a proxy. */
-export interface ProxiedPort {
-  readonly protocol: 'tcp' | 'udp'
-  /** IPv6 address of the container's gateway endpoint. */
-  readonly address: string
-  readonly port: number
-  /** The port on `gatewayAddress6` where the IPv6 proxy listens on behalf of this container port. */
-  readonly proxyPort: number
-}
-
 /** A rule of the `filter` table of `iptables` and `ip6tables`. */
 export interface DesiredIptablesRule {
   readonly family: 4 | 6
   readonly chain: 'INPUT' | 'FORWARD' | 'DOCKER-ISOLATION-STAGE-1'
-  /** `first` puts the rule before other programs' rules, so that it wins. `last` lets their rules override it. */
-  readonly position: 'first' | 'last'
-  /** The rule's arguments, such as `-i skg+ -j ACCEPT`. The rule is skipped if the host lacks the chain or target. */
-  readonly rule: string
+  /** The rule's conditions, such as `-i docker_gwbridge`. */
+  readonly match: string
+  /** The rule is skipped if the host lacks its chain or this target. */
+  readonly target: string
+  /** Puts the rule right after the jumps to Docker's chains, where Docker's own would be. By default, it comes first. */
+  readonly followsEngine?: true
 }
 
 export type DesiredLink =
   | { readonly kind: 'bridge'; readonly name: string; readonly mtu?: number }
+  | {
+      readonly kind: 'veth'
+      readonly name: string
+      readonly mac: string
+      readonly mtu: number
+      /** The other end, in the host's namespace. */
+      readonly peer: { readonly name: string; readonly mac: string }
+    }
   | {
       readonly kind: 'vxlan'
       readonly name: string

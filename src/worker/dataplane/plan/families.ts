@@ -1,4 +1,4 @@
-import { isIpv6, nodeSubnet, nodeSubnet6, ownSubnets, ownSubnets6 } from '../addresses.js'
+import { isIpv6, meshSubnets, meshSubnets6 } from '../addresses.js'
 import type { NftName } from './nft.js'
 
 /** The nftables keywords and Skep's address ranges for each IP family. */
@@ -8,8 +8,7 @@ export const families = [
     nfproto: 'ipv4',
     type: 'ipv4_addr',
     ttl: 'ip ttl',
-    nodeSubnet,
-    ownSubnets,
+    meshSubnets,
     /** Returns the name of this family's variant of a set or map. */
     name: (name: NftName): NftName => name,
     is: (element: string) => !isElement6(element),
@@ -19,13 +18,14 @@ export const families = [
     nfproto: 'ipv6',
     type: 'ipv6_addr',
     ttl: 'ip6 hoplimit',
-    nodeSubnet: nodeSubnet6,
-    ownSubnets: ownSubnets6,
+    meshSubnets: meshSubnets6,
     name: (name: NftName): NftName => `${name}6`,
     is: isElement6,
   },
 ] as const
 export type Family = (typeof families)[number]
+
+export const familyOf = (address: string): Family => families[isIpv6(address) ? 1 : 0]
 
 /** Splits the elements of an nftables set or map by IP family. The keys are the values of `Family.ip`. */
 export const byFamily = (elements: readonly string[]): Readonly<Record<Family['ip'], readonly string[]>> => ({

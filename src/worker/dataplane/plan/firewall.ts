@@ -1,16 +1,16 @@
-import { loopbackSubnet, probePort } from '../addresses.js'
-import { byFamily, families } from './families.js'
+import { loopbackSubnet, probePort, tunnelSubnet } from '../addresses.js'
+import type { Gateway } from '../gateway.js'
+import { byFamily, families, familyOf } from './families.js'
 import type { GatewayEndpoint } from './gateway-endpoints.js'
 import { nftChain, nftSet } from './nft.js'
-import { proxyFilter } from './proxy-rules.js'
 import { remember } from './remember.js'
+import { uplinkDevice } from './uplink.js'
 import type { PortMapping } from '../local-endpoint.js'
-import type { ProxiedPort, DesiredIptablesRule } from './desired.js'
 
 /**
- * Decides what may enter and leave Skep's interfaces in the host's namespace. Each chain lists what is allowed, and
- * refuses the rest. Rules trust interfaces, never source addresses. `docs/security.md` summarizes the result in a
- * table.
+ * Decides what may enter and leave Skep's interfaces in the gateway namespace and in the host's. Each chain lists what
+ * is allowed, and refuses the rest. Rules trust interfaces, never source addresses. `docs/security.md` summarizes the
+ * result in a table.
  */
 
 /** A local container, and its ports that are the targets of published ports. */
@@ -19,13 +19,13 @@ export interface PublishedContainer {
   readonly ports: readonly { readonly protocol: PortMapping['protocol']; readonly port: number }[]
 }
 
-const toContainers = '{ "skg*", "skmesh" }'
 const neighbourDiscovery = 'icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert }'
+const fromHost = `iifname "${uplinkDevice}"`
 
-export function firewallRules(
+export function gatewayFirewall(
+  { connectsContainers }: Gateway,
   gatewayEndpoints: readonly GatewayEndpoint[],
   published: readonly PublishedContainer[],
-  proxied: readonly ProxiedPort[],
 ): readonly string[] {
   const isolated = gatewayEndpoints.filter((endpoint) => endpoint.isolated).map(({ device }) => `"${device}"`)
   const targets = published.map((container) => targetsOf(container))
@@ -42,56 +42,65 @@ export function firewallRules(
     nftChain('sk_guard-addresses', [
       'type filter hook prerouting priority -310; policy accept;',
       `iifname "skg*" ${dropForgedSource}`,
-      // Drops packets from containers to loopback addresses. Docker 20.10 would forward them to ports published on
-      // 127.0.0.1, and Podman enables `route_localnet` on its bridges, which exposes the host's own services.
-      `iifname { "skg*", "podman*", "cni-podman*" } ip daddr ${loopbackSubnet} drop`,
-      'iifname { "skg*", "skmesh", "skwg*", "lo" } accept',
-      ...families.flatMap(({ ip, ownSubnets }) =>
-        ['saddr', 'daddr'].map((field) => `${ip} ${field} { ${ownSubnets.join(', ')} } drop`),
-      ),
+      ...families.map(({ ip, meshSubnets }) => `${fromHost} ${ip} saddr { ${meshSubnets.join(', ')} } drop`),
     ]),
     nftChain('sk_guard-forward', [
       'type filter hook forward priority 0; policy accept;',
-      'iifname "skwg*" drop',
-      'oifname "skwg*" drop',
-      `iifname != ${toContainers} oifname != ${toContainers} accept`,
       'ct state established,related accept',
       'ct state != new drop',
       'iifname @sk_internal drop',
+      `iifname "skg*" oifname "${uplinkDevice}" accept`,
+      ...(connectsContainers ? ['iifname "skg*" oifname "skg*" oifname != @sk_internal accept'] : []),
       ...acceptTargets.map((rule) => `iifname "skmesh" ct status dnat ${rule}`),
-      'iifname "skmesh" drop',
-      'ct status dnat accept',
-      // This also accepts traffic to Docker's user-defined bridges, which we cannot recognize by interface name. The
-      // iptables rule in `firewallIptables` blocks that traffic instead.
-      'oifname != { "skg*", "skmesh", "docker0", "podman*", "cni-podman*" } accept',
+      `${fromHost} ct status dnat accept`,
+      ...acceptTargets.map((rule) => `${fromHost} ${rule}`),
+      `${fromHost} reject`,
       'drop',
     ]),
     nftChain('sk_guard-in', [
       'type filter hook input priority -5; policy accept;',
-      ...proxyFilter(proxied),
-      `iifname != ${toContainers} accept`,
       'ct state established,related accept',
+      // Nothing listens here, so the kernel refuses connections to a port whose last container has just left.
+      `${fromHost} accept`,
       `iifname "skmesh" tcp dport ${probePort} reject with tcp reset`,
       'iifname "skmesh" icmp type echo-request accept',
       'iifname "skmesh" icmpv6 type echo-request accept',
       `iifname "skg*" ${neighbourDiscovery} accept`,
-      'iifname "skg*" iifname != @sk_internal accept',
       'drop',
-    ]),
-    // Filters traffic from the host itself to containers. The first rule accepts connections to published ports,
-    // because this hook still sees the output interface that was chosen before DNAT.
-    nftChain('sk_guard-out', [
-      'type filter hook output priority 0; policy accept;',
-      `oifname != ${toContainers} accept`,
-      'ct state established,related accept',
-      `${neighbourDiscovery} accept`,
-      ...families.map(({ ip, nodeSubnet }) => `${ip} daddr ${nodeSubnet} accept`),
-      // Lets Skep's userspace proxies, which serve published ports to IPv6 clients and on ::1, connect to containers.
-      ...acceptTargets,
-      'reject',
     ]),
   ]
 }
+
+export const hostFirewall = ({ device, subnets }: Gateway): readonly string[] => [
+  nftChain('sk_guard-addresses', [
+    'type filter hook prerouting priority -310; policy accept;',
+    // Drops packets from containers to loopback addresses. Docker 20.10 would forward them to ports published on
+    // 127.0.0.1, and Podman enables `route_localnet` on its bridges, which exposes the host's own services.
+    `ip daddr ${loopbackSubnet} iifname { "${device}", "podman*", "cni-podman*" } drop`,
+    ...subnets.map(
+      ({ subnet }) => `${familyOf(subnet).ip} saddr ${subnet} iifname != { "${device}", "lo" } drop`,
+    ),
+    `ip saddr ${tunnelSubnet} iifname != { "skwg*", "lo" } drop`,
+    `ip daddr ${tunnelSubnet} iifname != { "skwg*", "lo" } drop`,
+  ]),
+  nftChain('sk_guard-forward', [
+    'type filter hook forward priority 0; policy accept;',
+    `iifname != "${device}" oifname != "${device}" accept`,
+    'ct state established,related accept',
+    'ct state != new drop',
+    'ct status dnat accept',
+    // This also accepts traffic to Docker's user-defined bridges, which we cannot recognize by interface name. Docker's
+    // own rules block that traffic instead.
+    `oifname != { "${device}", "docker0", "podman*", "cni-podman*" } accept`,
+    'drop',
+  ]),
+]
+
+export const tunnelFirewall = nftChain('sk_guard-tunnel', [
+  'type filter hook forward priority 0; policy accept;',
+  'iifname "skwg*" drop',
+  'oifname "skwg*" drop',
+])
 
 const targetsOf = remember(({ gatewayEndpoint, ports }: PublishedContainer) =>
   byFamily(
@@ -103,16 +112,3 @@ const targetsOf = remember(({ gatewayEndpoint, ports }: PublishedContainer) =>
 
 /** Drops packets with a forged source. Each container has its own route, so a reverse path check detects them. */
 export const dropForgedSource = 'fib saddr . iif oif missing drop'
-
-/**
- * Keeps Skep's containers out of Docker's bridge networks, with a rule that jumps to Docker's isolation chain. We add
- * it to two chains, because neither is reliable alone. In FORWARD, Docker 20.10 inserts the rules for each new network
- * above ours, and it flushes DOCKER-ISOLATION-STAGE-1 on startup.
- */
-export const firewallIptables = (family: 4 | 6): readonly DesiredIptablesRule[] =>
-  (['FORWARD', 'DOCKER-ISOLATION-STAGE-1'] as const).map((chain) => ({
-    family,
-    chain,
-    position: 'first',
-    rule: '-i skg+ -m conntrack ! --ctstate RELATED,ESTABLISHED,DNAT -j DOCKER-ISOLATION-STAGE-2',
-  }))

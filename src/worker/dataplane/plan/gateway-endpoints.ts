@@ -1,14 +1,13 @@
 import { gatewayNetworkId, type PortMapping, type LocalEndpoint } from '../local-endpoint.js'
 import { isIpv6 } from '../addresses.js'
+import type { Gateway } from '../gateway.js'
 import type { DataPathNetwork } from '../../../model/data-path.js'
 import { groupBy } from '../../../env/group-by.js'
 import { remember } from './remember.js'
 
-/** A container's interface to the host's namespace, through which it reaches the outside and serves published ports. */
+/** A container's interface to the gateway namespace, through which it reaches the outside and serves published ports. */
 export interface GatewayEndpoint {
   readonly device: string
-  /** The container's network namespace. */
-  readonly sandbox: string
   readonly mac: string
   readonly addresses: readonly string[]
   /** The container's task. Undefined if it is not a swarm task, or if its task is not known yet. */
@@ -19,14 +18,14 @@ export interface GatewayEndpoint {
 }
 
 /**
- * Returns the interfaces that connect this node's containers to the host's namespace.
+ * Returns the interfaces that connect this node's containers to the gateway namespace.
  * @param endpoints all container interfaces on this node. The overlay ones show which networks each container is in.
  * @param networks the networks that are in use on this node.
  */
 export function gatewayEndpointsOf(
   endpoints: readonly LocalEndpoint[],
   networks: ReadonlyMap<string, DataPathNetwork>,
-  ipv6: boolean,
+  { settings, subnets }: Gateway,
 ): readonly GatewayEndpoint[] {
   const bySandbox = groupBy(endpoints, ({ sandbox }) => sandbox)
   return endpoints
@@ -35,12 +34,13 @@ export function gatewayEndpointsOf(
       const all = bySandbox.get(endpoint.sandbox) ?? []
       const others = all.filter(({ networkId }) => networkId !== gatewayNetworkId)
       const isolated =
-        others.length > 0 && others.every(({ networkId }) => networks.get(networkId)?.internal !== false)
+        settings.Internal ||
+        (others.length > 0 && others.every(({ networkId }) => networks.get(networkId)?.internal !== false))
       return gatewayEndpointOf(
         endpoint,
         all.find(({ taskId }) => taskId !== undefined)?.taskId,
         isolated,
-        ipv6,
+        subnets.length > 1,
       )
     })
 }
@@ -52,8 +52,8 @@ const gatewayEndpointOf = remember(
     isolated: boolean,
     ipv6: boolean,
   ): GatewayEndpoint => {
-    const { device, sandbox, mac, hostPorts = [] } = endpoint
+    const { device, mac, hostPorts = [] } = endpoint
     const addresses = endpoint.addresses.filter((address) => ipv6 || !isIpv6(address))
-    return { device, sandbox, mac, addresses, taskId, isolated, hostPorts }
+    return { device, mac, addresses, taskId, isolated, hostPorts }
   },
 )

@@ -1,4 +1,5 @@
-import { gatewayAddress, gatewaySubnet, loopbackSubnet, taskSubnet } from '../addresses.js'
+import { loopbackSubnet } from '../addresses.js'
+import type { Gateway } from '../gateway.js'
 import { nftChain } from './nft.js'
 
 /**
@@ -6,17 +7,16 @@ import { nftChain } from './nft.js'
  *
  * The kernel routes packets with a loopback address only if `route_localnet` is on. We avoid that setting, because it
  * would expose the host's own services to containers whenever our firewall rules are missing. Instead, we swap the
- * loopback address for `gatewayAddress` (the host's address as containers see it) while the packet is being routed.
+ * loopback address for the host's address in the gateway network while the packet is being routed.
  * Connection tracking remembers the original address.
  */
 
-const borrowAddress = `ip saddr set ${gatewayAddress}`
-
 /**
  * An nftables rule for connections from the host to a published port on localhost. It changes the first packet's source
- * from loopback to `gatewayAddress`, so that the kernel will route it. It must come right before the DNAT rule.
+ * from loopback to the gateway's address, so that the kernel will route it. It must come right before the DNAT rule.
  */
-export const leaveLoopback = `ip saddr ${loopbackSubnet} ${borrowAddress}`
+export const leaveLoopback = ({ subnets: [{ gateway }] }: Gateway): string =>
+  `ip saddr ${loopbackSubnet} ip saddr set ${gateway}`
 
 const isTranslated = 'ct status dnat'
 const isReply = `ct direction reply ${isTranslated} ct original ip saddr ${loopbackSubnet}`
@@ -25,7 +25,7 @@ const isReply = `ct direction reply ${isTranslated} ct original ip saddr ${loopb
  * The nftables chains for connections to published ports on localhost. They rewrite the loopback address in every
  * packet after the first (see `leaveLoopback`), and block outside packets that claim a loopback address.
  */
-export const loopbackRules: readonly string[] = [
+export const loopbackRules = ({ device, subnets: [{ subnet, gateway }] }: Gateway): readonly string[] => [
   // Exempts incoming packets with a loopback address from DNAT. The kernel then drops them as martians.
   nftChain(
     'sk_guard-loopback',
@@ -33,14 +33,14 @@ export const loopbackRules: readonly string[] = [
   ),
   nftChain('sk_loopback-out', [
     'type filter hook output priority -150; policy accept;',
-    `ip saddr ${loopbackSubnet} ${isTranslated} ct reply ip saddr { ${taskSubnet}, ${gatewaySubnet} } ${borrowAddress}`,
+    `ip saddr ${loopbackSubnet} ${isTranslated} ct reply ip saddr ${subnet} ip saddr set ${gateway}`,
   ]),
   nftChain('sk_loopback-pre', [
     'type filter hook prerouting priority -90; policy accept;',
-    `ip daddr ${loopbackSubnet} iifname { "skg*", "skmesh" } ${isReply} ip daddr set ${gatewayAddress}`,
+    `ip daddr ${loopbackSubnet} iifname "${device}" ${isReply} ip daddr set ${gateway}`,
   ]),
   nftChain('sk_loopback-in', [
     'type filter hook input priority 110; policy accept;',
-    `ip daddr ${gatewayAddress} ${isReply} ip daddr set ct original ip saddr`,
+    `ip daddr ${gateway} ${isReply} ip daddr set ct original ip saddr`,
   ]),
 ]

@@ -1,60 +1,35 @@
-import {
-  dockerGateway,
-  isIpv6,
-  gatewayAddress,
-  gatewayAddress6,
-  gatewaySubnet,
-  gatewaySubnet6,
-  nodeAddress,
-  nodeAddress6,
-  nodeMac,
-} from '../addresses.js'
-import type { DataPathNode } from '../../../model/data-path.js'
-import { byFamily, families } from './families.js'
-import { idleRules } from './idle-timeout.js'
-import { loopbackRules } from './loopback.js'
+import { isIpv6, nodeAddress, nodeAddress6, nodeMac } from '../addresses.js'
+import type { Gateway } from '../gateway.js'
+import { balance } from './balancing.js'
+import { byFamily, families, familyOf } from './families.js'
+import { idleRules, idleTimeout } from './idle-timeout.js'
 import { entryMark, isEntryMark } from './mesh-replies.js'
 import { isLocalTask, type Mesh, type MeshPeer, type MeshTask } from './mesh-nodes.js'
-import { nftChain, nftMap, nftSet } from './nft.js'
-import { proxyRules } from './proxy-rules.js'
-import { hiddenClientMark, publishedRules, publishedTimeouts } from './published-rules.js'
-import type { HeldPorts, PublishedPort } from './published.js'
+import { nftChain, nftMap } from './nft.js'
+import { publishedTimeouts } from './published-rules.js'
+import type { PublishedPort } from './published.js'
 import { remember } from './remember.js'
-import type { ProxiedPort } from './desired.js'
-
-export interface MeshRulesInput {
-  readonly mesh: Mesh | undefined
-  readonly ports: readonly PublishedPort[]
-  readonly held: HeldPorts
-  readonly proxied: readonly ProxiedPort[]
-  readonly isDockerGatewayFree: boolean
-}
+import { uplinkDevice } from './uplink.js'
 
 const largestHeaders = 60
+/** The conntrack mark of connections that get SNAT to hide the client's address from the container. */
+const hiddenClientMark = '0x5c000000'
 
-/** Returns the nftables rules for traffic to published ports, and for outbound traffic from containers. */
-export function meshRules(input: MeshRulesInput): string {
-  const { mesh, ports, held, proxied } = input
-  const tasks = mesh?.tasks ?? []
-  const here = tasks.filter(isLocalTask).map((task) => localTranslations(task))
+/** Returns the gateway namespace's nftables rules for the ports of the routing mesh. */
+export function meshRules(gateway: Gateway, mesh: Mesh | undefined, ports: readonly PublishedPort[]): string {
+  const here = (mesh?.tasks ?? []).filter(isLocalTask).map((task) => localTranslations(task))
   const serves = here.some(({ ip, ip6 }) => ip.length + ip6.length > 0)
-  const returning = tasks.filter((task) => !isLocalTask(task)).map((task) => hairpinPairs(task))
+  // The `Map` removes duplicate ports, because `nft` rejects a map with two values for one key.
+  const balancers = new Map(ports.filter(({ targets }) => targets.length > 0).map((port) => balancerOf(port)))
   return [
     ...new Set([...publishedTimeouts(ports), ...idleTasks(mesh).map(({ object }) => object)]),
-    publishedRules(ports, held, proxied),
-    ...proxyRules(proxied, mesh),
+    nftMap('sk_published', 'inet_proto . inet_service : verdict', [...balancers.keys()]),
+    ...balancers.values(),
     ...families.map(({ ip, name, type }) =>
       nftMap(
         name('sk_here'),
         `${type} : ${type}`,
         here.flatMap((one) => one[ip]),
-      ),
-    ),
-    ...families.map(({ ip, name, type }) =>
-      nftSet(
-        name('sk_returning'),
-        `${type} . ${type}`,
-        returning.flatMap((one) => one[ip]),
       ),
     ),
     entriesMap(serves && mesh !== undefined ? mesh.peers : []),
@@ -67,66 +42,62 @@ export function meshRules(input: MeshRulesInput): string {
     nftChain('sk_entry', [
       'type filter hook prerouting priority -150; policy accept;',
       'iifname "skmesh" ct state new ct mark set ether saddr map @sk_entries',
-      // Marks the packet so that it passes firewalld's reverse path check, which runs next.
-      `iifname "skmesh" ct mark ${isEntryMark} meta mark set ct mark`,
-    ]),
-    nftChain('sk_answer', [
-      'type filter hook prerouting priority 20; policy accept;',
-      `iifname "skmesh" meta mark ${isEntryMark} meta mark set 0`,
       `iifname "skg*" ct mark ${isEntryMark} meta mark set ct mark`,
+    ]),
+    nftChain('sk_errors', [
+      // ICMP errors, such as "packet too big", return through the entry node too.
+      'type route hook output priority -150; policy accept;',
+      `ct direction reply ct mark ${isEntryMark} meta mark set ct mark`,
     ]),
     nftChain('sk_tunnel', [
       'type filter hook postrouting priority 110; policy accept;',
-      // Clear the mark, or the outer VXLAN packet would inherit it and be routed back into `skmesh`.
-      `oifname "skmesh" meta mark ${isEntryMark} meta mark set 0`,
+      // Clear the mark, or the host would route the outer VXLAN packet by it.
+      'oifname "skmesh" meta mark set 0',
     ]),
     nftChain('sk_pre', [
-      'type nat hook prerouting priority -105; policy accept;',
+      'type nat hook prerouting priority -100; policy accept;',
       ...idleTasks(mesh).map(({ rule }) => rule),
       'iifname "skmesh" dnat ip to ip daddr map @sk_here',
       'iifname "skmesh" dnat ip6 to ip6 daddr map @sk_here6',
-      'iifname "skmesh" return',
-      'jump sk_guard-loopback',
-      'fib daddr type local meta l4proto . th dport vmap @sk_published',
-      ...(input.isDockerGatewayFree ? dockerGatewayRules : []),
+      ...gateway.subnets.map(
+        ({ router }) =>
+          `iifname "${uplinkDevice}" ${familyOf(router).ip} daddr ${router} meta l4proto . th dport vmap @sk_published`,
+      ),
     ]),
-    nftChain('sk_out', [
-      'type nat hook output priority -105; policy accept;',
-      // No DNAT for ::1, because such packets cannot leave the loopback device. skepd proxies these connections itself.
-      'ip6 daddr ::1 return',
-      'fib daddr type local meta l4proto . th dport vmap @sk_published',
-    ]),
-    nftChain('sk_forw', [
-      'type filter hook forward priority -1; policy accept;',
-      'oifname "skmesh" tcp flags syn / syn,rst tcp option maxseg size set rt mtu',
-      ...(mesh === undefined
-        ? []
-        : [
-            `iifname "skmesh" tcp flags syn / syn,rst tcp option maxseg size set ${mesh.link.mtu - largestHeaders}`,
-          ]),
-    ]),
-    nftChain('sk_post', [
-      'type nat hook postrouting priority 95; policy accept;',
-      'iifname "skmesh" return',
-      'oifname { "skg*", "skmesh" } ct status dnat goto sk_source',
-      'iifname "skg*" oifname != { "skg*", "skmesh" } masquerade',
-    ]),
-    nftChain('sk_source', sourceRules(mesh?.self)),
-    nftChain('sk_in', [
-      'type filter hook input priority -4; policy accept;',
-      'ct state established,related accept',
-      'meta l4proto . th dport vmap @sk_refused',
-    ]),
-    ...loopbackRules,
+    ...(mesh === undefined ? [] : betweenNodes(mesh)),
   ].join('')
 }
 
-/**
- * Rules that let containers reach the host and its published ports through the gateway IP address that Docker's
- * `docker_gwbridge` normally has.
- */
-const dockerGatewayRules = ['meta l4proto . th dport vmap @sk_published', `dnat ip to ${gatewayAddress}`].map(
-  (action) => `iifname "skg*" ip daddr ${dockerGateway} ${action}`,
+const betweenNodes = ({ link, self }: Mesh): readonly string[] => [
+  nftChain('sk_forw', [
+    'type filter hook forward priority -1; policy accept;',
+    'tcp flags syn / syn,rst oifname "skmesh" tcp option maxseg size set rt mtu',
+    `tcp flags syn / syn,rst iifname "skmesh" tcp option maxseg size set ${link.mtu - largestHeaders}`,
+  ]),
+  nftChain('sk_post', [
+    'type nat hook postrouting priority 100; policy accept;',
+    `meta nfproto ipv4 ct mark ${hiddenClientMark} snat ip to ${nodeAddress(self.index)}`,
+    `meta nfproto ipv6 ct mark ${hiddenClientMark} snat ip6 to ${nodeAddress6(self.index)}`,
+  ]),
+]
+
+/** Returns a port's element of the map `sk_published`, and the chain that chooses a container. */
+const balancerOf = remember(
+  ({ protocol, port, targetPort, targets, balancing, idleMs, hidesClient }: PublishedPort) => {
+    const name = `sk_to-${protocol}-${port}` as const
+    const lines = families.flatMap(({ ip, nfproto, is }) =>
+      targets.some(is)
+        ? [
+            ...(hidesClient ? [`ct mark set ${hiddenClientMark}`] : []),
+            idleTimeout(idleMs, protocol, ip)?.statement ?? [],
+            ...balance(balancing, targets.filter(is), targetPort),
+          ]
+            .flat()
+            .map((statement) => `meta nfproto ${nfproto} meta l4proto ${protocol} ${statement}`)
+        : [],
+    )
+    return [`${protocol} . ${port} : goto ${name}`, nftChain(name, lines)] as const
+  },
 )
 
 const entriesMap = remember((peers: readonly MeshPeer[]) =>
@@ -141,7 +112,7 @@ const hex = (value: number) => `0x${value.toString(16)}`
 
 /**
  * Returns a local task's entries for the nftables DNAT map. Each one translates the task's routing mesh address to the
- * address of its gateway interface, which connects the container to the host.
+ * address of its gateway endpoint.
  */
 const localTranslations = remember(({ addresses, gatewayEndpoint }: MeshTask) =>
   byFamily(
@@ -151,36 +122,6 @@ const localTranslations = remember(({ addresses, gatewayEndpoint }: MeshTask) =>
     }),
   ),
 )
-
-/**
- * Returns the (client, task) address pairs that identify hairpin connections: node A connects to a published port on
- * this node, which forwards it to a task back on node A. These need SNAT, or the replies would bypass this node.
- */
-const hairpinPairs = remember(({ addresses, node }: MeshTask) =>
-  byFamily(
-    [node.addr, ...(node.otherAddrs ?? [])].flatMap((client) =>
-      addresses
-        .filter((address) => isIpv6(address) === isIpv6(client))
-        .map((address) => `${client} . ${address}`),
-    ),
-  ),
-)
-
-/** Returns the SNAT rules for connections to published ports whose replies would otherwise bypass this node. */
-function sourceRules(self: DataPathNode | undefined): readonly string[] {
-  const own = self === undefined ? gatewayAddress : nodeAddress(self.index)
-  const own6 = self === undefined ? gatewayAddress6 : nodeAddress6(self.index)
-  return [
-    `meta nfproto ipv4 fib saddr type local snat ip to ${own}`,
-    `ip saddr ${gatewaySubnet} snat ip to ${own}`,
-    `oifname "skmesh" ip saddr . ip daddr @sk_returning snat ip to ${own}`,
-    `meta nfproto ipv4 ct mark ${hiddenClientMark} snat ip to ${own}`,
-    `meta nfproto ipv6 fib saddr type local snat ip6 to ${own6}`,
-    `ip6 saddr ${gatewaySubnet6} snat ip6 to ${own6}`,
-    `oifname "skmesh" ip6 saddr . ip6 daddr @sk_returning6 snat ip6 to ${own6}`,
-    `meta nfproto ipv6 ct mark ${hiddenClientMark} snat ip6 to ${own6}`,
-  ]
-}
 
 /**
  * Returns the rules that set conntrack idle timeouts for routing mesh connections to this node's tasks. The node that

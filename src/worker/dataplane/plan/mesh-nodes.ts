@@ -130,7 +130,8 @@ function tasksOf(
     if (node === undefined || node.simulated === true) return []
     if (endpoint.nodeId === nodeId && gatewayEndpoint === undefined) return []
     const idleMs = services.get(endpoint.serviceId ?? '')?.options.idleMs
-    return taskOf(endpoint, meshAddresses(network, endpoint, ipv6), node, gatewayEndpoint, idleMs)
+    const addresses = meshAddresses(network, endpoint, ipv6 && node.ipv6 === true)
+    return taskOf(endpoint, addresses, node, gatewayEndpoint, idleMs)
   })
 }
 

@@ -8,8 +8,7 @@ import type { DesiredEntries, DesiredRule } from './desired.js'
  * back through that node, so the mark is also the number of a routing table that leads there.
  *
  * The kernel checks `ip rule` entries one by one, at about 20 ns each. To avoid checking one rule per node, the rules
- * form a 16-way tree of `goto` jumps. Unmarked packets jump over the tree. It is placed after other programs' rules, so
- * that this jump skips none of them.
+ * form a 16-way tree of `goto` jumps. Unmarked packets jump over the tree.
  */
 export const entryMark = (index: number): number => entryPrefix + index
 const entryPrefix = 0x5b000000

@@ -1,5 +1,7 @@
-import { hostPrefix, isIpv6, gatewayAddress, gatewayAddress6 } from '../addresses.js'
-import type { LocalEndpoint } from '../local-endpoint.js'
+import { hostPrefix, isIpv6, minIpv6Mtu } from '../addresses.js'
+import type { Gateway } from '../gateway.js'
+import { namespaceOf } from '../interface.js'
+import { gatewayNetworkId, type LocalEndpoint } from '../local-endpoint.js'
 import type {
   DataPathNetwork,
   DataPathNode,
@@ -7,22 +9,20 @@ import type {
   NetworkTable,
   NetworkTables,
 } from '../../../model/data-path.js'
-import { firewallIptables, firewallRules, type PublishedContainer } from './firewall.js'
+import { gatewayFirewall, type PublishedContainer } from './firewall.js'
 import { replyRoutes } from './mesh-replies.js'
 import { meshRules } from './mesh-filter.js'
 import { gatewayEndpointsOf, type GatewayEndpoint } from './gateway-endpoints.js'
 import { isLocalTask, meshDevice, meshEntries, meshOf, routeTo } from './mesh-nodes.js'
-import { proxyIptables } from './proxy-rules.js'
-import { publishedUdp } from './published-rules.js'
-import { isPort, protocolOf, publishedPorts, type HeldPorts, type PublishedPort } from './published.js'
+import { routing4, routing6 } from './overlay.js'
+import { hostModePorts, ingressPorts, isPort, protocolOf, type PublishedPort } from './published.js'
 import { remember } from './remember.js'
-import type { Underlay } from './underlay.js'
-import { vxlanReceiverRules, vxlanSenderRules } from './vxlan-senders.js'
-import type { ProxiedPort, DesiredEntries, DesiredIptablesRule, DesiredNamespace } from './desired.js'
+import { mtuOf, type Underlay } from './underlay.js'
+import { hostMac, uplinkDevice, uplinkMac } from './uplink.js'
+import { vxlanReceiverRules } from './vxlan-senders.js'
+import type { DesiredEntries, DesiredNamespace } from './desired.js'
 
-/** A bridge that keeps the containers' default gateway address on the host, even when no container is connected. */
-const gatewayDevice = 'skhost'
-
+/** The input for the plans of the host's namespace and of the gateway namespace. */
 export interface MeshInput {
   /** The swarm's nodes and overlay networks, as sent by the managers. Undefined until the first update arrives. */
   readonly tables: NetworkTables | undefined
@@ -33,33 +33,42 @@ export interface MeshInput {
   /** IDs of the nodes that do not respond on the data path. */
   readonly silent: ReadonlySet<string>
   readonly underlay: Underlay
-  readonly ipv6: boolean
+  /** Has no IPv6 subnet if the host has IPv6 switched off. */
+  readonly gateway: Gateway
   /** Whether the kernel supports per-connection idle timeouts. */
   readonly idleTimeouts: boolean
-  /** True if none of the host's networks contains `dockerGateway`, the usual address of `docker_gwbridge`. */
-  readonly isDockerGatewayFree?: boolean
 }
 
-/** Computes and caches the intermediate results that `portsOf`, `proxyCandidates` and `planMesh` share. */
+/** Whether this node can exchange IPv6 connections to published ports with other nodes. */
+export function hasIpv6Mesh(input: Pick<MeshInput, 'tables' | 'underlay' | 'gateway'>): boolean {
+  const ingress = ingressTable(input.tables)?.network
+  return (
+    input.gateway.subnets.length > 1 && ingress !== undefined && mtuOf(ingress, input.underlay) >= minIpv6Mtu
+  )
+}
+
+/** Computes and caches the intermediate results that `portsOf` and `planMesh` share. */
 const basisOf = remember((input: MeshInput) => {
-  const { tables, silent, ipv6 } = input
-  const gatewayEndpoints = gatewayEndpointsOf(input.endpoints, input.networks, ipv6)
+  const { tables, silent, gateway } = input
+  const gatewayEndpoints = gatewayEndpointsOf(input.endpoints, input.networks, gateway)
   const ingress = ingressOf(input)
-  const nodes = tables?.nodes ?? new Map<string, DataPathNode>()
-  const ports = publishedPorts({
+  const ipv6 = hasIpv6Mesh(input)
+  const ports = ingressPorts({
     nodeId: tables?.nodeId ?? '',
-    nodes,
+    nodes: tables?.nodes ?? new Map<string, DataPathNode>(),
     silent,
     ingress,
     gatewayEndpoints,
+    router: gateway.subnets[0].router,
     ipv6,
   })
-  return { gatewayEndpoints, ingress, ports, published: publishedContainers(ingress, gatewayEndpoints) }
+  return { gatewayEndpoints, ingress, ipv6, ports }
 })
 
-/** Returns the published ports that this node should reserve on the host. Pass the successful ones to `planMesh`. */
+/** Returns the ports that this node should reserve on the host: those in host mode, then those of the routing mesh. */
 export function portsOf(input: MeshInput): readonly PublishedPort[] {
-  return basisOf(input).ports
+  const { gatewayEndpoints, ports } = basisOf(input)
+  return [...gatewayEndpoints.flatMap((endpoint) => hostModePorts(endpoint)), ...ports]
 }
 
 /** Returns the local containers that have published ports, including those that do not accept connections yet. */
@@ -88,47 +97,37 @@ const publishedOf = remember(
   },
 )
 
-/** A container, and those of its published TCP and UDP ports that may need the IPv6 proxy. */
-export interface ProxyCandidate {
-  readonly gatewayEndpoint: GatewayEndpoint
-  readonly ports: readonly Pick<ProxiedPort, 'protocol' | 'port'>[]
-}
-
-export function proxyCandidates(input: MeshInput): readonly ProxyCandidate[] {
-  return basisOf(input).published.flatMap((container) => candidateOf(container))
-}
-
-const candidateOf = remember(({ gatewayEndpoint, ports: all }: PublishedContainer): ProxyCandidate | [] => {
-  const ports = all.flatMap(({ protocol, port }) => (protocol === 'sctp' ? [] : { protocol, port }))
-  return ports.length > 0 && gatewayEndpoint.addresses.some(isIpv6) ? { gatewayEndpoint, ports } : []
-})
-
-/** Returns the desired state of the host's namespace: gateway endpoints, published ports, and the routing mesh. */
-export function planMesh(
-  input: MeshInput,
-  held: HeldPorts,
-  proxied: readonly ProxiedPort[] = [],
-): DesiredNamespace {
-  const { tables, ipv6, isDockerGatewayFree = false } = input
-  const { gatewayEndpoints, ingress, ports, published } = basisOf(input)
+/** Returns the desired state of the gateway namespace: its link to the host, gateway endpoints, and the routing mesh. */
+export function planMesh(input: MeshInput): DesiredNamespace {
+  const { tables, gateway } = input
+  const { device, mtu, subnets } = gateway
+  const { gatewayEndpoints, ingress, ipv6, ports } = basisOf(input)
+  const published = publishedContainers(ingress, gatewayEndpoints)
   const mesh =
     tables === undefined ? undefined : meshOf(tables, ingress, gatewayEndpoints, input.underlay, ipv6)
   const serves = mesh?.tasks.some(isLocalTask) === true
   return {
-    name: undefined,
-    links: [{ kind: 'bridge', name: gatewayDevice }, ...(mesh === undefined ? [] : [mesh.link])],
+    name: namespaceOf(gatewayNetworkId),
+    links: [
+      { kind: 'veth', name: uplinkDevice, mac: uplinkMac, mtu, peer: { name: device, mac: hostMac } },
+      ...(mesh === undefined ? [] : [mesh.link]),
+    ],
     sysctls: {
-      'net.ipv4.ip_forward': '1',
-      ...(ipv6 && { 'net.ipv6.conf.all.forwarding': '1' }),
-      ...(mesh !== undefined && deviceSysctls(meshDevice, ipv6)),
+      ...routing4,
+      // Containers take the host's address for a neighbour, as on Docker's bridge.
+      'net.ipv4.conf.all.proxy_arp': '1',
+      ...(subnets.length > 1 && routing6),
     },
-    addresses: gatewayAddresses(gatewayDevice, ipv6),
-    routes: [],
-    neighbours: [],
+    addresses: subnets.map(({ router }) => ({ device: uplinkDevice, address: hostPrefix(router) })),
+    routes: subnets.map(({ gateway: via }) => ({
+      ...routeTo(via, uplinkDevice, via),
+      destination: 'default',
+    })),
+    neighbours: subnets.map(({ gateway: address }) => ({ device: uplinkDevice, address, mac: hostMac })),
     forwarding: [],
     rules: [],
     groups: [
-      ...gatewayEndpoints.map((endpoint) => endpointEntries(endpoint, ipv6)),
+      ...gatewayEndpoints.map((endpoint) => endpointEntries(endpoint, gateway)),
       ...(mesh === undefined ? [] : meshEntries(mesh, ipv6)),
       ...(serves ? [replyRoutes(mesh.peers, ipv6)] : []),
     ],
@@ -137,36 +136,45 @@ export function planMesh(
       ...(mesh?.tasks ?? []).filter((task) => !isLocalTask(task)),
     ].flatMap(({ addresses }) => addresses),
     nftables: [
-      meshRules({ mesh, ports, held, proxied, isDockerGatewayFree }),
-      ...firewallRules(gatewayEndpoints, published, proxied),
-      ...(tables === undefined ? [] : vxlanSenderRules(tables, input.underlay)),
+      meshRules(gateway, mesh, ports),
+      ...gatewayFirewall(gateway, gatewayEndpoints, published),
       ...(mesh === undefined ? [] : vxlanReceiverRules(meshDevice, mesh.network, mesh.peers)),
     ].join(''),
-    udpDestinations: publishedUdp(ports, held),
-    proxied,
-    iptables: [...iptablesRules(ipv6), ...(ipv6 ? proxyIptables : [])],
+    udpDestinations: ports
+      .filter(({ protocol }) => protocol === 'udp')
+      .flatMap(({ port, targets }) =>
+        routersFor(gateway, targets).map((address) => ({
+          family: isIpv6(address) ? 'ipv6' : 'ipv4',
+          address,
+          port,
+        })),
+      ),
   }
 }
 
-const gatewayAddresses = (device: string, ipv6: boolean) =>
-  [gatewayAddress, ...(ipv6 ? [gatewayAddress6] : [])].map((address) => ({
-    device,
-    address: hostPrefix(address),
-  }))
+/** Returns the gateway namespace's address in each IP family in which a port has targets. */
+export const routersFor = ({ subnets }: Gateway, targets: readonly string[]): readonly string[] =>
+  subnets
+    .map(({ router }) => router)
+    .filter((router) => targets.some((target) => isIpv6(target) === isIpv6(router)))
 
 const endpointEntries = remember(
-  ({ device, mac, addresses }: GatewayEndpoint, ipv6: boolean): Partial<DesiredEntries> => ({
-    sysctls: deviceSysctls(device, ipv6),
-    // Each veth gets the gateway address too: with arp_ignore=1, a device replies to ARP only for its own address.
-    addresses: gatewayAddresses(device, ipv6),
+  ({ device, mac, addresses }: GatewayEndpoint, { subnets }: Gateway): Partial<DesiredEntries> => ({
+    // By default, the kernel delays its ARP replies for other hosts by up to 0.8 s.
+    sysctls: { [`net.ipv4.neigh.${device}.proxy_delay`]: '0' },
+    // With IPv6, a device responds to neighbour lookups only for its own addresses.
+    addresses: subnets.slice(1).map(({ router }) => ({ device, address: hostPrefix(router) })),
     routes: addresses.map((address) => routeTo(address, device)),
     neighbours: addresses.map((address) => ({ device, address, mac })),
   }),
 )
 
+const ingressTable = (tables: NetworkTables | undefined) =>
+  [...(tables?.networks.values() ?? [])].find(({ network }) => network.ingress)
+
 /** Returns the ingress network's state. Removes the services' idle timeouts if the kernel does not support them. */
 function ingressOf({ tables, idleTimeouts }: MeshInput): NetworkTable | undefined {
-  const table = [...(tables?.networks.values() ?? [])].find(({ network }) => network.ingress)
+  const table = ingressTable(tables)
   if (table === undefined || idleTimeouts) return table
   return { ...table, services: withoutIdleTimeouts(table.services) }
 }
@@ -180,32 +188,3 @@ const withoutIdleTimeout = remember((service: DataPathService): DataPathService 
   const { idleMs: _, ...options } = service.options
   return { ...service, options }
 })
-
-function deviceSysctls(device: string, ipv6: boolean): DesiredEntries['sysctls'] {
-  return {
-    // Use loose reverse path filtering, because client packets arrive on a device with no route back to the client.
-    [`net.ipv4.conf.${device}.rp_filter`]: '2',
-    // `ip_forward` stays 1 if someone switches forwarding off for one device, or for all new ones.
-    [`net.ipv4.conf.${device}.forwarding`]: '1',
-    // Otherwise a container could reach the host's services on 127.0.0.1.
-    [`net.ipv4.conf.${device}.route_localnet`]: '0',
-    // Ignore router advertisements. Otherwise a container with NET_RAW could make itself the host's router.
-    ...(ipv6 && { [`net.ipv6.conf.${device}.accept_ra`]: '0' }),
-  }
-}
-
-/**
- * Returns the iptables rules that accept Skep's traffic, which the default rules of container engines and firewalls
- * would otherwise drop. Explicit deny rules in the firewall still apply.
- */
-function iptablesRules(ipv6: boolean): readonly DesiredIptablesRule[] {
-  const forward = [`skg+`, meshDevice].flatMap((device) => [
-    `-i ${device} -j ACCEPT`,
-    `-o ${device} -j ACCEPT`,
-  ])
-  const families = ipv6 ? ([4, 6] as const) : ([4] as const)
-  return families.flatMap((family) => [
-    ...firewallIptables(family),
-    ...forward.map((rule) => ({ family, chain: 'FORWARD', position: 'last', rule }) as const),
-  ])
-}

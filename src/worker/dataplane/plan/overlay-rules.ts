@@ -67,12 +67,7 @@ export function overlayRules(
       const addresses = targets.get(id) ?? []
       return nftChain(
         chainOf(id),
-        families.flatMap(({ is }) =>
-          balance(
-            balancing,
-            addresses.filter(is).map((address) => ({ address })),
-          ),
-        ),
+        families.flatMap(({ is }) => balance(balancing, addresses.filter(is))),
       )
     }),
     nftChain('sk_pre', [

@@ -7,7 +7,7 @@ import { routeTo, type MeshPeer } from './mesh-nodes.js'
 import { nftChain } from './nft.js'
 import type { OverlayInput } from './overlay-input.js'
 import { overlayRules } from './overlay-rules.js'
-import { mtuOf, underlayOf } from './underlay.js'
+import { hasIpv6, mtuOf, underlayOf } from './underlay.js'
 import { overlayDevice, vxlanReceiverRules } from './vxlan-senders.js'
 import type { DesiredNamespace } from './desired.js'
 
@@ -16,7 +16,8 @@ const gatewayDevice = 'gw0'
 
 /** Returns the desired state of an overlay network's namespace on this node. */
 export function planOverlay(input: OverlayInput): DesiredNamespace {
-  const { network, services, ipv6 } = input
+  const { network, services } = input
+  const ipv6 = input.ipv6 && hasIpv6(network)
   const usable = (address: string) => ipv6 || !isIpv6(address)
   const gateways = network.subnets.map(({ gateway }) => gateway).filter(usable)
   const virtualIps = [...services.values()].flatMap((service) => service.virtualIps).filter(usable)
@@ -57,7 +58,7 @@ const sourceGuard = nftChain('sk_guard-addresses', [
   `iifname != "${overlayDevice}" ${dropForgedSource}`,
 ])
 
-const routing4 = {
+export const routing4 = {
   'net.ipv4.ip_forward': '1',
   'net.ipv4.conf.all.rp_filter': '0',
   'net.ipv4.conf.default.rp_filter': '0',
@@ -65,7 +66,7 @@ const routing4 = {
   'net.ipv4.conf.default.send_redirects': '0',
 }
 
-const routing6 = {
+export const routing6 = {
   'net.ipv6.conf.all.forwarding': '1',
   'net.ipv6.conf.all.accept_dad': '0',
   'net.ipv6.conf.default.accept_dad': '0',

@@ -1,4 +1,5 @@
-import { isWildcard, gatewayAddress6 } from '../addresses.js'
+import { isWildcard } from '../addresses.js'
+import type { Gateway } from '../gateway.js'
 import { isInterfaceName } from '../../../model/network-labels.js'
 import { balance } from './balancing.js'
 import { families, type Family } from './families.js'
@@ -8,28 +9,17 @@ import { leaveLoopback } from './loopback.js'
 import { nftChain, nftMap } from './nft.js'
 import { claimKey, type HeldAddresses, type HeldPorts, type PublishedPort } from './published.js'
 import { remember } from './remember.js'
-import type { ProxiedPort, UdpDestination } from './desired.js'
-
-/** The conntrack mark of connections that get SNAT to hide the client's address from the container. */
-export const hiddenClientMark = '0x5c000000'
+import type { UdpDestination } from './desired.js'
 
 /**
- * Returns the nftables rules for published ports, as two verdict maps and their chains. `sk_published` DNATs
- * connections to a container. `sk_refused` rejects connections to ports that have no container behind them.
+ * Returns the host's rules for published ports, as two verdict maps and their chains. `sk_published` DNATs
+ * connections to their targets. `sk_refused` rejects connections to ports that have no container behind them.
  * @param held the host ports that skepd has reserved. Other ports get no rules.
  */
-export function publishedRules(
-  ports: readonly PublishedPort[],
-  held: HeldPorts,
-  proxied: readonly ProxiedPort[],
-): string {
-  const byAddress = groupBy(proxied, ({ address }) => address)
+export function publishedRules(ports: readonly PublishedPort[], held: HeldPorts, gateway: Gateway): string {
   const rules = ports.flatMap((port) => {
     const addresses = held.get(claimKey(port))
-    if (addresses === undefined) return []
-    const proxies =
-      proxied.length === 0 ? [] : port.targets.flatMap((address) => byAddress.get(address) ?? [])
-    return rulesOf(port, addresses, ...proxies)
+    return addresses === undefined ? [] : rulesOf(port, addresses, gateway)
   })
   const chains = [...groupBy(rules, ({ name }) => name).values()].flatMap(([first, ...others]) =>
     first === undefined ? [] : chainsOf(first, ...others),
@@ -44,9 +34,9 @@ export function publishedRules(
   ].join('')
 }
 
-const rulesOf = remember((port: PublishedPort, held: HeldAddresses, ...proxied: readonly ProxiedPort[]) => ({
+const rulesOf = remember((port: PublishedPort, held: HeldAddresses, gateway: Gateway) => ({
   name: `${port.protocol}-${port.port}`,
-  translate: translations(port, held, proxied),
+  translate: translations(port, held, gateway),
   refuse: refusals(port, held),
 }))
 
@@ -71,36 +61,33 @@ const chainsOf = remember((first: PortRules, ...others: readonly PortRules[]) =>
  * undefined if none of those addresses belongs to the given IP family.
  */
 function reaches({ ip, nfproto, is }: Family, held: HeldAddresses): string | undefined {
-  if (held === 'all' || held.filter(is).some(isWildcard)) return `meta nfproto ${nfproto}`
+  if (held.filter(is).some(isWildcard)) return `meta nfproto ${nfproto}`
   const addresses = held.filter(is)
   return addresses.length === 0 ? undefined : `${ip} daddr { ${addresses.join(', ')} }`
 }
 
 function translations(
-  { protocol, at, targetPort, targets, balancing, idleMs, hidesClient }: PublishedPort,
+  { protocol, at, targetPort, targets, idleMs }: PublishedPort,
   held: HeldAddresses,
-  proxied: readonly ProxiedPort[],
+  gateway: Gateway,
 ): readonly string[] {
-  const destination = (address: string) => {
-    const proxy = proxied.find(
-      (one) => one.address === address && one.protocol === protocol && one.port === targetPort,
-    )
-    return proxy === undefined
-      ? { address, port: targetPort }
-      : { address: gatewayAddress6, port: proxy.proxyPort }
-  }
   return families.flatMap((family) => {
     const condition = reaches(family, held)
-    const addresses = targets.filter(family.is)
-    if (condition === undefined || addresses.length === 0) return []
+    if (condition === undefined) return []
+    const address = targets.find(family.is)
     const timeout = idleTimeout(idleMs, protocol, family.ip)
-    return [
-      ...onlyThrough(at),
-      ...(family.ip === 'ip' ? [leaveLoopback] : []),
-      ...(hidesClient ? [`ct mark set ${hiddenClientMark}`] : []),
-      ...(timeout === undefined ? [] : [timeout.statement]),
-      ...balance(balancing, addresses.map(destination)),
-    ].map((statement) => `${condition} meta l4proto ${protocol} ${statement}`)
+    // Without an IPv6 target, the packet stays on the host, where the IPv6 proxy gets it.
+    const translation =
+      address === undefined
+        ? []
+        : [
+            ...(family.ip === 'ip' ? [leaveLoopback(gateway)] : []),
+            ...(timeout === undefined ? [] : [timeout.statement]),
+            ...balance('roundrobin', [address], targetPort),
+          ]
+    return [...onlyThrough(at, gateway), ...translation].map(
+      (statement) => `${condition} meta l4proto ${protocol} ${statement}`,
+    )
   })
 }
 
@@ -109,9 +96,9 @@ function translations(
  * other interfaces. Matching on the destination address is not enough, because Linux accepts packets for any local
  * address on any interface. The host and its containers can still connect.
  */
-function onlyThrough(places: readonly string[]): readonly string[] {
+function onlyThrough(places: readonly string[], { device }: Gateway): readonly string[] {
   if (places.length === 0 || !places.every(isInterfaceName)) return []
-  const names = new Set(['skg*', ...places].map((name) => `"${name}"`))
+  const names = new Set([device, ...places].map((name) => `"${name}"`))
   return [`meta iif != 0 iifname != { ${[...names].join(', ')} } drop`]
 }
 
@@ -122,7 +109,7 @@ function onlyThrough(places: readonly string[]): readonly string[] {
 function refusals({ protocol, targets }: PublishedPort, held: HeldAddresses): readonly string[] {
   return families.flatMap((family) => {
     const condition = reaches(family, held)
-    if (condition === undefined || targets.some(family.is)) return []
+    if (condition === undefined || targets.length > 0) return []
     return [`${condition} meta l4proto ${protocol} reject${protocol === 'tcp' ? ' with tcp reset' : ''}`]
   })
 }
@@ -145,7 +132,7 @@ export function publishedUdp(ports: readonly PublishedPort[], held: HeldPorts): 
       return families
         .filter(({ is }) => targets.some(is))
         .flatMap(({ nfproto: family, is }) =>
-          addresses === 'all' || addresses.filter(is).some(isWildcard)
+          addresses.filter(is).some(isWildcard)
             ? [{ family, port }]
             : addresses.filter(is).map((address) => ({ family, address, port })),
         )

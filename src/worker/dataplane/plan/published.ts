@@ -20,8 +20,10 @@ export interface HostPortClaim {
   readonly port: number
   /** The host's addresses, subnets and interfaces on which to publish the port. Empty means all. */
   readonly at: readonly string[]
-  /** Set if the port belongs to one container on one address, as with `--publish 127.0.0.1:80:80`. */
-  readonly container?: { readonly host: string; readonly port: number }
+  /** True if the port belongs to one container. `at` then has addresses only, as in `--publish 127.0.0.1:80:80`. */
+  readonly isHostMode: boolean
+  /** The IPv4 address and the port to which the IPv6 proxy forwards its clients. */
+  readonly to: { readonly host: string; readonly port: number }
 }
 
 /** A host port, and the containers to which its connections are sent. */
@@ -36,7 +38,7 @@ export interface PublishedPort extends HostPortClaim {
 }
 
 /** The host addresses, possibly wildcards, on which Skep has reserved a port to keep other programs from using it. */
-export type HeldAddresses = 'all' | readonly string[]
+export type HeldAddresses = readonly string[]
 
 /**
  * The host ports that Skep has reserved, by `claimKey`. If Skep wants a port but it is not in this map, another program
@@ -44,7 +46,10 @@ export type HeldAddresses = 'all' | readonly string[]
  */
 export type HeldPorts = ReadonlyMap<string, HeldAddresses>
 
-export const claimKey = ({ protocol, port, at }: HostPortClaim): string =>
+/** The members that identify a claim. */
+export type ClaimedPort = Pick<HostPortClaim, 'protocol' | 'port' | 'at'>
+
+export const claimKey = ({ protocol, port, at }: ClaimedPort): string =>
   `${protocol}/${port}${at.map((place) => ` ${place}`).join('')}`
 
 export interface PublishedInput extends Peers {
@@ -55,15 +60,13 @@ export interface PublishedInput extends Peers {
    */
   readonly ingress: NetworkTable | undefined
   readonly gatewayEndpoints: readonly GatewayEndpoint[]
+  /** The IPv4 address of the gateway namespace. */
+  readonly router: string
+  /** Whether this node can send IPv6 through the routing mesh. */
   readonly ipv6: boolean
 }
 
-/** Returns the host-mode ports of local containers, followed by the ingress ports that all nodes publish. */
-export function publishedPorts(input: PublishedInput): readonly PublishedPort[] {
-  return [...input.gatewayEndpoints.flatMap((endpoint) => hostModePorts(endpoint)), ...ingressPorts(input)]
-}
-
-export const claimOf = ({ protocol, hostPort, hostAddr }: PortMapping): HostPortClaim => ({
+export const claimOf = ({ protocol, hostPort, hostAddr }: PortMapping): ClaimedPort => ({
   protocol,
   port: hostPort,
   at: hostAddr === undefined ? [] : [hostAddr],
@@ -82,12 +85,11 @@ function overlap(a: string | undefined, b: string | undefined): boolean {
   return isIpv6(a) === isIpv6(b) && (isWildcard(a) || isWildcard(b))
 }
 
-const hostModePorts = remember(({ addresses, hostPorts }: GatewayEndpoint): readonly PublishedPort[] =>
+export const hostModePorts = remember(({ addresses, hostPorts }: GatewayEndpoint): readonly PublishedPort[] =>
   hostPorts.map((hostPort) => ({
     ...claimOf(hostPort),
-    ...(hostPort.hostAddr !== undefined && {
-      container: { host: addresses[0] ?? '', port: hostPort.containerPort },
-    }),
+    isHostMode: true,
+    to: { host: addresses[0] ?? '', port: hostPort.containerPort },
     targetPort: hostPort.containerPort,
     targets: addresses,
     balancing: 'roundrobin',
@@ -95,7 +97,8 @@ const hostModePorts = remember(({ addresses, hostPorts }: GatewayEndpoint): read
   })),
 )
 
-function ingressPorts(input: PublishedInput): readonly PublishedPort[] {
+/** Returns the ports of the routing mesh, which all nodes publish. */
+export function ingressPorts(input: PublishedInput): readonly PublishedPort[] {
   const { ingress } = input
   if (ingress === undefined) return []
   const byService = groupBy(ingress.endpoints.values(), ({ serviceId }) => serviceId)
@@ -108,32 +111,36 @@ function ingressPorts(input: PublishedInput): readonly PublishedPort[] {
       service,
       byService.get(service.id) ?? [],
     )
-    return servicePorts(service, targets.join(' '))
+    return servicePorts(service, targets.join(' '), input.router)
   })
 }
 
 /** @param joined the target addresses as one space-separated string, so that it works as a memoization key. */
-const servicePorts = remember((service: DataPathService, joined: string): readonly PublishedPort[] => {
-  const targets = joined === '' ? [] : joined.split(' ')
-  const { balancing, idleMs, publishAddr, ingress: mode } = service.options
-  const placesOf = publishAddrsOfPorts(publishAddr)
-  return (
-    service.ports
-      .filter(({ PublishMode }) => PublishMode !== 'host')
-      .map(({ Protocol, PublishedPort = 0, TargetPort = 0 }) => ({
-        protocol: protocolOf(Protocol),
-        port: PublishedPort,
-        at: placesOf(PublishedPort, TargetPort, protocolOf(Protocol)),
-        targetPort: TargetPort,
-        targets,
-        balancing,
-        ...(idleMs !== undefined && { idleMs }),
-        hidesClient: mode === 'snat',
-      }))
-      // Drops invalid ports, because a single one would make nftables refuse all rules.
-      .filter(({ port, targetPort }) => isPort(port) && isPort(targetPort))
-  )
-})
+const servicePorts = remember(
+  (service: DataPathService, joined: string, router: string): readonly PublishedPort[] => {
+    const targets = joined === '' ? [] : joined.split(' ')
+    const { balancing, idleMs, publishAddr, ingress: mode } = service.options
+    const placesOf = publishAddrsOfPorts(publishAddr)
+    return (
+      service.ports
+        .filter(({ PublishMode }) => PublishMode !== 'host')
+        .map(({ Protocol, PublishedPort = 0, TargetPort = 0 }) => ({
+          protocol: protocolOf(Protocol),
+          port: PublishedPort,
+          at: placesOf(PublishedPort, TargetPort, protocolOf(Protocol)),
+          isHostMode: false,
+          to: { host: router, port: PublishedPort },
+          targetPort: TargetPort,
+          targets,
+          balancing,
+          ...(idleMs !== undefined && { idleMs }),
+          hidesClient: mode === 'snat',
+        }))
+        // Drops invalid ports, because a single one would make nftables refuse all rules.
+        .filter(({ port, targetPort }) => isPort(port) && isPort(targetPort))
+    )
+  },
+)
 
 /**
  * Returns the addresses that a service's published ports forward to. A container on this node is reached at its
@@ -146,14 +153,14 @@ function serviceTargets(
   { options }: DataPathService,
   endpoints: readonly DataPathEndpoint[],
 ): readonly string[] {
-  const { nodeId, ipv6 } = input
+  const { nodeId, nodes, ipv6 } = input
   const reachable = endpoints.filter((endpoint) =>
     endpoint.nodeId === nodeId ? localByTask.has(endpoint.id) : options.ingress !== 'local',
   )
   return targetsOf(reachable, input).flatMap((endpoint) =>
     endpoint.nodeId === nodeId
       ? (localByTask.get(endpoint.id)?.addresses ?? [])
-      : meshAddresses(network, endpoint, ipv6),
+      : meshAddresses(network, endpoint, ipv6 && nodes.get(endpoint.nodeId)?.ipv6 === true),
   )
 }
 
@@ -179,7 +186,7 @@ const addressesBetweenNodes = remember(
 
 const maxOffset = 2 ** 24
 
-export const isPort = (number: number) => number >= 1 && number <= 65535
+export const isPort = (number: number) => Number.isInteger(number) && number >= 1 && number <= 65535
 
 export function protocolOf(text: string | undefined): PortMapping['protocol'] {
   return text === 'udp' || text === 'sctp' ? text : 'tcp'

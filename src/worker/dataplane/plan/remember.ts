@@ -8,10 +8,14 @@ export function remember<Key extends object, Rest extends readonly unknown[], Re
   const results = new WeakMap<Key, { readonly rest: Rest; readonly result: Result }>()
   return (key, ...rest) => {
     const last = results.get(key)
-    if (last?.rest.length === rest.length && last.rest.every((value, at) => value === rest[at]))
-      return last.result
+    if (last !== undefined && areIdentical(last.rest, rest)) return last.result
     const result = compute(key, ...rest)
     results.set(key, { rest, result })
     return result
   }
+}
+
+function areIdentical(a: readonly unknown[], b: readonly unknown[]): boolean {
+  for (const [at, value] of a.entries()) if (value !== b[at]) return false
+  return a.length === b.length
 }

@@ -1,8 +1,11 @@
 import type { DataPathNetwork, DataPathService, NetworkTable } from '../../../model/data-path.js'
 import { firstVxlanId } from '../../../model/reserved-ranges.js'
-import { gatewayAddress, gatewayAddress6, nodeMac } from '../addresses.js'
+import { nodeMac } from '../addresses.js'
+import { gatewayOf } from '../gateway.js'
 import { gatewayNetworkId, type LocalEndpoint } from '../local-endpoint.js'
+import { planHost } from './host.js'
 import { planMesh, portsOf, type MeshInput } from './mesh.js'
+import type { OverlayInput } from './overlay-input.js'
 import { planOverlay } from './overlay.js'
 import { claimKey } from './published.js'
 
@@ -10,31 +13,36 @@ import { claimKey } from './published.js'
  * Returns the nftables rules that the real planners produce for a small sample swarm. Loading them tests whether the
  * host's `nft` and kernel support Skep's rules.
  */
-export function sampleRules(features: Pick<MeshInput, 'ipv6' | 'idleTimeouts'>): readonly string[] {
+export function sampleRules(features: Pick<OverlayInput, 'ipv6' | 'idleTimeouts'>): readonly string[] {
   const swarm = {
     nodeId: 'node1',
     port: 4789,
-    nodes: byId([1, 2].map((index) => ({ id: `node${index}`, index, addr: `192.0.2.${index}` }))),
+    nodes: byId(
+      [1, 2].map((index) => ({ id: `node${index}`, index, addr: `192.0.2.${index}`, ipv6: true as const })),
+    ),
   }
   const host = {
     ...features,
     silent: new Set<string>(),
     underlay: { address: '192.0.2.1', device: 'eth0', mtu: 1500 },
   }
+  const subnets = ['172.18.0.0/16', ...(features.ipv6 ? ['fd18::/64'] : [])]
   const mesh: MeshInput = {
     ...host,
     tables: { ...swarm, networks: new Map([[network.id, table]]) },
-    isDockerGatewayFree: true,
+    gateway: gatewayOf({
+      Config: subnets.map((Subnet) => ({ Subnet })),
+      Options: {},
+      Labels: {},
+      Internal: false,
+    }),
     networks: byId([network]),
-    endpoints: [localEndpoint(gatewayNetworkId, [gatewayAddress, gatewayAddress6])],
+    endpoints: [localEndpoint(gatewayNetworkId, ['172.18.0.3', 'fd18::3'])],
   }
-  const proxied = { protocol: 'tcp', address: gatewayAddress6, port: 80, proxyPort: 8080 } as const
+  const ports = portsOf(mesh)
   return [
-    planMesh(
-      mesh,
-      new Map(portsOf(mesh).map((port) => [claimKey(port), 'all'])),
-      features.ipv6 ? [proxied] : [],
-    ),
+    planHost({ ...mesh, ports, held: new Map(ports.map((port) => [claimKey(port), ['0.0.0.0', '::']])) }),
+    planMesh(mesh),
     planOverlay({ ...host, ...swarm, ...table, local: [localEndpoint(network.id, addresses(11))] }),
   ].map(({ nftables }) => nftables)
 }

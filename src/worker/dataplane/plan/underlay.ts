@@ -1,4 +1,4 @@
-import { isIpv6, tunnelAddress } from '../addresses.js'
+import { isIpv6, minIpv6Mtu, tunnelAddress } from '../addresses.js'
 import type { DataPathNetwork, DataPathNode } from '../../../model/data-path.js'
 
 /** The host's network path over which this node's VXLAN packets reach other nodes. */
@@ -24,9 +24,15 @@ export function underlayOf(network: DataPathNetwork, node: DataPathNode): string
 /** MTU of the WireGuard devices. */
 export const tunnelMtu = (underlay: Underlay): number => underlay.mtu - tunnelOverhead
 
-/** MTU of a network's VXLAN device and of its containers' interfaces. */
+export const hasIpv6 = ({ subnets }: DataPathNetwork): boolean => subnets.some(({ subnet }) => isIpv6(subnet))
+
+/**
+ * MTU of a network's VXLAN device and of its containers' interfaces. A network with IPv6 gets at least IPv6's minimum,
+ * even if the kernel must then fragment its VXLAN packets.
+ */
 export function mtuOf(network: DataPathNetwork, underlay: Underlay): number {
-  if (network.mtu !== undefined) return network.mtu
-  if (network.encrypted) return tunnelMtu(underlay) - vxlanOverhead[4]
-  return underlay.mtu - vxlanOverhead[isIpv6(underlay.address) ? 6 : 4]
+  const fitting = network.encrypted
+    ? tunnelMtu(underlay) - vxlanOverhead[4]
+    : underlay.mtu - vxlanOverhead[isIpv6(underlay.address) ? 6 : 4]
+  return Math.max(network.mtu ?? fitting, hasIpv6(network) ? minIpv6Mtu : 0)
 }

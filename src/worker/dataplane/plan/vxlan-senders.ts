@@ -63,7 +63,7 @@ export function vxlanSenderRules(tables: NetworkTables, underlay: Underlay): rea
       ...lowerTtl.map((rule) => `${isNotOurDevice} ${rule}`),
       // Drop a container's outgoing flow if masquerading gave it the VXLAN port as its source port. Otherwise conntrack
       // would mistake other nodes' VXLAN packets for replies, and deliver them to that container.
-      `udp sport ${port} ct direction original ct status snat oifname != { "skg*", "${meshDevice}" } drop`,
+      `udp sport ${port} ct direction original ct status snat ct status & dnat == 0 drop`,
     ]),
     nftChain('sk_guard-vxlan-in', [
       'type filter hook input priority -6; policy accept;',

@@ -2,25 +2,44 @@ import { existsSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
 import { isDeepStrictEqual } from 'node:util'
 import { sleep, type Env } from '../../../env/env.js'
+import { groupBy } from '../../../env/group-by.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import { isIpv6 } from '../addresses.js'
-import { claimKey, type HeldAddresses, type HeldPorts, type HostPortClaim } from '../plan/published.js'
+import type { BootFile } from '../boot-file.js'
+import {
+  claimKey,
+  type ClaimedPort,
+  type HeldAddresses,
+  type HeldPorts,
+  type HostPortClaim,
+} from '../plan/published.js'
 import { localAddresses, type Interfaces } from './local-addresses.js'
-import { openForwarding, type ForwardingSocket } from './sockets.js'
+import type { Ipv6Proxy } from './ipv6-proxy.js'
+import { bindProblem, reserve } from './sockets.js'
 
 export interface PortHolderOptions {
   readonly env: Env
+  /** Holds the ports on the host's IPv6 addresses. */
+  readonly proxy: Pick<Ipv6Proxy, 'update'>
+  /** Tells the next skepd which addresses this one held, by `claimKey`. */
+  readonly file?: Pick<BootFile<HeldRecord>, 'read' | 'write' | 'remove'>
   /** Lists the host's network interfaces. Tests replace it. */
   readonly interfaces?: () => Interfaces
 }
 
+type HeldRecord = Readonly<Record<string, HeldAddresses>>
+
 /** A host port and the sockets that reserve it. */
 interface Holding {
-  readonly claim: HostPortClaim
-  /** The sockets by bound address, which may be the wildcard `::` or `0.0.0.0`. */
-  readonly sockets: Map<string, ForwardingSocket>
+  claim: HostPortClaim
+  /** The sockets by bound IPv4 address, which may be the wildcard. */
+  readonly sockets: Map<string, { close(): void }>
+  /** The addresses of both families on which the port is reserved. */
+  held: HeldAddresses
+  /** The IPv4 addresses that another program bound while skepd restarted. They stay published. */
+  usurped: HeldAddresses
   /** The error for each address on which the port could not be reserved. */
-  problems: ReadonlyMap<string, string>
+  readonly problems: Map<string, string>
 }
 
 /**
@@ -37,61 +56,104 @@ const portOf = ({ protocol, port }: HostPortClaim) => `${port}/${protocol}`
  */
 export class PortHolder {
   readonly #env: Env
+  readonly #proxy: PortHolderOptions['proxy']
+  readonly #file: PortHolderOptions['file']
+  /** The content of `#file`. Undefined until it has been read. */
+  #saved: HeldRecord | undefined
   readonly #interfaces: () => Interfaces
   readonly #holdings = new Map<string, Holding>()
   readonly #calls = new SerialQueue()
   /** The monotonic time until which each just-released port may still appear to be in use, keyed by `portOf`. */
   readonly #releasedUntilMs = new Map<string, number>()
 
-  constructor({ env, interfaces = networkInterfaces }: PortHolderOptions) {
+  constructor({ env, proxy, file, interfaces = networkInterfaces }: PortHolderOptions) {
     this.#env = env
+    this.#proxy = proxy
+    this.#file = file
     this.#interfaces = interfaces
   }
 
   /**
    * Reserves exactly these ports and releases all others. Retries ports that were in use before.
+   * @param isComplete false if claims may be missing, as just after a restart. The IPv6 proxy then stays as it is.
    * @returns the addresses on which each port is reserved.
    */
-  hold(claims: readonly HostPortClaim[]): Promise<HeldPorts> {
+  hold(claims: readonly HostPortClaim[], isComplete = true): Promise<HeldPorts> {
     // Serializes calls, because concurrent ones would collide with each other's sockets.
-    return this.#calls.run(() => this.#holdAll(claims))
+    return this.#calls.run(() => this.#holdAll(claims, isComplete))
   }
 
   /** Returns why a claimed port could not be reserved. Undefined if it is reserved on at least one address. */
-  problem(claim: HostPortClaim): string | undefined {
+  problem(claim: ClaimedPort): string | undefined {
     const holding = this.#holdings.get(claimKey(claim))
-    return holding === undefined || holding.sockets.size > 0 ? undefined : [...holding.problems.values()][0]
+    return holding === undefined || holding.held.length > 0 ? undefined : [...holding.problems.values()][0]
   }
 
-  async #holdAll(claims: readonly HostPortClaim[]): Promise<HeldPorts> {
+  async #holdAll(claims: readonly HostPortClaim[], isComplete: boolean): Promise<HeldPorts> {
     const desired = new Map(claims.map((claim) => [claimKey(claim), claim]))
+    const saved = (this.#saved ??= (await this.#file?.read()) ?? {})
     this.#releasedUntilMs.clear()
     for (const [key, { claim, sockets }] of this.#holdings) {
-      if (desired.has(key) && isDeepStrictEqual(desired.get(key)?.container, claim.container)) continue
+      if (desired.has(key)) continue
       for (const socket of sockets.values()) socket.close()
       if (sockets.size > 0) this.#releasedUntilMs.set(portOf(claim), this.#env.monotonicMs() + release.waitMs)
       this.#holdings.delete(key)
     }
-    // List the interfaces only when needed, because listing takes many milliseconds with hundreds of containers.
+    // List the interfaces at most once, because listing takes many milliseconds with hundreds of containers.
     let listed: Interfaces | undefined
     const interfaces = () => (listed ??= this.#interfaces())
-    const held = new Map<string, HeldAddresses>()
     for (const [key, claim] of desired) {
-      const holding = this.#holdings.get(key) ?? { claim, sockets: new Map(), problems: new Map() }
+      const holding: Holding = this.#holdings.get(key) ?? {
+        claim,
+        sockets: new Map(),
+        held: [],
+        usurped: [],
+        problems: new Map(),
+      }
       this.#holdings.set(key, holding)
-      const addresses =
-        claim.protocol === 'sctp' ? sctpAddresses(holding, interfaces) : await this.#hold(holding, interfaces)
-      if (addresses !== undefined) held.set(key, addresses)
+      holding.claim = claim
+      holding.problems.clear()
+      if (claim.protocol !== 'sctp') await this.#holdIpv4(holding, interfaces)
+      // Otherwise any user of the host could take over a port's clients.
+      const { problems } = holding
+      holding.usurped = (saved[key] ?? []).filter((one) =>
+        one === any4 ? problems.size > 0 : problems.has(one),
+      )
+      if (holding.usurped.length > 0) problems.clear()
     }
+    const proxied = isComplete ? await this.#holdIpv6(interfaces) : undefined
+    const held = new Map<string, HeldAddresses>()
+    for (const [key, holding] of this.#holdings) {
+      const addresses =
+        holding.claim.protocol === 'sctp'
+          ? sctpAddresses(holding, interfaces)
+          : [
+              ...holding.sockets.keys(),
+              ...holding.usurped,
+              ...(proxied?.get(holding) ?? []).map(({ address }) => address),
+            ]
+      // Keep the same array while nothing changes, because the port's rules are cached by its identity.
+      if (!isDeepStrictEqual(addresses, holding.held)) holding.held = addresses
+      if (addresses.length > 0) held.set(key, holding.held)
+    }
+    if (isComplete) await this.#save(Object.fromEntries(held))
     return held
+  }
+
+  async #save(held: HeldRecord): Promise<void> {
+    if (isDeepStrictEqual(held, this.#saved)) return
+    this.#saved = held
+    await (Object.keys(held).length === 0 ? this.#file?.remove() : this.#file?.write(held))
   }
 
   /** One message for each port that could not be published on some or all of this node's addresses. */
   get warnings(): readonly string[] {
-    return [...this.#holdings.values()].flatMap(({ claim: { protocol, port }, sockets, problems }) => {
+    return [...this.#holdings.values()].flatMap(({ claim: { protocol, port }, held, usurped, problems }) => {
+      if (usurped.length > 0)
+        return [`Another program listens on the published port ${port}/${protocol}. It gets no clients.`]
       const reasons = [...new Set(problems.values())]
       if (reasons.length === 0) return []
-      const where = sockets.size === 0 ? 'on this node' : `at ${[...problems.keys()].join(', ')}`
+      const where = held.length === 0 ? 'on this node' : `at ${[...problems.keys()].join(', ')}`
       return [`Port ${port}/${protocol} is not published ${where}: ${reasons.join(', ')}.`]
     })
   }
@@ -103,61 +165,56 @@ export class PortHolder {
     this.#holdings.clear()
   }
 
-  async #hold(holding: Holding, interfaces: () => Interfaces): Promise<HeldAddresses | undefined> {
-    const { claim, sockets } = holding
-    if (claim.at.length === 0 && (sockets.has(any6) || sockets.has(any4))) return 'all'
-    if (claim.at.length === 0 && sockets.size === 0) {
-      const hasIpv6 = Object.values(interfaces()).some((infos) =>
-        infos?.some(({ address }) => isIpv6(address)),
-      )
-      holding.problems = new Map()
-      if ((await this.#open(holding, hasIpv6 ? any6 : any4, '127.0.0.1')) === undefined) return 'all'
-    }
+  async #holdIpv4(holding: Holding, interfaces: () => Interfaces): Promise<void> {
+    const { claim, sockets, problems } = holding
+    if (claim.at.length === 0 && sockets.has(any4)) return
+    if (claim.at.length === 0 && sockets.size === 0 && (await this.#open(holding, any4)) === undefined) return
     // Bind each address separately: another program, such as a DNS server, may have the port on just one of them.
-    const addresses = addressesOf(claim, interfaces)
+    const addresses = addressesOf(claim, interfaces).filter((address) => !isIpv6(address))
     for (const [address, socket] of sockets) {
       if (addresses.includes(address)) continue
       socket.close()
       sockets.delete(address)
     }
-    const problems = new Map<string, string>()
     for (const address of addresses) {
-      if (sockets.has(address)) continue
-      const target = addresses.find((other) => other !== '::1') ?? '127.0.0.1'
-      const problem = await this.#open(holding, address, target)
+      const problem = sockets.has(address) ? undefined : await this.#open(holding, address)
       if (problem !== undefined) problems.set(address, problem)
     }
-    holding.problems = problems
-    return sockets.size === 0 ? undefined : [...sockets.keys()]
   }
 
-  /**
-   * Reserves a port on one address by binding a socket to it. nftables normally DNATs connections before they reach the
-   * socket, except those to `::1`. The socket proxies these to the container if the port belongs to just one, and
-   * otherwise to `target`, a host address where DNAT does apply. Any other connection means that the nftables rules are
-   * missing. It is refused, because proxying it would cause a loop.
-   * @returns the reason if the port cannot be bound.
-   */
-  async #open(holding: Holding, address: string, target: string): Promise<string | undefined> {
+  /** Gives the proxy its sockets, and returns those that it has opened. */
+  async #holdIpv6(interfaces: () => Interfaces) {
+    const holdings = [...this.#holdings.values()]
+    const all = holdings.length === 0 ? [] : localAddresses(interfaces(), []).filter(isIpv6)
+    const sockets = holdings.flatMap((holding) => {
+      const { protocol, port, at, to } = holding.claim
+      if (protocol === 'sctp' || all.length === 0) return []
+      // A UDP socket on the wildcard could reply from another address than the one that its client used.
+      const everywhere = protocol === 'udp' ? all : [any6]
+      const addresses = at.length === 0 ? everywhere : addressesOf(holding.claim, interfaces).filter(isIpv6)
+      return addresses.map((address) => ({ holding, protocol, address, port, to }))
+    })
+    const problems = await this.#proxy.update(sockets)
+    for (const [at, { holding, address }] of sockets.entries())
+      if (problems[at]) holding.problems.set(address, problems[at])
+    return groupBy(
+      sockets.filter((_, at) => !problems[at]),
+      ({ holding }) => holding,
+    )
+  }
+
+  /** Reserves a port on one IPv4 address. @returns the reason if the port cannot be bound. */
+  async #open(holding: Holding, address: string): Promise<string | undefined> {
     const { claim, sockets } = holding
     try {
-      const socket = await openForwarding(this.#env, {
-        protocol: claim.protocol === 'udp' ? 'udp' : 'tcp',
-        address,
-        port: claim.port,
-        ipv6Only: claim.at.length > 0 && isIpv6(address),
-        to: claim.container ?? { host: target, port: claim.port },
-        onlyFrom: '::1',
-      })
-      sockets.set(address, socket)
+      const protocol = claim.protocol === 'udp' ? 'udp' : 'tcp'
+      sockets.set(address, await reserve(this.#env, { protocol, address, port: claim.port }))
       return undefined
     } catch (error) {
-      const { code, message } = error as NodeJS.ErrnoException
-      if (code !== 'EADDRINUSE') return message
       if (this.#env.monotonicMs() >= (this.#releasedUntilMs.get(portOf(claim)) ?? -Infinity))
-        return 'another program has it'
+        return bindProblem(error)
       await sleep(this.#env, release.pauseMs)
-      return this.#open(holding, address, target)
+      return this.#open(holding, address)
     }
   }
 }
@@ -170,18 +227,18 @@ const any4 = '0.0.0.0'
  * addresses are used as given. Checking them against `interfaces` would drop valid ones, such as 127.0.0.2 or the
  * address of an idle `docker0`.
  */
-const addressesOf = ({ at, container }: HostPortClaim, interfaces: () => Interfaces): readonly string[] =>
-  container === undefined ? localAddresses(interfaces(), at) : at
+const addressesOf = ({ at, isHostMode }: HostPortClaim, interfaces: () => Interfaces): readonly string[] =>
+  isHostMode && at.length > 0 ? at : localAddresses(interfaces(), at)
 
 /**
  * Returns the addresses on which to publish an SCTP port. Node.js has no SCTP sockets, so the port cannot be reserved,
  * and conflicts go undetected.
  */
-function sctpAddresses(holding: Holding, interfaces: () => Interfaces): HeldAddresses | undefined {
+function sctpAddresses(holding: Holding, interfaces: () => Interfaces): HeldAddresses {
   const { at } = holding.claim
   if (existsSync('/proc/sys/net/netfilter/nf_conntrack_sctp_timeout_established')) {
-    return at.length === 0 ? 'all' : addressesOf(holding.claim, interfaces)
+    return at.length === 0 ? [any4, any6] : addressesOf(holding.claim, interfaces)
   }
-  holding.problems = new Map([['', 'the kernel cannot translate SCTP connections']])
-  return undefined
+  holding.problems.set('', 'the kernel cannot translate SCTP connections')
+  return []
 }

@@ -1,23 +1,25 @@
-// The IPv6 proxy: a separate program that forwards traffic from IPv6 clients to containers that listen only on IPv4. It
-// keeps running when skepd exits, so later versions of skepd must stay compatible with the protocol below.
+// The IPv6 proxy: a separate program that listens on the published ports for IPv6 clients, and forwards them over IPv4,
+// as docker-proxy does. It keeps running when skepd exits, so later versions of skepd must stay compatible with the
+// protocol below.
 //
-// Its argument is the name of a control socket in its working directory. On that socket, skepd sends the full list of
-// forwarding targets, such as `tcp/242.0.0.2/80 udp/242.0.0.3/53`. The proxy replies with its listening port for each
-// target, or with an error message. An empty list tells it to exit once its last connection has closed.
+// Its argument is the name of a control socket in its working directory. On that socket, skepd sends one line for each
+// socket, such as `tcp/::/8080/172.18.0.2/8080`, and then the line `end`. The proxy replies with one line for each
+// socket: an error message, or nothing. An empty list tells it to exit once its last connection has closed.
 import { once } from 'node:events'
 import { fstatSync, openSync } from 'node:fs'
-import { createServer, isIPv4 } from 'node:net'
+import { createServer, isIPv4, isIPv6 } from 'node:net'
 import { becomeUser } from '../../../env/helper-users.js'
 import { silentLog } from '../../../env/log.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import { systemEnv } from '../../../env/system.js'
 import { ownTurn } from '../../../env/turns.js'
-import { gatewayAddress6 } from '../addresses.js'
-import { openForwarding, type ForwardingSocket } from './sockets.js'
+import { loadLibc } from '../netlink/libc.js'
+import { isPort } from '../plan/published.js'
+import { bindProblem, openForwarding, proxyTitle, type ForwardingSocket } from './sockets.js'
 
 const checkIntervalMs = 1000
 /** Size limit for a request on the control socket. It is large enough for a list of every TCP and UDP port. */
-const maxRequestLength = 4 * 1024 * 1024
+const maxRequestLength = 16 * 1024 * 1024
 
 const env = systemEnv(silentLog)
 const sockets = new Map<string, ForwardingSocket>()
@@ -30,22 +32,29 @@ async function setTargets(targets: readonly string[]): Promise<string> {
     socket.close()
     sockets.delete(target)
   }
-  for (const target of targets) if (!sockets.has(target)) sockets.set(target, await open(target))
+  const problems: string[] = []
+  for (const target of targets) {
+    try {
+      if (!sockets.has(target)) sockets.set(target, await open(target))
+      problems.push('\n')
+    } catch (error) {
+      problems.push(`${bindProblem(error)}\n`)
+    }
+  }
   if (targets.length === 0) control.close()
-  return targets.map((target) => sockets.get(target)?.port).join(' ')
+  return problems.join('')
 }
 
 async function open(target: string): Promise<ForwardingSocket> {
-  const [protocol, host = '', port] = target.split('/')
-  const to = { host, port: Number(port) }
-  if (!isIPv4(host) || !Number.isInteger(to.port) || to.port < 1 || to.port > 65_535)
-    throw new Error(`invalid target ${target}: it must be PROTOCOL/ADDRESS/PORT`)
   await ownTurn(env)
+  const [protocol, address = '', port, host = '', toPort] = target.split('/')
+  if (!isIPv6(address) || !isIPv4(host) || ![port, toPort].map(Number).every(isPort))
+    throw new Error('invalid socket: it must be PROTOCOL/IPV6/PORT/IPV4/PORT')
   return openForwarding(env, {
     protocol: protocol === 'udp' ? 'udp' : 'tcp',
-    address: gatewayAddress6,
-    port: 0,
-    to,
+    address,
+    port: Number(port),
+    to: { host, port: Number(toPort) },
   })
 }
 
@@ -58,13 +67,12 @@ const control = createServer({ allowHalfOpen: true }, (skepd) => {
   })
   skepd.on('end', () => {
     // Ignores an incomplete request, which means that skepd died while sending it.
-    if (!request.endsWith('\n')) {
+    if (!request.endsWith('end\n')) {
       skepd.destroy()
       return
     }
     void requests
-      .run(() => setTargets(request.match(/\S+/g) ?? []))
-      .catch(String)
+      .run(() => setTargets(request.split('\n').slice(0, -2)))
       .then((response) => skepd.end(response))
   })
 })
@@ -75,9 +83,23 @@ function exitWithFolder(folderFd: number): void {
   if (control.listening) env.after(checkIntervalMs, () => exitWithFolder(folderFd))
 }
 
-process.title = 'skep-ipv6-proxy'
+const PR_SET_KEEPCAPS = 8
+const LINUX_CAPABILITY_VERSION_3 = 0x20080522
+const CAP_NET_BIND_SERVICE = 1 << 10
+
+/** Gives up root, except for the right to listen on ports below 1024. Without koffi, that right is lost too. */
+async function dropPrivileges(): Promise<void> {
+  const libc = process.getuid?.() === 0 ? await loadLibc().catch(() => undefined) : undefined
+  libc?.bind('int', 'prctl', 'int, long')(PR_SET_KEEPCAPS, 1)
+  becomeUser('ipv6Proxy')
+  // The effective, permitted and inheritable sets: first the low 32 capabilities of each, then the high ones.
+  const sets = Int32Array.of(CAP_NET_BIND_SERVICE, CAP_NET_BIND_SERVICE, 0, 0, 0, 0)
+  libc?.bind('int', 'capset', 'void *, void *')(Int32Array.of(LINUX_CAPABILITY_VERSION_3, 0), sets)
+}
+
+process.title = proxyTitle
 process.umask(0o177)
 await once(control.listen(process.argv[2]), 'listening')
 exitWithFolder(openSync('.', 'r'))
-becomeUser('ipv6Proxy')
+await dropPrivileges()
 process.stdout.write('ready\n')

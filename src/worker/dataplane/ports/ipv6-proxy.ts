@@ -5,26 +5,23 @@ import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { isListening, pathThrough, startDetached } from '../../../env/detached.js'
 import type { Env } from '../../../env/env.js'
-import { isIpv6 } from '../addresses.js'
 import { firstError } from '../apply/programs.js'
-import type { ProxyCandidate } from '../plan/mesh.js'
-import type { ProxiedPort } from '../plan/desired.js'
+import type { Forwarding } from './sockets.js'
 
 /** The proxy's script, which is in the same folder as this file in both the compiled and the bundled layout. */
 const program = fileURLToPath(new URL('./ipv6-proxy-main.js', import.meta.url))
 const controlSocket = 'ipv6-proxy.sock'
 const timeoutMs = 2000
 
-const keyOf = ({ protocol, address, port, proxyPort }: ProxiedPort) =>
-  `${protocol} ${address} ${port} ${proxyPort}`
+const lineOf = ({ protocol, address, port, to }: Forwarding) =>
+  `${protocol}/${address}/${port}/${to.host}/${to.port}\n`
 
-/** Starts and controls the IPv6 proxy process, which runs only while a container needs it. Calls must not overlap. */
+/** Starts and controls the IPv6 proxy process, which runs only while a port is published. Calls must not overlap. */
 export class Ipv6Proxy {
   readonly #env: Env
   readonly #folder: string
-  /** The ports that the proxy serves. Undefined at first, because an earlier skepd's proxy may still run. */
-  #proxied: readonly ProxiedPort[] | undefined
-  #problem: string | undefined
+  /** The last request, if all of it succeeded. Undefined at first, because an earlier skepd's proxy may still run. */
+  #served: string | undefined
 
   /** @param folder the folder for the control socket. Only root may have access to it. */
   constructor(env: Env, folder: string) {
@@ -32,61 +29,40 @@ export class Ipv6Proxy {
     this.#folder = folder
   }
 
-  /** The error of the last `update`, if it failed. */
-  get problem(): string | undefined {
-    return this.#problem
-  }
-
   /**
-   * Makes the proxy serve exactly these ports, and restarts it if it has died. A failure sets `problem` instead of
-   * throwing, so that other traffic keeps working.
+   * Makes the proxy serve exactly these sockets. Never rejects, so that IPv4 keeps working.
+   * @returns for each socket, the reason why the proxy cannot listen there, or an empty string.
    */
-  async update(containers: readonly ProxyCandidate[]): Promise<readonly ProxiedPort[]> {
-    const targets = new Map(
-      containers.flatMap(({ gatewayEndpoint: { addresses }, ports }) =>
-        ports.map(
-          ({ protocol, port }) =>
-            [
-              `${protocol}/${addresses[0]}/${port}`,
-              { protocol, port, address: addresses.find(isIpv6) ?? '' },
-            ] as const,
-        ),
-      ),
-    )
-    if (targets.size === 0 && this.#proxied?.length === 0 && this.#problem === undefined) return []
+  async update(sockets: readonly Forwarding[]): Promise<readonly string[]> {
+    const request = sockets.map(lineOf).join('')
+    if (request === this.#served) return sockets.map(() => '')
+    this.#served = undefined
     try {
-      const ports = await this.#setTargets([...targets.keys()])
-      // Keep the same object for each unchanged port, because its nftables rules are cached by object identity.
-      const known = new Map(this.#proxied?.map((one) => [keyOf(one), one]))
-      this.#proxied = [...targets.values()]
-        .map((target, at) => ({ ...target, proxyPort: Number(ports[at]) }))
-        .map((one) => known.get(keyOf(one)) ?? one)
-      this.#problem = undefined
+      const problems = (await this.#send(request)).split('\n').slice(0, -1)
+      if (problems.length !== sockets.length) throw new Error('it closed the connection')
+      if (problems.every((problem) => problem === '')) this.#served = request
+      return problems
     } catch (error) {
-      this.#problem = `cannot set up the IPv6 proxy: ${firstError(error)}`
       this.#env.log.warn({ error: String(error) }, 'ports: cannot set up the IPv6 proxy; retrying')
+      return sockets.map(() => `cannot set up the IPv6 proxy: ${firstError(error)}`)
     }
-    return this.#proxied ?? []
   }
 
-  /**
-   * Returns false if the last `update` failed or the proxy has died, in which case the caller should run `update`
-   * again. Safe to call while an `update` is running.
-   */
-  async isIntact(): Promise<boolean> {
-    if (this.#problem !== undefined) return false
-    return (this.#proxied?.length ?? 0) === 0 || isListening(join(this.#folder, controlSocket))
+  /** Returns true if the proxy has died. The next `update` then restarts it. Safe to call during an `update`. */
+  async hasDied(): Promise<boolean> {
+    if (!this.#served || (await isListening(join(this.#folder, controlSocket)))) return false
+    this.#served = undefined
+    return true
   }
 
-  async #setTargets(targets: readonly string[]): Promise<readonly string[]> {
+  async #send(request: string): Promise<string> {
     try {
-      return await this.#request(targets)
+      return await this.#request(request)
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException
       if (code !== 'ENOENT' && code !== 'ECONNREFUSED') throw error
     }
-    this.#proxied = []
-    if (targets.length === 0) return []
+    if (request === '') return ''
     await rm(join(this.#folder, controlSocket), { force: true })
     await startDetached(this.#env, {
       name: 'ipv6-proxy',
@@ -94,20 +70,16 @@ export class Ipv6Proxy {
       args: [program, controlSocket],
       cwd: this.#folder,
     })
-    this.#env.log.info({ targets }, 'ports: started the IPv6 proxy for containers that listen only for IPv4')
-    return this.#request(targets)
+    this.#env.log.info({}, 'ports: started the IPv6 proxy')
+    return this.#request(request)
   }
 
-  async #request(targets: readonly string[]): Promise<readonly string[]> {
+  async #request(request: string): Promise<string> {
     const folder = await open(this.#folder)
     try {
       const socket = connect(pathThrough(folder.fd, controlSocket))
       socket.setTimeout(timeoutMs, () => socket.destroy(new Error('it does not respond')))
-      const response = await text(socket.end(`${targets.join(' ')}\n`))
-      if (targets.length === 0) return []
-      const ports = response.split(' ')
-      if (ports.length === targets.length && ports.every((port) => /^\d+$/.test(port))) return ports
-      throw new Error(response || 'it closed the connection')
+      return await text(socket.end(`${request}end\n`))
     } finally {
       await folder.close()
     }

@@ -1,8 +1,12 @@
 import { createSocket, type Socket as UdpSocket } from 'node:dgram'
 import { once } from 'node:events'
-import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
+import { connect, createServer, Server, type AddressInfo, type Socket } from 'node:net'
 import type { Env } from '../../../env/env.js'
+import { errorText } from '../../../model/errors.js'
 import { isIpv6 } from '../addresses.js'
+
+/** The process name of the IPv6 proxy. */
+export const proxyTitle = 'skep-ipv6-proxy'
 
 /** The address that a socket listens on, and the destination that it forwards traffic to. */
 export interface Forwarding {
@@ -11,10 +15,6 @@ export interface Forwarding {
   /** The port to listen on, or 0 for any free port. */
   readonly port: number
   readonly to: { readonly host: string; readonly port: number }
-  /** If set, only traffic from this client address is forwarded. All other clients are refused. */
-  readonly onlyFrom?: string
-  /** If true, a socket bound to `::` leaves the port free for IPv4. */
-  readonly ipv6Only?: boolean
 }
 
 export interface ForwardingSocket {
@@ -29,31 +29,57 @@ const maxClients = 8192
 const idleMs = 60_000
 const tcpOptions = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: idleMs }
 
+/** Returns the reason, for users, why a socket cannot listen. */
+export const bindProblem = (error: unknown): string =>
+  (error as NodeJS.ErrnoException).code === 'EADDRINUSE' ? 'another program has it' : errorText(error)
+
 /**
- * Opens a socket that forwards its clients.
+ * Reserves a port on an IPv4 address. nftables translates connections before they reach the socket. If the rules are
+ * missing, the socket refuses its clients.
+ * @throws the system's error, such as `EADDRINUSE`.
+ */
+export async function reserve(
+  env: Env,
+  { protocol, address, port }: Omit<Forwarding, 'to'>,
+): Promise<{ close(): void }> {
+  const socket =
+    protocol === 'udp' ? createSocket('udp4') : createServer((client) => client.resetAndDestroy())
+  if (socket instanceof Server) socket.listen({ host: address, port })
+  else socket.bind({ address, port, exclusive: true })
+  await listening(env, socket, port)
+  return { close: () => socket.close() }
+}
+
+async function listening(env: Env, socket: Server | UdpSocket, port: number): Promise<void> {
+  try {
+    await once(socket, 'listening')
+  } catch (error) {
+    // A UDP socket keeps its descriptor after a failed `bind`.
+    socket.close()
+    throw error
+  }
+  socket.on('error', (error: Error) =>
+    env.log.warn({ port, error: error.message }, 'ports: cannot serve a client'),
+  )
+}
+
+/**
+ * Opens a socket that forwards its clients. A socket on `::` leaves the port free for IPv4.
  * @throws the system's error, such as `EADDRINUSE`.
  */
 export function openForwarding(env: Env, forwarding: Forwarding): Promise<ForwardingSocket> {
   return forwarding.protocol === 'udp' ? forwardUdp(env, forwarding) : forwardTcp(env, forwarding)
 }
 
-async function forwardTcp(
-  env: Env,
-  { address, port, to, onlyFrom, ipv6Only = false }: Forwarding,
-): Promise<ForwardingSocket> {
+async function forwardTcp(env: Env, { address, port, to }: Forwarding): Promise<ForwardingSocket> {
   const server = createServer(tcpOptions, (client) => {
-    if (onlyFrom !== undefined && client.remoteAddress !== onlyFrom) {
-      client.resetAndDestroy()
-      return
-    }
     const container = connect({ ...to, ...tcpOptions })
     join(client, container)
     join(container, client)
   })
   server.maxConnections = maxClients
-  server.listen({ host: address, port, ipv6Only })
-  await once(server, 'listening')
-  server.on('error', (error) => env.log.warn({ port, error: error.message }, 'ports: cannot accept a client'))
+  server.listen({ host: address, port, ipv6Only: isIpv6(address) })
+  await listening(env, server, port)
   return { port: (server.address() as AddressInfo).port, close: () => server.close() }
 }
 
@@ -64,21 +90,17 @@ function join(from: Socket, to: Socket): void {
   from.on('close', () => to.destroySoon())
 }
 
-async function forwardUdp(
-  env: Env,
-  { address, port, to, onlyFrom, ipv6Only = false }: Forwarding,
-): Promise<ForwardingSocket> {
+async function forwardUdp(env: Env, { address, port, to }: Forwarding): Promise<ForwardingSocket> {
   const server = createSocket({
     type: isIpv6(address) ? 'udp6' : 'udp4',
-    ipv6Only,
+    ipv6Only: isIpv6(address),
   })
   const clients = new Map<string, Forwarded>()
   server.bind({ address, port, exclusive: true })
-  await once(server, 'listening')
-  server.on('error', (error) => env.log.warn({ port, error: error.message }, 'ports: cannot answer a client'))
+  await listening(env, server, port)
   server.on('message', (message, client) => {
     // Ignore datagrams from source port 0, because replying to that port would throw.
-    if (client.port === 0 || (onlyFrom !== undefined && client.address !== onlyFrom)) return
+    if (client.port === 0) return
     const key = `${client.address} ${client.port}`
     let forwarded = clients.get(key)
     if (forwarded === undefined) {

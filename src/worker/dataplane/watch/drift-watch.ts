@@ -37,7 +37,7 @@ export interface DriftTarget {
   parts(): Pick<Parts, 'apply' | 'between' | 'noteRepairs' | 'repair' | 'failures' | 'refused'>
   /** IDs of the network namespaces that should exist: the host's, and one per network. */
   partIds(): readonly string[]
-  /** Rereads the host's addresses and firewalls, and reapplies the configuration that depends on them. */
+  /** Rereads the host's addresses, checks firewalld, and reapplies the configuration that depends on them. */
   refreshHost(): Promise<void>
   /** Runs the data plane's other periodic maintenance, such as checking that the IPv6 proxy is still running. */
   tend(): Promise<void>
@@ -212,6 +212,8 @@ export class DriftWatch implements PartObserver {
     const desired = this.#watched.get(id)?.desired.iptables
     if (desired === undefined) return []
     const found = await this.#iptables.repair(desired)
+    // firewalld may have restarted. With its iptables backend, this is the only sign of that.
+    this.doubtHost()
     // Discard the cached hash of the iptables-legacy rules, which predates the repair. If another program broke the
     // rules in the same way again, the hash would match and we would miss it.
     this.#legacy?.doubt()

@@ -1,5 +1,4 @@
 import type { Entries } from '../apply/entries.js'
-import { isOurHostDevice } from '../apply/kernel.js'
 import type { EntryEvent, LinkEvent } from './route-events.js'
 
 type Kind = Exclude<keyof Entries, 'sysctls'>
@@ -19,13 +18,15 @@ interface Change {
  */
 export class EntryChanges {
   readonly #isHost: boolean
+  readonly #isOurs: (device: string) => boolean
   readonly #changes = new Map<string, Change>()
   /** Devices whose IPv4 routes the kernel may have dropped. It sends no notification for those. */
   readonly #flushed = new Set<string>()
 
-  /** @param isHost true for the host's namespace, which also contains other programs' entries. */
-  constructor(isHost: boolean) {
-    this.#isHost = isHost
+  /** @param hostDevices Skep's devices, if this is the host's namespace, which also has other programs' entries. */
+  constructor(hostDevices?: ReadonlySet<string>) {
+    this.#isHost = hostDevices !== undefined
+    this.#isOurs = (device) => hostDevices?.has(device) ?? device !== 'lo'
   }
 
   get isEmpty(): boolean {
@@ -67,10 +68,6 @@ export class EntryChanges {
       if (this.#flushed.has(/dev (\S+)/.exec(words)?.[1] ?? '') && !this.#changes.has(id)) return id
     }
     return undefined
-  }
-
-  #isOurs(device: string): boolean {
-    return this.#isHost ? isOurHostDevice(device) : device !== 'lo'
   }
 
   #set(change: Change): void {

@@ -1,15 +1,18 @@
 import { isOurHostDevice } from '../apply/kernel.js'
+import { hostMac } from '../plan/uplink.js'
 import type { NftEvent } from './nft-events.js'
 import type { EntryEvent, LinkEvent } from './route-events.js'
 
 /** Detects when other programs change host settings that Skep depends on: links, addresses, routes and firewalls. */
 
 /** Whether a device is Skep's own or a container's veth end. Such devices appear and disappear with each container. */
-const isOfContainer = (device: string) => /^(veth|skc)/.test(device) || isOurHostDevice(device)
+const isOfContainer = (link: LinkEvent) => /^(veth|skc)/.test(link.name) || isOurHostDevice(link)
 
 /** Whether a link event affects how the host reaches other nodes. New links are ignored until they get an address. */
 export function changesUplink(link: LinkEvent, before: LinkEvent | undefined): boolean {
-  if (before === undefined || isOfContainer(link.name)) return false
+  // The gateway namespace has created its link to the host, whose end now needs its addresses.
+  if (before === undefined) return link.mac === hostMac
+  if (isOfContainer(link)) return false
   // Gaining a carrier matters, because Node.js lists a link's addresses only while it has one.
   if (link.isRunning && !before.isRunning) return true
   return link.name !== before.name || link.mtu !== before.mtu || link.isUp !== before.isUp
@@ -19,8 +22,8 @@ export function changesUplink(link: LinkEvent, before: LinkEvent | undefined): b
 export class HostRouting {
   readonly #addresses = new Set<string>()
 
-  isChangedBy({ kind, key, value, device, origin }: EntryEvent): boolean {
-    if (origin === 'own' || isOurHostDevice(device)) return false
+  isChangedBy({ kind, key, value, origin }: EntryEvent): boolean {
+    if (origin === 'own') return false
     if (kind !== 'addresses') return origin !== undefined
     if (value === undefined) {
       this.#addresses.delete(key)
@@ -40,7 +43,7 @@ export function changesIptables(event: NftEvent): boolean {
 }
 
 /**
- * Whether an nftables event may affect a third-party firewall (see `foreignFirewalls`). Ignores the chains that
+ * Whether an nftables event may come from a firewall such as firewalld, which must learn Skep's interfaces again. Ignores the chains that
  * iptables manages, which have upper-case names.
  */
 export function changesFirewall(event: NftEvent): boolean {

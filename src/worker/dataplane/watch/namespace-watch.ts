@@ -1,4 +1,5 @@
 import { statSync } from 'node:fs'
+import { isOurHostDevice } from '../apply/kernel.js'
 import type { Applied } from '../apply/namespace.js'
 import { ifinfomsgBytes, NLM_F_DUMP, RTM_GETLINK } from '../netlink/constants.js'
 import type { Libc } from '../netlink/libc.js'
@@ -26,6 +27,8 @@ export class NamespaceWatch {
   readonly #sockets = new Map<NetlinkSocket, (message: NetlinkMessage) => void>()
   /** The latest event of each link, by interface index. */
   readonly #links = new Map<number, LinkEvent>()
+  /** The names of Skep's devices in the host's namespace. Undefined in other namespaces. */
+  readonly #hostDevices: Set<string> | undefined
   readonly #routing = new HostRouting()
   readonly #transactions = new TransactionCounter(['inet skep', 'ip skep'])
   readonly #sysctls: Sysctls
@@ -48,10 +51,11 @@ export class NamespaceWatch {
     this.#libc = libc
     this.#path = path
     this.#inode = inodeOf(path)
+    this.#hostDevices = path === undefined ? new Set() : undefined
     this.#onChange = onChange
     this.#sysctls = new Sysctls((open) => libc.inNamespace(path, open))
     this.#ownTransactions = ownTransactions
-    this.#entries = new EntryChanges(this.#isHost)
+    this.#entries = new EntryChanges(this.#hostDevices)
     try {
       this.#subscribe({ protocol: 'route', groups: routeGroups }, (message) => this.#addRouteEvent(message))
       this.#subscribe({ protocol: 'netfilter', groups: nftGroups }, (message) => this.#addNftEvent(message))
@@ -83,7 +87,7 @@ export class NamespaceWatch {
   findDrift({ entries: applied }: Applied): string | undefined {
     this.#readAll()
     const [entries, isOverrun] = [this.#entries, this.#isOverrun]
-    this.#entries = new EntryChanges(this.#isHost)
+    this.#entries = new EntryChanges(this.#hostDevices)
     this.#isOverrun = false
     if (isOverrun) {
       this.#listLinks()
@@ -146,11 +150,17 @@ export class NamespaceWatch {
       this.#links.clear()
       for (const message of links) {
         const link = routeEventOf(message, () => '')
-        if (link?.kind === 'link') this.#links.set(link.index, link)
+        if (link?.kind === 'link') this.#addLink(link)
       }
     } finally {
       socket.close()
     }
+  }
+
+  #addLink(link: LinkEvent): void {
+    this.#links.set(link.index, link)
+    if (isOurHostDevice(link)) this.#hostDevices?.add(link.name)
+    else this.#hostDevices?.delete(link.name)
   }
 
   #read(socket: NetlinkSocket): void {
@@ -170,12 +180,13 @@ export class NamespaceWatch {
     } else if (event.kind === 'link') {
       const before = this.#links.get(event.index)
       if (event.isDeleted) this.#links.delete(event.index)
-      else this.#links.set(event.index, event)
+      else this.#addLink(event)
       this.#entries.addLink(event, before)
       if (this.#isHost && changesUplink(event, before)) this.#onChange('routing')
     } else {
       this.#entries.add(event)
-      if (this.#isHost && this.#routing.isChangedBy(event)) this.#onChange('routing')
+      if (this.#hostDevices?.has(event.device) === false && this.#routing.isChangedBy(event))
+        this.#onChange('routing')
     }
   }
 

@@ -1,4 +1,4 @@
-import { linkWords, protocol, routeKey, routeWords, ruleWords } from '../apply/entries.js'
+import { linkWords, protocol, routeKey, routeWords, ruleWords, vethWords } from '../apply/entries.js'
 import {
   AF_BRIDGE,
   AF_INET,
@@ -15,6 +15,7 @@ import {
   RTA,
   RTM_NEWLINK,
 } from '../netlink/constants.js'
+import { uplinkMac } from '../plan/uplink.js'
 import { attributeIp, attributeText, decodeAttributes, type NetlinkMessage } from '../netlink/messages.js'
 
 /**
@@ -29,12 +30,13 @@ export interface LinkEvent {
   readonly kind: 'link'
   readonly index: number
   readonly name: string
+  readonly mac: string
   readonly isDeleted: boolean
   readonly isUp: boolean
   /** True if the link is up and has a carrier. */
   readonly isRunning: boolean
   readonly mtu: string
-  /** The link's settings as `ip link add` arguments (`linkWords`). Set only for bridges and VXLAN devices. */
+  /** The link's settings as `ip link add` arguments (`linkWords`). Set only for the kinds that plans create. */
   readonly words: string | undefined
 }
 
@@ -95,6 +97,7 @@ function linkOf(payload: Buffer, isDeleted: boolean): LinkEvent | undefined {
     kind: 'link',
     index: payload.readInt32LE(4),
     name,
+    mac: macOf(attributes.get(IFLA.ADDRESS)),
     isDeleted,
     isUp: !isDeleted && (payload.readUInt32LE(8) & IFF_UP) !== 0,
     isRunning: (payload.readUInt32LE(8) & IFF_RUNNING) !== 0,
@@ -107,6 +110,7 @@ function wordsOf(name: string, attributes: ReadonlyMap<number, Buffer>): string 
   const info = nested(attributes.get(IFLA.LINKINFO))
   const kind = attributeText(info.get(IFLA.INFO_KIND))
   if (kind === 'bridge') return linkWords({ kind, name })
+  if (macOf(attributes.get(IFLA.ADDRESS)) === uplinkMac) return vethWords(uplinkMac)
   if (kind !== 'vxlan') return undefined
   const data = nested(info.get(IFLA.INFO_DATA))
   const words = linkWords({

@@ -16,8 +16,6 @@ export interface Attacher {
   clear(): Promise<void>
   /** Returns the interfaces that the task's container has on the data path. */
   endpoints(taskId: string): readonly LocalEndpoint[]
-  /** Notifies the data path that the task's container is listening on its ports. */
-  noteListening(taskId: string): Promise<void>
   /** True if the task's running container is not connected to its overlay networks, although this node supports them. */
   isIsolated(task: AssignedTask): boolean
   /** True if another program has deleted an interface of the task's container. */

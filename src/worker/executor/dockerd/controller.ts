@@ -244,7 +244,6 @@ export class DockerController implements Controller {
     const sandbox = own ?? container.NetworkSettings.SandboxKey ?? ''
     if (sandbox !== '' && !hasHealthCheck(container))
       await untilListening(this.#host.env, sandbox, this.#task.endpoint?.ports ?? [], signal)
-    await this.#host.networks.noteListening(this.#task.id)
   }
 
   isIsolated(): boolean {

@@ -1,12 +1,16 @@
 import { readFile, realpath } from 'node:fs/promises'
-import { gatewayAddress, gatewayAddress6, gatewaySubnet, gatewaySubnet6 } from '../../dataplane/addresses.js'
-import { driverName, driverOptions, hostHasIpv6 } from '../../dataplane/attach/index.js'
+import { isIpv6 } from '../../dataplane/addresses.js'
+import { driverName, driverOptions } from '../../dataplane/attach/index.js'
+import { addressIn, gatewayNetworkName, gatewayOf, type GatewaySettings } from '../../dataplane/gateway.js'
+import type { DataPath } from '../../dataplane/interface.js'
+import type { NetworkCreateBody } from '../../engine/types.js'
 import type { NetworkSummary } from '../../engine/responses.js'
 import type { Env } from '../../../env/env.js'
-import { errorText, hasCode } from '../../../model/errors.js'
-import { gatewayNetworkName } from '../data-path-driver.js'
+import { errorText, hasCode, SwarmError } from '../../../model/errors.js'
+import { withoutPrefix } from '../../../model/ip.js'
 import type { EngineApi } from './api.js'
 import { isUnavailable } from './engine-errors.js'
+import { doOverlap, subnetsOfHost } from './host-subnets.js'
 
 /**
  * How long to wait before trying again after the engine rejects Skep's network driver. Each failed attempt blocks for
@@ -14,10 +18,27 @@ import { isUnavailable } from './engine-errors.js'
  */
 const refusalMs = 300_000
 
-/** Manages `docker_gwbridge`, which links Docker's containers to the host. They need it to use Skep's networking. */
+type GatewayOwner = Pick<DataPath, 'gateway' | 'setGateway' | 'closeGateway'>
+
+/** The name under which the engine reserves the address of the gateway namespace. */
+const routerName = 'skep'
+/** Labels a gateway network that skepd made up, as opposed to one that it took over from the user. */
+const defaultLabel = 'skep.network.default'
+const defaults: GatewaySettings = {
+  Config: [],
+  Options: {},
+  Labels: { [defaultLabel]: 'true' },
+  Internal: false,
+}
+
+/**
+ * Manages `docker_gwbridge`, which links Docker's containers to the host. They need it to use Skep's networking. It
+ * must have Skep's driver, so skepd replaces the user's bridge with a network that has the same settings.
+ */
 export class GatewayNetwork {
   readonly #env: Env
   readonly #api: EngineApi
+  readonly #dataPath: GatewayOwner
   readonly #isLocal: () => Promise<boolean>
   /**
    * True once this process has created or adopted `docker_gwbridge`. A network left by a previous skepd process may be
@@ -27,9 +48,15 @@ export class GatewayNetwork {
   #refusal: { readonly problem: string; readonly untilMs: number } | undefined
 
   /** @param isLocal whether the engine is in this process's network namespace. */
-  constructor(env: Env, api: EngineApi, isLocal = () => listensHere(api.engine.known.socketPath)) {
+  constructor(
+    env: Env,
+    api: EngineApi,
+    dataPath: GatewayOwner,
+    isLocal = () => listensHere(api.engine.known.socketPath),
+  ) {
     this.#env = env
     this.#api = api
+    this.#dataPath = dataPath
     this.#isLocal = isLocal
   }
 
@@ -56,6 +83,8 @@ export class GatewayNetwork {
     if (!(await this.#isLocal())) {
       return 'the container engine is in another network namespace: run skepd and the engine on the same host, without a container around either'
     }
+    const saved = this.#dataPath.gateway?.settings
+    const known = made === undefined || (made.Driver === driverName && saved) ? saved : settingsOf(made)
     if (made !== undefined) {
       try {
         await this.#api.removeNetwork(made.Id)
@@ -66,14 +95,17 @@ export class GatewayNetwork {
           // Replacing it later is risky: if a container started between the removal and the creation, the engine would
           // create its own bridge with this name.
           this.#isOurs = isKnown
+          await this.#dataPath.setGateway(known ?? settingsOf(made))
           return undefined
         }
         return `containers still use ${gatewayNetworkName} of Docker's swarm mode (${errorText(error)}): remove them, and skepd replaces the network`
       }
     }
     try {
-      // Use a signal that never aborts. Even if this caller gives up, later callers still need the network.
-      await this.#api.createNetwork(gatewayNetwork(hostHasIpv6()), new AbortController().signal)
+      const settings = known ?? (await this.#settingsFromPools())
+      // The data path comes first, because it saves the settings.
+      await this.#dataPath.setGateway(settings)
+      await this.#create(withSkepDriver(settings))
       this.#isOurs = true
       return undefined
     } catch (error) {
@@ -86,24 +118,111 @@ export class GatewayNetwork {
       return problem
     }
   }
+
+  /** Lets the engine choose a subnet. It reserves addresses only in a given subnet, so this network cannot stay. */
+  async #settingsFromPools(): Promise<GatewaySettings> {
+    await this.#create(networkOf(defaults, driverName, driverOptions({ kind: 'gateway' })))
+    const made = (await this.#api.listNetworks()).find(({ Name }) => Name === gatewayNetworkName)
+    if (made === undefined) throw new Error(`another program has removed ${gatewayNetworkName}`)
+    await this.#api.removeNetwork(made.Id)
+    return settingsOf(made)
+  }
+
+  #create(network: NetworkCreateBody): Promise<void> {
+    // Use a signal that never aborts. Even if this caller gives up, later callers still need the network.
+    return this.#api.createNetwork(network, new AbortController().signal)
+  }
+
+  /**
+   * Gives the user's bridge back, once Skep's network is gone. Docker's swarm mode, or the next swarm of Skep, then
+   * finds the same settings.
+   * @param networks the engine's networks before Skep's were removed.
+   */
+  async restore(networks: readonly NetworkSummary[]): Promise<void> {
+    const made = networks.find(({ Name, Driver }) => Name === gatewayNetworkName && Driver === driverName)
+    const settings = (await this.#dataPath.closeGateway()) ?? (made && settingsOf(made))
+    if (settings === undefined || defaultLabel in settings.Labels) return
+    try {
+      await this.#create(networkOf(settings, 'bridge'))
+    } catch (error) {
+      if (isUnavailable(error)) throw error
+      this.#env.log.warn({ settings, err: errorText(error) }, `could not restore your ${gatewayNetworkName}`)
+    }
+  }
 }
 
-const gatewayNetwork = (ipv6: boolean) => ({
+/** Returns the settings of a network, without those that `withSkepDriver` adds. */
+function settingsOf({ IPAM, Options, Labels, Internal = false }: NetworkSummary): GatewaySettings {
+  const without = (record: NetworkSummary['Options'], keys: readonly string[]) =>
+    Object.fromEntries(Object.entries(record ?? {}).filter(([key]) => !keys.includes(key)))
+  const Config = (IPAM?.Config ?? []).map(
+    ({ Subnet = '', Gateway = '', IPRange = '', AuxiliaryAddresses }) => ({
+      Subnet,
+      Gateway: withoutPrefix(Gateway) || addressIn(Subnet, 1),
+      IPRange,
+      AuxiliaryAddresses: without(AuxiliaryAddresses, [routerName]),
+    }),
+  )
+  const own = Object.keys(driverOptions({ kind: 'gateway' }))
+  return { Config, Options: without(Options, own), Labels: Labels ?? {}, Internal }
+}
+
+function withSkepDriver(settings: GatewaySettings): NetworkCreateBody {
+  const { subnets } = gatewayOf(settings)
+  const Config = settings.Config.flatMap((range) =>
+    subnets
+      .filter(({ subnet }) => subnet === range.Subnet)
+      .map(({ router }) => ({
+        ...range,
+        AuxiliaryAddresses: { ...range.AuxiliaryAddresses, [routerName]: router },
+      })),
+  )
+  return networkOf({ ...settings, Config }, driverName, driverOptions({ kind: 'gateway' }))
+}
+
+const networkOf = (
+  { Config, Options, Labels, Internal }: GatewaySettings,
+  Driver: string,
+  moreOptions: GatewaySettings['Options'] = {},
+): NetworkCreateBody => ({
   Name: gatewayNetworkName,
-  CheckDuplicate: true as const,
-  Driver: driverName,
-  Internal: false,
-  EnableIPv6: ipv6,
-  IPAM: {
-    Driver: 'default' as const,
-    Config: [
-      { Subnet: gatewaySubnet, Gateway: gatewayAddress },
-      ...(ipv6 ? [{ Subnet: gatewaySubnet6, Gateway: gatewayAddress6 }] : []),
-    ],
-  },
-  Options: driverOptions({ kind: 'gateway' }),
-  Labels: {},
+  CheckDuplicate: true,
+  Driver,
+  Internal,
+  EnableIPv6: Config.some(({ Subnet }) => isIpv6(Subnet)),
+  IPAM: { Driver: 'default', Config },
+  Options: { ...Options, ...moreOptions },
+  Labels,
 })
+
+/** Docker's default address pools, without the subnet of `docker0`. */
+const dockerPools = [
+  ...Array.from({ length: 14 }, (_, at) => `172.${18 + at}.0.0/16`),
+  ...Array.from({ length: 16 }, (_, at) => `192.168.${16 * at}.0/20`),
+]
+
+/**
+ * Returns the settings of the gateway network for Podman: those of the user's `docker_gwbridge`, or the subnet that
+ * Docker would choose. Podman's own pool is in 10.0.0.0/8, where the swarm's networks are.
+ * @throws {SwarmError} FailedPrecondition if no subnet is free.
+ */
+export function namespaceGateway(
+  networks: readonly NetworkSummary[],
+  ofHost = subnetsOfHost(),
+): GatewaySettings {
+  const own = networks.find(({ Name }) => Name === gatewayNetworkName)
+  if (own !== undefined) return settingsOf(own)
+  const used = [
+    ...ofHost.map(({ subnet }) => subnet),
+    ...networks.flatMap(({ IPAM }) => (IPAM?.Config ?? []).map(({ Subnet = '' }) => Subnet)),
+  ]
+  const Subnet = dockerPools.find((subnet) => !used.some((other) => doOverlap(subnet, other)))
+  if (Subnet !== undefined) return { ...defaults, Config: [{ Subnet }] }
+  throw new SwarmError(
+    'FailedPrecondition',
+    `no private subnet is free on this host: choose one with podman network create --subnet SUBNET ${gatewayNetworkName}`,
+  )
+}
 
 const listening = 0x10000
 

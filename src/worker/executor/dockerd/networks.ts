@@ -63,7 +63,8 @@ export class EngineNetworks implements Attacher {
   readonly #env: Env
   readonly #api: EngineApi
   readonly #dataPath: DataPath | undefined
-  readonly #gateway: GatewayNetwork
+  /** Undefined without a data path. */
+  readonly #gateway: GatewayNetwork | undefined
   /**
    * True if container endpoints from before skepd's restart were restored at startup. If so, Skep's network driver
    * still knows the existing `docker_gwbridge` network, and can keep using it.
@@ -95,7 +96,7 @@ export class EngineNetworks implements Attacher {
     this.#api = api
     this.#listing = new SharedCall(env, async () => (this.#lastListed = await api.listNetworks()))
     this.#dataPath = options.dataPath
-    this.#gateway = options.gateway ?? new GatewayNetwork(env, api)
+    this.#gateway = options.gateway ?? (options.dataPath && new GatewayNetwork(env, api, options.dataPath))
     this.#hadEndpoints = (options.dataPath?.endpoints().length ?? 0) > 0
     this.#hostSubnets = options.hostSubnets ?? subnetsOfHost
   }
@@ -128,10 +129,6 @@ export class EngineNetworks implements Attacher {
 
   endpoints(taskId: string): readonly LocalEndpoint[] {
     return (this.#dataPath?.endpoints() ?? []).filter((endpoint) => endpoint.taskId === taskId)
-  }
-
-  async noteListening(taskId: string): Promise<void> {
-    await this.#dataPath?.noteListening(taskId)
   }
 
   isIsolated(task: AssignedTask): boolean {
@@ -197,6 +194,7 @@ export class EngineNetworks implements Attacher {
       )) {
         await this.#remove(network)
       }
+      await this.#gateway?.restore(networks)
     })
   }
 
@@ -269,7 +267,7 @@ export class EngineNetworks implements Attacher {
 
   /** Finds the engine networks for `networks` in `all`. Returns undefined if any is missing. */
   #find(networks: readonly AssignedNetwork[], all: readonly NetworkSummary[]): TaskCarriers | undefined {
-    if (this.#dataPath !== undefined && !this.#gateway.isAmong(all)) return undefined
+    if (this.#gateway?.isAmong(all) === false) return undefined
     const driver = this.#dataPath === undefined ? bridgeDriver : dataPathDriver
     const found = networks.map((attachment) => carrierOf(attachment, driver, all))
     const carriers = found.flatMap(({ current }) => current ?? [])
@@ -321,7 +319,7 @@ export class EngineNetworks implements Attacher {
 
   /** Chooses the driver for overlay networks. Also creates `docker_gwbridge` if it is missing, as after a prune. */
   async #chooseDriver(all: readonly NetworkSummary[]): Promise<OverlayDriver> {
-    if (this.#dataPath === undefined) return bridgeDriver
+    if (this.#gateway === undefined) return bridgeDriver
     const problem = await this.#gateway.ensure(all, this.#hadEndpoints)
     if (problem !== this.#problem && problem !== undefined) {
       this.#env.log.warn({ problem }, 'containers of this node cannot reach those of other nodes')

@@ -2,6 +2,7 @@ import { withoutPrefix } from '../../../model/ip.js'
 import { resolverAddress } from '../../dataplane/addresses.js'
 import { DirectPrograms } from '../../dataplane/apply/direct-programs.js'
 import { NamedNamespaces, namespacePath, type DesiredHostPort } from '../../dataplane/attach/index.js'
+import type { GatewaySettings } from '../../dataplane/gateway.js'
 import type { DataPath } from '../../dataplane/interface.js'
 import type { LocalEndpoint } from '../../dataplane/local-endpoint.js'
 import type { ContainerInspect, ContainerSummary } from '../../engine/responses.js'
@@ -17,6 +18,8 @@ import { isPublished, overlayNetworks } from '../task-networks.js'
 import type { EngineApi } from './api.js'
 import type { Attacher } from './attacher.js'
 import { activeStates, finishedStates, hasHealthCheck } from './container-states.js'
+import { isUnavailable } from './engine-errors.js'
+import { namespaceGateway } from './gateway-network.js'
 import { EngineNetworks } from './networks.js'
 
 const rootlessProblem =
@@ -47,7 +50,7 @@ export class TaskNamespaces implements Attacher {
 
   async plan(task: AssignedTask, signal: AbortSignal): Promise<NetworkPlan> {
     if (!isAttached(task)) return {}
-    if ((await this.problem(signal)) !== undefined) return this.#onNode.plan(task, signal)
+    if (await this.#isRootlessEngine(signal)) return this.#onNode.plan(task, signal)
     await this.#build(task, signal)
     const name = taskName(task)
     const { Hostname = '' } = task.spec.ContainerSpec ?? {}
@@ -134,10 +137,6 @@ export class TaskNamespaces implements Attacher {
     return this.#dataPath.endpoints().filter((endpoint) => endpoint.taskId === taskId)
   }
 
-  async noteListening(taskId: string): Promise<void> {
-    await this.#dataPath.noteListening(taskId)
-  }
-
   isIsolated(task: AssignedTask): boolean {
     return isIsolated(task, this.#dataPath)
   }
@@ -147,6 +146,22 @@ export class TaskNamespaces implements Attacher {
   }
 
   async problem(signal: AbortSignal): Promise<string | undefined> {
+    if (await this.#isRootlessEngine(signal)) return rootlessProblem
+    // Published ports need the gateway network, even on a node without containers.
+    try {
+      await this.#dataPath.setGateway(await abortable(signal, this.#gatewaySettings()))
+      return undefined
+    } catch (error) {
+      if (signal.aborted || isUnavailable(error)) throw error
+      return errorText(error)
+    }
+  }
+
+  async #gatewaySettings(): Promise<GatewaySettings> {
+    return this.#dataPath.gateway?.settings ?? namespaceGateway(await this.#api.listNetworks())
+  }
+
+  #isRootlessEngine(signal: AbortSignal): Promise<boolean> {
     this.#isRootless ??= this.#api.info().then(
       ({ SecurityOptions }) => SecurityOptions?.includes('name=rootless') === true,
       (error: unknown) => {
@@ -154,7 +169,7 @@ export class TaskNamespaces implements Attacher {
         throw error
       },
     )
-    return (await abortable(signal, this.#isRootless)) ? rootlessProblem : undefined
+    return abortable(signal, this.#isRootless)
   }
 
   async #build(task: AssignedTask, signal: AbortSignal): Promise<void> {
@@ -167,6 +182,7 @@ export class TaskNamespaces implements Attacher {
         addresses,
       })),
       isPublished: isPublished(task),
+      gateway: await abortable(signal, this.#gatewaySettings()),
       hostPorts: hostPorts(task).map(desiredPort),
       ...(dnsServers.length > 0 && { dnsServers }),
     })

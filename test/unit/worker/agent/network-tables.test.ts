@@ -7,7 +7,6 @@ import type { DataPathDescription, DataPathNetwork, NetworkTables } from '../../
 import {
   maxDataPathTextLength,
   maxDataPathWarnings,
-  maxOtherAddrs,
   type NetworkTablesMessage,
 } from '../../../../src/wire/index.js'
 import { Fixture } from './fixture.js'
@@ -254,12 +253,10 @@ test('a data path description that is too long for the managers is truncated', (
     addr: '',
     problem: text,
     warnings: many(maxDataPathWarnings + 1),
-    otherAddrs: many(maxOtherAddrs + 1),
   }
-  const { problem, warnings, otherAddrs } = boundedDescription(long)
+  const { problem, warnings } = boundedDescription(long)
   assert.equal(problem?.length, maxDataPathTextLength)
   assert.deepEqual([warnings?.length, warnings?.[0]?.length], [maxDataPathWarnings, maxDataPathTextLength])
-  assert.equal(otherAddrs?.length, maxOtherAddrs)
   assert.deepEqual(boundedDescription({ addr: '' }), { addr: '' })
 })
 

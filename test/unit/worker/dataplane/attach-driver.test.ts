@@ -9,6 +9,7 @@ import type { Programs } from '../../../../src/worker/dataplane/apply/programs.j
 import { driverOptions, NetworkPlugin } from '../../../../src/worker/dataplane/attach/index.js'
 import { NetworkRecords } from '../../../../src/worker/dataplane/attach/network-records.js'
 import { request } from '../../../lib/http-client.js'
+import { dualStackGateway, ipv4Gateway } from '../../../lib/gateway.js'
 import { MemoryDataPath } from '../../../lib/memory-data-path.js'
 import { dualStackNetwork } from '../../../lib/network-tables.js'
 import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'
@@ -48,6 +49,7 @@ describe('the network driver for Docker', () => {
   beforeEach(async () => {
     dir = mkdtempSync(join(tmpdir(), 'skep-driver-'))
     dataPath = new MemoryDataPath()
+    dataPath.gateway = ipv4Gateway
     commands = []
     listeners = ''
     await startPlugin()
@@ -78,7 +80,7 @@ describe('the network driver for Docker', () => {
   const joinGatewayEndpoint = async () => {
     await driver('CreateEndpoint', {
       ...gatewayEndpoint,
-      Interface: { Address: '242.0.0.2/16', AddressIPv6: '' },
+      Interface: { Address: '172.18.1.2/16', AddressIPv6: '' },
     })
     return driver('Join', { ...gatewayEndpoint, SandboxKey: '/ns/1' })
   }
@@ -138,7 +140,7 @@ describe('the network driver for Docker', () => {
   it('finds the task of a gateway endpoint through the container’s other endpoint', async () => {
     await joinOverlay()
     const { Gateway } = await joinGatewayEndpoint()
-    assert.equal(Gateway, '242.0.0.1')
+    assert.equal(Gateway, '172.18.0.1')
     const { taskId, networkId, dnsServers, device } = dataPath.attached.get('gateway1') ?? {}
     assert.deepEqual(
       { taskId, networkId, dnsServers },
@@ -339,13 +341,13 @@ describe('the network driver for Docker', () => {
     )
   })
 
-  it("keeps a gateway endpoint on the host, with nothing of another container's", async () => {
+  it("puts a gateway endpoint into the gateway namespace, with nothing of another container's", async () => {
     await joinOverlay()
     commands = []
     const gateways = async (AddressIPv6: string) => {
       await driver('CreateEndpoint', {
         ...gatewayEndpoint,
-        Interface: { Address: '242.0.0.2/16', AddressIPv6 },
+        Interface: { Address: '172.18.1.2/16', AddressIPv6 },
       })
       const { InterfaceName: _name, ...rest } = await driver('Join', {
         ...gatewayEndpoint,
@@ -356,14 +358,23 @@ describe('the network driver for Docker', () => {
       await driver('DeleteEndpoint', gatewayEndpoint)
       return rest
     }
-    assert.deepEqual(await gateways(''), { Gateway: '242.0.0.1' })
+    assert.deepEqual(await gateways(''), { Gateway: '172.18.0.1' })
     assert.match(
       commands.join('\n'),
-      /^ip link add name (skg\w{12}) up type veth peer name skc\w{12}\nip link delete dev \1$/,
+      /^ip link add name (skg\w{12}) mtu 1500 netns sk-gateway up type veth peer name skc\w{12} mtu 1500\nip -n sk-gateway link delete dev \1$/,
     )
-    assert.deepEqual(await gateways('fd00::2/64'), {
-      Gateway: '242.0.0.1',
-      GatewayIPv6: 'fd73:6b65:7000:2::1',
+    dataPath.gateway = dualStackGateway
+    assert.deepEqual(await gateways('fd18::3/64'), {
+      Gateway: '172.18.0.1',
+      GatewayIPv6: 'fd18::2',
+      StaticRoutes: [
+        { Destination: 'fd18::2/128', RouteType: 1 },
+        ...['fd18::/65', 'fd18::8000:0:0:0/65'].map((Destination) => ({
+          Destination,
+          RouteType: 0,
+          NextHop: 'fd18::2',
+        })),
+      ],
     })
   })
 
@@ -399,7 +410,7 @@ describe('the network driver for Docker', () => {
       [undefined, [{ protocol: 'tcp', containerPort: 80, hostPort: 80, hostAddr: '10.0.0.1' }]],
     )
     const second = { ...gatewayEndpoint, EndpointID: 'gateway2' }
-    await driver('CreateEndpoint', { ...second, Interface: { Address: '242.0.0.3/16' } })
+    await driver('CreateEndpoint', { ...second, Interface: { Address: '172.18.1.3/16' } })
     await driver('Join', { ...second, SandboxKey: '/ns/2' })
     assert.deepEqual(await driver('ProgramExternalConnectivity', { ...second, Options }), {
       Err: 'Bind for 10.0.0.1:80 failed: port is already allocated',

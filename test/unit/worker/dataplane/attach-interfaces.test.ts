@@ -11,6 +11,8 @@ import { createVeth, removeVeth } from '../../../../src/worker/dataplane/attach/
 import type { DataPath } from '../../../../src/worker/dataplane/interface.js'
 import type { LocalEndpoint } from '../../../../src/worker/dataplane/local-endpoint.js'
 import { NoDataPath } from '../../../../src/worker/dataplane/no-data-path.js'
+import { gatewayOf } from '../../../../src/worker/dataplane/gateway.js'
+import { dualStackGateway, gatewaySettings, ipv4Gateway } from '../../../lib/gateway.js'
 import { MemoryDataPath } from '../../../lib/memory-data-path.js'
 import { dualStackNetwork } from '../../../lib/network-tables.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
@@ -23,12 +25,17 @@ const failure = (stderr: string) => new ProgramError('ip', '', 1, stderr)
 
 test('the search for a gateway address wraps around at the end of the subnet', () => {
   const env = envChoosing((bound) => bound - 1)
-  assert.equal(chooseGatewayAddresses(env, new Set())[0], '242.0.255.254')
-  assert.equal(chooseGatewayAddresses(env, new Set(['242.0.255.254']))[0], '242.0.0.2')
+  assert.equal(chooseGatewayAddresses(env, ipv4Gateway, [])[0], '172.18.255.254/16')
+  assert.equal(chooseGatewayAddresses(env, ipv4Gateway, ['172.18.255.254'])[0], '172.18.0.3/16')
 })
 
 test('a host port avoids other containers and other programs, but not the sockets of skepd', async () => {
-  const listeners = ['*:80 * pid=0,', '[::1]:81 * pid=0,', `*:82 * pid=${process.pid},`]
+  const listeners = [
+    '*:80 * pid=0,',
+    '[::1]:81 * pid=0,',
+    `*:82 * pid=${process.pid},`,
+    '[::]:82 * "skep-ipv6-proxy"',
+  ]
   const programs = new ScriptedPrograms({
     ss: listeners.map((line) => `tcp LISTEN 0  1  ${line}`).join('\n'),
   })
@@ -59,8 +66,8 @@ test('a veth pair replaces a leftover of its name, and a missing one counts as r
   assert.deepEqual(programs.take(), [add, 'ip -n ns link delete dev out', add])
   Object.assign(programs.outputs, { add: failure('refused'), delete: failure('refused') })
   await assert.rejects(createVeth(programs, spec), /refused/)
-  await assert.rejects(removeVeth(programs, 'out', undefined), /refused/)
-  assert.deepEqual(programs.take(), [add, 'ip link delete dev out'])
+  await assert.rejects(removeVeth(programs, 'out', 'ns'), /refused/)
+  assert.deepEqual(programs.take(), [add, 'ip -n ns link delete dev out'])
 })
 
 test("a task's namespace has an interface for each network, and a gateway unless all are internal", async (t) => {
@@ -71,6 +78,7 @@ test("a task's namespace has an interface for each network, and a gateway unless
     attach: (endpoint) => Promise.resolve(void endpoints.set(endpoint.id, endpoint)),
     detach: (id) => Promise.resolve(void endpoints.delete(id)),
     openNetwork: ({ id }) => Promise.resolve(void open.add(id)),
+    openGateway: (settings) => Promise.resolve(gatewayOf(settings)),
     closeNetwork: (id) => Promise.resolve(void open.delete(id)),
   }
   const programs = new ScriptedPrograms({ 'netns delete': failure('No such file or directory') })
@@ -84,7 +92,14 @@ test("a task's namespace has an interface for each network, and a gateway unless
     const networks = [
       { network: { ...dualStackNetwork, id: 'net', internal }, addresses: ['fd00:2::9/64', '10.0.2.9/24'] },
     ]
-    await namespaces.build({ taskId, networks, isPublished, hostPorts: [], dnsServers: ['10.0.0.53'] })
+    await namespaces.build({
+      taskId,
+      networks,
+      isPublished,
+      hostPorts: [],
+      gateway: ipv4Gateway.settings,
+      dnsServers: ['10.0.0.53'],
+    })
     return programs.take(/-batch/).join()
   }
   const commands = await build('a', false)
@@ -94,14 +109,14 @@ test("a task's namespace has an interface for each network, and a gateway unless
     'addr add 10.0.2.9/24 dev eth0',
     'route replace 10.0.2.1/32 dev eth0',
     'route replace 10.0.2.128/25 via 10.0.2.1 dev eth0',
-    'addr add 242.0.0.2/16 dev eth1',
-    'route replace 0.0.0.0/0 via 242.0.0.1 dev eth1',
+    'addr add 172.18.0.3/16 dev eth1',
+    'route replace 0.0.0.0/0 via 172.18.0.1 dev eth1',
   ])
     assert.ok(commands.split('\n').includes(line), line)
   assert.deepEqual(endpoints.get('a.net')?.dnsServers, ['10.0.0.53'])
   assert.equal(await build('a', false), '')
   assert.doesNotMatch(await build('b', true), /eth1/)
-  assert.match(await build('c', true, true), /242.0.0.3\/16 dev eth1/)
+  assert.match(await build('c', true, true), /172.18.0.4\/16 dev eth1/)
   programs.outputs['-batch'] = failure('refused')
   await assert.rejects(build('d', true), /refused/)
   assert.equal(programs.take(/netns delete sk-t-d/).length, 2)
@@ -115,14 +130,20 @@ test("a task's namespace has an interface for each network, and a gateway unless
 /** Returns the namespaces of a host with IPv6, and a function that builds one and returns the commands. */
 function tasks(t: TestContext) {
   const [root, dataPath, programs] = [fakeRoot(t), new MemoryDataPath(), new ScriptedPrograms()]
-  root.write('/proc/net/if_inet6')
   const namespaces = new NamedNamespaces(
     envChoosing(() => 0),
     dataPath,
     programs,
   )
   const build = async (taskId: string, fields: Partial<NamespaceSpec> = {}) => {
-    await namespaces.build({ taskId, networks: [], isPublished: false, hostPorts: [], ...fields })
+    await namespaces.build({
+      taskId,
+      networks: [],
+      isPublished: false,
+      hostPorts: [],
+      gateway: dualStackGateway.settings,
+      ...fields,
+    })
     root.write(`/run/netns/sk-t-${taskId}`)
     return programs.take().flatMap((call) => call.replace(/\b(sk[go])\w{12}\b/, '$1').split('\n'))
   }
@@ -134,30 +155,32 @@ const attachment = (id: string, internal: boolean) => ({
   addresses: ['10.0.2.9/24'],
 })
 
-test('a task without networks gets only a gateway endpoint, with IPv6 if the host has it', async (t) => {
-  const { root, dataPath, build } = tasks(t)
+test('a task without networks gets only a gateway endpoint, with IPv6 if the gateway network has it', async (t) => {
+  const { dataPath, build } = tasks(t)
   assert.deepEqual(await build('a'), [
     'ip netns delete sk-t-a',
     'ip netns add sk-t-a',
-    'ip link add name skg up type veth peer name eth0 netns sk-t-a',
+    'ip link add name skg mtu 1500 netns sk-gateway up type veth peer name eth0 mtu 1500 netns sk-t-a',
     'ip -n sk-t-a -batch -',
     'link set lo up',
-    'link set eth0 address 02:42:f2:00:00:02 up',
-    'addr add 242.0.0.2/16 dev eth0',
-    'addr add fd73:6b65:7000:2::2/64 dev eth0 nodad',
-    'route replace 0.0.0.0/0 via 242.0.0.1 dev eth0',
-    'route replace ::/0 via fd73:6b65:7000:2::1 dev eth0',
+    'link set eth0 address 02:42:ac:12:00:03 up',
+    'addr add 172.18.0.3/16 dev eth0',
+    'addr add fd18::3/64 dev eth0 nodad',
+    'route replace fd18::2/128 dev eth0',
+    'route replace fd18::/65 via fd18::2 dev eth0',
+    'route replace fd18::8000:0:0:0/65 via fd18::2 dev eth0',
+    'route replace 0.0.0.0/0 via 172.18.0.1 dev eth0',
+    'route replace ::/0 via fd18::2 dev eth0',
   ])
-  root.remove('/proc/net/if_inet6')
-  await build('b')
+  await build('b', { gateway: ipv4Gateway.settings })
   const { device: _device, ...endpoint } = dataPath.attached.get('b.gateway') ?? {}
   assert.deepEqual(endpoint, {
     id: 'b.gateway',
     networkId: 'gateway',
     taskId: 'b',
     sandbox: '/run/netns/sk-t-b',
-    mac: '02:42:f2:00:00:03',
-    addresses: ['242.0.0.3'],
+    mac: '02:42:ac:12:00:04',
+    addresses: ['172.18.0.4'],
   })
 })
 
@@ -170,7 +193,9 @@ test("a task's host port is not one that another task has", async (t) => {
     dataPath.endpoints().map((endpoint) => endpoint.hostPorts?.[0]?.hostPort),
     [undefined, 80, 81],
   )
-  await assert.rejects(build('d', { hostPorts }), /port is already allocated/)
+  await assert.rejects(build('d', { hostPorts }), /Bind for 0.0.0.0:80 failed/)
+  const gateway = gatewaySettings(undefined, { 'com.docker.network.bridge.host_binding_ipv4': '127.0.0.1' })
+  await assert.rejects(build('d', { hostPorts, gateway }), /Bind for 127.0.0.1:80 failed/)
 })
 
 test('a namespace is built again if its file or one of its endpoints is missing', async (t) => {
@@ -181,7 +206,7 @@ test('a namespace is built again if its file or one of its endpoints is missing'
   const all = [
     'ip link add name sko mtu 1450 netns sk-inner up type veth peer name eth0 mtu 1450 netns sk-t-a',
     'ip link add name sko mtu 1450 netns sk-outer up type veth peer name eth1 mtu 1450 netns sk-t-a',
-    'ip link add name skg up type veth peer name eth2 netns sk-t-a',
+    'ip link add name skg mtu 1500 netns sk-gateway up type veth peer name eth2 mtu 1500 netns sk-t-a',
   ]
   assert.deepEqual([await added(), await added()], [all, []])
   root.move('/run/netns/sk-t-a', '/run/netns/sk-web')
@@ -193,7 +218,7 @@ test('a namespace is built again if its file or one of its endpoints is missing'
   await namespaces.remove('a')
   assert.deepEqual(
     programs.take(/link delete/).map((call) => call.split(' link')[0]),
-    ['ip -n sk-inner', 'ip -n sk-outer', 'ip'],
+    ['ip -n sk-inner', 'ip -n sk-outer', 'ip -n sk-gateway'],
   )
   assert.deepEqual(
     closed.mock.calls.flatMap((call) => call.arguments),
@@ -207,6 +232,9 @@ test('a namespace is built again if its file or one of its endpoints is missing'
 })
 
 test('a node that has used all gateway addresses says so', () => {
-  const all = Object.assign(new Set<string>(), { has: () => true })
-  assert.throws(() => chooseGatewayAddresses(new SimulatedEnv(), all), /no address left in 242.0.0.0\/16/)
+  const small = gatewayOf(gatewaySettings(['10.9.0.0/30']))
+  assert.throws(
+    () => chooseGatewayAddresses(new SimulatedEnv(), small, []),
+    /no address left in 10.9.0.0\/30/,
+  )
 })

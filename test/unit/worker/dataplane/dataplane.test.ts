@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
 import files from 'node:fs/promises'
-import net, { Socket, type TcpNetConnectOpts } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
@@ -11,9 +10,9 @@ import type { DataPathNode, NetworkTable } from '../../../../src/model/data-path
 import { SwarmError } from '../../../../src/model/errors.js'
 import { lockHostNetwork } from '../../../../src/worker/dataplane/apply/lock.js'
 import { DirectPrograms } from '../../../../src/worker/dataplane/apply/direct-programs.js'
+import { Firewalld } from '../../../../src/worker/dataplane/apply/firewalld.js'
 import { NamespaceFile } from '../../../../src/worker/dataplane/apply/namespace-file.js'
 import { Namespace } from '../../../../src/worker/dataplane/apply/namespace.js'
-import { firewallWarning } from '../../../../src/worker/dataplane/apply/probe.js'
 import { HostPrograms, ProgramError } from '../../../../src/worker/dataplane/apply/programs.js'
 import { NetworkPlugin } from '../../../../src/worker/dataplane/attach/index.js'
 import { KernelDataPath } from '../../../../src/worker/dataplane/dataplane.js'
@@ -24,9 +23,11 @@ import { NodeNetwork } from '../../../../src/worker/dataplane/node-network.js'
 import { Parts } from '../../../../src/worker/dataplane/parts.js'
 import { emptyNamespace } from '../../../../src/worker/dataplane/plan/desired.js'
 import { claimKey, type HostPortClaim } from '../../../../src/worker/dataplane/plan/published.js'
+import { hostMac } from '../../../../src/worker/dataplane/plan/uplink.js'
 import { PortHolder } from '../../../../src/worker/dataplane/ports/holder.js'
 import { Ipv6Proxy } from '../../../../src/worker/dataplane/ports/ipv6-proxy.js'
 import { DriftWatch } from '../../../../src/worker/dataplane/watch/drift-watch.js'
+import { dualStackGateway, gatewaySettings } from '../../../lib/gateway.js'
 import { endpoint, networkTable, networkTables, service } from '../../../lib/network-tables.js'
 import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'
 import { shareBuiltinMocks } from './builtin-mocks.js'
@@ -61,9 +62,12 @@ async function aHost(t: TestContext, { hasDns = false, wireguard = false, ipv6 =
   const env = new SimulatedEnv()
   const stateDir = mkdtempSync(join(tmpdir(), 'skep-dataplane-'))
   const programs = new ScriptedPrograms({
-    'list chains': '{"nftables":[]}',
     '-j addr show': JSON.stringify([{ ifname: 'eth0', mtu: 9000, addr_info: [{ local: '192.0.2.1' }] }]),
-    '-d -batch': '[{"ifname":"sko1"},{"ifname":"skg1"}]',
+    '-d -batch': JSON.stringify([
+      { ifname: 'sko1' },
+      { ifname: 'skg1' },
+      { ifname: 'docker_gwbridge', address: hostMac },
+    ]),
   })
   const facts = { ipv6, idleTimeouts: true, broadcast: false, wireguard: undefined }
   const release = t.mock.fn()
@@ -107,13 +111,14 @@ test('networks and endpoints reach the kernel, survive a restart, and end with t
   const next = await start()
   assert.deepEqual([next.networks(), next.endpoints()], [[network], [local]])
   await next.remove()
-  assert.deepEqual(programs.take(/netns del|delete table/).length, 2)
+  assert.deepEqual(programs.take(/netns del|delete table/).length, 3)
   assert.deepEqual([next.networks(), next.endpoints(), readdirSync(stateDir)], [[], [], []])
   assert.deepEqual([await next.reconcile(), programs.take()], [[], []])
 })
 
 test('an endpoint without an interface is refused, and a detached one loses its route', async (t) => {
   const { programs, dataPath } = await aHost(t)
+  await dataPath.openGateway(gatewaySettings())
   await dataPath.openNetwork(network)
   await dataPath.attach(local)
   await dataPath.detach('e1')
@@ -134,6 +139,7 @@ test('an endpoint without an interface is refused, and a detached one loses its 
 
 test('a silent peer gets no new connections, and those that wait for it are deleted once', async (t) => {
   const { programs, dataPath } = await aHost(t)
+  await dataPath.openGateway(gatewaySettings())
   await dataPath.openNetwork(network)
   programs.take()
   await dataPath.setSilentPeers(new Set(['node-2']))
@@ -167,6 +173,7 @@ test('a network that cannot be opened is closed again, and reported until it ope
 test('without notifications, a sweep finds and repairs what the kernel has lost', async (t) => {
   const { env, programs, dataPath } = await aHost(t)
   await dataPath.openNetwork(network)
+  await dataPath.openGateway(gatewaySettings())
   assert.ok(
     (await dataPath.diff()).some(
       ({ networkId, what }) => networkId === 'web' && what.startsWith('missing link vx0'),
@@ -176,7 +183,7 @@ test('without notifications, a sweep finds and repairs what the kernel has lost'
   for (let sweep = 0; sweep < 2; sweep++) {
     programs.take()
     await env.advanceAsync(sweep === 0 ? 0 : 5000)
-    assert.equal(programs.take(/^ip link add (vx0|skhost)/).length, 2)
+    assert.equal(programs.take(/^ip link add (vx0|uplink)/).length, 2)
   }
   assert.ok(dataPath.repaired > 0)
   await dataPath.close()
@@ -185,7 +192,9 @@ test('without notifications, a sweep finds and repairs what the kernel has lost'
 })
 
 test('a device is deleted also if its part is unknown, and a known part forgets its entries', async () => {
-  const programs = new ScriptedPrograms({ '-d -batch': '[{"ifname":"sko1"}]' })
+  const programs = new ScriptedPrograms({
+    '-d -batch': JSON.stringify([{ ifname: 'sko1', address: hostMac }]),
+  })
   let routes = [{ destination: '10.0.1.9/32', family: 4 as const, device: 'sko1' }]
   const observer = { observe: () => undefined, forget: () => undefined }
   const parts = new Parts(
@@ -210,7 +219,7 @@ const gateway: LocalEndpoint = {
   networkId: 'gateway',
   taskId: 'task',
   device: 'skg1',
-  addresses: ['242.0.0.2', 'fd73:6b65:7000:2::2'],
+  addresses: ['172.18.0.3'],
 }
 const http = { protocol: 'tcp', hostPort: 8080, containerPort: 80 } as const
 
@@ -219,28 +228,30 @@ const holdAll = (t: TestContext) =>
   t.mock.method(
     PortHolder.prototype,
     'hold',
-    async (claims: readonly HostPortClaim[]) => new Map(claims.map((claim) => [claimKey(claim), 'all'])),
+    async (claims: readonly HostPortClaim[]) =>
+      new Map(claims.map((claim) => [claimKey(claim), ['0.0.0.0']])),
   )
 
 test('each change plans only the parts that depend on it', async (t) => {
   const { dataPath } = await aHost(t)
+  await dataPath.openGateway(gatewaySettings())
   const apply = t.mock.method(Parts.prototype, 'apply')
   const withTable = (one: NetworkTable) =>
     dataPath.setTables({ ...tables, networks: new Map([['web', one]]) })
   for (const [change, parts] of [
-    [() => dataPath.openNetwork(network), 'web host'],
+    [() => dataPath.openNetwork(network), 'web gateway host'],
     [() => dataPath.openNetwork({ ...network }), 'web'],
     [() => dataPath.setTables(tables), ''],
     [() => withTable({ ...table, services: new Map() }), 'web'],
-    [() => withTable({ ...table, endpoints: new Map() }), 'web host'],
-    [() => dataPath.setTables(tables), 'web host'],
-    [() => dataPath.setTables({ ...tables, port: 4790 }), 'web host'],
+    [() => withTable({ ...table, endpoints: new Map() }), 'web gateway host'],
+    [() => dataPath.setTables(tables), 'web gateway host'],
+    [() => dataPath.setTables({ ...tables, port: 4790 }), 'web gateway host'],
     [() => dataPath.attach(local), 'web'],
-    [() => dataPath.attach(gateway), 'host'],
+    [() => dataPath.attach(gateway), 'gateway host'],
     [() => dataPath.attach({ ...local, id: 'e2', sandbox: 'other' }), 'web'],
-    [() => dataPath.noteListening('task'), ''],
-    [() => dataPath.detach('e1', () => Promise.resolve()), 'web host'],
-    [() => dataPath.closeNetwork('web'), 'web host'],
+    [() => dataPath.openGateway(gatewaySettings()), 'gateway'],
+    [() => dataPath.detach('e1', () => Promise.resolve()), 'web gateway host'],
+    [() => dataPath.closeNetwork('web'), 'web gateway host'],
     [() => dataPath.detach('e2'), ''],
   ] as const) {
     apply.mock.resetCalls()
@@ -249,8 +260,10 @@ test('each change plans only the parts that depend on it', async (t) => {
   }
 })
 
-test("a gateway endpoint belongs to the host's namespace, and a network's changed properties are saved", async (t) => {
+test("a gateway endpoint belongs to the gateway namespace, and a network's changed properties are saved", async (t) => {
   const { programs, dataPath, start } = await aHost(t)
+  await assert.rejects(dataPath.attach(gateway), /network gateway is not open/)
+  await dataPath.openGateway(gatewaySettings())
   await dataPath.attach(gateway)
   await dataPath.openNetwork(network)
   assert.doesNotMatch(programs.take(/sk-web/).join(), /skg1/)
@@ -261,6 +274,7 @@ test("a gateway endpoint belongs to the host's namespace, and a network's change
 test('a container is refused if another container or program has its host port', async (t) => {
   const { dataPath } = await aHost(t)
   holdAll(t)
+  await dataPath.openGateway(gatewaySettings())
   t.mock.method(PortHolder.prototype, 'problem', ({ port }: HostPortClaim) =>
     port === 22 ? 'sshd has it' : undefined,
   )
@@ -294,6 +308,7 @@ const disableIpv6 = '/proc/sys/net/ipv6/conf/default/disable_ipv6'
 test("the host's plan follows when an administrator switches IPv6 on or off", async (t) => {
   const root = fakeRoot(t)
   const { env, programs, dataPath } = await aHost(t, { ipv6: true })
+  await dataPath.openGateway(dualStackGateway.settings)
   programs.outputs['sh net.ipv'] = 'net.ipv6.conf.all.forwarding = 0'
   const commandsAfter = async (value: string) => {
     root.write(disableIpv6, value)
@@ -302,35 +317,12 @@ test("the host's plan follows when an administrator switches IPv6 on or off", as
     await env.advanceAsync(0)
     return programs.take().join('\n')
   }
-  assert.doesNotMatch(await commandsAfter('1\n'), /addr replace fd73/)
-  assert.match(await commandsAfter('0\n'), /ip6tables .* FORWARD DROP.*all.forwarding=1.*addr replace fd73/s)
-  assert.doesNotMatch(await commandsAfter('1\n'), /addr replace fd73/)
-})
-
-test('a port gets the IPv6 proxy once it listens only on IPv4, and a restart without tables keeps the proxy', async (t) => {
-  fakeRoot(t).write(disableIpv6, '0\n')
-  const { env, programs, dataPath, start } = await aHost(t, { ipv6: true })
-  holdAll(t)
-  const update = t.mock.method(Ipv6Proxy.prototype, 'update', async () => [])
-  const proxied = () =>
-    update.mock.calls.at(-1)?.arguments[0]?.flatMap(({ ports }) => ports.map(({ port }) => port))
-  await dataPath.attach({ ...gateway, hostPorts: [http] })
-  assert.deepEqual(proxied(), [])
-  programs.outputs['ss -Hlntu'] = 'tcp LISTEN 0 1 0.0.0.0:80 *'
-  await dataPath.noteListening('task')
-  assert.deepEqual(proxied(), [80])
-  await env.advanceAsync(0)
-  programs.outputs['ss -Hlntu'] = 'tcp LISTEN 0 1 *:80 *'
-  await env.advanceAsync(1000)
-  assert.deepEqual(proxied(), [])
-
-  await dataPath.close()
-  update.mock.resetCalls()
-  const next = await start()
-  await next.reconcile()
-  assert.equal(proxied(), undefined)
-  await next.remove()
-  assert.deepEqual(proxied(), [])
+  assert.doesNotMatch(await commandsAfter('1\n'), /addr replace fd18/)
+  assert.match(
+    await commandsAfter('0\n'),
+    /ip6tables .* FORWARD DROP.*all.forwarding=1.*addr replace fd18::1/s,
+  )
+  assert.doesNotMatch(await commandsAfter('1\n'), /addr replace fd18/)
 })
 
 test('the DNS server learns of each change, and a container that gets no DNS is refused', async (t) => {
@@ -373,18 +365,12 @@ for (const hasDns of [true, false]) {
   })
 }
 
-test("the description has the host's other addresses, its keys, and the firewalls in the way", async (t) => {
+test("the description has the host's keys", async (t) => {
   const { programs, dataPath } = await aHost(t, { wireguard: true })
-  const chain = { family: 'inet', table: 'wall', name: 'fwd', hook: 'forward', policy: 'drop' }
   const addr_info = ['192.0.2.1', '192.0.2.99'].map((local) => ({ local, scope: 'global' }))
-  programs.outputs['list chains'] = JSON.stringify({ nftables: [{ chain }] })
   programs.outputs['-j addr show'] = JSON.stringify([{ ifname: 'eth0', mtu: 1400, addr_info }])
   assert.notDeepEqual(await dataPath.reconcile(), [])
-  const { otherAddrs, publicKeys, warnings } = dataPath.description
-  assert.deepEqual(
-    [otherAddrs, publicKeys?.length, warnings],
-    [['192.0.2.99'], 2, [firewallWarning('inet wall fwd')]],
-  )
+  assert.equal(dataPath.description.publicKeys?.length, 2)
   programs.take()
   await dataPath.openNetwork({ ...network, encrypted: true })
   assert.match(programs.take().join(), /link add skwg0.*skwg0 mtu 1320.*link add vx0/s)
@@ -457,8 +443,8 @@ test("a change of the host's MTU reaches the networks", async (t) => {
   await dataPath.openNetwork(network)
   const apply = t.mock.method(Parts.prototype, 'apply')
   for (const [mtu, parts] of [
-    [9000, ['host']],
-    [1400, ['web', 'host']],
+    [9000, ['gateway', 'host']],
+    [1400, ['web', 'gateway', 'host']],
   ] as const) {
     programs.outputs['-j addr show'] = JSON.stringify([
       { ifname: 'eth0', mtu, addr_info: [{ local: '192.0.2.1' }] },
@@ -474,13 +460,14 @@ test("a change of the host's MTU reaches the networks", async (t) => {
   }
 })
 
-test("connections to a silent peer's published tasks are deleted on the host, and those of closed networks nowhere", async (t) => {
+test("connections to a silent peer's published tasks are deleted in the gateway namespace, and those of closed networks nowhere", async (t) => {
   const { programs, dataPath } = await aHost(t)
   const ingress = networkTable({ id: 'ingress', ingress: true }, [...table.endpoints.values()])
+  await dataPath.openGateway(gatewaySettings())
   await dataPath.setTables({ ...networkTables([table, ingress]), nodes })
   await dataPath.setSilentPeers(new Set(['node-2']))
   assert.deepEqual(programs.take(/SYN_SENT/), [
-    'conntrack -D -f ipv4 -p tcp --state SYN_SENT --reply-src 241.0.0.2',
+    'nsenter --net=/run/netns/sk-gateway conntrack -D -f ipv4 -p tcp --state SYN_SENT --reply-src 241.0.0.2',
   ])
 })
 
@@ -489,7 +476,7 @@ test('each sweep plans the host again while it has a tunnel, a port that is take
   const has = { tunnel: false, port: false, proxy: false }
   t.mock.getter(Tunnel.prototype, 'isNeeded', () => has.tunnel)
   t.mock.getter(PortHolder.prototype, 'warnings', () => (has.port ? ['taken'] : []))
-  t.mock.method(Ipv6Proxy.prototype, 'isIntact', async () => !has.proxy)
+  t.mock.method(Ipv6Proxy.prototype, 'hasDied', async () => has.proxy)
   // Without notifications, the sweep would also compare all parts and read the host's addresses.
   t.mock.method(Parts.prototype, 'repair', async () => [])
   const doubts = t.mock.method(DriftWatch.prototype, 'doubtHost', () => undefined)
@@ -502,13 +489,13 @@ test('each sweep plans the host again while it has a tunnel, a port that is take
   assert.deepEqual(await sweep(), [])
   for (const reason of ['tunnel', 'port', 'proxy'] as const) {
     has[reason] = true
-    assert.deepEqual([await sweep(), doubts.mock.callCount()], [['host'], 1], reason)
+    assert.deepEqual([await sweep(), doubts.mock.callCount()], [['gateway', 'host'], 1], reason)
     has[reason] = false
   }
   await dataPath.setTables({ ...tables, nodes: new Map([...nodes].filter(([id]) => id !== 'node-2')) })
   await sweep()
   assert.equal(doubts.mock.callCount(), 2, 'the oldest peer has left')
-  t.mock.getter(Ipv6Proxy.prototype, 'problem', () => 'it hangs')
+  t.mock.getter(Firewalld.prototype, 'problem', () => 'it hangs')
   assert.deepEqual(dataPath.failures, [{ networkId: 'host', what: 'it hangs' }])
 })
 
@@ -563,7 +550,7 @@ function aNode(t: TestContext, { uid = 0, isLocked = false } = {}) {
   const folder = mkdtempSync(join(tmpdir(), 'skep-node-network-'))
   t.after(() => rmSync(folder, { recursive: true }))
   const trials = 'vxlan bridge veth nftables rules'.replaceAll(' ', '\n')
-  const programs = new ScriptedPrograms({ 'unshare --net sh': trials, 'list chains': '{"nftables":[]}' })
+  const programs = new ScriptedPrograms({ 'unshare --net sh': trials })
   for (const { prototype } of [DirectPrograms, HostPrograms])
     t.mock.method(prototype, 'run', programs.run.bind(programs))
   t.mock.method(process as Required<typeof process>, 'getuid', () => uid)
@@ -625,22 +612,13 @@ test("an unexpected failure to open the node's network is thrown, and frees the 
   const { programs, isUnlocked, plugin, open } = aNode(t)
   plugin.mock.mockImplementation(() => Promise.reject(new Error('a bug')))
   await assert.rejects(open(), /a bug/)
-  programs.outputs['list chains'] = new Error('no memory')
+  programs.outputs['-j addr show'] = new Error('no memory')
   await assert.rejects(open(), /no memory/)
   assert.ok(isUnlocked())
 })
 
-test('a node probes its peers only if there is an ingress network, and avoids the silent ones', async (t) => {
+test('a node probes its peers only if there is an ingress network', async (t) => {
   const { env, programs, stop, isUnlocked, open } = aNode(t)
-  t.mock.method(net, 'connect', ({ host, port }: TcpNetConnectOpts) => {
-    const socket = new Socket()
-    // Only a reset proves that a peer is up.
-    process.nextTick(() =>
-      socket.emit('error', { code: `${host}:${port}` === '240.0.0.2:9' ? 'ECONNREFUSED' : 'EHOSTUNREACH' }),
-    )
-    return socket
-  })
-  shareBuiltinMocks(t)
   const node = await open()
   const [setTables, setSilentPeers, remove] = (['setTables', 'setSilentPeers', 'remove'] as const).map(
     (name) => t.mock.method(node.dataPath, name, () => Promise.resolve()),
@@ -650,7 +628,7 @@ test('a node probes its peers only if there is an ingress network, and avoids th
   assert.deepEqual([node.tables, node.port, programs.take(/skep_probe/).length], [tables, 4789, 1])
   await node.setTables({ ...networkTables([table, networkTable({ id: 'ingress', ingress: true })]), nodes })
   await env.advanceAsync(2000)
-  assert.deepEqual(setSilentPeers?.mock.calls[0]?.arguments, [new Set(['node-3'])])
+  assert.equal(setSilentPeers?.mock.callCount(), 0, 'without koffi, every peer counts as reachable')
   await node.remove()
   assert.deepEqual([node.tables, programs.take(/skep_probe/).length], [undefined, 1])
   await node.close()
@@ -660,4 +638,21 @@ test('a node probes its peers only if there is an ingress network, and avoids th
     [2, 1, 1],
   )
   assert.equal(env.nextDueMs(), undefined)
+})
+
+test('the gateway network survives a reboot, new settings replace its link, and it ends with the swarm', async (t) => {
+  const { programs, stateDir, dataPath, start } = await aHost(t)
+  await dataPath.openGateway(gatewaySettings())
+  programs.take()
+  const narrow = gatewaySettings(['10.9.0.0/24'], { 'com.docker.network.driver.mtu': '1400' })
+  await dataPath.openGateway(narrow)
+  assert.match(programs.take().join(), /netns del sk-gateway.*peer name docker_gwbridge \S+ \S+ mtu 1400/s)
+  await dataPath.close()
+  rmSync(join(stateDir, 'endpoints.json'), { force: true })
+  const next = await start()
+  programs.take()
+  await next.reconcile()
+  assert.deepEqual([next.gateway?.settings, programs.take()], [narrow, []], 'the node may be in no swarm')
+  await next.remove()
+  assert.deepEqual([next.gateway, readdirSync(stateDir)], [undefined, []])
 })

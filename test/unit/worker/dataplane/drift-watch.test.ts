@@ -62,7 +62,7 @@ const web: DesiredNamespace = {
 const host: DesiredNamespace = {
   ...web,
   name: undefined,
-  iptables: [{ family: 4, chain: 'FORWARD', position: 'last', rule: '-i skg+ -j ACCEPT' }],
+  iptables: [{ family: 4, chain: 'FORWARD', match: '-i skg+', target: 'ACCEPT' }],
 }
 
 /** Returns the notifications of a transaction that adds a rule. Family 1 is `inet`, and 2 is `ip`. */
@@ -94,7 +94,9 @@ async function watching(t: TestContext) {
   kernel.respond = () => [linkMessage(5, 'skg1'), linkMessage(6, 'eth0')]
   const done: string[] = []
   const env = new SimulatedEnv(1, { log: { ...silentLog, warn: (_, message) => done.push(message) } })
-  const programs = new ScriptedPrograms({ 'iptables -w': '-A FORWARD -i skg+ -j ACCEPT' })
+  const programs = new ScriptedPrograms({
+    'iptables -w': '-A FORWARD -i skg+ -m comment --comment skep -j ACCEPT',
+  })
   const state = {
     applied: { entries: desiredEntries(web), transactions: 3 } as Applied,
     ids: ['host', 'web'],
@@ -295,7 +297,10 @@ test("a change of iptables is repaired only if Skep's rules differ", async (t) =
   assert.deepEqual([await change(), programs.take().length], [[], 2])
   programs.outputs['iptables -w'] = ''
   assert.deepEqual(await change('DOCKER'), [])
-  assert.deepEqual(await change(), ['host: missing iptables rule FORWARD -i skg+ -j ACCEPT'])
+  assert.deepEqual(await change(), [
+    'host: missing iptables rule FORWARD -i skg+ -m comment --comment skep -j ACCEPT',
+    'read host',
+  ])
   programs.outputs['iptables -w'] = new Error('locked')
   assert.deepEqual(await change(), ['repair host'])
   observe('host', emptyNamespace)
@@ -440,7 +445,10 @@ test('legacy iptables is polled once the host uses it, and the same damage is re
   rules.writeUInt8(1, 0)
   programs.outputs['iptables -w'] = ''
   for (let round = 0; round < 2; round++)
-    assert.deepEqual(await within(400), ['host: missing iptables rule FORWARD -i skg+ -j ACCEPT'])
+    assert.deepEqual(await within(400), [
+      'host: missing iptables rule FORWARD -i skg+ -m comment --comment skep -j ACCEPT',
+      'read host',
+    ])
 })
 
 test("a table's watch tells the caller's transactions from those of others", async (t) => {

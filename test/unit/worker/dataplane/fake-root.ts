@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import type { TestContext } from 'node:test'
 
-const kernelFiles = /^\/(run\/(docker\/)?netns|proc\/(sys|thread-self\/net|net)|dev\/net)\b/
+const kernelFiles = /^\/(run\/(docker\/)?netns|run\/firewalld|proc\/(sys|thread-self\/net|net)|dev\/net)\b/
 
 /**
  * Redirects the files of namespaces, sysctls and devices to an empty folder, until the test ends. A file with the text

@@ -12,7 +12,7 @@ import { ScriptedPrograms } from './scripted-programs.js'
 
 const host = '127.0.0.1'
 
-test('a forwarded TCP client gets a response after it has closed its side, unless its address is refused', async (t) => {
+test('a forwarded TCP client gets a response after it has closed its side', async (t) => {
   const container = createServer({ allowHalfOpen: true }, (socket) => {
     let request = ''
     socket.on('data', (data) => (request += data.toString())).on('end', () => socket.end(`got ${request}`))
@@ -20,19 +20,9 @@ test('a forwarded TCP client gets a response after it has closed its side, unles
   await once(container.listen(0, host), 'listening')
   t.after(() => container.close())
   const to = { host, port: (container.address() as AddressInfo).port }
-  const ask = async (only: { onlyFrom?: string }) => {
-    const socket = await openForwarding(new SimulatedEnv(), {
-      protocol: 'tcp',
-      address: host,
-      port: 0,
-      to,
-      ...only,
-    })
-    t.after(() => socket.close())
-    return text(connect(socket.port, host).end('hello'))
-  }
-  assert.deepEqual([await ask({}), await ask({ onlyFrom: host })], ['got hello', 'got hello'])
-  assert.equal(await ask({ onlyFrom: '::1' }).catch(() => ''), '')
+  const socket = await openForwarding(new SimulatedEnv(), { protocol: 'tcp', address: host, port: 0, to })
+  t.after(() => socket.close())
+  assert.equal(await text(connect(socket.port, host).end('hello')), 'got hello')
 })
 
 test('a forwarded UDP client keeps its source port until it has been idle for a minute', async (t) => {
@@ -89,18 +79,18 @@ test("a container's reset reaches the forwarded TCP client", async (t) => {
   await assert.rejects(text(client), /ECONNRESET/)
 })
 
-test('only the allowed UDP clients are forwarded, each with its own state, which ends with the socket', async (t) => {
+test('each UDP client is forwarded with its own state, which ends with the socket', async (t) => {
   const env = new SimulatedEnv()
   const container = createSocket('udp4').bind(0, host)
-  const clients = ['127.0.0.2', host, host].map((address) => createSocket('udp4').bind(0, address))
+  const clients = [host, host].map((address) => createSocket('udp4').bind(0, address))
   t.after(() => [container, ...clients].forEach((one) => one.close()))
   await Promise.all([container, ...clients].map((one) => once(one, 'listening')))
   const to = { host, port: container.address().port }
-  const socket = await openForwarding(env, { protocol: 'udp', address: host, port: 0, to, onlyFrom: host })
+  const socket = await openForwarding(env, { protocol: 'udp', address: host, port: 0, to })
   const received = new Map<number, string>()
   container.on('message', (message, { port }) => received.set(port, message.toString()))
   for (const [at, client] of clients.entries()) client.send(`${at}`, socket.port, host)
   await eventually('the datagrams', () => received.size >= 2)
   socket.close()
-  assert.deepEqual([[...received.values()].toSorted(), env.nextDueMs()], [['1', '2'], undefined])
+  assert.deepEqual([[...received.values()].toSorted(), env.nextDueMs()], [['0', '1'], undefined])
 })

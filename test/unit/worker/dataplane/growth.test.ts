@@ -3,13 +3,10 @@ import { Session } from 'node:inspector/promises'
 import { after, before, test } from 'node:test'
 import { Namespace } from '../../../../src/worker/dataplane/apply/namespace.js'
 import type { LocalEndpoint } from '../../../../src/worker/dataplane/local-endpoint.js'
-import {
-  planMesh,
-  portsOf,
-  proxyCandidates,
-  type MeshInput,
-} from '../../../../src/worker/dataplane/plan/mesh.js'
+import { planMesh, portsOf, type MeshInput } from '../../../../src/worker/dataplane/plan/mesh.js'
+import { planHost } from '../../../../src/worker/dataplane/plan/host.js'
 import { claimKey, type HeldPorts } from '../../../../src/worker/dataplane/plan/published.js'
+import { hostMac } from '../../../../src/worker/dataplane/plan/uplink.js'
 import { silentLog } from '../../../../src/env/log.js'
 import type {
   DataPathEndpoint,
@@ -17,17 +14,18 @@ import type {
   DataPathNode,
   DataPathService,
 } from '../../../../src/model/data-path.js'
+import { dualStackGateway } from '../../../lib/gateway.js'
 
 /**
- * Measures the work that one more published task causes in the host's namespace. V8 counts the function calls, so the
+ * Measures the work that one more published task causes in the gateway namespace and the host's. V8 counts the function calls, so the
  * machine's speed does not matter.
  */
 
 /**
- * The budget of function calls per existing container. Looking up its cached parts takes 92. Lower the budget when you
+ * The budget of function calls per existing container. Looking up its cached parts takes 103. Lower the budget when you
  * can.
  */
-const callsPerOtherContainer = 100
+const callsPerOtherContainer = 105
 
 const network: DataPathNetwork = {
   id: 'ingress',
@@ -70,7 +68,7 @@ function containerOf(index: number) {
     taskId: id,
     device: `skg${index}`,
     mac: '02:42:f2:00:00:02',
-    addresses: [`242.0.0.${index}`, `fd73:6b65:7000:2::${index}`],
+    addresses: [`172.18.1.${index}`, `fd18::1:${index}`],
   }
   return { service, task, gatewayEndpoint }
 }
@@ -78,6 +76,7 @@ function containerOf(index: number) {
 const byId = <T extends { readonly id: string }>(rows: readonly T[]) =>
   new Map(rows.map((row) => [row.id, row]))
 
+const everywhere = ['0.0.0.0', '::']
 const session = new Session()
 before(async () => {
   session.connect()
@@ -107,26 +106,31 @@ async function workForOneMore(others: number, idleTimeouts: boolean) {
       endpoints: running.map(({ gatewayEndpoint }) => gatewayEndpoint),
       silent: new Set(),
       underlay: { address: '192.0.0.1', mtu: 1500 },
-      ipv6: true,
+      gateway: dualStackGateway,
       idleTimeouts,
     }
-    const held: HeldPorts = new Map(portsOf(input).map((port) => [claimKey(port), 'all']))
-    proxyCandidates(input)
+    const ports = portsOf(input)
+    const held: HeldPorts = new Map(ports.map((port) => [claimKey(port), everywhere]))
     // Omits the iptables rules, because the fake programs below do not support iptables.
-    const { iptables: _, ...desired } = planMesh(input, held)
-    return desired
+    const { iptables: _, ...host } = planHost({ ...input, ports, held })
+    return [planMesh(input), host]
   }
   const commands: string[] = []
-  const links = JSON.stringify(containers.map(({ gatewayEndpoint }) => ({ ifname: gatewayEndpoint.device })))
+  const links = JSON.stringify(
+    containers.map(({ gatewayEndpoint }) => ({ ifname: gatewayEndpoint.device, address: hostMac })),
+  )
   const run = (program: string, args: readonly string[], input = '') => {
     commands.push([program, ...args, input].join(' '))
     return Promise.resolve(input.startsWith('addr show') ? `${links}\n[]\n[]\n[]\n` : '')
   }
-  const namespace = new Namespace(undefined, { run }, silentLog)
-  await namespace.apply(plan(containers.slice(1)))
+  const namespaces = [0, 1].map(() => new Namespace(undefined, { run }, silentLog))
+  const apply = async (running: typeof containers) => {
+    for (const [at, desired] of plan(running).entries()) await namespaces[at]?.apply(desired)
+  }
+  await apply(containers.slice(1))
   commands.length = 0
   await takeCalls()
-  await namespace.apply(plan(containers))
+  await apply(containers)
   const calls = await takeCalls()
   const callsIn = (file: string) =>
     calls.reduce((sum, { url, count }) => sum + (url.includes(file) ? count : 0), 0)
@@ -137,7 +141,7 @@ for (const idleTimeouts of [true, false]) {
   test(`one more task does not plan or load the others again, ${idleTimeouts ? 'with' : 'without'} idle timeouts`, async (t) => {
     const small = await workForOneMore(2, idleTimeouts)
     const large = await workForOneMore(202, idleTimeouts)
-    assert.match(small.commands.join('\n'), /dnat ip to 242\.0\.0\.2:80/)
+    assert.match(small.commands.join('\n'), /dnat ip to 172\.18\.1\.2:80/)
     assert.deepEqual(large.commands, small.commands)
     assert.ok(small.nftCalls > 0, 'V8 counts the calls')
     const perContainer = (large.calls - small.calls) / 200

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { planMesh, proxyCandidates, type MeshInput } from '../../../../src/worker/dataplane/plan/mesh.js'
+import { planMesh, type MeshInput } from '../../../../src/worker/dataplane/plan/mesh.js'
 import { allEntries } from '../../../../src/worker/dataplane/plan/desired.js'
-import { proxyFilter } from '../../../../src/worker/dataplane/plan/proxy-rules.js'
 import { collide } from '../../../../src/worker/dataplane/plan/published.js'
 import { vxlanSenderRules } from '../../../../src/worker/dataplane/plan/vxlan-senders.js'
+import { dualStackGateway, ipv4Gateway } from '../../../lib/gateway.js'
 import { endpoint, networkTable, networkTables, service } from '../../../lib/network-tables.js'
 
 const underlay = { address: '192.0.2.1', mtu: 1500 }
@@ -27,7 +27,7 @@ function meshInput(protocols: readonly string[], ipv6 = true): MeshInput {
     endpoint(`t${at}`, [`10.0.1.${at + 10}`], { serviceId: 'web', nodeId: `node-${at}` }),
   )
   const ingress = networkTable({ id: 'ingress', ingress: true }, tasks, [service('web', [], { ports })])
-  const addresses = ['242.0.0.2', 'fd73:6b65:7000:2::2']
+  const addresses = ['172.18.0.3', 'fd18::3']
   return {
     tables: { ...networkTables([ingress]), nodes },
     networks: new Map(),
@@ -36,7 +36,7 @@ function meshInput(protocols: readonly string[], ipv6 = true): MeshInput {
     ],
     silent: new Set(),
     underlay,
-    ipv6,
+    gateway: ipv6 ? dualStackGateway : ipv4Gateway,
     idleTimeouts: true,
   }
 }
@@ -59,53 +59,11 @@ test('real peers are trusted at their address, and in the tunnel if a network is
   assert.deepEqual(rules(false).match(/\S+(?= jump sk_tag)/g), ['"skwg*"', 'exists'])
 })
 
-test("other hosts cannot send packets from or to Skep's own addresses", () => {
-  const { nftables } = planMesh(meshInput([]), new Map())
-  for (const field of ['saddr', 'daddr']) {
-    assert.ok(nftables.includes(`ip ${field} { 240.0.0.0/16, 241.0.0.0/8, 242.0.0.0/16, 243.0.0.0/16 } drop`))
-    assert.ok(nftables.includes(`ip6 ${field} { fd73:6b65:7000::/48 } drop`))
-  }
-})
-
 test('a node that runs one of the published tasks routes replies back to the entry node', () => {
   const tables = (input: MeshInput) =>
-    allEntries(planMesh(input, new Map())).routes.flatMap(({ table, via }) => (table ? via : []))
+    allEntries(planMesh(input)).routes.flatMap(({ table, via }) => (table ? via : []))
   assert.deepEqual(tables(meshInput(['tcp'])), ['240.0.0.2', 'fd73:6b65:7000::2'])
   assert.deepEqual(tables({ ...meshInput(['tcp']), endpoints: [] }), [])
-})
-
-test('the IPv6 proxy serves the TCP and UDP ports of containers that have an IPv6 address', () => {
-  const ports = (input: MeshInput) => proxyCandidates(input).map((candidate) => candidate.ports)
-  assert.deepEqual(ports(meshInput(['tcp', 'sctp', 'udp'])), [
-    [
-      { protocol: 'tcp', port: 80 },
-      { protocol: 'udp', port: 80 },
-    ],
-  ])
-  assert.deepEqual([ports(meshInput(['sctp'])), ports(meshInput(['tcp'], false))], [[], []])
-})
-
-test('clients reach the IPv6 proxy only through a published port', () => {
-  const proxied = [{ protocol: 'tcp', address: 'fd73:6b65:7000:2::2', port: 80, proxyPort: 999 }] as const
-  const { nftables } = planMesh(
-    meshInput(['tcp', 'udp']),
-    new Map([
-      ['tcp/8080', 'all'],
-      ['udp/8080', 'all'],
-    ]),
-    proxied,
-  )
-  assert.match(
-    nftables,
-    /ip6 daddr fd73:6b65:7000:1::0:b tcp dport 80 dnat ip6 to \[fd73:6b65:7000:2::1\]:999/,
-  )
-  assert.match(
-    nftables,
-    /l4proto tcp dnat ip6 addr . port to .* 0 : fd73:6b65:7000:2::1 . 999, 1 : \S+ . 80 }/,
-  )
-  assert.doesNotMatch(nftables, /udp.*999/)
-  assert.match(nftables, /{ tcp . 999 } ct status dnat iifname != @sk_internal accept\n.*{ tcp . 999 } drop/)
-  assert.deepEqual(proxyFilter([]), [])
 })
 
 test('two bindings of a port collide if their addresses overlap', () => {
@@ -136,11 +94,17 @@ test('two bindings of a port collide if their addresses overlap', () => {
 
 test('the mesh device has the address of its node in each family that the host has', () => {
   const addresses = (ipv6: boolean) =>
-    allEntries(planMesh(meshInput([], ipv6), new Map())).addresses.flatMap(({ device, address }) =>
+    allEntries(planMesh(meshInput([], ipv6))).addresses.flatMap(({ device, address }) =>
       device === 'skmesh' ? address : [],
     )
   assert.deepEqual(
     [addresses(false), addresses(true)],
     [['240.0.0.1/32'], ['240.0.0.1/32', 'fd73:6b65:7000::1/128']],
   )
+})
+
+test('clients of published ports cannot have the addresses of the mesh', () => {
+  const { nftables } = planMesh(meshInput([]))
+  assert.ok(nftables.includes('iifname "uplink" ip saddr { 240.0.0.0/16, 241.0.0.0/8 } drop'))
+  assert.ok(nftables.includes('iifname "uplink" ip6 saddr { fd73:6b65:7000::/48 } drop'))
 })

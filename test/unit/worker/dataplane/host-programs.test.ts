@@ -6,6 +6,7 @@ import { test } from 'node:test'
 import koffi from 'koffi'
 import { forgetConnections, forgetUnaccepted } from '../../../../src/worker/dataplane/apply/connections.js'
 import { DirectPrograms } from '../../../../src/worker/dataplane/apply/direct-programs.js'
+import { Firewalld } from '../../../../src/worker/dataplane/apply/firewalld.js'
 import { prepareForwarding } from '../../../../src/worker/dataplane/apply/forwarding.js'
 import { Iptables } from '../../../../src/worker/dataplane/apply/iptables.js'
 import { readKernel } from '../../../../src/worker/dataplane/apply/kernel.js'
@@ -13,6 +14,8 @@ import { lockHostNetwork } from '../../../../src/worker/dataplane/apply/lock.js'
 import { HostPrograms, ProgramError } from '../../../../src/worker/dataplane/apply/programs.js'
 import { UdpFlows } from '../../../../src/worker/dataplane/apply/udp-flows.js'
 import { emptyNamespace } from '../../../../src/worker/dataplane/plan/desired.js'
+import { hostMac } from '../../../../src/worker/dataplane/plan/uplink.js'
+import { fakeRoot } from './fake-root.js'
 import { ScriptedPrograms } from './scripted-programs.js'
 
 const notInstalled = new ProgramError('ip6tables', 'not found', undefined, '')
@@ -33,52 +36,6 @@ test('only one process holds the lock of the host, and other users can open no l
     [0o700, 0o600],
   )
   assert.throws(() => lockHostNetwork('/dev/null'), { code: 'ENOTDIR' })
-})
-
-test("a repair of iptables adds missing rules, deletes Skep's outdated ones, and leaves all others", async () => {
-  const present = [
-    '-N DOCKER-USER',
-    '-A FORWARD -j ACCEPT -i skg+',
-    '-A FORWARD -o skmesh -j ACCEPT',
-    '-A FORWARD -j DROP',
-  ]
-  const programs = new ScriptedPrograms({ ip6tables: notInstalled, '-S': present.join('\n') })
-  const rule = (text: string, position: 'first' | 'last' = 'last', family: 4 | 6 = 4) =>
-    ({ family, chain: 'FORWARD', position, rule: text }) as const
-  const desired = [
-    rule('-i skg+ -j ACCEPT'),
-    rule('-o skg+ -j ACCEPT'),
-    rule('-j DOCKER-USER', 'first'),
-    rule('-j NO-SUCH-CHAIN'),
-    rule('-i skmesh -j ACCEPT', 'last', 6),
-  ]
-  const iptables = new Iptables(programs)
-  const found = await iptables.repair(desired)
-  assert.deepEqual(found, [
-    'missing iptables rule FORWARD -o skg+ -j ACCEPT',
-    'missing iptables rule FORWARD -j DOCKER-USER',
-    'foreign iptables rule -A FORWARD -o skmesh -j ACCEPT',
-  ])
-  assert.deepEqual(
-    programs
-      .take(/restore/)
-      .join()
-      .split('\n'),
-    [
-      'iptables-restore --noflush -w 10',
-      '*filter',
-      '-A FORWARD -o skg+ -j ACCEPT',
-      '-I FORWARD -j DOCKER-USER',
-      '-D FORWARD -o skmesh -j ACCEPT',
-      'COMMIT',
-    ],
-  )
-  assert.deepEqual(await iptables.differences(desired), found)
-  await iptables.repair([rule('-i skg+ -j ACCEPT'), rule('-o skmesh -j ACCEPT')])
-  assert.deepEqual(programs.take(/restore/), [])
-  assert.deepEqual(await iptables.listings(), { iptables: present.join('\n'), ip6tables: '' })
-  programs.outputs['-S'] = failure('locked')
-  await assert.rejects(iptables.differences([]), /locked/)
 })
 
 test('a host that did not forward packets forwards only those of containers', async () => {
@@ -152,15 +109,9 @@ test('UDP flows that began before their destination was served are deleted once'
   flows.doubt()
   assert.deepEqual(await deleted({ udpDestinations }), expected)
 
-  const proxied = ['tcp', 'udp'].map((protocol) => ({
-    protocol,
-    address: 'fd00::2',
-    port: 53,
-    proxyPort: 999,
-  }))
-  assert.deepEqual(await deleted({ proxied }), ['--reply-src fd00::2 --reply-port-src 53'])
-  assert.deepEqual(await deleted({ proxied }), [])
-  assert.deepEqual(await deleted({}), ['--reply-src fd73:6b65:7000:2::1 --reply-port-src 999'])
+  assert.deepEqual(await deleted({ udpDestinations: udpDestinations.slice(1) }), [
+    '--dst-nat --orig-port-dst 53',
+  ])
 })
 
 test("the host's kernel state contains only Skep's entries, and a namespace's state all of them", async () => {
@@ -169,12 +120,17 @@ test("the host's kernel state contains only Skep's entries, and a namespace's st
   const links = [
     { ifname: 'lo', addr_info: [address('127.0.0.1')] },
     { ifname: 'br0', mtu: 1500, linkinfo: { info_kind: 'bridge' }, addr_info: [address('10.0.0.1')] },
-    { ifname: 'skmesh', mtu: 1450, address: 'MAC', linkinfo: vxlan },
-    { ifname: 'skg1', mtu: 1500, addr_info: [address('242.0.0.1'), address('fe80::1', 'link')] },
+    { ifname: 'skwg0', mtu: 1450, address: 'MAC', linkinfo: vxlan },
+    {
+      ifname: 'skg1',
+      address: hostMac,
+      mtu: 1500,
+      addr_info: [address('242.0.0.1'), address('fe80::1', 'link')],
+    },
   ]
   const routes = [
     { type: 'unicast', dst: '242.0.0.2', dev: 'skg1' },
-    { type: 'unicast', dst: 'default', gateway: 'fd00::1', dev: 'skmesh', table: 9 },
+    { type: 'unicast', dst: 'default', gateway: 'fd00::1', dev: 'skwg0', table: 9 },
     { type: 'local', dst: '242.0.0.1', dev: 'skg1' },
   ]
   const neighbours = ['skg1', 'br0'].map((dev) => ({ dst: '242.0.0.2', dev, lladdr: 'MAC' }))
@@ -187,23 +143,23 @@ test("the host's kernel state contains only Skep's entries, and a namespace's st
   const programs = new ScriptedPrograms({
     '-batch': [links, routes, neighbours, rules].map((list) => JSON.stringify(list)).join('\n'),
     fdb: JSON.stringify([
-      { mac: 'A', ifname: 'skmesh', dst: '10.0.0.2' },
-      { mac: 'B', ifname: 'skmesh' },
+      { mac: 'A', ifname: 'skwg0', dst: '10.0.0.2' },
+      { mac: 'B', ifname: 'skwg0' },
       { mac: 'C', ifname: 'br0', dst: '10.0.0.3' },
     ]),
     sysctl: 'net.ipv4.ip_forward = 1\n',
   })
   const { entries, devices } = await readKernel(programs, undefined, ['net.ipv4.ip_forward'])
   const mapOf = (pairs: Record<string, string>) => new Map(Object.entries(pairs))
-  assert.deepEqual([...devices], ['lo', 'br0', 'skmesh', 'skg1'])
+  assert.deepEqual([...devices], ['skwg0', 'skg1'])
   assert.deepEqual(entries, {
-    links: mapOf({ skmesh: 'address MAC type vxlan id 7 dstport 4789 local 10.0.0.1 nolearning' }),
-    mtus: mapOf({ skmesh: '1450' }),
+    links: mapOf({ skwg0: 'address MAC type vxlan id 7 dstport 4789 local 10.0.0.1 nolearning' }),
+    mtus: mapOf({ skwg0: '1450' }),
     sysctls: mapOf({ 'net.ipv4.ip_forward': '1' }),
     addresses: mapOf({ '242.0.0.1/32 dev skg1': '' }),
-    routes: mapOf({ '242.0.0.2/32 table main': 'dev skg1', '::/0 table 9': 'via fd00::1 dev skmesh onlink' }),
+    routes: mapOf({ '242.0.0.2/32 table main': 'dev skg1', '::/0 table 9': 'via fd00::1 dev skwg0 onlink' }),
     neighbours: mapOf({ '242.0.0.2 dev skg1': 'lladdr MAC' }),
-    forwarding: mapOf({ 'A dev skmesh': 'dst 10.0.0.2' }),
+    forwarding: mapOf({ 'A dev skwg0': 'dst 10.0.0.2' }),
     rules4: mapOf({
       'fwmark 0x0/0x0 pref 1 nop': '',
       'fwmark 0x5/0xffffffff pref 2 table 9': '',
@@ -261,23 +217,6 @@ test("a namespace's state omits automatic routes, and shows a link that learns a
   assert.equal(programs.take(/route show table all proto 83\n/).length, 1)
 })
 
-test('an iptables rule matches its listing, which has more words in another order', async () => {
-  const programs = new ScriptedPrograms({
-    'iptables -w': '-A INPUT -d 242.0.0.1/32 -p udp -m udp --dport 53 -j ACCEPT\n-A INPUT -p tcp -j ACCEPT',
-  })
-  const rule = (family: 4 | 6, text: string) =>
-    ({ family, chain: 'INPUT', position: 'last', rule: text }) as const
-  const desired = [
-    rule(4, '-p udp -d 242.0.0.1 --dport 53 -j ACCEPT'),
-    rule(4, '-p tcp -m tcpmss -j ACCEPT'),
-    rule(6, '-j ACCEPT'),
-  ]
-  assert.deepEqual(await new Iptables(programs).differences(desired), [
-    'missing iptables rule INPUT -p tcp -m tcpmss -j ACCEPT',
-    'missing ip6tables rule INPUT -j ACCEPT',
-  ])
-})
-
 test("a UDP destination concerns only its family's flows, and addresses are read only if its port has flows", async () => {
   const programs = new ScriptedPrograms({
     '-L -f ipv6': 'udp src=fd00::9 dst=fd00::1 sport=40000 dport=53 src=fd00::1 dst=fd00::9\n',
@@ -319,4 +258,88 @@ test('programs also run on a host where koffi does not load', async (t) => {
     /killed by SIGKILL$/,
   )
   await assert.rejects(programs.run('/skep/missing', []), { isMissing: true })
+})
+
+const own = (match: string, target = 'ACCEPT') => `${match} -m comment --comment skep -j ${target}`
+const accept = (match: string, family: 4 | 6 = 4) =>
+  ({ family, chain: 'FORWARD', match, target: 'ACCEPT', followsEngine: true }) as const
+
+test("a repair of iptables puts Skep's rules between Docker's and the firewall's, and leaves all others", async () => {
+  const present = [
+    '-N DOCKER-ISOLATION-STAGE-2',
+    ...[
+      own('-i early'),
+      '-j DOCKER-USER',
+      own('-i old'),
+      '-j DOCKER-FORWARD',
+      own('-i kept'),
+      '-i kept -j ACCEPT',
+      '-j ufw-forward',
+    ].map((rule) => `-A FORWARD ${rule}`),
+  ]
+  const programs = new ScriptedPrograms({ ip6tables: notInstalled, '-S': present.join('\n') })
+  const desired = [
+    ...['-i early', '-i kept'].map((match) => accept(match)),
+    ...['DOCKER-ISOLATION-STAGE-2', 'NO-SUCH-CHAIN'].map(
+      (target) => ({ family: 4, chain: 'FORWARD', match: '-i a', target }) as const,
+    ),
+    accept('-i six', 6),
+  ]
+  const iptables = new Iptables(programs)
+  const found = await iptables.repair(desired)
+  assert.deepEqual(
+    programs
+      .take(/restore/)
+      .join()
+      .split('\n')
+      .slice(2, -1),
+    [
+      `-D FORWARD ${own('-i early')}`,
+      `-D FORWARD ${own('-i old')}`,
+      `-I FORWARD 3 ${own('-i early')}`,
+      `-I FORWARD ${own('-i a', 'DOCKER-ISOLATION-STAGE-2')}`,
+    ],
+  )
+  assert.deepEqual([found[0], found.length], [`missing iptables rule FORWARD ${own('-i early')}`, 4])
+  assert.deepEqual(await iptables.differences(desired), found)
+  programs.outputs['-S'] = failure('locked')
+  await assert.rejects(iptables.differences([]), /locked/)
+})
+
+test('a broken ip6tables does not affect IPv4, and is reported only if IPv6 needs it', async () => {
+  const programs = new ScriptedPrograms({ ip6tables: failure("can't initialize table") })
+  const iptables = new Iptables(programs)
+  await iptables.repair([accept('-i a')])
+  assert.deepEqual([programs.take(/^iptables-restore/).length, iptables.refused], [1, undefined])
+  await iptables.repair([accept('-i a', 6)])
+  assert.equal(iptables.refused, "program: can't initialize table")
+})
+
+test('firewalld gets the interfaces that have no zone, in the zone of the engine', async (t) => {
+  const root = fakeRoot(t)
+  const programs = new ScriptedPrograms({
+    'active-zones': 'home\n  interfaces: eth0 chosen\npublic (default)\n  interfaces: eth1\n',
+    'get-zones': 'block docker home trusted\n',
+  })
+  const firewalld = new Firewalld(programs)
+  const changes = async (...devices: string[]) => {
+    await firewalld.update(devices)
+    return programs.take(/-interface/)
+  }
+  assert.deepEqual(await changes('gw'), [])
+  root.write('/run/firewalld/lock')
+  assert.deepEqual(await changes('gw', 'chosen'), ['firewall-cmd --zone=docker --add-interface=gw'])
+  programs.outputs['get-zones'] = 'public trusted\n'
+  assert.deepEqual(await changes('gw'), [
+    'firewall-cmd --remove-interface=chosen',
+    'firewall-cmd --zone=trusted --add-interface=gw',
+  ])
+  for (const [code, problem] of [
+    [252, undefined],
+    [1, 'cannot add gw to firewalld: firewall-cmd: no'],
+  ] as const) {
+    programs.outputs['active-zones'] = new ProgramError('firewall-cmd', '', code, 'no')
+    await changes('gw')
+    assert.equal(firewalld.problem, problem)
+  }
 })

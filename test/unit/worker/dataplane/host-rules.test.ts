@@ -3,7 +3,9 @@ import { test } from 'node:test'
 import type { DataPathEndpoint, DataPathNode, DataPathService } from '../../../../src/model/data-path.js'
 import { nodeMac } from '../../../../src/worker/dataplane/addresses.js'
 import type { LocalEndpoint } from '../../../../src/worker/dataplane/local-endpoint.js'
-import { allEntries, type ProxiedPort } from '../../../../src/worker/dataplane/plan/desired.js'
+import { allEntries, type DesiredNamespace } from '../../../../src/worker/dataplane/plan/desired.js'
+import { gatewayOf } from '../../../../src/worker/dataplane/gateway.js'
+import { planHost } from '../../../../src/worker/dataplane/plan/host.js'
 import { idleTimeout } from '../../../../src/worker/dataplane/plan/idle-timeout.js'
 import { planMesh, portsOf, type MeshInput } from '../../../../src/worker/dataplane/plan/mesh.js'
 import {
@@ -13,11 +15,15 @@ import {
   type HeldAddresses,
 } from '../../../../src/worker/dataplane/plan/published.js'
 import { sampleRules } from '../../../../src/worker/dataplane/plan/sample-rules.js'
+import { dualStackGateway, gatewaySettings, ipv4Gateway } from '../../../lib/gateway.js'
 import { endpoint, networkTable, networkTables, service } from '../../../lib/network-tables.js'
 
 const prefix6 = 'fd73:6b65:7000'
-const node = (index: number, rest: Partial<DataPathNode> = {}) =>
-  [`node-${index}`, { id: `node-${index}`, index, addr: `192.0.2.${index}`, ...rest }] as const
+const node = (index: number, rest: Partial<DataPathNode> = {}): readonly [string, DataPathNode] =>
+  [
+    `node-${index}`,
+    { id: `node-${index}`, index, addr: `192.0.2.${index}`, ipv6: true as const, ...rest },
+  ] as const
 
 /** The task `tN` runs on `node-N`. Its mesh address is 241.0.0.1N. */
 const task = (at: number, rest: Partial<DataPathEndpoint> = {}) =>
@@ -30,7 +36,7 @@ const gateway: LocalEndpoint = {
   taskId: 't1',
   device: 'skg1',
   mac: 'mac',
-  addresses: ['242.0.0.2', `${prefix6}:2::2`],
+  addresses: ['172.18.0.3', 'fd18::3'],
 }
 
 interface Swarm extends Partial<MeshInput> {
@@ -54,7 +60,7 @@ function inputOf(swarm: Swarm = {}): MeshInput {
     endpoints: [gateway],
     silent: new Set(),
     underlay: { address: '192.0.2.1', mtu: 1500 },
-    ipv6: true,
+    gateway: dualStackGateway,
     idleTimeouts: true,
     ...swarm,
   }
@@ -69,9 +75,18 @@ function objectsIn(nftables: string): ReadonlyMap<string, readonly string[]> {
   )
 }
 
-function planOf(swarm: Swarm = {}, held: HeldAddresses = 'all', proxied: readonly ProxiedPort[] = []) {
+const everywhere = ['0.0.0.0', '::']
+
+/** Returns the plan of the gateway namespace. */
+const planOf = (swarm: Swarm = {}) => viewOf(planMesh(inputOf(swarm)))
+
+function hostOf(swarm: Swarm = {}, held: HeldAddresses = everywhere) {
   const input = inputOf(swarm)
-  const plan = planMesh(input, new Map(portsOf(input).map((port) => [claimKey(port), held])), proxied)
+  const ports = portsOf(input)
+  return viewOf(planHost({ ...input, ports, held: new Map(ports.map((port) => [claimKey(port), held])) }))
+}
+
+function viewOf(plan: DesiredNamespace) {
   const objects = objectsIn(plan.nftables)
   return {
     ...plan,
@@ -84,12 +99,13 @@ function planOf(swarm: Swarm = {}, held: HeldAddresses = 'all', proxied: readonl
   }
 }
 
-const proxied = { protocol: 'tcp', address: `${prefix6}:2::2`, port: 80, proxyPort: 999 } as const
 const udp = [{ Protocol: 'udp', TargetPort: 53, PublishedPort: 53 }]
 
 test('every nftables object is well-formed, defined if it is used, and used if it is defined', () => {
   const rulesets = [
-    planOf({}, 'all', [proxied]).nftables,
+    planOf().nftables,
+    hostOf().nftables,
+    hostOf({ tables: undefined }).nftables,
     planOf({ tables: undefined }).nftables,
     ...sampleRules({ ipv6: true, idleTimeouts: true }),
   ]
@@ -109,20 +125,20 @@ test('every nftables object is well-formed, defined if it is used, and used if i
 })
 
 test('the sample rules use each feature that a host has, and no other', () => {
-  const [mesh = '', overlay = ''] = sampleRules({ ipv6: true, idleTimeouts: true })
+  const [host = '', inGateway = '', overlay = ''] = sampleRules({ ipv6: true, idleTimeouts: true })
+  const mesh = host + inGateway
   const meshFeatures = [
-    'tcp dnat ip to numgen inc mod 2 map { 0 : 242.0.0.1, 1 : 241.0.0.12 } : 80',
+    'tcp dnat ip to numgen inc mod 2 map { 0 : 172.18.0.3, 1 : 241.0.0.12 } : 80',
     'udp dnat ip to 241.0.0.13:80',
     'jhash ip6 saddr mod 2',
     'ct timeout set',
     'ct mark set 0x5c000000',
-    'iifname != { "skg*", "eth0" } drop',
+    'iifname != { "docker_gwbridge", "eth0" } drop',
     'iifname "eth0" jump sk_tag',
     'tcp . 5 : goto sk_no-tcp-5',
-    '172.18.0.1',
+    'masquerade',
     '243.0.0.2 : 5b02:2',
     '192.0.2.2 : 5b01:2',
-    '{ tcp . 8080 } drop',
   ]
   const overlayFeatures = [
     '10.0.0.11 . 10.0.0.11',
@@ -132,91 +148,7 @@ test('the sample rules use each feature that a host has, and no other', () => {
   ]
   for (const feature of meshFeatures) assert.ok(mesh.includes(feature), feature)
   for (const feature of overlayFeatures) assert.ok(overlay.includes(feature), feature)
-  assert.doesNotMatch(sampleRules({ ipv6: false, idleTimeouts: false }).join(), /ct timeout|sk_proxy|fd00/)
-})
-
-test('the host routes to local containers, to its peers and to their published containers', () => {
-  const plan = planOf()
-  const mac = '02:53:00:00:00:02'
-  assert.deepEqual(plan.links, [
-    { kind: 'bridge', name: 'skhost' },
-    {
-      kind: 'vxlan',
-      name: 'skmesh',
-      vxlanId: 4097,
-      port: 4789,
-      local: '192.0.2.1',
-      mac: '02:53:00:00:00:01',
-      mtu: 1450,
-    },
-  ])
-  assert.deepEqual(
-    plan.addresses.map(({ device, address }) => `${device} ${address}`).slice(0, 4),
-    ['skhost', 'skg1'].flatMap((device) => [`${device} 242.0.0.1/32`, `${device} ${prefix6}:2::1/128`]),
-  )
-  assert.deepEqual(plan.routes, [
-    { destination: '242.0.0.2/32', family: 4, device: 'skg1' },
-    { destination: `${prefix6}:2::2/128`, family: 6, device: 'skg1' },
-    { destination: '240.0.0.0/16', family: 4, device: 'skmesh' },
-    { destination: `${prefix6}::/112`, family: 6, device: 'skmesh' },
-    { destination: '241.0.0.12/32', family: 4, device: 'skmesh', via: '240.0.0.2' },
-    { destination: `${prefix6}:1::0:c/128`, family: 6, device: 'skmesh', via: `${prefix6}::2` },
-    { destination: 'default', family: 4, device: 'skmesh', via: '240.0.0.2', table: 0x5b000002 },
-    { destination: 'default', family: 6, device: 'skmesh', via: `${prefix6}::2`, table: 0x5b000002 },
-  ])
-  assert.deepEqual(plan.neighbours, [
-    ...gateway.addresses.map((address) => ({ device: 'skg1', address, mac: 'mac' })),
-    ...['240.0.0.2', `${prefix6}::2`].map((address) => ({ device: 'skmesh', address, mac })),
-  ])
-  assert.deepEqual(plan.forwarding, [{ device: 'skmesh', mac, destination: '192.0.2.2' }])
-  assert.deepEqual(plan.targets, [...gateway.addresses, '241.0.0.12', `${prefix6}:1::0:c`])
-})
-
-test('a host without IPv6 gets only the IPv4 entries', () => {
-  const [both, only4] = [planOf(), planOf({ ipv6: false })]
-  for (const kind of ['addresses', 'routes', 'neighbours', 'targets', 'iptables'] as const) {
-    const ipv4 = both[kind]?.filter((entry) => !/fd73|"family":6/.test(JSON.stringify(entry)))
-    assert.deepEqual(only4[kind], ipv4, kind)
-  }
-})
-
-test('the host forwards packets, and its devices ignore router advertisements and loopback addresses', () => {
-  const ofDevice = (device: string) => ({
-    [`net.ipv4.conf.${device}.rp_filter`]: '2',
-    [`net.ipv4.conf.${device}.forwarding`]: '1',
-    [`net.ipv4.conf.${device}.route_localnet`]: '0',
-    [`net.ipv6.conf.${device}.accept_ra`]: '0',
-  })
-  assert.deepEqual(planOf().sysctls, {
-    'net.ipv4.ip_forward': '1',
-    'net.ipv6.conf.all.forwarding': '1',
-    ...ofDevice('skmesh'),
-    ...ofDevice('skg1'),
-  })
-  assert.deepEqual(planOf({ ipv6: false, tables: undefined }).sysctls, {
-    'net.ipv4.ip_forward': '1',
-    'net.ipv4.conf.skg1.rp_filter': '2',
-    'net.ipv4.conf.skg1.forwarding': '1',
-    'net.ipv4.conf.skg1.route_localnet': '0',
-  })
-})
-
-test("iptables accepts Skep's traffic last, and applies Docker's isolation and DOCKER-USER first", () => {
-  const isolate = '-i skg+ -m conntrack ! --ctstate RELATED,ESTABLISHED,DNAT -j DOCKER-ISOLATION-STAGE-2'
-  const forward = [
-    `first FORWARD ${isolate}`,
-    `first DOCKER-ISOLATION-STAGE-1 ${isolate}`,
-    ...['-i skg+', '-o skg+', '-i skmesh', '-o skmesh'].map((match) => `last FORWARD ${match} -j ACCEPT`),
-  ]
-  const toProxy = `6 first INPUT -d ${prefix6}:2::1 -m conntrack --ctstate DNAT -j`
-  assert.deepEqual(
-    planOf().iptables?.map(({ family, position, chain, rule }) => `${family} ${position} ${chain} ${rule}`),
-    [
-      ...[4, 6].flatMap((family) => forward.map((rule) => `${family} ${rule}`)),
-      `${toProxy} ACCEPT`,
-      `${toProxy} DOCKER-USER`,
-    ],
-  )
+  assert.doesNotMatch(sampleRules({ ipv6: false, idleTimeouts: false }).join(), /ct timeout|fd00|fd18/)
 })
 
 test('the peers of the mesh are the real nodes that the VXLAN device can reach', () => {
@@ -233,16 +165,16 @@ test('the peers of the mesh are the real nodes that the VXLAN device can reach',
   assert.deepEqual(reached({ underlay: { address: 'fd00::1', mtu: 1500 } }), ['fd00::1', 1430, 'fd00::4'])
   assert.deepEqual(reached({ encrypted: true }), ['243.0.0.1', 1370, '243.0.0.2', '243.0.0.4'])
   assert.deepEqual(reached({ nodes: [node(2)] }), [])
-  assert.deepEqual(planOf({ nodes, tasks, endpoints: [], ipv6: false }).targets, ['241.0.0.12'])
+  assert.deepEqual(planOf({ nodes, tasks, endpoints: [], gateway: ipv4Gateway }).targets, ['241.0.0.12'])
 })
 
 test('a connection from another entry node reaches the local container, and its replies return there', () => {
   const { elements, rules } = planOf()
-  assert.deepEqual(elements('sk_here'), ['241.0.0.11 : 242.0.0.2'])
-  assert.deepEqual(elements('sk_here6'), [`${prefix6}:1::0:b : ${prefix6}:2::2`])
+  assert.deepEqual(elements('sk_here'), ['241.0.0.11 : 172.18.0.3'])
+  assert.deepEqual(elements('sk_here6'), [`${prefix6}:1::0:b : fd18::3`])
   assert.deepEqual(elements('sk_entries'), ['02:53:00:00:00:02 : 0x5b000002'])
-  assert.deepEqual(elements('sk_targets'), ['242.0.0.2 . tcp . 80'])
-  assert.deepEqual(elements('sk_targets6'), [`${prefix6}:2::2 . tcp . 80`])
+  assert.deepEqual(elements('sk_targets'), ['172.18.0.3 . tcp . 80'])
+  assert.deepEqual(elements('sk_targets6'), [`fd18::3 . tcp . 80`])
   assert.ok(
     rules('sk_guard-forward')?.includes(
       'iifname "skmesh" ct status dnat ip daddr . meta l4proto . th dport @sk_targets accept',
@@ -253,39 +185,13 @@ test('a connection from another entry node reaches the local container, and its 
     ['rt mtu', '1390'],
   )
   assert.deepEqual(planOf({ endpoints: [] }).elements('sk_entries'), [])
-  const only4 = planOf({ endpoints: [{ ...gateway, addresses: ['242.0.0.2'] }] })
+  const only4 = planOf({ endpoints: [{ ...gateway, addresses: ['172.18.0.3'] }] })
   assert.deepEqual([only4.elements('sk_here6'), only4.elements('sk_entries').length], [[], 1])
 })
 
-test("a client whose replies would bypass this node gets the node's address", () => {
-  const { elements, rules } = planOf({ nodes: [node(1), node(2, { otherAddrs: ['10.9.0.2', 'fd00::2'] })] })
-  assert.deepEqual(elements('sk_returning'), ['192.0.2.2 . 241.0.0.12', '10.9.0.2 . 241.0.0.12'])
-  assert.deepEqual(elements('sk_returning6'), [`fd00::2 . ${prefix6}:1::0:c`])
-  assert.deepEqual(planOf().elements('sk_returning'), ['192.0.2.2 . 241.0.0.12'])
-  const sources = (chain: readonly string[] = []) => [...new Set(chain.map((rule) => rule.split(' to ')[1]))]
-  assert.deepEqual(sources(rules('sk_source')), ['240.0.0.1', `${prefix6}::1`])
-  assert.deepEqual(sources(planOf({ tables: undefined }).rules('sk_source')), [
-    '242.0.0.1',
-    `${prefix6}:2::1`,
-  ])
-})
-
-test("containers reach the host at Docker's gateway address, unless the host uses that address", () => {
-  const rules = (swarm: Swarm) =>
-    planOf(swarm)
-      .rules('sk_pre')
-      ?.filter((rule) => rule.includes('172.18.0.1'))
-  assert.deepEqual(rules({}), [])
-  assert.deepEqual(rules({ isDockerGatewayFree: true }), [
-    'iifname "skg*" ip daddr 172.18.0.1 meta l4proto . th dport vmap @sk_published',
-    'iifname "skg*" ip daddr 172.18.0.1 dnat ip to 242.0.0.1',
-  ])
-})
-
-test("loopback addresses from outside are not translated, and the host reaches its peers' mesh addresses", () => {
-  const { rules } = planOf()
+test('loopback addresses from outside are not translated, and forwarded VXLAN packets get a low TTL', () => {
+  const { rules } = hostOf()
   assert.deepEqual(rules('sk_guard-loopback'), ['ip daddr 127.0.0.0/8 accept', 'ip saddr 127.0.0.0/8 accept'])
-  assert.ok(rules('sk_guard-out')?.includes('ip daddr 240.0.0.0/16 accept'))
   assert.deepEqual(rules('sk_guard-vxlan-forward'), [
     'udp dport 4789 ip ttl > 32 ip ttl set 32',
     'udp dport 4789 ip6 hoplimit > 32 ip6 hoplimit set 32',
@@ -314,36 +220,30 @@ test('only a container whose networks are all internal or unknown is isolated', 
 test("a gateway endpoint takes its task from the container's other endpoints", () => {
   const { taskId: _, ...anonymous } = gateway
   const endpoints = [anonymous, { ...gateway, id: 'overlay', networkId: 'other' }]
-  assert.deepEqual(planOf({ endpoints }).elements('sk_here'), ['241.0.0.11 : 242.0.0.2'])
+  assert.deepEqual(planOf({ endpoints }).elements('sk_here'), ['241.0.0.11 : 172.18.0.3'])
   assert.deepEqual(planOf({ endpoints: [anonymous] }).elements('sk_targets'), [])
 })
 
 test("a published port's rules follow the service's options", () => {
   const rules = (options: Swarm['options'] = {}) =>
-    planOf({ options, ipv6: false })
+    planOf({ options, gateway: ipv4Gateway })
       .rules('sk_to-tcp-8080')
       ?.map((rule) => rule.replace('meta nfproto ipv4 meta l4proto tcp ', ''))
-  const loopback = 'ip saddr 127.0.0.0/8 ip saddr set 242.0.0.1'
-  const targets = 'map { 0 : 242.0.0.2, 1 : 241.0.0.12 } : 80'
+  const targets = 'map { 0 : 172.18.0.3, 1 : 241.0.0.12 } : 80'
   const dnat = `dnat ip to numgen inc mod 2 ${targets}`
   for (const [options, expected] of [
-    [{}, [loopback, dnat]],
-    [{ ingress: 'local' }, [loopback, 'dnat ip to 242.0.0.2:80']],
-    [{ ingress: 'snat' }, [loopback, 'ct mark set 0x5c000000', dnat]],
-    [{ balancing: 'sourcehash' }, [loopback, `dnat ip to jhash ip saddr mod 2 seed 0x5b ${targets}`]],
-    [{ idleMs: 1500 }, [loopback, 'ct timeout set "sk_idle-2-tcp-ip"', dnat]],
-    [{ publishAddr: ['wg0'] }, ['meta iif != 0 iifname != { "skg*", "wg0" } drop', loopback, dnat]],
-    [{ publishAddr: ['wg0', '10.0.0.0/8'] }, [loopback, dnat]],
+    [{}, [dnat]],
+    [{ ingress: 'local' }, ['dnat ip to 172.18.0.3:80']],
+    [{ ingress: 'snat' }, ['ct mark set 0x5c000000', dnat]],
+    [{ balancing: 'sourcehash' }, [`dnat ip to jhash ip saddr mod 2 seed 0x5b ${targets}`]],
+    [{ idleMs: 1500 }, ['ct timeout set "sk_idle-2-tcp-ip"', dnat]],
   ] as const) {
     assert.deepEqual(rules(options), expected, JSON.stringify(options))
   }
-  assert.deepEqual(planOf({ tasks: [task(1)] }, ['fd00::1']).rules('sk_to-tcp-8080'), [
-    `ip6 daddr { fd00::1 } meta l4proto tcp dnat ip6 to [${prefix6}:2::2]:80`,
-  ])
 })
 
 test('an idle timeout also applies to connections that enter at other nodes', () => {
-  const { rules, objects } = planOf({ options: { idleMs: 5000 }, ipv6: false })
+  const { rules, objects } = planOf({ options: { idleMs: 5000 }, gateway: ipv4Gateway })
   assert.deepEqual(
     rules('sk_pre')?.filter((rule) => rule.includes('timeout')),
     ['tcp', 'udp'].map(
@@ -359,15 +259,13 @@ test('an idle timeout also applies to connections that enter at other nodes', ()
   assert.equal(idleTimeout(5000, 'sctp', 'ip'), undefined)
 })
 
-test('a port refuses the clients of each reserved address that no container serves', () => {
+test('a port without containers refuses the clients of each reserved address', () => {
   const refusals = (swarm: Swarm, held: HeldAddresses) => {
-    const { rules } = planOf(swarm, held)
+    const { rules } = hostOf(swarm, held)
     return rules('sk_no-tcp-8080') ?? rules('sk_no-udp-53')
   }
-  assert.equal(refusals({}, 'all'), undefined)
-  assert.deepEqual(refusals({ ipv6: false }, 'all'), [
-    'meta nfproto ipv6 meta l4proto tcp reject with tcp reset',
-  ])
+  assert.equal(refusals({}, everywhere), undefined)
+  assert.equal(refusals({ gateway: ipv4Gateway }, everywhere), undefined, 'the proxy serves IPv6')
   assert.deepEqual(refusals({ tasks: [], ports: udp }, ['10.0.0.1', '::', 'fd00::1']), [
     'ip daddr { 10.0.0.1 } meta l4proto udp reject',
     'meta nfproto ipv6 meta l4proto udp reject',
@@ -379,14 +277,18 @@ test('a port refuses the clients of each reserved address that no container serv
 
 test('the plan lists the UDP destinations that it translates', () => {
   const destinations = (swarm: Swarm, held: HeldAddresses) =>
-    planOf({ ports: udp, ...swarm }, held).udpDestinations
-  assert.deepEqual(destinations({ ipv6: false }, 'all'), [{ family: 'ipv4', port: 53 }])
+    hostOf({ ports: udp, ...swarm }, held).udpDestinations
+  assert.deepEqual(destinations({ gateway: ipv4Gateway }, everywhere), [{ family: 'ipv4', port: 53 }])
   assert.deepEqual(destinations({}, ['10.0.0.1', '::', 'fd00::1']), [
     { family: 'ipv4', address: '10.0.0.1', port: 53 },
     { family: 'ipv6', port: 53 },
   ])
   assert.deepEqual(planOf().udpDestinations, [])
-  assert.deepEqual(planMesh(inputOf({ ports: udp }), new Map()).udpDestinations, [])
+  assert.deepEqual(destinations({}, []), [])
+  assert.deepEqual(planOf({ ports: udp }).udpDestinations, [
+    { family: 'ipv4', address: '172.18.0.2', port: 53 },
+    { family: 'ipv6', address: 'fd18::2', port: 53 },
+  ])
 })
 
 test('a host-mode port leads only to its own container, and containers can share its number', () => {
@@ -394,7 +296,7 @@ test('a host-mode port leads only to its own container, and containers can share
   const endpoints = [1, 2].map((at) => ({
     ...gateway,
     sandbox: `s${at}`,
-    addresses: [`242.0.0.${at}`],
+    addresses: [`172.18.1.${at}`],
     hostPorts: [{ ...hostPort, ...(at === 1 && { hostAddr: '127.0.0.1' }) }],
   }))
   const swarm = {
@@ -404,31 +306,29 @@ test('a host-mode port leads only to its own container, and containers can share
       { PublishMode: 'host', PublishedPort: 81, TargetPort: 80 },
     ],
   }
-  const common = { protocol: 'tcp', port: 81, targetPort: 80, balancing: 'roundrobin', hidesClient: false }
+  const common = {
+    protocol: 'tcp',
+    port: 81,
+    targetPort: 80,
+    balancing: 'roundrobin',
+    hidesClient: false,
+    isHostMode: true,
+  }
   assert.deepEqual(portsOf(inputOf(swarm)), [
-    { ...common, at: ['127.0.0.1'], container: { host: '242.0.0.1', port: 80 }, targets: ['242.0.0.1'] },
-    { ...common, at: [], targets: ['242.0.0.2'] },
+    { ...common, at: ['127.0.0.1'], to: { host: '172.18.1.1', port: 80 }, targets: ['172.18.1.1'] },
+    { ...common, at: [], to: { host: '172.18.1.2', port: 80 }, targets: ['172.18.1.2'] },
   ])
   assert.deepEqual(portsOf(inputOf(swarm)).map(claimKey), ['tcp/81 127.0.0.1', 'tcp/81'])
   assert.deepEqual(
-    planOf(swarm)
+    hostOf(swarm)
       .rules('sk_to-tcp-81')
       ?.join('\n')
-      .match(/242\S+:80/g),
-    ['242.0.0.1:80', '242.0.0.2:80'],
+      .match(/172\S+:80/g),
+    ['172.18.1.1:80', '172.18.1.2:80'],
   )
+  assert.deepEqual(hostOf(swarm).targets, ['172.18.1.1', '172.18.1.2'])
   for (const plan of [planOf(swarm), planOf({ ...swarm, tables: undefined })])
-    assert.deepEqual(plan.elements('sk_targets'), ['242.0.0.1 . tcp . 80', '242.0.0.2 . tcp . 80'])
-})
-
-test('the IPv6 proxy gets only the clients of its own container, protocol and port', () => {
-  for (const other of [{ port: 81 }, { protocol: 'udp' }, { address: `${prefix6}:2::3` }] as const) {
-    const { rules } = planOf({}, 'all', [{ ...proxied, ...other }])
-    assert.deepEqual(rules('sk_to-tcp-8080'), planOf().rules('sk_to-tcp-8080'))
-    assert.equal(rules('sk_proxy-pre')?.length, 'address' in other ? 0 : 1)
-  }
-  assert.deepEqual(planOf({ tables: undefined }, 'all', [proxied]).rules('sk_proxy-pre'), [])
-  assert.equal(planOf().rules('sk_proxy-pre'), undefined)
+    assert.deepEqual(plan.elements('sk_targets'), ['172.18.1.1 . tcp . 80', '172.18.1.2 . tcp . 80'])
 })
 
 test('a task has a mesh address only if its IPv4 address is inside the first 2^24 of the subnet', () => {
@@ -445,25 +345,25 @@ test('a task has a mesh address only if its IPv4 address is inside the first 2^2
 test('started containers get connections while none is serving, in the same order on all nodes', () => {
   const started = { serving: false, phase: 'started' } as const
   const targets = (...tasks: DataPathEndpoint[]) =>
-    portsOf(inputOf({ tasks, nodes: [1, 2, 3, 4].map((at) => node(at)), ipv6: false }))[0]?.targets
+    portsOf(inputOf({ tasks, nodes: [1, 2, 3, 4].map((at) => node(at)), gateway: ipv4Gateway }))[0]?.targets
   assert.deepEqual(targets(task(3, started), task(2, started), task(4, { serving: false })), [
     '241.0.0.12',
     '241.0.0.13',
   ])
   assert.deepEqual(targets(task(3, started), task(4), task(2)), ['241.0.0.12', '241.0.0.14'])
-  assert.deepEqual(targets(task(1), task(2, started), task(9)), ['242.0.0.2'])
+  assert.deepEqual(targets(task(1), task(2, started), task(9)), ['172.18.0.3'])
 })
 
 test('a network accepts untagged packets only if it is unencrypted, and a peer without an address has no tag', () => {
   assert.deepEqual(planOf().elements('sk_peers'), ['none', '5b01:2'])
   assert.deepEqual(planOf({ encrypted: true }).elements('sk_peers'), ['5b02:2'])
-  const { elements } = planOf({ nodes: [node(1), node(2, { addr: '' }), node(3, { addr: 'fd00::3' })] })
+  const { elements } = hostOf({ nodes: [node(1), node(2, { addr: '' }), node(3, { addr: 'fd00::3' })] })
   assert.deepEqual([elements('sk_tags'), elements('sk_tags6')], [[], ['fd00::3 : 5b01:3']])
 })
 
 test('routing rules lead a marked reply through the tree to its entry node, and other packets past it', () => {
   const { rules } = allEntries(
-    planMesh(inputOf({ nodes: [node(1), node(0x1234, { addr: '192.0.2.9' })], ipv6: false }), new Map()),
+    planMesh(inputOf({ nodes: [node(1), node(0x1234, { addr: '192.0.2.9' })], gateway: ipv4Gateway })),
   )
   const marked = { family: 4, mark: 0x5b000000, mask: 0xff000000 }
   assert.deepEqual(
@@ -497,4 +397,113 @@ test('routing rules lead a marked reply through the tree to its entry node, and 
     ],
   )
   assert.equal(nodeMac(0x1234), '02:53:00:00:12:34')
+})
+
+test('the gateway namespace routes to the host, to local containers, to its peers and to their containers', () => {
+  const plan = planOf()
+  assert.deepEqual(
+    plan.links.map((link) => (link.kind === 'veth' ? link.peer.name : link.name)),
+    ['docker_gwbridge', 'skmesh'],
+  )
+  assert.deepEqual(plan.routes, [
+    { destination: 'default', family: 4, device: 'uplink', via: '172.18.0.1' },
+    { destination: 'default', family: 6, device: 'uplink', via: 'fd18::1' },
+    { destination: '172.18.0.3/32', family: 4, device: 'skg1' },
+    { destination: 'fd18::3/128', family: 6, device: 'skg1' },
+    { destination: '240.0.0.0/16', family: 4, device: 'skmesh' },
+    { destination: `${prefix6}::/112`, family: 6, device: 'skmesh' },
+    { destination: '241.0.0.12/32', family: 4, device: 'skmesh', via: '240.0.0.2' },
+    { destination: `${prefix6}:1::0:c/128`, family: 6, device: 'skmesh', via: `${prefix6}::2` },
+    { destination: 'default', family: 4, device: 'skmesh', via: '240.0.0.2', table: 0x5b000002 },
+    { destination: 'default', family: 6, device: 'skmesh', via: `${prefix6}::2`, table: 0x5b000002 },
+  ])
+  assert.deepEqual(plan.forwarding, [{ device: 'skmesh', mac: nodeMac(2), destination: '192.0.2.2' }])
+  assert.deepEqual(plan.targets, [...gateway.addresses, '241.0.0.12', `${prefix6}:1::0:c`])
+})
+
+test('the host sends a port of the mesh to the same port of the gateway namespace, whatever its containers', () => {
+  const rules = (swarm: Swarm) =>
+    hostOf(swarm)
+      .rules('sk_to-tcp-8080')
+      ?.map((rule) => rule.replace(/meta nfproto \S+ meta l4proto tcp /, ''))
+  const ipv4 = ['ip saddr 127.0.0.0/8 ip saddr set 172.18.0.1', 'dnat ip to 172.18.0.2:8080']
+  assert.deepEqual(rules({}), [...ipv4, 'dnat ip6 to [fd18::2]:8080'])
+  assert.equal(hostOf({ tasks: [task(2)] }).nftables, hostOf().nftables)
+  const only = 'meta iif != 0 iifname != { "docker_gwbridge", "wg0" } drop'
+  assert.deepEqual(rules({ gateway: ipv4Gateway, options: { publishAddr: ['wg0'] } }), [only, ...ipv4, only])
+  assert.deepEqual(rules({ gateway: ipv4Gateway, options: { publishAddr: ['wg0', '10.0.0.0/8'] } }), ipv4)
+  assert.doesNotMatch(JSON.stringify(hostOf()), /24[0-2]\.0\.|fd73/)
+})
+
+test('nothing has IPv6 unless the gateway network has', () => {
+  for (const { nftables: _, objects: __, ...plan } of [planOf, hostOf].map((of) =>
+    of({ gateway: ipv4Gateway }),
+  ))
+    assert.doesNotMatch(JSON.stringify(plan), /fd\w\w:|ipv6|"family":6/)
+})
+
+test('the mesh carries IPv6 only between nodes that have it, and only with an MTU of 1280', () => {
+  const targets = (swarm: Swarm) =>
+    portsOf(inputOf(swarm))[0]?.targets.filter((target) => target.includes(':'))
+  const { ipv6: _, ...withoutIpv6 } = node(2)[1]
+  const narrow = { underlay: { address: '192.0.2.1', mtu: 1329 } }
+  assert.deepEqual(targets({ underlay: { ...narrow.underlay, mtu: 1330 } }), ['fd18::3', `${prefix6}:1::0:c`])
+  assert.deepEqual(targets({ nodes: [node(1), ['node-2', withoutIpv6]] }), ['fd18::3'])
+  assert.deepEqual(targets(narrow), ['fd18::3'])
+  const { addresses, routes, neighbours } = planOf(narrow)
+  assert.doesNotMatch(JSON.stringify([addresses, routes, neighbours]), /fd73/)
+})
+
+test('iptables accepts the traffic of the gateway network where Docker’s own rules would', () => {
+  const isolate =
+    '-i docker_gwbridge -m conntrack ! --ctstate RELATED,ESTABLISHED,DNAT DOCKER-ISOLATION-STAGE-2'
+  const forward = [
+    `first FORWARD ${isolate}`,
+    `first DOCKER-ISOLATION-STAGE-1 ${isolate}`,
+    ...['-i', '-o'].map((side) => `after FORWARD ${side} docker_gwbridge ACCEPT`),
+  ]
+  assert.deepEqual(
+    hostOf().iptables?.map(({ family, followsEngine, chain, match, target }) =>
+      [family, followsEngine ? 'after' : 'first', chain, match, target].join(' '),
+    ),
+    [
+      '4 first INPUT -i skwg+ ACCEPT',
+      ...[4, 6].flatMap((family) => forward.map((rule) => `${family} ${rule}`)),
+    ],
+  )
+})
+
+test('the options of docker_gwbridge apply as in Docker', () => {
+  const bridge = 'com.docker.network.bridge.'
+  const withOptions = (Options: Record<string, string>, subnets = ['10.9.0.0/24']) => ({
+    gateway: gatewayOf(gatewaySettings(subnets, Options)),
+  })
+  const leaving = (Options: Record<string, string>) =>
+    hostOf(withOptions(Options))
+      .rules('sk_post')
+      ?.filter((rule) => rule.includes('oifname !='))
+  assert.deepEqual(leaving({ [`${bridge}name`]: 'gw0' }), [
+    'ip saddr 10.9.0.0/24 oifname != "gw0" masquerade',
+  ])
+  assert.match(leaving({ [`${bridge}name`]: 'a" accept' })?.join() ?? '', /"docker_gwbridge" masquerade/)
+  assert.match(
+    leaving({ 'com.docker.network.host_ipv4': '192.0.2.9' })?.join() ?? '',
+    /snat ip to 192.0.2.9$/,
+  )
+  assert.deepEqual(leaving({ [`${bridge}enable_ip_masquerade`]: 'false' }), [])
+  assert.deepEqual(leaving({ [`${bridge}gateway_mode_ipv4`]: 'routed' }), [])
+
+  const connects = (Options: Record<string, string>) =>
+    planOf(withOptions(Options)).nftables.includes('oifname "skg*"')
+  assert.deepEqual([connects({}), connects({ [`${bridge}enable_icc`]: 'true' })], [false, true])
+  const internal = gatewayOf({ ...gatewaySettings(), Internal: true })
+  assert.deepEqual(planOf({ gateway: internal }).elements('sk_internal'), ['"skg1"'])
+
+  const narrow = withOptions({ 'com.docker.network.driver.mtu': '1200' }, [
+    'fd09::/64',
+    '10.9.0.0/24',
+  ]).gateway
+  assert.deepEqual([narrow.mtu, narrow.subnets.map(({ subnet }) => subnet)], [1200, ['10.9.0.0/24']])
+  const range = { Subnet: '10.9.0.0/24', Gateway: '10.9.0.2', AuxiliaryAddresses: { printer: '10.9.0.1' } }
+  assert.equal(gatewayOf({ ...gatewaySettings(), Config: [range] }).subnets[0].router, '10.9.0.3')
 })

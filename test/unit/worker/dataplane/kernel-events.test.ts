@@ -8,6 +8,7 @@ import {
   encodeMessage,
 } from '../../../../src/worker/dataplane/netlink/messages.js'
 import { emptyNamespace } from '../../../../src/worker/dataplane/plan/desired.js'
+import { hostMac } from '../../../../src/worker/dataplane/plan/uplink.js'
 import { EntryChanges } from '../../../../src/worker/dataplane/watch/entry-changes.js'
 import {
   changesFirewall,
@@ -39,6 +40,7 @@ const link = (fields: Partial<LinkEvent> = {}): LinkEvent => ({
   kind: 'link',
   index: 5,
   name: 'skg1',
+  mac: '',
   isDeleted: false,
   isUp: true,
   isRunning: true,
@@ -69,7 +71,10 @@ test('an event has the words of the command that caused it', () => {
   )
   const added = { index: 0, name: 'a', isRunning: false }
   for (const words of ['type bridge', ...vxlans])
-    assert.deepEqual(eventOf(`link add a ${words}`), link({ ...added, isUp: false, mtu: '0', words }))
+    assert.deepEqual(
+      eventOf(`link add a ${words}`),
+      link({ ...added, isUp: false, mtu: '0', words, mac: words === 'type bridge' ? '' : mac }),
+    )
   assert.deepEqual(
     eventOf('link add name a mtu 1400 up type veth peer name b'),
     link({ ...added, mtu: '1400' }),
@@ -194,7 +199,7 @@ test('events count as drift only if the kernel ends up different from what Skep 
     routes: [{ destination: '242.0.0.2/32', family: 4, device: 'skg1' }],
   })
   const drift = (isHost: boolean, ...events: readonly (string | LinkEvent)[]) => {
-    const changes = new EntryChanges(isHost)
+    const changes = new EntryChanges(isHost ? new Set(['skhost', 'skg1', 'skg2']) : undefined)
     assert.ok(changes.isEmpty)
     for (const event of events) {
       if (typeof event === 'string') changes.add(entryOf(event))
@@ -252,7 +257,9 @@ test("only changes of the host's own links, addresses and routes concern its rou
   assert.ok(changesUplink(eth0, { ...eth0, isRunning: false }))
   assert.ok(!changesUplink(eth0, undefined))
   assert.ok(changesUplink(link({ name: 'myveth' }), eth0))
-  for (const name of ['veth1', 'skc1', 'skg1']) assert.ok(!changesUplink(link({ name }), eth0))
+  for (const name of ['veth1', 'skc1', 'skwg1']) assert.ok(!changesUplink(link({ name }), eth0))
+  const gateway = link({ mac: hostMac })
+  assert.deepEqual([changesUplink(gateway, undefined), changesUplink(gateway, eth0)], [true, false])
 
   const routing = new HostRouting()
   const steps = [
@@ -260,7 +267,6 @@ test("only changes of the host's own links, addresses and routes concern its rou
     ['addr replace 10.0.0.1/24 dev eth0', false],
     ['addr del 10.0.0.1/24 dev eth0', true],
     ['addr replace 10.0.0.1/24 dev eth0', true],
-    ['addr replace 10.0.0.1/24 dev skg1', false],
     ['neigh del 10.0.0.2 dev eth0', false],
     ['route del 10.0.0.0/24 table main dev eth0', true],
     ['route del 10.0.0.0/24 table main dev eth0 proto 83', false],

@@ -12,7 +12,7 @@ const interfaces = {
   lo: ['127.0.0.1', '::1'].map(info),
   eth0: ['10.0.0.5', 'fd00::5', 'fe80::5'].map(info),
   eth1: ['192.168.1.5'].map(info),
-  skhost: ['242.0.0.1', 'fd73:6b65:7000:2::1'].map(info),
+  skwg0: ['243.0.0.1'].map(info),
 }
 
 test('ports are published at addresses, subnets and interfaces of the host', () => {

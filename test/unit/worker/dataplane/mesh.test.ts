@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { LocalEndpoint } from '../../../../src/worker/dataplane/local-endpoint.js'
+import { planHost } from '../../../../src/worker/dataplane/plan/host.js'
 import { planMesh, portsOf, type MeshInput } from '../../../../src/worker/dataplane/plan/mesh.js'
 import { claimKey, type HeldPorts } from '../../../../src/worker/dataplane/plan/published.js'
 import { allEntries, type DesiredRule } from '../../../../src/worker/dataplane/plan/desired.js'
@@ -11,6 +12,7 @@ import type {
   DataPathNode,
   DataPathService,
 } from '../../../../src/model/data-path.js'
+import { ipv4Gateway } from '../../../lib/gateway.js'
 
 const ingress: DataPathNetwork = {
   id: 'ingress',
@@ -55,7 +57,7 @@ const gatewayEndpoint = (taskId: string): LocalEndpoint => ({
   taskId,
   device: `skg${taskId}`,
   mac: '02:42:f2:00:00:02',
-  addresses: ['242.0.0.2', 'fd73:6b65:7000:2::2'],
+  addresses: ['172.18.0.3'],
 })
 
 interface Cluster {
@@ -96,13 +98,17 @@ function inputOf({
     endpoints: gatewayEndpoints,
     silent: new Set(silent),
     underlay: { address: '192.0.0.1', mtu: 1500 },
-    ipv6: false,
+    gateway: ipv4Gateway,
     idleTimeouts,
   }
 }
 
 const allHeld = (input: MeshInput): HeldPorts =>
-  new Map(portsOf(input).map((port) => [claimKey(port), 'all']))
+  new Map(portsOf(input).map((port) => [claimKey(port), ['0.0.0.0']]))
+
+/** Returns the nftables rules of the host, followed by those of the gateway namespace. */
+const rulesOf = (input: MeshInput, held: HeldPorts) =>
+  planHost({ ...input, ports: portsOf(input), held }).nftables + planMesh(input).nftables
 
 /** Evaluates routing rules for a mark as the kernel would. Returns the chosen table and the number of rules compared. */
 function follow(
@@ -126,10 +132,7 @@ function follow(
 test('a reply finds its entry node among 10,000 in a few comparisons, and other packets need only one', () => {
   const nodes = Array.from({ length: 10_000 }, (_, index) => node(index + 1))
   const { rules, routes } = allEntries(
-    planMesh(
-      inputOf({ nodes, tasks: [task(5, 1)], gatewayEndpoints: [gatewayEndpoint('task5')] }),
-      new Map(),
-    ),
+    planMesh(inputOf({ nodes, tasks: [task(5, 1)], gatewayEndpoints: [gatewayEndpoint('task5')] })),
   )
   const tables = new Map(routes.map(({ table, via }) => [table, via]))
   let most = 0
@@ -146,9 +149,7 @@ test('a reply finds its entry node among 10,000 in a few comparisons, and other 
 
 test('a node without published containers has no reply routes, and only the peers that it needs', () => {
   const nodes = [1, 2, 3, 4].map((index) => node(index))
-  const { rules, forwarding, routes } = allEntries(
-    planMesh(inputOf({ nodes, tasks: [task(5, 3)] }), new Map()),
-  )
+  const { rules, forwarding, routes } = allEntries(planMesh(inputOf({ nodes, tasks: [task(5, 3)] })))
   assert.deepEqual(rules, [])
   assert.deepEqual(forwarding, [{ device: 'skmesh', mac: '02:53:00:00:00:03', destination: '192.0.0.3' }])
   assert.deepEqual(
@@ -164,11 +165,8 @@ test('one more container changes only its own groups of a plan', () => {
     tasks: [task(5, 1), task(6, 2)],
     gatewayEndpoints: [gatewayEndpoint('task5')],
   })
-  const before = new Set(planMesh(input, new Map()).groups)
-  const { groups = [] } = planMesh(
-    { ...input, endpoints: [...input.endpoints, gatewayEndpoint('task7')] },
-    new Map(),
-  )
+  const before = new Set(planMesh(input).groups)
+  const { groups = [] } = planMesh({ ...input, endpoints: [...input.endpoints, gatewayEndpoint('task7')] })
   const devices = groups
     .filter((group) => !before.has(group))
     .map(({ routes = [] }) => routes.map(({ device }) => device))
@@ -190,17 +188,17 @@ test('new connections go to serving containers on non-simulated nodes that respo
   const [port] = portsOf(
     inputOf({ nodes, tasks, gatewayEndpoints: [gatewayEndpoint('task1')], silent: ['node4'] }),
   )
-  assert.deepEqual(port?.targets, ['242.0.0.2', '241.0.1.2'])
+  assert.deepEqual(port?.targets, ['172.18.0.3', '241.0.1.2'])
 })
 
 test('a port that another program uses is not published', () => {
   const input = inputOf({ nodes: [node(1), node(2)], tasks: [task(2, 2)] })
-  assert.match(planMesh(input, allHeld(input)).nftables, /tcp \. 8080 : goto/)
-  assert.doesNotMatch(planMesh(input, new Map()).nftables, /8080/)
+  assert.match(rulesOf(input, allHeld(input)), /tcp \. 8080 : goto/)
+  assert.doesNotMatch(planHost({ ...input, ports: portsOf(input), held: new Map() }).nftables, /8080/)
   const [port] = portsOf(input)
   assert.ok(port)
-  const partly = planMesh(input, new Map([[claimKey(port), ['192.0.0.1']]])).nftables
-  assert.match(partly, /ip daddr \{ 192\.0\.0\.1 \} meta l4proto tcp dnat ip to 241\.0\.1\.2:80/)
+  const partly = rulesOf(input, new Map([[claimKey(port), ['192.0.0.1']]]))
+  assert.match(partly, /ip daddr \{ 192\.0\.0\.1 \} meta l4proto tcp dnat ip to 172\.18\.0\.2:8080/)
 })
 
 test('each port of a service can have its own addresses', () => {
@@ -235,16 +233,16 @@ test('a service cannot inject rules', () => {
   assert.deepEqual([port.protocol, port.port, others], ['tcp', 8080, []])
   // As in skepd, only real addresses of the host can be reserved.
   const held = new Map([[claimKey(port), localAddresses({ lo: [] }, port.at)]])
-  assert.doesNotMatch(planMesh(input, held).nftables, /8081|70000|65536|eth0|10\.0\.0\.0/)
+  assert.doesNotMatch(rulesOf(input, held), /8081|70000|65536|eth0|10\.0\.0\.0/)
 })
 
 test('a kernel without per-connection timeouts gets no timeout rules', () => {
   const service = { ...web, options: { ...web.options, idleMs: 5_000 } }
   const cluster = { nodes: [node(1), node(2)], tasks: [task(2, 2)], service }
   const input = inputOf(cluster)
-  assert.match(planMesh(input, allHeld(input)).nftables, /ct timeout sk_idle-5-tcp-ip /)
+  assert.match(rulesOf(input, allHeld(input)), /ct timeout sk_idle-5-tcp-ip /)
   const poor = inputOf({ ...cluster, idleTimeouts: false })
-  assert.doesNotMatch(planMesh(poor, allHeld(poor)).nftables, /ct timeout/)
+  assert.doesNotMatch(rulesOf(poor, allHeld(poor)), /ct timeout/)
 })
 
 test('containers reach the outside before managers have sent tables', () => {
@@ -252,12 +250,15 @@ test('containers reach the outside before managers have sent tables', () => {
     ...inputOf({ nodes: [], tasks: [], gatewayEndpoints: [gatewayEndpoint('task1')] }),
     tables: undefined,
   }
-  const plan = planMesh(input, new Map())
-  const { links, routes, nftables } = { ...plan, ...allEntries(plan) }
+  const plan = planMesh(input)
+  const { links, routes } = { ...plan, ...allEntries(plan) }
   assert.deepEqual(
     links.map(({ name }) => name),
-    ['skhost'],
+    ['uplink'],
   )
-  assert.deepEqual(routes, [{ destination: '242.0.0.2/32', family: 4, device: 'skgtask1' }])
-  assert.match(nftables, /masquerade/)
+  assert.deepEqual(
+    routes.map(({ destination }) => destination),
+    ['default', '172.18.0.3/32'],
+  )
+  assert.match(rulesOf(input, new Map()), /masquerade/)
 })

@@ -9,6 +9,7 @@ import {
   type DesiredNamespace,
   type DesiredRoute,
 } from '../../../../src/worker/dataplane/plan/desired.js'
+import { hostMac } from '../../../../src/worker/dataplane/plan/uplink.js'
 import { silentLog } from '../../../../src/env/log.js'
 import { fakeRoot } from './fake-root.js'
 import { ScriptedPrograms } from './scripted-programs.js'
@@ -25,7 +26,7 @@ class FakePrograms implements Programs {
       this.failing = ''
       throw new ProgramError(call, 'exit code 1', 1, 'RTNETLINK answers: No such process')
     }
-    return input.startsWith('addr show') ? '[{"ifname":"skg1"}]\n[]\n[]\n[]\n' : ''
+    return input.startsWith('addr show') ? listing([{ ifname: 'skg1', address: hostMac }]) : ''
   }
 
   take(): readonly string[] {
@@ -221,20 +222,21 @@ test('a new namespace is filled without reading it: devices, then entries, then 
     'ip netns add sk-a',
     `${enter} sysctl -q -w net.ipv4.conf.all.rp_filter=0`,
     `ip link add vx0 netns sk-a ${vxlanWords}`,
+    'bridge -n sk-a -force -batch -',
+    `fdb replace ${mac} dev vx0 dst 10.77.0.2 self permanent`,
+    'ip -n sk-a -6 -force -batch -',
+    'rule add not fwmark 0x1/0x3 pref 500 goto 600 protocol 83',
     'ip -n sk-a -force -batch -',
     'link set vx0 up',
     'link set vx0 mtu 1450',
     'addr replace 10.0.2.1/32 dev vx0',
-    'addr replace fd00::1/128 dev vx0 nodad',
     `neigh replace 240.0.0.2 dev vx0 lladdr ${mac} nud permanent`,
-    'route replace ::/0 table 9 via fd00::2 dev vx0 onlink proto 83',
     'ip -n sk-a -force -batch -',
     'rule add fwmark 0x1/0x3 pref 500 table 9 protocol 83',
     'rule add fwmark 0x1/0x3 pref 500 nop protocol 83',
-    'ip -n sk-a -6 -force -batch -',
-    'rule add not fwmark 0x1/0x3 pref 500 goto 600 protocol 83',
-    'bridge -n sk-a -force -batch -',
-    `fdb replace ${mac} dev vx0 dst 10.77.0.2 self permanent`,
+    'ip -n sk-a -force -batch -',
+    'addr replace fd00::1/128 dev vx0 nodad',
+    'route replace ::/0 table 9 via fd00::2 dev vx0 onlink proto 83',
     `${enter} sysctl -q -w net.ipv4.conf.vx0.rp_filter=2`,
     ...`${enter} nft -f -\ntable inet skep {\n${overlay.nftables}}`.split('\n'),
     ...`${enter} nft -f -\ntable ip skep {\n${overlay.broadcast}}`.split('\n'),
@@ -250,18 +252,18 @@ test('entries that leave the plan are deleted, and a deleted link takes its entr
   const bare = { ...emptyNamespace, nftables: overlay.nftables }
   await namespace.apply({ ...bare, links: overlay.links })
   assert.deepEqual(programs.take().join('\n').split('\n'), [
+    'bridge -n sk-a -force -batch -',
+    `fdb del ${mac} dev vx0 self`,
+    'ip -n sk-a -6 -force -batch -',
+    'rule del not fwmark 0x1/0x3 pref 500 goto 600 protocol 83',
     'ip -n sk-a -force -batch -',
     'route del ::/0 table 9 via fd00::2 dev vx0 onlink',
     'neigh del 240.0.0.2 dev vx0',
     'addr del 10.0.2.1/32 dev vx0',
     'addr del fd00::1/128 dev vx0',
-    'bridge -n sk-a -force -batch -',
-    `fdb del ${mac} dev vx0 self`,
     'ip -n sk-a -force -batch -',
     'rule del fwmark 0x1/0x3 pref 500 table 9 protocol 83',
     'rule del fwmark 0x1/0x3 pref 500 nop protocol 83',
-    'ip -n sk-a -6 -force -batch -',
-    'rule del not fwmark 0x1/0x3 pref 500 goto 600 protocol 83',
   ])
   await namespace.apply({ ...overlay, rules: [] })
   programs.take()
@@ -316,21 +318,18 @@ test('a namespace is removed after its links, and a missing one needs no command
   assert.deepEqual(await removal(), [])
 })
 
-test("the host loses only Skep's devices, routing rules, table and iptables rules", async () => {
+test("the host loses only Skep's devices, table and iptables rules", async () => {
   const programs = new ScriptedPrograms({
     'addr show': listing(
-      ['eth0', 'skhost', 'skwg', 'skwg12', 'skg1', 'skhost2', 'myskg'].map((ifname) => ({ ifname })),
-      [],
-      [{ priority: 1, protocol: '83' }, { priority: 2 }],
+      ['eth0', 'docker_gwbridge', 'skwg', 'skwg12', 'myskwg'].map((ifname) => ({ ifname })),
     ),
-    'iptables -w': '-A FORWARD -i skg+ -j ACCEPT',
+    'iptables -w': '-A FORWARD -i skg+ -m comment --comment skep -j ACCEPT',
   })
   await new Namespace(undefined, programs, silentLog).remove()
   assert.deepEqual(programs.take(/^(?![^]*(show|-S))/), [
-    'ip -force -batch -\nlink del skhost\nlink del skwg\nlink del skwg12\nlink del skg1',
-    'ip -force -batch -\nrule del fwmark 0x0/0x0 pref 1 nop protocol 83',
+    'ip -force -batch -\nlink del skwg\nlink del skwg12',
     'nft -f -\ntable inet skep\ndelete table inet skep',
-    'iptables-restore --noflush -w 10\n*filter\n-D FORWARD -i skg+ -j ACCEPT\nCOMMIT',
+    'iptables-restore --noflush -w 10\n*filter\n-D FORWARD -i skg+ -m comment --comment skep -j ACCEPT\nCOMMIT',
   ])
 })
 
@@ -338,11 +337,11 @@ test('a repair reports and fixes what others have changed, and a comparison only
   const plan: DesiredNamespace = {
     ...desired([route(2)], 11),
     sysctls: { 'net.ipv4.ip_forward': '1' },
-    iptables: [{ family: 4, chain: 'FORWARD', position: 'last', rule: '-i skg+ -j ACCEPT' }],
+    iptables: [{ family: 4, chain: 'FORWARD', match: '-i skg+', target: 'ACCEPT' }],
     broadcast: nftChain('sk_copy', []),
   }
   const programs = new ScriptedPrograms({
-    'addr show': listing([{ ifname: 'skg1' }], [hostRoute('242.0.0.9', 'skg1')]),
+    'addr show': listing([{ ifname: 'skg1', address: hostMac }], [hostRoute('242.0.0.9', 'skg1')]),
     'sh net.ipv4.ip_forward': 'net.ipv4.ip_forward = 0',
     unshare: nftChain('sk_any', []),
   })
@@ -359,7 +358,7 @@ test('a repair reports and fixes what others have changed, and a comparison only
     'foreign route 242.0.0.9/32 table main dev skg1',
     'missing nftables table inet skep',
     'missing nftables table ip skep',
-    'missing iptables rule FORWARD -i skg+ -j ACCEPT',
+    'missing iptables rule FORWARD -i skg+ -m comment --comment skep -j ACCEPT',
   ]
   const changes = /DROP|^conntrack|-restore|-force|^sysctl|^nft -f/
   assert.deepEqual(await namespace.differences({ ...plan, isIncomplete: true }), [])
@@ -376,7 +375,11 @@ test('a plan that gains IPv6 closes its forwarding first', async () => {
   const programs = new ScriptedPrograms({ 'sh net.ipv6': 'net.ipv6.conf.all.forwarding = 0' })
   const namespace = new Namespace(undefined, programs, silentLog)
   await namespace.apply(plan)
-  await namespace.apply({ ...plan, sysctls: { 'net.ipv6.conf.all.forwarding': '1' } })
+  await namespace.apply({
+    ...plan,
+    sysctls: { 'net.ipv6.conf.all.forwarding': '1' },
+    iptables: [{ family: 6, chain: 'FORWARD', match: '-i a', target: 'ACCEPT' }],
+  })
   assert.deepEqual(programs.take(/DROP|^sysctl/), [
     'ip6tables -w 10 -P FORWARD DROP',
     'sysctl -q -w net.ipv6.conf.all.forwarding=1',
@@ -386,7 +389,10 @@ test('a plan that gains IPv6 closes its forwarding first', async () => {
 test('a failure of iptables is reported, but does not block the other repairs', async () => {
   const plan = { ...desired([route(2)], 11), iptables: [] }
   const broken = failure("table `filter' is incompatible, use 'nft' tool")
-  const programs = new ScriptedPrograms({ 'addr show': listing([{ ifname: 'skg1' }]), 'iptables -w': broken })
+  const programs = new ScriptedPrograms({
+    'addr show': listing([{ ifname: 'skg1', address: hostMac }]),
+    'iptables -w': broken,
+  })
   const namespace = new Namespace(undefined, programs, silentLog)
   await assert.rejects(namespace.apply(plan), broken)
   await assert.rejects(namespace.apply(plan), broken)
@@ -415,14 +421,14 @@ test('a repair that finds nothing changes nothing, even if the plan has dropped 
 
 test("an incomplete plan removes nothing, and keeps an earlier skepd's rules", async () => {
   const programs = new ScriptedPrograms({
-    'addr show': listing([bridge('skhost'), bridge('skmesh')], [hostRoute('242.0.0.9', 'skhost')]),
+    'addr show': listing([bridge('skwg0'), bridge('skwg1')], [hostRoute('242.0.0.9', 'skwg0')]),
   })
   const namespace = new Namespace(undefined, programs, silentLog)
-  const links = ['skmesh', 'skg9'].flatMap((name) => overlay.links.map((link) => ({ ...link, name })))
+  const links = ['skwg1', 'skg9'].flatMap((name) => overlay.links.map((link) => ({ ...link, name })))
   const plan = { ...desired([], 11), links, isIncomplete: true }
   programs.outputs['list table'] = nftChain('sk_old', [])
   await namespace.apply(plan)
-  assert.deepEqual(programs.take(/ del |^nft -f/), ['ip -force -batch -\nlink del skmesh'])
+  assert.deepEqual(programs.take(/ del |^nft -f/), ['ip -force -batch -\nlink del skwg1'])
   assert.equal(namespace.applied.entries, undefined)
   programs.outputs['list table'] = failure('No such file or directory')
   await namespace.apply(plan)
@@ -453,8 +459,8 @@ test('a refused peer is logged once and is not drift, but any other missing peer
   await namespace.apply(plan)
   assert.deepEqual(await namespace.repair(plan), ['missing fdb entry 04 dev a dst 10.77.0.4'])
   assert.deepEqual(warnings, [
-    { error: 'program: no: the input' },
-    { error: `program: no: ${'x'.repeat(120)}` },
+    { what: 'cannot add the way to another node: program: no: the input' },
+    { what: `cannot add the way to another node: program: no: ${'x'.repeat(120)}` },
   ])
   await namespace.remove()
   assert.deepEqual(namespace.refused, [])
@@ -470,7 +476,7 @@ test('a refused peer is logged once and is not drift, but any other missing peer
 const vxlanLine = (name: string, id: number) => `12: ${name}@if3: <UP> \\ vxlan id ${id} local 10.77.0.1\n`
 
 test('a link whose VXLAN ID is taken is created again once the ID is free', async (t) => {
-  const { programs, namespace } = named(t)
+  const { root, programs, namespace } = named(t)
   const attempts = async (error: RegExp, plan = overlay) => {
     await assert.rejects(namespace.repair(plan), error)
     return programs.take(/^ip link (add|del)/).map((call) => call.split(' ', 4).join(' '))
@@ -480,12 +486,9 @@ test('a link whose VXLAN ID is taken is created again once the ID is free', asyn
   // Skep's own error wins, because it has advice.
   assert.deepEqual(await attempts(/VXLAN id 7 is in use/), ['ip link add vx0'])
   programs.outputs['sysctl -q'] = ''
-  Object.assign(programs.outputs, { [`${enter} ip`]: '', 'show type vxlan': vxlanLine('skmesh', 7) })
-  assert.deepEqual(await attempts(/File exists/), [
-    'ip link add vx0',
-    'ip link del skmesh',
-    'ip link add vx0',
-  ])
+  root.write('/run/netns/sk-old')
+  programs.outputs['sk-old ip -d'] = vxlanLine('vx0', 7)
+  assert.deepEqual(await attempts(/File exists/), ['ip link add vx0', 'ip link add vx0'])
   assert.deepEqual(await attempts(/File exists/, { ...overlay, links: [{ kind: 'bridge', name: 'gw0' }] }), [
     'ip link add gw0',
   ])
@@ -518,4 +521,30 @@ test("a VXLAN ID is freed only if it belongs to Skep's leftovers, and otherwise 
   root.remove('/run/netns')
   root.write('/run/netns')
   await assert.rejects(free(1), { code: 'ENOTDIR' })
+})
+
+for (const [part, refused] of [
+  ['IPv6', 'addr replace fd00::1'],
+  ['IPv6', '-6 -force'],
+  ['IPv6', 'net.ipv6.conf.all.forwarding=1'],
+  ['broadcast', 'table ip skep {'],
+] as const) {
+  test(`if the kernel refuses "${refused}", the rest of the plan takes effect, and each repair retries`, async (t) => {
+    const { programs, namespace } = named(t)
+    const plan = { ...overlay, sysctls: { 'net.ipv6.conf.all.forwarding': '1' } }
+    programs.outputs[refused] = failure('Invalid argument')
+    await namespace.apply(plan)
+    assert.deepEqual(namespace.refused, [`cannot set up ${part}: program: Invalid argument`])
+    assert.equal(programs.take(/addr replace 10.0.2.1|fdb replace|table inet skep/).length, 3)
+    if (part === 'IPv6') assert.doesNotMatch((await namespace.repair(plan)).join(), /fd00|ipv6/i)
+    programs.outputs[refused] = ''
+    await namespace.repair(plan)
+    assert.deepEqual(namespace.refused, [])
+  })
+}
+
+test('a refused IPv4 entry fails the plan', async (t) => {
+  const { programs, namespace } = named(t)
+  programs.outputs['addr replace 10.0.2.1'] = failure('Invalid argument')
+  await assert.rejects(namespace.apply(overlay), /Invalid argument/)
 })

@@ -266,9 +266,22 @@ test("hairpin connections get the first subnet's gateway as their source", () =>
 test("nodes that are unknown or in another IP family are no peers, and a network's own MTU wins", () => {
   const { forwarding, links } = planOverlay({
     ...input,
-    network: { ...input.network, mtu: 1200 },
+    network: { ...input.network, mtu: 1300 },
     endpoints: byId(endpoint(1, 14), endpoint(2, 12), endpoint(9, 19)),
     nodes: byId(node(1), { ...node(2), addr: 'fd77::2' }),
   })
-  assert.deepEqual([forwarding, links[1]?.mtu], [[], 1200])
+  assert.deepEqual([forwarding, links[1]?.mtu], [[], 1300])
+})
+
+test('over a link with an MTU of 1280, a network has IPv6 entries only if it has IPv6, and then IPv6’s MTU', () => {
+  const narrow = { ...input, underlay: { ...input.underlay, mtu: 1280 } }
+  const ipv4 = planOverlay({
+    ...narrow,
+    network: { ...input.network, subnets: input.network.subnets.slice(0, 1) },
+  })
+  assert.doesNotMatch(JSON.stringify([ipv4.neighbours, ipv4.routes, ipv4.addresses]), /"fd/)
+  assert.deepEqual(
+    [ipv4, planOverlay(narrow)].map(({ links }) => links[1]?.mtu),
+    [1230, 1280],
+  )
 })

@@ -12,6 +12,7 @@ import { test, type TestContext } from 'node:test'
 import type { HostPortClaim } from '../../../../src/worker/dataplane/plan/published.js'
 import { PortHolder } from '../../../../src/worker/dataplane/ports/holder.js'
 import { Ipv6Proxy } from '../../../../src/worker/dataplane/ports/ipv6-proxy.js'
+import type { Forwarding } from '../../../../src/worker/dataplane/ports/sockets.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
 import { shareBuiltinMocks } from './builtin-mocks.js'
 
@@ -44,11 +45,28 @@ function aHolder(t: TestContext, ...addresses: string[]) {
   const close = t.mock.method(Server.prototype, 'close', function (this: Server) {
     bound.delete(this)
   })
-  const holder = new PortHolder({ env, interfaces: () => ({ down: undefined, eth0: addresses.map(info) }) })
+  const proxied: string[] = []
+  const update = async (sockets: readonly Forwarding[]) => {
+    proxied.splice(0, Infinity, ...sockets.map(({ address, to }) => `${address} ${to.host}`))
+    return sockets.map(({ address }) => taken.get(address) ?? '')
+  }
+  const saved: { held?: Readonly<Record<string, readonly string[]>> | undefined } = {}
+  const holder = new PortHolder({
+    env,
+    file: {
+      read: async () => saved.held,
+      write: async (held) => void (saved.held = held),
+      remove: async () => (saved.held = undefined),
+    },
+    proxy: { update },
+    interfaces: () => ({ down: undefined, eth0: addresses.map(info) }),
+  })
   const hold = async (...claims: HostPortClaim[]) => Object.fromEntries(await holder.hold(claims))
   return {
     env,
     taken,
+    saved,
+    proxied,
     addresses,
     holder,
     hold,
@@ -57,33 +75,63 @@ function aHolder(t: TestContext, ...addresses: string[]) {
   }
 }
 
-const http: HostPortClaim = { protocol: 'tcp', port: 80, at: [] }
-
-for (const [wildcard, addresses] of [
-  ['0.0.0.0', ['10.0.0.1']],
-  ['::', ['10.0.0.1', '::1']],
-] as const) {
-  test(`one socket on ${wildcard} reserves a port on all addresses, until it is released`, async (t) => {
-    const { holder, hold, bound } = aHolder(t, ...addresses)
-    for (let round = 0; round < 2; round++) assert.deepEqual(await hold(http), { 'tcp/80': 'all' })
-    assert.deepEqual([bound(), holder.warnings, holder.problem(http)], [[`${wildcard} 80`], [], undefined])
-    await hold({ ...http, port: 81 })
-    assert.deepEqual([bound(), holder.problem(http)], [[`${wildcard} 81`], undefined])
-    holder.close()
-    assert.deepEqual(bound(), [])
-  })
+const http: HostPortClaim = {
+  protocol: 'tcp',
+  port: 80,
+  at: [],
+  isHostMode: false,
+  to: { host: '172.18.0.2', port: 80 },
 }
 
+test('one socket reserves a port on all IPv4 addresses, until it is released', async (t) => {
+  const { holder, hold, bound, proxied } = aHolder(t, '10.0.0.1')
+  const first = await hold(http)
+  assert.deepEqual(first, { 'tcp/80': ['0.0.0.0'] })
+  assert.equal((await hold(http))['tcp/80'], first['tcp/80'], 'rules are cached by identity')
+  assert.deepEqual(
+    [bound(), proxied, holder.warnings, holder.problem(http)],
+    [['0.0.0.0 80'], [], [], undefined],
+  )
+  await hold({ ...http, port: 81 })
+  assert.deepEqual([bound(), holder.problem(http)], [['0.0.0.0 81'], undefined])
+  holder.close()
+  assert.deepEqual(bound(), [])
+})
+
+test('the proxy holds the IPv6 addresses, follows the port’s container, and stays while claims may be missing', async (t) => {
+  const { taken, holder, hold, proxied } = aHolder(t, '10.0.0.1', '::1')
+  assert.deepEqual([await hold(http), [...proxied]], [{ 'tcp/80': ['0.0.0.0', '::'] }, [':: 172.18.0.2']])
+  await hold({ ...http, to: { host: '172.18.0.9', port: 80 } })
+  await holder.hold([], false)
+  assert.deepEqual(proxied, [':: 172.18.0.9'])
+  taken.set('::', 'another program has it')
+  assert.deepEqual(await hold(http), { 'tcp/80': ['0.0.0.0'] })
+  assert.deepEqual(holder.warnings, ['Port 80/tcp is not published at ::: another program has it.'])
+})
+
 test('a port that another program has on one address is reserved on the others, and retried', async (t) => {
-  const { taken, addresses, holder, hold, bound } = aHolder(t, '10.0.0.1', '10.0.0.2', '::1')
-  for (const address of ['::', '10.0.0.2']) taken.set(address, 'EADDRINUSE')
-  assert.deepEqual(await hold(http), { 'tcp/80': ['10.0.0.1', '::1'] })
+  const { taken, addresses, holder, hold, bound } = aHolder(t, '10.0.0.1', '10.0.0.2', '10.0.0.3')
+  for (const address of ['0.0.0.0', '10.0.0.2']) taken.set(address, 'EADDRINUSE')
+  assert.deepEqual(await hold(http), { 'tcp/80': ['10.0.0.1', '10.0.0.3'] })
   assert.deepEqual(holder.warnings, ['Port 80/tcp is not published at 10.0.0.2: another program has it.'])
   assert.equal(holder.problem(http), undefined)
   taken.clear()
   addresses.shift()
-  assert.deepEqual(await hold(http), { 'tcp/80': ['::1', '10.0.0.2'] })
-  assert.deepEqual([bound(), holder.warnings], [['::1 80', '10.0.0.2 80'], []])
+  assert.deepEqual(await hold(http), { 'tcp/80': ['10.0.0.3', '10.0.0.2'] })
+  assert.deepEqual([bound(), holder.warnings], [['10.0.0.3 80', '10.0.0.2 80'], []])
+})
+
+test('a program that binds a published port while skepd restarts does not get its clients', async (t) => {
+  const { taken, saved, holder, hold } = aHolder(t, '10.0.0.1')
+  saved.held = { 'tcp/80': ['0.0.0.0'] }
+  for (const address of ['0.0.0.0', '10.0.0.1']) taken.set(address, 'EADDRINUSE')
+  await holder.hold([], false)
+  for (let round = 0; round < 2; round++) assert.deepEqual(await hold(http), { 'tcp/80': ['0.0.0.0'] })
+  assert.match(holder.warnings.join(), /^Another program listens on the published port 80\/tcp/)
+  await hold()
+  assert.deepEqual([saved.held, await hold(http)], [undefined, {}])
+  taken.clear()
+  assert.deepEqual([await hold(http), holder.warnings], [saved.held, []])
 })
 
 test('a port that cannot be reserved anywhere is reported until it can', async (t) => {
@@ -95,35 +143,22 @@ test('a port that cannot be reserved anywhere is reported until it can', async (
     ['listen EACCES', ['Port 80/tcp is not published on this node: listen EACCES.']],
   )
   taken.clear()
-  assert.deepEqual([await hold(http), holder.warnings], [{ 'tcp/80': 'all' }, []])
+  assert.deepEqual([await hold(http), holder.warnings], [{ 'tcp/80': ['0.0.0.0'] }, []])
 })
 
 test("a claim binds only its own addresses, and a container's address need not be listed", async (t) => {
   const { addresses, hold, bound } = aHolder(t, '10.0.0.1', '192.168.0.1')
-  const container = { host: '242.0.0.2', port: 80 }
   const claims = [
     { ...http, at: ['10.0.0.0/8'] },
-    { ...http, at: ['::'], container },
+    { ...http, at: ['172.17.0.1'], isHostMode: true },
   ]
   await hold(...claims)
-  assert.deepEqual(bound(), ['10.0.0.1 80', ':: 80 only'])
+  assert.deepEqual(bound(), ['10.0.0.1 80', '172.17.0.1 80'])
   addresses.push('10.0.0.2')
   assert.deepEqual(await hold(...claims), {
     'tcp/80 10.0.0.0/8': ['10.0.0.1', '10.0.0.2'],
-    'tcp/80 ::': ['::'],
+    'tcp/80 172.17.0.1': ['172.17.0.1'],
   })
-})
-
-test('a port that moves to another container is awaited for a second, but only right after its release', async (t) => {
-  const { env, taken, holder, hold } = aHolder(t)
-  const claimOf = (host: string) => ({ ...http, at: ['10.0.0.1'], container: { host, port: 80 } })
-  await hold(claimOf('242.0.0.2'))
-  taken.set('10.0.0.1', 'EADDRINUSE')
-  const moved = hold(claimOf('242.0.0.3'))
-  await env.advanceAsync(990)
-  assert.deepEqual(holder.warnings, [])
-  await env.advanceAsync(10)
-  assert.deepEqual([await moved, await hold(claimOf('242.0.0.4'))], [{}, {}])
 })
 
 test('an SCTP port needs no socket, but a kernel that tracks its connections', async (t) => {
@@ -132,7 +167,7 @@ test('an SCTP port needs no socket, but a kernel that tracks its connections', a
   shareBuiltinMocks(t)
   const sctp = { ...http, protocol: 'sctp' } as const
   assert.deepEqual(await hold(sctp, { ...sctp, at: ['eth0'] }), {
-    'sctp/80': 'all',
+    'sctp/80': ['0.0.0.0', '::'],
     'sctp/80 eth0': ['10.0.0.1'],
   })
   exists.mock.mockImplementation(() => false)
@@ -146,7 +181,7 @@ test('a UDP port is reserved with a UDP socket', async (t) => {
   const { holder, hold } = aHolder(t)
   t.after(() => [other.close(), holder.close()])
   const { port } = other.address()
-  const held = await hold({ protocol: 'udp', port, at: ['127.0.0.1', '127.0.0.77'] })
+  const held = await hold({ ...http, protocol: 'udp', port, at: ['127.0.0.1', '127.0.0.77'] })
   assert.deepEqual(Object.values(held), [['127.0.0.77']])
 })
 
@@ -159,7 +194,7 @@ function aProxy(t: TestContext) {
     socket.on('error', () => undefined)
     socket.on('data', (data) => (request += data.toString()))
     socket.on('end', () => {
-      // `isIntact` connects without a request.
+      // `hasDied` connects without a request.
       if (request !== '') requests.push(request)
       socket.end(request === '' ? '' : (responses.shift() ?? ''))
     })
@@ -187,70 +222,42 @@ function aProxy(t: TestContext) {
   return { folder, control, timeout, requests, responses, starts: () => spawn.mock.callCount(), open }
 }
 
-const gatewayEndpoint = {
-  device: '',
-  sandbox: '',
-  mac: '',
-  addresses: ['242.0.0.2', 'fd73::2'],
-  taskId: '',
-  isolated: false,
-  hostPorts: [],
-}
-const candidates = [
-  {
-    gatewayEndpoint,
-    ports: [
-      { protocol: 'tcp', port: 80 },
-      { protocol: 'udp', port: 53 },
-    ],
-  },
-] as const
+const sockets = (['tcp', 'udp'] as const).map((protocol) => ({
+  protocol,
+  address: '::',
+  port: 80,
+  to: http.to,
+}))
 
-test('the IPv6 proxy starts with its first port, and ends with its last', async (t) => {
+test('the IPv6 proxy starts with its first port, gets only changes, and ends with its last port', async (t) => {
   const { requests, responses, starts, open } = aProxy(t)
   const proxy = open()
-  assert.deepEqual([await proxy.isIntact(), await proxy.update([]), starts()], [true, [], 0])
-  responses.push('1080 1053', '1080 2053')
-  const first = await proxy.update(candidates)
-  assert.deepEqual(first, [
-    { protocol: 'tcp', port: 80, address: 'fd73::2', proxyPort: 1080 },
-    { protocol: 'udp', port: 53, address: 'fd73::2', proxyPort: 1053 },
-  ])
-  const second = await proxy.update(candidates)
-  assert.deepEqual([second[0] === first[0], second[1]?.proxyPort, await proxy.isIntact()], [true, 2053, true])
+  assert.deepEqual([await proxy.hasDied(), await proxy.update([]), starts()], [false, [], 0])
+  responses.push('\ntaken\n', '\n\n')
+  assert.deepEqual(await proxy.update(sockets), ['', 'taken'])
+  for (let round = 0; round < 2; round++) assert.deepEqual(await proxy.update(sockets), ['', ''])
   for (let round = 0; round < 2; round++) assert.deepEqual(await proxy.update([]), [])
-  const request = 'tcp/242.0.0.2/80 udp/242.0.0.2/53\n'
-  assert.deepEqual([requests.splice(0), starts(), proxy.problem], [[request, request, '\n'], 1, undefined])
+  const request = 'tcp/::/80/172.18.0.2/80\nudp/::/80/172.18.0.2/80\nend\n'
+  assert.deepEqual([requests.splice(0), starts()], [[request, request, 'end\n'], 1])
   await open().update([])
-  assert.deepEqual(requests, ['\n'], "a new skepd ends the last one's proxy")
+  assert.deepEqual(requests, ['end\n'], "a new skepd ends the last one's proxy")
 })
 
-test('an IPv6 proxy that fails keeps its last ports, and one that has died is started again', async (t) => {
+test('a failure of the IPv6 proxy is reported for each socket, and a proxy that has died is started again', async (t) => {
   const { folder, control, timeout, responses, starts, open } = aProxy(t)
   const proxy = open()
-  responses.push('1 2')
-  const before = await proxy.update(candidates)
-  for (const response of ['1', '1 x2', '1 2x', '']) {
-    responses.push(response)
-    assert.deepEqual([await proxy.update(candidates), await proxy.isIntact()], [before, false])
-    assert.equal(proxy.problem, `cannot set up the IPv6 proxy: ${response || 'it closed the connection'}`)
-  }
+  const failed = (reason: string) => sockets.map(() => `cannot set up the IPv6 proxy: ${reason}`)
+  assert.deepEqual(await proxy.update(sockets), failed('it closed the connection'))
   control.once('connection', () => timeout.mock.calls.at(-1)?.arguments[1]?.())
-  await proxy.update(candidates)
-  assert.deepEqual([proxy.problem, starts()], ['cannot set up the IPv6 proxy: it does not respond', 1])
+  assert.deepEqual(await proxy.update(sockets), failed('it does not respond'))
+  responses.splice(0, Infinity, '\n\n', '\n\n', '\n\n')
+  assert.deepEqual([await proxy.update(sockets), await proxy.hasDied(), starts()], [['', ''], false, 1])
   await once(control.close(), 'close')
   writeFileSync(join(folder, 'ipv6-proxy.sock'), '')
-  responses.push('3 4')
-  assert.deepEqual(
-    [(await proxy.update(candidates)).map(({ proxyPort }) => proxyPort), starts()],
-    [[3, 4], 2],
-  )
-  assert.deepEqual([proxy.problem, await proxy.isIntact()], [undefined, true])
-  await once(control.close(), 'close')
-  assert.equal(await proxy.isIntact(), false)
+  assert.deepEqual([await proxy.hasDied(), await proxy.update(sockets), starts()], [true, ['', ''], 2])
 })
 
-test("the proxy's program keeps each target's port, refuses invalid requests, and ends after an empty one", async (t) => {
+test("the proxy's program keeps the sockets that stay, refuses invalid requests, and ends after an empty one", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'skep-proxy-'))
   const path = join(folder, 'control')
   const [cwd, { title }] = [process.cwd(), process]
@@ -262,7 +269,8 @@ test("the proxy's program keeps each target's port, refuses invalid requests, an
   })
   const timer = t.mock.method(globalThis, 'setTimeout', () => undefined)
   const exit = t.mock.method(process, 'exit', () => undefined)
-  // The program runs in this process, which must keep its user, and which lacks the gateway's address.
+  // The program runs in this process, which must keep its user.
+  t.mock.method(process as Required<typeof process>, 'getuid', () => 1000)
   const changes = (['umask', 'setgroups', 'setgid', 'setuid'] as const).map((name) =>
     t.mock.method(process as Required<typeof process>, name, () => 0),
   )
@@ -278,18 +286,19 @@ test("the proxy's program keeps each target's port, refuses invalid requests, an
   const { bound, restoreClose } = aHolder(t)
 
   const ask = (request: string) => text(connect(path).end(request))
-  assert.equal(await ask('tcp/242.0.0.2/1 tcp/242.0.0.3/65535\n'), '1001 1002')
-  assert.equal(await ask('tcp/242.0.0.4/80 tcp/242.0.0.2/1\n'), '1003 1001')
-  assert.equal(await ask('tcp/242.0.0.5/80'), '')
-  assert.equal(await ask(`${' '.repeat(5_000_000)}\n`).catch(() => ''), '')
-  assert.deepEqual(bound(), Array(2).fill('fd73:6b65:7000:2::1 0'))
-  for (const target of ['tcp/name/80', 'tcp/242.0.0.2/x', 'tcp/242.0.0.2/0', 'tcp/242.0.0.2/65536'])
-    assert.match(await ask(`${target}\n`), /invalid target/)
+  const line = (port: number) => `tcp/::/${port}/172.18.0.2/80\n`
+  assert.equal(await ask(`${line(1)}${line(65_535)}end\n`), '\n\n')
+  assert.equal(await ask(`${line(2)}${line(1)}end\n`), '\n\n')
+  assert.equal(await ask(line(3)), '')
+  assert.equal(await ask(`${' '.repeat(17_000_000)}\nend\n`).catch(() => ''), '')
+  assert.deepEqual(bound(), [':: 1 only', ':: 2 only'])
+  for (const target of ['::/1/name/80', '10.0.0.1/1/10.0.0.2/80', '::/x/10.0.0.2/80', '::/1/10.0.0.2/65536'])
+    assert.match(await ask(`tcp/${target}\nend\n`), /^invalid socket.*\n$/)
   const checkFolder = () => timer.mock.calls.at(-1)?.arguments[0]?.()
   checkFolder()
   assert.deepEqual([timer.mock.callCount(), exit.mock.callCount()], [2, 0])
   restoreClose()
-  assert.deepEqual([await ask('\n'), fs.existsSync(path)], ['', false])
+  assert.deepEqual([await ask('end\n'), fs.existsSync(path)], ['', false])
   rmSync(folder, { recursive: true })
   checkFolder()
   assert.deepEqual([timer.mock.callCount(), exit.mock.callCount()], [2, 1])

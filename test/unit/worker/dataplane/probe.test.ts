@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { beforeEach, mock, test } from 'node:test'
-import { firewallWarning, foreignFirewalls, probeHost } from '../../../../src/worker/dataplane/apply/probe.js'
+import { probeHost } from '../../../../src/worker/dataplane/apply/probe.js'
 import { ProgramError, type Programs } from '../../../../src/worker/dataplane/apply/programs.js'
 import { sampleRules } from '../../../../src/worker/dataplane/plan/sample-rules.js'
 import { fakeRoot } from './fake-root.js'
@@ -81,33 +81,6 @@ test('only failed checks are repeated before the next boot', async () => {
   assert.deepEqual(tried, ['vxlan'])
   assert.ok('facts' in (await probeHost(programs(''), file)))
   assert.deepEqual(tried, ['vxlan'])
-})
-
-test('a firewall that drops forwarded packets is reported, unless it is iptables or accepts Skep’s packets', async () => {
-  const chain = (table: string, name: string, fields = {}) => ({
-    chain: { family: 'inet', table, name, hook: 'forward', policy: 'drop', ...fields },
-  })
-  const chains = [
-    { metainfo: {} },
-    chain('filter', 'FORWARD'),
-    chain('filter', 'fwd'),
-    chain('wall', 'FORWARD'),
-    chain('wall', 'in', { hook: 'input' }),
-    chain('wall', 'pass', { policy: 'accept' }),
-    chain('open', 'fwd'),
-  ]
-  const programs: Programs = {
-    run: (_, args) =>
-      Promise.resolve(
-        args.includes('chains')
-          ? JSON.stringify({ nftables: chains })
-          : args.join().includes('open')
-            ? 'iifname "skmesh" accept'
-            : '',
-      ),
-  }
-  assert.deepEqual(await foreignFirewalls(programs), ['inet filter fwd', 'inet wall FORWARD'])
-  assert.match(firewallWarning('inet filter fwd'), /^nftables chain inet filter fwd drops forwarded packets/)
 })
 
 test('a skepd that is not root has no data path', async () => {

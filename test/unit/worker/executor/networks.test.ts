@@ -3,13 +3,14 @@ import { setMaxListeners } from 'node:events'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import { gatewayNetworkId } from '../../../../src/worker/dataplane/local-endpoint.js'
 import { DockerEngine, SimulatedEngine, SimWorld } from '../../../../src/worker/engine/index.js'
+import type { NetworkSummary } from '../../../../src/worker/engine/responses.js'
 import type { NetworkCreateBody } from '../../../../src/worker/engine/types.js'
 import { silentLog } from '../../../../src/env/log.js'
 import { systemEnv } from '../../../../src/env/system.js'
 import { SwarmError } from '../../../../src/model/errors.js'
 import { taskIdLabel } from '../../../../src/worker/executor/container-config.js'
 import { EngineApi } from '../../../../src/worker/executor/dockerd/api.js'
-import { GatewayNetwork } from '../../../../src/worker/executor/dockerd/gateway-network.js'
+import { GatewayNetwork, namespaceGateway } from '../../../../src/worker/executor/dockerd/gateway-network.js'
 import { EngineNetworks } from '../../../../src/worker/executor/dockerd/networks.js'
 import { TaskError } from '../../../../src/worker/executor/index.js'
 import { nodeLocalNetwork } from '../../../../src/worker/executor/task-networks.js'
@@ -26,11 +27,26 @@ setMaxListeners(0, never)
 class ApiWithPlugin extends EngineApi {
   readonly made: NetworkCreateBody[] = []
 
-  override createNetwork(body: NetworkCreateBody): Promise<void> {
-    this.made.push(body)
-    return Promise.resolve()
+  /** The gateway network, which is not in `made`. */
+  gateway: NetworkSummary | undefined
+
+  override async createNetwork(body: NetworkCreateBody): Promise<void> {
+    const Config = body.IPAM.Config.length === 0 ? [{ Subnet: '172.30.0.0/16' }] : body.IPAM.Config
+    if (body.Name === 'docker_gwbridge') this.gateway = { ...body, Id: 'gateway', IPAM: { Config } }
+    else this.made.push(body)
+  }
+
+  override async removeNetwork(id: string): Promise<void> {
+    if (id === 'gateway') this.gateway = undefined
+    else await super.removeNetwork(id)
+  }
+
+  override async listNetworks(label?: string): Promise<readonly NetworkSummary[]> {
+    return [this.gateway ?? [], await super.listNetworks(label)].flat()
   }
 }
+
+const isLocal = () => Promise.resolve(true)
 
 describe('networks of the swarm on an engine', () => {
   const env = systemEnv(silentLog)
@@ -165,11 +181,14 @@ describe('networks of the swarm on an engine', () => {
     const withPlugin = new ApiWithPlugin(engine)
     const lists = t.mock.method(withPlugin, 'listNetworks', () =>
       Promise.resolve(
-        withPlugin.made.map(({ Name, Driver, Labels }) => ({ Id: Name, Name, Driver, Labels })),
+        [
+          withPlugin.gateway ?? [],
+          withPlugin.made.map(({ Name, Driver, Labels }) => ({ Id: Name, Name, Driver, Labels })),
+        ].flat(),
       ),
     )
     const dataPath = new MemoryDataPath()
-    const gateway = new GatewayNetwork(env, withPlugin, () => Promise.resolve(true))
+    const gateway = new GatewayNetwork(env, withPlugin, dataPath, isLocal)
     const joined = new EngineNetworks(env, withPlugin, { dataPath, gateway })
     const listsForTask = async () => {
       lists.mock.resetCalls()
@@ -187,9 +206,13 @@ describe('networks of the swarm on an engine', () => {
   it('keep a gateway network that was in use at a restart, unless the data path has lost its files', async (t) => {
     for (const hasFiles of [true, false]) {
       const withPlugin = new ApiWithPlugin(engine)
-      t.mock.method(withPlugin, 'listNetworks', () =>
-        Promise.resolve([{ Id: 'old', Name: 'docker_gwbridge', Driver: 'skep' }]),
-      )
+      const old = {
+        Id: 'gateway',
+        Name: 'docker_gwbridge',
+        Driver: 'skep',
+        IPAM: { Config: [{ Subnet: '10.9.0.0/24' }] },
+      }
+      withPlugin.gateway = old
       const removals = t.mock.method(withPlugin, 'removeNetwork', () => Promise.resolve())
       removals.mock.mockImplementationOnce(() => Promise.reject(new Error('it has active endpoints')))
       const dataPath = new MemoryDataPath()
@@ -202,13 +225,16 @@ describe('networks of the swarm on an engine', () => {
         addresses: [],
       }
       if (hasFiles) await dataPath.attach(endpoint)
-      const gateway = new GatewayNetwork(env, withPlugin, () => Promise.resolve(true))
+      const gateway = new GatewayNetwork(env, withPlugin, dataPath, isLocal)
       const restarted = new EngineNetworks(env, withPlugin, { dataPath, gateway })
       // The last container ends, and its successor is about to start.
       await dataPath.detach(endpoint.id)
       assert.equal(await restarted.problem(never), undefined)
       assert.equal(await restarted.problem(never), undefined)
-      assert.equal(withPlugin.made.length, hasFiles ? 0 : 1)
+      assert.deepEqual(
+        [withPlugin.gateway === old, dataPath.gateway?.subnets[0].subnet],
+        [hasFiles, '10.9.0.0/24'],
+      )
     }
   })
 
@@ -216,9 +242,62 @@ describe('networks of the swarm on an engine', () => {
     const withPlugin = new ApiWithPlugin(engine)
     const conflict = new SwarmError('AlreadyExists', 'network with name docker_gwbridge already exists')
     t.mock.method(withPlugin, 'createNetwork').mock.mockImplementationOnce(() => Promise.reject(conflict))
-    const gateway = new GatewayNetwork(env, withPlugin, () => Promise.resolve(true))
+    const gateway = new GatewayNetwork(env, withPlugin, new MemoryDataPath(), isLocal)
     assert.match((await gateway.ensure([], false)) ?? '', /already exists/)
     assert.equal(await gateway.ensure([], false), undefined)
+  })
+
+  it('get a gateway network in the engine’s pools, which ends with the swarm', async () => {
+    const [withPlugin, dataPath] = [new ApiWithPlugin(engine), new MemoryDataPath()]
+    const gateway = new GatewayNetwork(env, withPlugin, dataPath, isLocal)
+    const joined = new EngineNetworks(env, withPlugin, { dataPath, gateway })
+    assert.equal(await joined.problem(never), undefined)
+    const [range] = withPlugin.gateway?.IPAM?.Config ?? []
+    assert.deepEqual([range?.Subnet, range?.AuxiliaryAddresses], ['172.30.0.0/16', { skep: '172.30.0.2' }])
+    await joined.clear()
+    assert.deepEqual([withPlugin.gateway, dataPath.gateway], [undefined, undefined])
+  })
+
+  it('keep the settings of the user’s gateway network through a prune, and give it back', async () => {
+    const [withPlugin, dataPath] = [new ApiWithPlugin(engine), new MemoryDataPath()]
+    const Options = { 'com.docker.network.driver.mtu': '1400' }
+    const Config = [{ Subnet: '10.9.0.0/24' }, { Subnet: 'fd09::/64', Gateway: 'fd09::9/64' }]
+    withPlugin.gateway = {
+      Id: 'gateway',
+      Name: 'docker_gwbridge',
+      Driver: 'bridge',
+      Options,
+      IPAM: { Config },
+    }
+    const gateway = new GatewayNetwork(env, withPlugin, dataPath, isLocal)
+    const joined = new EngineNetworks(env, withPlugin, { dataPath, gateway })
+    const shown = () => {
+      const { Driver, EnableIPv6, IPAM, Options } = withPlugin.gateway ?? {}
+      const addresses = IPAM?.Config?.flatMap(({ Gateway, AuxiliaryAddresses }) => [
+        Gateway,
+        ...Object.values(AuxiliaryAddresses ?? {}),
+      ])
+      return [Driver, EnableIPv6, Options?.['com.docker.network.driver.mtu'], addresses?.join(' ')]
+    }
+    for (let round = 0; round < 2; round++) {
+      assert.equal(await joined.problem(never), undefined)
+      assert.deepEqual(shown(), ['skep', true, '1400', '10.9.0.1 10.9.0.2 fd09::9 fd09::1'])
+      if (round === 0) await withPlugin.removeNetwork('gateway')
+    }
+    await joined.clear()
+    assert.deepEqual(shown(), ['bridge', true, '1400', '10.9.0.1 fd09::9'])
+  })
+
+  it('get on Podman the first subnet of Docker’s pools that neither the host nor the engine uses', () => {
+    const other = { Id: 'a', Name: 'a', IPAM: { Config: [{ Subnet: '172.19.3.0/24' }] } }
+    const subnetOf = (networks: readonly NetworkSummary[], ...ofHost: string[]) =>
+      namespaceGateway(
+        networks,
+        ofHost.map((subnet) => ({ subnet, what: '' })),
+      ).Config[0]?.Subnet
+    assert.equal(subnetOf([other], '172.18.0.7/24'), '172.20.0.0/16')
+    assert.equal(subnetOf([{ ...other, Name: 'docker_gwbridge' }]), '172.19.3.0/24')
+    assert.throws(() => subnetOf([], '172.16.0.1/12', '192.168.0.1/16'), /podman network create --subnet/)
   })
 
   it('get another name if the engine already has a network of that name', async () => {
@@ -284,8 +363,8 @@ describe('networks of the swarm on an engine', () => {
   })
 
   it('connect only local containers if the engine cannot use the data path, and report why', async () => {
-    const problemOf = async (isLocal: boolean) => {
-      const gateway = new GatewayNetwork(env, api, () => Promise.resolve(isLocal))
+    const problemOf = async (isHere: boolean) => {
+      const gateway = new GatewayNetwork(env, api, new MemoryDataPath(), () => Promise.resolve(isHere))
       const joined = new EngineNetworks(env, api, { dataPath: new MemoryDataPath(), gateway })
       const { NetworkMode, Dns } = await joined.plan(taskIn(['web', 60, 2]), never)
       assert.deepEqual([NetworkMode, Dns], ['web', undefined])
@@ -308,13 +387,13 @@ describe('networks of the swarm on an engine', () => {
       never,
     )
     const withPlugin = new ApiWithPlugin(engine)
-    const gateway = new GatewayNetwork(env, withPlugin, () => Promise.resolve(true))
+    const gateway = new GatewayNetwork(env, withPlugin, new MemoryDataPath(), isLocal)
     const upgraded = new EngineNetworks(env, withPlugin, { dataPath: new MemoryDataPath(), gateway })
     const next = taskIn(['web', 60, 3])
     const plan = await upgraded.plan(next, never)
     assert.equal(plan.NetworkMode, 'web.netweb')
     assert.deepEqual(
-      withPlugin.made.slice(1).map(({ Name, Driver, IPAM }) => ({ Name, Driver, IPAM })),
+      withPlugin.made.map(({ Name, Driver, IPAM }) => ({ Name, Driver, IPAM })),
       [{ Name: 'web.netweb', Driver: 'skep', IPAM: { Driver: 'null', Config: [] } }],
     )
     assert.deepEqual(plan.NetworkingConfig?.EndpointsConfig?.['web.netweb'], {

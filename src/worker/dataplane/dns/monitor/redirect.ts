@@ -1,4 +1,4 @@
-import { gatewayAddress, resolverAddress } from '../../addresses.js'
+import { resolverAddress } from '../../addresses.js'
 import type { NetlinkRequest } from '../../netlink/messages.js'
 import type { DnsTransport } from '../protocol.js'
 import { commands, statements } from './nftables.js'
@@ -25,35 +25,22 @@ export const removeRedirect = [commands.addTable(table), commands.deleteTable(ta
  * nginx and HAProxy reuse one UDP socket forever. If Skep's server moves to a new port, conntrack would keep sending
  * their queries to the old one, so each UDP port gets its own conntrack zone. The zone applies only to queries, so late
  * responses from the old port still arrive.
- *
- * @param hasEngineResolver if false, queries to the gateway are redirected too, because it may be the container's DNS
- * server.
  */
-export function redirectRules(
-  ports: Readonly<Record<DnsTransport, number>>,
-  hasEngineResolver: boolean,
-): readonly NetlinkRequest[] {
+export function redirectRules(ports: Readonly<Record<DnsTransport, number>>): readonly NetlinkRequest[] {
   const { ipSaddrIsNot, ipDaddr, dport, ctOriginalZoneSet, dnatTo } = statements
-  const rules = (hasEngineResolver ? [resolverAddress] : [resolverAddress, gatewayAddress]).flatMap(
-    (address) => {
-      const query = (transport: DnsTransport) => [
-        ...ipSaddrIsNot(forwarderAddress),
-        ...ipDaddr(address),
-        ...dport(transport, dnsPort),
-      ]
-      return [
-        commands.addRule(table, 'sk_zone', query('udp'), ctOriginalZoneSet(ports.udp)),
-        commands.addRule(table, 'sk_redirect', query('udp'), dnatTo(resolverAddress, ports.udp)),
-        commands.addRule(table, 'sk_redirect', query('tcp'), dnatTo(resolverAddress, ports.tcp)),
-      ]
-    },
-  )
+  const query = (transport: DnsTransport) => [
+    ...ipSaddrIsNot(forwarderAddress),
+    ...ipDaddr(resolverAddress),
+    ...dport(transport, dnsPort),
+  ]
   return [
     commands.addTable(table),
     commands.flushTable(table),
     commands.addChain(table, 'sk_zone', 'filter', -300),
     commands.addChain(table, 'sk_redirect', 'nat', -110),
-    ...rules,
+    commands.addRule(table, 'sk_zone', query('udp'), ctOriginalZoneSet(ports.udp)),
+    commands.addRule(table, 'sk_redirect', query('udp'), dnatTo(resolverAddress, ports.udp)),
+    commands.addRule(table, 'sk_redirect', query('tcp'), dnatTo(resolverAddress, ports.tcp)),
   ]
 }
 

@@ -107,17 +107,17 @@ export class ServedSandbox {
     if (desired === undefined) return
     if (present !== undefined && (await isLoopbackUp(this.path))) {
       this.#appearByMs = undefined
-      await this.#open(desired)
+      await this.#open()
       this.#served = present
     } else if (this.#appearByMs !== undefined && !this.#isExpected && existsSync(this.path)) {
       throw new Error(`${this.path} is no network namespace: run the engine in the mount namespace of skepd`)
     }
   }
 
-  async #open({ hasEngineResolver }: DnsSandbox): Promise<void> {
+  async #open(): Promise<void> {
     try {
       const [udp, tcp] = [await this.#listen(bindUdp), await this.#listen(listenTcp)]
-      this.#commit(redirectRules({ udp, tcp }, hasEngineResolver))
+      this.#commit(redirectRules({ udp, tcp }))
     } catch (error) {
       await this.#close()
       throw error

@@ -101,8 +101,7 @@ test('unusable addresses and keys are not sent to other nodes', async () => {
   await fixture.open('n1', { addr: '127.0.0.1' })
   assert.deepEqual(others(), [])
   assert.equal(sent('n1')?.addr, '127.0.0.1')
-  const otherAddrs = ['FD00::1', 'fd00:0::1', '::1', '241.0.0.1']
-  await fixture.open('n1', { addr: '', otherAddrs, publicKeys: [`${'B'.repeat(43)}=`, keys('a')[0] ?? ''] })
-  assert.deepEqual(sent('n3'), { id: 'n1', index: 1, addr: '10.1.2.3', otherAddrs: ['fd00::1'] })
+  await fixture.open('n1', { addr: '', ipv6: true, publicKeys: [`${'B'.repeat(43)}=`, keys('a')[0] ?? ''] })
+  assert.deepEqual(sent('n3'), { id: 'n1', index: 1, addr: '10.1.2.3', ipv6: true })
   assert.equal(fixture.node('n1')?.dataPath?.publicKeys, undefined)
 })

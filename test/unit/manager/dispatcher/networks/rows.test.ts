@@ -54,7 +54,7 @@ test("a node's row includes its keys and additional addresses", () => {
   const known = { id: 'n1', index: 1, addr: '192.0.2.1' }
   assert.deepEqual(nodeRow(carrier('n1', 1)), known)
   const more = {
-    otherAddrs: ['198.51.100.1'],
+    ipv6: true as const,
     publicKeys: [`${'k'.padEnd(43, 'A')}=`],
     simulated: true as const,
   }

@@ -332,14 +332,6 @@ test("the redirect is one transaction that sends the container's own queries to 
   )
   await remove()
   assert.equal(headers(), '10/1 a00/1 a02/1 11/1')
-  await put({ hasEngineResolver: false })
-  assert.deepEqual(
-    commit()
-      .slice(8, -1)
-      .map(({ payload }) => expressionsOf(payload)[3]),
-    Array(3).fill('cmp 1=1 2=0 3=f2000001'),
-    'without a resolver of the engine, queries to the gateway are redirected too',
-  )
 })
 
 /** Lets a program run in this process: its IPC channel, its event handlers, its timers and its exit are recorded. */

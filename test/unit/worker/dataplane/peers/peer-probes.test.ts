@@ -5,7 +5,7 @@ import { test, type TestContext } from 'node:test'
 import { silentLog } from '../../../../../src/env/log.js'
 import { PeerProbes, type Probe } from '../../../../../src/worker/dataplane/peers/peer-probes.js'
 import type { NetworkTables } from '../../../../../src/model/data-path.js'
-import { loadLibc, SystemCallError } from '../../../../../src/worker/dataplane/netlink/libc.js'
+import { loadLibc, SystemCallError, type Libc } from '../../../../../src/worker/dataplane/netlink/libc.js'
 import { probeWith } from '../../../../../src/worker/dataplane/peers/probe.js'
 import { endpoint, networkTable, networkTables } from '../../../../lib/network-tables.js'
 import { SimulatedEnv } from '../../../../lib/simulated-env.js'
@@ -131,7 +131,7 @@ test('every probe is closed, and no peer is skipped when they take turns', () =>
 })
 
 test("a probe through libc connects to the peer's port 9, and a reset counts as a response", async () => {
-  const libc = await loadLibc()
+  const libc: Libc = { ...(await loadLibc()), inNamespace: (_, work) => work() }
   const { EINPROGRESS, EALREADY, ECONNREFUSED, EHOSTUNREACH } = constants.errno
   for (const [outcome, expected] of [
     [0, 'responded'],
@@ -161,7 +161,7 @@ test("a probe through libc connects to the peer's port 9, and a reset counts as 
 })
 
 test('a probe that gets no socket fails, but other errors are thrown', async () => {
-  const libc = await loadLibc()
+  const libc: Libc = { ...(await loadLibc()), inNamespace: (_, work) => work() }
   const failingWith = (error: Error) => probeWith({ ...libc, bind: () => () => assert.fail(error) })(2)
   const probe = failingWith(new SystemCallError('socket', constants.errno.EMFILE))
   assert.equal(probe.state(), 'failed')

@@ -1,0 +1,59 @@
+import { existsSync } from 'node:fs'
+import { firstError, ProgramError, type Programs } from './programs.js'
+
+/** firewalld creates this folder when it starts. Testing it spares other hosts a program. */
+const runtimeFolder = '/run/firewalld'
+/** The exit code of `firewall-cmd` if firewalld is stopped (252), or D-Bus is (36). */
+const notRunning = [252, 36]
+/** The zone that dockerd creates for its bridges, and the one that Podman uses. Both accept all traffic. */
+const zones = ['docker', 'trusted']
+
+/**
+ * Keeps Skep's interfaces in the zone of the engine's bridges. Like dockerd, it changes only firewalld's runtime
+ * configuration, and leaves an interface in the zone that the user chose for it. Calls must not overlap.
+ */
+export class Firewalld {
+  readonly #programs: Programs
+  #devices: readonly string[] = []
+  #problem: string | undefined
+
+  constructor(programs: Programs) {
+    this.#programs = programs
+  }
+
+  /** The error of the last `update`, if it failed. */
+  get problem(): string | undefined {
+    return this.#problem
+  }
+
+  /** Adds these interfaces if firewalld lacks them, as after its restart. Removes those of earlier calls. */
+  async update(devices: readonly string[]): Promise<void> {
+    const gone = this.#devices.filter((device) => !devices.includes(device))
+    this.#devices = devices
+    try {
+      if (devices.length + gone.length > 0 && existsSync(runtimeFolder)) await this.#change(devices, gone)
+      this.#problem = undefined
+    } catch (error) {
+      if (!(error instanceof ProgramError)) throw error
+      const isOff = error.isMissing || notRunning.includes(error.exitCode ?? 0)
+      this.#problem = isOff
+        ? undefined
+        : `cannot add ${devices.join(', ')} to firewalld: ${firstError(error)}`
+    }
+  }
+
+  async #change(devices: readonly string[], gone: readonly string[]): Promise<void> {
+    const run = (...args: readonly string[]) => this.#programs.run('firewall-cmd', args)
+    const bound =
+      (await run('--get-active-zones'))
+        .match(/(?<=interfaces:).*/g)
+        ?.join('')
+        .split(' ') ?? []
+    const missing = devices.filter((device) => !bound.includes(device))
+    for (const device of gone) if (bound.includes(device)) await run(`--remove-interface=${device}`)
+    if (missing.length === 0) return
+    const known = (await run('--get-zones')).split(/\s+/)
+    const zone = zones.find((name) => known.includes(name))
+    await run(`--zone=${zone}`, ...missing.map((device) => `--add-interface=${device}`))
+  }
+}

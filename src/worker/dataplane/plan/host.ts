@@ -1,0 +1,144 @@
+import { halvesOf, hostPrefix, isIpv6 } from '../addresses.js'
+import { withPrefixOf, type Gateway, type GatewaySubnet } from '../gateway.js'
+import { emptyNamespace, type DesiredIptablesRule, type DesiredNamespace } from './desired.js'
+import { familyOf } from './families.js'
+import { hostFirewall, tunnelFirewall } from './firewall.js'
+import { loopbackRules } from './loopback.js'
+import { routeTo } from './mesh-nodes.js'
+import { routersFor, type MeshInput } from './mesh.js'
+import { nftChain } from './nft.js'
+import { publishedRules, publishedTimeouts, publishedUdp } from './published-rules.js'
+import type { HeldPorts, PublishedPort } from './published.js'
+import { remember } from './remember.js'
+import { uplinkMac } from './uplink.js'
+import { vxlanSenderRules } from './vxlan-senders.js'
+
+export interface HostInput extends Pick<MeshInput, 'tables' | 'underlay'> {
+  /** Undefined until the engine has a gateway network. */
+  readonly gateway: Gateway | undefined
+  readonly ports: readonly PublishedPort[]
+  readonly held: HeldPorts
+}
+
+/**
+ * Returns the desired state of the host's namespace. The host's firewall and servers see the same interface, addresses
+ * and ports as in Docker's swarm mode.
+ */
+export function planHost({ tables, underlay, gateway, ports, held }: HostInput): DesiredNamespace {
+  const betweenNodes = [tunnelFirewall, ...(tables === undefined ? [] : vxlanSenderRules(tables, underlay))]
+  if (gateway === undefined)
+    return { ...emptyNamespace, nftables: betweenNodes.join(''), iptables: [tunnelInput] }
+  const { device, subnets } = gateway
+  const translated = ports.map((port) => (port.isHostMode ? port : towardsRouter(port, gateway)))
+  const containers = [
+    ...new Set(ports.filter(({ isHostMode }) => isHostMode).flatMap(({ targets }) => targets)),
+  ]
+  return {
+    ...emptyNamespace,
+    sysctls: {
+      'net.ipv4.ip_forward': '1',
+      // `ip_forward` stays 1 if someone switches forwarding off for one device, or for all new ones.
+      [`net.ipv4.conf.${device}.forwarding`]: '1',
+      // Otherwise a container could reach the host's services on 127.0.0.1.
+      [`net.ipv4.conf.${device}.route_localnet`]: '0',
+      ...(subnets.length > 1 && { 'net.ipv6.conf.all.forwarding': '1' }),
+    },
+    // Servers such as PostgreSQL (`samenet`) derive their allow lists from the prefix length.
+    addresses: subnets.map(({ subnet, gateway }) => ({ device, address: withPrefixOf(subnet, gateway) })),
+    // A target has a route of its own, because `apply` deletes its connections when that route goes.
+    routes: subnets.flatMap(({ subnet, router }) =>
+      [...halvesOf(subnet), ...containers.filter(familyOf(subnet).is).map(hostPrefix)].map((destination) =>
+        routeTo(destination, device, router),
+      ),
+    ),
+    neighbours: subnets.map(({ router }) => ({ device, address: router, mac: uplinkMac })),
+    targets: containers,
+    nftables: [
+      ...new Set(publishedTimeouts(translated)),
+      publishedRules(translated, held, gateway),
+      translationRules(gateway),
+      ...betweenNodes,
+    ].join(''),
+    udpDestinations: publishedUdp(translated, held),
+    iptables: [tunnelInput, ...subnets.flatMap(({ subnet }) => forwardRules(isIpv6(subnet) ? 6 : 4, device))],
+  }
+}
+
+/** Returns the host's view of a port of the routing mesh: it leads to the same port of the gateway namespace. */
+const towardsRouter = remember((port: PublishedPort, gateway: Gateway): PublishedPort => ({
+  ...port,
+  targets: routersFor(gateway, port.targets),
+  targetPort: port.port,
+}))
+
+/** Returns the chains that depend only on the gateway network. */
+const translationRules = remember((gateway: Gateway): string =>
+  [
+    nftChain('sk_pre', [
+      'type nat hook prerouting priority -105; policy accept;',
+      'jump sk_guard-loopback',
+      'fib daddr type local meta l4proto . th dport vmap @sk_published',
+    ]),
+    nftChain('sk_out', [
+      'type nat hook output priority -105; policy accept;',
+      // No DNAT for ::1, because such packets cannot leave the loopback device. The IPv6 proxy gets them.
+      'ip6 daddr ::1 return',
+      'fib daddr type local meta l4proto . th dport vmap @sk_published',
+    ]),
+    nftChain('sk_post', [
+      // Runs after iptables, so that the user's own SNAT rules win.
+      'type nat hook postrouting priority 101; policy accept;',
+      ...gateway.subnets.flatMap((subnet) => sourceRules(gateway.device, subnet)),
+    ]),
+    nftChain('sk_in', [
+      'type filter hook input priority -4; policy accept;',
+      'ct state established,related accept',
+      'meta l4proto . th dport vmap @sk_refused',
+    ]),
+    ...loopbackRules(gateway),
+    ...hostFirewall(gateway),
+  ].join(''),
+)
+
+function sourceRules(device: string, { subnet, gateway, source }: GatewaySubnet): readonly string[] {
+  const { ip, nfproto } = familyOf(subnet)
+  const leaving = `${ip} saddr ${subnet} oifname != "${device}"`
+  return [
+    // Replies to a container or to the host itself would otherwise bypass the host's translation.
+    ...[`${ip} saddr ${subnet}`, `meta nfproto ${nfproto} fib saddr type local`].map(
+      (client) => `oifname "${device}" ct status dnat ${client} snat ${ip} to ${gateway}`,
+    ),
+    ...(source === 'unchanged'
+      ? []
+      : [`${leaving} ${source === 'masquerade' ? source : `snat ${ip} to ${source.address}`}`]),
+  ]
+}
+
+/** Accepts the decrypted traffic of encrypted networks. Skep's own rules let only VXLAN through. */
+const tunnelInput: DesiredIptablesRule = { family: 4, chain: 'INPUT', match: '-i skwg+', target: 'ACCEPT' }
+
+/**
+ * Returns the iptables rules that accept the containers' traffic, after DOCKER-USER has seen it.
+ *
+ * Up to Docker 28, a jump to Docker's isolation chain keeps containers out of its bridge networks. The jump is in two
+ * chains, because neither is reliable alone: in FORWARD, Docker 20.10 inserts the rules for each new network above
+ * ours, and it flushes DOCKER-ISOLATION-STAGE-1 on startup. Docker 29 has neither chain, and drops such packets itself.
+ */
+const forwardRules = (family: 4 | 6, device: string): readonly DesiredIptablesRule[] => [
+  ...(['FORWARD', 'DOCKER-ISOLATION-STAGE-1'] as const).map((chain) => ({
+    family,
+    chain,
+    match: `-i ${device} -m conntrack ! --ctstate RELATED,ESTABLISHED,DNAT`,
+    target: 'DOCKER-ISOLATION-STAGE-2',
+  })),
+  ...['-i', '-o'].map(
+    (side) =>
+      ({
+        family,
+        chain: 'FORWARD',
+        match: `${side} ${device}`,
+        target: 'ACCEPT',
+        followsEngine: true,
+      }) as const,
+  ),
+]
