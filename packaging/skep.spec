@@ -62,6 +62,9 @@ if [ $1 -eq 0 ]; then
   # Otherwise nothing would serve /var/run/docker.sock.
   skep socket off >/dev/null || :
   systemctl --no-reload disable --now skepd.service >/dev/null 2>&1 || :
+  # Docker's own swarm mode cannot work beside Skep's networks and rules.
+  timeout 120 skepd --config-file /etc/skep/skepd.json --clean-host ||
+    echo 'Containers and networks of the swarm may be left. Remove them and docker_gwbridge, and reboot.'
   # End the processes that outlive skepd.
   systemctl kill skepd.service >/dev/null 2>&1 || :
   systemctl stop 'skep-*.scope' 'skep-migrate*.service' >/dev/null 2>&1 || :

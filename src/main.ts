@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { loadConfig } from './daemon/config.js'
-import { runDaemon } from './daemon/daemon.js'
+import { cleanHost, runDaemon } from './daemon/daemon.js'
 import { isHostError } from './daemon/fatal-errors.js'
 import { programOf } from './daemon/program.js'
 import { findDockerd } from './worker/engine/spawn/find-dockerd.js'
@@ -31,9 +31,10 @@ async function main(): Promise<number> {
   const machine = { program, isRoot: process.getuid?.() === 0, environment: process.env }
   const load = () => loadConfig(line.options, machine)
   const config = load()
-  if (line.action === 'run')
-    return runDaemon(config, { program, version: packageVersion(), dockerd, readAgain: load })
-  console.error('configuration OK')
+  const invocation = { program, version: packageVersion(), dockerd, readAgain: load }
+  if (line.action === 'run') return runDaemon(config, invocation)
+  if (line.action === 'clean-host') await cleanHost(config, invocation)
+  else console.error('configuration OK')
   return 0
 }
 

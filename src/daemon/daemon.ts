@@ -116,6 +116,28 @@ export async function runDaemon(config: DaemonConfig, invocation: Invocation): P
   return stop(env, config, cleanup, base)
 }
 
+/**
+ * Removes the swarm's containers, networks and rules from the host, as a leave does, but keeps the node's data. They
+ * would break Docker's own swarm mode once Skep is uninstalled. Does nothing on a host that is in no swarm.
+ * @throws {OptionError} if a daemon uses the data root.
+ * @throws {SwarmError} Unavailable if the engine does not respond. The kernel's part is removed regardless.
+ */
+export async function cleanHost(config: DaemonConfig, invocation: Invocation): Promise<void> {
+  if (!new SwarmDirectory(systemFiles, config.dataRoot).holdsCertificate) return
+  const env = systemEnv(createLog(config.logLevel, config.logFormat))
+  const cleanup = new Cleanup(env)
+  const { signal } = new AbortController()
+  try {
+    const prepared = await prepare(env, config, invocation, cleanup, signal)
+    cleanup.add("the host's network", () => prepared.network?.remove())
+    const { executor } = await createNode(env, config, prepared, cleanup)
+    await executor.removeFormerTasks(undefined, signal)
+    await executor.removeNetworks?.()
+  } finally {
+    await cleanup.run()
+  }
+}
+
 interface Prepared {
   readonly engine: EngineChoice
   readonly network: NodeNetwork | undefined
@@ -225,7 +247,7 @@ async function createNode(
   })
   cleanup.add('the node', async () => node.stop(await stopScope(spawned)))
   const doctor = createDoctor(env, { config, engine, network, examiner, node })
-  return { engine, network, node, doctor }
+  return { engine, executor, network, node, doctor }
 }
 
 async function start(

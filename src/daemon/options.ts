@@ -28,17 +28,18 @@ export interface EngineSetting {
 }
 
 export type CommandLine =
-  | { readonly action: 'run' | 'validate'; readonly options: RawOptions }
+  | { readonly action: 'run' | 'validate' | 'clean-host'; readonly options: RawOptions }
   | { readonly action: 'help' | 'version' }
 
 interface KnownFlag extends FlagArity {
-  readonly spec: OptionSpec | EngineSetting | 'help' | 'version' | 'validate'
+  readonly spec: OptionSpec | EngineSetting | 'help' | 'version' | 'validate' | 'clean-host'
 }
 
 const switches = [
   { flag: 'help', short: 'h' },
   { flag: 'version', short: 'v' },
   { flag: 'validate' },
+  { flag: 'clean-host' },
 ] as const
 
 const knownFlags: readonly KnownFlag[] = [
@@ -65,7 +66,8 @@ export function parseCommandLine(args: readonly string[]): CommandLine {
   const isOn = (name: string) => flags.some(({ spec, value }) => spec.flag === name && value === 'true')
   if (isOn('help')) return { action: 'help' }
   if (isOn('version')) return { action: 'version' }
-  return { action: isOn('validate') ? 'validate' : 'run', options: optionsOf(flags) }
+  const action = (['validate', 'clean-host'] as const).find(isOn) ?? 'run'
+  return { action, options: optionsOf(flags) }
 }
 
 function optionsOf(flags: readonly GivenFlag<KnownFlag>[]): RawOptions {
@@ -141,6 +143,7 @@ With --engine spawn, or when started as dockerd, skepd also accepts the other fl
       term: `${short === undefined ? '    ' : `-${short}, `}--${flag}${value === undefined ? '' : ` ${value}`}`,
       text: help,
     })),
+    { term: '    --clean-host', text: "Remove the swarm's containers and networks from this host, and exit" },
     { term: '-h, --help', text: 'Print this help' },
     { term: '    --validate', text: 'Check flags and configuration file, and exit' },
     { term: '-v, --version', text: 'Print the version' },

@@ -5,6 +5,7 @@ import { eventually } from '../lib/eventually.js'
 import type { Host } from '../lib/host.js'
 import { Hosts } from '../lib/hosts.js'
 import { needs } from '../lib/needs.js'
+import { skepdPath } from '../lib/programs.js'
 import { isSoak } from '../sim/seeds.js'
 
 /**
@@ -35,11 +36,22 @@ suite(
 
     const look = async (host: Host) => {
       const found = await host.exec('sh', '-c', leftovers)
-      return `${found}\n${await host.docker.ok('network ls --format {{.Name}}')}`
+      // The engine names the bridge of a restored network after its new ID.
+      const networks = await host.docker.ok('network ls --format {{.Name}}:{{.Driver}}')
+      return `${found}\n${networks}`
+        .replace(/br-\w+/g, 'br')
+        .split('\n')
+        .sort()
+        .join('\n')
     }
     before(async () => {
       hosts = await Hosts.create([{ engine: 'docker' }, { engine: 'docker-current' }, { engine: 'podman' }])
       await hosts.startEngines()
+      await hosts
+        .host(2)
+        .docker.ok(
+          'network create --subnet 10.99.0.0/24 -o com.docker.network.driver.mtu=1400 docker_gwbridge',
+        )
       untouched = await Promise.all(hosts.all.map(look))
       cluster = await TestCluster.start(3, [], {
         sites: hosts.all,
@@ -66,14 +78,24 @@ suite(
       }
     }
 
-    test('keeps nothing but the data root', async () => {
+    test('keeps nothing but the data root, also after the removal of the package without a leave', async () => {
       await cluster.init()
       await cluster.join(2, 'worker')
       await cluster.join(3, 'worker')
       await serves([1, 2, 3])
       for (const host of hosts.all) assert.match(await look(host), /skwg0/)
-      for (const number of [3, 2, 1]) await cluster.node(number).docker.ok('swarm leave --force')
+      assert.match(hosts.host(2).run('ip addr show docker_gwbridge'), /mtu 1400 .*inet 10\.99\.0\.1\/24/s)
+      for (const number of [3, 1]) await cluster.node(number).docker.ok('swarm leave --force')
       await Promise.all(cluster.nodes.map(({ skepd }) => skepd.terminate()))
+      const removed = hosts.host(2)
+      const flags = [
+        '--data-root',
+        cluster.node(2).skepd.dataRoot,
+        '--engine',
+        `unix://${removed.socketPath}`,
+      ]
+      await removed.exec(process.execPath, skepdPath, ...flags, '--clean-host')
+      assert.match(await removed.docker.ok('network inspect docker_gwbridge'), /driver.mtu": "1400"/)
       assert.deepEqual(await Promise.all(hosts.all.map(look)), untouched)
     })
 

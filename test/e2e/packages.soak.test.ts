@@ -208,15 +208,15 @@ printf '[Socket]\\nExecStartPre=false\\n' >/run/systemd/system/skepd.socket.d/fa
     )
   })
 
-  test('its removal switches the socket off, and leaves only the data', async () => {
+  test('its removal from a node switches the socket off, and leaves only the data', async () => {
     await debian.run('skep socket on')
-    await asAdmin('docker swarm leave --force')
     const printed = await debian.run('apt-get purge --yes skep')
     assert.match(printed, /The data of the swarm stays in \/var\/lib\/skep/)
     const left = (await files()).filter((path) => !filesBefore.includes(path) && !mayStay.test(path))
     assert.deepEqual(left, [])
-    const others = 'getent group; ip -oneline link; ip netns; nft list tables; docker ps; systemctl --failed'
-    assert.doesNotMatch(await debian.run(others), /skep|skg|hello/)
+    const others =
+      'getent group; ip -oneline link; ip netns; nft list tables; iptables -S; docker ps -a; docker network ls; systemctl --failed'
+    assert.doesNotMatch(await debian.run(others), /skep|sk-|gwbridge|hello/)
     await eventually('its processes to end', async () => !/skep/.test(await debian.run('ps -e -o args')))
   })
 })
