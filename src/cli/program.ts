@@ -15,6 +15,7 @@ const loaders = new Map<string, () => Promise<CommandUnknownOpts>>([
   ['migrate', async () => (await import('./migrate/command.js')).migrateCommand],
   ['net', async () => (await import('./net/command.js')).netCommand],
   ['drain', async () => (await import('./drain/command.js')).drainCommand],
+  ['prune', async () => (await import('./prune/command.js')).pruneCommand],
   ['rebalance', async () => (await import('./rebalance/command.js')).rebalanceCommand],
   ['recover', async () => (await import('./recovery/recover.js')).recoverCommand],
   ['restore', async () => (await import('./recovery/restore.js')).restoreCommand],

@@ -26,7 +26,7 @@ import { createDoctor } from './doctor.js'
 import { offerMigration } from './migration.js'
 import { hostNetwork, networkBackend, openNetwork } from './network.js'
 import { claimDataFormat } from './data-format.js'
-import { lockDataRoot, writePidfile } from './data-root.js'
+import { lockDataRoot, makeRoomToStart, writePidfile } from './data-root.js'
 import {
   engineToOpen,
   followDockerSocket,
@@ -154,10 +154,12 @@ async function prepare(
   base: Cleanup,
   signal: AbortSignal,
 ): Promise<Prepared> {
+  const directory = new SwarmDirectory(systemFiles, config.dataRoot)
+  makeRoomToStart(directory.reserve)
   base.add('the data root', lockDataRoot(config.dataRoot))
   await claimDataFormat(config.dataRoot, invocation.version)
   if (config.pidfile !== undefined) base.add('the pid file', writePidfile(config.pidfile))
-  const isInSwarm = new SwarmDirectory(systemFiles, config.dataRoot).holdsCertificate
+  const isInSwarm = directory.holdsCertificate
   const known = isInSwarm ? await readEngineOfTasks(env, config.dataRoot) : undefined
   const desired = followDockerSocket(engineToOpen(env, config.engine, known), config.ownsDockerSocket)
   const network = await openNetwork(env, desired.engine, config.dataRoot)
@@ -231,7 +233,7 @@ async function createNode(
   })
   cleanup.add('the executor', () => executor.close())
 
-  const node = new Node(withSystemIo(env), {
+  const node = new Node(withSystemIo(env, new SwarmDirectory(systemFiles, config.dataRoot).reserve), {
     dataRoot: config.dataRoot,
     host: {
       hostname: config.hostname,

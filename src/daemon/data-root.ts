@@ -2,7 +2,16 @@ import Database from 'better-sqlite3'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { lockFile } from '../env/file-lock.js'
+import { reserveShares, spendReserve } from '../env/reserve.js'
 import { OptionError } from './options.js'
+
+/** Enough pieces of the reserve for the folders, sockets and small files that a start creates. */
+const piecesToStart = 8
+
+/** Gives up a part of the reserve if the disk is full. */
+export function makeRoomToStart(folder: string): void {
+  for (let spent = 0; spent < piecesToStart; spent++) spendReserve({ folder, share: reserveShares.start })
+}
 
 /**
  * Locks the data root for this process.
@@ -15,7 +24,12 @@ export function lockDataRoot(dataRoot: string): () => void {
   const unlock = tryLock(dataRoot)
   if (unlock === undefined)
     throw new OptionError(`another skepd (pid ${readPid(pidPath)}) already uses the data root ${dataRoot}`)
-  writeFileSync(pidPath, `${process.pid}\n`)
+  try {
+    writeFileSync(pidPath, `${process.pid}\n`)
+  } catch (error) {
+    // The file only improves the error above, so a full disk must not stop the daemon here.
+    if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error
+  }
   return () => {
     rmSync(pidPath, { force: true })
     unlock()

@@ -61,6 +61,7 @@ export function createDoctor(env: Env, { config, engine, network, examiner, node
       const { state, error } = node.status()
       return Promise.resolve(state === 'error' ? error : '')
     },
+    isPaused: () => Promise.resolve(node.isPaused),
     managers() {
       const { nodeId, remoteManagers } = node.status()
       const others = remoteManagers.filter((manager) => manager.nodeId !== nodeId)
@@ -77,7 +78,7 @@ export function createDoctor(env: Env, { config, engine, network, examiner, node
         own && { nowMs: env.nowMs(), issuedMs: own.notBeforeMs, expiresMs: own.notAfterMs },
       )
     },
-    space: () => freeSpace(config.dataRoot),
+    space: () => Promise.resolve(freeSpace([config.dataRoot, ...(node.disk?.engineFolders ?? [])])),
     sync: () => syncTime(env, config.dataRoot),
     quorum: () => quorumOf(env, node),
     openListeners: () => Promise.resolve(openListeners(config)),

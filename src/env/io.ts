@@ -13,9 +13,12 @@ export interface IoEnv extends Env {
   /**
    * Opens a SQLite file, or creates it with mode 0600. Its folder must exist.
    * @param schema statements that run at every open, so they must be idempotent.
+   * @param reserveShare how much of the reserve it may use up on a full disk: one of `reserveShares`. Default: none.
    * @throws {DatabaseError} if the file cannot be opened or is not a database, or if the schema fails.
    */
-  openDatabase(path: string, schema: readonly string[]): Promise<Database>
+  openDatabase(path: string, schema: readonly string[], reserveShare?: number): Promise<Database>
+  /** Restores the reserve (see `reserve.ts`) while `hasRoom` allows it. Absent if this process keeps no reserve. */
+  readonly refillReserve?: (hasRoom: () => boolean) => Promise<void>
   /** Ends the process. Call it when continuing could damage data. */
   crash(error: Error): void
 }
@@ -70,10 +73,15 @@ export interface DiskSpace {
   readonly totalInodes: number
 }
 
-/** Replaces a file atomically: a crash leaves the old or the new content. Resolves once the new one is durable. */
+/**
+ * Replaces a file atomically: a crash leaves the old or the new content. Resolves once the new one is durable. If the
+ * content is the same, it needs no room, so a daemon can start on a full disk.
+ */
 export async function replaceFile(files: Files, path: string, content: string, mode: number): Promise<void> {
   const temporary = join(dirname(path), `.${basename(path)}.new`)
-  await files.write(temporary, content, mode)
-  await files.rename(temporary, path)
+  if (files.read(path) !== content) {
+    await files.write(temporary, content, mode)
+    await files.rename(temporary, path)
+  }
   await files.syncFolder(dirname(path))
 }

@@ -6,6 +6,7 @@ import { connect } from 'node:tls'
 import { DatabaseThread } from './db/database-thread.js'
 import type { Env } from './env.js'
 import type { IoEnv, TlsNetwork } from './io.js'
+import { refillReserve } from './reserve.js'
 import { systemFiles } from './system-files.js'
 
 /** Matches the bridges and veth pairs of container engines. Other nodes cannot reach this node through them. */
@@ -26,13 +27,22 @@ export const systemNetwork: TlsNetwork = {
   lookUp: async (name) => (await lookup(name)).address,
 }
 
-/** Adds this machine's network and disk access to `env`, which must be a plain object because it is shallow-copied. */
-export function withSystemIo(env: Env): IoEnv {
+/**
+ * Adds this machine's network and disk access to `env`, which must be a plain object because it is shallow-copied.
+ * @param folder the folder of the reserve, if the process keeps one.
+ */
+export function withSystemIo(env: Env, folder?: string): IoEnv {
   return {
     ...env,
     network: systemNetwork,
     files: systemFiles,
-    openDatabase: (path, schema) => DatabaseThread.open(path, { schema, log: env.log }),
+    openDatabase: (path, schema, share = 0) =>
+      DatabaseThread.open(path, {
+        schema,
+        log: env.log,
+        reserve: folder === undefined ? undefined : { folder, share },
+      }),
+    ...(folder !== undefined && { refillReserve: (hasRoom) => refillReserve(folder, hasRoom) }),
     crash: (error) =>
       process.nextTick(() => {
         throw error

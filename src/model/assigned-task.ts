@@ -15,6 +15,7 @@ export interface AssignedTask extends Pick<
   | 'status'
   | 'endpoint'
   | 'logDriver'
+  | 'logLimitBytes'
   | 'assignedGenericResources'
   | 'registryAuth'
   | 'jobIteration'

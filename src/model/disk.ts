@@ -1,6 +1,6 @@
 import type { DiskSpace } from '../env/io.js'
 import { SwarmError } from './errors.js'
-import { byteText } from './units.js'
+import { byteText, parseBytes } from './units.js'
 
 /** A disk is short of bytes or inodes if less is free than both the share of its size and the fixed amount. */
 interface Mark {
@@ -9,17 +9,68 @@ interface Mark {
   readonly inodes: number
 }
 
-const pressureMark: Mark = { share: 0.05, bytes: 2 * 2 ** 30, inodes: 100_000 }
+const marks = {
+  full: { share: 0.01, bytes: 32 * 2 ** 20, inodes: 200 },
+  'almost full': { share: 0.05, bytes: 2 * 2 ** 30, inodes: 100_000 },
+} as const satisfies Record<string, Mark>
 
-type Resource = 'bytes' | 'inodes'
+/** A node's report that one of its disks is short of room. It has no figure that changes from moment to moment. */
+export interface DiskPressure {
+  readonly level: keyof typeof marks
+  /** A folder on that disk. */
+  readonly path: string
+  readonly resource: 'bytes' | 'inodes'
+  /** The size of the disk, in `resource`. */
+  readonly total: number
+}
 
-const amountOf = (mark: Mark, resource: Resource, total: number): number =>
-  Math.floor(Math.min(mark.share * total, mark[resource]))
+/** The file system that holds a folder. */
+export interface MeasuredDisk extends DiskSpace {
+  readonly path: string
+}
+
+/** A level ends only when this many times its mark is free, so that it does not flap. */
+const reliefFactor = 2
+
+const markOf = ({ level, resource, total }: Omit<DiskPressure, 'path'>): number =>
+  Math.floor(Math.min(marks[level].share * total, marks[level][resource]))
+
+/** Returns the worst pressure on any of the disks. @param before the last result. */
+export function pressureOn(disks: readonly MeasuredDisk[], before?: DiskPressure): DiskPressure | undefined {
+  for (const level of ['full', 'almost full'] as const) {
+    const factor = before?.level === level || before?.level === 'full' ? reliefFactor : 1
+    for (const { path, freeBytes, totalBytes, freeInodes, totalInodes } of disks) {
+      const bytes = { level, path, resource: 'bytes', total: totalBytes } as const
+      const inodes = { level, path, resource: 'inodes', total: totalInodes } as const
+      if (freeBytes < factor * markOf(bytes)) return bytes
+      if (freeInodes < factor * markOf(inodes)) return inodes
+    }
+  }
+  return undefined
+}
+
+/** Whether a write to this disk is likely to fail. */
+export const isFull = (space: DiskSpace): boolean => pressureOn([{ ...space, path: '' }])?.level === 'full'
+
+/** Returns a text such as `the disk of /var/lib/docker is almost full: less than 4 GiB of 80 GiB are free`. */
+export function pressureText(pressure: DiskPressure): string {
+  const { level, path, resource, total } = pressure
+  const limit = reliefFactor * markOf(pressure)
+  const amounts =
+    resource === 'bytes' ? `${byteText(limit)} of ${byteText(total)}` : `${limit} of ${total} inodes`
+  return `the disk of ${path} is ${level}: less than ${amounts} are free`
+}
+
+/** Returns how much of a disk is in use, from 0 to 100: of its bytes or of its inodes, whichever is more. */
+export function usedPercent({ freeBytes, totalBytes, freeInodes, totalInodes }: DiskSpace): number {
+  const used = (free: number, total: number) => (total === 0 ? 0 : 100 * (1 - free / total))
+  return Math.max(used(freeBytes, totalBytes), used(freeInodes, totalInodes))
+}
 
 /** Returns how many bytes Skep may still write without putting the disk under pressure. 0 if it is short of inodes. */
 export function roomBytes({ freeBytes, totalBytes, freeInodes, totalInodes }: DiskSpace): number {
-  if (freeInodes < amountOf(pressureMark, 'inodes', totalInodes)) return 0
-  return Math.max(0, freeBytes - amountOf(pressureMark, 'bytes', totalBytes))
+  if (freeInodes < markOf({ level: 'almost full', resource: 'inodes', total: totalInodes })) return 0
+  return Math.max(0, freeBytes - markOf({ level: 'almost full', resource: 'bytes', total: totalBytes }))
 }
 
 /** @throws {SwarmError} FailedPrecondition if writing `bytes` to `path` would put its disk under pressure. */
@@ -29,5 +80,39 @@ export function requireRoom(space: DiskSpace, bytes: number, path: string): void
   throw new SwarmError(
     'FailedPrecondition',
     `the disk of ${path} has room for ${byteText(room)}, but ${byteText(bytes)} are needed: run 'skep prune', or enlarge the disk`,
+  )
+}
+
+type Labels = Readonly<Record<string, string>> | null | undefined
+
+/** The swarm label with the use of a disk above which a node removes images, such as `80%`, or `off`. */
+export const cleanLabel = 'skep.disk.clean'
+/** The swarm label with the size of all log files of one task, such as `100m`, or `off`. */
+export const logLimitLabel = 'skep.logs.limit'
+
+export const defaultLogLimitBytes = 100 * 2 ** 20
+const minLogLimitBytes = 2 ** 20
+
+/** Reads `cleanLabel`. Returns undefined for `off`. @throws {SwarmError} InvalidArgument if it is malformed. */
+export function cleanAbovePercent(labels: Labels): number | undefined {
+  const text = labels?.[cleanLabel] ?? '80%'
+  if (text === 'off') return undefined
+  if (/^[1-9]\d?%$/.test(text)) return Number.parseInt(text)
+  throw new SwarmError('InvalidArgument', `invalid label ${cleanLabel}=${text}: must be 1% to 99%, or off`)
+}
+
+/**
+ * Reads `logLimitLabel`. Returns undefined if it is not set, and 0 for `off`.
+ * @throws {SwarmError} InvalidArgument if it is malformed.
+ */
+export function logLimitBytes(labels: Labels): number | undefined {
+  const text = labels?.[logLimitLabel]
+  if (text === undefined) return undefined
+  if (text === 'off') return 0
+  const bytes = parseBytes(text) ?? 0
+  if (bytes >= minLogLimitBytes) return bytes
+  throw new SwarmError(
+    'InvalidArgument',
+    `invalid label ${logLimitLabel}=${text}: must be a size of at least 1m such as 100m or 2g, or off`,
   )
 }

@@ -49,6 +49,13 @@ export const parseImageReference = memoize((text): ImageReference | undefined =>
   }
 })
 
+/** Returns one spelling for all references to an image: `DOMAIN/PATH@DIGEST`, or without a digest `DOMAIN/PATH:TAG`. */
+export function imageKey(text: string): string {
+  const { domain, path, digest, tag = 'latest' } = parseImageReference(text) ?? {}
+  if (path === undefined) return text
+  return `${domain}/${path}${digest === undefined ? `:${tag}` : `@${digest}`}`
+}
+
 /** Whether two references name the same repository and tag, whatever their digests. */
 export function isSameTag(a: string, b: string): boolean {
   const [left, right] = [a, b].map((text) => {

@@ -1,4 +1,5 @@
 import type { DataPathDescription } from './data-path.js'
+import type { DiskPressure } from './disk.js'
 import type { NodeDescription } from './spec/index.js'
 
 /** The information that a node reports about itself. */
@@ -6,4 +7,5 @@ export interface NodeFacts {
   readonly description: NodeDescription
   /** Absent if the node does not participate in overlay networks. */
   readonly dataPath?: DataPathDescription
+  readonly diskPressure?: DiskPressure
 }

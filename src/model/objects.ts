@@ -20,6 +20,7 @@ import type { DataPathDescription } from './data-path.js'
 import type { Dependency } from './dependencies.js'
 import type { TaskState } from './task-state.js'
 import type { MoveState } from './volume-move.js'
+import type { DiskPressure } from './disk.js'
 
 /**
  * The objects of a cluster, as the store holds them.
@@ -118,6 +119,8 @@ export interface Task extends Meta {
   readonly networks: readonly TaskNetwork[]
   readonly endpoint?: Endpoint
   readonly logDriver?: Driver
+  /** The swarm's `skep.logs.limit` when the task was created, if set. 0 means no limit. Not in the API. */
+  readonly logLimitBytes?: number
   readonly jobIteration?: number
   /** Set if the task replaces one that ended. Not in the API. */
   readonly restart?: TaskRestart
@@ -263,6 +266,8 @@ export interface Node extends Meta {
   readonly build?: Build
   /** The node's own report of its overlay networking. Not in the API. */
   readonly dataPath?: DataPathDescription
+  /** Set while the node reports that one of its disks is short of room. Not in the API. */
+  readonly diskPressure?: DiskPressure
   /**
    * Maps each of the node's overlay addresses and WireGuard keys to the Raft index at which the node first reported it.
    * Breaks the tie if two nodes claim the same one. Not in the API.

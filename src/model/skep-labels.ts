@@ -2,6 +2,7 @@ import { allowLabel, checkAllowLabel } from './allow.js'
 import { brakeDelayLabel, checkBrakeLabel } from './brake.js'
 import { containerOptionLabels, parseContainerOptions } from './container-options.js'
 import { apiLabel } from './discovery.js'
+import { cleanAbovePercent, cleanLabel, logLimitBytes, logLimitLabel } from './disk.js'
 import { cronLabelNames } from './cron.js'
 import { SwarmError } from './errors.js'
 import { checkImageSourceLabel, imageSourceLabel } from './local-images.js'
@@ -61,6 +62,8 @@ export function checkSkepLabels(
 export const swarmSettingLabels: readonly string[] = [
   allowLabel,
   brakeDelayLabel,
+  cleanLabel,
+  logLimitLabel,
   remoteAccessLabel,
   ...swarmLabelNames,
   simulatedNodesLabel,
@@ -78,6 +81,8 @@ export function checkSwarmLabels(labels: Readonly<Record<string, string>>): void
   parsePlacementLabels(labels)
   checkAllowLabel(labels)
   checkBrakeLabel(labels)
+  cleanAbovePercent(labels)
+  logLimitBytes(labels)
   checkRemoteAccessLabel(labels)
   checkSimulatedNodesLabel(labels)
 }

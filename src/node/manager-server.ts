@@ -21,7 +21,10 @@ import { Replica, type ReplicaOptions } from './replica.js'
 import type { SavedNodeState, SwarmDirectory } from './state-file.js'
 import { Tunnels } from './tunnels.js'
 
-export interface ManagerServerOptions {
+export interface ManagerServerOptions extends Pick<
+  ReplicaOptions,
+  'onUnsupported' | 'onFatal' | 'reserveShare'
+> {
   readonly keys: KeyReadWriter
   readonly identity: NodeIdentity
   readonly state: SavedNodeState
@@ -34,7 +37,6 @@ export interface ManagerServerOptions {
   readonly onBound: (state: SavedNodeState) => Promise<void>
   /** Called, possibly more than once, when this manager has been removed from Raft. */
   readonly onRemoved: () => void
-  readonly onUnsupported: ReplicaOptions['onUnsupported']
   /** Whether this node can run tasks, or is about to. */
   readonly isAgentAlive: () => boolean
 }

@@ -96,6 +96,15 @@ export class Node {
     return this.#roles?.worker.agent.usage
   }
 
+  get disk(): Roles['worker']['agent']['disk'] {
+    return this.#roles?.worker.agent.disk
+  }
+
+  /** Whether this manager has stopped voting, because its disk is full. */
+  get isPaused(): boolean {
+    return (this.#roles?.manager.pauseReason ?? '') !== ''
+  }
+
   /** The internal state of the node, its agent and its manager, for the diagnostic dump that the daemon logs. */
   get diagnosis(): Readonly<Record<string, object>> {
     const node = { ...this.status(), role: this.membership?.identity.role ?? '' }
@@ -125,6 +134,11 @@ export class Node {
     return manager
   }
 
+  /** Prepares for a request that may free the disk: starts the manager, if it has paused because the disk is full. */
+  async resumeForRemoval(): Promise<void> {
+    await this.#roles?.manager.resumeForRemoval()
+  }
+
   /** @throws {SwarmError} Unavailable if this node is not a manager. */
   calleeOf(nodeId: string): Callee {
     return this.#server().calleeOf(nodeId)
@@ -135,8 +149,7 @@ export class Node {
    * dockerd starts, because its API is not up yet, so they would conclude that the node is no longer in a swarm.
    */
   async settled(): Promise<void> {
-    const maySettle = () =>
-      !this.#roles?.worker.agent.waitReason && this.#env.monotonicMs() < this.#settleByMs
+    const maySettle = () => this.status().error === '' && this.#env.monotonicMs() < this.#settleByMs
     while (this.#state === 'pending' && maySettle()) await sleep(this.#env, pollMs)
   }
 
@@ -546,6 +559,8 @@ export class Node {
   }
 
   #noManager(options?: ErrorOptions): SwarmError {
-    return new SwarmError('Unavailable', noManagerText(this.#state, this.membership?.identity.role), options)
+    const text =
+      this.#roles?.manager.pauseReason || noManagerText(this.#state, this.membership?.identity.role)
+    return new SwarmError('Unavailable', text, options)
   }
 }

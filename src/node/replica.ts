@@ -11,6 +11,7 @@ import {
   decodeMemberContext,
   encodeMemberContext,
   formNewCluster,
+  raftLogChain,
   type MemberContext,
   type StateMachine,
 } from '../raft/index.js'
@@ -34,6 +35,10 @@ export interface ReplicaOptions {
   readonly onRemoved: () => void
   /** Called, possibly more than once, when the swarm needs a newer skepd. No further entries are applied. */
   readonly onUnsupported: (error: Error) => void
+  /** Called when Raft has stopped, because it could not write or apply its log. It acknowledges nothing more. */
+  readonly onFatal: (error: Error) => void
+  /** See `IoEnv.openDatabase`. */
+  readonly reserveShare?: number
 }
 
 interface Parts {
@@ -78,7 +83,13 @@ export class Replica {
   static async open(env: IoEnv, directory: SwarmDirectory, options: ReplicaOptions): Promise<Replica> {
     const path = directory.managerDatabase
     const sealer = sealerOf(options.keys)
-    const database = await openManagerDatabase(env, path, sealer, options.isBootstrapping)
+    const database = await openManagerDatabase(
+      env,
+      path,
+      sealer,
+      options.isBootstrapping,
+      options.reserveShare,
+    )
     try {
       return new Replica(env, await openParts(env, database, sealer, options))
     } catch (error) {
@@ -149,7 +160,7 @@ async function openParts(
   env: IoEnv,
   { db, stored, events }: ManagerDatabase,
   sealer: Sealer,
-  { state, identity, keys, isBootstrapping, onRemoved, onUnsupported }: ReplicaOptions,
+  { state, identity, keys, isBootstrapping, onRemoved, onUnsupported, onFatal }: ReplicaOptions,
 ): Promise<Parts> {
   // The store and Raft refer to each other, so Raft is filled in after the store is created.
   const log: { raft?: RaftDriver } = {}
@@ -176,7 +187,12 @@ async function openParts(
       env.log.warn({ err: errorText(error) }, 'could not compact the raft log; retrying later')
     })
   }
-  const persistence = new ObjectPersistence(env, db, sealer, store, onPersisted, events)
+  // A leader applies entries before its own disk has them. If that write fails, the objects must not overtake the log.
+  const afterLog: Pick<Database, 'read' | 'write'> = {
+    read: (sql, params) => db.read(sql, params),
+    write: (ops) => db.write(ops, raftLogChain),
+  }
+  const persistence = new ObjectPersistence(env, afterLog, sealer, store, onPersisted, events)
   const storage = new SqliteLog(db, sealer)
   if (state.newCluster === true) await formNewCluster(storage, store.appliedIndex, id, context())
   const raft = await RaftDriver.start(env, {
@@ -188,7 +204,7 @@ async function openParts(
     // Raft must not continue: it could acknowledge entries that are not on disk, or let members diverge.
     onFatal: (error) => {
       if (error.cause instanceof UnsupportedStateError) onUnsupported(error.cause)
-      else env.crash(error)
+      else onFatal(error)
     },
   })
   log.raft = raft

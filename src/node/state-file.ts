@@ -59,6 +59,11 @@ export class SwarmDirectory {
     return join(this.path, 'raft', 'manager.db')
   }
 
+  /** The folder of the files that keep room for a full disk. */
+  get reserve(): string {
+    return join(this.path, 'reserve')
+  }
+
   get workerDatabase(): string {
     return join(this.path, 'worker', 'tasks.db')
   }
@@ -156,6 +161,8 @@ export class SwarmDirectory {
 
   /** Empties the directory after this node has left its swarm. */
   async wipe(): Promise<void> {
+    // The marker needs room, and a node must be able to leave with a full disk.
+    if (this.#files.size(this.reserve) !== undefined) await this.#files.remove(this.reserve)
     // Write the `incomplete` marker first, so that after a crash the next start finishes emptying the directory.
     await this.#mark()
     for (const entry of this.#files.list(this.path)) {

@@ -35,7 +35,7 @@ export function statusOf(state: LocalNodeState, error: string, roles: Roles | un
     state,
     nodeId: membership.nodeId,
     nodeAddr: nodeAddr(membership),
-    error: error || worker.agent.waitReason,
+    error: error || manager.pauseReason || worker.agent.waitReason,
     // Report a manager as available even while it is still starting (`pending`). Otherwise `docker stack deploy` would
     // fail immediately.
     controlAvailable: (state === 'active' || state === 'pending') && manager.server?.replica.hasLog === true,

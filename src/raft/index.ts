@@ -24,7 +24,7 @@ export {
 export type { RaftBatch, LogState, LogStorage } from './log/log-storage.js'
 export { MemoryLog } from './log/memory-log.js'
 export { formNewCluster } from './log/new-cluster.js'
-export { raftLogSchema, SqliteLog } from './log/sqlite-log.js'
+export { raftLogChain, raftLogSchema, SqliteLog } from './log/sqlite-log.js'
 export { WitnessLog, type WholeFile } from './log/witness-log.js'
 export { NoLeaderError } from './reads.js'
 export { startWitness } from './witness.js'

@@ -1,5 +1,5 @@
 import type { Control } from '../manager/control/interface.js'
-import type { UsageSampler } from '../worker/agent/index.js'
+import type { DiskKeeper, UsageSampler } from '../worker/agent/index.js'
 import type { PortMapping } from '../worker/dataplane/local-endpoint.js'
 import type { Finding } from '../worker/doctor/index.js'
 import type { HostEngine } from '../worker/engine/interface.js'
@@ -93,8 +93,14 @@ export interface SwarmBackend {
   localManager(): ManagerBackend | undefined
   /** Returns the means to call a node. @throws {SwarmError} Unavailable if this node is not a manager. */
   calleeOf(nodeId: string): Callee
+  /** Whether this manager has stopped voting, because its disk is full. */
+  readonly isPaused?: boolean
+  /** Starts a manager that has paused for a full disk, for a request that may free the disk. */
+  resumeForRemoval?(): Promise<void>
   /** Measures the resource usage of this node and its tasks. Undefined outside a cluster. */
   readonly usage?: Pick<UsageSampler, 'sample' | 'diskSpace'> | undefined
+  /** Watches and cleans this node's disks. Undefined outside a cluster. */
+  readonly disk?: Pick<DiskKeeper, 'pressure' | 'prune'> | undefined
   /** Attaches this node's standalone containers to cluster networks. Undefined outside a cluster. */
   readonly attachments:
     | Pick<

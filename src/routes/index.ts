@@ -30,6 +30,7 @@ import { statusRoutes } from './status.js'
 import { swarmRoutes } from './swarm.js'
 import { systemRoutes } from './system.js'
 import { taskRoutes } from './tasks.js'
+import { pruneNodesRoute } from './prune-nodes.js'
 import { usageRoute } from './usage/index.js'
 import { volumeRoutes } from './volumes.js'
 import { watchRoute } from './watch/index.js'
@@ -102,6 +103,7 @@ export function dockerRoutes(app: FastifyInstance, context: RouteContext): void 
   watchRoute(app, context)
   doctorRoute(app, context)
   usageRoute(app, context)
+  pruneNodesRoute(app, context)
   pathRoutes(app, context)
   eventRoutes(app, context)
   containerRoutes(app, context)

@@ -19,6 +19,7 @@ export {
 } from './log-frame.js'
 export {
   logMessageBytes,
+  maxImageNames,
   maxLogErrors,
   maxStatusTextLength,
   maxUpdatesPerReport,

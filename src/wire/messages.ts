@@ -1,5 +1,6 @@
 import { Type, type Static, type TSchema } from 'typebox'
 import type { AssignedTask } from '../model/assigned-task.js'
+import type { DiskPressure } from '../model/disk.js'
 import type { StopScope } from '../model/node-absence.js'
 import type { Node, TaskStatus } from '../model/objects.js'
 import { NodeDescriptionSchema, PortConfigSchema, type NodeDescription } from '../model/spec/index.js'
@@ -22,6 +23,8 @@ export const maxStatusTextLength = 4096
 export const maxUpdatesPerReport = 100
 /** The maximum number of read errors that a node reports for one log subscription. */
 export const maxLogErrors = 100
+/** The maximum number of names in one `images-query`. */
+export const maxImageNames = 3000
 
 /** A schema that accepts any object as a `T`. Used for data that the sender has already validated. */
 const opaque = <T>() => Type.Unsafe<T>({ type: 'object' })
@@ -134,6 +137,8 @@ const SessionSchema = Type.Object({
   reconnectSpreadMs: Type.Optional(Type.Number({ minimum: 0, maximum: 10_000 })),
   /** The cluster's root certificates in PEM. */
   rootCaPem: Type.String(),
+  /** The use of its disk above which the node removes images. Absent if it must not. */
+  cleanAbovePercent: Type.Optional(Type.Number()),
 })
 export type SessionMessage = Static<typeof SessionSchema>
 
@@ -194,6 +199,12 @@ export const managerMessageSchemas = {
   /** Acknowledges `stopping` once the node's new state is committed. */
   'stopping-ack': Type.Object({ type: Type.Literal('stopping-ack') }),
   tunnel: TunnelSchema,
+  /** Responds to `images-query` with those of its names that a service needs. */
+  'images-needed': Type.Object({
+    type: Type.Literal('images-needed'),
+    query: Type.Integer(),
+    names: Type.Array(Type.String()),
+  }),
   ...networkManagerSchemas,
 }
 
@@ -201,6 +212,15 @@ export const managerMessageSchemas = {
 const TrustRootSchema = Lines(64 * 1024)
 const DescriptionSchema = typed<NodeDescription>(
   bounded(NodeDescriptionSchema, { Hostname: Type.String({ maxLength: 255 }), TrustRoot: TrustRootSchema }),
+)
+
+const DiskPressureSchema = typed<DiskPressure>(
+  Type.Object({
+    level: Type.Unsafe({ enum: ['almost full', 'full'] }),
+    path: Type.String({ maxLength: 4096 }),
+    resource: Type.Unsafe({ enum: ['bytes', 'inodes'] }),
+    total: WholeNumber,
+  }),
 )
 
 /** The messages that an agent sends. All fields have size limits: see bounds.ts. */
@@ -216,6 +236,7 @@ export const agentMessageSchemas = {
     description: DescriptionSchema,
     /** Absent if the node takes no part in overlay networks. */
     dataPath: Type.Optional(DataPathDescriptionSchema),
+    diskPressure: Type.Optional(DiskPressureSchema),
   }),
   heartbeat: Type.Object({ type: Type.Literal('heartbeat') }),
   description: Type.Object({
@@ -223,6 +244,7 @@ export const agentMessageSchemas = {
     description: DescriptionSchema,
     /** Absent if the node takes no part in overlay networks. */
     dataPath: Type.Optional(DataPathDescriptionSchema),
+    diskPressure: Type.Optional(DiskPressureSchema),
   }),
   /** The agent has missed an incremental assignment set. The manager responds with a complete one. */
   resync: Type.Object({ type: Type.Literal('resync') }),
@@ -243,6 +265,12 @@ export const agentMessageSchemas = {
   stopping: Type.Object({
     type: Type.Literal('stopping'),
     scope: Type.Unsafe<StopScope>({ enum: ['daemon', 'engine', 'host'] }),
+  }),
+  /** Asks which images the node must keep. The names are in the form of `imageKey`. */
+  'images-query': Type.Object({
+    type: Type.Literal('images-query'),
+    query: WholeNumber,
+    names: Type.Array(Type.String({ maxLength: 512 }), { maxItems: maxImageNames }),
   }),
   /** This node has no more log messages for the subscription. */
   'log-end': Type.Object({

@@ -4,7 +4,7 @@ import { needs } from '../lib/needs.js'
 import { isSoak } from '../sim/seeds.js'
 
 const names = ['partition-leader', 'deafen-leader', 'full-disk-follower']
-// Only the soak run kills a follower: a full disk also ends one, and `cluster-failover.test.ts` kills managers.
+// Only the soak run kills a follower: a full disk also stops one, and `cluster-failover.test.ts` kills managers.
 if (isSoak) names.push('kill-follower')
 
 test(

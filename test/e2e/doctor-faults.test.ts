@@ -10,6 +10,7 @@ import { Hosts } from '../lib/hosts.js'
 import { needs } from '../lib/needs.js'
 import { assertShows, commandsOf } from '../lib/page-commands.js'
 import { skep } from '../lib/skep-cli.js'
+import type { Facts } from '../../src/worker/doctor/facts.js'
 
 type Finding = Examination['nodes'][number]['findings'][number]
 
@@ -167,7 +168,9 @@ suite('`skep doctor` on hosts with faults', { skip: needs('cli', 'engine', 'nfta
     const inventory = () =>
       Promise.all(['ps -aq', 'volume ls -q', 'images -q unused'].map((line) => host.docker.ok(line)))
     const before = await inventory()
-    const space = Promise.resolve({ path: '/', freeBytes: 0 })
+    const space = Promise.resolve<Facts['space']>([
+      { path: '/', freeBytes: 0, totalBytes: 1e9, freeInodes: 0, totalInodes: 0 },
+    ])
     const findings = await hostChecks
       .find(({ name }) => name === 'disk space')
       ?.examine({ space } as Measurements)

@@ -54,6 +54,7 @@ const before: Readonly<Record<string, string>> = {
     echo '${shopFile}' >compose.yaml
     skep deploy -c compose.yaml shop
     sed -i s/1.27/1.28/ compose.yaml`,
+  'docs/disks.md': 'docker swarm init',
   'docs/hosts.md': addNode2,
   'docs/metrics.md': 'docker swarm init && docker service create -d --name web --replicas 3 busybox',
   'docs/migrate-by-hand.md': `docker swarm init

@@ -34,7 +34,7 @@ const session = words(`
   SecretCreate SecretList SecretInspect SecretUpdate
   ConfigCreate ConfigList ConfigInspect ConfigUpdate
   NetworkCreate NetworkList NetworkInspect NetworkDiff ServiceCreate
-  TaskList TaskInspect TaskLogs TaskExplain NodeDrainPlan Usage ServiceUpdate ServiceList ServiceInspect
+  TaskList TaskInspect TaskLogs TaskExplain NodeDrainPlan Usage Prune ServiceUpdate ServiceList ServiceInspect
   ServiceLogs ServiceHistory SwarmStatus SwarmWatch Doctor ServiceRollback Rebalance SystemEvents ServiceDelete
   VolumeCreate VolumeList VolumeInspect VolumeUpdate VolumeDelete
   NetworkDelete NetworkPrune SecretDelete ConfigDelete StackPlan StackDeploy StackHistory SwarmBackup SwarmRecover

@@ -47,11 +47,15 @@ describe('skepd is killed', { skip: needs('engine'), concurrency: true }, () => 
         test(`${moment} ${what}`, async () => {
           const { proxy, skepd } = node()
           const caught = proxy.catch(call, moment, nth)
-          const name = await node().service({
-            Mounts: [
-              { Type: 'volume', Source: 'data', Target: '/data', VolumeOptions: { Labels: { a: 'b' } } },
-            ],
-          })
+          const name = await node().service(
+            {
+              Mounts: [
+                { Type: 'volume', Source: 'data', Target: '/data', VolumeOptions: { Labels: { a: 'b' } } },
+              ],
+            },
+            // With a limit of its own, the task's container is the only one that skepd creates.
+            { LogDriver: { Name: 'json-file', Options: { 'max-size': '1m' } } },
+          )
           await caught
           await skepd.restart('SIGKILL')
           const task = await node().runsOnce(name)
@@ -60,6 +64,18 @@ describe('skepd is killed', { skip: needs('engine'), concurrency: true }, () => 
         })
       }
     }
+
+    test("after the creation of the container that shows the engine's log options", async () => {
+      const { proxy, skepd } = node()
+      await skepd.restart('SIGKILL')
+      const caught = proxy.catch(/^POST \/containers\/create$/, 'after')
+      const name = await node().service({})
+      await caught
+      await skepd.restart('SIGKILL')
+      await node().runsOnce(name)
+      assert.doesNotMatch((await skepd.request('GET', '/containers/json?all=1')).text, /skep-log-options/)
+      await node().removed(name)
+    })
   })
 
   onOneNode('while networks are made, joined and removed', (node) => {

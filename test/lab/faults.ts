@@ -6,6 +6,7 @@ import { eventually } from '../lib/eventually.js'
 import type { Host } from '../lib/host.js'
 import type { Cut } from '../lib/switch.js'
 import type { Lab } from './lab.js'
+import { fillDisk } from '../lib/small-disk.js'
 
 /** The effect of an injected fault. */
 export interface Damage {
@@ -178,17 +179,12 @@ class SmallDisk {
     await this.#node.skepd.restart()
   }
 
-  fill(): void {
-    const file = openSync(this.#filler, 'w')
-    try {
-      for (let bytes = 1 << 20; bytes >= 1; bytes >>= 1) writeUntilFull(file, Buffer.alloc(bytes))
-    } finally {
-      closeSync(file)
-    }
-  }
-
-  makeRoom(): void {
-    rmSync(this.#filler)
+  /** @returns a function that frees the space. */
+  fill(): () => void {
+    const root = this.#host.path(this.#root)
+    // Without its reserve, a manager stops voting at the next write that needs room.
+    rmSync(join(root, 'swarm/reserve'), { recursive: true, force: true })
+    return fillDisk(root)
   }
 
   async moveOut(): Promise<void> {
@@ -201,21 +197,9 @@ class SmallDisk {
     await this.#node.skepd.restart()
   }
 
-  get #filler(): string {
-    return this.#host.path(join(this.#root, 'filler'))
-  }
-
   async #run(line: string): Promise<void> {
     const [command = '', ...args] = line.split(' ')
     await this.#host.exec(command, ...args)
-  }
-}
-
-function writeUntilFull(file: number, content: Buffer): void {
-  try {
-    for (;;) writeSync(file, content)
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error
   }
 }
 
@@ -232,18 +216,20 @@ function fullDisk(): Fault {
       await disk.moveIn()
       Object.assign(prepared, { disk, follower })
     },
-    async strike(lab) {
+    async strike() {
       const { disk, follower } = prepared
       if (disk === undefined || follower === undefined) throw new Error('there is no disk to fill up')
       const atMs = performance.now()
-      disk.fill()
+      const makeRoom = disk.fill()
       return {
         atMs,
         broken: [follower],
         mend: async () => {
-          await follower.skepd.exit()
-          const line = complaint(lab, follower, /cannot write.*(full|space)/i)
-          disk.makeRoom()
+          const line = await eventually(
+            'the follower to say why',
+            () => /.*is full.*/.exec(follower.skepd.log())?.[0],
+          )
+          makeRoom()
           await disk.moveOut()
           return line
         },
@@ -294,14 +280,6 @@ async function recoverFromCorruption(lab: Lab, follower: ClusterNode): Promise<s
   }
   await lab.replace(follower)
   return `refused: ${outcome.refusal}`
-}
-
-/** Returns the log line in which a daemon reported why it exited. */
-function complaint(lab: Lab, node: ClusterNode, pattern: RegExp): string {
-  const log = node.skepd.log()
-  const line = log.split('\n').find((line) => pattern.test(line))
-  if (line === undefined) lab.history.report(`${node.name} ended without saying why:\n${log.slice(-2000)}`)
-  return line ?? ''
 }
 
 /** All faults that the lab can inject. */

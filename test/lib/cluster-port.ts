@@ -165,6 +165,7 @@ export class PortCluster {
       onBound: (bound) => directory.writeState(bound),
       onRemoved: () => undefined,
       onUnsupported: () => undefined,
+      onFatal: (error) => this.#env.crash(error),
       isAgentAlive: () => true,
       ...(bootstrap !== undefined && { bootstrap }),
     })

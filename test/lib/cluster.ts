@@ -16,6 +16,8 @@ export interface ClusterOptions extends Pick<SkepdOptions, 'program'> {
   readonly port?: number
   /** `--engine` of each node. Default: simulated. */
   readonly engines?: readonly (string | undefined)[]
+  /** `--data-root` of each node. Default: a temporary folder. */
+  readonly dataRoots?: readonly string[]
   /** Whether the daemons auto-detect their addresses, as they do for most users. */
   readonly detectAddresses?: boolean
 }
@@ -56,9 +58,11 @@ export class TestCluster {
       const name = `node-${index + 1}`
       const { address, wrap } = options.sites?.[index] ?? { address: `127.0.0.${index + 1}` }
       const engine = options.engines?.[index]
+      const dataRoot = options.dataRoots?.[index]
       const skepd = await Skepd.start({
         program: options.program,
         ...(engine !== undefined && { engine }),
+        ...(dataRoot !== undefined && { dataRoot }),
         args: ['--hostname', name, ...args],
         ...(wrap !== undefined && { wrap }),
       })

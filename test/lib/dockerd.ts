@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process'
-import { closeSync, existsSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { importBusybox } from './busybox.js'
@@ -12,6 +12,7 @@ import { request, type Reply, type RequestOptions } from './http-client.js'
 import { findProgram } from './needs.js'
 import { localNetwork } from './own-network.js'
 import { unmountBelow } from './remove-folder.js'
+import { fillDisk } from './small-disk.js'
 
 export interface DockerdOptions {
   readonly args?: readonly string[]
@@ -153,17 +154,7 @@ export class Dockerd {
 
   /** Fills the disk that `diskBytes` created. Returns a function that frees the space. */
   fillDisk(): () => void {
-    const path = `/proc/${this.initPid}/root${this.dir}/data/filler`
-    const file = openSync(path, 'w')
-    for (const size of [1 << 20, 1 << 12]) {
-      try {
-        for (;;) writeFileSync(file, Buffer.alloc(size))
-      } catch (error) {
-        if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error
-      }
-    }
-    closeSync(file)
-    return () => rmSync(path)
+    return fillDisk(`/proc/${this.initPid}/root${this.dir}/data`)
   }
 
   /** Starts dockerd again after `kill`, on the same data root, and waits until it responds. */

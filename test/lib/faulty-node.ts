@@ -67,11 +67,20 @@ export class FaultyNode {
   /** Creates a service whose container dies at once when it is stopped. @returns its name. */
   service(
     container: object,
-    options: { Replicas?: number; RestartPolicy?: object; networks?: readonly string[] } = {},
+    options: {
+      Replicas?: number
+      RestartPolicy?: object
+      LogDriver?: object
+      networks?: readonly string[]
+    } = {},
   ): Promise<string> {
     const { Replicas = 1, RestartPolicy = { Condition: 'any', Delay: 0 }, networks = [] } = options
     const Networks = networks.map((Target) => ({ Target }))
-    return this.#create(container, { RestartPolicy, Networks }, { Replicated: { Replicas } })
+    return this.#create(
+      container,
+      { RestartPolicy, Networks, LogDriver: options.LogDriver },
+      { Replicated: { Replicas } },
+    )
   }
 
   /** Creates an overlay network. The test chooses the subnet, because other nodes may use the same engine. */

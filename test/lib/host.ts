@@ -130,8 +130,8 @@ export class Host implements Site {
   }
 
   /** Starts the engine, and waits until it responds. The first start imports `busybox:latest` and `whoami:latest`. */
-  async startEngine(): Promise<void> {
-    const { engine, args = [] } = this.#options
+  async startEngine(args = this.#options.args ?? []): Promise<void> {
+    const { engine } = this.#options
     if (engine === undefined) throw new Error(`${this.name} has no engine`)
     rmSync(this.socketPath, { force: true })
     const { line, env } = engineCommand(engine, this.dir, args)

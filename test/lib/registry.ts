@@ -1,7 +1,9 @@
-import { spawnSync } from 'node:child_process'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { execFileSync, spawnSync } from 'node:child_process'
+import { createHash } from 'node:crypto'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { arch, tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
+import { gzipSync } from 'node:zlib'
 import { DaemonProcess } from './daemon-process.js'
 import type { Dockerd } from './dockerd.js'
 import { eventually } from './eventually.js'
@@ -61,6 +63,44 @@ export class Registry {
       return done.stdout.trim()
     })
     writeFileSync(this.#usersPath, `${lines.join('\n')}\n`)
+  }
+
+  /**
+   * Writes an image into the registry's folder, so that no engine has had it.
+   * @param base a tar archive for the first layer. `files` become the second one.
+   * @returns `HOST/REPOSITORY:TAG@DIGEST`.
+   */
+  put(repository: string, tag: string, base: Buffer, files: Readonly<Record<string, Buffer>>): string {
+    const write = (path: string, content: Buffer | string) => {
+      mkdirSync(dirname(join(this.#dir, path)), { recursive: true })
+      writeFileSync(join(this.#dir, path), content)
+    }
+    const hexOf = (content: Buffer) => createHash('sha256').update(content).digest('hex')
+    const store = 'data/docker/registry/v2'
+    const blob = (type: string, content: Buffer, folder = '_layers') => {
+      const hex = hexOf(content)
+      write(`${store}/blobs/sha256/${hex.slice(0, 2)}/${hex}/data`, content)
+      write(`${store}/repositories/${repository}/${folder}/sha256/${hex}/link`, `sha256:${hex}`)
+      return { mediaType: `application/vnd.docker.${type}`, size: content.length, digest: `sha256:${hex}` }
+    }
+    for (const [name, content] of Object.entries(files)) write(`layer/${name}`, content)
+    const tar = ['-C', join(this.#dir, 'layer'), '-c', ...Object.keys(files)]
+    const layers = [base, execFileSync('tar', tar, { maxBuffer: Infinity })]
+    const config = {
+      architecture: arch() === 'x64' ? 'amd64' : arch(),
+      os: 'linux',
+      config: { Env: ['PATH=/bin'] },
+      rootfs: { type: 'layers', diff_ids: layers.map((layer) => `sha256:${hexOf(layer)}`) },
+    }
+    const manifest = {
+      schemaVersion: 2,
+      mediaType: 'application/vnd.docker.distribution.manifest.v2+json',
+      config: blob('container.image.v1+json', Buffer.from(JSON.stringify(config))),
+      layers: layers.map((layer) => blob('image.rootfs.diff.tar.gzip', gzipSync(layer, { level: 0 }))),
+    }
+    const { digest } = blob('', Buffer.from(JSON.stringify(manifest)), '_manifests/revisions')
+    write(`${store}/repositories/${repository}/_manifests/tags/${tag}/current/link`, digest)
+    return `${this.host}/${repository}:${tag}@${digest}`
   }
 
   /** Starts the registry again after `kill`, with the same images. */

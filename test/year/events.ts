@@ -126,8 +126,6 @@ export const events = {
     await lab.run(`docker service update --detach --force ${service.name}`)
     await untilStatusFails(lab)
     await home.sh('rm /srv/filler /srv/rest')
-    // systemd starts skepd again if the full disk has ended it.
-    await home.skepd.restart()
     home.isUp = true
   },
 

@@ -5,6 +5,7 @@ import { SerialQueue } from '../../env/serial-queue.js'
 import type { Backend } from '../../routes/backend.js'
 import { countersOf, gaugesOf } from './collector.js'
 import { cronMetrics } from './cron.js'
+import { diskMetrics } from './disk.js'
 import { durationHistograms } from './durations.js'
 import { engineMetrics } from './engine.js'
 import { mergePages } from './merge.js'
@@ -36,6 +37,7 @@ export class Metrics {
       cronMetrics,
       problemMetrics,
       usageMetrics,
+      diskMetrics,
     ]
     this.#collects = collectors.map((collector) => collector(newGauge, countersOf(this.#registry)))
   }

@@ -15,6 +15,9 @@ const cacheKiB = 1024
 /** How long to wait for a lock held by the checkpoint connection or by a tool such as `sqlite3`. */
 const busyTimeoutMs = 5000
 
+/** The codes that SQLite gives for a full disk, or for one without free inodes. */
+const mayLackRoom = /^SQLITE_(FULL|CANTOPEN|IOERR_SHM)/
+
 /**
  * The only connection that writes to the database. It runs in a worker thread, which is managed elsewhere. Only this
  * file uses better-sqlite3, so that the library is easy to replace.
@@ -24,9 +27,25 @@ export class DatabaseConnection {
   readonly #statements = new Map<string, Database.Statement>()
   /** The first error in each failed chain, by name. Once a write fails, all later ones in its `chain` fail too. */
   readonly #broken = new Map<string, SqlFailure>()
+  readonly #makeRoom: () => boolean
 
-  /** Opens or creates `path` (mode 0600) and runs `schema`, whose statements must be idempotent. */
-  constructor(path: string, schema: readonly string[]) {
+  /** Like the constructor, but makes room and tries again if the disk is full. */
+  static open(path: string, schema: readonly string[], makeRoom: () => boolean): DatabaseConnection {
+    for (;;) {
+      try {
+        return new DatabaseConnection(path, schema, makeRoom)
+      } catch (error) {
+        if (!mayLackRoom.test(toFailure(error).code) || !makeRoom()) throw error
+      }
+    }
+  }
+
+  /**
+   * Opens or creates `path` (mode 0600) and runs `schema`, whose statements must be idempotent.
+   * @param makeRoom frees a little of a full disk, and returns false if it cannot.
+   */
+  constructor(path: string, schema: readonly string[], makeRoom = () => false) {
+    this.#makeRoom = makeRoom
     createPrivate(path)
     this.#db = new Database(path, { timeout: busyTimeoutMs })
     try {
@@ -57,7 +76,7 @@ export class DatabaseConnection {
     return failures
   }
 
-  #tryCommit(writes: readonly Write[]): Map<number, SqlFailure> {
+  #tryCommit(writes: readonly Write[], isRetry = false): Map<number, SqlFailure> {
     if (writes.some((write) => this.#brokenBy(write) !== undefined)) return this.#commitOneByOne(writes)
     try {
       this.#db.exec('BEGIN IMMEDIATE')
@@ -67,12 +86,25 @@ export class DatabaseConnection {
     } catch (error) {
       this.#rollback()
       const failure = toFailure(error)
+      // The write-ahead log may have room of its own after a checkpoint, so the first retry frees nothing.
+      if (mayLackRoom.test(failure.code) && (!isRetry || this.#makeRoom())) {
+        this.#checkpointIfPossible()
+        return this.#tryCommit(writes, true)
+      }
       // Retrying the writes one by one is pointless if there is only one, and we never retry after a disk I/O error.
       if (writes.length === 1 || failure.code.startsWith('SQLITE_IOERR')) {
         return new Map(writes.map((_, position) => [position, failure]))
       }
       // A savepoint per write is slow, so we use savepoints only after a failure.
       return this.#commitOneByOne(writes)
+    }
+  }
+
+  #checkpointIfPossible(): void {
+    try {
+      this.checkpoint()
+    } catch {
+      // The database file cannot grow either. The commit reports that.
     }
   }
 

@@ -10,6 +10,7 @@ import {
 import { DatabaseError, type Database, type SqlOp, type SqlRow, type SqlValue } from './sql.js'
 import type { Logger } from '../log.js'
 import { silentLog } from '../log.js'
+import type { ReserveClaim } from '../reserve.js'
 import { stackTrace } from '../stack-trace.js'
 
 /**
@@ -33,6 +34,8 @@ export interface DatabaseOptions {
   /** Statements that run at every open, so they must be idempotent (`CREATE TABLE IF NOT EXISTS …`). */
   readonly schema: readonly string[]
   readonly log?: Logger
+  /** The room that the database may take if the disk is full. */
+  readonly reserve?: ReserveClaim | undefined
 }
 
 /**
@@ -63,7 +66,7 @@ export class DatabaseThread implements Database {
    */
   static async open(path: string, options: DatabaseOptions): Promise<DatabaseThread> {
     const worker = new Worker(new URL('./worker.js', import.meta.url), {
-      workerData: { path, schema: options.schema },
+      workerData: { path, schema: options.schema, reserve: options.reserve },
     })
     await new Promise<void>((resolve, reject) => {
       worker.once('error', (error) => {

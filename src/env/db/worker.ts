@@ -1,6 +1,7 @@
 // The entry point of the database thread. `DatabaseThread` talks to it with the messages in `messages.ts`.
 import { MessageChannel, parentPort, Worker, workerData, type MessagePort } from 'node:worker_threads'
 import { silentLog } from '../log.js'
+import { spendReserve, type ReserveClaim } from '../reserve.js'
 import { systemEnv } from '../system.js'
 import { DatabaseConnection, toFailure } from './connection.js'
 import { decodeGroup, type DatabaseReply, type DatabaseRequest } from './messages.js'
@@ -24,6 +25,7 @@ const env = systemEnv(silentLog)
 interface WorkerStart {
   readonly path: string
   readonly schema: readonly string[]
+  readonly reserve: ReserveClaim | undefined
 }
 
 /** Runs SQLite checkpoints in a background thread. The thread uses 10 MB of memory, so it is stopped when idle. */
@@ -98,11 +100,11 @@ function main(): void {
   if (parentPort === null) throw new Error('the database thread runs only as a worker')
   const port = parentPort
   const reply = (message: DatabaseReply) => port.postMessage(message)
-  const { path, schema } = workerData as WorkerStart
+  const { path, schema, reserve } = workerData as WorkerStart
 
   let connection: DatabaseConnection
   try {
-    connection = new DatabaseConnection(path, schema)
+    connection = DatabaseConnection.open(path, schema, () => reserve !== undefined && spendReserve(reserve))
   } catch (error) {
     reply({ kind: 'openFailed', failure: toFailure(error) })
     port.close()

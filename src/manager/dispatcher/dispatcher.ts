@@ -31,6 +31,7 @@ import { PushQueue } from './push-queue.js'
 import { RateLimit } from './rate-limit.js'
 import { RelayLink } from './relay/relay-link.js'
 import { SessionRelay } from './relay/session-relay.js'
+import { neededImages } from './needed-images.js'
 import { SessionFacts, affectsSession } from './session-facts.js'
 import { Session, type SessionHost } from './session.js'
 import { StoreWriter } from './store-writer.js'
@@ -283,6 +284,12 @@ class Term implements SessionHost {
         break
       case 'resync':
         session.resync()
+        break
+      case 'images-query':
+        session.imageQueries.run(() => {
+          const names = neededImages(this.#store.view, message.names)
+          session.send({ type: 'images-needed', query: message.query, names })
+        })
         break
       case 'status':
         this.#logged(session, 'status report', this.#takeReport(session, message))

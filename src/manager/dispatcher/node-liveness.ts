@@ -241,7 +241,7 @@ export class NodeLiveness {
   }
 
   /** Builds the store update for what a node reported about itself. An undefined `dataPath` clears the stored one. */
-  #patchOf(node: Node, { description, dataPath }: NodeFacts) {
+  #patchOf(node: Node, { description, dataPath, diskPressure }: NodeFacts) {
     const addr = dataPathAddress({ ...node, ...(dataPath !== undefined && { dataPath }) })
     const claims = dataPath === undefined || addr === undefined ? [] : claimsOf({ ...dataPath, addr })
     // Records the log index at which the node first reported each data path address or WireGuard key. If two nodes
@@ -249,7 +249,8 @@ export class NodeLiveness {
     const since = claims.map(
       (claim) => [claim, node.claimedSince?.[claim] ?? this.#store.appliedIndex] as const,
     )
-    return { description, dataPath, claimedSince: since.length > 0 ? Object.fromEntries(since) : undefined }
+    const claimedSince = since.length > 0 ? Object.fromEntries(since) : undefined
+    return { description, dataPath, diskPressure, claimedSince }
   }
 
   /**
@@ -386,6 +387,9 @@ export class NodeLiveness {
   }
 }
 
-function isKnown(node: Node, { description, dataPath }: NodeFacts): boolean {
-  return isDeepStrictEqual(node.description, description) && isDeepStrictEqual(node.dataPath, dataPath)
+function isKnown(node: Node, { description, dataPath, diskPressure }: NodeFacts): boolean {
+  return isDeepStrictEqual(
+    [node.description, node.dataPath, node.diskPressure],
+    [description, dataPath, diskPressure],
+  )
 }

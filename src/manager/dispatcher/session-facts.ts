@@ -1,3 +1,4 @@
+import { cleanAbovePercent } from '../../model/disk.js'
 import type { Cluster, Node } from '../../model/objects.js'
 import type { Commit, View } from '../../store/store.js'
 import type { SessionMessage } from '../../wire/index.js'
@@ -23,6 +24,7 @@ export class SessionFacts {
   #managers: SessionMessage['managers'] = []
   #heartbeatPeriodMs = defaultHeartbeatMs
   #rootCaPem = ''
+  #cleanAbovePercent: number | undefined
   readonly #view: View
   readonly #leaderId: string
 
@@ -80,6 +82,7 @@ export class SessionFacts {
       managers: this.#managers,
       reconnectSpreadMs: Math.min(this.#view.nodes.size / sessionsPerMs, maxReconnectSpreadMs),
       rootCaPem: this.#rootCaPem,
+      ...(this.#cleanAbovePercent !== undefined && { cleanAbovePercent: this.#cleanAbovePercent }),
     }
   }
 
@@ -94,7 +97,12 @@ export class SessionFacts {
   #learnCluster({ spec, rootCa }: Cluster): boolean {
     const periodNs = spec.Dispatcher?.HeartbeatPeriod
     const periodMs = periodNs === undefined || periodNs === 0 ? defaultHeartbeatMs : periodNs / 1e6
-    const changed = periodMs !== this.#heartbeatPeriodMs || rootCa.certPem !== this.#rootCaPem
+    const percent = cleanAbovePercent(spec.Labels)
+    const changed =
+      periodMs !== this.#heartbeatPeriodMs ||
+      rootCa.certPem !== this.#rootCaPem ||
+      percent !== this.#cleanAbovePercent
+    this.#cleanAbovePercent = percent
     this.#heartbeatPeriodMs = periodMs
     this.#rootCaPem = rootCa.certPem
     return changed

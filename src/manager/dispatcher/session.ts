@@ -47,6 +47,8 @@ export class Session {
   closeCode: number | undefined
   /** Rate-limits node description updates: each is a Raft write and may reconfigure the network on every node. */
   readonly descriptions: Throttle
+  /** Rate-limits the questions about images: each reads all services. */
+  readonly imageQueries: Throttle
   readonly #resyncs: Throttle
   readonly #env: Env
   readonly #connection: Connection
@@ -75,6 +77,7 @@ export class Session {
     this.#connection = peer.connection
     this.#host = host
     this.descriptions = new Throttle(env)
+    this.imageQueries = new Throttle(env)
     this.#resyncs = new Throttle(env)
     this.#assignments = new AssignmentSet(view, peer.nodeId, (task) => host.networks.holds(task))
     this.#tables = host.networks.newSet(peer.nodeId)
@@ -193,6 +196,7 @@ export class Session {
     this.#cancelHello()
     this.#cancelSlow?.()
     this.descriptions.cancel()
+    this.imageQueries.cancel()
     this.#resyncs.cancel()
     this.#host.onClosed(this)
   }

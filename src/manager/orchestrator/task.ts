@@ -1,5 +1,6 @@
 import type { Env } from '../../env/env.js'
 import { newId } from '../../env/id.js'
+import { logLimitBytes } from '../../model/disk.js'
 import type { Cluster, Service, Task, TaskRestart } from '../../model/objects.js'
 import type { NewObject } from '../../store/action.js'
 import { TaskState } from '../../model/task-state.js'
@@ -34,6 +35,7 @@ export function newTask(
   const { spec } = service
   const template = spec.TaskTemplate ?? {}
   const logDriver = template.LogDriver ?? cluster?.spec.TaskDefaults?.LogDriver
+  const logLimit = logLimitBytes(cluster?.spec.Labels)
   return {
     id: newId(env),
     serviceId: service.id,
@@ -45,6 +47,7 @@ export function newTask(
     networks: [],
     endpoint: { spec: spec.EndpointSpec ?? {}, ports: [], virtualIPs: [] },
     ...(logDriver === undefined ? {} : { logDriver }),
+    ...(logLimit === undefined ? {} : { logLimitBytes: logLimit }),
     ...(service.registryAuth === undefined ? {} : { registryAuth: service.registryAuth }),
     ...options,
   }

@@ -1,3 +1,4 @@
+import { pressureText, type DiskPressure } from '../../model/disk.js'
 import { joinedNetworks } from '../../model/joined-networks.js'
 import type { Node } from '../../model/objects.js'
 import {
@@ -21,11 +22,16 @@ export const noLeader: Problem = {
   services: [],
 }
 
-/** Finds dead nodes. A disconnected node is not among them, because it returns or goes down by itself. */
+/** Finds dead and full nodes. A disconnected node is not among them, because it returns or goes down by itself. */
 export function nodeProblems(facts: ProblemFacts): readonly Problem[] {
   return facts.view.nodes.unsorted().flatMap((node): Problem | readonly [] => {
     const { state, sinceMs } = node.status
     const isUnreachable = node.role === 'manager' && facts.managerStatus(node)?.reachability === 'unreachable'
+    const { diskPressure } = node
+    // A manager that is silent in Raft but has a session has paused, if its disk is full.
+    const hasPaused = isUnreachable && state === 'ready' && diskPressure?.level === 'full'
+    if (diskPressure !== undefined && state !== 'down' && (!isUnreachable || hasPaused))
+      return diskProblem(facts, node, diskPressure, hasPaused)
     if (state !== 'down' && !isUnreachable) return []
     const name = hostnameOf(node)
     const problem = { id: problemId('node', node.id, state, sinceMs), services: [] }
@@ -89,6 +95,29 @@ function usesDataPath(view: View): boolean {
         spec.EndpointSpec?.Ports?.some(({ PublishMode }) => PublishMode !== 'host') === true ||
         joinedNetworks(spec).some(({ Target = '' }) => isOverlay(Target)),
     )
+}
+
+function diskProblem(
+  { view }: ProblemFacts,
+  node: Node,
+  pressure: DiskPressure,
+  hasPaused: boolean,
+): Problem {
+  const name = hostnameOf(node)
+  const effect = hasPaused ? `manager ${name} has stopped voting` : `node ${name} gets no new tasks`
+  return {
+    id: problemId('disk', node.id, pressure.level, pressure.path, Number(hasPaused)),
+    kind: 'disk-pressure',
+    text: `${effect}, because ${pressureText(pressure)}`,
+    advice: [
+      {
+        text: 'See what takes the room, and what Skep can remove.',
+        command: shell`skep prune --dry-run --node ${nodeArgument(view, node.id, name)}`,
+      },
+      { text: `Enlarge the disk, or delete files on ${name}. The node recovers by itself.` },
+    ],
+    services: [],
+  }
 }
 
 function removal({ view }: ProblemFacts, node: Node): Advice {

@@ -8,6 +8,7 @@ export const problemKinds = [
   'node-down',
   'manager-unreachable',
   'node-simulated',
+  'disk-pressure',
   'network-broken',
   'second-writer',
   'data-left-behind',

@@ -213,6 +213,7 @@ function countsDifferently(before: Node, after: Node): boolean {
     before.description !== after.description ||
     before.role !== after.role ||
     before.dataPath !== after.dataPath ||
+    before.diskPressure !== after.diskPressure ||
     before.status.state !== after.status.state ||
     before.status.addr !== after.status.addr
   )

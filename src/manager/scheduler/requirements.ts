@@ -1,10 +1,13 @@
 import { featuresOfLabels, type Feature } from '../../model/cluster-version.js'
 import { tryParseConstraints, type Constraint } from '../../model/constraint.js'
+import { hasDataMounts } from '../../model/local-volumes.js'
 import type { Task } from '../../model/objects.js'
 import { placementOf, spreadDescriptors, type AffinityTerm, type Strategy } from '../../model/placement.js'
+import { isGlobal } from '../../model/service-mode.js'
 import type { Platform } from '../../model/spec/index.js'
 import { allowsSimulatedNodes } from '../../model/simulated-nodes.js'
 import type { ClusterFacts } from './cluster-facts.js'
+import { homesOf, requiredCopies } from './data-homes.js'
 import { clusterMountsOf, type ClusterMount, type VolumeSet } from './volume-set.js'
 
 /** A driver that a node must have. `type` matches `PluginDescription.Type`. */
@@ -46,6 +49,10 @@ export interface Requirements {
   /** Maximum number of the service's tasks per node. 0 means no limit. */
   readonly maxReplicas: number
   readonly serviceId: string | undefined
+  /** Whether the service has a task for each node. */
+  readonly isGlobal: boolean
+  /** The IDs of the nodes that have the task's data and are short of room. Nearly always empty. */
+  readonly fullHomes: readonly string[]
   /** Labels to spread over, such as `node.labels.dc`, outermost first. */
   readonly spreadOver: readonly string[]
   /** The placement strategy that ranks the eligible nodes. Undefined means they are ranked as in Docker Swarm. */
@@ -93,11 +100,19 @@ export function requirementsOf(task: Task, facts: ClusterFacts): Requirements {
     hostPorts: hostPortsOf(task),
     maxReplicas: Placement?.MaxReplicas ?? 0,
     serviceId: task.serviceId,
+    isGlobal: isGlobal(facts.service(task.serviceId)?.spec ?? {}),
+    fullHomes: fullHomesOf(task, facts),
     spreadOver: spreadDescriptors(Placement?.Preferences),
     ...affinityOf(task, facts),
     mounts: clusterMountsOf(task),
     volumes: facts.volumes,
   }
+}
+
+function fullHomesOf(task: Task, { view }: ClusterFacts): readonly string[] {
+  if (!hasDataMounts(task)) return []
+  const homes = homesOf(view, task).flatMap(requiredCopies)
+  return homes.map(({ nodeId }) => nodeId).filter((id) => view.nodes.get(id)?.diskPressure !== undefined)
 }
 
 /** Returns the skepd features that a node must support to run this task correctly. */

@@ -1,5 +1,7 @@
+import { dirname } from 'node:path'
 import type { KeyReadWriter } from '../../ca/index.js'
 import type { IoEnv } from '../../env/io.js'
+import { errorText, SwarmError } from '../../model/errors.js'
 import type { StopScope } from '../../model/node-absence.js'
 import { TaskDatabase } from '../../worker/agent/task-database.js'
 import { attachmentClient } from '../attachments/calls.js'
@@ -10,6 +12,7 @@ import { addressedDataPath } from '../data-path.js'
 import type { Host } from '../host.js'
 import { Membership } from '../membership.js'
 import type { SavedNodeState, SwarmDirectory } from '../state-file.js'
+import { isFullDiskError } from './full-disk.js'
 import { ManagerRole } from './manager.js'
 import { WorkerRole } from './worker.js'
 
@@ -45,7 +48,8 @@ export async function startRoles(
   const worker = new WorkerRole(env, membership, {
     ...host,
     network: addressedDataPath(host.network, state.dataPathAddr, () => env.network.interfaces()),
-    openStorage: () => TaskDatabase.open(env, directory.workerDatabase),
+    ownDisk: { ...env, dataRoot: dirname(directory.path) },
+    openStorage: () => openTaskDatabase(env, directory),
     onRemoved,
   })
   const manager = new ManagerRole(env, membership, {
@@ -74,6 +78,14 @@ export async function startRoles(
   }
   membership.renewer.start()
   return { membership, worker, manager, attachments }
+}
+
+/** @throws {SwarmError} Unavailable if the disk is full. The agent then waits for room, and the manager still starts. */
+function openTaskDatabase(env: IoEnv, { path, workerDatabase }: SwarmDirectory): Promise<TaskDatabase> {
+  return TaskDatabase.open(env, workerDatabase).catch((cause: unknown) => {
+    if (!isFullDiskError(env, path, cause)) throw cause
+    throw new SwarmError('Unavailable', `the disk of ${path} is full: ${errorText(cause)}`, { cause })
+  })
 }
 
 /** Stops all roles. Containers keep running. */

@@ -1,9 +1,12 @@
+import { dirname } from 'node:path'
 import { anySignal } from '../../env/any-signal.js'
+import { asError } from '../../env/as-error.js'
 import { backoffMs } from '../../env/backoff.js'
 import { inTime } from '../../env/deadline.js'
 import { sleep } from '../../env/env.js'
 import { newId } from '../../env/id.js'
 import type { IoEnv } from '../../env/io.js'
+import { reserveShares } from '../../env/reserve.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { errorText } from '../../model/errors.js'
 import type { Bootstrap } from '../bootstrap.js'
@@ -12,6 +15,7 @@ import type { Membership } from '../membership.js'
 import { joinRaft, leaveRaft } from '../raft-membership.js'
 import type { ManagerCounts } from '../refusals.js'
 import type { SwarmDirectory } from '../state-file.js'
+import { FullDiskPause } from './full-disk.js'
 
 export interface ManagerRoleOptions extends Pick<
   ManagerServerOptions,
@@ -30,6 +34,8 @@ const logReadMs = 300
 /** The minimum interval at which a follower asks the leader which managers are reachable. */
 const reachabilityAgeMs = 1000
 const reachabilityTimeoutMs = 1000
+/** How long a manager may run on the last part of the reserve. The nodes must reconnect and learn of the removal. */
+const removalMs = 60_000
 
 /** Runs the manager while this node has a manager certificate, and keeps it joined to the Raft cluster. */
 export class ManagerRole {
@@ -37,6 +43,8 @@ export class ManagerRole {
   readonly #membership: Membership
   readonly #options: ManagerRoleOptions
   readonly #changes = new SerialQueue()
+  readonly #pause: FullDiskPause
+  #cancelRemoval: () => void = () => undefined
   #server: ManagerServer | undefined
   #joining: Promise<void> | undefined
   /** True after this manager was removed from the Raft cluster. */
@@ -49,6 +57,9 @@ export class ManagerRole {
     this.#env = env
     this.#membership = membership
     this.#options = options
+    this.#pause = new FullDiskPause(env, dirname(options.directory.path), () => {
+      void this.#changes.run(() => this.#resume())
+    })
     membership.listen({
       onSession: ({ node }) => {
         this.#isDemoted = node.role === 'worker'
@@ -68,15 +79,35 @@ export class ManagerRole {
     return this.#server
   }
 
+  /** Says why the manager has paused, if its disk is full. Otherwise it is empty. */
+  get pauseReason(): string {
+    return this.#pause.reason
+  }
+
   /**
    * Starts the manager if the certificate has that role.
    * @param bootstrap makes it the first manager of a new swarm.
    * @throws {SwarmError} if the cluster port is taken or the state is damaged.
    */
-  async start(bootstrap?: Bootstrap): Promise<void> {
-    if (this.#membership.identity.role === 'manager') await this.#startServer(bootstrap)
-    // Delete any leftover manager data, in case a crash interrupted a demotion.
-    else await this.#becomeWorker()
+  start(bootstrap?: Bootstrap): Promise<void> {
+    return this.#changes.run(() => {
+      // Delete any leftover manager data, in case a crash interrupted a demotion.
+      if (this.#membership.identity.role !== 'manager') return this.#becomeWorker()
+      return bootstrap === undefined ? this.#startOrPause() : this.#startServer(bootstrap)
+    })
+  }
+
+  /** Lets a paused manager run for a short time on the last part of the reserve, so that a user can free the disk. */
+  async resumeForRemoval(): Promise<void> {
+    if (this.#pause.reason === '') return
+    await this.#changes.run(async () => {
+      if (this.#pause.reason === '' || this.#membership.stopping.aborted) return
+      await this.#startOrPause(reserveShares.removal)
+      const server = this.#server
+      this.#cancelRemoval = this.#env.after(removalMs, () => {
+        if (this.#pause.isDiskFull) this.#pauseIf(() => this.#server === server)
+      })
+    })
   }
 
   /** Stops the manager. The node keeps running tasks, and connects to another manager. */
@@ -121,7 +152,33 @@ export class ManagerRole {
   async #followCertificate(): Promise<void> {
     if (this.#membership.identity.role === 'worker') return this.#becomeWorker()
     if (this.#isEvicted) await this.#forgetMember()
+    if (this.#pause.reason === '') await this.#keepStarting()
+  }
+
+  async #resume(): Promise<void> {
+    if (this.#pause.reason === '') return
+    this.#env.log.info({}, 'the disk has room again; this manager returns')
     await this.#keepStarting()
+  }
+
+  /** Stops the manager until the disk has room. @param isCurrent whether the same manager still runs by then. */
+  #pauseIf(isCurrent: () => boolean): void {
+    void this.#changes.run(async () => {
+      if (this.#server === undefined || !isCurrent()) return
+      const stopped = this.#stopServer()
+      this.#pause.begin()
+      await stopped.catch((error: unknown) => this.#env.crash(asError(error)))
+    })
+  }
+
+  async #startOrPause(reserveShare?: number): Promise<void> {
+    try {
+      await this.#startServer(undefined, reserveShare)
+    } catch (error) {
+      if (!this.#pause.explains(error)) throw error
+      await this.#stopServer()
+      this.#pause.begin()
+    }
   }
 
   /** Deletes the Raft data and its encryption keys, if any are left from when this node was a manager. */
@@ -138,8 +195,9 @@ export class ManagerRole {
     const { stopping } = this.#membership
     for (let failures = 1; this.#server === undefined && !stopping.aborted; failures++) {
       try {
-        await this.#startServer()
+        return await this.#startOrPause()
       } catch (error) {
+        this.#pause.end()
         // Stop retrying if the node has been demoted. This loop blocks certificate renewal, and the node needs a new
         // certificate to become a worker.
         if (this.#isDemoted) return
@@ -160,7 +218,7 @@ export class ManagerRole {
     this.#isEvicted = false
   }
 
-  async #startServer(bootstrap?: Bootstrap): Promise<void> {
+  async #startServer(bootstrap?: Bootstrap, reserveShare: number = reserveShares.manager): Promise<void> {
     const { ManagerServer, Replica } = await import('../manager-code.js')
     const [env, membership, { directory }] = [this.#env, this.#membership, this.#options]
     const { keys, nodeId, managers } = membership
@@ -172,6 +230,7 @@ export class ManagerRole {
       await membership.save({ ...membership.state, raftMemberId: newId(env) })
     }
     const { raftMemberId = '' } = membership.state
+    let started: ManagerServer | undefined
     const server = await ManagerServer.start(env, directory, {
       ...this.#options,
       keys,
@@ -180,10 +239,16 @@ export class ManagerRole {
       onBound: ({ listenAddr, advertiseAddr }) =>
         membership.save({ ...membership.state, listenAddr, advertiseAddr }),
       onRemoved: () => this.#onEvicted(raftMemberId),
+      onFatal: (error) => {
+        if (this.#pause.explains(error)) this.#pauseIf(() => this.#server === started)
+        else env.crash(error)
+      },
+      reserveShare,
       bootstrap,
       recovery: this.#recovery(),
     })
-    this.#server = server
+    this.#server = started = server
+    this.#pause.end()
     managers.own = {
       address: server.ownAddress,
       advertiseAddr: () => membership.state.advertiseAddr,
@@ -212,7 +277,14 @@ export class ManagerRole {
     const server = this.#server
     this.#server = undefined
     this.#membership.managers.own = undefined
-    await server?.stop()
+    this.#pause.end()
+    this.#cancelRemoval()
+    try {
+      await server?.stop()
+    } catch (error) {
+      // The Raft log has the objects that the manager could not write on its way out.
+      if (!this.#pause.explains(error)) throw error
+    }
     await this.#joining
   }
 

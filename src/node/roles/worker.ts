@@ -1,5 +1,6 @@
 import { peerIdentity } from '../../ca/index.js'
 import type { IoEnv } from '../../env/io.js'
+import { pressureText } from '../../model/disk.js'
 import { errorText } from '../../model/errors.js'
 import { doctorCall } from '../../wire/calls/doctor-call.js'
 import type { TunnelMessage } from '../../wire/index.js'
@@ -12,7 +13,7 @@ import type { Membership } from '../membership.js'
 
 type WorkerRoleOptions = Pick<Host, 'hostname' | 'executor' | 'engine' | 'examine' | 'csiPlugins'> &
   Pick<AgentOptions, 'network' | 'openStorage' | 'onRemoved'> &
-  Partial<Pick<AgentOptions, 'dial'>>
+  Partial<Pick<AgentOptions, 'dial' | 'ownDisk'>>
 
 /** Runs the node's tasks, and lets managers reach its engine. Managers have this role too. */
 export class WorkerRole {
@@ -43,11 +44,15 @@ export class WorkerRole {
     membership.listen({ onCredentials: () => this.agent.redescribe() })
   }
 
-  /** Problems of the node's data path, for `docker info`. */
+  /** Problems of the node's data path and disks, for `docker info`. */
   get warnings(): readonly string[] {
     const { problem, warnings = [] } = this.agent.dataPath ?? {}
     const isolated = `containers of this node do not reach those of other nodes: ${problem}`
-    return [...(problem === undefined ? [] : [isolated]), ...warnings].map((text) => `WARNING: ${text}`)
+    const pressure = this.agent.disk?.pressure
+    const full = pressure === undefined ? [] : [pressureText(pressure)]
+    return [...(problem === undefined ? [] : [isolated]), ...warnings, ...full].map(
+      (text) => `WARNING: ${text}`,
+    )
   }
 
   /** Opens the tunnel that a manager requested. Only logs a failure, because the manager has its own timeout. */
@@ -76,6 +81,7 @@ export class WorkerRole {
       this.#inspector.handler,
       ...this.images.handlers,
       this.agent.usage.handler,
+      ...(this.agent.disk === undefined ? [] : [this.agent.disk.handler]),
       ...this.agent.csiHandlers,
     ])
   }

@@ -40,7 +40,7 @@ const compactStep = 1000
 const loadPage = 1000
 
 /** Write option: once a log write fails, the database rejects all later ones, so that the log never has a gap. */
-const chain = { chain: 'raft log' }
+export const raftLogChain = { chain: 'raft log' }
 
 /** These numbers are stored on disk. Never reuse or reorder them. */
 const kindNumbers: Readonly<Record<EntryKind, number>> = { data: 0, membership: 1, noop: 2 }
@@ -151,7 +151,7 @@ export class SqliteLog implements LogStorage {
   }
 
   #write(ops: readonly SqlOp[]): Promise<void> {
-    return this.#db.write([...ops, putManifest(this.#sealer, this.manifest)], chain)
+    return this.#db.write([...ops, putManifest(this.#sealer, this.manifest)], raftLogChain)
   }
 
   async compact(snapshot: SnapshotMetadata): Promise<void> {
@@ -166,7 +166,7 @@ export class SqliteLog implements LogStorage {
       this.#firstIndex = upTo + 1
       await this.#db.write(
         [{ sql: 'DELETE FROM raft_entries WHERE entry_index <= ?', params: [upTo] }],
-        chain,
+        raftLogChain,
       )
     }
   }

@@ -63,6 +63,7 @@ export function serviceRoutes(app: FastifyInstance, context: RouteContext): void
   )
 
   app.delete<WithId>('/services/:id', { schema: operations.remove }, async ({ params }, reply) => {
+    await swarm.resumeForRemoval?.()
     const { control } = await swarm.manager()
     await control.removeService({ id: params.id })
     return sendNothing(reply)

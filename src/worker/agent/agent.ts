@@ -11,7 +11,7 @@ import { errorText, isTransient, SwarmError } from '../../model/errors.js'
 import type { StopScope } from '../../model/node-absence.js'
 import type { NodeFacts } from '../../model/node-facts.js'
 import type { NodeDescription } from '../../model/spec/index.js'
-import { taskStateName } from '../../model/task-state.js'
+import { TaskState, taskStateName } from '../../model/task-state.js'
 import type {
   AssignmentsMessage,
   Connection,
@@ -21,6 +21,7 @@ import type {
 } from '../../wire/index.js'
 import type { Handler } from '../../wire/rpc/index.js'
 import type { Inspector } from './data-guard.js'
+import { DiskKeeper, type OwnDisk } from './disk/keeper.js'
 import { EngineWatch } from './engine-watch.js'
 import { LogPublisher } from './log-publisher.js'
 import { boundedDescription, NetworkTablesKeeper, type NetworkConsumer } from './network-tables.js'
@@ -39,6 +40,8 @@ export interface AgentOptions {
   readonly inspector?: Inspector
   /** Lists the installed CSI plugins. Absent if the host does not support them. */
   readonly csiPlugins?: ListCsiPlugins
+  /** Without it, the agent watches and cleans no disk. */
+  readonly ownDisk?: OwnDisk
   /** Opens the storage in which the agent persists its tasks. */
   readonly openStorage: () => Promise<TaskStorage>
   /** Sets up overlay networking from the state that the managers send. Absent if this node has no overlay support. */
@@ -93,6 +96,7 @@ const formerTasksMs = 30_000
  */
 export class Agent {
   readonly usage: UsageSampler
+  readonly disk: DiskKeeper | undefined
   readonly #env: Env
   readonly #options: AgentOptions
   readonly #reporter: Reporter
@@ -126,6 +130,15 @@ export class Agent {
       options.executor.meter,
       () => this.#parts?.worker.managers.values() ?? [],
     )
+    this.disk =
+      options.ownDisk &&
+      new DiskKeeper(env, {
+        own: options.ownDisk,
+        engine: options.executor.disk,
+        session: () => this.#parts?.session,
+        tasks: () => [...(this.#parts?.worker.managers.values() ?? [])],
+        onPressure: () => this.redescribe(),
+      })
     this.#csi = new NodeCsi(env, options.csiPlugins)
   }
 
@@ -255,7 +268,11 @@ export class Agent {
       db,
       csi: this.#csi,
       listener: {
-        onStatus: (taskId, status, isTransient) => this.#reporter.update(taskId, status, isTransient),
+        onStatus: (taskId, status, isTransient) => {
+          this.#reporter.update(taskId, status, isTransient)
+          // The task may have pulled an image. Deployments can follow each other faster than the periodic check.
+          if (status.state === TaskState.Running) this.disk?.check()
+        },
         onTaskStarted: (manager) => this.#logs?.taskStarted(manager),
         onTaskGone: (taskId) => this.#reporter.forget(taskId),
       },
@@ -273,7 +290,10 @@ export class Agent {
         },
       })
     const session = new SessionClient(this.#env, dial, this.#facts, {
-      onSession: (message) => this.#options.onSession?.(message),
+      onSession: (message) => {
+        if (this.disk !== undefined) this.disk.cleanAbovePercent = message.cleanAbovePercent
+        this.#options.onSession?.(message)
+      },
       onOpen: () => {
         if (this.#engineDownReason !== undefined)
           session.send({ type: 'leave', reason: this.#engineDownReason })
@@ -305,6 +325,7 @@ export class Agent {
     this.#describeLater(session)
     this.#watchEngine(session)
     this.usage.start()
+    this.disk?.start()
   }
 
   /**
@@ -391,6 +412,7 @@ export class Agent {
     this.#cancelDescribe()
     this.#engineWatch?.stop()
     this.usage.stop()
+    await this.disk?.stop()
     await before(this.#parts)
     if (session.isOpen) await withDeadline(this.#env, lastReportMs, (signal) => this.#reporter.idle(signal))
     await session.stop()
@@ -421,6 +443,9 @@ export class Agent {
       case 'stopping-ack':
         this.#stopNotice?.acknowledged()
         break
+      case 'images-needed':
+        this.disk?.onNeeded(message.query, message.names)
+        break
       case 'tunnel':
         this.#options.onTunnel?.(message)
         break
@@ -444,7 +469,11 @@ export class Agent {
     const { executor, hostname, describe, network } = this.#options
     const own = { ...(await executor.describe()), ...this.#csi.description, Hostname: hostname }
     const description = describe?.(own) ?? own
-    if (network === undefined) return { description }
+    // The first description must have the pressure too, or a restart would let new tasks onto a full disk.
+    if (this.#parts === undefined) this.disk?.check()
+    const diskPressure = this.disk?.pressure
+    const facts = { description, ...(diskPressure && { diskPressure }) }
+    if (network === undefined) return facts
     this.#driverProblem = await withDeadline(this.#env, engineTimeoutMs, async (signal) => {
       try {
         return await executor.dataPathProblem?.(signal)
@@ -458,7 +487,7 @@ export class Agent {
     const problem = this.#driverProblem
     this.#networkFacts = network.description
     const dataPath = { ...this.#networkFacts, ...(problem !== undefined && { problem }) }
-    return { description, dataPath: boundedDescription(dataPath) }
+    return { ...facts, dataPath: boundedDescription(dataPath) }
   }
 
   /**

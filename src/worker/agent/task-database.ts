@@ -1,5 +1,6 @@
 import { RestingDatabase, textColumn, numberColumn, type SqlOp } from '../../env/db/index.js'
 import type { IoEnv } from '../../env/io.js'
+import { reserveShares } from '../../env/reserve.js'
 import type { AssignedTask } from '../executor/interface.js'
 import type { NetworkTables } from '../../model/data-path.js'
 import type { TaskStatus } from '../../model/objects.js'
@@ -57,8 +58,10 @@ export class TaskDatabase implements TaskStorage {
 
   /** @throws {DatabaseError} when the file cannot be opened. */
   static async open(env: IoEnv, path: string): Promise<TaskDatabase> {
-    const open = () => env.openDatabase(path, schema)
-    return new TaskDatabase(await RestingDatabase.open(env, open))
+    let share: number = reserveShares.start
+    const db = await RestingDatabase.open(env, () => env.openDatabase(path, schema, share))
+    share = reserveShares.node
+    return new TaskDatabase(db)
   }
 
   async load(): Promise<StoredTask[]> {

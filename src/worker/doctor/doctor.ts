@@ -46,6 +46,7 @@ export class Doctor {
       managers: this.#inTime(gauges.managers),
       certificate: this.#inTime(gauges.certificate),
       space: this.#inTime(gauges.space),
+      isPaused: this.#inTime(gauges.isPaused),
       sync: this.#inTime(gauges.sync),
       quorum: this.#inTime(gauges.quorum),
       openListeners: this.#inTime(gauges.openListeners),

@@ -1,3 +1,4 @@
+import type { MeasuredDisk } from '../../model/disk.js'
 import type { EngineInfo } from '../engine/responses.js'
 import type { PathProbeResult } from './packets/probe.js'
 
@@ -19,7 +20,10 @@ export interface Facts {
   readonly managers: readonly ManagerLink[]
   /** The validity period of the node's certificate. Undefined if the node is not in a swarm. */
   readonly certificate: CertificateTimes | undefined
-  readonly space: { readonly path: string; readonly freeBytes: number }
+  /** The disks with the data of skepd and of the engine. */
+  readonly space: readonly MeasuredDisk[]
+  /** Whether this manager has stopped voting, because its disk is full. */
+  readonly isPaused: boolean
   readonly sync: { readonly path: string; readonly medianMs: number }
   /** The health of the Raft quorum. Undefined unless this node is a manager. */
   readonly quorum: Quorum | undefined

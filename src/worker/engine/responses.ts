@@ -84,6 +84,7 @@ const ContainerSummarySchema = Type.Object({
   /** Each name has a leading slash. */
   Names: texts,
   Labels: labels,
+  ImageID: text,
   /** The container's state, such as `created`, `running` or `exited`. */
   State: text,
   Mounts: mounts,
@@ -157,6 +158,8 @@ export const containerShape = new Shape(
         AutoRemove: flag,
         Dns: texts,
         RestartPolicy: orNull(Type.Object({ Name: text })),
+        /** Podman reports the size limit as `Size`. */
+        LogConfig: orNull(Type.Object({ Type: text, Config: labels, Size: text })),
       }),
     ),
     NetworkSettings: Type.Object({
@@ -205,6 +208,22 @@ export const eventShape = new Shape(
 
 /** The response to `GET /images/NAME/json`. */
 export const imageShape = new Shape(Type.Object({ Config: orNull(Type.Object({ Volumes: names })) }))
+
+/** An item in the response to `GET /images/json`, and the same members in the response to `GET /images/NAME/json`. */
+const ImageNamesSchema = Type.Object({ Id: Type.String(), RepoTags: texts, RepoDigests: texts })
+export const imageNamesShape = new Shape(ImageNamesSchema)
+export const imageListShape = new Shape(Type.Array(ImageNamesSchema))
+export type ImageNames = Spec<typeof ImageNamesSchema>
+
+/** The response to `GET /system/df`. A size of -1 is unknown. */
+export const diskUsageShape = new Shape(
+  Type.Object({
+    Images: orNull(Type.Array(Type.Object({ Id: Type.String(), Size: number, SharedSize: number }))),
+    Volumes: orNull(Type.Array(Type.Object({ UsageData: orNull(Type.Object({ Size: number })) }))),
+    BuildCache: orNull(Type.Array(Type.Object({ Size: number }))),
+  }),
+)
+export type EngineDiskUsage = Spec<typeof diskUsageShape.schema>
 
 const progressShape = new Shape(
   Type.Object({ error: text, errorDetail: orNull(Type.Object({ message: text })), stream: text }),

@@ -3,6 +3,7 @@ import type { LogMessage, LogOptions } from '../../model/logs.js'
 import type { ContainerStatus, Service } from '../../model/objects.js'
 import type { NodeDescription, PortConfig } from '../../model/spec/index.js'
 import type { ContainerCreateBody, HostConfig } from '../engine/types.js'
+import type { EngineDisk } from './engine-disk.js'
 import type { Meter } from './meter.js'
 
 /** How long to wait for a container to listen on its ports. After that, traffic is routed to it anyway. */
@@ -11,6 +12,8 @@ export const listenTimeoutMs = 10_000
 /** The agent's interface to the container engine. Implemented in `dockerd/` and `sim/`, which share a test suite. */
 export interface Executor {
   readonly meter: Meter
+  /** Absent for the simulated engine, whose images take no room. */
+  readonly disk?: EngineDisk
   /** The node's platform, resources, engine version and plugins. The agent adds `TLSInfo`. */
   describe(): Promise<NodeDescription>
   /**

@@ -36,6 +36,14 @@ export const containerDifferences: readonly AcceptedDifference[] = [
     skep: /:<skepd folder>\/data"$/,
   },
   {
+    name: 'log-limit',
+    reason: 'The log of one task must not fill the disk.',
+    steps: /^container of /,
+    at: /^body\.HostConfig\.LogConfig\.Config\.max-(size|file)$/,
+    docker: /^absent$/,
+    skep: /^"(20971520|5)"$/,
+  },
+  {
     name: 'file-per-reference',
     reason: 'dockerd has one file for each secret: the last reference says whose it is everywhere.',
     steps: /^file \/run\/secrets\/below\/first of twice$/,

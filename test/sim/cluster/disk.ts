@@ -3,7 +3,7 @@ import { Readable } from 'node:stream'
 import { text as textOf } from 'node:stream/consumers'
 import { DatabaseConnection } from '../../../src/env/db/connection.js'
 import { DatabaseError, type Database } from '../../../src/env/db/index.js'
-import type { Write } from '../../../src/env/db/messages.js'
+import type { SqlFailure, Write } from '../../../src/env/db/messages.js'
 import type { IoEnv } from '../../../src/env/io.js'
 import { dumpDatabase, loadDatabase, sqliteHeader } from './database-dump.js'
 import { systemError } from './socket.js'
@@ -26,6 +26,8 @@ type Names = Map<string, Inode>
 export class SimulatedDisk {
   /** Additional time for each operation. */
   delayMs = 0
+  /** While true, nothing that takes room can be written. There is no reserve. */
+  isFull = false
   readonly #world: World
   #names: Names = new Map()
   readonly #durable: Names = new Map()
@@ -78,7 +80,8 @@ export class SimulatedDisk {
         write: async (path, content) => {
           await io()
           const inode = this.#inode(path)
-          inode.synced = ''
+          inode.synced = inode.text = ''
+          if (this.isFull && content !== '') throw systemError('ENOSPC')
           inode.text = typeof content === 'string' ? content : await textOf(Readable.from(content))
           await io()
           inode.synced = inode.text
@@ -98,7 +101,12 @@ export class SimulatedDisk {
           await io()
           this.#sync()
         },
-        space: () => ({ freeBytes: 2 ** 36, totalBytes: 2 ** 37, freeInodes: 0, totalInodes: 0 }),
+        space: () => ({
+          freeBytes: this.isFull ? 0 : 2 ** 36,
+          totalBytes: 2 ** 37,
+          freeInodes: 0,
+          totalInodes: 0,
+        }),
       },
       openDatabase: async (path, schema) => {
         await io()
@@ -109,9 +117,11 @@ export class SimulatedDisk {
           inode.text = inode.synced = sqliteHeader
           this.#sync()
         }
-        const database = openDatabase(path, inode.sqlite, io, (copy, text) => (this.#inode(copy).text = text))
-        await database.write(schema.map((sql) => ({ sql, params: [] })))
-        return database
+        const { sqlite } = inode
+        const open = (isFull: () => boolean) =>
+          openDatabase(path, sqlite, io, (copy, text) => (this.#inode(copy).text = text), isFull)
+        await open(() => false).write(schema.map((sql) => ({ sql, params: [] })))
+        return open(() => this.isFull)
       },
     }
   }
@@ -142,9 +152,11 @@ function openDatabase(
   sqlite: DatabaseConnection,
   io: () => Promise<void>,
   writeFile: (path: string, text: string) => void,
+  isFull: () => boolean,
 ): Database {
+  const brokenChains = new Set<string | undefined>()
   let group:
-    { readonly writes: Write[]; readonly done: Promise<ReturnType<typeof sqlite.commit>> } | undefined
+    { readonly writes: Write[]; readonly done: Promise<readonly (SqlFailure | undefined)[]> } | undefined
   let last: Promise<unknown> = Promise.resolve()
   let isClosed = false
   const checkOpen = () => {
@@ -154,7 +166,13 @@ function openDatabase(
     await previous
     await io()
     group = undefined
-    const failures = sqlite.commit(writes)
+    if (isFull()) for (const { chain } of writes) if (chain !== undefined) brokenChains.add(chain)
+    const fitting = writes.filter(({ chain }) => !isFull() && !brokenChains.has(chain))
+    const refused = sqlite.commit(fitting)
+    const full = { code: 'SQLITE_FULL', message: 'database or disk is full' }
+    const failures = writes.map((write) =>
+      fitting.includes(write) ? refused.get(fitting.indexOf(write)) : full,
+    )
     await io()
     return failures
   }
@@ -166,7 +184,7 @@ function openDatabase(
       group ??= { writes, done: commit(last, writes) }
       last = group.done
       const position = group.writes.push({ ops, chain }) - 1
-      const failure = (await group.done).get(position)
+      const failure = (await group.done)[position]
       if (failure !== undefined) throw new DatabaseError(path, failure.code, failure.message)
     },
     async read(sql, params = []) {

@@ -52,6 +52,11 @@ export const faults: Readonly<Record<string, Fault>> = {
     disk.delayMs = world.chance.between(20, 600)
     return () => (disk.delayMs = 0)
   },
+  'full disk'(_cluster, { disk, witness }) {
+    // A witness ends if it cannot save its vote.
+    disk.isFull = witness === undefined
+    return () => (disk.isFull = false)
+  },
   'clock step'({ world }, victim) {
     const stepMs = world.chance.between(-25 * minuteMs, 25 * minuteMs)
     victim.clockErrorMs += stepMs

@@ -60,6 +60,11 @@ test('a node that is down or a manager that is unreachable is a problem, and a r
     ['node-down', undefined, 'docker node demote b'],
   ])
   assert.deepEqual(await of(manager, 'unreachable'), [['manager-unreachable', undefined, undefined]])
+  const diskPressure = { level: 'full', path: '/d', resource: 'bytes', total: 1e9 } as const
+  const full = [['disk-pressure', 'skep prune --dry-run --node b', undefined]]
+  assert.deepEqual(await of({ diskPressure }), full)
+  assert.deepEqual(await of({ ...manager, diskPressure }, 'unreachable'), full)
+  assert.equal((await of({ diskPressure, status: down }))[0]?.[0], 'node-down')
   assert.deepEqual(await of({ ...manager, status: { ...down, state: 'disconnected' } }), [])
 })
 

@@ -46,7 +46,7 @@ test('14.3 placement labels: syntax and swarm defaults', () => {
   })
   assert.throws(() => checkSwarmLabels({ 'skep.affinity': 'web' }), {
     message:
-      /^unknown label skep\.affinity; known labels of the swarm: skep\.allow, skep\.brake\.delay, skep\.remote-access, skep\.placement\.strategy, skep\.rebalance, skep\.sticky, skep\.simulated-nodes$/,
+      /^unknown label skep\.affinity; known labels of the swarm: skep\.allow, skep\.brake\.delay, skep\.disk\.clean, skep\.logs\.limit, skep\.remote-access, skep\.placement\.strategy, skep\.rebalance, skep\.sticky, skep\.simulated-nodes$/,
   })
 })
 

@@ -130,6 +130,7 @@ describe('the OpenAPI document', async () => {
       'POST /services/{id}/update',
       'POST /skep/v1/backup',
       'POST /skep/v1/problems/{id}/acknowledge',
+      'POST /skep/v1/prune',
       'POST /skep/v1/rebalance',
       'POST /skep/v1/recover',
       'POST /skep/v1/restore',

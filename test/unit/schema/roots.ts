@@ -10,6 +10,7 @@ import type { csiCalls } from '../../../src/wire/calls/csi-calls.js'
 import type { imageCalls } from '../../../src/wire/calls/image-calls.js'
 import type { usageCall } from '../../../src/wire/calls/usage-call.js'
 import type { volumeCalls } from '../../../src/wire/calls/volume-calls.js'
+import type { pruneCall } from '../../../src/wire/calls/prune-call.js'
 import type { AgentMessage, LogFrame, ManagerMessage, RelayFrame } from '../../../src/wire/index.js'
 import type { attachmentCalls } from '../../../src/node/attachments/calls.js'
 import type { discoverCall } from '../../../src/node/discovery/calls.js'
@@ -47,6 +48,7 @@ export interface Roots {
     volumes: { calls: NodeCalls<typeof volumeCalls>; archive: ArchiveRecord }
     images: NodeCalls<typeof imageCalls>
     usage: NodeCalls<{ read: typeof usageCall }>
+    disk: NodeCalls<{ prune: typeof pruneCall }>
     csi: NodeCalls<typeof csiCalls>
     forwarded: ForwardedWrite
     writes: Calls<Control>

@@ -56,7 +56,7 @@ export async function stageNode(
     await keys.createDataKey(env)
     const ignore = () => undefined
     const options = { keys, identity, state, isBootstrapping: true, onRemoved: ignore, onUnsupported: ignore }
-    const replica = await Replica.open(env, directory, options)
+    const replica = await Replica.open(env, directory, { ...options, onFatal: (error) => env.crash(error) })
     try {
       await untilLeading(replica)
       await fill(replica.store, content)

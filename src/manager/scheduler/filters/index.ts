@@ -3,6 +3,7 @@ import type { Requirements } from '../requirements.js'
 import { affinity, antiAffinity } from './affinity.js'
 import { avoided } from './avoided.js'
 import { constraints } from './constraints.js'
+import { disk } from './disk.js'
 import type { Filter } from './filter.js'
 import { hostPorts } from './host-ports.js'
 import { maxReplicas } from './max-replicas.js'
@@ -27,6 +28,7 @@ export const filters: readonly Filter[] = [
   platform,
   version,
   networks,
+  disk,
   hostPorts,
   maxReplicas,
   affinity,

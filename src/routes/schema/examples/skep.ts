@@ -145,6 +145,20 @@ export const skepExamples: Examples = {
       warnings: [],
     },
   },
+  Prune: {
+    query: { dryRun: 'true' },
+    response: {
+      nodes: [
+        {
+          ...node1,
+          images: ['docker.io/library/nginx:1.26'],
+          containers: 0,
+          freedBytes: 47_185_920,
+        },
+      ],
+      errors: [],
+    },
+  },
   Doctor: {
     response: {
       nodes: [

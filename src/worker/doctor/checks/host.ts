@@ -1,3 +1,4 @@
+import { pressureOn } from '../../../model/disk.js'
 import { fail, ok, warn } from '../finding.js'
 import { check } from './check.js'
 
@@ -7,7 +8,9 @@ const syncWarnMs = 100
 const syncFailMs = 1000
 const megabyte = 2 ** 20
 const spaceWarnBytes = 1024 * megabyte
-const spaceFailBytes = 100 * megabyte
+// `docker system prune` would also delete stopped containers, with the files that they have written.
+const spaceFix =
+  "Enlarge the disk, or delete the build cache and untagged images: `docker builder prune -f; docker image prune -f`. In a swarm, 'skep prune' removes old images"
 
 export const hostChecks = [
   check('disk latency', 'sync', ({ path, medianMs }) => {
@@ -16,16 +19,19 @@ export const hostChecks = [
     const fix = 'Move the data root to a faster disk: `skepd --data-root PATH`'
     return medianMs < syncFailMs ? warn(measured, fix) : fail(measured, fix)
   }),
-  check('disk space', 'space', ({ path, freeBytes }) => {
-    const measured = `${Math.floor(freeBytes / megabyte)} MB free in ${path}`
-    if (freeBytes >= spaceWarnBytes) return ok(measured)
-    // `docker system prune` would also delete stopped containers, with the files that they have written.
-    const fix =
-      'Enlarge the disk, or delete the build cache and untagged images: `docker builder prune -f; docker image prune -f`'
-    return freeBytes >= spaceFailBytes
-      ? warn(measured, fix)
-      : fail(`${measured}: skepd stops when the disk is full`, fix)
-  }),
+  check('disk space', 'space', (disks) =>
+    disks.map((disk) => {
+      const measured = `${Math.floor(disk.freeBytes / megabyte)} MB free in ${disk.path}`
+      const pressure = pressureOn([disk])
+      if (pressure === undefined)
+        return disk.freeBytes >= spaceWarnBytes ? ok(measured) : warn(measured, spaceFix)
+      const left = pressure.resource === 'bytes' ? measured : `${disk.freeInodes} inodes free in ${disk.path}`
+      return fail(`${left}: the disk is ${pressure.level}, so this node gets no new tasks`, spaceFix)
+    }),
+  ),
+  check('vote', 'isPaused', (isPaused) =>
+    isPaused ? fail('this manager does not vote until its disk has room', spaceFix) : [],
+  ),
   check('API', 'openListeners', (urls) =>
     urls.length === 0
       ? ok('open only to this host and clients with certificates')

@@ -1,11 +1,18 @@
-import { open, rm, statfs } from 'node:fs/promises'
+import { existsSync, statSync } from 'node:fs'
+import { open, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Env } from '../../../env/env.js'
+import { groupBy } from '../../../env/group-by.js'
+import { systemFiles } from '../../../env/system-files.js'
 import type { Facts } from '../facts.js'
 
-export async function freeSpace(path: string): Promise<Facts['space']> {
-  const { bavail, bsize } = await statfs(path)
-  return { path, freeBytes: bavail * bsize }
+/** Measures the disks of the folders that this host has. Folders on the same disk count once. */
+export function freeSpace(paths: readonly string[]): Facts['space'] {
+  const disks = groupBy(
+    paths.filter((path) => existsSync(path)),
+    (path) => statSync(path).dev,
+  )
+  return Array.from(disks.values(), ([path]) => ({ ...systemFiles.space(path ?? ''), path: path ?? '' }))
 }
 
 const writes = 20

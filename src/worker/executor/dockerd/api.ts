@@ -7,6 +7,9 @@ import {
   containerShape,
   containersShape,
   createdShape,
+  diskUsageShape,
+  imageListShape,
+  imageNamesShape,
   imageShape,
   infoShape,
   networksShape,
@@ -15,7 +18,9 @@ import {
   volumeShape,
   type ContainerInspect,
   type ContainerSummary,
+  type EngineDiskUsage,
   type EngineInfo,
+  type ImageNames,
   type NetworkSummary,
   type VolumeInspect,
 } from '../../engine/responses.js'
@@ -103,14 +108,32 @@ export class EngineApi {
     await this.#done({ method: 'DELETE', path: `/containers/${id}?force=1&v=1` }, signal)
   }
 
-  async hasImage(image: string, signal: AbortSignal): Promise<boolean> {
+  /** Removes a container unless it runs. Its volumes stay. */
+  async removeStoppedContainer(id: string): Promise<void> {
+    await this.#done({ method: 'DELETE', path: `/containers/${id}` })
+  }
+
+  /** @returns undefined if the engine lacks the image. */
+  async findImage(image: string, signal?: AbortSignal): Promise<ImageNames | undefined> {
     try {
-      await this.#done({ method: 'GET', path: `/images/${image}/json` }, signal)
-      return true
+      return await this.#json(imageNamesShape, { method: 'GET', path: `/images/${image}/json` }, signal)
     } catch (error) {
-      if (hasCode(error, 'NotFound')) return false
+      if (hasCode(error, 'NotFound')) return undefined
       throw error
     }
+  }
+
+  listImages(): Promise<readonly ImageNames[]> {
+    return this.#json(imageListShape, { method: 'GET', path: '/images/json' })
+  }
+
+  /** Removes a name or an image, without force. Its untagged parents stay, because they may be a user's. */
+  async removeImage(image: string): Promise<void> {
+    await this.#done({ method: 'DELETE', path: `/images/${image}?noprune=1` })
+  }
+
+  diskUsage(signal: AbortSignal): Promise<EngineDiskUsage> {
+    return this.#json(diskUsageShape, { method: 'GET', path: '/system/df' }, signal)
   }
 
   /** Returns the paths of the image's `VOLUME` instructions, exactly as the Dockerfile spells them. */

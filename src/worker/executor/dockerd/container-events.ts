@@ -22,6 +22,7 @@ export class ContainerEvents {
   readonly #closed = new AbortController()
   #running = false
   #received = 0
+  #breaks = 0
 
   constructor(env: Env, api: EngineApi) {
     this.#env = env
@@ -31,6 +32,11 @@ export class ContainerEvents {
   /** The number of events received so far, for all containers. */
   get received(): number {
     return this.#received
+  }
+
+  /** Counts the ends of the stream, and the attempts to open it that failed. A restart of the engine raises it. */
+  get breaks(): number {
+    return this.#breaks
   }
 
   /** Calls `listener` after each event of the container, and whenever events may have been missed. */
@@ -88,6 +94,7 @@ export class ContainerEvents {
         if (signal.aborted) throw error
         this.#env.log.debug({ err: errorText(error) }, 'lost the event stream of the engine; reconnecting')
       }
+      this.#breaks++
       this.#notifyAll()
       await sleep(this.#env, backoffMs(reconnectBackoff, ++failures), signal)
     }

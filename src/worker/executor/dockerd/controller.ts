@@ -36,8 +36,10 @@ import { ContainerWatch } from './container-watch.js'
 import { isDestroyed, isNotFound, isUnavailable, isUnreadable } from './engine-errors.js'
 import type { FileStore } from './file-store.js'
 import type { HealthRunner } from './health-runner.js'
+import type { ImageCache } from './image-cache.js'
 import type { Images } from './images.js'
 import { untilListening } from './listening.js'
+import type { LogLimits } from './log-limits.js'
 import { logQuery, readLog } from './log-reader.js'
 import { fileBindTargets } from './mount-points.js'
 import { checkMountOptions, withCreatedSources } from './old-engines.js'
@@ -52,6 +54,8 @@ export interface ControllerHost {
   readonly health: HealthRunner
   readonly files: FileStore
   readonly images: Images
+  readonly cache: Pick<ImageCache, 'noteUse'>
+  readonly logLimits: LogLimits
   readonly networks: Attacher
   readonly owner: Owner
   readonly socketMounts: SocketMounts | undefined
@@ -108,7 +112,8 @@ export class DockerController implements Controller {
         : ((await this.#host.socketMounts?.redirect(config)) ?? config)
       const Labels = { ...body.Labels, [ownerLabel]: this.#host.owner.label }
       try {
-        await this.#host.api.createContainer(taskName(task), { ...body, Labels }, signal)
+        const limited = await this.#host.logLimits.apply({ ...body, Labels }, signal, task.logLimitBytes)
+        await this.#host.api.createContainer(taskName(task), limited, signal)
       } catch (error) {
         await this.#afterCreateFailed(error, image, signal)
       }
@@ -316,6 +321,7 @@ export class DockerController implements Controller {
   }
 
   async #stop(id: string, signal: AbortSignal): Promise<void> {
+    this.#host.cache.noteUse(engineImageOf(this.#task))
     try {
       await this.#host.api.stopContainer(id, stopTimeoutSeconds(this.#task), signal)
     } catch (error) {

@@ -1,8 +1,11 @@
+import { createHash } from 'node:crypto'
 import { join } from 'node:path'
+import { engineFolders } from '../../engine/folders.js'
 import type { EngineInfo } from '../../engine/responses.js'
 import type { DataPath } from '../../dataplane/interface.js'
 import type { DockerEngine } from '../../engine/index.js'
 import type { Env } from '../../../env/env.js'
+import { systemFiles } from '../../../env/system-files.js'
 import { errorText, hasCode } from '../../../model/errors.js'
 import type { GenericResource, NodeDescription } from '../../../model/spec/index.js'
 import { nodeIdLabel, taskIdLabel } from '../container-config.js'
@@ -15,11 +18,14 @@ import { ContainerEvents } from './container-events.js'
 import { DockerController, type ControllerHost } from './controller.js'
 import { FileStore } from './file-store.js'
 import { HealthRunner } from './health-runner.js'
+import { ImageCache } from './image-cache.js'
 import { Images, type ImagesOptions } from './images.js'
 import { KernelMeter } from './kernel-meter.js'
+import { LogLimits } from './log-limits.js'
 import { EngineNetworks } from './networks.js'
 import { Owner, ownerLabel } from './owner.js'
 import { PrivateTmpfs } from './private-tmpfs.js'
+import { PullRecords } from './pull-records.js'
 import { TaskNamespaces } from './task-namespaces.js'
 
 export interface DockerExecutorOptions extends ImagesOptions {
@@ -40,6 +46,8 @@ const formerStopSeconds = 10
 /** Runs tasks as containers of a Docker engine, or of Podman's Docker-compatible service. */
 export class DockerExecutor implements Executor {
   readonly meter: KernelMeter
+  readonly disk: ImageCache
+  readonly #pulls: PullRecords
   readonly #options: DockerExecutorOptions
   readonly #host: ControllerHost
   readonly #tmpfs: PrivateTmpfs
@@ -52,10 +60,15 @@ export class DockerExecutor implements Executor {
     // Like Docker, use the data root. Containers often mount `/dev/shm` or `/run`, and would see a tmpfs below them.
     this.#tmpfs = new PrivateTmpfs(join(options.dataRoot, 'task-files'))
     const attachers = new Map<DockerEngine['kind'], Attacher>()
+    this.#pulls = new PullRecords(env, systemFiles, join(options.dataRoot, 'pulled-images.json'))
+    this.disk = new ImageCache(api, this.#pulls)
+    const events = new ContainerEvents(env, api)
+    const owner = new Owner(options.dataRoot)
+    const probeName = `skep-log-options-${createHash('sha256').update(owner.label).digest('hex').slice(0, 12)}`
     this.#host = {
       env,
       api,
-      events: new ContainerEvents(env, api),
+      events,
       health: new HealthRunner(env, api),
       files: new FileStore(env, this.#tmpfs),
       // Docker and Podman attach containers to networks differently. Decide on each access, because we cannot tell
@@ -65,8 +78,10 @@ export class DockerExecutor implements Executor {
         attachers.set(engine.kind, attacher)
         return attacher
       },
-      owner: new Owner(options.dataRoot),
-      images: new Images(env, api, options),
+      owner,
+      images: new Images(env, this.disk, options),
+      cache: this.disk,
+      logLimits: new LogLimits(env, api, events, probeName),
       socketMounts: options.socketMounts,
     }
   }
@@ -74,6 +89,7 @@ export class DockerExecutor implements Executor {
   async describe(): Promise<NodeDescription> {
     const { hostname, labels, genericResources } = this.#options
     const info = await this.#host.api.info()
+    this.disk.folders = engineFolders(systemFiles, info)
     return {
       Hostname: hostname,
       Platform: { Architecture: info.Architecture ?? '', OS: info.OSType ?? 'linux' },
@@ -201,7 +217,7 @@ export class DockerExecutor implements Executor {
 
   close(): Promise<void> {
     this.#host.events.close()
-    return Promise.resolve()
+    return this.#pulls.idle()
   }
 }
 

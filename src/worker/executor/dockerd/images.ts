@@ -7,7 +7,7 @@ import { awaitCopy } from '../await-copy.js'
 import type { AssignedTask } from '../interface.js'
 import { registryAuthHeader, type RegistryCredentials } from '../registry/credentials.js'
 import { noSuchImage } from '../task-errors.js'
-import type { EngineApi } from './api.js'
+import type { ImageCache } from './image-cache.js'
 import { SharedCall } from './shared-call.js'
 
 export interface ImagesOptions {
@@ -17,7 +17,7 @@ export interface ImagesOptions {
   readonly credentials?: RegistryCredentials
 }
 
-type ImageApi = Pick<EngineApi, 'hasImage' | 'pullImage'>
+type ImageApi = Pick<ImageCache, 'hasImage' | 'pullImage'>
 
 /** Matches pull errors that other credentials might fix. */
 const refusal = /unauthori[sz]ed|authenticat|credentials|denied|forbidden|toomanyrequests/i

@@ -7,7 +7,7 @@ import { TaskState } from '../../../../src/model/task-state.js'
 import { ClusterFacts } from '../../../../src/manager/scheduler/cluster-facts.js'
 import { Planner, type Decision } from '../../../../src/manager/scheduler/planner.js'
 import { emptyTables } from '../../../../src/store/schema.js'
-import { aCluster, aNetwork, aNode, aTask } from '../../../lib/builders.js'
+import { aCluster, aNetwork, aNode, aService, aTask } from '../../../lib/builders.js'
 
 const running = { state: TaskState.Running, timestampMs: 0, message: 'started' }
 const id = (prefix: string, at: number) => `${prefix}${String(at).padStart(5, '0')}`
@@ -396,4 +396,17 @@ test('10,000 tasks spread evenly over 1,000 nodes, as one service and as 1,000',
     const decisions = decideAll(planner(manyNodes(1000), tasks))
     assert.deepEqual(new Set(Object.values(tasksPerNode(decisions))), new Set([10]))
   }
+})
+
+test('a node that is short of room gets only global tasks, until it has room again', () => {
+  const diskPressure = { level: 'almost full', path: '/d', resource: 'bytes', total: 1e9 } as const
+  const node = aNode({ id: 'full', diskPressure })
+  tables.services.set('global', aService({ id: 'global', spec: { Mode: { Global: {} } } }))
+  const made = planner([node], [...manyTasks(2), aTask({ id: 'g', serviceId: 'global', nodeId: 'full' })])
+  const decisions = decideAll(made)
+  assert.deepEqual(tasksPerNode(decisions), { full: 1 })
+  assert.deepEqual(reasons(decisions), ['no suitable node (disk almost full on 1 node)'])
+  const { diskPressure: _gone, ...relieved } = node
+  made.setNode(relieved)
+  assert.deepEqual(tasksPerNode(decideAll(made)), { full: 2 })
 })

@@ -5,6 +5,13 @@ import { checks } from '../../../../src/worker/doctor/checks/index.js'
 import type { Facts, ManagerLink, Quorum } from '../../../../src/worker/doctor/facts.js'
 
 const gigabyte = 2 ** 30
+const disk = {
+  path: '/d',
+  freeBytes: 50 * gigabyte,
+  totalBytes: 60 * gigabyte,
+  freeInodes: 9e5,
+  totalInodes: 1e6,
+}
 const day = 24 * 3600 * 1000
 
 const manager: ManagerLink = {
@@ -46,7 +53,8 @@ const healthy: Facts = {
   swarmError: '',
   managers: [manager],
   certificate,
-  space: { path: '/var/lib/skep', freeBytes: 50 * gigabyte },
+  space: [{ ...disk, path: '/var/lib/skep' }],
+  isPaused: false,
   sync: { path: '/var/lib/skep', medianMs: 2.34 },
   quorum,
   openListeners: [],
@@ -154,8 +162,19 @@ const faults: Readonly<
     [{ sync: { path: '/d', medianMs: 1000 } }, [/^fail disk latency: /]],
   ],
   'a full disk': [
-    [{ space: { path: '/d', freeBytes: gigabyte - 1 } }, [/^warn disk space: 1023 MB free in \/d -> /]],
-    [{ space: { path: '/d', freeBytes: 5 * 2 ** 20 } }, [/^fail disk space: 5 MB free in \/d/]],
+    [
+      { space: [{ ...disk, freeBytes: gigabyte - 1, totalBytes: 10 * gigabyte }] },
+      [/^warn disk space: 1023 MB free in \/d -> /],
+    ],
+    [
+      { space: [{ ...disk, freeBytes: 5 * 2 ** 20 }] },
+      [/^fail disk space: 5 MB free in \/d: the disk is full/],
+    ],
+    [
+      { space: [{ ...disk, freeInodes: 300 }] },
+      [/^fail disk space: 300 inodes free in \/d: the disk is almost/],
+    ],
+    [{ isPaused: true }, [/^fail vote: this manager does not vote/]],
   ],
   'an API that is open to all': [
     [{ openListeners: ['tcp://0.0.0.0:2375'] }, [/^warn API: .*tcp:\/\/0.0.0.0:2375 .*`--tlsverify /]],

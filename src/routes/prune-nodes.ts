@@ -1,0 +1,67 @@
+import type { FastifyInstance } from 'fastify'
+import { inTurns } from '../env/in-turns.js'
+import { findNode } from '../manager/control/lookup.js'
+import { errorText, SwarmError } from '../model/errors.js'
+import type { Node } from '../model/objects.js'
+import { pruneCall, type PruneReport } from '../wire/calls/prune-call.js'
+import type { SwarmBackend } from './backend.js'
+import type { Plain, RouteContext } from './context.js'
+import { strictBoolean } from './http/query.js'
+import { sendJson } from './http/response.js'
+import { pruneOperation, type PruneResult } from './schema/prune.js'
+
+const nodesAtOnce = 32
+
+interface Target {
+  readonly nodeId: string
+  readonly hostname: string
+  readonly prune: (dryRun: boolean) => Promise<PruneReport>
+}
+
+/** The route behind `skep prune`. */
+export function pruneNodesRoute(app: FastifyInstance, { backend: { swarm, daemon } }: RouteContext): void {
+  app.post<Plain>('/skep/v1/prune', { schema: pruneOperation }, async ({ query }, reply) => {
+    const dryRun = strictBoolean(query, 'dryRun')
+    const { node = '' } = query
+    await swarm.resumeForRemoval?.()
+    const { disk } = swarm
+    const { nodeId } = swarm.status()
+    const own = disk && { nodeId, hostname: daemon.hostname, prune: disk.prune.bind(disk) }
+    const isOwn = node === '' ? swarm.localManager() === undefined : [nodeId, daemon.hostname].includes(node)
+    if (own !== undefined && isOwn) return sendJson(reply, await pruneAll([own], dryRun))
+    const { view } = await swarm.manager()
+    const nodes = (node === '' ? view.nodes.list() : [findNode(view, node)]).filter(({ witness }) => !witness)
+    // This node needs no tunnel, and a manager that has only just resumed has no session for one.
+    const targets = nodes.map((one) => (one.id === own?.nodeId ? own : remote(swarm, one)))
+    return sendJson(reply, await pruneAll(targets, dryRun))
+  })
+}
+
+function remote(swarm: SwarmBackend, { id, description, status }: Node): Target {
+  const hostname = description?.Hostname ?? id
+  return {
+    nodeId: id,
+    hostname,
+    async prune(dryRun) {
+      if (status.state !== 'ready') throw new SwarmError('Unavailable', `${hostname} is ${status.state}`)
+      return swarm.calleeOf(id).call(pruneCall, { dryRun }, { purpose: 'skep prune' })
+    },
+  }
+}
+
+async function pruneAll(targets: readonly Target[], dryRun: boolean): Promise<PruneResult> {
+  const collator = new Intl.Collator('en', { numeric: true })
+  const sorted = targets.toSorted((a, b) => collator.compare(a.hostname, b.hostname))
+  const results = await Promise.all(
+    inTurns(sorted, nodesAtOnce, async ({ prune, ...node }) => {
+      const named = (text: string) => (text.startsWith(node.hostname) ? text : `${node.hostname}: ${text}`)
+      try {
+        const { warnings, ...report } = await prune(dryRun)
+        return { nodes: [{ ...report, ...node }], errors: warnings.map(named) }
+      } catch (error) {
+        return { nodes: [], errors: [named(errorText(error))] }
+      }
+    }),
+  )
+  return { nodes: results.flatMap(({ nodes }) => nodes), errors: results.flatMap(({ errors }) => errors) }
+}

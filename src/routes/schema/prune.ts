@@ -1,0 +1,53 @@
+import { Type } from 'typebox'
+import { int64, list, text, type Spec } from '../../model/spec/schema.js'
+import { nodeId } from './objects.js'
+import { operation } from './operation.js'
+import { optional, responseStruct } from './response.js'
+
+const KeptDataSchema = responseStruct(
+  'KeptData',
+  { volumeBytes: int64('Size of all volumes.'), buildCacheBytes: int64('Size of the build cache.') },
+  'Data that Skep never removes. Absent if the engine takes too long to add it up.',
+)
+
+const PrunedNodeSchema = responseStruct(
+  'PrunedNode',
+  {
+    nodeId,
+    hostname: text('Host name of the node.'),
+    usedPercent: optional(
+      int64('Use of the disk with the images before the request: of bytes or of inodes.'),
+    ),
+    images: list(text('A name of an image, or its ID.'), 'The images that were removed, or would be.'),
+    containers: int64('Number of containers of ended tasks. They go only from a node that is short of room.'),
+    freedBytes: optional(
+      int64('The room that became free. For a dry run, an estimate that leaves out shared layers.'),
+    ),
+    kept: optional(KeptDataSchema),
+  },
+  'What was removed from one node.',
+)
+
+const PruneResultSchema = responseStruct(
+  'PruneResult',
+  {
+    nodes: list(PrunedNodeSchema, 'The nodes that answered, sorted by name.'),
+    errors: list(Type.String(), 'The nodes that did not answer, and the images that could not be removed.'),
+  },
+  'What was removed from the nodes.',
+)
+export type PruneResult = Spec<typeof PruneResultSchema>
+
+export const pruneOperation = operation({
+  tag: 'Skep',
+  id: 'Prune',
+  summary: 'Remove the pulled images that no service needs',
+  description:
+    'Removes only images that Skep pulled itself. The current and the previous image of each service stay. A manager prunes all nodes, and any other node only itself.',
+  query: {
+    node: text('Only this node. An ID or a name.'),
+    dryRun: Type.Boolean({ description: 'Remove nothing, and say what would be removed.' }),
+  },
+  responses: { 200: { description: 'What was removed.', schema: PruneResultSchema } },
+  errors: [400, 404, 500, 503],
+})

@@ -1,0 +1,28 @@
+import { Type } from 'typebox'
+import type { Spec } from '../../model/spec/index.js'
+import { defineNodeCall, kilobytes, megabytes } from '../rpc/index.js'
+
+const Amount = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER })
+
+const PruneReportSchema = Type.Object({
+  /** The use of the disk with the engine's images, before the removal. Absent if the node cannot measure it. */
+  usedPercent: Type.Optional(Type.Integer({ minimum: 0, maximum: 100 })),
+  /** A name of each image. */
+  images: Type.Array(Type.String({ maxLength: 512 })),
+  containers: Amount,
+  /** Measured after a removal. For a dry run, the size of the layers that each image has alone. */
+  freedBytes: Type.Optional(Amount),
+  /** Sizes of what Skep never removes. Absent if the engine is too slow to add them up. */
+  kept: Type.Optional(Type.Object({ volumeBytes: Amount, buildCacheBytes: Amount })),
+  warnings: Type.Array(Type.String({ maxLength: 4096 })),
+})
+export type PruneReport = Spec<typeof PruneReportSchema>
+
+/** Asks a node to remove the images that it has pulled and no service needs. It is safe to retry. */
+export const pruneCall = defineNodeCall({
+  name: 'prune',
+  request: Type.Object({ dryRun: Type.Boolean() }),
+  reply: PruneReportSchema,
+  // Removing hundreds of large images takes minutes.
+  limits: { requestBytes: kilobytes, replyBytes: megabytes, timeoutMs: 10 * 60_000, perPeer: 2 },
+})

@@ -1,0 +1,157 @@
+import { chunksOf } from '../../../env/chunks.js'
+import { inTime, withDeadline } from '../../../env/deadline.js'
+import { sleep, type Env } from '../../../env/env.js'
+import type { DiskSpace } from '../../../env/io.js'
+import { usedPercent } from '../../../model/disk.js'
+import { errorText, SwarmError } from '../../../model/errors.js'
+import { maxImageNames } from '../../../wire/index.js'
+import type { PruneReport } from '../../../wire/calls/prune-call.js'
+import type { EngineDisk, EngineSizes, PulledImage } from '../../executor/engine-disk.js'
+import type { SessionClient } from '../session-client.js'
+import {
+  cleaningSteps,
+  isAssigned,
+  keysOf,
+  spareContainers,
+  type CleaningStep,
+  type LocalTask,
+} from './plan.js'
+
+/** How long to wait for a session and the leader's response. */
+const queryTimeoutMs = 15_000
+const queryAgainMs = 1000
+const sizesTimeoutMs = 15_000
+/** How long `prune` waits for pulls to end. */
+const pullsTimeoutMs = 10_000
+const pullsPollMs = 100
+
+export interface CleanerHost {
+  readonly engine: EngineDisk
+  readonly session: () => Pick<SessionClient, 'send'> | undefined
+  readonly tasks: () => readonly LocalTask[]
+  /** Measures the disk with the engine's images. Undefined if it is not on this host. */
+  readonly measure: () => DiskSpace | undefined
+  readonly isUnderPressure: () => boolean
+  readonly stopped: AbortSignal
+}
+
+interface Cleaned {
+  readonly done: readonly CleaningStep[]
+  readonly warnings: string[]
+  /** True if a pull has ended the work early. */
+  readonly isInterrupted: boolean
+}
+
+/** Removes images that Skep has pulled and nothing needs. Calls must not overlap. See "Disks" in ../DESIGN.md. */
+export class Cleaner {
+  readonly #env: Env
+  readonly #host: CleanerHost
+  #query = 0
+  #onResponse: ((names: readonly string[]) => void) | undefined
+
+  constructor(env: Env, host: CleanerHost) {
+    this.#env = env
+    this.#host = host
+  }
+
+  /** Takes the leader's response to a query. */
+  onNeeded(query: number, names: readonly string[]): void {
+    if (query === this.#query) this.#onResponse?.(names)
+  }
+
+  /**
+   * Removes images until `isEnough`.
+   * @throws {SwarmError} Unavailable if the engine or the managers do not respond.
+   */
+  async clean(isEnough: () => boolean): Promise<Cleaned> {
+    const { engine, tasks, isUnderPressure, stopped } = this.#host
+    const done: CleaningStep[] = []
+    const warnings: string[] = []
+    for (const step of await this.#plan()) {
+      // Layers are shared, so only a new measurement tells what a removal has freed.
+      if (stopped.aborted || isEnough()) break
+      // Podman fails a pull if a layer that it has skipped goes away. Without room, the pull would fail too.
+      if (engine.isPulling && !isUnderPressure()) return { done, warnings, isInterrupted: true }
+      if ('image' in step && isAssigned(step.image, tasks())) continue
+      const what = 'image' in step ? `the image ${nameOf(step.image)}` : `the container ${step.container}`
+      try {
+        await ('image' in step ? engine.removeImage(step.image) : engine.removeContainer(step.container))
+        this.#env.log.info({}, `removed ${what} to make room`)
+        done.push(step)
+      } catch (error) {
+        warnings.push(`could not remove ${what}: ${errorText(error)}`)
+      }
+    }
+    return { done, warnings, isInterrupted: false }
+  }
+
+  /** Removes all that may go, or only lists it. @throws like `clean`. */
+  async prune(dryRun: boolean): Promise<PruneReport> {
+    const { measure } = this.#host
+    const sizes = await this.#sizes()
+    if (!dryRun) await this.#awaitPulls()
+    const before = measure()
+    const { done, warnings, isInterrupted } = dryRun
+      ? { done: await this.#plan(), warnings: [], isInterrupted: false }
+      : await this.clean(() => false)
+    const images = done.flatMap((step) => ('image' in step ? step.image : []))
+    const after = measure()
+    const freedBytes = dryRun
+      ? sizes && images.reduce((sum, { id }) => sum + (sizes.imageBytes.get(id) ?? 0), 0)
+      : before && after && (done.length === 0 ? 0 : Math.max(0, after.freeBytes - before.freeBytes))
+    return {
+      ...(before && { usedPercent: Math.round(usedPercent(before)) }),
+      images: images.map(nameOf),
+      containers: done.length - images.length,
+      ...(freedBytes !== undefined && { freedBytes }),
+      ...(sizes && { kept: { volumeBytes: sizes.volumeBytes, buildCacheBytes: sizes.buildCacheBytes } }),
+      warnings: [...warnings, ...(isInterrupted ? ['some images stay, because a pull is running'] : [])],
+    }
+  }
+
+  async #sizes(): Promise<EngineSizes | undefined> {
+    try {
+      return await withDeadline(this.#env, sizesTimeoutMs, (signal) => this.#host.engine.sizes(signal))
+    } catch (error) {
+      this.#env.log.warn({ err: errorText(error) }, "could not add up the engine's data")
+      return undefined
+    }
+  }
+
+  async #awaitPulls(): Promise<void> {
+    for (let ms = 0; this.#host.engine.isPulling && ms < pullsTimeoutMs; ms += pullsPollMs)
+      await sleep(this.#env, pullsPollMs)
+  }
+
+  async #plan(): Promise<readonly CleaningStep[]> {
+    const { engine, tasks, isUnderPressure } = this.#host
+    // The logs of ended tasks are worth more than old images, so they go only under pressure.
+    const containers = await engine.removableContainers(isUnderPressure() ? spareContainers(tasks()) : [])
+    const idle = (await engine.pulledImages()).filter(
+      (image) => image.containers.every((id) => containers.includes(id)) && !isAssigned(image, tasks()),
+    )
+    const needed = new Set<string>()
+    for (const names of chunksOf(idle.flatMap(keysOf), maxImageNames))
+      for (const name of await this.#ask(names)) needed.add(name)
+    const unneeded = idle.filter((image) => !keysOf(image).some((name) => needed.has(name)))
+    return cleaningSteps(unneeded, containers)
+  }
+
+  /** Asks the leader which of the images a service needs. It repeats the question, because sessions drop messages. */
+  async #ask(names: readonly string[]): Promise<readonly string[]> {
+    const { session, stopped } = this.#host
+    const query = ++this.#query
+    const response = new Promise<readonly string[]>((resolve) => (this.#onResponse = resolve))
+    for (let ms = 0; ms < queryTimeoutMs && !stopped.aborted; ms += queryAgainMs) {
+      session()?.send({ type: 'images-query', query, names: [...names] })
+      const needed = await inTime(this.#env, queryAgainMs, response)
+      if (needed !== undefined) return needed
+    }
+    throw new SwarmError(
+      'Unavailable',
+      'the swarm has no leader that could say which images are needed, so none was removed',
+    )
+  }
+}
+
+const nameOf = ({ id, names }: PulledImage): string => names[0] ?? id

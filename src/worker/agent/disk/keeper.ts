@@ -1,0 +1,188 @@
+import { isDeepStrictEqual } from 'node:util'
+import type { Env } from '../../../env/env.js'
+import type { IoEnv } from '../../../env/io.js'
+import { SerialQueue } from '../../../env/serial-queue.js'
+import {
+  isFull,
+  pressureOn,
+  pressureText,
+  usedPercent,
+  type DiskPressure,
+  type MeasuredDisk,
+} from '../../../model/disk.js'
+import { errorText } from '../../../model/errors.js'
+import { handle, type Handler } from '../../../wire/rpc/index.js'
+import { pruneCall, type PruneReport } from '../../../wire/calls/prune-call.js'
+import type { EngineDisk } from '../../executor/engine-disk.js'
+import { Cleaner, type CleanerHost } from './cleaner.js'
+
+const checkEveryMs = 5000
+/** The time until the next cleaning, unless an image is pulled or the pressure changes. */
+const cleanAgainMs = 60_000
+/** A cleaning ends at this part of the use at which it begins: 70 % for 80 %. */
+const cleanedShare = 7 / 8
+
+/** This node's access to the disk with Skep's own data. */
+export interface OwnDisk extends Pick<IoEnv, 'files' | 'refillReserve'> {
+  readonly dataRoot: string
+}
+
+export interface DiskKeeperHost extends Pick<CleanerHost, 'session' | 'tasks'> {
+  readonly own: OwnDisk
+  readonly engine: EngineDisk | undefined
+  /** Called when `pressure` has changed. */
+  readonly onPressure: () => void
+}
+
+/** Watches the disks of this node: reports pressure, keeps the reserve, and has old images removed. */
+export class DiskKeeper {
+  /** The swarm's setting. Undefined if it is off, or no manager has sent it yet. */
+  cleanAbovePercent: number | undefined
+  readonly #env: Env
+  readonly #host: DiskKeeperHost
+  readonly #cleaner: Cleaner | undefined
+  readonly #cleanings = new SerialQueue()
+  readonly #stopped = new AbortController()
+  #pressure: DiskPressure | undefined
+  #cancelCheck: () => void = () => undefined
+  #refill: Promise<void> | undefined
+  #isCleaning = false
+  /** The last complete cleaning, and the facts that it went by. */
+  #cleaned: { readonly atMs: number; readonly facts: unknown } | undefined
+
+  constructor(env: Env, host: DiskKeeperHost) {
+    this.#env = env
+    this.#host = host
+    this.#cleaner =
+      host.engine &&
+      new Cleaner(env, {
+        ...host,
+        engine: host.engine,
+        measure: () => this.#imageDisk(),
+        isUnderPressure: () => this.#pressure !== undefined,
+        stopped: this.#stopped.signal,
+      })
+  }
+
+  get pressure(): DiskPressure | undefined {
+    return this.#pressure
+  }
+
+  get engineFolders(): readonly string[] {
+    const folders = this.#host.engine?.folders
+    return folders === undefined ? [] : [folders.root, folders.images]
+  }
+
+  /** Handles the managers' requests to prune. */
+  get handler(): Handler {
+    return handle(pruneCall, ({ dryRun }) => this.prune(dryRun))
+  }
+
+  start(): void {
+    this.#cancelCheck = this.#env.after(checkEveryMs, () => this.start())
+    this.check()
+    this.#refillReserve()
+  }
+
+  /** A removal that the engine has begun may end later. */
+  async stop(): Promise<void> {
+    this.#stopped.abort()
+    this.#cancelCheck()
+    await this.#refill
+  }
+
+  /** Measures the disks now, and begins to clean if that is due. */
+  check(): void {
+    if (this.#stopped.signal.aborted) return
+    this.#notePressure()
+    const [cleaner, above] = [this.#cleaner, this.cleanAbovePercent]
+    if (cleaner === undefined || above === undefined || this.#isCleaning || this.#isBelow(above)) return
+    if (this.#host.engine?.isPulling === true && this.#pressure === undefined) return
+    const facts = [this.#host.engine?.pulls, this.#pressure, above]
+    const isFresh = this.#env.monotonicMs() - (this.#cleaned?.atMs ?? -Infinity) < cleanAgainMs
+    if (isFresh && isDeepStrictEqual(facts, this.#cleaned?.facts)) return
+    void this.#clean(cleaner, above * cleanedShare, facts)
+  }
+
+  /** See `Cleaner.onNeeded`. */
+  onNeeded(query: number, names: readonly string[]): void {
+    this.#cleaner?.onNeeded(query, names)
+  }
+
+  /**
+   * Removes all images that Skep has pulled and no service needs, however much room there is.
+   * @throws {SwarmError} Unavailable if the engine or the managers do not respond.
+   */
+  prune(dryRun: boolean): Promise<PruneReport> {
+    return this.#cleanings.run(async () => {
+      this.#notePressure()
+      const report = await this.#cleaner?.prune(dryRun)
+      this.#notePressure()
+      return report ?? { images: [], containers: 0, freedBytes: 0, warnings: [] }
+    })
+  }
+
+  async #clean(cleaner: Cleaner, targetPercent: number, facts: unknown): Promise<void> {
+    this.#isCleaning = true
+    try {
+      const { warnings, isInterrupted } = await this.#cleanings.run(() =>
+        cleaner.clean(() => this.#isBelow(targetPercent)),
+      )
+      for (const text of warnings) this.#env.log.warn({}, text)
+      if (isInterrupted) return
+    } catch (error) {
+      this.#env.log.warn({ err: errorText(error) }, 'could not remove old images')
+    } finally {
+      this.#isCleaning = false
+    }
+    this.#cleaned = { atMs: this.#env.monotonicMs(), facts }
+    this.check()
+  }
+
+  /** Whether the disk with the images is used less than `percent`. Pressure on the engine counts as more. */
+  #isBelow(percent: number): boolean {
+    const disk = this.#imageDisk()
+    if (disk !== undefined && usedPercent(disk) >= percent) return false
+    return pressureOn(this.#measure(...this.engineFolders), this.#pressure) === undefined
+  }
+
+  #imageDisk(): MeasuredDisk | undefined {
+    return this.#measure(this.#host.engine?.folders?.images)[0]
+  }
+
+  #notePressure(): void {
+    const disks = this.#measure(this.#host.own.dataRoot, ...this.engineFolders)
+    const pressure = pressureOn(disks, this.#pressure)
+    if (isDeepStrictEqual(pressure, this.#pressure)) return
+    this.#pressure = pressure
+    if (pressure === undefined) this.#env.log.info({}, 'the disks of this node have room again')
+    else this.#env.log.warn({}, pressureText(pressure))
+    this.#host.onPressure()
+  }
+
+  #refillReserve(): void {
+    const { refillReserve, dataRoot } = this.#host.own
+    // Leave as much again as a full disk has, or the reserve itself would make it full.
+    const hasRoom = () =>
+      !this.#stopped.signal.aborted &&
+      this.#measure(dataRoot).some(
+        (disk) => !isFull({ ...disk, freeBytes: disk.freeBytes / 3, freeInodes: disk.freeInodes / 3 }),
+      )
+    this.#refill ??= refillReserve?.(hasRoom)
+      .catch((error: unknown) =>
+        this.#env.log.warn({ err: errorText(error) }, 'could not refill the reserve'),
+      )
+      .finally(() => (this.#refill = undefined))
+  }
+
+  /** Leaves out the folders that this host does not have. The engine may run in a virtual machine. */
+  #measure(...paths: readonly (string | undefined)[]): readonly MeasuredDisk[] {
+    return [...new Set(paths)].flatMap((path) => {
+      try {
+        return path === undefined ? [] : { ...this.#host.own.files.space(path), path }
+      } catch {
+        return []
+      }
+    })
+  }
+}

@@ -1,0 +1,156 @@
+import { abortable } from '../../../env/abortable.js'
+import { groupBy } from '../../../env/group-by.js'
+import { hasCode } from '../../../model/errors.js'
+import { imageKey } from '../../../model/image-reference.js'
+import type { EngineFolders } from '../../engine/folders.js'
+import type { ImageNames } from '../../engine/responses.js'
+import type { EngineDisk, EngineSizes, PulledImage } from '../engine-disk.js'
+import type { EngineApi } from './api.js'
+import { finishedStates } from './container-states.js'
+import type { PullRecords } from './pull-records.js'
+
+/** The name that engines give to an anonymous volume. */
+const anonymousVolume = /^[0-9a-f]{64}$/
+
+/** Pulls images for tasks, and remembers which of them the engine lacked. Only those are Skep's to remove. */
+export class ImageCache implements EngineDisk {
+  folders: EngineFolders | undefined
+  readonly #api: EngineApi
+  readonly #records: PullRecords
+  #removal: Promise<unknown> = Promise.resolve()
+  #running = 0
+  #pulls = 0
+
+  constructor(api: EngineApi, records: PullRecords) {
+    this.#api = api
+    this.#records = records
+  }
+
+  get isPulling(): boolean {
+    return this.#running > 0
+  }
+
+  get pulls(): number {
+    return this.#pulls
+  }
+
+  /** Whether the engine has the image. This counts as a use. */
+  async hasImage(image: string, signal: AbortSignal): Promise<boolean> {
+    return (await this.#find(image, signal)) !== undefined
+  }
+
+  /** See `EngineApi.pullImage`. */
+  async pullImage(image: string, registryAuth: string | undefined, signal: AbortSignal): Promise<void> {
+    this.#running++
+    try {
+      const before = await this.#find(image, signal)
+      await this.#api.pullImage(image, registryAuth, signal)
+      // A pull that has ended must be recorded, even if its task has gone meanwhile.
+      const after = await this.#api.findImage(image)
+      if (after !== undefined && after.Id !== before?.Id) this.#record(after, imageKey(image))
+    } finally {
+      this.#running--
+    }
+  }
+
+  /** Notes that a task has used the image until now. */
+  noteUse(image: string): void {
+    const record = this.#records.all.findLast(({ names }) => names.includes(imageKey(image)))
+    if (record !== undefined) this.#records.use(record)
+  }
+
+  async pulledImages(): Promise<readonly PulledImage[]> {
+    const records = this.#records.all
+    if (records.length === 0) return []
+    const images = new Map((await this.#api.listImages()).map((image) => [fullId(image.Id), image]))
+    const users = groupBy(await this.#api.listContainers(), ({ ImageID = '' }) => fullId(ImageID))
+    this.#records.forget(records.map(({ id }) => id).filter((id) => !images.has(id)))
+    return records.flatMap(({ id, names: own }) => {
+      const image = images.get(id)
+      if (image === undefined || hasOtherName(image, own)) return []
+      return { id, names: namesOf(image), containers: (users.get(id) ?? []).map(({ Id }) => Id) }
+    })
+  }
+
+  removeImage(image: PulledImage): Promise<void> {
+    const removal = this.#remove(image.id)
+    this.#removal = removal.catch(() => undefined)
+    return removal
+  }
+
+  async removableContainers(ids: readonly string[]): Promise<readonly string[]> {
+    const all = ids.length === 0 ? [] : await this.#api.listContainers()
+    // An anonymous volume would stay forever without its container, and Skep does not remove it for room.
+    const removable = all.filter(
+      ({ State = '', Mounts }) =>
+        finishedStates.has(State) && !Mounts?.some(({ Name = '' }) => anonymousVolume.test(Name)),
+    )
+    return ids.filter((id) => removable.some(({ Id }) => Id === id))
+  }
+
+  removeContainer(id: string): Promise<void> {
+    return this.#api.removeStoppedContainer(id)
+  }
+
+  async sizes(signal: AbortSignal): Promise<EngineSizes> {
+    const { Images, Volumes, BuildCache } = await this.#api.diskUsage(signal)
+    const known = (size = 0) => Math.max(0, size)
+    const sum = (sizes: readonly (number | undefined)[] = []) => sizes.map(known).reduce((a, b) => a + b, 0)
+    return {
+      imageBytes: new Map(
+        Images?.map(({ Id, Size, SharedSize }) => [fullId(Id), known(known(Size) - known(SharedSize))]),
+      ),
+      volumeBytes: sum(Volumes?.map(({ UsageData }) => UsageData?.Size)),
+      buildCacheBytes: sum(BuildCache?.map(({ Size }) => Size)),
+    }
+  }
+
+  async #find(image: string, signal: AbortSignal): Promise<ImageNames | undefined> {
+    await abortable(signal, this.#removal)
+    const found = await this.#api.findImage(image, signal)
+    const record = found && this.#records.get(fullId(found.Id))
+    if (record !== undefined) this.#records.use(record)
+    return found
+  }
+
+  #record(image: ImageNames, name: string): void {
+    const id = fullId(image.Id)
+    const names = [...new Set([...(this.#records.get(id)?.names ?? []), name])]
+    // The engine had the image before, under a user's name.
+    if (hasOtherName(image, names)) return
+    this.#records.use({ id, names })
+    this.#pulls++
+  }
+
+  /** Looks at the image again first, because a user may have tagged it since it was listed. */
+  async #remove(id: string): Promise<void> {
+    const image = await this.#api.findImage(id)
+    const own = this.#records.get(id)?.names ?? []
+    if (image !== undefined && hasOtherName(image, own)) throw new Error('a user has given it a name')
+    // Engines remove an image by its ID only if it has one name. Only this last step checks for containers.
+    const names = image === undefined ? [] : namesOf(image).filter((name) => own.includes(name))
+    for (const name of [...names.slice(1), id]) {
+      await this.#api.removeImage(name).catch((error: unknown) => {
+        if (!hasCode(error, 'NotFound')) throw error
+      })
+    }
+    this.#records.forget([id])
+  }
+}
+
+/** Adds the `sha256:` prefix, which Podman omits in some responses. */
+const fullId = (id: string): string => (id.startsWith('sha256:') ? id : `sha256:${id}`)
+
+function namesOf({ RepoTags, RepoDigests }: ImageNames): readonly string[] {
+  const names = [...(RepoTags ?? []), ...(RepoDigests ?? [])].filter((name) => !name.includes('<none>'))
+  return [...new Set(names.map(imageKey))]
+}
+
+const repositoryOf = (key: string): string => key.replace(/@.*|:[^:/]*$/, '')
+
+/** Whether the image has a name that no pull of `own` gave it. A pull adds digests of its repository by itself. */
+function hasOtherName(image: ImageNames, own: readonly string[]): boolean {
+  return namesOf(image).some((name) =>
+    name.includes('@') ? !own.map(repositoryOf).includes(repositoryOf(name)) : !own.includes(name),
+  )
+}

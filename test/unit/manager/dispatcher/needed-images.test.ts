@@ -1,0 +1,24 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { neededImages } from '../../../../src/manager/dispatcher/needed-images.js'
+import { imageKey } from '../../../../src/model/image-reference.js'
+import { keepRevision } from '../../../../src/store/revisions.js'
+import { aService, newObject } from '../../../lib/builders.js'
+import { instantStore } from '../../../lib/instant-store.js'
+import { SimulatedEnv } from '../../../lib/simulated-env.js'
+
+test('a service needs its image, and the one before it even after it was scaled', async () => {
+  const specOf = (Image: string) => ({ Name: 'web', TaskTemplate: { ContainerSpec: { Image } } })
+  const digest = `sha256:${'a'.repeat(64)}`
+  const store = instantStore(new SimulatedEnv())
+  await store.update((tx) => tx.create('services', newObject(aService({ id: 'web', spec: specOf('app:1') }))))
+  for (const image of ['app:2', `app:3@${digest}`, `app:3@${digest}`]) {
+    await store.update((tx) => {
+      const service = tx.services.get('web') ?? assert.fail()
+      keepRevision(tx, service, 'update')
+      tx.update('services', 'web', { spec: specOf(image), previousSpec: service.spec })
+    })
+  }
+  const names = ['app:1', 'app:2', `docker.io/library/app@${digest}`, 'other'].map(imageKey)
+  assert.deepEqual(neededImages(store.view, names), names.slice(1, 3))
+})
