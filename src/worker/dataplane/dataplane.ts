@@ -310,7 +310,6 @@ export class KernelDataPath implements DataPath {
   async #openTunnel(): Promise<void> {
     await this.#parts.apply([hostPart])
     if (this.#tunnel.problem !== undefined) throw new Error(this.#tunnel.problem)
-    await this.#zoneUpdates.run()
   }
 
   async closeNetwork(networkId: string): Promise<void> {
@@ -588,7 +587,9 @@ export class KernelDataPath implements DataPath {
     const [tables, underlay, input] = [this.#tables, this.#underlay, this.#meshInput()]
     const isIncomplete = tables === undefined
     const ports = input === undefined ? [] : portsOf(input)
+    const hadTunnel = this.#tunnel.isNeeded
     await this.#tunnel.update({ tables, networks: this.#networks, mtu: tunnelMtu(underlay) })
+    if (hadTunnel !== this.#tunnel.isNeeded) await this.#zoneUpdates.run()
     const held = await this.#ports.hold(ports, !isIncomplete || this.#isUnused)
     if (this.#isUnused) return undefined
     const host = planHost({ tables, underlay, gateway: input?.gateway, ports, held })

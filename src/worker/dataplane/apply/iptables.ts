@@ -100,7 +100,7 @@ const engineRules = (lines: readonly string[], chain: string): number =>
     .filter((line) => line.startsWith(`-A ${chain} `))
     .findLastIndex((line) => !isOwn(line) && line.includes(' -j DOCKER')) + 1
 
-const builtIn = new Set(['INPUT', 'FORWARD', 'ACCEPT'])
+const builtIn = new Set(['INPUT', 'OUTPUT', 'FORWARD', 'ACCEPT'])
 
 function hasChains(present: readonly string[], { chain, target }: DesiredIptablesRule): boolean {
   return [chain, target].every((name) => builtIn.has(name) || present.includes(`-N ${name}`))

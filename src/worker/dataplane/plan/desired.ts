@@ -84,7 +84,7 @@ export interface UdpDestination {
 /** A rule of the `filter` table of `iptables` and `ip6tables`. */
 export interface DesiredIptablesRule {
   readonly family: 4 | 6
-  readonly chain: 'INPUT' | 'FORWARD' | 'DOCKER-ISOLATION-STAGE-1'
+  readonly chain: 'INPUT' | 'OUTPUT' | 'FORWARD' | 'DOCKER-ISOLATION-STAGE-1'
   /** The rule's conditions, such as `-i docker_gwbridge`. */
   readonly match: string
   /** The rule is skipped if the host lacks its chain or this target. */

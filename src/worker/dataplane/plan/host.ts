@@ -27,7 +27,7 @@ export interface HostInput extends Pick<MeshInput, 'tables' | 'underlay'> {
 export function planHost({ tables, underlay, gateway, ports, held }: HostInput): DesiredNamespace {
   const betweenNodes = [tunnelFirewall, ...(tables === undefined ? [] : vxlanSenderRules(tables, underlay))]
   if (gateway === undefined)
-    return { ...emptyNamespace, nftables: betweenNodes.join(''), iptables: [tunnelInput] }
+    return { ...emptyNamespace, nftables: betweenNodes.join(''), iptables: tunnelRules }
   const { device, subnets } = gateway
   const translated = ports.map((port) => (port.isHostMode ? port : towardsRouter(port, gateway)))
   const containers = [
@@ -60,7 +60,10 @@ export function planHost({ tables, underlay, gateway, ports, held }: HostInput):
       ...betweenNodes,
     ].join(''),
     udpDestinations: publishedUdp(translated, held),
-    iptables: [tunnelInput, ...subnets.flatMap(({ subnet }) => forwardRules(isIpv6(subnet) ? 6 : 4, device))],
+    iptables: [
+      ...tunnelRules,
+      ...subnets.flatMap(({ subnet }) => forwardRules(isIpv6(subnet) ? 6 : 4, device)),
+    ],
   }
 }
 
@@ -114,8 +117,14 @@ function sourceRules(device: string, { subnet, gateway, source }: GatewaySubnet)
   ]
 }
 
-/** Accepts the decrypted traffic of encrypted networks. Skep's own rules let only VXLAN through. */
-const tunnelInput: DesiredIptablesRule = { family: 4, chain: 'INPUT', match: '-i skwg+', target: 'ACCEPT' }
+/**
+ * Accepts the traffic inside the tunnel, whose addresses no user's rule knows. The firewall has already judged the
+ * encrypted packets, and Skep's own rules let only VXLAN through.
+ */
+const tunnelRules: readonly DesiredIptablesRule[] = [
+  { family: 4, chain: 'INPUT', match: '-i skwg+', target: 'ACCEPT' },
+  { family: 4, chain: 'OUTPUT', match: '-o skwg+', target: 'ACCEPT' },
+]
 
 /**
  * Returns the iptables rules that accept the containers' traffic, after DOCKER-USER has seen it.

@@ -468,6 +468,7 @@ test('iptables accepts the traffic of the gateway network where Docker’s own r
     ),
     [
       '4 first INPUT -i skwg+ ACCEPT',
+      '4 first OUTPUT -o skwg+ ACCEPT',
       ...[4, 6].flatMap((family) => forward.map((rule) => `${family} ${rule}`)),
     ],
   )
