@@ -1,8 +1,6 @@
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
-import { replaceFile } from '../../env/io.js'
-import { systemFiles } from '../../env/system-files.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import type { DataPathDescription, DataPathNetwork, NetworkTables } from '../../model/data-path.js'
 import { errorText, SwarmError } from '../../model/errors.js'
@@ -12,12 +10,11 @@ import { findUnderlay, isIpv6Enabled } from './apply/host-addresses.js'
 import type { HostFacts } from './apply/probe.js'
 import { firstError, type Programs } from './apply/programs.js'
 import { BootFile } from './boot-file.js'
-import { Coalescer } from './coalescer.js'
 import { awaitTable } from './dns/await-table.js'
 import type { DnsSupervisor } from './dns/supervisor.js'
 import { deviceOf, slots } from './encryption/slots.js'
 import type { Tunnel } from './encryption/tunnel.js'
-import { gatewayNetworkName, gatewayOf, type Gateway, type GatewaySettings } from './gateway.js'
+import { gatewayNetworkName, type Gateway, type GatewaySettings } from './gateway.js'
 import { namespaceOf, type DataPath, type Drift } from './interface.js'
 import { gatewayNetworkId, type LocalEndpoint } from './local-endpoint.js'
 import type { Libc } from './netlink/libc.js'
@@ -32,6 +29,7 @@ import { remember } from './plan/remember.js'
 import { claimOf, collide, meshAddresses } from './plan/published.js'
 import { PortHolder } from './ports/holder.js'
 import { Ipv6Proxy } from './ports/ipv6-proxy.js'
+import { SavedGateway } from './saved-gateway.js'
 import { usableNodes, type UsableNodes } from './usable-nodes.js'
 import { DriftWatch } from './watch/drift-watch.js'
 
@@ -76,14 +74,8 @@ export class KernelDataPath implements DataPath {
   readonly #file: BootFile<LocalState>
   readonly #release: () => void
   readonly #hostReads = new SerialQueue()
-  /** Holds the settings of the gateway network, which `docker network prune` deletes from the engine. */
-  readonly #gatewayPath: string
-  readonly #gatewayChanges = new SerialQueue()
-  #gateway: Gateway | undefined
-  /** False while `#gateway` is only what an earlier skepd saved. The node may have lost its swarm since then. */
-  #isGatewayOpen = false
+  readonly #gateway: SavedGateway
   readonly #firewalld: Firewalld
-  readonly #zoneUpdates = new Coalescer(() => this.#updateZones())
   /** The update that tells firewalld about the current gateway's interface. Containers wait for it. */
   #zoneJoin: Promise<void> | undefined
   #underlay: Underlay
@@ -122,7 +114,9 @@ export class KernelDataPath implements DataPath {
     this.#facts = facts
     this.#tunnel = tunnel
     this.#file = new BootFile(join(stateDir, 'endpoints.json'))
-    this.#gatewayPath = join(stateDir, 'gateway.json')
+    this.#gateway = new SavedGateway(join(stateDir, 'gateway.json'), () =>
+      this.#parts.apply([gatewayNetworkId]),
+    )
     this.#firewalld = new Firewalld(programs)
     this.#release = release
     this.#watch = new DriftWatch(env, programs, libc, {
@@ -146,8 +140,6 @@ export class KernelDataPath implements DataPath {
     const { networks, endpoints } = (await this.#file.read()) ?? { networks: [], endpoints: [] }
     for (const network of networks) this.#networks.set(network.id, network)
     for (const endpoint of endpoints) this.#endpoints.set(endpoint.id, endpoint)
-    const settings = systemFiles.read(this.#gatewayPath)
-    if (settings !== undefined) this.#gateway = gatewayOf(JSON.parse(settings) as GatewaySettings)
     await this.#readHost()
     this.#watch.start()
     void this.#updateDns()
@@ -170,16 +162,16 @@ export class KernelDataPath implements DataPath {
   }
 
   get gateway(): Gateway | undefined {
-    return this.#gateway
+    return this.#gateway.current
   }
 
   async setGateway(settings: GatewaySettings): Promise<void> {
-    const { isNew } = await this.#gatewayChanges.run(() => this.#setGateway(settings))
+    const { isNew } = await this.#gateway.open(settings)
     if (isNew) this.#applyGateway(true).catch((error: unknown) => this.#logRetry(error))
   }
 
   async openGateway(settings: GatewaySettings): Promise<Gateway> {
-    const { gateway, isNew } = await this.#gatewayChanges.run(() => this.#setGateway(settings))
+    const { gateway, isNew } = await this.#gateway.open(settings)
     try {
       await this.#applyGateway(isNew)
     } catch (error) {
@@ -190,41 +182,20 @@ export class KernelDataPath implements DataPath {
   }
 
   async #applyGateway(isNew: boolean): Promise<void> {
-    if (isNew) this.#zoneJoin = this.#zoneUpdates.run()
+    if (isNew) this.#zoneJoin = this.#updateZones()
     await Promise.all([this.#apply([gatewayNetworkId, ...this.#sharedIf(isNew)]), this.#zoneJoin])
   }
 
-  async #setGateway(settings: GatewaySettings): Promise<{ gateway: Gateway; isNew: boolean }> {
-    const [old, isNew] = [this.#gateway, !this.#isGatewayOpen]
-    this.#isGatewayOpen = true
-    if (old !== undefined && isDeepStrictEqual(old.settings, settings)) return { gateway: old, isNew }
-    const gateway = gatewayOf(settings)
-    await replaceFile(systemFiles, this.#gatewayPath, JSON.stringify(settings), 0o600)
-    // Remove the old namespace, because a plan cannot change the host's end of its link.
-    this.#gateway = undefined
-    if (old !== undefined) await this.#parts.apply([gatewayNetworkId])
-    this.#gateway = gateway
-    return { gateway, isNew: true }
-  }
-
-  closeGateway(): Promise<GatewaySettings | undefined> {
-    return this.#gatewayChanges.run(async () => {
-      const settings = this.#gateway?.settings
-      this.#gateway = undefined
-      this.#isGatewayOpen = false
-      await Promise.all([
-        this.#parts.apply([gatewayNetworkId]),
-        this.#zoneUpdates.run(),
-        systemFiles.remove(this.#gatewayPath),
-      ])
-      return settings
-    })
+  async closeGateway(): Promise<GatewaySettings | undefined> {
+    const settings = await this.#gateway.close()
+    await this.#updateZones()
+    return settings
   }
 
   /** Applies the plans of these parts. Then configures the host's end of the uplink, if that was missing so far. */
   async #apply(ids: readonly string[]): Promise<void> {
     await this.#parts.apply(ids)
-    const device = this.#gateway?.device
+    const device = this.gateway?.device
     if (device === undefined || !ids.includes(gatewayNetworkId) || !this.#parts.lacks(hostPart, device))
       return
     this.#parts.expect(hostPart, device)
@@ -233,7 +204,7 @@ export class KernelDataPath implements DataPath {
 
   #updateZones(): Promise<void> {
     const tunnels = this.#tunnel.isNeeded ? slots.map(deviceOf) : []
-    return this.#firewalld.update([this.#gateway?.device ?? [], tunnels].flat())
+    return this.#firewalld.update([this.gateway?.device ?? [], tunnels].flat())
   }
 
   mtu(network: DataPathNetwork): number {
@@ -273,7 +244,7 @@ export class KernelDataPath implements DataPath {
     await this.#apply(this.#partIds())
     for (const [id, { network, endpoints }] of this.#tables?.networks ?? []) {
       const behind = [...endpoints.values()].filter(({ nodeId }) => lost.has(nodeId))
-      const isOpen = network.ingress ? this.#gateway !== undefined : this.#networks.has(id)
+      const isOpen = network.ingress ? this.gateway !== undefined : this.#networks.has(id)
       if (behind.length === 0 || !isOpen) continue
       const addresses = behind.flatMap((endpoint) =>
         network.ingress ? meshAddresses(network, endpoint, this.#hasIpv6Mesh) : endpoint.addresses,
@@ -320,7 +291,7 @@ export class KernelDataPath implements DataPath {
   async attach(endpoint: LocalEndpoint): Promise<void> {
     await this.#awaitTable(endpoint)
     const { id, networkId, device } = endpoint
-    if (networkId === gatewayNetworkId ? this.#gateway === undefined : !this.#networks.has(networkId)) {
+    if (networkId === gatewayNetworkId ? this.gateway === undefined : !this.#networks.has(networkId)) {
       throw new SwarmError('FailedPrecondition', `network ${networkId} is not open on this node`)
     }
     this.#endpoints.set(id, endpoint)
@@ -487,13 +458,13 @@ export class KernelDataPath implements DataPath {
     await this.#dns?.remove()
     await this.#parts.apply([...open, hostPart])
     await this.#parts.removeOthers()
-    await Promise.all([this.#file.remove(), this.#zoneUpdates.run()])
+    await Promise.all([this.#file.remove(), this.#updateZones()])
   }
 
   /** True if nothing on this node needs a network. The host's network is then left unchanged. */
   get #isUnused(): boolean {
     const known = this.#tables?.networks.size ?? 0
-    return known === 0 && this.#networks.size === 0 && this.#endpoints.size === 0 && !this.#isGatewayOpen
+    return known === 0 && this.#networks.size === 0 && this.#endpoints.size === 0 && !this.#gateway.isOpen
   }
 
   /**
@@ -524,7 +495,7 @@ export class KernelDataPath implements DataPath {
   async #refreshHost(): Promise<void> {
     if (this.#isUnused) return
     const underlay = this.#underlay
-    this.#zoneUpdates.run().catch((error: unknown) => this.#logRetry(error))
+    this.#updateZones().catch((error: unknown) => this.#logRetry(error))
     try {
       await this.#readHost()
     } catch (error) {
@@ -543,7 +514,7 @@ export class KernelDataPath implements DataPath {
     if (this.#isUnused) return
     const isStale = !isDeepStrictEqual(this.#lastQuery, this.#hostQuery(this.#tables))
     if (isStale || this.#firewalld.problem !== undefined) this.#watch.doubtHost()
-    const lacksUplink = this.#parts.lacks(hostPart, this.#gateway?.device ?? '')
+    const lacksUplink = this.#parts.lacks(hostPart, this.gateway?.device ?? '')
     const isDue = (await this.#proxy.hasDied()) || this.#tunnel.isNeeded || this.#ports.warnings.length > 0
     if (isDue || lacksUplink) await this.#apply(sharedParts)
   }
@@ -562,7 +533,7 @@ export class KernelDataPath implements DataPath {
 
   /** Returns the same object until something changes, so that the two shared parts compute their basis only once. */
   #meshInput(): MeshInput | undefined {
-    const gateway = this.#gateway
+    const { gateway } = this
     if (gateway === undefined || this.#isUnused) return undefined
     const usable = this.#hostIpv6 ? gateway : withoutIpv6(gateway)
     const local = [...this.#networks.values(), ...this.#endpoints.values()]
@@ -589,7 +560,7 @@ export class KernelDataPath implements DataPath {
     const ports = input === undefined ? [] : portsOf(input)
     const hadTunnel = this.#tunnel.isNeeded
     await this.#tunnel.update({ tables, networks: this.#networks, mtu: tunnelMtu(underlay) })
-    if (hadTunnel !== this.#tunnel.isNeeded) await this.#zoneUpdates.run()
+    if (hadTunnel !== this.#tunnel.isNeeded) await this.#updateZones()
     const held = await this.#ports.hold(ports, !isIncomplete || this.#isUnused)
     if (this.#isUnused) return undefined
     const host = planHost({ tables, underlay, gateway: input?.gateway, ports, held })

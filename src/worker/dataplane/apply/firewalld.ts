@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs'
+import { Coalescer } from '../coalescer.js'
 import { firstError, ProgramError, type Programs } from './programs.js'
 
 /** firewalld creates this folder when it starts. Testing it spares other hosts a program. */
@@ -10,10 +11,13 @@ const zones = ['docker', 'trusted']
 
 /**
  * Keeps Skep's interfaces in the zone of the engine's bridges. Like dockerd, it changes only firewalld's runtime
- * configuration, and leaves an interface in the zone that the user chose for it. Calls must not overlap.
+ * configuration, and leaves an interface in the zone that the user chose for it.
  */
 export class Firewalld {
   readonly #programs: Programs
+  readonly #updates = new Coalescer(() => this.#update())
+  #desired: readonly string[] = []
+  /** The interfaces of the last update. */
   #devices: readonly string[] = []
   #problem: string | undefined
 
@@ -27,7 +31,13 @@ export class Firewalld {
   }
 
   /** Adds these interfaces if firewalld lacks them, as after its restart. Removes those of earlier calls. */
-  async update(devices: readonly string[]): Promise<void> {
+  update(devices: readonly string[]): Promise<void> {
+    this.#desired = devices
+    return this.#updates.run()
+  }
+
+  async #update(): Promise<void> {
+    const devices = this.#desired
     const gone = this.#devices.filter((device) => !devices.includes(device))
     this.#devices = devices
     try {

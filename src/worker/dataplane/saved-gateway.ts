@@ -1,0 +1,62 @@
+import { isDeepStrictEqual } from 'node:util'
+import { replaceFile } from '../../env/io.js'
+import { SerialQueue } from '../../env/serial-queue.js'
+import { systemFiles } from '../../env/system-files.js'
+import { gatewayOf, type Gateway, type GatewaySettings } from './gateway.js'
+
+/** Keeps the settings of the gateway network in a file, because `docker network prune` deletes them from the engine. */
+export class SavedGateway {
+  readonly #path: string
+  readonly #removeNamespace: () => Promise<unknown>
+  readonly #changes = new SerialQueue()
+  #current: Gateway | undefined
+  #isOpen = false
+
+  /** @param removeNamespace removes the gateway namespace and its link to the host. `current` is undefined meanwhile. */
+  constructor(path: string, removeNamespace: () => Promise<unknown>) {
+    this.#path = path
+    this.#removeNamespace = removeNamespace
+    const settings = systemFiles.read(path)
+    if (settings !== undefined) this.#current = gatewayOf(JSON.parse(settings) as GatewaySettings)
+  }
+
+  get current(): Gateway | undefined {
+    return this.#current
+  }
+
+  /** False while `current` is only what an earlier skepd saved. The node may have lost its swarm since then. */
+  get isOpen(): boolean {
+    return this.#isOpen
+  }
+
+  /**
+   * @returns the gateway, and whether this call has opened it or changed its settings.
+   * @throws {RangeError} if the settings have no IPv4 subnet.
+   */
+  open(settings: GatewaySettings): Promise<{ readonly gateway: Gateway; readonly isNew: boolean }> {
+    return this.#changes.run(async () => {
+      const [old, wasOpen] = [this.#current, this.#isOpen]
+      this.#isOpen = true
+      if (old !== undefined && isDeepStrictEqual(old.settings, settings))
+        return { gateway: old, isNew: !wasOpen }
+      const gateway = gatewayOf(settings)
+      await replaceFile(systemFiles, this.#path, JSON.stringify(settings), 0o600)
+      // A plan cannot change the host's end of the link.
+      this.#current = undefined
+      if (old !== undefined) await this.#removeNamespace()
+      this.#current = gateway
+      return { gateway, isNew: true }
+    })
+  }
+
+  /** Removes the namespace and the file. Returns the settings that they had. */
+  close(): Promise<GatewaySettings | undefined> {
+    return this.#changes.run(async () => {
+      const settings = this.#current?.settings
+      this.#current = undefined
+      this.#isOpen = false
+      await Promise.all([this.#removeNamespace(), systemFiles.remove(this.#path)])
+      return settings
+    })
+  }
+}
