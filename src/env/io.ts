@@ -47,7 +47,8 @@ export interface NetworkInterface {
 export interface Files {
   /** The text of a small file, or undefined if it does not exist. */
   read(path: string): string | undefined
-  stream(path: string): AsyncIterable<Buffer>
+  /** @param start the offset of the first byte. */
+  stream(path: string, start?: number): AsyncIterable<Buffer>
   /** The file's size in bytes, or undefined if it does not exist. */
   size(path: string): number | undefined
   /** The names in a folder. Empty if it does not exist. */

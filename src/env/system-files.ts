@@ -19,7 +19,7 @@ export const systemFiles: Files = {
       throw error
     }
   },
-  stream: (path) => createReadStream(path),
+  stream: (path, start = 0) => createReadStream(path, { start, highWaterMark: 256 * 1024 }),
   size: (path) => statSync(path, { throwIfNoEntry: false })?.size,
   list: (path) => (existsSync(path) ? readdirSync(path) : []),
   makeFolder: (path) => void mkdirSync(path, { recursive: true, mode: 0o700 }),

@@ -74,6 +74,9 @@ export class Manager {
   readonly caServer: CaServer
   readonly members: ManagerMembers
   readonly events: EventLog
+  /** The images of this manager's own node. */
+  readonly images: ImageSource
+  readonly calleeOf: CalleeOf
   readonly changes: ChangeFeed
   readonly #env: Env
   readonly #store: Store
@@ -133,10 +136,12 @@ export class Manager {
     this.#transferLoops = [
       dataSearchLoop(inspectThrough(env, options.calleeOf)),
       volumeMoverLoop(obstaclesOn, options.calleeOf),
-      imageLoop(options.calleeOf, own),
+      imageLoop(options.calleeOf),
       csiLoop({ ownNodeId: own.nodeId, calleeOf: options.calleeOf }),
     ]
     this.events = options.events
+    this.images = options.images
+    this.calleeOf = options.calleeOf
     this.changes = new ChangeFeed(store)
     this.members = new ManagerMembers(options.raft, store)
     this.controlFor = (findLocalNetwork) =>

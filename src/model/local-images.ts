@@ -1,3 +1,4 @@
+import { Type } from 'typebox'
 import { SwarmError } from './errors.js'
 import type { LocalImage, Task } from './objects.js'
 import type { ServiceSpec, TaskSpec } from './spec/index.js'
@@ -11,8 +12,13 @@ export const builtImageLabel = 'skep.built'
 /** The placeholder registry in the image tags that Skep creates. No DNS server resolves `.invalid`. */
 export const ownRegistry = 'skep.invalid'
 
+/** Two holders let an image survive the loss of any one node. */
+export const minHolders = 2
+
+export const DigestSchema = Type.String({ pattern: '^sha256:[0-9a-f]{64}$' })
+
 /** An image that a manager has found on its own engine. */
-export interface FoundImage extends Pick<LocalImage, 'platform'> {
+export interface FoundImage extends Pick<LocalImage, 'platform' | 'manifest'> {
   /** The digest of the image's config: `sha256:…`. */
   readonly digest: string
   readonly nodeId: string
@@ -53,5 +59,9 @@ function pinnedDigest(labels: Labels, task: TaskSpec | undefined): string | unde
  * removes its other tags.
  */
 export function localImageTag(digest: string, role: 'image' | 'copy' | 'unused' = 'image'): string {
-  return `${ownRegistry}/${role}:${digest.replace('sha256:', '')}`
+  return `${ownRegistry}/${role}:${hexOf(digest)}`
+}
+
+export function hexOf(digest: string): string {
+  return digest.replace('sha256:', '')
 }

@@ -456,10 +456,22 @@ export type MoveEnd = Pick<LocalVolume, 'nodeId' | 'hostname'>
  */
 export interface LocalImage extends Meta {
   readonly platform: Platform
-  /** The IDs of the nodes that have the image. */
+  /** The digest of its manifest. Absent if the engine could not hand it to skepd. It then has no holders. */
+  readonly manifest?: string
+  /** The IDs of the nodes that keep its blobs in Skep's own data. */
   readonly holders: readonly string[]
+  /** The IDs of the nodes whose engines had it at the last look. A prune can remove it there at any time. */
+  readonly cachedOn: readonly string[]
+  /** The running copies, by the ID of the receiving node. Only these nodes may fetch its blobs. */
+  readonly copies: Readonly<Record<string, CopyProgress>>
   /** The error of the last failed attempt to copy the image to each node, by node ID. */
   readonly failures: Readonly<Record<string, string>>
+}
+
+/** The bytes of a copy. The total grows while the engine requests further layers. */
+export interface CopyProgress {
+  readonly doneBytes: number
+  readonly totalBytes: number
 }
 
 /** The singleton object with the swarm's settings. Its ID is the cluster ID. */

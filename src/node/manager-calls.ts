@@ -5,9 +5,11 @@ import { taskAssignment } from '../manager/dispatcher/assignment-set.js'
 import { applyForwarded } from '../manager/forwarding-control.js'
 import { noLeaderText, repeatable } from '../manager/leader-access.js'
 import type { Manager } from '../manager/manager.js'
+import { serveBlob } from '../manager/transfer/images/serve-blob.js'
 import { clusterError } from '../model/errors.js'
 import type { LogBatch } from '../model/logs.js'
 import type { Spec } from '../model/spec/index.js'
+import { fetchBlobCall } from '../wire/calls/image-calls.js'
 import {
   certificateCall,
   joinRaftCall,
@@ -78,6 +80,14 @@ export function managerCalls(env: IoEnv, options: ManagerCallOptions): readonly 
       if (dispatcher === undefined) throw clusterError('Unavailable', noLeaderText)
       const batches = dispatcher.logs({ ...request, starts: decodeLogStarts(starts) }, signal)
       return { reply: null, output: logFrames(batches) }
+    }),
+    handleStream(fetchBlobCall, async (request, { caller, signal }) => {
+      const manager = running()
+      if (manager === undefined) throw clusterError('Unavailable', noLeaderText)
+      // The leader has allowed this call only a moment ago.
+      await manager.readBarrier()
+      const nodeIds = { own: identity.nodeId, caller: nodeOf(caller).nodeId }
+      return { reply: null, output: await serveBlob(manager, nodeIds, request, signal) }
     }),
     ...attachmentHandlers(onLeader),
   ]

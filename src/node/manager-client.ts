@@ -13,7 +13,7 @@ import type { Spec } from '../model/spec/index.js'
 import { certificateCall, type IssuedCertificate } from '../wire/calls/manager-calls.js'
 import { webSocketConnection, type Connection } from '../wire/index.js'
 import { CallClient, type Call, type Callee, type CallOptions } from '../wire/rpc/index.js'
-import { formatHostPort, type HostPort } from './addresses.js'
+import { defaultClusterPort, formatHostPort, parseHostPort, type HostPort } from './addresses.js'
 import { askForRoot } from './certificates.js'
 import { connectForCalls, managerPeer, tunnelPath, type ConnectOptions } from './cluster-port/connect.js'
 import { openSocket } from './cluster-port/open-socket.js'
@@ -74,6 +74,17 @@ export class ManagerClient {
       (address) => this.calleeAt(address).call(call, request, options),
       () => (othersOnly ? this.remotes.pick(this.#nodeId) : this.#pick()),
     )
+  }
+
+  /**
+   * Returns the means to call the manager `nodeId`, or any manager if that node is none.
+   * @throws {Error} if no manager is known.
+   */
+  calleeNear(nodeId: string): Callee {
+    const { addr = '' } = this.remotes.managers.find((manager) => manager.nodeId === nodeId) ?? {}
+    const address = addr === '' ? this.#pick() : parseHostPort(addr, defaultClusterPort)
+    if (address === undefined) throw new Error('no manager is known')
+    return this.calleeAt(address)
   }
 
   /** Returns the means to call one manager. */

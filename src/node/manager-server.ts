@@ -6,9 +6,9 @@ import type { Recovery } from '../manager/bootstrap.js'
 import type { Cluster } from '../model/objects.js'
 import { hostnameOf } from '../store/local-images.js'
 import type { Store } from '../store/store.js'
+import type { ImageSource } from '../wire/calls/image-calls.js'
 import { reachabilityCall, tunnelCall, writeCall } from '../wire/calls/manager-calls.js'
 import type { CalleeOf } from '../wire/rpc/index.js'
-import type { NodeImages } from '../worker/transfer/index.js'
 import type { HostPort } from './addresses.js'
 import { bind } from './cluster-port/bind.js'
 import { ClusterServer } from './cluster-port/cluster-server.js'
@@ -31,7 +31,7 @@ export interface ManagerServerOptions extends Pick<
   /** Set only when this manager creates the swarm. */
   readonly bootstrap?: Bootstrap | undefined
   readonly recovery?: Recovery | undefined
-  readonly images: Pick<NodeImages, 'find' | 'save'>
+  readonly images: ImageSource
   readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
   /** Called once the cluster port is open, to save the node's addresses. Port 0 is replaced by the actual port. */
   readonly onBound: (state: SavedNodeState) => Promise<void>

@@ -64,6 +64,11 @@ export class SwarmDirectory {
     return join(this.path, 'reserve')
   }
 
+  /** The folder for the built images that this node holds. */
+  get images(): string {
+    return join(this.path, 'images')
+  }
+
   get workerDatabase(): string {
     return join(this.path, 'worker', 'tasks.db')
   }

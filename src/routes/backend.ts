@@ -17,6 +17,7 @@ import type { BackupRequest, Recovered, RecoverRequest, RestoreRequest } from '.
 import type { ClusterClock } from '../store/cluster-clock.js'
 import type { View } from '../store/store.js'
 import type { Callee } from '../wire/rpc/index.js'
+import type { ImageSource } from '../wire/calls/image-calls.js'
 
 /** Everything that the HTTP routes need from the rest of the daemon. `src/node` provides it; route tests fake it. */
 export interface Backend {
@@ -126,6 +127,8 @@ export interface ManagerBackend {
     readonly CertIssuerPublicKey: string
   }
   readonly control: Control
+  /** The images of this manager's own node. */
+  readonly images: Pick<ImageSource, 'find'>
   /**
    * Streams the log messages of all matching tasks from all nodes. Works on any manager. Ends at the end of the logs
    * or, when following, when `signal` aborts.

@@ -13,6 +13,7 @@ import { containerRoutes } from './containers/index.js'
 import { eventRoutes } from './events/index.js'
 import { readBody } from './http/body.js'
 import { checkVersionRange, maxApiVersion } from './http/versions.js'
+import { storeImageRoute } from './images.js'
 import { networkDiffRoute } from './networks/diff.js'
 import { networkRoutes } from './networks/index.js'
 import { nodeRoutes } from './nodes.js'
@@ -105,6 +106,7 @@ export function dockerRoutes(app: FastifyInstance, context: RouteContext): void 
   usageRoute(app, context)
   pruneNodesRoute(app, context)
   pathRoutes(app, context)
+  storeImageRoute(app, context)
   eventRoutes(app, context)
   containerRoutes(app, context)
   buildRoute(app, context)

@@ -63,6 +63,7 @@ export function statusRoutes(app: FastifyInstance, { backend: { swarm }, env }: 
         ...problem,
         acknowledgedAt: formatTime(acknowledgedAtMs),
       })),
+      warnings: problems.warnings,
       hasLeader,
       managers,
       downNodes,
@@ -103,10 +104,13 @@ function scopeOf(view: View, name: string, services: readonly Service[]): Proble
   return { hasService: (other) => names.has(other) || wasInStack(other), hasSwarm: false }
 }
 
-function problemCounts({ open, acknowledged }: Problems): readonly string[] {
+function problemCounts({ open, acknowledged, warnings }: Problems): readonly string[] {
   return [
     ...(open.length === 0 ? [] : [`${open.length} ${open.length === 1 ? 'problem' : 'problems'}`]),
     ...(acknowledged.length === 0 ? [] : [`${acknowledged.length} acknowledged`]),
+    ...(warnings.length === 0
+      ? []
+      : [`${warnings.length} ${warnings.length === 1 ? 'warning' : 'warnings'}`]),
   ]
 }
 

@@ -3,6 +3,7 @@ import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
+import { fileURLToPath } from 'node:url'
 import { sessionName } from '../../src/cli/ui/enter-page.js'
 import { relaySocket, upstreamSocket } from '../../src/worker/executor/socket-mounts/sources.js'
 import { newImportedRoot } from '../lib/certificates.js'
@@ -89,6 +90,22 @@ test('the API and the sockets around it withstand any input', { skip: needs('sch
       endless: { requests: ['', httpRequest({ line: 'GET /events' })] },
     }),
     serves: responds(relayed, '/services'),
+  })
+
+  const registryProgram = fileURLToPath(new URL('../lib/registry-process.js', import.meta.url))
+  const registry = new DaemonProcess('registry', process.execPath, [registryProgram, folder])
+  t.after(() => registry.signal('SIGKILL'))
+  const [, port, Authorization] = await eventually(
+    'the registry',
+    () => /:(\d+)\S+ (.+)\n/.exec(registry.log()) ?? false,
+  )
+  const loopback = { host: '127.0.0.1', port: Number(port) }
+  const uploads = ['GET /v2/', 'PATCH /v2/skep-transfer/blobs/uploads/new'].map((line) => ({ line }))
+  await fuzz(t, 'registry for the engine', {
+    gauges: [await gaugeOf(registry.pid)],
+    log: () => registry.log(),
+    attacks: streamAttacks(dial(loopback), httpProtocol(uploads), maxStrangers),
+    serves: responds(loopback, '/v2/', { Authorization }),
   })
 
   const { ui, code, endpoint } = await startUi(skepd.host)

@@ -39,7 +39,7 @@ const session = words(`
   VolumeCreate VolumeList VolumeInspect VolumeUpdate VolumeDelete
   NetworkDelete NetworkPrune SecretDelete ConfigDelete StackPlan StackDeploy StackHistory SwarmBackup SwarmRecover
   SwarmJoin NodeVolumeList VolumeMoveCreate VolumeMoveInspect VolumeMoveCancel NodeVolumeUse NodeVolumeForget
-  ServiceRun PathCompare PathFind ServiceDataList ProblemAcknowledge NodeDelete SwarmLeave SwarmRestore SwarmUnlock
+  ServiceRun PathCompare PathFind ImageStore ServiceDataList ProblemAcknowledge NodeDelete SwarmLeave SwarmRestore SwarmUnlock
 `)
 
 /** The operations that need a real engine, in the order in which they run. */
@@ -151,6 +151,7 @@ test('the examples of the API work when they are pasted into a shell in their or
         return tasks.filter(({ nanoCpus }) => nanoCpus.used !== undefined).length === 2
       }),
     NetworkDelete: () => eventually('the tasks to be gone', async () => (await tasks()).length === 0),
+    ImageStore: () => one.docker.ok('pull nginx:alpine'),
     VolumeUpdate: async () => {
       const ClusterVolumeSpec = { AccessMode: { Scope: 'single', Sharing: 'none', BlockVolume: {} } }
       const body = { Name: 'shared', Driver: 'csi', ClusterVolumeSpec }

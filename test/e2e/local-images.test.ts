@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict'
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
+import type { SwarmState } from '../../src/cli/status/text.js'
 import { TestCluster } from '../lib/cluster.js'
 import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
@@ -54,21 +57,23 @@ suite('local images on simulated engines', { skip: needs('cli') }, () => {
     'a task whose image no node has is rejected, and runs after a new build',
     { skip: !isSoak && 'only in the long form' },
     async () => {
-      const [id = ''] = (
-        await on(leader, 'service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} web')
-      )
-        .split('sha256:')
-        .slice(1)
+      const image = await on(follower, 'image inspect -f {{.Id}} first')
       await on(leader, 'service scale -d web=0')
       await eventually('the containers to go', async () => (await on(worker, 'ps -q')) === '')
-      const image = await on(worker, `image inspect -f {{.Id}} skep.invalid/image:${id}`)
       await eventually('all copies to go', async () => {
-        const removals = cluster.nodes.map(({ skepd }) => skepd.request('DELETE', `/images/${image}?force=1`))
-        return (await Promise.all(removals)).every(({ status }) => status === 404)
+        await Promise.all(
+          cluster.nodes.map(({ skepd }) => skepd.request('DELETE', `/images/${image}?force=1`)),
+        )
+        for (const { skepd } of cluster.nodes)
+          rmSync(join(skepd.dataRoot, 'swarm/images'), { recursive: true, force: true })
+        const { problems } = (
+          await cluster.node(leader).skepd.request('GET', '/skep/v1/status')
+        ).json() as SwarmState
+        return problems.some(({ kind }) => kind === 'image-missing')
       })
       await on(leader, 'service scale -d web=1')
       await eventually('the rejection', async () =>
-        /Rejected.*No such image: app:latest@sha256:\w+ \(no node has the image: build it and deploy again\)/.test(
+        /Rejected.*No such image: app:latest@sha256:\w+ \(no node holds the image: build it and deploy again\)/.test(
           await on(leader, 'service ps --no-trunc web'),
         ),
       )

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict'
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import type { SwarmState } from '../../src/cli/status/text.js'
 import type { Problem } from '../../src/manager/problems/problem.js'
@@ -100,17 +102,16 @@ suite('the advice of skep status works', { skip: needs('cli') }, () => {
     assert.match(await ok('skep status big'), /^1 acknowledged · /)
   })
 
-  test('a pruned image is loaded again', async () => {
+  test('a deleted image is loaded again', async () => {
     await ok('docker pull app')
     await create('idle', '-l skep.image=local --replicas 0')
-    const id = (await ok('docker image inspect -f {{.Id}} app')).trim()
     await ok('docker service rm web db big')
     const missing = await eventually('the image to be gone', async () => {
-      await Promise.all(cluster.nodes.map(({ skepd }) => skepd.request('DELETE', `/images/${id}?force=1`)))
+      for (const { skepd } of cluster.nodes)
+        rmSync(join(skepd.dataRoot, 'swarm/images'), { recursive: true, force: true })
       return (await problemsOf('idle'))[0]
     })
     assert.equal(missing.text, 'idle needs the image app:latest, which no node has any longer')
-    await ok('docker pull app')
     await follow(missing)
     await isFine('idle')
   })

@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { once } from 'node:events'
 import { tmpdir } from 'node:os'
@@ -160,7 +161,7 @@ export class PortCluster {
       keys,
       identity: certificateIdentity(keys.certificate),
       state,
-      images: { find: () => Promise.resolve(undefined), save: () => Promise.reject(new Error('no engine')) },
+      images: { find: () => Promise.resolve(undefined), readBlob: () => assert.fail('no images') },
       findLocalNetwork: () => Promise.resolve(undefined),
       onBound: (bound) => directory.writeState(bound),
       onRemoved: () => undefined,

@@ -17,7 +17,7 @@ export interface ClusterOptions extends Pick<SkepdOptions, 'program'> {
   /** `--engine` of each node. Default: simulated. */
   readonly engines?: readonly (string | undefined)[]
   /** `--data-root` of each node. Default: a temporary folder. */
-  readonly dataRoots?: readonly string[]
+  readonly dataRoots?: readonly (string | undefined)[]
   /** Whether the daemons auto-detect their addresses, as they do for most users. */
   readonly detectAddresses?: boolean
 }

@@ -4,30 +4,58 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { TestCluster } from './cluster.js'
 import { eventually } from './eventually.js'
+import type { Host, HostOptions } from './host.js'
 import { Hosts } from './hosts.js'
 
 /** Flags of `docker service create`. */
 export const localFlags = '--no-resolve-image -l skep.image=local --stop-signal KILL --restart-delay 1s'
 
-/** Three managers on real engines, without a registry. */
+/** One host for each image store. */
+export const imageStores = {
+  classic: { engine: 'docker' },
+  containerd: { engine: 'docker-current', args: ['--feature', 'containerd-snapshotter=true'] },
+  podman: { engine: 'podman' },
+} as const satisfies Record<string, HostOptions>
+
+interface LabHost extends HostOptions {
+  /** Gives the engine and skepd an ext4 file system of this size. A power loss then drops what is not flushed. */
+  readonly diskMb?: number
+}
+
+/** A swarm on real engines, without a registry. Node 1 is a manager. */
 export class ImageLab {
   readonly hosts: Hosts
   readonly cluster: TestCluster
+  readonly #options: readonly LabHost[]
 
-  private constructor(hosts: Hosts, cluster: TestCluster) {
+  private constructor(hosts: Hosts, cluster: TestCluster, options: readonly LabHost[]) {
     this.hosts = hosts
     this.cluster = cluster
+    this.#options = options
   }
 
-  static async start(options: Parameters<typeof Hosts.create>[0]): Promise<ImageLab> {
+  /** @param role the role of the other nodes. */
+  static async start(options: readonly LabHost[], role: 'manager' | 'worker' = 'manager'): Promise<ImageLab> {
     const hosts = await Hosts.create(options)
     try {
+      const dataRoots = []
+      for (const host of hosts.all) {
+        const { diskMb, engine } = options[host.number - 1] ?? {}
+        const folder = engineFolder(host, engine)
+        if (diskMb !== undefined) {
+          await shell(`mkdir ${folder} && mkfs.ext4 -q -m0 ${host.dir}/disk ${diskMb}M`)
+          await host.exec('mount', '-o', 'loop', `${host.dir}/disk`, folder)
+        }
+        dataRoots.push(diskMb === undefined ? undefined : join(folder, 'skep'))
+      }
       await hosts.startEngines()
+      // A power loss must not damage the images that the engines have just imported.
+      if (options.some(({ diskMb }) => diskMb !== undefined)) await shell('sync')
       const engines = hosts.all.map(({ socketPath }) => `unix://${socketPath}`)
-      const cluster = await TestCluster.start(3, [], { sites: hosts.all, engines })
+      const cluster = await TestCluster.start(options.length, [], { sites: hosts.all, engines, dataRoots })
       await cluster.init(1)
-      for (const number of [2, 3]) await cluster.join(number, 'manager')
-      return new ImageLab(hosts, cluster)
+      for (const { number } of hosts.all.slice(1)) await cluster.join(number, role)
+      return new ImageLab(hosts, cluster, options)
     } catch (error) {
       await hosts.stop()
       throw error
@@ -38,24 +66,32 @@ export class ImageLab {
     return (await this.cluster.node(node).docker.ok(line)).trim()
   }
 
-  /** Builds `tag` from busybox and a file `/version`, which the shell command `content` prints. */
-  async build(node: number, tag: string, content: string, flags = ''): Promise<void> {
+  /**
+   * Builds `tag` from busybox, a file `/large` and a file `/version`.
+   * @param large a shell command that prints the first file. Its layer comes from the build cache if possible.
+   */
+  async build(
+    node: number,
+    tag: string,
+    version: string,
+    { large = 'echo', flags = '' } = {},
+  ): Promise<void> {
     const host = this.hosts.host(node)
     const folder = join(host.dir, 'context')
     mkdirSync(folder, { recursive: true })
-    await shell(`${content} > ${folder}/version`)
-    // Copy the file twice to create two identical layers, which image archives store only once.
-    const copies = content.includes('urandom') ? 1 : 2
-    const dockerfile = `FROM busybox\n${'COPY version /version\n'.repeat(copies)}CMD ["sleep", "9999"]\n`
-    writeFileSync(join(folder, 'Dockerfile'), dockerfile)
-    await shell(`DOCKER_BUILDKIT=0 docker -H unix://${host.socketPath} build -q ${flags} -t ${tag} ${folder}`)
+    writeFileSync(join(folder, 'version'), version)
+    const steps = [`RUN ${large} > /large && md5sum /large > /sum`, 'COPY version /', 'CMD ["sleep", "9999"]']
+    writeFileSync(join(folder, 'Dockerfile'), ['FROM busybox', ...steps, ''].join('\n'))
+    const docker = `DOCKER_BUILDKIT=0 docker -H unix://${host.socketPath}`
+    await shell(`${docker} build -q --network host ${flags} -t ${tag} ${folder}`)
   }
 
-  /** Waits until the node runs one task of the service, with this content in `/version`. */
+  /** Waits until the node runs one task of the service, with this version and an intact large file. */
   async runs(node: number, service: string, version: string): Promise<void> {
     await eventually(`node ${node} to run ${version}`, async () => {
       const id = await this.on(node, `ps -q --filter label=com.docker.swarm.service.name=${service}`)
-      return /^\w+$/.test(id) && (await this.on(node, `exec ${id} cat /version`)) === version
+      if (!/^\w+$/.test(id) || (await this.on(node, `exec ${id} cat /version`)) !== version) return false
+      return (await this.on(node, `exec ${id} md5sum -c /sum`)) === '/large: OK'
     })
   }
 
@@ -65,12 +101,71 @@ export class ImageLab {
     return tags.map((tag) => tag.replace(/^(docker.io\/library|localhost)\//, '')).sort()
   }
 
+  /** Returns the names in a folder below the node's `swarm/images`. */
+  async stored(node: number, folder: 'blobs' | 'held' | 'unflushed'): Promise<readonly string[]> {
+    const path = join(this.cluster.node(node).skepd.dataRoot, 'swarm/images', folder)
+    const names = await this.hosts.host(node).exec('sh', '-c', `[ ! -d ${path} ] || ls -A ${path}`)
+    return names.split('\n').filter((name) => name !== '')
+  }
+
+  /** Does what `docker system prune -af` does to containers and images. Podman refuses that command of Docker's CLI. */
+  async prune(node: number): Promise<void> {
+    const host = this.hosts.host(node)
+    if (this.#options[node - 1]?.engine !== 'podman') await this.on(node, 'system prune -af')
+    else
+      for (const what of ['containers', 'images'])
+        await host.request('POST', `/v4.0.0/libpod/${what}/prune?all=true`)
+  }
+
+  async receivedBytes(node: number): Promise<number> {
+    return Number(await this.hosts.host(node).exec('cat', '/sys/class/net/eth0/statistics/rx_bytes'))
+  }
+
+  /**
+   * Returns a shell command for the host that stops its disk, as a power loss would. The journal survives, so files
+   * that were not flushed keep their names and lose their content.
+   */
+  stopDiskCommand(node: number): string {
+    const [shutdown, flushJournalOnly] = ['0x8004587D', 1]
+    const script = `open F, "<", shift or die; ioctl F, ${shutdown}, $flags = pack "L", ${flushJournalOnly} or die $!`
+    return `perl -e '${script}' ${this.#diskFolder(node)}`
+  }
+
+  /** Cuts the power of a host with its own disk, and starts it again. */
+  async losePower(node: number): Promise<void> {
+    const host = this.hosts.host(node)
+    await host.exec('sh', '-c', `! ls ${this.#diskFolder(node)} >/dev/null || ${this.stopDiskCommand(node)}`)
+    await host.reboot()
+    // Otherwise `mount` would find the stopped file system again.
+    await eventually(
+      'the disk to be released',
+      async () => (await shell(`losetup -j ${host.dir}/disk`)) === '',
+    )
+    await host.exec('mount', '-o', 'loop', `${host.dir}/disk`, this.#diskFolder(node))
+    await host.startEngine()
+    // Podman does not flush a new container either, and cannot list any container while one is damaged.
+    await eventually('the list of containers', async () => {
+      const { status, text } = await host.request('GET', '/containers/json?all=1')
+      const [, id] = /getting graph driver info \W+(\w+)/.exec(text) ?? []
+      if (id !== undefined) await host.request('DELETE', `/containers/${id}?force=1`)
+      return status === 200
+    })
+    await this.cluster.node(node).skepd.restart('SIGKILL')
+  }
+
   async stop(): Promise<void> {
     await this.cluster.stop()
     await this.hosts.stop()
   }
+
+  #diskFolder(node: number): string {
+    return engineFolder(this.hosts.host(node), this.#options[node - 1]?.engine)
+  }
 }
 
-export function shell(line: string): Promise<unknown> {
-  return promisify(execFile)('bash', ['-o', 'pipefail', '-c', line])
+const engineFolder = ({ dir }: Host, engine: HostOptions['engine']) =>
+  join(dir, engine === 'podman' ? 'root' : 'data')
+
+async function shell(line: string): Promise<string> {
+  return (await promisify(execFile)('bash', ['-o', 'pipefail', '-c', line])).stdout
 }

@@ -1,6 +1,6 @@
 import { DatabaseThread } from '../../src/env/db/database-thread.js'
 import type { Env } from '../../src/env/env.js'
-import type { IoEnv } from '../../src/env/io.js'
+import type { Files, IoEnv } from '../../src/env/io.js'
 import { silentLog, type Logger } from '../../src/env/log.js'
 import { systemFiles } from '../../src/env/system-files.js'
 import { systemNetwork } from '../../src/env/system-io.js'
@@ -73,6 +73,21 @@ export class SimulatedEnv implements IoEnv {
 
   measure(): void {
     // Nothing to do, because only metrics use this.
+  }
+
+  /** Returns an environment with this clock and other files. */
+  withFiles(files: Files): Env & { readonly files: Files } {
+    return {
+      nowMs: () => this.nowMs(),
+      monotonicMs: () => this.monotonicMs(),
+      after: (delayMs, fn) => this.after(delayMs, fn),
+      randomInt: (bound) => this.randomInt(bound),
+      randomBytes: (length) => this.randomBytes(length),
+      measure: () => this.measure(),
+      defer: this.defer,
+      log: this.log,
+      files,
+    }
   }
 
   /** When the next timer is due, or undefined. */

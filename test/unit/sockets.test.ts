@@ -27,6 +27,7 @@ const rowsByCall: Readonly<Record<string, readonly (readonly string[])[]>> = {
     ['cluster port'],
     ['cluster port'],
   ],
+  'src/worker/transfer/images/registry.ts': [['registry for the engine']],
   'src/routes/discovery.ts': [['discovery socket']],
   'src/routes/web-sockets.ts': [['API over a unix socket']],
   // This server never listens. Its one connection is in memory.

@@ -1,10 +1,10 @@
 import { DaemonError, type DaemonClient } from '../daemon-client.js'
-import { problemLines, type SwarmState } from '../status/text.js'
+import { problemLines, warningLine, type SwarmState } from '../status/text.js'
 import { logTail } from './log-tail.js'
 import { readTimeoutMs, type DeployTimeout } from './timeout.js'
 import { DeployProgress, type Expected, type Outcome } from './progress.js'
 
-type Status = Pick<SwarmState, 'services' | 'problems'>
+type Status = Pick<SwarmState, 'services' | 'problems' | 'warnings'>
 
 /**
  * Prints the progress of a deployment's services until all are stable or one has failed.
@@ -50,8 +50,9 @@ function oneShotText(name: string): string {
 function conclude(
   name: string,
   expected: readonly Expected[],
-  { services, problems }: Status,
+  { services, problems, warnings }: Status,
 ): 'converged' | 'troubled' {
+  for (const warning of warnings) console.error(warningLine(warning))
   // The deployment has just seen these services stay up, while the status remembers a failure for a while.
   const isWatched = (service: string) =>
     expected.some((one) => one.name === service) &&
@@ -73,7 +74,8 @@ async function statusOf(api: Pick<DaemonClient, 'json'>, name: string): Promise<
     if (!state.hasLeader) throw new Error('the swarm has no leader')
     return state
   } catch (error) {
-    if (error instanceof DaemonError && error.status === 404) return { services: [], problems: [] }
+    if (error instanceof DaemonError && error.status === 404)
+      return { services: [], problems: [], warnings: [] }
     throw error
   }
 }

@@ -13,7 +13,7 @@ export interface Expected {
 }
 
 export interface ProgressStep {
-  /** A line for each service whose state has changed. */
+  /** A line for each service whose state has changed, or has been open for long. */
   readonly lines: readonly string[]
   readonly outcome?: Outcome
   /** Names of the services whose tasks have failed. */
@@ -29,6 +29,9 @@ type Verdict = 'good' | 'open' | 'failed' | 'replaced'
  */
 const failingTimeoutMs = 30_000
 
+/** After this long without a change, the lines of the unfinished services are repeated. */
+const maxSilenceMs = 20_000
+
 const longestState = 'rolled-back'.length
 const settled = ['converged', 'complete', 'stopped']
 const undone = ['rolled-back', 'paused']
@@ -37,6 +40,7 @@ const undone = ['rolled-back', 'paused']
 export class DeployProgress {
   readonly #expected: readonly Expected[]
   readonly #shown = new Map<string, string>()
+  #shownAtMs = 0
   readonly #failingSince = new Map<string, number>()
 
   constructor(expected: readonly Expected[]) {
@@ -54,9 +58,11 @@ export class DeployProgress {
       const verdict = service === undefined ? 'replaced' : this.#judge(expected, service, nowMs)
       return { name: expected.name, verdict, text: describe(service, verdict) }
     })
-    const lines = judged.flatMap(({ name, text }) => {
-      if (this.#shown.get(name) === text) return []
+    const isQuiet = nowMs - this.#shownAtMs >= maxSilenceMs
+    const lines = judged.flatMap(({ name, text, verdict }) => {
+      if (this.#shown.get(name) === text && !(isQuiet && verdict === 'open')) return []
       this.#shown.set(name, text)
+      this.#shownAtMs = nowMs
       return `${name.padEnd(width)}   ${text}`
     })
     const failed = judged.flatMap(({ name, verdict }) => (verdict === 'failed' ? name : []))

@@ -6,6 +6,7 @@ import type { HostPort } from '../../node/addresses.js'
 import { fetchRoot, joinCluster, type JoinTarget } from '../../node/certificates.js'
 import { chooseNodes, type Chaos } from './chaos.js'
 import { DialLimiter } from './dial-limiter.js'
+import { memoryFiles } from './memory-files.js'
 import { SimNode, type SimNodeShape } from './sim-node.js'
 
 export interface FleetOptions {
@@ -23,10 +24,6 @@ export interface FleetOptions {
  */
 const joinsAtATime = 8
 
-const ignore = () => Promise.resolve()
-/** File operations that do nothing, so that simulated nodes never write their keys to disk. */
-const noWrites = { makeFolder: () => undefined, write: ignore, rename: ignore, syncFolder: ignore }
-
 /** Runs many simulated workers of one swarm in this process. */
 export class Fleet {
   readonly #env: IoEnv
@@ -35,7 +32,7 @@ export class Fleet {
   readonly #limiter = new DialLimiter()
 
   constructor(env: IoEnv, options: FleetOptions) {
-    this.#env = { ...env, files: { ...env.files, ...noWrites } }
+    this.#env = env
     this.#options = options
   }
 
@@ -110,9 +107,10 @@ export class Fleet {
   }
 
   async #joinOne(name: string, swarm: JoinTarget, signal: AbortSignal): Promise<void> {
-    const joined = await joinCluster(this.#env, { certificates: name }, swarm, signal)
+    const env = { ...this.#env, files: memoryFiles() }
+    const joined = await joinCluster(env, { certificates: name }, swarm, signal)
     signal.throwIfAborted()
-    const node = new SimNode(this.#env, name, this.#options.shape, joined, this.#limiter)
+    const node = new SimNode(env, name, this.#options.shape, joined, this.#limiter)
     this.#nodes.set(name, node)
     await node.start()
     await abortable(signal, node.registered)

@@ -124,6 +124,7 @@ export class SimNode {
       engine: new SimulatedEngine(env, world),
       examine: () => Promise.resolve([]),
       network: { ...simulatedNetwork, ...(addr !== undefined && { description: { addr } }) },
+      imageFolder: 'images',
       openStorage: () => Promise.resolve(this.#tasks),
       dial: (timeoutMs) => this.#limiter.pass(() => membership.managers.dialSession(timeoutMs)),
       onRemoved: (reason) => {

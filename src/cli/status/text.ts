@@ -1,4 +1,4 @@
-import type { Problem } from '../../manager/problems/problem.js'
+import type { Problem, Warning } from '../../manager/problems/problem.js'
 import type { CronState } from '../../routes/schema/cron.js'
 import { changeText, timeText, type FieldChange } from '../change-text.js'
 import { table } from '../table.js'
@@ -10,6 +10,7 @@ export interface SwarmState {
   readonly summary: string
   readonly problems: readonly Problem[]
   readonly acknowledged: readonly (Problem & { readonly acknowledgedAt: string })[]
+  readonly warnings: readonly Warning[]
   readonly services: readonly {
     readonly serviceName: string
     readonly state: string
@@ -33,7 +34,10 @@ export interface SwarmState {
  * problems with their advice.
  * @param all whether to list converged services too.
  */
-export function statusText({ summary, services, problems, acknowledged }: SwarmState, all: boolean): string {
+export function statusText(
+  { summary, services, problems, acknowledged, warnings }: SwarmState,
+  all: boolean,
+): string {
   const rows = services
     .filter(({ lastChange, cron }) => (all && cron === undefined) || lastChange !== undefined)
     .flatMap(({ serviceName, state, reason, running, desired, lastChange }) => {
@@ -53,9 +57,12 @@ export function statusText({ summary, services, problems, acknowledged }: SwarmS
     ...(rows.length === 0 ? [] : ['', ...table([header, ...rows])]),
     ...cronLines(services),
     ...(accepted.length === 0 ? [] : ['', ...table([['ACKNOWLEDGED', 'PROBLEM'], ...accepted])]),
+    ...(warnings.length === 0 ? [] : ['', ...warnings.map(warningLine)]),
     ...problemLines(problems),
   ].join('\n')
 }
+
+export const warningLine = ({ text }: Warning): string => `warning: ${text}`
 
 /** Formats each problem as a blank line, its text, and its ways out with their commands. */
 export function problemLines(problems: readonly Problem[]): readonly string[] {

@@ -329,7 +329,7 @@ class ServiceLoop implements Loop {
     const view: RolloutView = {
       ...this.#viewOf(tx, service),
       tasksOf: (key) => tx.tasks.by('slot', key),
-      awaitsImage: awaitedImage(tx, service) !== undefined,
+      lackImage: awaitedImage(tx, service)?.nodes,
       fitsInsteadOf: (task, old) => this.#fitsInsteadOf(tx, task, old),
     }
     const step = rollout.advance(view, tasksPerTransaction(service))

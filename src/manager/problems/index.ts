@@ -6,8 +6,9 @@ import {
   moveProblems,
   unmountedDataProblems,
 } from './data.js'
+import { imageWarnings } from './images.js'
 import { networkProblems, nodeProblems, noLeader, simulatedNodeProblems } from './nodes.js'
-import { problemKinds, type Problem, type ProblemFacts } from './problem.js'
+import { problemKinds, type Problem, type ProblemFacts, type Warning } from './problem.js'
 import { serviceProblems } from './services.js'
 
 /** Which problems to find. A missing leader is a problem in every scope. */
@@ -21,6 +22,7 @@ export interface Problems {
   /** Nobody has to act if this is empty. */
   readonly open: readonly Problem[]
   readonly acknowledged: readonly (Problem & { readonly acknowledgedAtMs: number })[]
+  readonly warnings: readonly Warning[]
 }
 
 const everything: ProblemScope = { hasService: () => true, hasSwarm: true }
@@ -52,5 +54,8 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
       const acknowledgedAtMs = times.get(problem.id)
       return acknowledgedAtMs === undefined ? [] : { ...problem, acknowledgedAtMs }
     }),
+    warnings: services
+      .flatMap((service) => imageWarnings(view, service))
+      .sort((a, b) => (a.text < b.text ? -1 : 1)),
   }
 }

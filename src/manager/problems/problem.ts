@@ -41,6 +41,9 @@ export interface Problem {
   readonly services: readonly string[]
 }
 
+/** A risk that breaks nothing yet. The status shows it, and does not fail. */
+export type Warning = Pick<Problem, 'text' | 'services'>
+
 /** A manager's knowledge of the swarm. */
 export interface ProblemFacts {
   readonly view: View

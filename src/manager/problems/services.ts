@@ -1,12 +1,9 @@
-import { localDigestOf } from '../../model/local-images.js'
 import type { Service } from '../../model/objects.js'
-import { stackOf } from '../../model/stack.js'
 import { hasPlacementError, isActiveTask } from '../../model/task-predicates.js'
 import { formatTime } from '../../model/time.js'
-import { hostnameOf } from '../../store/local-images.js'
-import type { View } from '../../store/schema.js'
 import { isSettled, serviceState, stabilityOf, type ServiceState } from '../orchestrator/index.js'
 import { dataFaultAdvice, secondWriterProblems, unreachableDataProblems } from './data.js'
+import { missingImage } from './images.js'
 import { problemId, shell, type Advice, type Problem, type ProblemFacts } from './problem.js'
 
 /** Finds the problems of one service: its state, its image, its schedule, and its data while it has no tasks. */
@@ -94,39 +91,6 @@ function usualAdvice(
         logs,
       ]
   }
-}
-
-/** Finds an image without a registry that no live node has. A service needs it even while it has no tasks. */
-function missingImage(view: View, { id, spec }: Service): readonly Problem[] {
-  const digest = localDigestOf(spec)
-  if (digest === undefined) return []
-  const holders = (view.localImages.get(digest)?.holders ?? []).flatMap((node) => view.nodes.get(node) ?? [])
-  if (holders.some(({ status }) => status.state !== 'down')) return []
-  const { Name: name = '' } = spec
-  const [image = ''] = spec.TaskTemplate?.ContainerSpec?.Image?.split('@') ?? []
-  const stack = stackOf({ spec })
-  const down = holders.map(hostnameOf).sort().join(' or ')
-  const load = {
-    text: `Build or load ${image} on a manager, and update the service there.`,
-    command: shell`docker service update --detach --image ${image} ${name}`,
-  }
-  const deploy = (to: string) => ({
-    text: "Deploy again from the project's folder, which builds the image.",
-    command: shell`skep deploy ${to}`,
-  })
-  return [
-    {
-      id: problemId('image', id, digest, down),
-      kind: 'image-missing',
-      text: `${name} needs the image ${image}, which ${down ? 'only nodes that are down have' : 'no node has any longer'}`,
-      advice: [
-        ...(down ? [{ text: `Bring ${down} back.` }] : []),
-        ...(stack === undefined ? [] : [deploy(stack)]),
-        load,
-      ],
-      services: [name],
-    },
-  ]
 }
 
 /** Finds a scheduled run that did not start, unless a later run has succeeded. */

@@ -14,7 +14,7 @@ import { chooseByData } from './local-data/choose.js'
 import { DataTasks } from './local-data/data-tasks.js'
 import { NodeClasses } from './node-class.js'
 import { NodeSet } from './node-set.js'
-import { hostPortsOf, requirementsOf, type Requirements } from './requirements.js'
+import { hostPortsOf, preparedNodesOf, requirementsOf, type Requirements } from './requirements.js'
 import { groupKey, TaskQueue, type Group } from './task-queue.js'
 import { clusterMountsOf } from './volume-set.js'
 
@@ -167,6 +167,8 @@ export class Planner {
     // this task take the freed resources or host ports first.
     if (this.#dataTasks.hasDue(this.nodes.improvements) && takesRoom(task)) return undefined
     if (task.nodeId !== undefined) return this.#confirm({ task, triedAt: undefined, reason: undefined })
+    // Until this transaction commits, the old task still counts against the node that was prepared for the new one.
+    if (preparedNodesOf(task, this.#facts) !== undefined) return undefined
     return this.#placeOne(task, nowMs)
   }
 

@@ -1,11 +1,13 @@
 import { featuresOfLabels, type Feature } from '../../model/cluster-version.js'
 import { tryParseConstraints, type Constraint } from '../../model/constraint.js'
+import { localDigestOfTask } from '../../model/local-images.js'
 import { hasDataMounts } from '../../model/local-volumes.js'
 import type { Task } from '../../model/objects.js'
 import { placementOf, spreadDescriptors, type AffinityTerm, type Strategy } from '../../model/placement.js'
 import { isGlobal } from '../../model/service-mode.js'
 import type { Platform } from '../../model/spec/index.js'
 import { allowsSimulatedNodes } from '../../model/simulated-nodes.js'
+import { isRunning } from '../../model/task-predicates.js'
 import type { ClusterFacts } from './cluster-facts.js'
 import { homesOf, requiredCopies } from './data-homes.js'
 import { clusterMountsOf, type ClusterMount, type VolumeSet } from './volume-set.js'
@@ -69,6 +71,8 @@ export interface Requirements {
   readonly preferredAntiAffinity: readonly AffinityTarget[]
   /** The IDs of nodes that have the wrong data for the task. */
   readonly avoidedNodes?: ReadonlySet<string>
+  /** The IDs of the nodes that were given the task's image ahead of an update. They win among equally spread nodes. */
+  readonly preparedNodes: ReadonlySet<string> | undefined
   /** The task's cluster (CSI) volume mounts. The matching volumes are looked up in `volumes`. */
   readonly mounts: readonly ClusterMount[]
   readonly volumes: VolumeSet
@@ -104,6 +108,7 @@ export function requirementsOf(task: Task, facts: ClusterFacts): Requirements {
     fullHomes: fullHomesOf(task, facts),
     spreadOver: spreadDescriptors(Placement?.Preferences),
     ...affinityOf(task, facts),
+    preparedNodes: preparedNodesOf(task, facts),
     mounts: clusterMountsOf(task),
     volumes: facts.volumes,
   }
@@ -113,6 +118,17 @@ function fullHomesOf(task: Task, { view }: ClusterFacts): readonly string[] {
   if (!hasDataMounts(task)) return []
   const homes = homesOf(view, task).flatMap(requiredCopies)
   return homes.map(({ nodeId }) => nodeId).filter((id) => view.nodes.get(id)?.diskPressure !== undefined)
+}
+
+/** Returns the nodes that have a task's local image, and still run a task of its service with another image. */
+export function preparedNodesOf(task: Task, { view }: ClusterFacts): ReadonlySet<string> | undefined {
+  const image = view.localImages.get(localDigestOfTask(task) ?? '')
+  if (image === undefined || task.nodeId !== undefined) return undefined
+  const former = view.tasks
+    .by('service', task.serviceId ?? '')
+    .filter((other) => isRunning(other) && localDigestOfTask(other) !== image.id)
+  const nodeIds = new Set(former.map(({ nodeId }) => nodeId))
+  return nodeIds.size === 0 ? undefined : new Set(image.cachedOn.filter((id) => nodeIds.has(id)))
 }
 
 /** Returns the skepd features that a node must support to run this task correctly. */

@@ -50,6 +50,7 @@ export async function startRoles(
     network: addressedDataPath(host.network, state.dataPathAddr, () => env.network.interfaces()),
     ownDisk: { ...env, dataRoot: dirname(directory.path) },
     openStorage: () => openTaskDatabase(env, directory),
+    imageFolder: directory.images,
     onRemoved,
   })
   const manager = new ManagerRole(env, membership, {
@@ -94,6 +95,7 @@ export async function stopRoles(
   scope?: StopScope,
 ): Promise<void> {
   attachments.stop()
+  worker.images.stop()
   await membership.stop()
   await worker.agent.stop(scope)
   await manager.stop()
@@ -101,6 +103,7 @@ export async function stopRoles(
 
 /** Stops all roles, leaves Raft, and removes the containers of the swarm's tasks. */
 export async function leaveRoles({ membership, worker, manager, attachments }: Roles): Promise<void> {
+  worker.images.stop()
   await attachments.leave()
   await membership.stop()
   await manager.resign()

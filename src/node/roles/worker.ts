@@ -3,6 +3,7 @@ import type { IoEnv } from '../../env/io.js'
 import { pressureText } from '../../model/disk.js'
 import { errorText } from '../../model/errors.js'
 import { doctorCall } from '../../wire/calls/doctor-call.js'
+import { fetchBlobCall } from '../../wire/calls/image-calls.js'
 import type { TunnelMessage } from '../../wire/index.js'
 import { CallServer, handle } from '../../wire/rpc/index.js'
 import { Agent, EngineProxy, type AgentOptions } from '../../worker/agent/index.js'
@@ -13,7 +14,7 @@ import type { Membership } from '../membership.js'
 
 type WorkerRoleOptions = Pick<Host, 'hostname' | 'executor' | 'engine' | 'examine' | 'csiPlugins'> &
   Pick<AgentOptions, 'network' | 'openStorage' | 'onRemoved'> &
-  Partial<Pick<AgentOptions, 'dial' | 'ownDisk'>>
+  Partial<Pick<AgentOptions, 'dial' | 'ownDisk'>> & { readonly imageFolder: string }
 
 /** Runs the node's tasks, and lets managers reach its engine. Managers have this role too. */
 export class WorkerRole {
@@ -30,7 +31,10 @@ export class WorkerRole {
     this.#env = env
     this.#membership = membership
     this.#options = options
-    this.images = new NodeImages(env, options.engine)
+    this.images = new NodeImages(env, options.engine, options.imageFolder, async (request, signal) => {
+      const manager = membership.managers.calleeNear(request.holder)
+      return (await manager.open(fetchBlobCall, request, { signal })).output
+    })
     this.#inspector = new DataInspector(env, options.engine, membership.nodeId)
     this.agent = new Agent(env, {
       nodeId: membership.nodeId,

@@ -125,6 +125,12 @@ const AcknowledgedProblemSchema = responseStruct(
   'A problem that lasts, but that a user has accepted.',
 )
 
+const WarningSchema = responseStruct(
+  'StatusWarning',
+  { text: text('The risk, in one sentence.'), services: problemFields.services },
+  'A risk, such as an image with only one copy.',
+)
+
 export const SwarmStateSchema = responseStruct(
   'SwarmState',
   {
@@ -135,6 +141,7 @@ export const SwarmStateSchema = responseStruct(
       'What needs attention. With `name`, only the problems of those services, and a missing leader.',
     ),
     acknowledged: list(AcknowledgedProblemSchema, 'The problems that users have accepted.'),
+    warnings: list(WarningSchema, 'Risks that break nothing yet. They do not affect `converged`.'),
     hasLeader: flag(
       'The swarm has a leader. Without one, the other members show the last state that this manager knows.',
     ),

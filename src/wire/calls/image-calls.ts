@@ -1,43 +1,92 @@
-import type { Readable } from 'node:stream'
-import { Type } from 'typebox'
-import type { FoundImage } from '../../model/local-images.js'
-import { defineNodeCall, kilobytes, megabytes } from '../rpc/index.js'
+import { Type, type Static } from 'typebox'
+import { DigestSchema as Digest, type FoundImage } from '../../model/local-images.js'
+import { defineCall, defineNodeCall, kilobytes, megabytes } from '../rpc/index.js'
 
-const Digest = Type.String({ pattern: '^sha256:[0-9a-f]{64}$' })
-const Image = Type.Object({ digest: Digest })
+/** A node answers `copy-image` after this time at the latest, and goes on copying. */
+export const copyPollMs = 2000
 
-const limits = { requestBytes: kilobytes, replyBytes: kilobytes, timeoutMs: 120_000, perPeer: 8 }
-/** An engine sends nothing while it prepares an export or unpacks an image. */
-const stallMs = 10 * 60_000
-const copyLimits = { ...limits, timeoutMs: stallMs }
+const NodeId = Type.String({ maxLength: 64 })
+const Bytes = Type.Integer({ minimum: 0, maximum: 2 ** 40 })
+const Digests = Type.Array(Digest)
 
-/** RPCs that the leader sends to nodes about local images (see `NodeImages`). All are safe to retry. */
+const CopyRequestSchema = Type.Object({
+  image: Digest,
+  manifest: Type.Optional(Digest),
+  /** `store` makes the node a holder. */
+  into: Type.Enum(['engine', 'store']),
+  /** The source of the blobs. Without it, the node uses only what it has, or replies `missing`. */
+  holder: Type.Optional(NodeId),
+})
+export type CopyRequest = Static<typeof CopyRequestSchema>
+
+const CopyStateSchema = Type.Object({
+  state: Type.Enum(['running', 'done', 'missing']),
+  doneBytes: Bytes,
+  totalBytes: Bytes,
+})
+export type CopyState = Static<typeof CopyStateSchema>
+
+const small = { requestBytes: kilobytes, replyBytes: kilobytes }
+
+/** Calls from managers to nodes about local images (see `NodeImages`). All are safe to retry. */
 export const imageCalls = {
-  check: defineNodeCall({ name: 'check-image', request: Image, reply: Type.Boolean(), limits }),
-  send: defineNodeCall({
-    name: 'send-image',
-    request: Image,
-    reply: Type.Null(),
-    limits: copyLimits,
-    streams: { output: true, stallMs },
+  /** Starts a copy, or waits for the one that runs. */
+  copy: defineNodeCall({
+    name: 'copy-image',
+    request: CopyRequestSchema,
+    reply: CopyStateSchema,
+    limits: { ...small, timeoutMs: 20_000, perPeer: 4 },
   }),
-  receive: defineNodeCall({
-    name: 'receive-image',
-    request: Image,
+  sendBlob: defineNodeCall({
+    name: 'send-blob',
+    request: Type.Object({ image: Digest, blob: Digest }),
     reply: Type.Null(),
-    limits: copyLimits,
-    streams: { input: true, stallMs },
+    // Far more than one node can use, so that slow nodes leave room for the others.
+    limits: { ...small, timeoutMs: 20_000, perPeer: 128 },
+    streams: { output: true, stallMs: 60_000 },
   }),
+  /**
+   * Removes the blobs of images that are not `used`, and the engine's images that are not `wanted`. `held` lists the
+   * manifests of the remaining blobs. `cached` lists the remaining images of the engine, unless it is down.
+   */
   sweep: defineNodeCall({
     name: 'sweep-images',
-    request: Type.Object({ used: Type.Array(Digest) }),
-    reply: Type.Array(Digest),
-    limits: { ...limits, requestBytes: 4 * megabytes, replyBytes: 512 * kilobytes },
+    request: Type.Object({ used: Digests, wanted: Digests }),
+    reply: Type.Object({ held: Digests, cached: Type.Optional(Digests) }),
+    limits: { requestBytes: 4 * megabytes, replyBytes: megabytes, timeoutMs: 120_000, perPeer: 1 },
   }),
 }
 
-/** Reads images directly from a manager's own engine, without a tunnel. */
+/** A node fetches a blob through a manager, because nodes cannot reach workers. */
+export const fetchBlobCall = defineCall({
+  name: 'fetch-blob',
+  callers: ['manager', 'worker'],
+  servedBy: 'manager',
+  request: Type.Object({ image: Digest, blob: Digest, holder: NodeId }),
+  reply: Type.Null(),
+  limits: { ...small, timeoutMs: 30_000, perPeer: 12 },
+  streams: { output: true, stallMs: 90_000 },
+})
+
+export type EngineImage = Omit<FoundImage, 'nodeId'>
+
+export interface FindOptions {
+  /**
+   * `plan` only looks. The others make this node a holder. `stage` keeps the image for an hour, so that a deployment
+   * can follow.
+   */
+  readonly use: 'plan' | 'stage' | 'deploy'
+  /** Called with the size of each chunk that is stored. */
+  readonly onProgress?: (bytes: number) => void
+}
+
+/** The images of a manager's own node. */
 export interface ImageSource {
-  find(reference: string, keep: boolean): Promise<Pick<FoundImage, 'digest' | 'platform'> | undefined>
-  save(digest: string, signal: AbortSignal): Promise<Readable>
+  /**
+   * Looks up an image of the engine by tag or ID.
+   * @throws {SwarmError} Unavailable if the engine is down; FailedPrecondition if the disk has no room.
+   */
+  find(reference: string, options: FindOptions): Promise<EngineImage | undefined>
+  /** Streams a blob of an image that this node holds. @throws {SwarmError} NotFound. */
+  readBlob(image: string, blob: string): AsyncIterable<Buffer>
 }

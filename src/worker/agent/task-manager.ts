@@ -227,7 +227,10 @@ export class TaskManager {
       if (step.action === 'wait' && this.#isAdopted) this.#reportIsolation()
       if (step.action === 'prepare' || step.action === 'start') await this.#host.whenReady(this.#task, signal)
       if (this.#data !== undefined) await this.#guardData(this.#data, step, signal)
-      await this.resolve()?.[step.action](signal)
+      const controller = this.resolve()
+      if (step.action !== 'prepare') await controller?.[step.action](signal)
+      else
+        await controller?.prepare(signal, (message) => this.#record({ state: this.#status.state, message }))
     } catch (error) {
       // The step was aborted in favour of another one, which will set the status.
       if (signal.aborted) return

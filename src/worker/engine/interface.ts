@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import type { Duplex, Readable } from 'node:stream'
+import type { Duplex } from 'node:stream'
 
 /**
  * This host's container engine, as a server of Docker's HTTP API: a real one behind a socket (`docker/`: Docker or
@@ -48,8 +48,6 @@ export interface EngineRequest {
   readonly apiVersion?: string
   readonly headers?: Readonly<Record<string, string>>
   readonly body?: unknown
-  /** A tar archive to send instead of `body`. If the stream fails, the request is aborted. */
-  readonly archive?: Readable
 }
 
 export interface EngineStreamResponse {

@@ -1,5 +1,6 @@
 import Type, { type TSchema } from 'typebox'
 import { SwarmError } from '../../model/errors.js'
+import type { PullEvent } from '../../model/pull-progress.js'
 import { Shape } from '../../model/shape.js'
 import type { Spec } from '../../model/spec/schema.js'
 
@@ -226,17 +227,23 @@ export const diskUsageShape = new Shape(
 export type EngineDiskUsage = Spec<typeof diskUsageShape.schema>
 
 const progressShape = new Shape(
-  Type.Object({ error: text, errorDetail: orNull(Type.Object({ message: text })), stream: text }),
+  Type.Object({
+    error: text,
+    errorDetail: orNull(Type.Object({ message: text })),
+    id: text,
+    status: text,
+    progressDetail: Type.Optional(Type.Object({ current: number, total: number })),
+  }),
 )
 
 /**
- * Parses one progress line of an image's pull or load. Docker 29 deprecates its field `error`, and Podman may lack
+ * Parses one progress line of an image's pull or push. Docker 29 deprecates its field `error`, and Podman may lack
  * `errorDetail`.
  * @throws the errors of `readResponse`.
  */
-export function readProgress(call: string, line: string): { error: string | undefined; stream: string } {
-  const { error, errorDetail, stream = '' } = readResponse(progressShape, call, line)
-  return { error: errorDetail?.message || error, stream }
+export function readProgress(call: string, line: string): PullEvent & { error: string | undefined } {
+  const { error, errorDetail, ...event } = readResponse(progressShape, call, line)
+  return { ...event, error: errorDetail?.message || error }
 }
 
 /**

@@ -1,6 +1,7 @@
 import { sleep, type Env } from '../../env/env.js'
 
-const pollMs = 250
+/** The copy of a small change takes a fraction of a second, so the first looks come soon. */
+const pollMs = (waitedMs: number) => Math.min(250, 20 + waitedMs / 10)
 
 /**
  * Waits until the leader has copied a local image to this node. There is no timeout: if the copy fails, the leader
@@ -11,5 +12,6 @@ export async function awaitCopy(
   hasImage: () => boolean | Promise<boolean>,
   signal: AbortSignal,
 ): Promise<void> {
-  while (!(await hasImage())) await sleep(env, pollMs, signal)
+  const startMs = env.monotonicMs()
+  while (!(await hasImage())) await sleep(env, pollMs(env.monotonicMs() - startMs), signal)
 }

@@ -94,8 +94,11 @@ export interface Dependencies {
 export interface Controller {
   /** Accepts a newer version of the task (desired state, labels). It never changes the container's configuration. */
   update(task: AssignedTask): Promise<void>
-  /** Pulls the image, and creates the networks, volumes and container, so that `start` only has to run the process. */
-  prepare(signal: AbortSignal): Promise<void>
+  /**
+   * Pulls the image, and creates the networks, volumes and container, so that `start` only has to run the process.
+   * @param onProgress gets a message for the task's status now and then during a long pull.
+   */
+  prepare(signal: AbortSignal, onProgress?: (message: string) => void): Promise<void>
   /** Starts the container. Resolves when it is running and, if it has a health check, healthy. */
   start(signal: AbortSignal): Promise<void>
   /**

@@ -51,6 +51,12 @@ export class SimulatedDisk {
     return this.#names.has(path)
   }
 
+  /** Deletes the files in a folder, as a user might. */
+  delete(folder: string): void {
+    for (const name of this.#names.keys())
+      if (dirname(name) === folder) this.#change((names) => names.delete(name))
+  }
+
   close(): void {
     for (const database of this.#databases) database.close()
   }
@@ -66,7 +72,8 @@ export class SimulatedDisk {
     return {
       files: {
         read: (path) => this.#names.get(path)?.text,
-        stream: (path) => Readable.from([Buffer.from(this.#names.get(path)?.text ?? '')]),
+        stream: (path, start) =>
+          Readable.from([Buffer.from(this.#names.get(path)?.text ?? '').subarray(start)]),
         size: (path) => this.#names.get(path)?.text.length,
         list: (path) =>
           [...this.#names.keys()].flatMap((name) =>

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { localDigestOf } from '../../../src/model/local-images.js'
+import { hexOf, localDigestOf } from '../../../src/model/local-images.js'
 import type { Service } from '../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import type { Cluster } from './cluster.js'
@@ -10,6 +10,7 @@ const noticeMs = 40_000
 /** The schedule of every cron job in the simulation. */
 const cronPeriodMs = 60_000
 const filesName = 'files'
+const heldImages = '/data/swarm/images/held'
 
 /** Something that is wrong in the simulated world. Without `service`, it concerns the whole swarm. */
 interface Harm {
@@ -47,7 +48,7 @@ export class Honesty {
         control.createService({ spec: { Name, ...more, TaskTemplate } }),
       )
     }
-    const built = await leader.engine.images.pull('built:1', { delayMs: 0 })
+    await leader.engine.images.pull('built:1', { delayMs: 0 })
     await create(
       'idle',
       { Image: 'built:1' },
@@ -65,7 +66,7 @@ export class Honesty {
     await create(filesName, { Mounts }, { Labels: { 'skep.sticky': 'prefer' } })
     await pause(world, 5000)
 
-    for (const { engine } of machines) engine.images.forget(built.id)
+    for (const { disk } of machines) disk.delete(heldImages)
     await cluster.attempt('move files away', async () => {
       const [service] = leader.manager?.view.services.by('name', filesName) ?? []
       if (service === undefined) return
@@ -135,7 +136,7 @@ export class Honesty {
     const isOverdue = ({ name }: { name: string }) =>
       world.clock.nowMs - (this.#seenAtMs.get(name) ?? 0) > cronPeriodMs
     const digest = localDigestOf(spec)
-    const hasImage = machines.some(({ engine }) => engine.images.list().some(({ id }) => id === digest))
+    const hasImage = machines.some(({ disk }) => disk.has(`${heldImages}/${hexOf(digest ?? '')}`))
     return [
       running.length < (Mode?.Replicated?.Replicas ?? 0) && 'lacks a replica',
       service === filesName && this.#writtenOn.size > 1 && 'has left its data behind',

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { haveAccidents } from './accidents.js'
 import type { Build } from './builds.js'
+import { deployBuiltImages } from './built-images.js'
 import type { Cluster } from './cluster.js'
 import { unfinishedWork } from './convergence.js'
 import { DiscoverySockets } from './discovery.js'
@@ -77,7 +78,9 @@ export class Scenario {
     await this.#discovery.checkAtRest()
     await checkUsage(this.#cluster)
     await operator.repeatDeployments()
-    if (this.#usesTimers) await this.#honesty.neglect()
+    await (this.#usesTimers
+      ? this.#honesty.neglect()
+      : deployBuiltImages(this.#cluster, () => this.#converge()))
   }
 
   /** A user changes something while clients write, and up to two faults begin at about the same time. */

@@ -33,6 +33,14 @@ test('each state of a service is printed once, and the service converges when it
   )
 })
 
+test('the line of a service that takes long is repeated', () => {
+  const progress = new DeployProgress([web])
+  const counts = [0, 19_000, 20_000, 21_000].map(
+    (nowMs) => progress.step([service('pending', 'starting')], nowMs).lines.length,
+  )
+  assert.deepEqual(counts, [1, 0, 1, 0])
+})
+
 test('a service that cannot recover fails the deployment at once', () => {
   assert.equal(outcomeOf(service('paused', 'restarting')), 'failed')
   assert.equal(outcomeOf(service('failing', 'given-up')), 'failed')
@@ -110,7 +118,7 @@ test('a deployment keeps waiting through a restart of the daemon, and ignores a 
     away,
     new DaemonError(503, 'This node is not a swarm manager.'),
     { hasLeader: false, services: [] },
-    { hasLeader: true, services: [service('converged', 'stable')], problems: [] },
+    { hasLeader: true, services: [service('converged', 'stable')], problems: [], warnings: [] },
   )
   const open = responding<never>(away)
   assert.equal(await follow({ json, open }, 'shop', [web], aMinute()), 'converged')
@@ -124,6 +132,7 @@ test("a deployment needs attention after a problem of its stack, but not after a
       hasLeader: true,
       services: [service('converged', 'stable')],
       problems,
+      warnings: [],
     })
     return follow({ json, open: responding<never>(away) }, 'shop', [web], aMinute())
   }

@@ -46,7 +46,7 @@ async function restarted(t: TestContext) {
     newCluster: undefined,
     forward: nobody,
     calleeOf: () => assert.fail(),
-    images: { find: nobody, save: nobody },
+    images: { find: nobody, readBlob: () => assert.fail() },
     findLocalNetwork: () => Promise.resolve(undefined),
     leader: { dialSessions: nobody, logs: () => ({ [Symbol.asyncIterator]: () => ({ next: nobody }) }) },
     events: new EventLog(env, { read: () => Promise.resolve([]) }, sealer),

@@ -5,7 +5,7 @@ import { acknowledgementLoop } from '../../../src/manager/problems/acknowledgeme
 import { findProblems } from '../../../src/manager/problems/index.js'
 import type { Problem, ProblemFacts } from '../../../src/manager/problems/problem.js'
 import { clusterOf } from '../../../src/model/cluster-of.js'
-import type { LocalVolume, Node, VolumeMove } from '../../../src/model/objects.js'
+import type { LocalImage, LocalVolume, Node, VolumeMove } from '../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { ensureCopy } from '../../../src/store/local-volumes.js'
@@ -26,6 +26,10 @@ const outline = (problems: readonly Problem[]) =>
 
 /** Returns the open problems of a swarm with the nodes `a` and `b`, after `write`. */
 async function problemsAfter(write: (tx: Tx) => unknown, more: Partial<ProblemFacts> = {}) {
+  return (await statusAfter(write, more)).open
+}
+
+async function statusAfter(write: (tx: Tx) => unknown, more: Partial<ProblemFacts> = {}) {
   const store = instantStore(new SimulatedEnv())
   await store.update((tx) => {
     for (const Hostname of ['a', 'b'])
@@ -33,7 +37,6 @@ async function problemsAfter(write: (tx: Tx) => unknown, more: Partial<ProblemFa
     write(tx)
   })
   return findProblems({ view: store.view, nowMs: 0, hasLeader: true, managerStatus: noManagers, ...more })
-    .open
 }
 
 function addCopy(tx: Tx, nodeId: string, fields: Partial<LocalVolume>): void {
@@ -165,13 +168,48 @@ test('an image is missing if no live node has it, even without replicas', async 
   const withHolders = (holders: readonly string[]) =>
     problemsAfter((tx) => {
       addDatabase(tx, 0, { Labels: { 'skep.image': 'local', 'com.docker.stack.namespace': 'shop' } })
-      tx.create('localImages', { id: 'sha256:1', platform: {}, holders, failures: {} })
+      tx.create('localImages', {
+        id: 'sha256:1',
+        manifest: 'm',
+        platform: {},
+        holders,
+        cachedOn: ['id-a'],
+        copies: {},
+        failures: {},
+      })
       tx.update('nodes', 'id-b', { status: down })
     }).then((problems) => outline(problems).slice(1))
   const commands = ['skep deploy shop', 'docker service update --detach --image db:1 db']
   assert.deepEqual(await withHolders(['id-a', 'id-b']), [])
   assert.deepEqual(await withHolders(['id-b']), [['image-missing', undefined, ...commands]])
   assert.deepEqual(await withHolders([]), [['image-missing', ...commands]])
+})
+
+test('an image with one copy is a warning, and so is a rollback without an image', async () => {
+  const Labels = { 'skep.image': 'local' }
+  const warningsOf = async (fields: Partial<LocalImage>, write: (tx: Tx) => unknown = () => undefined) => {
+    const { open, warnings } = await statusAfter((tx) => {
+      addDatabase(tx, 0, { Labels })
+      const nowhere = { holders: [], cachedOn: [], copies: {}, failures: {} }
+      tx.create('localImages', { id: 'sha256:1', platform: {}, ...nowhere, ...fields })
+      write(tx)
+    })
+    assert.deepEqual(open, [])
+    return warnings.map(({ text }) => text)
+  }
+  const two = { manifest: 'm', holders: ['id-a', 'id-b'] }
+  const one = { manifest: 'm', holders: ['id-a'], cachedOn: ['id-b'], failures: { 'id-b': 'no room' } }
+  assert.deepEqual(await warningsOf(two), [])
+  assert.deepEqual(await warningsOf(one), ['the image db:1 of db has only one copy, on a; next: b (no room)'])
+  assert.deepEqual(await warningsOf(one, (tx) => tx.remove('nodes', 'id-b')), [])
+  assert.match(
+    (await warningsOf({ cachedOn: ['id-a'] })).join(),
+    /only in the engine of a, .* a prune deletes it/,
+  )
+  const previousSpec = { Labels, TaskTemplate: { ContainerSpec: { Image: 'db:1@sha256:0' } } }
+  assert.deepEqual(await warningsOf(two, (tx) => tx.update('services', 'db', { previousSpec })), [
+    'db cannot be rolled back: no live node has its previous image',
+  ])
 })
 
 test('a move is a problem while it is stuck, and after it has failed until the next one', async () => {

@@ -46,10 +46,18 @@ async function outcome(peer: ClusterPeer, route: string): Promise<string> {
 
 async function called(peer: ClusterPeer, name: string): Promise<string> {
   try {
-    await peer.call(name, { csrPem: createCsr(generateKey(env)), since: 0 })
+    const digest = `sha256:${'0'.repeat(64)}`
+    await peer.call(name, {
+      csrPem: createCsr(generateKey(env)),
+      since: 0,
+      image: digest,
+      blob: digest,
+      holder: '',
+    })
   } catch (error) {
     if (!(error instanceof SwarmError)) throw error
     if (/has no task with/.test(error.message)) return 'with a task'
+    if (/does not need the image/.test(error.message)) return 'during a copy'
     if (error.code === 'PermissionDenied') return 'no'
     if (/valid join token/.test(error.message)) return 'with a token'
     // An allowed call may fail because of its dummy arguments, but not because of the caller's role.

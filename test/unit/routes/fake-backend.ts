@@ -218,6 +218,7 @@ export function testApp(
     rootRotationInProgress: false,
     tlsInfo,
     control,
+    images: { find: () => Promise.resolve(undefined) },
     logs: (selector, options, signal) => swarm.logMessages(selector, options, signal),
   }
   const swarm: FakeSwarm = {

@@ -129,6 +129,7 @@ describe('the OpenAPI document', async () => {
       'POST /services/create',
       'POST /services/{id}/update',
       'POST /skep/v1/backup',
+      'POST /skep/v1/images/store',
       'POST /skep/v1/problems/{id}/acknowledge',
       'POST /skep/v1/prune',
       'POST /skep/v1/rebalance',

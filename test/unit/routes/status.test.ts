@@ -177,6 +177,7 @@ test('the status text shows the last change below the reason', () => {
   const text = statusText(
     {
       converged: false,
+      warnings: [],
       summary: '0 of 1 services converged · 1 failing',
       problems: [],
       acknowledged: [],

@@ -7,7 +7,7 @@ import type { Frame } from '../../../src/raft/transport/frames.js'
 import type { Action } from '../../../src/store/action.js'
 import type { ArchiveRecord } from '../../../src/worker/transfer/archive/format.js'
 import type { csiCalls } from '../../../src/wire/calls/csi-calls.js'
-import type { imageCalls } from '../../../src/wire/calls/image-calls.js'
+import type { fetchBlobCall, imageCalls } from '../../../src/wire/calls/image-calls.js'
 import type { usageCall } from '../../../src/wire/calls/usage-call.js'
 import type { volumeCalls } from '../../../src/wire/calls/volume-calls.js'
 import type { pruneCall } from '../../../src/wire/calls/prune-call.js'
@@ -46,7 +46,7 @@ export interface Roots {
     attachments: NodeCalls<typeof attachmentCalls>
     nodes: NodeCalls<{ doctor: typeof doctorCall; engine: typeof engineCall }>
     volumes: { calls: NodeCalls<typeof volumeCalls>; archive: ArchiveRecord }
-    images: NodeCalls<typeof imageCalls>
+    images: NodeCalls<typeof imageCalls & { fetchBlob: typeof fetchBlobCall }>
     usage: NodeCalls<{ read: typeof usageCall }>
     disk: NodeCalls<{ prune: typeof pruneCall }>
     csi: NodeCalls<typeof csiCalls>

@@ -7,7 +7,7 @@ import {
   hostnameOf,
   imageWaitText,
   recordImages,
-  setHolder,
+  setPresence,
 } from '../../../src/store/local-images.js'
 import { aNode, aService, aTask, newObject } from '../../lib/builders.js'
 import { instantStore } from '../../lib/instant-store.js'
@@ -24,37 +24,36 @@ const service = aService({
 const inState = (state: Node['status']['state']) => ({ status: { state, message: '', addr: '' } })
 const running = { state: TaskState.Running, timestampMs: 0, message: '' }
 
-/** The node `builder` has the new image of `web`, and a task runs another one. */
+/** The node `builder` has the new image of `web`, and each node runs a task with another one. */
 async function aStore(nodes: readonly Node[], task: Partial<Task> = {}) {
   const store = instantStore(new SimulatedEnv())
   await store.update((tx) => {
-    for (const node of [aNode({ id: 'builder' }), ...nodes]) tx.create('nodes', newObject(node))
-    tx.create('tasks', newObject(aTask({ id: 't', serviceId: 'web', status: running, ...task })))
-    tx.create('tasks', newObject(aTask({ id: 'u', serviceId: 'web' })))
-    recordImages(tx, [{ digest, platform, nodeId: 'builder' }])
+    for (const node of [aNode({ id: 'builder' }), ...nodes]) {
+      tx.create('nodes', newObject(node))
+      const fields = { id: node.id, nodeId: node.id, serviceId: 'web', status: running, ...task }
+      tx.create('tasks', newObject(aTask(fields)))
+    }
+    tx.create('nodes', newObject(aNode({ id: 'without a task' })))
+    recordImages(tx, [{ digest, platform, manifest: 'first', nodeId: 'builder' }])
   })
   return store
 }
 
-test('a report of a node changes the holders of an image, and clears its failure', async () => {
-  const store = await aStore([])
-  const image = () => store.view.localImages.get(digest)
-  await store.update((tx) => {
-    tx.update('localImages', digest, { failures: { a: 'full', b: 'full', c: 'full' } })
-    recordImages(tx, [{ digest, platform, nodeId: 'a' }])
-    setHolder(tx, digest, 'b', false)
-  })
-  assert.deepEqual([image()?.holders, image()?.failures], [['builder', 'a'], { c: 'full' }])
-  await store.update((tx) => setHolder(tx, digest, 'builder', false))
-  assert.deepEqual(image()?.holders, ['a'])
+test('a second manifest of an image replaces the first only if no ready node holds that', async () => {
+  const store = await aStore([aNode({ id: 'a' }), aNode({ id: 'b' })])
+  const after = async (nodeId: string, manifest: string) => {
+    await store.update((tx) => recordImages(tx, [{ digest, platform, manifest, nodeId }]))
+    const image = store.view.localImages.get(digest)
+    return [image?.manifest, image?.holders.join(), image?.cachedOn.join()]
+  }
+  assert.deepEqual(await after('a', 'second'), ['first', 'builder', 'builder,a'])
+  await store.update((tx) => tx.update('nodes', 'builder', inState('down')))
+  assert.deepEqual(await after('a', 'second'), ['second', 'a', 'builder,a'])
+  assert.deepEqual(await after('b', 'second'), ['second', 'a,b', 'builder,a,b'])
 
   const { appliedIndex } = store
-  await store.update((tx) => {
-    setHolder(tx, digest, 'a', true)
-    setHolder(tx, digest, 'builder', false)
-    setHolder(tx, 'sha256:unknown', 'a', true)
-    recordImages(tx)
-  })
+  await after('b', 'second')
+  await store.update((tx) => setPresence(tx, 'sha256:unknown', 'holders', 'a', true))
   assert.equal(store.appliedIndex, appliedIndex, 'reports without news write nothing')
 })
 
@@ -66,7 +65,7 @@ test('only ready nodes that can store images accept calls about them', () => {
   )
 })
 
-test('an update waits for the nodes that could run the service and lack its image', async () => {
+test('an update waits for the nodes that keep running the service and lack its image', async () => {
   const others = [
     aNode({ id: 'excluded' }),
     aNode({ id: 'down', ...inState('down') }),
@@ -79,11 +78,15 @@ test('an update waits for the nodes that could run the service and lack its imag
   assert.equal(imageWaitText(store.view, service), 'waits for its image to reach a, b, c')
   await store.update((tx) => {
     tx.create('nodes', newObject(aNode({ id: '0', description: { Hostname: 'z', Platform: platform } })))
-    tx.update('localImages', digest, { failures: { b: 'disk full' } })
+    tx.update('localImages', digest, {
+      failures: { b: 'disk full' },
+      copies: { a: { doneBytes: 1024, totalBytes: 2048 }, c: { doneBytes: 5, totalBytes: 5 } },
+    })
+    tx.create('tasks', newObject(aTask({ id: 'z', nodeId: '0', serviceId: 'web', status: running })))
   })
   assert.equal(
     imageWaitText(store.view, service),
-    'waits for its image to reach a, b, c and 1 more (disk full)',
+    'waits for its image to reach a (1 KiB of 2 KiB), b (disk full), c (unpacking) and 1 more',
   )
   assert.equal(imageWaitText(store.view, aService({ id: 'web' })), undefined)
 })
@@ -98,23 +101,15 @@ test('a service waits for its image only while a task runs another one', async (
     assert.equal(imageWaitText((await aStore([aNode({ id: 'a' })], task)).view, service), undefined)
 })
 
-test('a service without constraints waits for every node', async () => {
-  const { view } = await aStore([aNode({ id: 'excluded' })])
-  const anywhere = aService({ id: 'web', spec: { Labels, TaskTemplate: { ContainerSpec } } })
-  assert.equal(imageWaitText(view, anywhere), 'waits for its image to reach excluded')
+test('an update that starts first waits only for an image that no node can supply', async () => {
+  const store = await aStore([aNode({ id: 'excluded' })])
+  const startsFirst = { ...service, spec: { ...service.spec, UpdateConfig: { Order: 'start-first' } } }
+  assert.equal(imageWaitText((await aStore([aNode({ id: 'a' })])).view, startsFirst), undefined)
+  await store.update((tx) => tx.update('nodes', 'builder', inState('down')))
+  assert.equal(imageWaitText(store.view, startsFirst), 'waits for its image to reach excluded')
 })
 
 test('a node that has not described itself is named by its ID', () => {
   const { description: _unknown, ...joining } = aNode({ id: 'joining' })
   assert.equal(hostnameOf(joining), 'joining')
-})
-
-test('a new image has its builder as the only holder, and a holder is listed once', async () => {
-  const store = await aStore([])
-  await store.update((tx) => {
-    tx.update('localImages', digest, { failures: { builder: 'full' } })
-    setHolder(tx, digest, 'builder', true)
-  })
-  const image = store.view.localImages.get(digest)
-  assert.deepEqual([image?.holders, image?.failures], [['builder'], {}])
 })

@@ -14,7 +14,14 @@ async function filled() {
     const TaskTemplate = { ContainerSpec: { Image: 'büsybox\n' } }
     tx.create('services', newObject(aService({ id: 's', spec: { Name: 's', TaskTemplate } })))
     tx.create('nodes', newObject(aNode({ id: 'n' })))
-    tx.create('localImages', { id: 'i', platform: {}, holders: ['n'], failures: {} })
+    tx.create('localImages', {
+      id: 'i',
+      platform: {},
+      holders: ['n'],
+      cachedOn: [],
+      copies: {},
+      failures: {},
+    })
     for (let at = 0; at < 500; at++)
       tx.create('tasks', newObject(aTask({ id: `t${at}`, serviceId: 's', spec: TaskTemplate })))
     tx.create('tasks', newObject(aTask({ id: 'other', spec: { ForceUpdate: 1 } })))

@@ -568,7 +568,16 @@ test('a table cannot be written before the cluster version has its feature', asy
   const { store } = open()
   await store.update((tx) => tx.create('clusters', newObject(aCluster())))
   await assert.rejects(
-    store.update((tx) => tx.create('localImages', { id: 'i', platform: {}, holders: [], failures: {} })),
+    store.update((tx) =>
+      tx.create('localImages', {
+        id: 'i',
+        platform: {},
+        holders: [],
+        cachedOn: [],
+        copies: {},
+        failures: {},
+      }),
+    ),
     /an invented feature needs cluster version/,
   )
 })

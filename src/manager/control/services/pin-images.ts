@@ -10,19 +10,14 @@ import {
 import type { Platform, ServiceSpec } from '../../../model/spec/index.js'
 import { hostnameOf } from '../../../store/local-images.js'
 import type { View } from '../../../store/store.js'
+import type { FindOptions, ImageSource } from '../../../wire/calls/image-calls.js'
 import type { Control } from '../interface.js'
 
 /** Looks up local images on the engine of the manager that received the client's request. */
 interface ImageFinder {
   readonly view: View
   readonly nodeId: string
-  readonly images: {
-    /**
-     * Looks up an image on this manager's engine.
-     * @param keep if true, also gives the image a Skep tag, so that it survives if the user's tag is removed or moved.
-     */
-    find(reference: string, keep: boolean): Promise<Pick<FoundImage, 'digest' | 'platform'> | undefined>
-  }
+  readonly images: Pick<ImageSource, 'find'>
 }
 
 interface Pinned {
@@ -41,7 +36,7 @@ const imageId = /^(sha256:[0-9a-f]{12,64}|[0-9a-f]{64})$/
  */
 export function pinningControl(control: Control, finder: ImageFinder): Control {
   async function pinOne<Args extends { readonly spec: ServiceSpec }>(args: Args): Promise<Args> {
-    const { specs, found } = await pinAll(finder, [args.spec], true)
+    const { specs, found } = await pinAll(finder, [args.spec], 'deploy')
     return { ...args, spec: specs[0], ...found }
   }
   return {
@@ -51,13 +46,17 @@ export function pinningControl(control: Control, finder: ImageFinder): Control {
     updateService: async (args) =>
       control.updateService(args.rollback === 'none' ? await pinOne(args) : args),
     deployStack: async (args) => {
-      const { specs, found } = await pinAll(finder, args.stack.services, !args.dryRun)
+      const { specs, found } = await pinAll(finder, args.stack.services, args.dryRun ? 'plan' : 'deploy')
       return control.deployStack({ ...args, stack: { ...args.stack, services: specs }, ...found })
     },
   }
 }
 
-async function pinAll(finder: ImageFinder, sent: readonly ServiceSpec[], keep: boolean): Promise<Pinned> {
+async function pinAll(
+  finder: ImageFinder,
+  sent: readonly ServiceSpec[],
+  use: FindOptions['use'],
+): Promise<Pinned> {
   const specs: ServiceSpec[] = []
   const images: FoundImage[] = []
   for (const spec of sent) {
@@ -72,7 +71,7 @@ async function pinAll(finder: ImageFinder, sent: readonly ServiceSpec[], keep: b
     } else if (known !== undefined) {
       specs.push(withImage(spec, `${name}@${known.id}`, [known.platform]))
     } else if (imageId.test(reference) || parseImageReference(reference) !== undefined) {
-      const image = await find(finder, spec.Name ?? '', { name, digest }, keep)
+      const image = await find(finder, spec.Name ?? '', { name, digest }, use)
       images.push(image)
       const shown = imageId.test(name) ? `${ownRegistry}/image` : name
       specs.push(withImage(spec, `${shown}@${image.digest}`, [image.platform]))
@@ -88,14 +87,14 @@ async function find(
   { view, nodeId, images }: ImageFinder,
   service: string,
   { name, digest }: { readonly name: string; readonly digest: string | undefined },
-  keep: boolean,
+  use: FindOptions['use'],
 ): Promise<FoundImage> {
   // Docker's CLI appends the tag's digest from the registry, but the local image may have a different digest. So look
   // the image up by digest first, and then by its tag, if it has one.
   const hasTag = parseImageReference(name)?.tag !== undefined
   const references = digest === undefined ? [name] : [digest, hasTag ? name : `${name}@${digest}`]
   for (const reference of references) {
-    const image = await images.find(reference, keep)
+    const image = await images.find(reference, { use })
     if (image !== undefined) return { ...image, nodeId }
   }
   const node = view.nodes.get(nodeId)

@@ -1,5 +1,6 @@
 import type { CronStatus } from '../../../model/cron.js'
-import type { Node, Service, Task } from '../../../model/objects.js'
+import { localDigestOf } from '../../../model/local-images.js'
+import type { LocalImage, Node, Service, Task } from '../../../model/objects.js'
 import { isGlobal, isJob, modeOf } from '../../../model/service-mode.js'
 import { isActiveTask, isDesired, isRunning } from '../../../model/task-predicates.js'
 import { imageWaitText } from '../../../store/local-images.js'
@@ -56,6 +57,7 @@ export function isSettled({ state }: Pick<ServiceState, 'state'>): boolean {
 interface Known {
   readonly service: Service
   readonly nodes: readonly Node[]
+  readonly image: LocalImage | undefined
   readonly mustComplete: boolean
   readonly state: ServiceState
 }
@@ -74,16 +76,18 @@ export function serviceState(view: View, service: Service, nowMs: number): Servi
   const tasks = view.tasks.by('service', service.id)
   const nodes = view.nodes.list()
   const facts = slotFacts(view, service, nowMs)
+  const image = view.localImages.get(localDigestOf(service.spec) ?? '')
   const last = known.get(tasks)
   // Always recompute a `failing` state, because it is the only one that can change merely because time has passed.
   const isCurrent =
     last?.service === service &&
     last.nodes === nodes &&
+    last.image === image &&
     last.mustComplete === facts.mustComplete &&
     last.state.state !== 'failing'
   if (isCurrent) return last.state
   const state = determine(view, facts)
-  known.set(tasks, { service, nodes, mustComplete: facts.mustComplete, state })
+  known.set(tasks, { service, nodes, image, mustComplete: facts.mustComplete, state })
   return state
 }
 
@@ -145,9 +149,10 @@ function judge(
     }
   }
   const trouble =
-    (failing ?? slots.find(({ state }) => state === 'waiting'))?.reason ??
-    service.waitsFor ??
-    imageWaitText(view, service)
+    failing?.reason ??
+    imageWaitText(view, service) ??
+    slots.find(({ state }) => state === 'waiting')?.reason ??
+    service.waitsFor
   const outdated = slots.filter(({ isOutdated }) => isOutdated).length
   // Ignore a job's update status: jobs have no rolling updates, so after a rollback it stays `rollback_started`.
   if ((isUpdating(service) && !isJob(service.spec)) || outdated > 0) {

@@ -10,7 +10,7 @@ import {
   isLive,
   isRunning,
 } from '../../../model/task-predicates.js'
-import { taskStateName } from '../../../model/task-state.js'
+import { TaskState, taskStateName } from '../../../model/task-state.js'
 import type { View } from '../../../store/schema.js'
 import { mustComplete } from '../completion.js'
 import { isUnstable } from '../restart-policy.js'
@@ -93,14 +93,15 @@ function mustBeReplaced(task: Task, { service, nodeOf }: SlotFacts): boolean {
 
 /** Explains why a task is not yet running or accepting connections, such as `web.1: no suitable node (…)`. */
 export function waitingReason(task: Task, { nodeOf }: Pick<SlotFacts, 'nodeOf'>): string {
-  const { state, err = '' } = task.status
+  const { state, message, err = '' } = task.status
   if (err !== '') return `${nameOf(task)}: ${err}`
   const node = nodeOf(task.nodeId ?? '')
   if (node?.status.state === 'down' || node?.status.state === 'disconnected')
     return `${nameOf(task)}: node ${hostnameOf(node)} is ${node.status.state}`
   const place = node === undefined ? '' : ` on ${hostnameOf(node)}`
   if (task.status.serving === false) return `${nameOf(task)} accepts no connections${place}`
-  return `${nameOf(task)} is ${taskStateName(state)}${place}`
+  const progress = state === TaskState.Preparing && message.startsWith('pulling') ? ` (${message})` : ''
+  return `${nameOf(task)} is ${taskStateName(state)}${place}${progress}`
 }
 
 /** Describes how a task ended, such as `web.1 failed on node-2: task: non-zero exit (1)`. */

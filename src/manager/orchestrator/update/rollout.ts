@@ -1,6 +1,6 @@
 import { madeAtMs, type Service, type Task, type UpdateStatus } from '../../../model/objects.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
-import { isLive, servesAsDesired } from '../../../model/task-predicates.js'
+import { isLive, runsAsDesired, servesAsDesired } from '../../../model/task-predicates.js'
 import { isReconnecting, placeKey } from '../slot.js'
 import { isPaused, isRollingBack, isUpdating, statusTimeMs, updateRules } from '../spec.js'
 import type { Place } from '../task.js'
@@ -21,8 +21,8 @@ import {
 export interface RolloutView extends SlotContext {
   readonly tasksOf: (key: string) => readonly Task[]
   readonly fitsInsteadOf: FitsInsteadOf
-  /** True while nodes are still receiving the new image. No further slot starts its update until they have it. */
-  readonly awaitsImage: boolean
+  /** The IDs of the nodes that are still receiving the new image. Their slots wait, and the others go ahead. */
+  readonly lackImage: Pick<ReadonlySet<string>, 'has'> | undefined
   readonly nowMs: number
   /** Wall-clock time, for the start and end times that users see. */
   readonly wallMs: number
@@ -70,7 +70,7 @@ const nothingFound = (): Found => ({
 const maxUpdates = 80
 
 /** How often a rollout checks whether the nodes have the new image. */
-const imageRecheckMs = 250
+const imageRecheckMs = 100
 
 /**
  * If moving a service off draining nodes makes no progress for this long, its remaining tasks there are stopped. Docker
@@ -148,7 +148,7 @@ export class Rollout {
 
   /** Scans a batch of slots for those that need an update or a move (see `needOf`). */
   scan(
-    view: Omit<RolloutView, 'tasksOf' | 'fitsInsteadOf' | 'awaitsImage'>,
+    view: Omit<RolloutView, 'tasksOf' | 'fitsInsteadOf' | 'lackImage'>,
     slots: readonly RolloutSlot[],
   ): void {
     for (const slot of slots) {
@@ -236,11 +236,10 @@ export class Rollout {
     const updates: SlotUpdate[] = []
     const overdue = this.#takeOverdue(view, most)
     for (const slot of overdue) updates.push(planSlotUpdate(slot, view, true))
-    const isHeld = view.awaitsImage && !this.#skipsImageWait && this.#queue.length > 0
-    this.#awaitsImageSinceMs =
-      isHeld && this.#active.size === 0 ? (this.#awaitsImageSinceMs ?? nowMs) : undefined
+    const held = this.#takeHeld(view)
+    const isHeld = held.length > 0
     while (updates.length < most) {
-      const slot = isHeld ? undefined : this.#takeNext(view, limit)
+      const slot = this.#takeNext(view, limit)
       if (slot === undefined) break
       const key = placeKey(service.id, slot.place)
       this.#idleInQueue.delete(key)
@@ -250,9 +249,12 @@ export class Rollout {
       updates.push(planSlotUpdate(now, view, false))
       this.#activate(key, slot.place, nowMs)
     }
+    const isFull = updates.length >= most && this.#queue.length > 0
+    this.#queue = [...this.#queue, ...held]
+    this.#awaitsImageSinceMs =
+      isHeld && this.#active.size === 0 ? (this.#awaitsImageSinceMs ?? nowMs) : undefined
     // A slot update that only stops old tasks may finish right away, so ask the caller to call `advance` again.
     const tidied = updates.some(({ create }) => create === undefined)
-    const isFull = updates.length >= most && this.#queue.length > 0
     const more = tidied || overdue.length > 0 || isFull
     const waitingTaskIds = this.#newlyWaiting(view, most - updates.length)
     if (this.#active.size > 0 || more || isHeld) {
@@ -277,6 +279,18 @@ export class Rollout {
     if (nowMs < stableAtMs) return { ...nothing, done: false, recheckAtMs: stableAtMs }
     this.#total = 0
     return { ...nothing, ...leaving, updateStatus: completed(service, view.wallMs) }
+  }
+
+  /** Dequeues the slots whose old tasks must keep running until their node has the new image. */
+  #takeHeld({ lackImage, tasksOf, service }: RolloutView): readonly RolloutSlot[] {
+    if (lackImage === undefined || this.#skipsImageWait) return []
+    const isHeld = ({ place }: RolloutSlot) =>
+      tasksOf(placeKey(service.id, place)).some(
+        (task) => runsAsDesired(task) && lackImage.has(task.nodeId ?? ''),
+      )
+    const held = this.#queue.filter(isHeld)
+    this.#queue = this.#queue.filter((slot) => !isHeld(slot))
+    return held
   }
 
   /**

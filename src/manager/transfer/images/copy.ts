@@ -1,131 +1,138 @@
-import type { Readable } from 'node:stream'
-import type { Env } from '../../../env/env.js'
+import { isDeepStrictEqual } from 'node:util'
+import { sleep, type Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
-import type { Node } from '../../../model/objects.js'
-import { hostnameOf, setHolder, acceptsImageCalls } from '../../../store/local-images.js'
-import type { Store } from '../../../store/store.js'
+import type { CopyProgress, LocalImage, Node } from '../../../model/objects.js'
+import { acceptsImageCalls, holdersOf, hostnameOf, setPresence } from '../../../store/local-images.js'
+import type { Store, Tx } from '../../../store/store.js'
+import { copyPollMs, imageCalls } from '../../../wire/calls/image-calls.js'
 import type { CalleeOf } from '../../../wire/rpc/index.js'
-import { imageCalls, type ImageSource } from '../../../wire/calls/image-calls.js'
-import { FellBehind, type SharedExports } from './shared-exports.js'
+import type { DesiredCopy } from './plan.js'
 
 export interface ImageContext {
   readonly env: Env
   readonly store: Store
   readonly calleeOf: CalleeOf
-  /**
-   * The leader's own node. The leader exports images from its engine directly, because opening a tunnel to itself would
-   * triple the TLS work.
-   */
-  readonly own: { readonly nodeId: string; readonly images: Pick<ImageSource, 'save'> }
-  /** The image exports currently in progress on the leader's own engine. */
-  readonly exports: SharedExports
 }
 
-/**
- * One attempt to copy an image to a node. It tries each source node once, and records in the store which nodes have the
- * image.
- */
-export class ImageCopy {
-  readonly #context: ImageContext
-  readonly #digest: string
-  readonly #target: Node
-  readonly #abort = new AbortController()
-  #source: Node | undefined
+/** A copy fails after this long without a new byte. That leaves an engine time to unpack a large layer. */
+const stallTimeoutMs = 10 * 60_000
 
-  constructor(context: ImageContext, digest: string, target: Node) {
+/** One attempt to copy an image to a node. It tries what the node has, and then each holder once. */
+export class ImageCopy {
+  readonly desired: DesiredCopy
+  /** Monotonic time. */
+  readonly startedAtMs: number
+  readonly #context: ImageContext
+  readonly #abort = new AbortController()
+  #holder: Node | undefined
+
+  constructor(context: ImageContext, desired: DesiredCopy) {
     this.#context = context
-    this.#digest = digest
-    this.#target = target
+    this.desired = desired
+    this.startedAtMs = context.env.monotonicMs()
   }
 
   get isAborted(): boolean {
     return this.#abort.signal.aborted
   }
 
-  /** IDs of the nodes involved in this transfer: the target, and the current source if there is one. */
+  /** IDs of the nodes involved in this transfer: the target, and the current holder if there is one. */
   get nodeIds(): readonly string[] {
-    return this.#source === undefined ? [this.#target.id] : [this.#target.id, this.#source.id]
+    return [this.desired.nodeId, ...(this.#holder === undefined ? [] : [this.#holder.id])]
   }
 
   abort(): void {
     this.#abort.abort()
   }
 
-  /** Copies the image, unless the target already has it. @throws {Error} with the reasons why the sources failed. */
+  /** Copies the image, and records that the node has it. @throws {Error} with the reasons why the holders failed. */
   async run(): Promise<void> {
-    if (await this.#check(this.#target)) return
-    const { store, env, own } = this.#context
-    const holders = (store.view.localImages.get(this.#digest)?.holders ?? [])
-      .filter((id) => id !== this.#target.id)
-      .flatMap((id) => store.view.nodes.get(id) ?? [])
-    const sources = holders.filter(acceptsImageCalls)
+    const { store, env } = this.#context
+    const image = store.view.localImages.get(this.desired.image)
+    if (image === undefined) throw new Error(lostText)
+    if (await this.#copy(image)) return
+    const holders = holdersOf(store.view, image).filter(({ id }) => id !== this.desired.nodeId)
     const reasons = holders
-      .filter((node) => !sources.includes(node))
+      .filter((node) => !acceptsImageCalls(node))
       .map((node) => `${hostnameOf(node)} has the image, but is ${node.status.state}`)
-    // Try the leader first, then the other source nodes in random order. That spreads the load, and keeps one slow node
+    // Managers come first, because they need no relay. The random order spreads the load, and keeps one slow holder
     // from delaying every attempt.
-    const ranked = sources.map((node) => ({ node, rank: node.id === own.nodeId ? -1 : env.randomInt(1000) }))
-    for (const { node: source } of ranked.sort((a, b) => a.rank - b.rank)) {
-      this.#source = source
+    const ranked = holders
+      .filter(acceptsImageCalls)
+      .map((node) => ({ node, rank: (node.role === 'manager' ? 0 : 1000) + env.randomInt(1000) }))
+    for (const { node } of ranked.sort((a, b) => a.rank - b.rank)) {
+      this.#holder = node
       try {
-        if (!(await this.#check(source))) continue
-        await this.#relayFrom(source)
-        await this.#record(this.#target, true)
-        return
+        // This entry allows the node to fetch the blobs.
+        await this.#setProgress({ doneBytes: 0, totalBytes: 0 })
+        if (await this.#copy(image)) return
       } catch (error) {
         this.#abort.signal.throwIfAborted()
-        reasons.unshift(`copy from ${hostnameOf(source)} failed: ${errorText(error)}`)
+        reasons.unshift(errorText(error))
       }
     }
-    throw new Error(
-      reasons.length === 0
-        ? 'no node has the image: build it and deploy again'
-        : reasons.slice(0, 3).join('; '),
-    )
+    const noHolder = image.manifest === undefined ? engineOnlyText : lostText
+    throw new Error([...new Set(reasons)].slice(0, 3).join('; ') || noHolder)
   }
 
-  async #check(node: Node): Promise<boolean> {
+  /** @returns false if the node needs a holder. */
+  async #copy({ manifest }: LocalImage): Promise<boolean> {
+    const { env, store, calleeOf } = this.#context
+    const { image, nodeId, into } = this.desired
     const { signal } = this.#abort
-    const holds = await this.#context
-      .calleeOf(node.id)
-      .call(imageCalls.check, { digest: this.#digest }, { signal })
-    const isRecorded = this.#context.store.view.localImages.get(this.#digest)?.holders.includes(node.id)
-    if (holds !== isRecorded) await this.#record(node, holds)
-    return holds
-  }
-
-  async #relayFrom(source: Node): Promise<void> {
-    const { env, own, exports, calleeOf } = this.#context
-    const args = { digest: this.#digest }
-    const purpose = `copy image ${this.#digest} from ${hostnameOf(source)} to ${hostnameOf(this.#target)}`
-    const { signal } = this.#abort
-    const startMs = env.monotonicMs()
-    let bytes = 0
-    const count = async function* (archive: AsyncIterable<Buffer>) {
-      for await (const chunk of archive) {
-        bytes += chunk.length
-        yield chunk
+    const holder = this.#holder?.id
+    const request = { image, into, ...(manifest && { manifest }), ...(holder && { holder }) }
+    let progress = { doneBytes: 0, atMs: env.monotonicMs() }
+    for (;;) {
+      const askedAtMs = env.monotonicMs()
+      const { state, ...bytes } = await calleeOf(nodeId).call(imageCalls.copy, request, { signal })
+      if (state !== 'running') {
+        signal.throwIfAborted()
+        await store.update((tx) => {
+          if (tx.localImages.get(image)?.manifest !== manifest) return
+          setPresence(tx, image, into === 'store' ? 'holders' : 'cachedOn', nodeId, state === 'done')
+          if (state === 'done') endCopy(tx, image, nodeId, undefined)
+        })
+        if (bytes.doneBytes > 0) {
+          const ms = Math.round(env.monotonicMs() - this.startedAtMs)
+          env.log.info(
+            { image, into, from: holder, to: nodeId, bytes: bytes.doneBytes, ms },
+            'copied an image',
+          )
+        }
+        return state === 'done'
       }
+      if (bytes.doneBytes > progress.doneBytes) progress = { doneBytes: bytes.doneBytes, atMs: askedAtMs }
+      if (askedAtMs - progress.atMs > stallTimeoutMs) throw new Error('the copy makes no progress')
+      await this.#setProgress(bytes)
+      // A node that answers at once must not cause a flood of writes.
+      await sleep(env, Math.max(0, askedAtMs + copyPollMs - env.monotonicMs()), signal)
     }
-    const send = (archive: Readable) =>
-      calleeOf(this.#target.id)
-        .call(imageCalls.receive, args, { signal, purpose, input: count(archive) })
-        .finally(() => archive.destroy())
-    if (source.id === own.nodeId)
-      await send(exports.open(this.#digest, signal)).catch(async (error: unknown) => {
-        if (!(error instanceof FellBehind)) throw error
-        return send(await own.images.save(this.#digest, signal))
-      })
-    else await send((await calleeOf(source.id).open(imageCalls.send, args, { signal, purpose })).output)
-    const [from, to] = [source, this.#target].map(hostnameOf)
-    env.log.info(
-      { image: this.#digest, from, to, bytes, ms: Math.round(env.monotonicMs() - startMs) },
-      'copied an image',
-    )
   }
 
-  async #record({ id }: Node, holds: boolean): Promise<void> {
+  async #setProgress(progress: CopyProgress): Promise<void> {
+    const { image, nodeId } = this.desired
     this.#abort.signal.throwIfAborted()
-    await this.#context.store.update((tx) => setHolder(tx, this.#digest, id, holds))
+    await this.#context.store.update((tx) => {
+      const copies = tx.localImages.get(image)?.copies
+      if (copies !== undefined && !isDeepStrictEqual(copies[nodeId], progress))
+        tx.update('localImages', image, { copies: { ...copies, [nodeId]: progress } })
+    })
   }
+}
+
+const lostText = 'no node holds the image: build it and deploy again'
+const engineOnlyText = 'the engine that built the image cannot reach skepd on 127.0.0.1: use a registry'
+
+/** Records that a copy to a node no longer runs, and why it failed, if it did. */
+export function endCopy(tx: Tx, digest: string, nodeId: string, failure: string | undefined): void {
+  const image = tx.localImages.get(digest)
+  if (image === undefined) return
+  const { [nodeId]: progress, ...copies } = image.copies
+  const { [nodeId]: before, ...failures } = image.failures
+  if (progress === undefined && before === failure) return
+  tx.update('localImages', digest, {
+    copies,
+    failures: failure === undefined ? failures : { ...failures, [nodeId]: failure },
+  })
 }

@@ -1,21 +1,22 @@
 import { backoffMs } from '../../../env/backoff.js'
 import { errorText } from '../../../model/errors.js'
 import { localDigestOfTask, usesLocalImage } from '../../../model/local-images.js'
-import type { Node } from '../../../model/objects.js'
 import { TaskState } from '../../../model/task-state.js'
-import { setHolder, acceptsImageCalls } from '../../../store/local-images.js'
+import { acceptsImageCalls, awaitedDigest, setPresence } from '../../../store/local-images.js'
 import type { Loop, LoopFactory } from '../../../store/loop.js'
 import type { Commit, Tx } from '../../../store/store.js'
-import { ImageCopy, type ImageContext } from './copy.js'
-import { awaitedDigest, imageUse, desiredCopies, type ImageUse } from './plan.js'
-import { SharedExports } from './shared-exports.js'
+import { endCopy, ImageCopy, type ImageContext } from './copy.js'
+import { imageUse, desiredCopies, type DesiredCopy, type ImageUse } from './plan.js'
 import { Sweeper } from './sweeper.js'
 
+/** Two copies at a time let a small image pass a large one. */
+const maxCopiesPerNode = 2
 /**
- * Limits on concurrent image transfers, which all pass through the leader. Transfers made only for redundancy (`spare`)
- * have a lower limit, to leave room for those that a task or an update needs.
+ * Spreads the load of many copies on the holders. A copy counts only during its first `startMs`, so that slow or silent
+ * nodes cannot use up the limit.
  */
-const maxCopies = { task: 4, update: 4, spare: 2 } as const
+const maxStarting = 16
+const startMs = 5000
 const copyBackoff = { firstMs: 2000, maxMs: 60_000 }
 /**
  * Tasks that wait for an image are rejected after this many failed attempts to copy it. The retries give nodes time to
@@ -44,8 +45,8 @@ class ImageLoop implements Loop {
   readonly #context: ImageContext
   readonly #wake: () => void
   readonly #sweeper: Sweeper
-  /** The image transfers in progress, keyed by image digest and target node (`keyOf`), as is `#outcomes`. */
-  readonly #copies = new Map<string, ImageCopy>()
+  readonly #copies = new Set<ImageCopy>()
+  /** By `keyOf`. */
   readonly #outcomes = new Map<string, Outcome>()
   #use: ImageUse | undefined
   #cancelTimer: () => void = () => undefined
@@ -77,7 +78,7 @@ class ImageLoop implements Loop {
     const { env, store } = this.#context
     const { view } = store
     for (const copy of this.#copies.values()) {
-      // Aborts transfers to or from an unavailable node, because a tunnel to a frozen or unplugged node just hangs.
+      // Aborts transfers to or from an unavailable node, without waiting for their timeouts.
       const nodes = copy.nodeIds.map((id) => view.nodes.get(id))
       if (nodes.some((node) => node === undefined || !acceptsImageCalls(node))) copy.abort()
     }
@@ -101,23 +102,32 @@ class ImageLoop implements Loop {
     // Drop the results of old attempts. Keep them well past their retry time, so that the backoff is not reset early.
     for (const [key, { nextAtMs }] of this.#outcomes)
       if (nowMs > nextAtMs + 10 * copyBackoff.maxMs) this.#outcomes.delete(key)
-    const failuresOf = (digest: string, nodeId: string) =>
-      this.#outcomes.get(keyOf(digest, nodeId))?.failures ?? 0
-    for (const { digest, nodeId, reason } of desiredCopies(store.view, use, failuresOf)) {
-      const key = keyOf(digest, nodeId)
-      const node = store.view.nodes.get(nodeId)
-      const isDue = nowMs >= (this.#outcomes.get(key)?.nextAtMs ?? 0)
-      if (node === undefined || !isDue || this.#copies.has(key) || this.#copies.size >= maxCopies[reason])
-        continue
-      void this.#copy(digest, node)
+    const failuresOf = (copy: DesiredCopy) => this.#outcomes.get(keyOf(copy))?.failures ?? 0
+    let room =
+      maxStarting - [...this.#copies].filter(({ startedAtMs }) => nowMs - startedAtMs < startMs).length
+    for (const desired of desiredCopies(store.view, use, failuresOf)) {
+      if (room <= 0) return
+      if (nowMs < (this.#outcomes.get(keyOf(desired))?.nextAtMs ?? 0)) continue
+      const running = this.#copiesTo(desired.nodeId)
+      // A copy for a holder leaves the second place to a task.
+      const limit =
+        desired.into === 'store' && running.some(({ into }) => into === 'store') ? 1 : maxCopiesPerNode
+      if (running.length >= limit || running.some(({ image }) => image === desired.image)) continue
+      room--
+      void this.#copy(desired)
     }
   }
 
-  async #copy(digest: string, node: Node): Promise<void> {
+  #copiesTo(nodeId: string): readonly DesiredCopy[] {
+    return [...this.#copies].flatMap(({ desired }) => (desired.nodeId === nodeId ? desired : []))
+  }
+
+  async #copy(desired: DesiredCopy): Promise<void> {
     const { env, store } = this.#context
-    const key = keyOf(digest, node.id)
-    const copy = new ImageCopy(this.#context, digest, node)
-    this.#copies.set(key, copy)
+    const { image, nodeId, into } = desired
+    const key = keyOf(desired)
+    const copy = new ImageCopy(this.#context, desired)
+    this.#copies.add(copy)
     try {
       await copy.run()
       this.#outcomes.set(key, { failures: 0, nextAtMs: env.monotonicMs() + confirmedForMs })
@@ -127,36 +137,42 @@ class ImageLoop implements Loop {
       const delayMs = backoffMs(copyBackoff, failures)
       this.#outcomes.set(key, { failures, nextAtMs: env.monotonicMs() + delayMs })
       const reason = errorText(error)
-      env.log.warn({ image: digest, node: node.id, err: reason }, 'cannot copy an image; retrying later')
+      env.log.warn({ image, node: nodeId, err: reason }, 'cannot copy an image; retrying later')
       // A failed write is ignored, because it means lost leadership and the next leader retries the copy.
       await Promise.allSettled([
         store.update((tx) => {
-          noteFailure(tx, digest, node.id, reason)
-          if (failures >= failuresUntilRejection) rejectTasks(tx, digest, node.id, reason)
+          endCopy(tx, image, nodeId, reason)
+          if (into === 'engine' && failures >= failuresUntilRejection) rejectTasks(tx, image, nodeId, reason)
         }),
       ])
     } finally {
-      this.#copies.delete(key)
+      this.#copies.delete(copy)
       this.#wake()
     }
   }
 
   /**
-   * Cleans up the store's image records: deletes references to nodes that have left the swarm, and deletes a record
-   * once its image is unused and no node has it.
+   * Cleans up the store's image records: deletes references to nodes that have left the swarm and to copies that no
+   * longer run, and deletes a record once its image is unused and no node has it.
    */
   async #dropRecords({ digests }: ImageUse): Promise<void> {
     const { store } = this.#context
     const { view } = store
-    for (const { id, version, holders, failures } of view.localImages.unsorted()) {
-      const gone = [...holders, ...Object.keys(failures)].find(
+    for (const { id, version, holders, cachedOn, copies, failures } of view.localImages.unsorted()) {
+      const nodeIds = [...holders, ...cachedOn]
+      const gone = [...nodeIds, ...Object.keys(failures)].filter(
         (nodeId) => view.nodes.get(nodeId) === undefined,
       )
-      if (gone === undefined && (holders.length > 0 || digests.has(id))) continue
+      const hasEnded = (nodeId: string) => !this.#copiesTo(nodeId).some(({ image }) => image === id)
+      const ended = Object.keys(copies).filter(hasEnded)
+      const isUnused = nodeIds.length === 0 && !digests.has(id)
+      if (gone.length + ended.length === 0 && !isUnused) continue
       await store.update((tx) => {
-        if (gone !== undefined) setHolder(tx, id, gone, false)
-        else if (tx.localImages.get(id)?.version === version && !imageUse(tx).digests.has(id))
+        if (isUnused && tx.localImages.get(id)?.version === version && !imageUse(tx).digests.has(id))
           tx.remove('localImages', id)
+        for (const nodeId of [...gone, ...ended.filter(hasEnded)]) endCopy(tx, id, nodeId, undefined)
+        for (const nodeId of gone)
+          for (const place of ['holders', 'cachedOn'] as const) setPresence(tx, id, place, nodeId, false)
       })
     }
   }
@@ -173,14 +189,8 @@ function mayChangeUse(change: Commit['changes'][number]): boolean {
   )
 }
 
-function keyOf(digest: string, nodeId: string): string {
-  return `${digest} ${nodeId}`
-}
-
-function noteFailure(tx: Tx, digest: string, nodeId: string, reason: string): void {
-  const failures = tx.localImages.get(digest)?.failures
-  if (failures === undefined || failures[nodeId] === reason) return
-  tx.update('localImages', digest, { failures: { ...failures, [nodeId]: reason } })
+function keyOf({ image, nodeId, into }: DesiredCopy): string {
+  return `${image} ${nodeId} ${into}`
 }
 
 /** Rejects the tasks that wait for an image, as a failed pull would, so that their restart policy applies. */
@@ -200,9 +210,6 @@ function rejectTasks(tx: Tx, digest: string, nodeId: string, reason: string): vo
   }
 }
 
-export function imageLoop(calleeOf: ImageContext['calleeOf'], own: ImageContext['own']): LoopFactory {
-  return (env, store, wake) => {
-    const exports = new SharedExports(env, (digest, signal) => own.images.save(digest, signal))
-    return new ImageLoop({ env, store, calleeOf, own, exports }, wake)
-  }
+export function imageLoop(calleeOf: ImageContext['calleeOf']): LoopFactory {
+  return (env, store, wake) => new ImageLoop({ env, store, calleeOf }, wake)
 }

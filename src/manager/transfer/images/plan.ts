@@ -1,66 +1,55 @@
-import { localDigestOf, localDigestOfTask } from '../../../model/local-images.js'
-import type { LocalImage, Node, Task } from '../../../model/objects.js'
-import { hasPlatform } from '../../../model/platform.js'
+import { localDigestOf, minHolders } from '../../../model/local-images.js'
+import type { LocalImage, Node } from '../../../model/objects.js'
 import { isJob } from '../../../model/service-mode.js'
-import { isDesired } from '../../../model/task-predicates.js'
-import { TaskState } from '../../../model/task-state.js'
-import { awaitedImage, acceptsImageCalls } from '../../../store/local-images.js'
+import { acceptsImageCalls, awaitedDigest, awaitedImage, holdersOf } from '../../../store/local-images.js'
 import type { View } from '../../../store/store.js'
-
-/** Two copies let an image survive the loss of any one node. */
-const minCopies = 2
+import type { CopyRequest } from '../../../wire/calls/image-calls.js'
 
 /** The local images (those not pulled from a registry) that services use or could roll back to, and those services. */
 export interface ImageUse {
+  /** The images that holders keep. */
   readonly digests: ReadonlySet<string>
+  /** The images of current and previous specs, which engines keep too. */
+  readonly recent: ReadonlySet<string>
+  /** The current images of jobs and of services without replicas. No failing task would reveal their loss. */
+  readonly idle: ReadonlySet<string>
   readonly serviceIds: ReadonlySet<string>
-  /** The current images of jobs and of services without replicas. No container protects them from a prune. */
-  readonly exposed: ReadonlySet<string>
 }
 
-export interface DesiredCopy {
-  readonly digest: string
+export interface DesiredCopy extends Pick<CopyRequest, 'image' | 'into'> {
   readonly nodeId: string
-  /** Why the node needs the image: for an assigned task, for a service update, or only for redundancy (`spare`). */
-  readonly reason: 'task' | 'update' | 'spare'
 }
 
 export function imageUse(view: View): ImageUse {
-  const specs = [
-    ...view.services.unsorted().flatMap(({ id, spec, previousSpec }) => [
-      { serviceId: id, spec },
-      { serviceId: id, spec: previousSpec },
-    ]),
-    ...view.revisions.unsorted(),
-  ].filter(({ spec }) => localDigestOf(spec) !== undefined)
+  const recent = view.services.unsorted().flatMap(({ id, spec, previousSpec }) => [
+    { serviceId: id, spec },
+    { serviceId: id, spec: previousSpec },
+  ])
+  const specs = [...recent, ...view.revisions.unsorted()].filter(
+    ({ spec }) => localDigestOf(spec) !== undefined,
+  )
   const deployed = view.deployments.unsorted().flatMap(({ services }) => services)
   const all = [...specs.map(({ spec }) => spec), ...deployed]
   const idle = view.services
     .unsorted()
     .filter(({ spec }) => isJob(spec) || spec.Mode?.Replicated?.Replicas === 0)
   return {
+    idle: new Set(idle.flatMap(({ spec }) => localDigestOf(spec) ?? [])),
     digests: new Set(all.flatMap((spec) => localDigestOf(spec) ?? [])),
+    recent: new Set(recent.flatMap(({ spec }) => localDigestOf(spec) ?? [])),
     serviceIds: new Set(specs.map(({ serviceId }) => serviceId)),
-    exposed: new Set(idle.flatMap(({ spec }) => localDigestOf(spec) ?? [])),
   }
 }
 
-/** Returns the digest of the local image that a task is waiting for, if any. Its node may already have the image. */
-export function awaitedDigest(task: Task): string | undefined {
-  const { state } = task.status
-  const isPreparing = state >= TaskState.Assigned && state <= TaskState.Preparing
-  return isPreparing && isDesired(task) ? localDigestOfTask(task) : undefined
-}
-
 /**
- * Returns which images to copy to which nodes, urgent copies first. A node whose task is waiting for an image is
- * included even if the store says that it has the image, because a user may have removed it.
- * @param failuresOf returns how many copies to a node failed in a row. Spare copies go to other nodes if possible.
+ * Returns which images to copy to which nodes, in the order in which each node should get them. A node whose task is
+ * waiting for an image is included even if the store says that its engine has it, because a prune may have removed it.
+ * @param failuresOf returns how many attempts of a copy failed in a row. A new holder is another node if possible.
  */
 export function desiredCopies(
   view: View,
   use: ImageUse,
-  failuresOf: (digest: string, nodeId: string) => number,
+  failuresOf: (copy: DesiredCopy) => number,
 ): readonly DesiredCopy[] {
   const nodes = view.nodes.unsorted().filter(acceptsImageCalls)
   const reachable = new Set(nodes.map(({ id }) => id))
@@ -68,44 +57,52 @@ export function desiredCopies(
   const forTasks = services
     .flatMap(({ id }) => view.tasks.by('service', id))
     .flatMap((task): DesiredCopy[] => {
-      const [digest, nodeId = ''] = [awaitedDigest(task), task.nodeId]
-      return digest === undefined ? [] : [{ digest, nodeId, reason: 'task' }]
+      const [image, nodeId = ''] = [awaitedDigest(task), task.nodeId]
+      return image === undefined ? [] : [{ image, nodeId, into: 'engine' }]
     })
   const forUpdates = services
     .flatMap((service) => awaitedImage(view, service) ?? [])
     .flatMap(({ image, nodes: lacking }) =>
-      lacking.map(({ id }): DesiredCopy => ({ digest: image.id, nodeId: id, reason: 'update' })),
+      Array.from(lacking.keys(), (nodeId): DesiredCopy => ({ image: image.id, nodeId, into: 'engine' })),
     )
   const urgent = [...forTasks, ...forUpdates].filter(({ nodeId }) => reachable.has(nodeId))
-  const spare = [...use.digests].flatMap((digest) => {
+  const spare = [...use.digests].flatMap((digest): DesiredCopy[] => {
     const image = view.localImages.get(digest)
-    if (image?.holders.some((id) => reachable.has(id)) !== true) return []
-    // A node that is reconnecting still counts as having the image.
-    const holders = image.holders.filter((id) => (view.nodes.get(id)?.status.state ?? 'down') !== 'down')
-    if (holders.length >= minCopies) return []
-    const coming = urgent.filter((copy) => copy.digest === digest && failuresOf(digest, copy.nodeId) === 0)
-    if (new Set([...holders, ...coming.map(({ nodeId }) => nodeId)]).size >= minCopies) return []
-    const keeper = chooseKeeper(image, nodes, (nodeId) => failuresOf(digest, nodeId))
-    return keeper === undefined ? [] : [{ digest, nodeId: keeper.id, reason: 'spare' } as const]
+    // A node that is reconnecting still counts as a holder.
+    const holders = holdersOf(view, image).filter(({ status }) => status.state !== 'down')
+    if (image === undefined || holders.length >= minHolders || !holders.some(acceptsImageCalls)) return []
+    const copyTo = (nodeId: string) => ({ image: digest, nodeId, into: 'store' }) as const
+    const holder = chooseHolder(view, image, nodes, (nodeId) => failuresOf(copyTo(nodeId)))
+    return holder === undefined ? [] : [copyTo(holder.id)]
   })
-  return [...urgent, ...spare]
+  // A new holder that also runs the image stores it first. Its engine then needs no second transfer.
+  const isNeeded = (copy: DesiredCopy) =>
+    urgent.some(({ image, nodeId }) => image === copy.image && nodeId === copy.nodeId)
+  return [...spare.filter(isNeeded), ...urgent, ...spare]
 }
 
 /**
- * Chooses the node for a redundant copy of an image. Prefers, in this order: nodes with fewer failed copies, nodes with
- * the image's platform, nodes that are not drained, and managers.
+ * Chooses a further holder. Prefers, in this order: nodes without disk pressure, nodes with fewer failed copies, nodes
+ * that are not drained, nodes that hold more images and so probably have most layers, and managers.
  */
-function chooseKeeper(
+function chooseHolder(
+  view: View,
   image: LocalImage,
   nodes: readonly Node[],
   failuresOf: (nodeId: string) => number,
 ): Node | undefined {
-  const cost = (node: Node) =>
-    8 * failuresOf(node.id) +
-    (hasPlatform(node, [image.platform]) ? 0 : 4) +
-    (node.spec.Availability === 'drain' ? 2 : 0) +
-    (node.role === 'manager' ? 0 : 1)
+  const held = new Map<string, number>()
+  for (const id of view.localImages.unsorted().flatMap(({ holders }) => holders))
+    held.set(id, (held.get(id) ?? 0) + 1)
+  const costs: readonly ((node: Node) => number)[] = [
+    ({ diskPressure }) => Number(diskPressure !== undefined),
+    ({ id }) => failuresOf(id),
+    ({ spec }) => Number(spec.Availability === 'drain'),
+    ({ id }) => -(held.get(id) ?? 0),
+    ({ role }) => Number(role !== 'manager'),
+  ]
+  const compare = (a: Node, b: Node) => costs.map((cost) => cost(a) - cost(b)).find((by) => by !== 0)
   return nodes
     .filter(({ id }) => !image.holders.includes(id))
-    .sort((a, b) => cost(a) - cost(b) || (a.id < b.id ? -1 : 1))[0]
+    .sort((a, b) => compare(a, b) ?? (a.id < b.id ? -1 : 1))[0]
 }

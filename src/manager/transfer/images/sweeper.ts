@@ -1,13 +1,14 @@
 import { errorText } from '../../../model/errors.js'
-import type { Node } from '../../../model/objects.js'
-import { setHolder, acceptsImageCalls } from '../../../store/local-images.js'
+import type { LocalImage, Node } from '../../../model/objects.js'
+import { acceptsImageCalls, setPresence } from '../../../store/local-images.js'
+import { imageCalls } from '../../../wire/calls/image-calls.js'
 import type { ImageContext } from './copy.js'
 import type { ImageUse } from './plan.js'
-import { imageCalls } from '../../../wire/calls/image-calls.js'
 
 export const sweepEveryMs = 60_000
-/** The interval for a node with an image that is unused, or that a prune would delete unnoticed. */
+/** The interval for a node with an image that is unused or idle. */
 const soonMs = 10_000
+/** The limit for sweeps that began in the last `soonMs`. Older ones do not count, because their nodes may never answer. */
 const maxSweeps = 4
 
 /** Periodically sends nodes the list of images in use, and records which images they still have. */
@@ -15,7 +16,8 @@ export class Sweeper {
   readonly #context: ImageContext
   readonly #wake: () => void
   readonly #stopped = new AbortController()
-  readonly #running = new Set<string>()
+  /** Monotonic time at which each running sweep began, by node ID. */
+  readonly #running = new Map<string, number>()
   /** Monotonic time of each node's last sweep, by node ID. */
   readonly #sweptAtMs = new Map<string, number>()
 
@@ -29,24 +31,26 @@ export class Sweeper {
    * Starts an image cleanup (sweep) on each node that is due for one. Covers the nodes known to have images, and all
    * managers, because images are built there.
    */
-  startDue({ digests: used, exposed }: ImageUse): void {
+  startDue(use: ImageUse): void {
     const { env, store } = this.#context
     const images = store.view.localImages.unsorted()
-    const holders = new Set(images.flatMap((image) => image.holders))
+    const nodesOf = ({ holders, cachedOn }: LocalImage) => [...holders, ...cachedOn]
+    const involved = new Set(images.flatMap(nodesOf))
     const urgent = new Set(
-      images.flatMap(({ id, holders }) => (used.has(id) && !exposed.has(id) ? [] : holders)),
+      images.filter(({ id }) => !use.digests.has(id) || use.idle.has(id)).flatMap(nodesOf),
     )
     const nowMs = env.monotonicMs()
+    let room = maxSweeps - [...this.#running.values()].filter((atMs) => nowMs - atMs < soonMs).length
     for (const node of store.view.nodes.unsorted()) {
       const { id, role } = node
-      if (!acceptsImageCalls(node) || (!holders.has(id) && role !== 'manager')) {
+      if (!acceptsImageCalls(node) || (!involved.has(id) && role !== 'manager')) {
         this.#sweptAtMs.delete(id)
         continue
       }
       const dueMs = (this.#sweptAtMs.get(id) ?? -Infinity) + (urgent.has(id) ? soonMs : sweepEveryMs)
-      if (nowMs < dueMs || this.#running.has(id) || this.#running.size >= maxSweeps) continue
-      this.#running.add(id)
-      void this.#sweep(node, [...used])
+      if (nowMs < dueMs || this.#running.has(id) || room-- <= 0) continue
+      this.#running.set(id, nowMs)
+      void this.#sweep(node, use)
         .catch((error: unknown) => env.log.debug({ node: id, err: errorText(error) }, 'image sweep failed'))
         .finally(() => {
           this.#running.delete(id)
@@ -60,20 +64,31 @@ export class Sweeper {
     this.#stopped.abort()
   }
 
-  async #sweep(node: Node, used: string[]): Promise<void> {
-    const { calleeOf, store } = this.#context
-    const before = store.view.localImages.unsorted()
+  async #sweep({ id: nodeId, role }: Node, { digests, recent }: ImageUse): Promise<void> {
+    const { store, calleeOf } = this.#context
     const { signal } = this.#stopped
-    const held = new Set(await calleeOf(node.id).call(imageCalls.sweep, { used }, { signal }))
-    const wrong = before.filter(({ id, holders }) => held.has(id) !== holders.includes(node.id))
-    if (wrong.length === 0 || this.#stopped.signal.aborted) return
+    const before = store.view.localImages.unsorted()
+    // For an image without a holder, an engine has the only copy.
+    const unheld = before.flatMap(({ id, holders }) => (digests.has(id) && holders.length === 0 ? id : []))
+    const request = { used: [...digests], wanted: [...recent, ...unheld] }
+    const reply = await calleeOf(nodeId).call(imageCalls.sweep, request, { signal })
+    const [held, cached] = [new Set(reply.held), reply.cached && new Set(reply.cached)]
+    const corrections = before.flatMap((image) => {
+      // A worker that names itself as a holder would get no blobs, but keep other nodes from getting a copy.
+      const mayHold = role === 'manager' || image.holders.includes(nodeId)
+      const facts = [
+        { place: 'holders', has: mayHold && held.has(image.manifest ?? '') },
+        { place: 'cachedOn', has: cached?.has(image.id) ?? image.cachedOn.includes(nodeId) },
+      ] as const
+      return facts
+        .filter(({ place, has }) => image[place].includes(nodeId) !== has)
+        .map((fact) => ({ image, ...fact }))
+    })
+    if (corrections.length === 0 || signal.aborted) return
     await store.update((tx) => {
-      for (const { id, holders } of wrong) {
-        // If the store's record of whether this node has the image changed while we waited for the node's response, the
-        // record is newer than the response, so leave it alone.
-        const isSame = tx.localImages.get(id)?.holders.includes(node.id) === holders.includes(node.id)
-        if (isSame) setHolder(tx, id, node.id, held.has(id))
-      }
+      for (const { image, place, has } of corrections)
+        if (tx.localImages.get(image.id)?.manifest === image.manifest)
+          setPresence(tx, image.id, place, nodeId, has)
     })
   }
 }

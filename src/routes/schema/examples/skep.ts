@@ -94,6 +94,7 @@ export const skepExamples: Examples = {
       summary: '1 of 1 services converged · managers 1 of 1, can lose none',
       problems: [],
       acknowledged: [],
+      warnings: [],
       versions: {
         clusterVersion: 1,
         builds: [{ release: '0.1.0', clusterVersion: 1, hostnames: ['node-1'] }],
@@ -120,6 +121,7 @@ export const skepExamples: Examples = {
     query: { timeout: 1 },
     response: { version: 214, listAgain: true, changes: [] },
   },
+  ImageStore: { query: { name: 'nginx:alpine' }, response: { storedBytes: 20_971_520 } },
   PathCompare: {
     query: { path: '/srv/shop/data', identity: '5f0c3f4e-8a52-4f0b-9d57-0c1d2b7a6e41:2049:131075' },
     response: { nodeId: ids.node, hostname: 'node-1', same: false },

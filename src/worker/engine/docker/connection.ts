@@ -38,7 +38,6 @@ export class EngineConnection {
         reject(signal.reason as Error)
         return
       }
-      const { archive } = request
       const body = request.body === undefined ? undefined : Buffer.from(JSON.stringify(request.body))
       const outgoing: ClientRequest = httpRequest({
         agent: new DialerAgent(dialer),
@@ -50,7 +49,6 @@ export class EngineConnection {
           Host: 'docker',
           ...request.headers,
           ...(body !== undefined && { 'Content-Type': 'application/json', 'Content-Length': body.length }),
-          ...(archive !== undefined && { 'Content-Type': 'application/x-tar' }),
         },
       })
       const onAbort = () => outgoing.destroy(signal?.reason as Error)
@@ -64,8 +62,7 @@ export class EngineConnection {
         incoming.on('error', () => undefined)
         resolve({ status: incoming.statusCode ?? 0, headers: incoming.headers, body: incoming })
       })
-      if (archive === undefined) outgoing.end(body)
-      else archive.on('error', (error) => outgoing.destroy(error)).pipe(outgoing)
+      outgoing.end(body)
     })
   }
 }

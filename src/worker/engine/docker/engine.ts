@@ -205,7 +205,7 @@ export class DockerEngine implements HostEngine {
       this.#onResponse(response.headers)
       // If the engine was just replaced or upgraded, a 400 means that it does not support the API version we used. The
       // request had no effect, so it is safe to retry.
-      if (!this.#isStale || response.status !== 400 || request.archive !== undefined) return response
+      if (!this.#isStale || response.status !== 400) return response
       response.body.resume()
       await this.#refresh()
       return await send()

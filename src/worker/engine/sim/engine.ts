@@ -11,7 +11,6 @@ import type {
   LatestResponse,
 } from '../interface.js'
 import { failure, json, type SimResponse } from './api/response.js'
-import { handleArchiveCall } from './api/image-archives.js'
 import { handleRequest } from './api/router.js'
 import { simApiVersion, simMinApiVersion } from './api/system.js'
 import type { SimJournal } from './journal.js'
@@ -57,8 +56,7 @@ export class SimulatedEngine implements HostEngine {
   async stream(request: EngineRequest, signal: AbortSignal): Promise<EngineStreamResponse> {
     const until = anySignal([signal, this.#closed.signal])
     try {
-      const result = await (handleArchiveCall(this.world, request.path, request.archive) ??
-        this.#ask(request, until.signal))
+      const result = await this.#ask(request, until.signal)
       return {
         status: result.status,
         body: thenCall(result.stream ?? wholeBody(result), until.release),

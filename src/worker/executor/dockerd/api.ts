@@ -25,6 +25,7 @@ import {
   type VolumeInspect,
 } from '../../engine/responses.js'
 import type { ContainerCreateBody, EndpointSettings, NetworkCreateBody } from '../../engine/types.js'
+import type { PullProgress } from '../../../model/pull-progress.js'
 import type { Shape } from '../../../model/shape.js'
 import type { Spec } from '../../../model/spec/schema.js'
 import { errorText, SwarmError, type ErrorCode, hasCode } from '../../../model/errors.js'
@@ -143,7 +144,12 @@ export class EngineApi {
   }
 
   /** @param registryAuth base64url JSON as clients send it in `X-Registry-Auth`. */
-  async pullImage(image: string, registryAuth: string | undefined, signal: AbortSignal): Promise<void> {
+  async pullImage(
+    image: string,
+    registryAuth: string | undefined,
+    signal: AbortSignal,
+    progress?: PullProgress,
+  ): Promise<void> {
     const at = image.indexOf('@')
     const colon = at < 0 ? image.lastIndexOf(':') : -1
     const isTagged = colon > image.lastIndexOf('/')
@@ -166,8 +172,9 @@ export class EngineApi {
     for await (const line of readLines(body)) {
       const text = line.toString('utf8').trim()
       if (text === '') continue
-      const { error } = readProgress('POST /images/create', text)
+      const { error, ...event } = readProgress('POST /images/create', text)
       if (error !== undefined) throw new SwarmError('Unknown', error)
+      progress?.note(event)
     }
   }
 

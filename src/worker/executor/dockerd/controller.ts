@@ -88,7 +88,7 @@ export class DockerController implements Controller {
     return Promise.resolve()
   }
 
-  async prepare(signal: AbortSignal): Promise<void> {
+  async prepare(signal: AbortSignal, onProgress?: (message: string) => void): Promise<void> {
     signal.throwIfAborted()
     const task = this.#task
     const { Mounts = [] } = containerSpecOf(task)
@@ -99,7 +99,7 @@ export class DockerController implements Controller {
     containerConfig(task, this.#dependencies)
     await this.#engineStep(signal, async () => {
       if ((await this.#inspectNamed(signal)) !== undefined) return
-      await this.#host.images.ensure(image, task, signal)
+      await this.#host.images.ensure(image, task, signal, onProgress)
       await this.#createVolumes(signal)
       const network = await this.#host.networks.plan(task, signal)
       const mounts = await this.#writeFiles(files, signal)

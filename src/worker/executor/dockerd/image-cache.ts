@@ -5,6 +5,7 @@ import { imageKey } from '../../../model/image-reference.js'
 import type { EngineFolders } from '../../engine/folders.js'
 import type { ImageNames } from '../../engine/responses.js'
 import type { EngineDisk, EngineSizes, PulledImage } from '../engine-disk.js'
+import type { PullProgress } from '../../../model/pull-progress.js'
 import type { EngineApi } from './api.js'
 import { finishedStates } from './container-states.js'
 import type { PullRecords } from './pull-records.js'
@@ -40,11 +41,16 @@ export class ImageCache implements EngineDisk {
   }
 
   /** See `EngineApi.pullImage`. */
-  async pullImage(image: string, registryAuth: string | undefined, signal: AbortSignal): Promise<void> {
+  async pullImage(
+    image: string,
+    registryAuth: string | undefined,
+    signal: AbortSignal,
+    progress?: PullProgress,
+  ): Promise<void> {
     this.#running++
     try {
       const before = await this.#find(image, signal)
-      await this.#api.pullImage(image, registryAuth, signal)
+      await this.#api.pullImage(image, registryAuth, signal, progress)
       // A pull that has ended must be recorded, even if its task has gone meanwhile.
       const after = await this.#api.findImage(image)
       if (after !== undefined && after.Id !== before?.Id) this.#record(after, imageKey(image))

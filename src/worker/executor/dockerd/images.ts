@@ -3,6 +3,8 @@ import { errorText } from '../../../model/errors.js'
 import { parseImageReference } from '../../../model/image-reference.js'
 import { usesLocalImage } from '../../../model/local-images.js'
 import { abortable } from '../../../env/abortable.js'
+import { reportingEvery } from '../../../env/reporting.js'
+import { PullProgress } from '../../../model/pull-progress.js'
 import { awaitCopy } from '../await-copy.js'
 import type { AssignedTask } from '../interface.js'
 import { registryAuthHeader, type RegistryCredentials } from '../registry/credentials.js'
@@ -19,6 +21,9 @@ export interface ImagesOptions {
 
 type ImageApi = Pick<ImageCache, 'hasImage' | 'pullImage'>
 
+/** Each report of a pull's progress is a write to the swarm's log. */
+const progressEveryMs = 5000
+
 /** Matches pull errors that other credentials might fix. */
 const refusal = /unauthori[sz]ed|authenticat|credentials|denied|forbidden|toomanyrequests/i
 
@@ -29,6 +34,8 @@ export class Images {
   readonly #options: ImagesOptions
   /** Pulls in progress, by image and credentials. Replicas share a pull, because registries limit the pull rate. */
   readonly #fetches = new Map<string, SharedCall<void>>()
+  /** The progress of these pulls, by image. */
+  readonly #progress = new Map<string, PullProgress>()
 
   constructor(env: Env, api: ImageApi, options: ImagesOptions) {
     this.#env = env
@@ -41,7 +48,12 @@ export class Images {
    * is an error only if there is no local copy. Behaviour: moby daemon/cluster/executor/container/controller.go.
    * @throws {TaskError} with the reason why the image is unavailable.
    */
-  async ensure(image: string, task: AssignedTask, signal: AbortSignal): Promise<void> {
+  async ensure(
+    image: string,
+    task: AssignedTask,
+    signal: AbortSignal,
+    onProgress?: (message: string) => void,
+  ): Promise<void> {
     if (usesLocalImage(task.serviceAnnotations.labels))
       return awaitCopy(this.#env, () => this.#api.hasImage(image, signal), signal)
     // A task migrated from Docker's swarm keeps its local image, because a pull could upgrade the application.
@@ -51,10 +63,16 @@ export class Images {
     const fetch =
       this.#fetches.get(key) ?? new SharedCall(this.#env, (all) => this.#fetch(image, registryAuth, all))
     this.#fetches.set(key, fetch)
+    const progress = this.#progress.get(image) ?? new PullProgress()
+    this.#progress.set(image, progress)
     try {
-      await fetch.run(signal)
+      const report = () => onProgress?.(`pulling the image: ${progress.text}`)
+      await reportingEvery(this.#env, progressEveryMs, report, fetch.run(signal))
     } finally {
-      if (!fetch.hasCallers) this.#fetches.delete(key)
+      if (!fetch.hasCallers) {
+        this.#fetches.delete(key)
+        this.#progress.delete(image)
+      }
     }
   }
 
@@ -75,7 +93,7 @@ export class Images {
   /** Pulls with the service's credentials, if any. If the registry rejects the pull, retries with the node's own. */
   async #pull(image: string, registryAuth: string | undefined, signal: AbortSignal): Promise<void> {
     try {
-      await this.#api.pullImage(image, registryAuth, signal)
+      await this.#api.pullImage(image, registryAuth, signal, this.#progress.get(image))
     } catch (error) {
       if (signal.aborted || !refusal.test(errorText(error))) throw error
       const login = await this.#ownLogin(image, error, signal)
@@ -99,7 +117,7 @@ export class Images {
 
   async #pullAsNode(image: string, login: string, signal: AbortSignal): Promise<void> {
     try {
-      await this.#api.pullImage(image, login, signal)
+      await this.#api.pullImage(image, login, signal, this.#progress.get(image))
     } catch (error) {
       if (signal.aborted) throw error
       throw new Error(`with this node's own login: ${errorText(error)}`, { cause: error })

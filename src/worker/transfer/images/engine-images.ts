@@ -1,7 +1,7 @@
-import type { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { Type, type TSchema } from 'typebox'
-import { readProgress, readResponse } from '../../engine/responses.js'
+import { readLines } from '../../engine/docker/multiplexed.js'
+import { infoShape, readProgress, readResponse, type EngineInfo } from '../../engine/responses.js'
 import type { EngineRequest, HostEngine } from '../../engine/index.js'
 import { SwarmError } from '../../../model/errors.js'
 import { Shape } from '../../../model/shape.js'
@@ -14,6 +14,8 @@ const imageShape = new Shape(
     Id: Type.String(),
     Os: Type.String(),
     Architecture: Type.String(),
+    Variant: orNull(Type.String()),
+    RepoTags: orNull(Type.Array(Type.String())),
     Metadata: orNull(Type.Object({ LastTagTime: Type.Optional(Type.String()) })),
   }),
 )
@@ -22,17 +24,21 @@ const imagesShape = new Shape(
     Type.Object({
       Id: Type.String(),
       RepoTags: orNull(Type.Array(Type.String())),
+      RepoDigests: orNull(Type.Array(Type.String())),
       Labels: orNull(Type.Record(Type.String(), Type.String())),
     }),
   ),
 )
 const containersShape = new Shape(Type.Array(Type.Object({ ImageID: Type.String() })))
-const infoShape = new Shape(Type.Object({ DriverStatus: orNull(Type.Array(Type.Array(Type.String()))) }))
 
 export interface ImageDetails {
   /** The image ID, in the form `sha256:…`. */
   readonly id: string
   readonly platform: Platform
+  /** The processor, as manifests name it. */
+  readonly architecture: string
+  readonly variant: string | undefined
+  readonly hasTag: boolean
   /** Changes whenever the image gets a tag. Empty on Podman. */
   readonly lastTagTime: string
 }
@@ -40,9 +46,16 @@ export interface ImageDetails {
 export interface ListedImage {
   readonly id: string
   readonly tags: readonly string[]
+  /** References of the form `NAME@DIGEST`. */
+  readonly digests: readonly string[]
   readonly labels: Readonly<Record<string, string>>
   /** True if a container uses the image, even a stopped one. */
   readonly hasContainer: boolean
+}
+
+interface Repository {
+  readonly name: string
+  readonly login: { readonly username: string; readonly password: string }
 }
 
 /**
@@ -61,11 +74,18 @@ export class EngineImages {
     const { status, body } = await this.#engine.call({ method: 'GET', path })
     if (status === 404) return undefined
     if (status >= 300) throw refusal({ method: 'GET', path }, body.toString())
-    const { Id, Os, Architecture, Metadata } = readResponse(imageShape, `GET ${path}`, body)
+    const { Id, Os, Architecture, Variant, RepoTags, Metadata } = readResponse(
+      imageShape,
+      `GET ${path}`,
+      body,
+    )
     return {
       id: fullId(Id),
       // Nodes report 32-bit ARM by its kernel name, `armv7l`, so use that name for images too.
       platform: { Architecture: Architecture === 'arm' ? 'armv7l' : Architecture, OS: Os },
+      architecture: Architecture,
+      variant: Variant || undefined,
+      hasTag: (RepoTags ?? []).length > 0,
       lastTagTime: Metadata?.LastTagTime ?? '',
     }
   }
@@ -74,31 +94,30 @@ export class EngineImages {
     const images = await this.#get(imagesShape, '/images/json')
     const containers = await this.#get(containersShape, '/containers/json?all=1')
     const inUse = new Set(containers.map(({ ImageID }) => fullId(ImageID)))
-    return images.map(({ Id, RepoTags, Labels }) => ({
+    return images.map(({ Id, RepoTags, RepoDigests, Labels }) => ({
       id: fullId(Id),
       tags: (RepoTags ?? []).filter((tag) => tag !== '<none>:<none>'),
+      digests: RepoDigests ?? [],
       labels: Labels ?? {},
       hasContainer: inUse.has(fullId(Id)),
     }))
   }
 
-  /**
-   * Whether an image's ID is the digest of its config, as in Podman and Docker's classic image store. Docker's
-   * containerd store uses the manifest or index digest instead.
-   */
+  info(): Promise<EngineInfo> {
+    return this.#get(infoShape, '/info')
+  }
+
+  /** False for Docker's containerd store, which uses the digest of the manifest or index instead. */
   async usesConfigDigestsAsIds(): Promise<boolean> {
-    if (this.#engine.kind === 'simulated') return false
-    if (this.#engine.kind === 'podman') return true
-    const { DriverStatus } = await this.#get(infoShape, '/info')
+    if (this.#engine.kind !== 'docker') return this.#engine.kind === 'podman'
+    const { DriverStatus } = await this.info()
     return !(DriverStatus ?? []).some(([, value]) => value?.startsWith('io.containerd.snapshotter'))
   }
 
-  async tag(id: string, name: string): Promise<void> {
-    const [repo = '', tag = ''] = name.split(':')
-    await this.#call({
-      method: 'POST',
-      path: `/images/${id}/tag?${new URLSearchParams({ repo, tag }).toString()}`,
-    })
+  async tag(reference: string, name: string): Promise<void> {
+    const colon = name.lastIndexOf(':')
+    const path = `/images/${reference}/tag?${query({ repo: name.slice(0, colon), tag: name.slice(colon + 1) })}`
+    await this.#call({ method: 'POST', path })
   }
 
   /** Removes a tag, and the image too if that was its last tag. Never forces the removal. */
@@ -106,17 +125,42 @@ export class EngineImages {
     await this.#call({ method: 'DELETE', path: `/images/${reference}` })
   }
 
-  async save(reference: string, signal: AbortSignal): Promise<AsyncIterable<Buffer>> {
-    return this.#stream({ method: 'GET', path: `/images/${reference}/get` }, signal)
+  /** Docker accepts plain HTTP on loopback by itself. Podman needs `tlsVerify`. */
+  push({ name, login }: Repository, tag: string, signal: AbortSignal): Promise<void> {
+    return this.#transfer(`/images/${name}/push?${query({ tag, tlsVerify: 'false' })}`, login, signal)
   }
 
-  async load(archive: Readable, signal: AbortSignal): Promise<void> {
-    const request = { method: 'POST', path: '/images/load?quiet=1', archive } as const
-    const lines = (await text(await this.#stream(request, signal))).split('\n')
-    for (const line of lines.filter((one) => one.startsWith('{'))) {
-      const { error, stream } = readProgress('POST /images/load', line)
-      // The containerd store reports a full disk in a progress message instead of an error.
-      if (error !== undefined || stream.startsWith('Error unpacking')) throw refusal(request, error ?? stream)
+  /** Podman ignores `tlsVerify` in Docker's call for a pull, so this uses Podman's own. */
+  pull({ name, login }: Repository, digest: string, signal: AbortSignal): Promise<void> {
+    const path =
+      this.#engine.kind === 'podman'
+        ? `/libpod/images/pull?${query({ reference: `${name}@${digest}`, tlsVerify: 'false' })}`
+        : `/images/create?${query({ fromImage: name, tag: digest })}`
+    return this.#transfer(path, login, signal)
+  }
+
+  /**
+   * The containerd store keeps the layers of an interrupted pull for hours, or until the next prune. This prune matches
+   * no image.
+   */
+  async dropInterruptedPulls(): Promise<void> {
+    if (await this.usesConfigDigestsAsIds()) return
+    const filters = JSON.stringify({ label: ['skep.matches-nothing'] })
+    await this.#call({ method: 'POST', path: `/images/prune?${query({ filters })}` })
+  }
+
+  async #transfer(path: string, login: Repository['login'], signal: AbortSignal): Promise<void> {
+    const auth = Buffer.from(JSON.stringify(login))
+      .toString('base64')
+      .replaceAll('+', '-')
+      .replaceAll('/', '_')
+    const request = { method: 'POST', path, headers: { 'X-Registry-Auth': auth } } as const
+    const { status, body } = await this.#engine.stream(request, signal)
+    if (status >= 300) throw refusal(request, await text(body))
+    for await (const line of readLines(body)) {
+      if (!line.includes('"error')) continue
+      const { error } = readProgress(`POST ${path}`, line.toString())
+      if (error !== undefined) throw new SwarmError('Unknown', error)
     }
   }
 
@@ -129,13 +173,9 @@ export class EngineImages {
     if (status >= 300) throw refusal(request, body.toString())
     return body
   }
-
-  async #stream(request: EngineRequest, signal: AbortSignal): Promise<AsyncIterable<Buffer>> {
-    const { status, body } = await this.#engine.stream(request, signal)
-    if (status >= 300) throw refusal(request, await text(body))
-    return body
-  }
 }
+
+const query = (values: Record<string, string>) => new URLSearchParams(values).toString()
 
 /** Adds the `sha256:` prefix, which Podman omits in some responses. */
 function fullId(id: string): string {

@@ -1,164 +1,188 @@
-import { Readable } from 'node:stream'
-import type { HostEngine } from '../../engine/index.js'
-import { writeTar } from '../../engine/tar.js'
-import { withDeadline } from '../../../env/deadline.js'
-import type { Env } from '../../../env/env.js'
-import { SerialQueue } from '../../../env/serial-queue.js'
-import { errorText } from '../../../model/errors.js'
-import { localImageTag, type FoundImage } from '../../../model/local-images.js'
-import { handle, handleStream, type CallContext, type Handler } from '../../../wire/rpc/index.js'
-import { configDigestIn, verifiedImage } from './archive.js'
-import { EngineImages, type ListedImage } from './engine-images.js'
-import { imageCalls } from '../../../wire/calls/image-calls.js'
-import { planRemoval, taggedDigest, type Removal } from './removal.js'
+import { isTransient, SwarmError } from '../../../model/errors.js'
+import {
+  imageCalls,
+  type CopyRequest,
+  type CopyState,
+  type EngineImage,
+  type FindOptions,
+  type ImageSource,
+} from '../../../wire/calls/image-calls.js'
+import { handle, handleStream, type Handler } from '../../../wire/rpc/index.js'
+import { SimulatedEngine, type HostEngine } from '../../engine/index.js'
+import { BlobStore, type Chunks, type ImageEnv } from './blob-store.js'
+import { CopyJob, type CopyContext, type FetchBlob } from './copy-job.js'
+import { EngineCache } from './engine-cache.js'
+import { EngineImages, type ImageDetails } from './engine-images.js'
+import { NoContact, RegistryLink, type EngineLink } from './engine-link.js'
+import { blobsOf, measureLayer, pushedImage, writeManifest, type ImageManifest } from './manifest.js'
+import type { PushTarget } from './registry.js'
+import { SimulatedLink } from './simulated-link.js'
 
-/**
- * Images used within this time are never garbage-collected, because the leader's list of images in use may predate a
- * new deployment.
- */
-const recentUseMs = 30_000
-const exportTimeoutMs = 10 * 60_000
+/** How long an image stays without a service, by its last use. The leader's list may predate a deployment. */
+const graceMs = { deploy: 30_000, stage: 60 * 60_000 }
 
-/** Manages this node's images: looks them up for the API, and handles the leader's calls to copy and remove them. */
-export class NodeImages {
+/** Manages this node's built images: stores them for the API, and handles the leader's calls to copy and remove them. */
+export class NodeImages implements ImageSource {
   readonly handlers: readonly Handler[] = [
-    handle(imageCalls.check, ({ digest }) => this.#check(digest)),
-    handleStream(imageCalls.send, async ({ digest }, { signal }) => ({
-      reply: null,
-      output: await this.save(digest, signal),
-    })),
-    handle(imageCalls.receive, async ({ digest }, context) => {
-      await this.#receive(digest, context)
-      return null
-    }),
-    handle(imageCalls.sweep, ({ used }) => this.#sweep(new Set(used))),
+    handle(imageCalls.copy, (request) => this.#copy(request)),
+    handleStream(imageCalls.sendBlob, ({ image, blob }) =>
+      Promise.resolve({ reply: null, output: this.readBlob(image, blob) }),
+    ),
+    handle(imageCalls.sweep, ({ used, wanted }) => this.#sweep(new Set(used), new Set(wanted))),
   ]
 
-  readonly #env: Env
+  readonly #env: ImageEnv
   readonly #images: EngineImages
-  /** Serializes tagging and removal, so that an image cannot be removed between being inspected and being tagged. */
-  readonly #tagging = new SerialQueue()
-  /** Caches config digests by image ID, because the containerd store reveals them only in a full export. */
+  readonly #link: EngineLink
+  readonly #context: CopyContext
+  readonly #stopped = new AbortController()
+  /** The copies whose end the leader has not yet learned, by image. */
+  readonly #jobs = new Map<string, CopyJob>()
+  /** Caches config digests by image ID, because the containerd store reveals them only in a push. */
   readonly #configDigests = new Map<string, string>()
-  /** The monotonic time of each image's last use, by digest. */
-  readonly #lastUseMs = new Map<string, number>()
-  /** When each image became unused (monotonic time), by image ID. Tagging an image again resets that time. */
-  #unused = new Map<string, { readonly sinceMs: number; readonly lastTagTime: string }>()
+  /** The monotonic time until which each image stays without a service, by digest. */
+  readonly #keptUntilMs = new Map<string, number>()
 
-  constructor(env: Env, engine: Pick<HostEngine, 'call' | 'stream' | 'kind'>) {
+  /** @param folder for the blobs and other files. It is created on first use. */
+  constructor(env: ImageEnv, engine: HostEngine, folder: string, fetch: FetchBlob) {
     this.#env = env
     this.#images = new EngineImages(engine)
+    this.#link =
+      engine instanceof SimulatedEngine
+        ? new SimulatedLink(engine.world)
+        : new RegistryLink(env, this.#images, folder)
+    const cache = new EngineCache(env, this.#images, this.#link, folder)
+    this.#context = { env, blobs: new BlobStore(env, folder), cache, fetch }
   }
 
-  /**
-   * Looks up an image by tag or ID.
-   * @param keep tags the image as managed by Skep, which allows other nodes to copy it from this one.
-   * @throws {SwarmError} see `EngineImages`.
-   */
-  async find(reference: string, keep: boolean): Promise<Pick<FoundImage, 'digest' | 'platform'> | undefined> {
+  async find(reference: string, { use, onProgress }: FindOptions): Promise<EngineImage | undefined> {
+    const { blobs, cache } = this.#context
     const image = await this.#images.inspect(reference)
     if (image === undefined) return undefined
-    this.#unused.delete(image.id)
-    const digest = await this.#configDigestOf(image.id)
-    this.#noteUse(digest)
-    if (keep) await this.#tagging.run(() => this.#images.tag(image.id, localImageTag(digest)))
-    return { digest, platform: image.platform }
+    const { id, platform } = image
+    const known = (await this.#images.usesConfigDigestsAsIds()) ? id : this.#configDigests.get(id)
+    if (use === 'plan') return { digest: known ?? (await this.#probe(image)), platform }
+
+    if (known !== undefined) this.#keep(known, use)
+    const isAdopted = known !== undefined && (await cache.has(known))
+    const held = known === undefined ? undefined : blobs.find(known)
+    const [manifest] = await Promise.all([
+      held ?? this.#store(image, onProgress),
+      isAdopted || this.#link.flush(),
+    ])
+    const digest = manifest?.config.digest ?? id
+    this.#keep(digest, use)
+    if (!isAdopted) await cache.adopt(id, digest)
+    return { digest, platform, ...(manifest !== undefined && { manifest: manifest.digest }) }
   }
 
-  /**
-   * Exports an image as an archive. Only images with Skep's tag can leave the node.
-   * @throws {SwarmError} see `EngineImages`.
-   */
-  async save(digest: string, signal: AbortSignal): Promise<Readable> {
-    const archive = await this.#images.save(localImageTag(digest), signal)
-    return archive instanceof Readable ? archive : Readable.from(archive, { objectMode: false })
+  readBlob(image: string, blob: string): AsyncIterable<Buffer> {
+    const { blobs } = this.#context
+    const manifest = blobs.manifestOf(image)
+    const isPart =
+      manifest !== undefined && [manifest, ...blobsOf(manifest)].some(({ digest }) => digest === blob)
+    if (isPart && blobs.sizeOf(blob) !== undefined) return blobs.read(blob)
+    throw new SwarmError('NotFound', 'it no longer holds the image')
   }
 
-  async #configDigestOf(id: string): Promise<string> {
-    if (await this.#images.usesConfigDigestsAsIds()) return id
-    const digest =
-      this.#configDigests.get(id) ??
-      (await withDeadline(this.#env, exportTimeoutMs, async (signal) =>
-        configDigestIn(await this.#images.save(id, signal)),
-      ))
-    this.#configDigests.set(id, digest)
-    return digest
+  /** Ends all transfers. */
+  stop(): void {
+    this.#stopped.abort(new SwarmError('Unavailable', 'this node is stopping'))
+    for (const job of this.#jobs.values()) job.stop()
   }
 
-  /** Whether this node has the image. Adds Skep's tag if it is missing, because a user may have loaded it by hand. */
-  #check(digest: string): Promise<boolean> {
-    this.#noteUse(digest)
-    return this.#tagging.run(async () => {
-      if ((await this.#images.inspect(localImageTag(digest))) !== undefined) return true
-      if ((await this.#images.inspect(digest))?.id !== digest) return false
-      await this.#images.tag(digest, localImageTag(digest))
-      return true
-    })
+  /** Has the engine push an image into the blob store. Returns undefined if the engine cannot reach skepd. */
+  async #store(image: ImageDetails, onProgress: FindOptions['onProgress']) {
+    const { blobs } = this.#context
+    async function* counted(chunks: Chunks): AsyncGenerator<Buffer> {
+      for await (const chunk of chunks) {
+        onProgress?.(chunk.length)
+        yield chunk
+      }
+    }
+    const fill = async () => {
+      const pushed = await this.#push(image, {
+        sizeOf: (digest) => blobs.sizeOf(digest),
+        put: (content) => blobs.put(counted(content)),
+      })
+      const sizes = pushed.layers.map(async (layer) => measureLayer(layer, await blobs.lastBytes(layer, 4)))
+      const manifest = writeManifest(pushed, await Promise.all(sizes))
+      this.#keep(manifest.config.digest, 'deploy')
+      return manifest
+    }
+    return blobs.add(fill).catch((error: unknown) => this.#ignoreNoContact(image, error))
   }
 
-  async #receive(digest: string, { input, signal }: CallContext): Promise<void> {
-    const [tag, copyTag] = [localImageTag(digest), localImageTag(digest, 'copy')]
-    const archive = writeTar(verifiedImage(input, digest, [copyTag]))
-    // Ignores the event, because the catch block below reads the error from `archive.errored`.
-    archive.on('error', () => undefined)
+  /** Learns the config's digest from a push to a registry that claims to have every blob. */
+  async #probe(image: ImageDetails): Promise<string> {
+    const manifest = await this.#push(image, {
+      sizeOf: () => 0,
+      put: () => Promise.reject(new Error('the engine sent a blob that the registry has')),
+    }).catch((error: unknown) => this.#ignoreNoContact(image, error))
+    return manifest?.config.digest ?? image.id
+  }
+
+  async #push(image: ImageDetails, target: Omit<PushTarget, 'addManifest'>): Promise<ImageManifest> {
+    const pushed: Buffer[] = []
+    await this.#link.push(
+      image,
+      { ...target, addManifest: (bytes) => pushed.push(bytes) },
+      this.#stopped.signal,
+    )
+    const manifest = pushedImage(pushed, image)
+    this.#configDigests.set(image.id, manifest.config.digest)
+    return manifest
+  }
+
+  #ignoreNoContact({ id }: ImageDetails, error: unknown): undefined {
+    if (!(error instanceof NoContact)) throw error
+    this.#env.log.warn({ image: id, err: error.message }, 'the image stays only in the engine')
+    return undefined
+  }
+
+  async #copy(request: CopyRequest): Promise<CopyState> {
+    this.#stopped.signal.throwIfAborted()
+    const { image } = request
+    this.#keep(image, 'deploy')
+    const running = this.#jobs.get(image)
+    // A new leader takes over a running copy. Its first request names no holder.
+    const isSame =
+      running?.request.into === request.into &&
+      running.request.manifest === request.manifest &&
+      (request.holder ?? running.request.holder) === running.request.holder
+    if (!isSame) running?.stop()
+    const end = () => {
+      job.stop()
+      if (this.#jobs.get(image) === job) this.#jobs.delete(image)
+    }
+    const job: CopyJob = isSame ? running : new CopyJob(this.#context, request, end)
+    this.#jobs.set(image, job)
+    let result: CopyState | undefined
     try {
-      await this.#images.load(archive, signal)
-    } catch (error) {
-      // Prefers the archive's error, because the engine reports only that the upload was interrupted.
-      throw archive.errored ?? error
+      return (result = await job.poll())
     } finally {
-      archive.destroy()
+      if (result?.state !== 'running') end()
     }
-    this.#noteUse(digest)
-    // Tasks start as soon as the image has its final tag, so add that tag only after the load has finished. If it were
-    // in the archive, the containerd image store would expose it too early.
-    await this.#tagging.run(() => this.#images.tag(copyTag, tag))
   }
 
-  /**
-   * Removes the images that the swarm no longer needs.
-   * @returns the digests of the remaining images that are tagged as managed by Skep.
-   */
-  async #sweep(used: ReadonlySet<string>): Promise<string[]> {
+  async #sweep(used: ReadonlySet<string>, wanted: ReadonlySet<string>) {
+    const { blobs, cache } = this.#context
     const nowMs = this.#env.monotonicMs()
-    for (const [digest, atMs] of this.#lastUseMs)
-      if (nowMs - atMs >= recentUseMs) this.#lastUseMs.delete(digest)
-    const images = await this.#images.list()
-    const ids = new Set(images.map(({ id }) => id))
-    for (const id of this.#configDigests.keys()) if (!ids.has(id)) this.#configDigests.delete(id)
-    this.#unused = new Map([...this.#unused].filter(([id]) => ids.has(id)))
-    const held: string[] = []
-    for (const image of images) {
-      const digest = taggedDigest(image)
-      const removal = used.has(digest ?? image.id) ? undefined : planRemoval(image)
-      if (removal === undefined) this.#unused.delete(image.id)
-      else if (await this.#tagging.run(() => this.#removeIfDue(image, removal))) continue
-      if (digest !== undefined && image.tags.includes(localImageTag(digest))) held.push(digest)
-    }
-    return held
+    for (const [digest, untilMs] of this.#keptUntilMs) if (nowMs >= untilMs) this.#keptUntilMs.delete(digest)
+    await blobs.remove(blobs.list().filter((image) => !used.has(image) && !this.#keptUntilMs.has(image)))
+    // The blobs do not depend on the engine, so report them while it is down.
+    const cached = await cache
+      .sweep((digest) => wanted.has(digest) || this.#keptUntilMs.has(digest))
+      .catch((error: unknown) => {
+        if (!isTransient(error)) throw error
+      })
+    for (const [id, digest] of this.#configDigests)
+      if (cached?.includes(digest) === false && !this.#keptUntilMs.has(digest)) this.#configDigests.delete(id)
+    const held = blobs.list().flatMap((image) => blobs.find(image)?.digest ?? [])
+    return { held, ...(cached !== undefined && { cached }) }
   }
 
-  async #removeIfDue(image: ListedImage, { graceMs, addTag, remove }: Removal): Promise<boolean> {
-    const { id, tags } = image
-    const nowMs = this.#env.monotonicMs()
-    const lastTagTime = (await this.#images.inspect(id))?.lastTagTime ?? ''
-    const known = this.#unused.get(id)
-    const sinceMs = known?.lastTagTime === lastTagTime ? known.sinceMs : nowMs
-    this.#unused.set(id, { sinceMs, lastTagTime })
-    if (nowMs - sinceMs < graceMs || this.#lastUseMs.has(taggedDigest(image) ?? id)) return false
-    try {
-      if (addTag !== undefined) await this.#images.tag(id, addTag)
-      for (const reference of remove) await this.#images.remove(reference)
-    } catch (error) {
-      // Removal can fail if other images are built on this one. The next sweep tries again.
-      this.#env.log.debug({ image: id, err: errorText(error) }, 'cannot remove an unused image')
-      return false
-    }
-    this.#env.log.info({ image: id, tags }, 'released an image that no revision uses')
-    return true
-  }
-
-  #noteUse(digest: string): void {
-    this.#lastUseMs.set(digest, this.#env.monotonicMs())
+  #keep(digest: string, use: keyof typeof graceMs): void {
+    this.#keptUntilMs.set(digest, this.#env.monotonicMs() + graceMs[use])
   }
 }

@@ -26,7 +26,7 @@ export function taggedDigest({ tags }: Pick<ListedImage, 'tags'>): string | unde
   return /^[0-9a-f]{64}$/.test(hex) ? `sha256:${hex}` : undefined
 }
 
-/** Decides how to clean up an image that no service revision uses. Returns undefined to leave it alone. */
+/** Decides how to clean up an image that the engine no longer needs. Returns undefined to leave it alone. */
 export function planRemoval(image: ListedImage): Removal | undefined {
   if (image.hasContainer) return undefined
   const isBuilt = image.labels[builtImageLabel] === 'true'

@@ -6,7 +6,7 @@ import type { Node, NodeState } from '../../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { serviceState } from '../../../../src/manager/orchestrator/index.js'
 import { schedulerLoop } from '../../../../src/manager/scheduler/index.js'
-import { recordImages, setHolder } from '../../../../src/store/local-images.js'
+import { recordImages, setPresence } from '../../../../src/store/local-images.js'
 import { aNode, newObject } from '../../../lib/builders.js'
 import { Harness } from '../../../sim/orchestrator/harness.js'
 
@@ -40,7 +40,7 @@ async function deployed() {
     for (const node of nodes) tx.create('nodes', newObject(node))
     recordImages(
       tx,
-      [first, second].map((digest) => ({ digest, platform, nodeId: 'a' })),
+      [first, second].map((digest) => ({ digest, platform, manifest: 'm', nodeId: 'a' })),
     )
   })
   const id = await h.createService(specOf(first))
@@ -50,7 +50,7 @@ async function deployed() {
   return { h, id, runs }
 }
 
-test('updates and rollbacks stop no task until all nodes that could run the service have the image', async () => {
+test('updates and rollbacks stop a task only when its node has the image, and other nodes go ahead', async () => {
   const { h, id, runs } = await deployed()
   assert.deepEqual(new Set(runs(first).map(({ nodeId }) => nodeId)), new Set(['a', 'b']))
 
@@ -58,7 +58,7 @@ test('updates and rollbacks stop no task until all nodes that could run the serv
     h.write((tx) => tx.update('nodes', 'b', { status: { state, message: '', addr: '' } }))
 
   async function expectWait(from: string, to: string, during: string, after: string): Promise<void> {
-    const tasks = runs(from).map((task) => task.id)
+    const tasks = runs(from).flatMap((task) => (task.nodeId === 'b' ? task.id : []))
     await h.run(10_000)
     await setState('unknown')
     await h.changeLeader()
@@ -66,11 +66,18 @@ test('updates and rollbacks stop no task until all nodes that could run the serv
     await setState('ready')
     await h.write((tx) => tx.update('localImages', to, { failures: { b: 'disk full' } }))
     await h.run(10_000)
-    assert.deepEqual(new Set(h.live(id).map((task) => task.id)), new Set(tasks))
+    assert.deepEqual(
+      runs(from).map((task) => task.id),
+      tasks,
+    )
+    assert.deepEqual(
+      runs(to).map(({ nodeId }) => nodeId),
+      ['a', 'a'],
+    )
     assert.equal(h.service(id).updateStatus?.state, during)
     const { reason } = serviceState(h.store.view, h.service(id), h.store.clock.nowMs())
-    assert.match(reason, /^0 of 4 .*; waits for its image to reach b \(disk full\)$/)
-    await h.write((tx) => setHolder(tx, to, 'b', true))
+    assert.match(reason, /^2 of 4 .*; waits for its image to reach b \(disk full\)$/)
+    await h.write((tx) => setPresence(tx, to, 'cachedOn', 'b', true))
     await h.until(after, () => runs(to).length === 4 && h.service(id).updateStatus?.state === after)
   }
 
@@ -81,8 +88,26 @@ test('updates and rollbacks stop no task until all nodes that could run the serv
   await h.stop()
 })
 
+test('the new task goes to the node that was given the image, not to an emptier one', async () => {
+  const { h, id, runs } = await deployed()
+  const withOne = (digest: string) => ({ ...specOf(digest), Mode: { Replicated: { Replicas: 1 } } })
+  await h.updateService(id, () => withOne(first))
+  await h.run(10_000)
+  const nodeId = runs(first)[0]?.nodeId ?? ''
+  const TaskTemplate = {
+    ContainerSpec: { Image: 'other' },
+    Placement: { Constraints: [`node.id==${nodeId}`] },
+  }
+  await h.createService({ Name: 'other', Mode: { Replicated: { Replicas: 3 } }, TaskTemplate })
+  await h.write((tx) => tx.update('localImages', second, { cachedOn: ['a', 'b'] }))
+  await h.updateService(id, () => withOne(second))
+  await h.until('the new task', () => runs(second).length === 1)
+  assert.equal(runs(second)[0]?.nodeId, nodeId)
+  await h.stop()
+})
+
 for (const [FailureAction, state, updated] of [
-  ['pause', 'paused', 0],
+  ['pause', 'paused', 2],
   ['continue', 'completed', 4],
 ] as const) {
   test(`the deadline of an update with the action ${FailureAction} ends the wait for its image`, async () => {
@@ -91,8 +116,8 @@ for (const [FailureAction, state, updated] of [
     const Labels = { ...spec.Labels, 'skep.update.deadline': '1m' }
     await h.updateService(id, () => ({ ...spec, Labels, UpdateConfig: { FailureAction, Parallelism: 1 } }))
     await h.run(59_000)
-    assert.deepEqual([h.service(id).updateStatus?.state, runs(second).length], ['updating', 0])
-    await h.run(1100)
+    assert.deepEqual([h.service(id).updateStatus?.state, runs(second).length], ['updating', 2])
+    await h.run(5000)
     assert.match(
       h.service(id).updateStatus?.message ?? '',
       / after 1m without progress: web waits for its image to reach b$/,

@@ -1,15 +1,21 @@
 import assert from 'node:assert/strict'
+import { Readable } from 'node:stream'
 import { test, type TestContext } from 'node:test'
 import { createControl } from '../../../../src/manager/control/index.js'
 import { pinningControl } from '../../../../src/manager/control/services/pin-images.js'
 import { SimulatedEngine, SimWorld } from '../../../../src/worker/engine/index.js'
-import { localDigestOf, localImageTag } from '../../../../src/model/local-images.js'
+import { hexOf, localDigestOf, localImageTag } from '../../../../src/model/local-images.js'
 import type { NodeState } from '../../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { LoopRunner } from '../../../../src/store/loop.js'
 import { imageUse } from '../../../../src/manager/transfer/images/plan.js'
 import { imageLoop } from '../../../../src/manager/transfer/images/image-loop.js'
+import { memoryFiles } from '../../../../src/cli/sim/memory-files.js'
+import { serveBlob } from '../../../../src/manager/transfer/images/serve-blob.js'
+import { imageCalls } from '../../../../src/wire/calls/image-calls.js'
+import { handle, type Callee } from '../../../../src/wire/rpc/index.js'
+import type { FetchBlob } from '../../../../src/worker/transfer/images/copy-job.js'
 import { NodeImages } from '../../../../src/worker/transfer/index.js'
 import { aNode, aTask, newObject } from '../../../lib/builders.js'
 import { eventually } from '../../../lib/eventually.js'
@@ -24,18 +30,31 @@ const specOf = (Image: string, Labels: ServiceSpec['Labels'] = local): ServiceSp
   TaskTemplate: { ContainerSpec: { Image } },
 })
 
+const blobPath = (digest: string) => `images/blobs/${hexOf(digest)}`
+
 /** Nodes a, b and c with simulated engines. Node a leads, and gets the requests. Time passes only during `until`. */
 async function setUp(t: TestContext) {
   const env = new SimulatedEnv()
   const store = instantStore(env)
-  const newNode = (hostname: string) => {
-    const engine = new SimulatedEngine(env, new SimWorld(env, { hostname, cpus: 1, memoryBytes: 1e9 }))
-    const images = new NodeImages(env, engine)
-    return { engine, images, callee: calleeServing(hostname, images.handlers), stored: engine.world.images }
+  const newNode = (id: string) => {
+    const engine = new SimulatedEngine(env, new SimWorld(env, { hostname: id, cpus: 1, memoryBytes: 1e9 }))
+    const files = memoryFiles()
+    const host = env.withFiles(files)
+    const images = new NodeImages(host, engine, 'images', (request, signal) => fetchAs(id, request, signal))
+    return { files, images, callee: calleeServing(id, images.handlers), stored: engine.world.images }
   }
   const nodes = { a: newNode('a'), b: newNode('b'), c: newNode('c') }
-  const calleeOf = (nodeId: string) => nodes[nodeId as keyof typeof nodes].callee
-  const leader = new LoopRunner(env, store, [imageLoop(calleeOf, { nodeId: 'a', images: nodes.a.images })])
+  /** Other nodes never answer. */
+  const silent = calleeServing(
+    'silent',
+    [handle(imageCalls.copy, () => new Promise<never>(() => undefined))],
+    env,
+  )
+  const calleeOf = (nodeId: string): Callee =>
+    nodeId in nodes ? nodes[nodeId as keyof typeof nodes].callee : silent
+  const fetchAs = (caller: string, ...[request, signal]: Parameters<FetchBlob>): ReturnType<FetchBlob> =>
+    serveBlob({ view: store.view, calleeOf, images: nodes.a.images }, { own: 'a', caller }, request, signal)
+  const leader = new LoopRunner(env, store, [imageLoop(calleeOf)])
   t.after(() => leader.stop())
   await store.update((tx) => {
     for (const id of Object.keys(nodes)) tx.create('nodes', newObject(aNode({ id })))
@@ -53,6 +72,7 @@ async function setUp(t: TestContext) {
       return look()
     })
   return {
+    env,
     store,
     control,
     nodes,
@@ -76,14 +96,22 @@ async function setUp(t: TestContext) {
       const { changes } = await control.deployStack({ name: 'shop', stack, prune: false, dryRun })
       return changes[0]?.action
     },
-    /** Waits until both the engines and the store show the image on exactly these nodes. */
+    fetchAs,
+    /** Waits until both the disks and the store show exactly these holders. */
     heldBy: (digest: string, expected: string) =>
       until(`${expected} to hold the image`, () => {
-        const actual = Object.entries(nodes).flatMap(([id, { stored }]) =>
-          stored.find(localImageTag(digest)) ? id : [],
+        const actual = Object.entries(nodes).flatMap(([id, { files }]) =>
+          files.size(`images/held/${hexOf(digest)}`) && files.size(blobPath(digest)) ? id : [],
         )
         const recorded = store.view.localImages.get(digest)?.holders.toSorted() ?? []
         return actual.join('') === expected && recorded.join('') === expected
+      }),
+    cachedOn: (digest: string, expected: string) =>
+      until(`the engines of ${expected} to have the image`, () => {
+        const actual = Object.entries(nodes).flatMap(([id, { stored }]) =>
+          stored.find(localImageTag(digest)) ? id : [],
+        )
+        return actual.join('') === expected
       }),
     setState: (id: string, state: NodeState) =>
       store.update((tx) => tx.update('nodes', id, { status: { ...aNode({ id }).status, state } })),
@@ -171,28 +199,98 @@ test("two nodes keep each revision's image, even after losing a node, until the 
       .sort(),
   )
   assert.deepEqual(tags, [['app:latest', 'first:latest', 'second:latest', 'third:latest'], [], []])
+  assert.deepEqual(
+    Object.values(nodes).flatMap(({ files }) => files.list('images/blobs')),
+    [],
+  )
 })
 
-test('a copy that a user has removed is restored', async (t) => {
+test('a blob that a user has deleted is restored', async (t) => {
   const { nodes, build, deploy, digest, heldBy } = await setUp(t)
-  const id = await build('first')
+  await build('first')
   await deploy()
   await heldBy(digest(), 'ab')
-  nodes.b.stored.forget(id)
+  await nodes.b.files.remove(blobPath(digest()))
   await heldBy(digest(), 'ab')
 })
 
-test('the node of a task gets the image, and all nodes get the next one while the task runs', async (t) => {
-  const { build, deploy, digest, heldBy, addTask } = await setUp(t)
+test('only the engine of a task gets the image, and the next one while the task runs', async (t) => {
+  const { nodes, build, deploy, digest, heldBy, cachedOn, addTask } = await setUp(t)
   await build('first')
   await deploy()
   await heldBy(digest(), 'ab')
   await addTask('waiting', 'c', TaskState.Preparing)
-  await heldBy(digest(), 'abc')
-  await addTask('running', 'a', TaskState.Running)
+  await cachedOn(digest(), 'ac')
+  await addTask('running', 'c', TaskState.Running)
   await build('second')
   await deploy()
-  await heldBy(digest(), 'abc')
+  await cachedOn(digest(), 'ac')
+  await heldBy(digest(), 'ab')
+  assert.deepEqual([nodes.b.stored.list(), nodes.c.files.list('images/blobs')], [[], []])
+})
+
+test('a node gets blobs only during its own copy, and only those of that image', async (t) => {
+  const { store, build, deploy, digest, heldBy, fetchAs } = await setUp(t)
+  await build('secret')
+  await deploy()
+  const secret = digest()
+  await build('public')
+  await deploy()
+  await heldBy(digest(), 'ab')
+  const fetch = (image: string) =>
+    fetchAs('c', { image, blob: secret, holder: 'a' }, new AbortController().signal)
+  await assert.rejects(fetch(secret), { code: 'PermissionDenied' })
+  const copies = { c: { doneBytes: 0, totalBytes: 0 } }
+  await store.update((tx) => tx.update('localImages', digest(), { copies }))
+  await Promise.all([
+    assert.rejects(fetch(secret), { code: 'PermissionDenied' }),
+    assert.rejects(fetch(digest()), { code: 'NotFound' }),
+  ])
+})
+
+test('a node without room is passed over as a holder', async (t) => {
+  const { store, nodes, build, deploy, digest, heldBy } = await setUp(t)
+  t.mock.method(nodes.b.files, 'space', () => ({
+    freeBytes: 50,
+    totalBytes: 1000,
+    freeInodes: 0,
+    totalInodes: 0,
+  }))
+  await build('first')
+  await deploy()
+  await heldBy(digest(), 'ac')
+  assert.match(
+    store.view.localImages.get(digest())?.failures['b'] ?? '',
+    /^b: the disk of .* has room for 0 B/,
+  )
+})
+
+test('nodes that never answer do not hold up the copy to another node', async (t) => {
+  const { store, build, deploy, digest, cachedOn, addTask } = await setUp(t)
+  await build('first')
+  await deploy()
+  for (let count = 0; count < 20; count++) {
+    await store.update((tx) => tx.create('nodes', newObject(aNode({ id: `silent-${count}` }))))
+    await addTask(`task-${count}`, `silent-${count}`, TaskState.Preparing)
+  }
+  await addTask('waiting', 'c', TaskState.Preparing)
+  await cachedOn(digest(), 'ac')
+  assert.deepEqual(store.view.localImages.get(digest())?.failures, {}, 'it took until their calls timed out')
+})
+
+test('an image stays for an hour after it was stored for a deployment that does not come', async (t) => {
+  const { env, nodes, build, deploy, digest, heldBy, until } = await setUp(t)
+  await build('first')
+  await deploy()
+  await heldBy(digest(), 'ab')
+  await build('second')
+  const staged = (await nodes.a.images.find('app', { use: 'stage' }))?.digest ?? ''
+  const startMs = env.monotonicMs()
+  await until('the blobs to go', () => {
+    env.advance(5 * 60_000)
+    return nodes.a.files.size(blobPath(staged)) === undefined
+  })
+  assert.ok(env.monotonicMs() - startMs >= 60 * 60_000)
 })
 
 test('a task is rejected with the reason if the node with the image is down', async (t) => {
@@ -204,17 +302,32 @@ test('a task is rejected with the reason if the node with the image is down', as
   assert.equal(await rejection('t1'), `No such image: app:latest@${digest()} (a has the image, but is down)`)
 })
 
-test('a node cannot substitute a different image', async (t) => {
+test('a holder cannot substitute other content', async (t) => {
   const { nodes, build, deploy, digest, addTask, rejection } = await setUp(t)
+  const read = nodes.a.images.readBlob.bind(nodes.a.images)
+  t.mock.method(nodes.a.images, 'readBlob', (image: string, blob: string) =>
+    blob === image ? Readable.from([Buffer.from('simulated image malware')]) : read(image, blob),
+  )
   await build('first')
   await deploy()
-  nodes.a.stored.tag(await nodes.a.stored.pull('malware', { delayMs: 0 }), localImageTag(digest()))
   await addTask('t1', 'c', TaskState.Preparing)
-  assert.match(
-    await rejection('t1'),
-    /\(copy from a failed: c: the archive has no config with the digest sha256:/,
+  assert.match(await rejection('t1'), /does not match its digest/)
+  assert.deepEqual(
+    [nodes.c.stored.list(), nodes.b.files.size(`images/held/${hexOf(digest())}`)],
+    [[], undefined],
   )
-  assert.deepEqual(nodes.c.stored.list(), [])
+})
+
+test('a holder notices a damaged blob when it reads it, and gets it again', async (t) => {
+  const { nodes, build, deploy, digest, heldBy, cachedOn, addTask, until } = await setUp(t)
+  await build('first')
+  await deploy()
+  await heldBy(digest(), 'ab')
+  const intact = nodes.b.files.read(blobPath(digest())) ?? ''
+  await nodes.b.files.write(blobPath(digest()), intact.toUpperCase(), 0o600)
+  await addTask('t1', 'b', TaskState.Preparing)
+  await cachedOn(digest(), 'ab')
+  await until('the repair', () => nodes.b.files.read(blobPath(digest())) === intact)
 })
 
 test("an image is in use while a revision or the stack's history has it", async (t) => {

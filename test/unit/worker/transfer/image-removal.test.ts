@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { localImageTag } from '../../../../src/model/local-images.js'
-import { NodeImages } from '../../../../src/worker/transfer/index.js'
+import { memoryFiles } from '../../../../src/cli/sim/memory-files.js'
+import { EngineCache } from '../../../../src/worker/transfer/images/engine-cache.js'
+import { EngineImages } from '../../../../src/worker/transfer/images/engine-images.js'
+import { RegistryLink } from '../../../../src/worker/transfer/images/engine-link.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
-import { aCallContext } from '../../../lib/calls.js'
 
 const id = `sha256:${'a'.repeat(64)}`
 const [ours, copy, unused] = [localImageTag(id), localImageTag(id, 'copy'), localImageTag(id, 'unused')]
@@ -31,7 +33,7 @@ function setUp(tags: readonly string[], isBuilt: boolean) {
     image.exists = image.tags.length > 0
     return []
   }
-  const images = new NodeImages(env, {
+  const images = new EngineImages({
     kind: 'docker',
     call: ({ method, path }) => {
       const body = Buffer.from(JSON.stringify(respond(method, new URL(path, 'http://engine'))))
@@ -39,22 +41,30 @@ function setUp(tags: readonly string[], isBuilt: boolean) {
     },
     stream: () => Promise.reject(new Error('not expected')),
   })
+  const host = env.withFiles(memoryFiles())
+  const cache = new EngineCache(host, images, new RegistryLink(host, images, 'images'), 'images')
   /** Advances the clock, runs a sweep, and returns the remaining tags. */
-  async function sweep(afterMs: number, used: readonly string[] = []) {
+  async function sweep(afterMs: number, wanted: readonly string[] = []) {
     env.advance(afterMs)
-    const context = aCallContext()
-    const response = await images.handlers
-      .find(({ call }) => call.name === 'sweep-images')
-      ?.run({ used }, context)
-    assert.deepEqual(response?.reply, image.tags.includes(ours) ? [id] : [])
+    assert.deepEqual(
+      await cache.sweep((digest) => wanted.includes(digest)),
+      image.tags.includes(ours) ? [id] : [],
+    )
     return image.exists ? image.tags : 'gone'
   }
-  return { image, images, sweep }
+  return { image, sweep }
 }
 
 const cases: readonly (readonly [string, string[], isBuilt: boolean, afterMs: number, string[] | 'gone'])[] =
   [
     ['a copy goes', [ours, copy], false, 0, 'gone'],
+    [
+      'the tag of an interrupted push goes',
+      ['mine:1', '127.0.0.1:40000/skep-transfer:1'],
+      false,
+      0,
+      ['mine:1'],
+    ],
     ['half a copy goes', [copy], false, 0, 'gone'],
     ['a copy that a user has tagged stays', [ours, copy, 'mine:1'], true, 0, ['mine:1']],
     ['a former build goes', [ours], true, 0, 'gone'],
@@ -86,12 +96,6 @@ test('a copy stays while a revision or a container uses it', async () => {
   assert.deepEqual(await sweep(minute, [id]), [ours, copy])
   image.hasContainer = true
   assert.deepEqual(await sweep(minute), [ours, copy])
-})
-
-test('an image stays while its deployment is being committed', async () => {
-  const { images, sweep } = setUp([ours], true)
-  await images.find(id, true)
-  assert.deepEqual([await sweep(29_000), await sweep(1000)], [[ours], 'gone'])
 })
 
 test('a build from the cache restarts the five-minute grace period', async () => {

@@ -1,0 +1,82 @@
+import { localDigestOf, minHolders } from '../../model/local-images.js'
+import type { LocalImage, Node, Service } from '../../model/objects.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
+import { stackOf } from '../../model/stack.js'
+import { copyText, hostnameOf, storesImages } from '../../store/local-images.js'
+import type { View } from '../../store/schema.js'
+import { problemId, shell, type Problem, type Warning } from './problem.js'
+
+/** Finds an image without a registry that no live node has. A service needs it even while it has no tasks. */
+export function missingImage(view: View, { id, spec }: Service): readonly Problem[] {
+  const digest = localDigestOf(spec)
+  if (digest === undefined) return []
+  const keepers = keepersOf(view, view.localImages.get(digest))
+  if (keepers.some(isLive)) return []
+  const { Name: name = '' } = spec
+  const image = imageNameOf(spec)
+  const stack = stackOf({ spec })
+  const down = keepers.map(hostnameOf).sort().join(' or ')
+  const load = {
+    text: `Build or load ${image} on a manager, and update the service there.`,
+    command: shell`docker service update --detach --image ${image} ${name}`,
+  }
+  const deploy = (to: string) => ({
+    text: "Deploy again from the project's folder, which builds the image.",
+    command: shell`skep deploy ${to}`,
+  })
+  return [
+    {
+      id: problemId('image', id, digest, down),
+      kind: 'image-missing',
+      text: `${name} needs the image ${image}, which ${down ? 'only nodes that are down have' : 'no node has any longer'}`,
+      advice: [
+        ...(down ? [{ text: `Bring ${down} back.` }] : []),
+        ...(stack === undefined ? [] : [deploy(stack)]),
+        load,
+      ],
+      services: [name],
+    },
+  ]
+}
+
+/** Finds an image of a service that one loss would destroy, and a rollback that has no image. */
+export function imageWarnings(view: View, { spec, previousSpec }: Service): readonly Warning[] {
+  const { Name: name = '' } = spec
+  const [digest, previous] = [localDigestOf(spec), localDigestOf(previousSpec)]
+  const image = view.localImages.get(digest ?? '')
+  const risk = image && riskOf(view, image)
+  const cannotRollBack =
+    previous !== undefined &&
+    previous !== digest &&
+    !keepersOf(view, view.localImages.get(previous)).some(isLive)
+  return [
+    ...(risk === undefined ? [] : [`the image ${imageNameOf(spec)} of ${name} ${risk}`]),
+    ...(cannotRollBack ? [`${name} cannot be rolled back: no live node has its previous image`] : []),
+  ].map((text) => ({ text, services: [name] }))
+}
+
+function riskOf(view: View, image: LocalImage): string | undefined {
+  const live = keepersOf(view, image).filter(isLive)
+  const [only] = live
+  if (only === undefined) return undefined
+  if (image.manifest === undefined)
+    return `is only in the engine of ${hostnameOf(only)}, which cannot reach skepd on 127.0.0.1: a prune deletes it, and other nodes cannot get it`
+  if (live.length >= minHolders) return undefined
+  const others = view.nodes.list().filter((node) => node !== only && storesImages(node))
+  // A swarm of one node has one copy of everything.
+  if (others.length === 0) return undefined
+  const [attempt = ''] = others.flatMap((node) => {
+    const text = copyText(image, node.id)
+    return text === '' ? [] : `; next: ${hostnameOf(node)}${text}`
+  })
+  return `has only one copy, on ${hostnameOf(only)}${attempt}`
+}
+
+/** Returns the nodes that an image depends on. An engine counts only if the image never reached Skep's own data. */
+function keepersOf(view: View, image: LocalImage | undefined): readonly Node[] {
+  const ids = image?.manifest === undefined ? image?.cachedOn : image.holders
+  return ids?.flatMap((id) => view.nodes.get(id) ?? []) ?? []
+}
+
+const isLive = ({ status }: Node) => status.state !== 'down'
+const imageNameOf = (spec: ServiceSpec) => spec.TaskTemplate?.ContainerSpec?.Image?.split('@')[0] ?? ''

@@ -1,0 +1,32 @@
+import { Type } from 'typebox'
+import { int64, text } from '../../model/spec/schema.js'
+import { operation } from './operation.js'
+import { optional, responseStruct } from './response.js'
+
+const StoreProgressSchema = responseStruct(
+  'ImageStoreProgress',
+  {
+    storedBytes: int64('Bytes of new layers so far, compressed.'),
+    digest: optional(text("The digest of the image's config. Only in the last line, after a success.")),
+    error: optional(text('The reason for a failure. Only in the last line.')),
+  },
+  'The progress of storing an image.',
+)
+
+export const storeImageOperation = operation({
+  tag: 'Skep',
+  id: 'ImageStore',
+  summary: "Store an image of this manager's engine for a deployment",
+  description:
+    'A write of a service with the label `skep.image=local` stores its image too, but shows no progress. If no service uses the image within an hour, Skep releases it.',
+  query: { name: Type.String({ description: 'Tag or ID of the image.' }) },
+  responses: {
+    200: {
+      description: 'One `ImageStoreProgress` per line, every two seconds and at the end.',
+      schema: Type.String({ format: 'binary' }),
+      itemSchema: StoreProgressSchema,
+      mediaTypes: ['application/jsonl'],
+    },
+  },
+  errors: [400, 500, 503],
+})

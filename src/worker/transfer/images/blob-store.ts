@@ -1,0 +1,177 @@
+import { createHash } from 'node:crypto'
+import { join } from 'node:path'
+import { buffer } from 'node:stream/consumers'
+import { collectBuffers } from '../../../env/buffer-garbage.js'
+import type { Env } from '../../../env/env.js'
+import { replaceFile, type IoEnv } from '../../../env/io.js'
+import { SerialQueue } from '../../../env/serial-queue.js'
+import { requireRoom } from '../../../model/disk.js'
+import { SwarmError } from '../../../model/errors.js'
+import { hexOf } from '../../../model/local-images.js'
+import { blobsOf, parseManifest, type BlobId, type ManifestFile } from './manifest.js'
+
+export type Chunks = AsyncIterable<Buffer> | Iterable<Buffer>
+export type ImageEnv = Env & Pick<IoEnv, 'files'>
+
+const batchBytes = 512 * 1024
+
+/**
+ * The images that this node holds for the swarm. `blobs/HEX` has each layer, config and manifest under its SHA-256.
+ * `held/HEX` names the manifest of the image with that config. A blob gets its name only after it is hashed and
+ * flushed, and an image only after all its blobs. So a power loss leaves no damaged image.
+ */
+export class BlobStore {
+  readonly #env: ImageEnv
+  readonly #blobs: string
+  readonly #held: string
+  readonly #collections = new SerialQueue()
+  #additions = 0
+
+  /** @param folder is created with the first image. */
+  constructor(env: ImageEnv, folder: string) {
+    this.#env = env
+    this.#blobs = join(folder, 'blobs')
+    this.#held = join(folder, 'held')
+  }
+
+  /** The digests of the images, including those that have lost a blob. */
+  list(): readonly string[] {
+    const names = this.#env.files.list(this.#held)
+    return names.filter((name) => !name.startsWith('.')).map((hex) => `sha256:${hex}`)
+  }
+
+  /** Returns an image's manifest, even if a blob is missing. */
+  manifestOf(image: string): ManifestFile | undefined {
+    const { files } = this.#env
+    const digest = files.read(join(this.#held, hexOf(image)))
+    const text = digest === undefined ? undefined : files.read(this.#pathOf(digest))
+    const manifest = text === undefined ? undefined : parseManifest(Buffer.from(text))
+    return manifest?.digest === digest ? manifest : undefined
+  }
+
+  /** Returns an image's manifest if all its blobs are here. */
+  find(image: string): ManifestFile | undefined {
+    const manifest = this.manifestOf(image)
+    return manifest && blobsOf(manifest).every((blob) => this.has(blob)) ? manifest : undefined
+  }
+
+  has({ digest, size }: BlobId): boolean {
+    return this.sizeOf(digest) === size
+  }
+
+  sizeOf(digest: string): number | undefined {
+    return this.#env.files.size(this.#pathOf(digest))
+  }
+
+  /** Streams a blob. If it turns out to be damaged, deletes it, so that the leader has the image copied again. */
+  async *read(digest: string): AsyncGenerator<Buffer> {
+    const hash = createHash('sha256')
+    // The last chunk waits for the verdict. A reader that has all bytes may hang up before it.
+    let last: Buffer | undefined
+    for await (const chunk of this.#env.files.stream(this.#pathOf(digest))) {
+      collectBuffers(chunk.length)
+      hash.update(chunk)
+      if (last !== undefined) yield last
+      last = chunk
+    }
+    if (hash.digest('hex') !== hexOf(digest)) {
+      await this.#env.files.remove(this.#pathOf(digest))
+      throw new SwarmError('FailedPrecondition', `${this.#pathOf(digest)} was damaged, and is now deleted`)
+    }
+    if (last !== undefined) yield last
+  }
+
+  lastBytes({ digest, size }: BlobId, count: number): Promise<Buffer> {
+    return buffer(this.#env.files.stream(this.#pathOf(digest), Math.max(0, size - count)))
+  }
+
+  /** @throws {SwarmError} if writing so many bytes would use the disk's reserve. */
+  requireRoom(bytes: number): void {
+    requireRoom(this.#env.files.space(this.#blobs), bytes, this.#blobs)
+  }
+
+  /**
+   * Adds an image. Afterwards, also after a failure, deletes the blobs that no image uses.
+   * @param fill stores the image's blobs with `put`, and returns its manifest.
+   */
+  async add(fill: () => Promise<ManifestFile>): Promise<ManifestFile> {
+    const { files } = this.#env
+    this.#additions++
+    try {
+      await this.#collections.idle()
+      for (const folder of [this.#blobs, this.#held]) files.makeFolder(folder)
+      const manifest = await fill()
+      const missing = blobsOf(manifest).find((blob) => !this.has(blob))
+      if (missing !== undefined) throw new Error(`the blob ${missing.digest} has not arrived intact`)
+      await this.put([manifest.bytes])
+      await files.syncFolder(this.#blobs)
+      await replaceFile(files, join(this.#held, hexOf(manifest.config.digest)), manifest.digest, 0o600)
+      return manifest
+    } finally {
+      this.#additions--
+      await this.#collect()
+    }
+  }
+
+  /** Stores a blob under the digest of its content. Call it only within `add`. */
+  async put(content: Chunks): Promise<BlobId> {
+    const { files } = this.#env
+    const hash = createHash('sha256')
+    let size = 0
+    const note = (batch: Buffer) => {
+      // An engine does not announce a layer's size, and other programs write to this disk too.
+      this.requireRoom(batch.length)
+      hash.update(batch)
+      size += batch.length
+    }
+    const temporary = join(this.#blobs, `.${this.#env.randomBytes(8).toString('hex')}`)
+    await files.write(temporary, inBatches(content, note), 0o600)
+    const digest = `sha256:${hash.digest('hex')}`
+    await files.rename(temporary, this.#pathOf(digest))
+    return { digest, size }
+  }
+
+  /** Removes images, and deletes the blobs that no other image uses. */
+  async remove(images: readonly string[]): Promise<void> {
+    await Promise.all(images.map((image) => this.#env.files.remove(join(this.#held, hexOf(image)))))
+    await this.#collect()
+  }
+
+  /** Leaves the work to the last running addition, because its blobs belong to no image yet. */
+  #collect(): Promise<void> {
+    return this.#collections.run(async () => {
+      if (this.#additions > 0) return
+      const { files } = this.#env
+      const manifests = this.list().flatMap((image) => this.manifestOf(image) ?? [])
+      const used = new Set(
+        manifests.flatMap((one) => [one, ...blobsOf(one)]).map(({ digest }) => hexOf(digest)),
+      )
+      for (const name of files.list(this.#blobs))
+        if (!used.has(name)) await files.remove(join(this.#blobs, name))
+    })
+  }
+
+  #pathOf(digest: string): string {
+    return join(this.#blobs, hexOf(digest))
+  }
+}
+
+/** Merges small chunks, because a system call for each would cost more than hashing it. */
+async function* inBatches(chunks: Chunks, onBatch: (batch: Buffer) => void): AsyncGenerator<Buffer> {
+  let waiting: Buffer[] = []
+  let size = 0
+  const take = () => {
+    const batch = Buffer.concat(waiting)
+    waiting = []
+    size = 0
+    collectBuffers(batch.length)
+    onBatch(batch)
+    return batch
+  }
+  for await (const chunk of chunks) {
+    waiting.push(chunk)
+    size += chunk.length
+    if (size >= batchBytes) yield take()
+  }
+  if (size > 0) yield take()
+}

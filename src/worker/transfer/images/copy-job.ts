@@ -1,0 +1,114 @@
+import { inTime } from '../../../env/deadline.js'
+import type { Env } from '../../../env/env.js'
+import { SwarmError } from '../../../model/errors.js'
+import { copyPollMs, type CopyRequest, type CopyState } from '../../../wire/calls/image-calls.js'
+import type { BlobStore, Chunks } from './blob-store.js'
+import type { EngineCache } from './engine-cache.js'
+import { blobsOf, maxManifestBytes, parseManifest, type BlobId, type ManifestFile } from './manifest.js'
+
+/** Streams a blob of an image from one of its holders. Neither its length nor its content can be trusted. */
+export type FetchBlob = (
+  request: { readonly image: string; readonly blob: string; readonly holder: string },
+  signal: AbortSignal,
+) => Promise<AsyncIterable<Buffer>>
+
+export interface CopyContext {
+  readonly env: Env
+  readonly blobs: BlobStore
+  readonly cache: EngineCache
+  readonly fetch: FetchBlob
+}
+
+/** A copy ends if no leader has asked about it for this long. That is enough for an election. */
+const abandonedMs = 30_000
+
+/** Copies one image into this node's engine or blob store. It fetches only the blobs that are missing there. */
+export class CopyJob {
+  readonly request: CopyRequest
+  readonly #context: CopyContext
+  readonly #abort = new AbortController()
+  readonly #result: Promise<'done' | 'missing'>
+  readonly #onAbandoned: () => void
+  #cancelTimer: () => void = () => undefined
+  #doneBytes = 0
+  #totalBytes = 0
+
+  constructor(context: CopyContext, request: CopyRequest, onAbandoned: () => void) {
+    this.#context = context
+    this.request = request
+    this.#onAbandoned = onAbandoned
+    this.#result = this.#run()
+  }
+
+  /** Waits a little for the end of the copy. Call it right after the constructor. @throws the copy's error. */
+  async poll(): Promise<CopyState> {
+    const { env } = this.#context
+    this.#cancelTimer()
+    this.#cancelTimer = env.after(abandonedMs, this.#onAbandoned)
+    const state = (await inTime(env, copyPollMs, this.#result)) ?? 'running'
+    return { state, doneBytes: this.#doneBytes, totalBytes: this.#totalBytes }
+  }
+
+  stop(): void {
+    this.#cancelTimer()
+    this.#abort.abort(new Error('the copy was stopped'))
+  }
+
+  async #run(): Promise<'done' | 'missing'> {
+    const { blobs, cache } = this.#context
+    const { image, into, holder } = this.request
+    const found = blobs.find(image)
+    const held = found?.digest === this.request.manifest ? found : undefined
+    if (into === 'engine' ? await cache.has(image) : held !== undefined) return 'done'
+    if (held === undefined && holder === undefined) return 'missing'
+    const manifest = held ?? (await this.#fetchManifest())
+    if (into === 'store') await blobs.add(() => this.#store(manifest))
+    else await cache.load({ manifest, read: (blob) => this.#read(blob) }, this.#abort.signal)
+    return 'done'
+  }
+
+  async #store(manifest: ManifestFile): Promise<ManifestFile> {
+    const { blobs } = this.#context
+    const missing = blobsOf(manifest).filter((blob) => !blobs.has(blob))
+    this.#totalBytes = missing.reduce((sum, { size }) => sum + size, 0)
+    blobs.requireRoom(this.#totalBytes)
+    for (const blob of missing) await blobs.put(this.#counted(await this.#fetch(blob)))
+    return manifest
+  }
+
+  async #read(blob: BlobId): Promise<Chunks> {
+    const { blobs } = this.#context
+    this.#totalBytes += blob.size
+    return this.#counted(blobs.has(blob) ? blobs.read(blob.digest) : await this.#fetch(blob))
+  }
+
+  async #fetchManifest(): Promise<ManifestFile> {
+    const { manifest: digest = '', image } = this.request
+    const chunks: Buffer[] = []
+    for await (const chunk of await this.#fetch({ digest, size: maxManifestBytes })) chunks.push(chunk)
+    const manifest = parseManifest(Buffer.concat(chunks))
+    if (manifest?.digest === digest && manifest.config.digest === image) return manifest
+    throw new SwarmError('FailedPrecondition', `the manifest ${digest} has not arrived intact`)
+  }
+
+  async #fetch({ digest, size }: BlobId): Promise<AsyncIterable<Buffer>> {
+    const { image, holder = '' } = this.request
+    return atMost(size, await this.#context.fetch({ image, blob: digest, holder }, this.#abort.signal))
+  }
+
+  async *#counted(chunks: Chunks): AsyncGenerator<Buffer> {
+    for await (const chunk of chunks) {
+      this.#doneBytes += chunk.length
+      yield chunk
+    }
+  }
+}
+
+async function* atMost(maxBytes: number, chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  let size = 0
+  for await (const chunk of chunks) {
+    size += chunk.length
+    if (size > maxBytes) throw new SwarmError('FailedPrecondition', 'the holder sent more than the blob')
+    yield chunk
+  }
+}
