@@ -8,6 +8,7 @@ import { needs } from '../test/lib/needs.js'
 import { measureApi } from './api/suite.js'
 import { clusterFigures, idleFigures, type ClusterFigure } from './cluster-figures.js'
 import { hostFlags, measureHost } from './host/suite.js'
+import { imageFlags, measureImages } from './images.js'
 import { reportOf } from './lib/report.js'
 import { below, formatRow, header, type Row } from './lib/table.js'
 import { measureLimits } from './limits.js'
@@ -28,6 +29,7 @@ const { values } = parseArgs({
     workers: { type: 'string', default: '1000' },
     output: { type: 'string' },
     ...hostFlags,
+    ...imageFlags,
   },
 })
 const rows: Row[] = []
@@ -49,6 +51,7 @@ const suites: Readonly<Record<string, () => Promise<void>>> = {
     for (const row of await measureNetworkControl(env)) onRow(row)
     await printThroughput()
   },
+  images: () => measureImages(values, onRow),
   migrate: () => measureMigration(onRow),
   // This suite prints its own table.
   host: async () => {
