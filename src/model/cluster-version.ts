@@ -1,5 +1,6 @@
 import { clusterOf, type ClusterView } from './cluster-of.js'
 import { clusterError } from './errors.js'
+import { labelDefinitions } from './labels/index.js'
 import type { Node, TableName } from './objects.js'
 
 /**
@@ -21,14 +22,19 @@ export interface Feature {
   readonly tables?: readonly TableName[]
   /** New methods of `Control`. */
   readonly writes?: readonly string[]
-  /** New labels of services, containers or the swarm. */
+  /** New labels. Do not list them by hand: they follow from `since` in the table of labels. */
   readonly labels?: readonly string[]
   /** True if an older node would run a task with one of these labels wrongly. */
   readonly needsWorker?: boolean
 }
 
 /** The features added after the first release. */
-export const features: readonly Feature[] = []
+export const features: readonly Feature[] = [
+  // List new tables and writes here.
+  ...[...labelDefinitions].flatMap(([name, { since = 1, actsOn }]) =>
+    since === 1 ? [] : { since, title: `label ${name}`, labels: [name], needsWorker: actsOn !== 'managers' },
+  ),
+]
 
 /** Returns the features that one of the labels belongs to. */
 export function featuresOfLabels(labels: Readonly<Record<string, string>>): readonly Feature[] {

@@ -1,22 +1,9 @@
-import { durationLabelMs } from './duration-label.js'
 import { SwarmError } from './errors.js'
+import { readLabel } from './labels/index.js'
 
 /** The service label that makes a job run on a schedule, such as `0 3 * * *`. */
 export const cronLabel = 'skep.cron'
 export const timezoneLabel = 'skep.cron.timezone'
-const overlapLabel = 'skep.cron.overlap'
-const catchUpLabel = 'skep.cron.catch-up'
-const timeoutLabel = 'skep.cron.timeout'
-
-export const cronLabelNames: readonly string[] = [
-  cronLabel,
-  timezoneLabel,
-  overlapLabel,
-  catchUpLabel,
-  timeoutLabel,
-]
-
-const defaultCatchUpMs = 3600_000
 
 /** The settings of a cron job, from its labels. */
 export interface CronRules {
@@ -86,27 +73,21 @@ export interface EndedRun extends RunOutcome, Pick<CronRun, 'iteration' | 'start
  * @throws {SwarmError} InvalidArgument for a malformed label, or a setting without a schedule.
  */
 export function cronRulesOf(labels: Readonly<Record<string, string>> = {}): CronRules | undefined {
-  const {
-    [cronLabel]: schedule,
-    [timezoneLabel]: timezone = 'UTC',
-    [overlapLabel]: overlap = 'skip',
-  } = labels
+  const schedule = labels[cronLabel]
   if (schedule === undefined) {
-    const stray = cronLabelNames.find((name) => name in labels)
+    const stray = Object.keys(labels).find((name) => name.startsWith(`${cronLabel}.`))
     if (stray === undefined) return undefined
     throw new SwarmError(
       'InvalidArgument',
       `label ${stray} needs a schedule, such as ${cronLabel}="0 3 * * *"`,
     )
   }
-  if (overlap !== 'skip' && overlap !== 'replace')
-    throw new SwarmError('InvalidArgument', `invalid label ${overlapLabel}=${overlap}: want skip or replace`)
   return {
     schedule,
-    timezone,
-    overlap,
-    catchUpMs: durationLabelMs(labels, catchUpLabel, '1m') ?? defaultCatchUpMs,
-    timeoutMs: durationLabelMs(labels, timeoutLabel, '1s') ?? Infinity,
+    timezone: readLabel(labels, timezoneLabel),
+    overlap: readLabel(labels, 'skep.cron.overlap'),
+    catchUpMs: readLabel(labels, 'skep.cron.catch-up'),
+    timeoutMs: readLabel(labels, 'skep.cron.timeout') ?? Infinity,
   }
 }
 

@@ -29,15 +29,12 @@ export const bypassText = (what: string): string =>
   `${what} would let the task bypass ${apiLabel}=discover: remove it, and reach the API only through a mount of ${dockerSocket}`
 
 /**
- * Validates the `skep.api` label, which limits tasks to a read-only Docker API. Rejects a spec that would let them get
- * around this limit. Each node repeats the check, because only it knows its own paths, symlinks and volumes.
+ * Rejects a spec with the label `skep.api` that would let its tasks get around the read-only Docker API.
+ * Each node repeats the check, because only it knows its own paths, symlinks and volumes.
  * @throws {SwarmError} InvalidArgument.
  */
 export function checkDiscovery({ Labels: labels = {}, TaskTemplate: task }: ServiceSpec): void {
   if (!usesDiscovery(labels)) return
-  const value = labels[apiLabel]
-  if (value !== 'discover')
-    throw new SwarmError('InvalidArgument', `invalid label ${apiLabel}=${value}: want ${apiLabel}=discover`)
   const mounts = task?.ContainerSpec?.Mounts ?? []
   // A mount whose host path is below that of a writable mount is unsafe: a task could swap the path for a symlink, and
   // the next task would then mount the symlink's target.

@@ -1,6 +1,7 @@
 import type { DiskSpace } from '../env/io.js'
 import { SwarmError } from './errors.js'
-import { byteText, parseBytes } from './units.js'
+import { readLabel } from './labels/index.js'
+import { byteText } from './units.js'
 
 /** A disk is short of bytes or inodes if less is free than both the share of its size and the fixed amount. */
 interface Mark {
@@ -85,34 +86,13 @@ export function requireRoom(space: DiskSpace, bytes: number, path: string): void
 
 type Labels = Readonly<Record<string, string>> | null | undefined
 
-/** The swarm label with the use of a disk above which a node removes images, such as `80%`, or `off`. */
-export const cleanLabel = 'skep.disk.clean'
-/** The swarm label with the size of all log files of one task, such as `100m`, or `off`. */
-export const logLimitLabel = 'skep.logs.limit'
-
 export const defaultLogLimitBytes = 100 * 2 ** 20
-const minLogLimitBytes = 2 ** 20
 
-/** Reads `cleanLabel`. Returns undefined for `off`. @throws {SwarmError} InvalidArgument if it is malformed. */
+/** Returns the use of a disk above which a node removes images, or undefined if it never does. */
 export function cleanAbovePercent(labels: Labels): number | undefined {
-  const text = labels?.[cleanLabel] ?? '80%'
-  if (text === 'off') return undefined
-  if (/^[1-9]\d?%$/.test(text)) return Number.parseInt(text)
-  throw new SwarmError('InvalidArgument', `invalid label ${cleanLabel}=${text}: must be 1% to 99%, or off`)
+  const percent = readLabel(labels, 'skep.disk.clean')
+  return percent === 'off' ? undefined : percent
 }
 
-/**
- * Reads `logLimitLabel`. Returns undefined if it is not set, and 0 for `off`.
- * @throws {SwarmError} InvalidArgument if it is malformed.
- */
-export function logLimitBytes(labels: Labels): number | undefined {
-  const text = labels?.[logLimitLabel]
-  if (text === undefined) return undefined
-  if (text === 'off') return 0
-  const bytes = parseBytes(text) ?? 0
-  if (bytes >= minLogLimitBytes) return bytes
-  throw new SwarmError(
-    'InvalidArgument',
-    `invalid label ${logLimitLabel}=${text}: must be a size of at least 1m such as 100m or 2g, or off`,
-  )
-}
+/** Returns the size of all log files of one task: undefined if the swarm sets none, and 0 for no limit. */
+export const logLimitBytes = (labels: Labels): number | undefined => readLabel(labels, 'skep.logs.limit')

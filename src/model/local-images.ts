@@ -1,5 +1,4 @@
 import { Type } from 'typebox'
-import { SwarmError } from './errors.js'
 import type { LocalImage, Task } from './objects.js'
 import type { ServiceSpec, TaskSpec } from './spec/index.js'
 
@@ -25,13 +24,6 @@ export interface FoundImage extends Pick<LocalImage, 'platform' | 'manifest'> {
 }
 
 type Labels = Readonly<Record<string, string>> | undefined
-
-/** @throws {SwarmError} InvalidArgument for a malformed label. */
-export function checkImageSourceLabel(labels: Labels): void {
-  const value = labels?.[imageSourceLabel] ?? 'local'
-  if (value === 'local') return
-  throw new SwarmError('InvalidArgument', `invalid label ${imageSourceLabel}=${value}: must be local`)
-}
 
 export function usesLocalImage(serviceLabels: Labels): boolean {
   return serviceLabels?.[imageSourceLabel] === 'local'

@@ -1,4 +1,3 @@
-import { SwarmError } from './errors.js'
 import type { Task } from './objects.js'
 import { isActiveTask, isServing } from './task-predicates.js'
 import { TaskState } from './task-state.js'
@@ -11,13 +10,6 @@ import { TaskState } from './task-state.js'
 export const protectStartLabel = 'skep.start.protect'
 
 type Labels = Readonly<Record<string, string>> | undefined
-
-/** @throws {SwarmError} InvalidArgument if the label is malformed. */
-export function checkProtectStartLabel(labels: Labels): void {
-  const value = labels?.[protectStartLabel] ?? 'false'
-  if (value === 'true' || value === 'false') return
-  throw new SwarmError('InvalidArgument', `invalid label ${protectStartLabel}=${value}: want true or false`)
-}
 
 export function protectsStart(labels: Labels): boolean {
   return labels?.[protectStartLabel] === 'true'

@@ -7,14 +7,7 @@ import type { Cluster } from './objects.js'
  * `top`, `stats`). The default is `on`, because anyone with access to that API can already run anything on any node as
  * a service.
  */
-export const remoteAccessLabel = 'skep.remote-access'
-
-/** @throws {SwarmError} InvalidArgument for a malformed label. */
-export function checkRemoteAccessLabel(labels: Readonly<Record<string, string>>): void {
-  const value = labels[remoteAccessLabel] ?? 'on'
-  if (value === 'on' || value === 'off') return
-  throw new SwarmError('InvalidArgument', `invalid label ${remoteAccessLabel}=${value}: must be on or off`)
-}
+const remoteAccessLabel = 'skep.remote-access'
 
 /** @throws {SwarmError} PermissionDenied if the swarm has the label `skep.remote-access=off`. */
 export function mustAllowRemoteAccess(view: { readonly clusters: { list(): readonly Cluster[] } }): void {

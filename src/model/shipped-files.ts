@@ -2,7 +2,7 @@ import { posix } from 'node:path'
 import { promisify } from 'node:util'
 import { brotliCompressSync, brotliDecompress, constants } from 'node:zlib'
 import { Type, type Static } from 'typebox'
-import { SwarmError } from './errors.js'
+import { readLabel } from './labels/index.js'
 import { isWithin } from './local-volumes.js'
 import { Shape } from './shape.js'
 
@@ -26,7 +26,6 @@ const HeaderSchema = Type.Object({
   size: Type.Integer({ minimum: 0 }),
 })
 const headersShape = new Shape(Type.Array(HeaderSchema, { minItems: 1, maxItems: shippingLimits.entries }))
-const targetsShape = new Shape(Type.Array(Type.String()))
 
 /** Matches paths like `./a/b`, in which no segment is empty, `.` or `..`. */
 const innerPath = /^\.(\/(?!\.\.?(\/|$))[^/]+)+$/
@@ -125,14 +124,7 @@ export function withMountPoints(
 
 /** Returns the targets listed in `shippedFilesLabel`. @throws {SwarmError} InvalidArgument if it is malformed. */
 export function shippedTargets(labels: Readonly<Record<string, string>> = {}): readonly string[] {
-  const value = labels[shippedFilesLabel]
-  if (value === undefined) return []
-  const targets = parseJson(value)
-  if (targetsShape.validate(targets)) return targets
-  throw new SwarmError(
-    'InvalidArgument',
-    `invalid label ${shippedFilesLabel}=${value}: want a JSON array of paths`,
-  )
+  return readLabel(labels, shippedFilesLabel) ?? []
 }
 
 /** Returns undefined for invalid JSON. The parser's error would quote the text, which may be a secret. */

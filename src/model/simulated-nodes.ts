@@ -1,23 +1,12 @@
 import { clusterOf } from './cluster-of.js'
-import { SwarmError } from './errors.js'
 import type { Cluster, Node } from './objects.js'
 
 /**
  * The swarm label that lets simulated and real nodes share a swarm. The default is `refuse`, because a simulated node
  * reports tasks as running that do not exist.
  */
-export const simulatedNodesLabel = 'skep.simulated-nodes'
+const simulatedNodesLabel = 'skep.simulated-nodes'
 export const allowSimulatedCommand = `skep label ${simulatedNodesLabel}=allow`
-
-/** @throws {SwarmError} InvalidArgument for a malformed label. */
-export function checkSimulatedNodesLabel(labels: Readonly<Record<string, string>>): void {
-  const value = labels[simulatedNodesLabel] ?? 'refuse'
-  if (value === 'allow' || value === 'refuse') return
-  throw new SwarmError(
-    'InvalidArgument',
-    `invalid label ${simulatedNodesLabel}=${value}: must be allow or refuse`,
-  )
-}
 
 export const allowsSimulatedNodes = (view: { readonly clusters: { list(): readonly Cluster[] } }): boolean =>
   clusterOf(view)?.spec.Labels?.[simulatedNodesLabel] === 'allow'

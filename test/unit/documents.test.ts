@@ -3,7 +3,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { loadProgram } from '../../src/cli/program.js'
-import { containerLabelNames, serviceLabelNames, swarmSettingLabels } from '../../src/model/skep-labels.js'
+import { settingsPage, settingsPath } from './schema/settings-page.js'
 
 const pages = [
   'README.md',
@@ -59,20 +59,8 @@ test('docs/cli.md names every command of skep', async () => {
   )
 })
 
-test('docs/settings.md names every label of Skep', () => {
-  const page = readFileSync('docs/settings.md', 'utf8')
-  const labels = [...swarmSettingLabels, ...serviceLabelNames]
-  assert.deepEqual(
-    labels.filter((label) => !page.includes(`\`${label}\``)),
-    [],
-  )
-  const simulated = readFileSync('docs/simulated.md', 'utf8')
-  assert.deepEqual(
-    containerLabelNames.filter(
-      (label) => !(label.startsWith('skep.sim.') ? simulated : page).includes(`\`${label}\``),
-    ),
-    [],
-  )
+test('docs/settings.md follows the table of labels', () => {
+  assert.equal(readFileSync(settingsPath, 'utf8'), settingsPage(), 'run `npm run schema`')
 })
 
 test('the program prints the messages in docs/troubleshooting.md', () => {

@@ -1,7 +1,7 @@
 import { inTime } from '../../env/deadline.js'
 import { silentLog } from '../../env/log.js'
 import { systemEnv } from '../../env/system.js'
-import { swarmSettingLabels } from '../../model/skep-labels.js'
+import { labelNamesOf } from '../../model/labels/index.js'
 import { stackLabel } from '../../model/stack.js'
 import { DaemonClient } from '../daemon-client.js'
 
@@ -50,7 +50,7 @@ export async function liveNames(kind: Kind): Promise<readonly Candidate[]> {
 }
 
 async function askFor(kind: Kind): Promise<readonly Candidate[]> {
-  if (kind === 'KEY') return swarmSettingLabels.map((value) => ({ value }))
+  if (kind === 'KEY') return labelNamesOf('swarm').map((value) => ({ value }))
   const api = new DaemonClient(undefined)
   if (kind === 'NETWORK') {
     const networks = (await api.json('GET', '/networks')) as readonly (Named & { readonly Scope: string })[]

@@ -1,4 +1,5 @@
 import { Command } from 'commander'
+import { labelDefinitions } from '../../model/labels/index.js'
 import { DaemonClient } from '../daemon-client.js'
 import { formatOption, hostOption, repeated } from '../flags.js'
 
@@ -9,19 +10,20 @@ interface Swarm {
   readonly Spec: { readonly Labels?: Labels | null }
 }
 
+const labelLines = [...labelDefinitions]
+  .filter(([, { of }]) => of.includes('swarm'))
+  .map(
+    ([name, { doc, value }]) =>
+      `  ${name}: ${value.expected}\n      ${doc.replaceAll(/[[`]|\]\(.*?\)/g, '')}`,
+  )
+
 export const labelCommand = new Command('label')
   .summary('Set, remove or list labels of the swarm')
   .description(
     `Sets labels of the swarm, or lists them if there are no arguments. All other settings of the swarm stay as they are.
 
 Skep reads these labels:
-  skep.allow               Options of 'docker run' that services may use: all, none, or a list such as devices,gpus
-  skep.brake.delay         How long tasks stay on their nodes after many nodes vanished at once, such as 5m
-  skep.placement.strategy  Default of all services: spread, binpack or random
-  skep.rebalance           Default of all services: auto or off
-  skep.sticky              Default of all services: prefer, require or off
-  skep.remote-access       Whether 'docker exec' on a manager reaches containers on other nodes: on or off
-  skep.simulated-nodes     Whether simulated and real nodes may share the swarm: allow or refuse`,
+${labelLines.join('\n')}`,
   )
   .argument('[KEY=VALUE...]')
   .option('--rm <KEY>', 'Remove this label (may be repeated)', repeated, [])

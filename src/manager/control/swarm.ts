@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { createJoinToken, createUnlockKey } from '../../ca/index.js'
 import { formatDuration } from '../../model/duration.js'
-import { checkSwarmLabels } from '../../model/skep-labels.js'
+import { checkLabels } from '../../model/labels/index.js'
 import { existingCluster } from '../../model/cluster-of.js'
 import { SwarmError, clusterError } from '../../model/errors.js'
 import type { Cluster, RootCa } from '../../model/objects.js'
@@ -110,7 +110,7 @@ export function validateSwarmSpec(spec: SwarmSpec): void {
   if ((spec.Dispatcher?.HeartbeatPeriod ?? 0) < 0) {
     throw clusterError('InvalidArgument', 'heartbeat time period cannot be a negative duration')
   }
-  checkSwarmLabels(spec.Labels ?? {})
+  checkLabels('swarm', spec.Labels)
 }
 
 function rotatedTokens({ env }: ControlContext, cluster: Cluster, args: Args): Cluster['joinTokens'] {

@@ -1,6 +1,5 @@
 import { nodeMatches, tryParseConstraints } from '../../model/constraint.js'
-import { sameContainerOptions } from '../../model/container-options.js'
-import { usesDiscovery } from '../../model/discovery.js'
+import { labelsReplaceTasks } from '../../model/labels/index.js'
 import type { Node, Service, Task } from '../../model/objects.js'
 import { hasPlatform } from '../../model/platform.js'
 import type { EndpointSpec, TaskSpec } from '../../model/spec/index.js'
@@ -31,9 +30,7 @@ type DirtyService = Pick<Service, 'spec' | 'specVersion' | 'registryAuth'>
 export function isTaskDirty(service: DirtyService, task: DirtyTask, node: Node | undefined): boolean {
   if (task.specVersion === service.specVersion) return false
   if (task.endpoint !== undefined && !sameEndpoint(service.spec.EndpointSpec, task.endpoint.spec)) return true
-  // A change to a service label requires a new task only if the label affects the container.
-  if (usesDiscovery(service.spec.Labels) !== usesDiscovery(task.serviceAnnotations.labels)) return true
-  if (!sameContainerOptions(service.spec.Labels, task.serviceAnnotations.labels)) return true
+  if (labelsReplaceTasks(task.serviceAnnotations.labels, service.spec.Labels)) return true
   const desired: TaskSpec = service.spec.TaskTemplate ?? {}
   if (task.spec === desired) return authDiffers(service, task)
   if (sameButPlacement(desired, task.spec)) {

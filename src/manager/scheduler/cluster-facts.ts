@@ -1,13 +1,7 @@
 import { clusterOf } from '../../model/cluster-of.js'
+import type { AffinityTerm, ServiceSelector } from '../../model/labels/affinity.js'
 import type { Network, Service } from '../../model/objects.js'
-import {
-  placementLabelNames,
-  placementOf,
-  selects,
-  type AffinityTerm,
-  type ServiceSelector,
-  type Strategy,
-} from '../../model/placement.js'
+import { hasPlacementLabels, placementOf, selects, type Strategy } from '../../model/placement.js'
 import type { Change } from '../../store/apply.js'
 import type { View } from '../../store/schema.js'
 import { VolumeSet } from './volume-set.js'
@@ -97,7 +91,10 @@ export class ClusterFacts {
   #noteService(id: string, before: Service | undefined, after: Service | undefined): boolean {
     if (before?.spec.Labels === after?.spec.Labels && before !== undefined && after !== undefined)
       return false
-    let matters = before !== undefined && after !== undefined && [before, after].some(hasPlacementLabels)
+    let matters =
+      before !== undefined &&
+      after !== undefined &&
+      [before, after].some(({ spec }) => hasPlacementLabels(spec.Labels))
     for (const { selector, ids } of this.#selections.values()) {
       const was = ids.has(id)
       const is = after !== undefined && isSelected(selector, after)
@@ -123,8 +120,4 @@ function isHard({ preferred }: AffinityTerm): boolean {
 
 function excludesOthers({ spec }: Service): boolean {
   return placementOf(spec.Labels).antiAffinity.some(isHard)
-}
-
-function hasPlacementLabels({ spec }: Service): boolean {
-  return placementLabelNames.some((name) => spec.Labels?.[name] !== undefined)
 }

@@ -1,5 +1,5 @@
 import { Type } from 'typebox'
-import { strategies } from '../../model/placement.js'
+import { strategies } from '../../model/labels/table.js'
 import { example, flag, int64, list, text } from '../../model/spec/schema.js'
 import { responseStruct, oneOf, optional } from './response.js'
 import { nodeId, serviceId, taskId, taskStates } from './objects.js'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { changedLabels, labelCommand } from '../../../src/cli/label/command.js'
-import { swarmSettingLabels } from '../../../src/model/skep-labels.js'
+import { labelNamesOf } from '../../../src/model/labels/index.js'
 
 test('skep label adds, replaces and removes labels, and keeps the others', () => {
   const before = { a: '1', b: '2', c: '3' }
@@ -12,6 +12,6 @@ test('skep label adds, replaces and removes labels, and keeps the others', () =>
 })
 
 test('the help of skep label names every label that Skep reads', () => {
-  const named = [...labelCommand.description().matchAll(/^ {2}(skep\.\S+)/gm)].map(([, name]) => name)
-  assert.deepEqual(new Set(named), new Set(swarmSettingLabels))
+  const named = [...labelCommand.description().matchAll(/^ {2}(skep\.\S+):/gm)].map(([, name]) => name)
+  assert.deepEqual(new Set(named), new Set(labelNamesOf('swarm')))
 })

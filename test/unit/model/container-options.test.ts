@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { parseContainerOptions, type ContainerOptions } from '../../../src/model/container-options.js'
+import { parseContainerOptions } from '../../../src/model/container-options.js'
+import type { ContainerOptions } from '../../../src/model/labels/container-options.js'
 
 const gpu = { Driver: '', Count: 0, DeviceIDs: null, Capabilities: [['gpu']], Options: {} }
 

@@ -18,7 +18,7 @@ test('skep.api has one value, and the error shows it', () => {
   for (const value of ['', 'full', 'Discover'])
     assert.throws(() => check([], { 'skep.api': value }), {
       code: 'InvalidArgument',
-      message: /want skep.api=discover$/,
+      message: /want discover$/,
     })
 })
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { networkLabelsOf, parseNetworkLabels } from '../../../src/model/network-labels.js'
-import { checkSkepLabels } from '../../../src/model/skep-labels.js'
+import { networkLabelsOf } from '../../../src/model/network-labels.js'
+import { checkLabels } from '../../../src/model/labels/index.js'
 
 test("a service's labels control how connections reach its containers", () => {
   const labels = {
@@ -12,8 +12,8 @@ test("a service's labels control how connections reach its containers", () => {
     'skep.drain-delay': '1.5s',
     'com.example': 'x',
   }
-  checkSkepLabels(labels, {})
-  assert.deepEqual(parseNetworkLabels(labels), {
+  checkLabels('service', labels)
+  assert.deepEqual(networkLabelsOf(labels), {
     balancing: 'sourcehash',
     idleMs: 900_000,
     ingress: 'local',
@@ -24,7 +24,7 @@ test("a service's labels control how connections reach its containers", () => {
 
 test("without labels, connections are balanced round-robin and keep the client's address", () => {
   const defaults = { balancing: 'roundrobin', ingress: 'preserve', publishAddr: [], drainDelayMs: 0 }
-  assert.deepEqual(parseNetworkLabels({}), defaults)
+  assert.deepEqual(networkLabelsOf({}), defaults)
   assert.deepEqual(networkLabelsOf(undefined), defaults)
   assert.deepEqual(networkLabelsOf({ 'skep.lb': 'nonsense' }), defaults)
 })
@@ -33,7 +33,7 @@ const malformed: readonly (readonly [name: string, value: string, text: RegExp])
   ['skep.lb', 'random', /^invalid label skep.lb=random: want roundrobin or sourcehash$/],
   ['skep.lb.idle', '0s', /want a duration from 1s/],
   ['skep.lb.idle', 'soon', /want a duration from 1s/],
-  ['skep.ingress', 'dsr', /want preserve, snat, local$/],
+  ['skep.ingress', 'dsr', /want preserve, snat or local$/],
   ['skep.publish-addr', '', /want up to 32 comma-separated addresses/],
   ['skep.publish-addr', '80=', /want up to 32/],
   ['skep.publish-addr', '80/icmp=eth0', /want up to 32/],
@@ -41,12 +41,12 @@ const malformed: readonly (readonly [name: string, value: string, text: RegExp])
   ['skep.publish-addr', '10.0.0.0/33', /want up to 32/],
   ['skep.publish-addr', 'eth0;drop', /want up to 32/],
   ['skep.publish-addr', 'a-name-that-is-too-long', /want up to 32/],
-  ['skep.drain-delay', '-1s', /want a duration of at most 1h/],
-  ['skep.drain-delay', '61m', /want a duration of at most 1h/],
+  ['skep.drain-delay', '-1s', /want a duration from 0s to 1h/],
+  ['skep.drain-delay', '61m', /want a duration from 0s to 1h/],
 ]
 
 for (const [name, value, text] of malformed) {
   test(`${name}=${value} is refused`, () => {
-    assert.throws(() => checkSkepLabels({ [name]: value }, {}), { code: 'InvalidArgument', message: text })
+    assert.throws(() => checkLabels('service', { [name]: value }), { code: 'InvalidArgument', message: text })
   })
 }

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { API, type Checker, type Type } from 'typescript/unstable/sync'
 import { latestClusterVersion } from '../../../src/model/cluster-version.js'
-import { containerLabelNames, serviceLabelNames, swarmSettingLabels } from '../../../src/model/skep-labels.js'
+import { labelDefinitions } from '../../../src/model/labels/index.js'
 
 const folder = resolve('test/unit/schema')
 export const recordingPath = join(folder, `version-${latestClusterVersion}.txt`)
@@ -22,10 +22,9 @@ export function describeSchema(): readonly string[] {
     const file = join(folder, 'roots.ts')
     const roots = project?.checker.getTypeAtPosition(file, readFileSync(file, 'utf8').indexOf('Roots {'))
     assert.ok(project !== undefined && roots !== undefined)
-    const labels = new Set([...serviceLabelNames, ...containerLabelNames, ...swarmSettingLabels])
     return [
       ...linesOf('', new Shapes(project.checker).of(roots), new Map()),
-      ...[...labels].sort().map((label) => `label ${label}`),
+      ...[...labelDefinitions.keys()].sort().map((label) => `label ${label}`),
       ...clusterPortNames().map((name) => `cluster port ${name}`),
     ]
   } finally {

@@ -5,7 +5,7 @@ import { normaliseServiceSpec } from '../../../manager/control/services/normalis
 import { validateServiceSpec } from '../../../manager/control/services/validate-spec.js'
 import { latestClusterVersion } from '../../../model/cluster-version.js'
 import { errorText } from '../../../model/errors.js'
-import { checkSwarmLabels } from '../../../model/skep-labels.js'
+import { checkLabels } from '../../../model/labels/index.js'
 import type { Inventory, MigrationObstacle } from '../protocol.js'
 import {
   hostnameOf,
@@ -38,7 +38,7 @@ export function obstaclesOf(swarm: DockerSwarm, nowMs: number): Found {
     ...refusal('the root CA', 'Replace it with "docker swarm ca --rotate"', () =>
       checkImportedRoot(nowMs, TLSInfo.TrustRoot, hidden.rootKeyPem || undefined),
     ),
-    ...refusal("the swarm's labels", 'Remove the label', () => checkSwarmLabels(Spec.Labels ?? {})),
+    ...refusal("the swarm's labels", 'Remove the label', () => checkLabels('swarm', Spec.Labels)),
     ...objects.nodes.flatMap((node) => ofNode(node, inventories.get(node.ID), needsWireGuard)),
     ...objects.services.flatMap((service) => ofService(service, objects.tasks)),
     ...objects.networks.flatMap((network) => ofNetwork(network, swarm)),

@@ -1,5 +1,5 @@
 import { newId } from '../../../env/id.js'
-import { mustAllowOptions } from '../../../model/allow.js'
+import { mustAllowOptions } from '../../../model/container-options.js'
 import { clusterError } from '../../../model/errors.js'
 import { randomName } from '../../../model/names.js'
 import type { Service } from '../../../model/objects.js'

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { mustAllowOptions } from '../../../model/allow.js'
+import { mustAllowOptions } from '../../../model/container-options.js'
 import { SwarmError, clusterError } from '../../../model/errors.js'
 import { randomName } from '../../../model/names.js'
 import type { RevisionCause, Service } from '../../../model/objects.js'

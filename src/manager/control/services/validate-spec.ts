@@ -3,7 +3,7 @@ import { cronLabel, cronRulesOf } from '../../../model/cron.js'
 import { clusterError, SwarmError } from '../../../model/errors.js'
 import { checkServiceOrNetworkName } from '../../../model/names.js'
 import { isJob } from '../../../model/service-mode.js'
-import { checkSkepLabels } from '../../../model/skep-labels.js'
+import { checkLabels } from '../../../model/labels/index.js'
 import type { ServiceSpec, UpdateConfig } from '../../../model/spec/index.js'
 import { checkTimetable } from '../../../model/timetable.js'
 import { validateTaskSpec } from './validate-task.js'
@@ -30,7 +30,8 @@ export function validateServiceSpec(spec: ServiceSpec): void {
   // swarmkit accepts an invalid rollback config, and fails only when a rollback needs it.
   validateUpdateConfig('rollback', spec.RollbackConfig)
   validateEndpointSpec(spec)
-  checkSkepLabels(spec.Labels ?? {}, task.ContainerSpec?.Labels ?? {})
+  checkLabels('service', spec.Labels)
+  checkLabels('container', task.ContainerSpec?.Labels)
   checkDiscovery(spec)
   validateCron(spec)
 }

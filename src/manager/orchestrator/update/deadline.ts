@@ -1,5 +1,5 @@
 import type { Service } from '../../../model/objects.js'
-import { updateDeadlineLabel, updateDeadlineMs } from '../../../model/update-deadline.js'
+import { readLabel } from '../../../model/labels/index.js'
 import { imageWaitText } from '../../../store/local-images.js'
 import { keepRevision } from '../../../store/revisions.js'
 import type { Tx } from '../../../store/transaction.js'
@@ -17,13 +17,13 @@ import type { Rollout } from './rollout.js'
 export function enforceDeadline(tx: Tx, serviceId: string, rollout: Rollout): number {
   const service = tx.services.get(serviceId)
   if (service?.updateStatus === undefined || !isUpdating(service)) return Infinity
-  const deadlineMs = updateDeadlineMs(service.spec.Labels)
+  const deadlineMs = readLabel(service.spec.Labels, 'skep.update.deadline')
   if (deadlineMs === undefined) return Infinity
   const wait = waitOf(tx, service, rollout)
   if (wait === undefined) return Infinity
   if (tx.clusterMs < wait.sinceMs + deadlineMs) return wait.sinceMs + deadlineMs
 
-  const stall = `after ${service.spec.Labels?.[updateDeadlineLabel]} without progress: ${wait.text}`
+  const stall = `after ${service.spec.Labels?.['skep.update.deadline']} without progress: ${wait.text}`
   if (updateRules(service).failureAction === 'continue') {
     wait.skip()
     tx.update('services', serviceId, {

@@ -1,6 +1,6 @@
 import { isWildcard } from '../addresses.js'
 import type { Gateway } from '../gateway.js'
-import { isInterfaceName } from '../../../model/network-labels.js'
+import { isInterfaceName } from '../../../model/labels/publish-addr.js'
 import { balance } from './balancing.js'
 import { families, type Family } from './families.js'
 import { groupBy } from '../../../env/group-by.js'

@@ -8,7 +8,7 @@ import type {
   ServiceNetworkOptions,
 } from '../../../model/data-path.js'
 import { parseIp, parseIpSubnet } from '../../../model/ip.js'
-import { publishAddrsOfPorts } from '../../../model/network-labels.js'
+import { publishAddrsOfPorts } from '../../../model/labels/publish-addr.js'
 import { byId, targetsOf, type Peers } from './balancing.js'
 import { groupBy } from '../../../env/group-by.js'
 import type { GatewayEndpoint } from './gateway-endpoints.js'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { checkSkepLabels } from '../../../../src/model/skep-labels.js'
+import { checkLabels } from '../../../../src/model/labels/index.js'
 import { dummyTemplateContext, expandContainerSpec } from '../../../../src/model/template.js'
 import { stackOfText } from './stack-of.js'
 
@@ -27,7 +27,7 @@ for (const [written, published, addresses] of ports) {
     const { EndpointSpec: endpoint, Labels = {} } = serviceWith(`ports: [${written}]`)
     const numbers = endpoint?.Ports?.map((port) => `${port.PublishedPort ?? ''}:${port.TargetPort}`)
     assert.deepEqual([numbers?.join(' '), Labels['skep.publish-addr']], [published, addresses])
-    checkSkepLabels(Labels, {})
+    checkLabels('service', Labels)
   })
 }
 

@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { FolderError, type ReadFile } from '../../../../src/cli/compose/load.js'
 import { toStack, type Stack } from '../../../../src/cli/compose/stack/stack.js'
 import { normaliseServiceSpec } from '../../../../src/manager/control/services/normalise.js'
-import { checkSkepLabels } from '../../../../src/model/skep-labels.js'
+import { checkLabels } from '../../../../src/model/labels/index.js'
 import {
   canonical,
   ConfigSpecSchema,
@@ -65,7 +65,7 @@ services:
     'skep.shm-size': '67108864',
   })
   assert.equal(b['skep.gpus'], '2,capabilities=compute')
-  for (const labels of [a, b]) checkSkepLabels(labels, {})
+  for (const labels of [a, b]) checkLabels('service', labels)
   assert.deepEqual(unused, [])
 })
 
@@ -263,7 +263,7 @@ test('a device may omit its target and its permissions, or be a CDI name', () =>
     Labels['skep.devices'],
     '/dev/a:/dev/a:rwm,/dev/b:/dev/b:rwm,/dev/c:/dev/d:rwm,vendor.com/gpu=all',
   )
-  checkSkepLabels(Labels, {})
+  checkLabels('service', Labels)
 })
 
 test('an empty pid or ipc gets no label', () => {

@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import type { ErrorCode } from '../../../../src/model/errors.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { Fixture, aSpec, assertFails, assertRpcFails } from './fixture.js'
+import { labelNamesOf } from '../../../../src/model/labels/index.js'
 
 interface Case {
   readonly spec: ServiceSpec
@@ -101,11 +102,11 @@ const engineCases: readonly Case[] = [
   },
   {
     spec: aSpec({ Labels: { 'skep.nonsense': '1' } }),
-    text: 'unknown label skep.nonsense; known labels of services: skep.affinity, skep.anti-affinity, skep.placement.strategy, skep.rebalance, skep.sticky, skep.volume-copies, skep.devices, skep.gpus, skep.ipc, skep.pid, skep.privileged, skep.security-opt, skep.shm-size, skep.api, skep.container-name, skep.drain-delay, skep.ingress, skep.lb, skep.lb.idle, skep.publish-addr, skep.image, skep.project-paths, skep.update.deadline, skep.start.protect, skep.cron, skep.cron.timezone, skep.cron.overlap, skep.cron.catch-up, skep.cron.timeout; of containers: skep.files, skep.sim.exit, skep.sim.health, skep.sim.log, skep.sim.pull, skep.sim.start, skep.sim.stop',
+    text: `unknown label skep.nonsense; known labels of services: ${labelNamesOf('service').join(', ')}`,
   },
   {
     spec: aSpec({}, { Labels: { 'skep.sim.stop': 'soon' } }),
-    text: 'invalid label skep.sim.stop=soon: want a duration such as 2s',
+    text: 'invalid label skep.sim.stop=soon: want a duration of at least 0s, such as 10m',
   },
 ]
 

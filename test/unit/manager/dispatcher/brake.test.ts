@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { brakeWarnings, checkBrakeLabel } from '../../../../src/model/brake.js'
+import { brakeWarnings } from '../../../../src/model/brake.js'
 import { aNode, newObject } from '../../../lib/builders.js'
 import { Fixture, type FakeAgent } from './fixture.js'
+import { checkLabels } from '../../../../src/model/labels/index.js'
 
 /** Nine nodes, all with a session. */
 async function nine(labels?: Readonly<Record<string, string>>) {
@@ -161,10 +162,10 @@ test('a label of the swarm sets the delay of the brake, and 0s turns it off', as
   await none.cluster.dispatcher.stop()
 
   for (const value of ['soon', '-1s', '25h', ''])
-    assert.throws(() => checkBrakeLabel({ 'skep.brake.delay': value }), {
-      message: `invalid label skep.brake.delay=${value}: must be a duration of at most 24h such as 90s or 5m, or 0s`,
+    assert.throws(() => checkLabels('swarm', { 'skep.brake.delay': value }), {
+      message: `invalid label skep.brake.delay=${value}: want a duration from 0s to 24h, such as 10m`,
     })
-  checkBrakeLabel({ 'skep.brake.delay': '1h30m' })
+  checkLabels('swarm', { 'skep.brake.delay': '1h30m' })
 })
 
 test('the next leader keeps the delay of the brake, whatever its clock says', async () => {

@@ -172,7 +172,7 @@ test("a local image can be named by ID but not by a registry's digest, and remov
   assert.equal(await imageAfter(specOf(`app@${pinned}`, {})), `app@${pinned}`)
   await assert.rejects(
     deploy(specOf('app', { 'skep.image': 'near' })),
-    /invalid label skep.image=near: must be local/,
+    /invalid label skep.image=near: want local/,
   )
 })
 

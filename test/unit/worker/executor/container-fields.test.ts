@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import type { TSchema } from 'typebox'
 import { containerConfig } from '../../../../src/worker/executor/container-config.js'
-import { containerOptionLabels } from '../../../../src/model/container-options.js'
+import { optionNames } from '../../../../src/model/labels/container-options.js'
 import { TaskSpecSchema } from '../../../../src/model/spec/index.js'
 import { containerDifferences } from '../../../conformance/containers/accepted.js'
 import { cases } from '../../../conformance/containers/cases.js'
@@ -114,5 +114,8 @@ test('docs/containers.md has the labels that stand for flags of docker run', () 
   const named = [...section('What Swarm lacks').matchAll(/^\| `(skep\.[a-z-]+)` \|/gm)].map(
     (match) => match[1],
   )
-  assert.deepEqual(named, containerOptionLabels)
+  assert.deepEqual(
+    named,
+    optionNames.map((name) => `skep.${name}`),
+  )
 })

@@ -1,0 +1,43 @@
+import type { LabelParser } from './parsers.js'
+
+/** Selects services by their exact name or by a label. */
+export type ServiceSelector =
+  { readonly name: string } | { readonly label: string; readonly value: string | undefined }
+
+/** Services that a task must, or must not, share a node with. */
+export interface AffinityTerm {
+  readonly selector: ServiceSelector
+  /** If true, matching nodes are only preferred. If false, all other nodes are excluded. */
+  readonly preferred: boolean
+  /** The term as the user wrote it, without the word `prefer`. */
+  readonly text: string
+}
+
+export const affinityTerms: LabelParser<readonly AffinityTerm[]> = {
+  expected: 'comma-separated service names or labels of services (web, tier=cache, prefer batch)',
+  parse: readTerms,
+}
+
+const namePattern = /^[a-zA-Z0-9](?:[-_]*[A-Za-z0-9]+)*$/
+const labelPattern = /^[^\s=,]+$/
+
+/** Parses affinity terms such as `web, tier=cache, prefer tier=*`. Returns undefined if they are invalid. */
+function readTerms(value: string): readonly AffinityTerm[] | undefined {
+  const terms: AffinityTerm[] = []
+  for (const part of value.split(',')) {
+    const [, prefer, text = ''] = /^\s*(prefer\s+)?(\S+)\s*$/.exec(part) ?? []
+    const selector = readSelector(text)
+    if (selector === undefined) return undefined
+    terms.push({ selector, preferred: prefer !== undefined, text })
+  }
+  return terms
+}
+
+function readSelector(text: string): ServiceSelector | undefined {
+  const at = text.indexOf('=')
+  if (at < 0) return namePattern.test(text) ? { name: text } : undefined
+  const label = text.slice(0, at)
+  const value = text.slice(at + 1)
+  if (!labelPattern.test(label) || value === '') return undefined
+  return { label, value: value === '*' ? undefined : value }
+}

@@ -1,0 +1,73 @@
+import { SwarmError } from '../errors.js'
+import type { LabelParser } from './parsers.js'
+import { labelTable, type LabelDefinition, type LabelName, type LabelScope } from './table.js'
+
+type Labels = Readonly<Record<string, string>> | null | undefined
+
+/** The parsed value of a label. It is undefined if the label is not set and has no default. */
+export type LabelValue<Name extends LabelName> =
+  | ((typeof labelTable)[Name]['value'] extends LabelParser<infer T> ? T : never)
+  | ((typeof labelTable)[Name] extends { readonly default: string } ? never : undefined)
+
+export const labelDefinitions: ReadonlyMap<string, LabelDefinition> = new Map(Object.entries(labelTable))
+
+export function labelNamesOf(scope: LabelScope): readonly string[] {
+  return [...labelDefinitions].flatMap(([name, { of }]) => (of.includes(scope) ? name : []))
+}
+
+/** Parses a label, or its default. @throws {SwarmError} InvalidArgument if it is malformed. */
+export function readLabel<Name extends LabelName>(labels: Labels, name: Name): LabelValue<Name> {
+  const definition: LabelDefinition = labelTable[name]
+  const text = labels?.[name] ?? definition.default
+  return (text === undefined ? undefined : parse(name, definition, text)) as LabelValue<Name>
+}
+
+/** Like `readLabel`, but treats a malformed value as not set. Use it where one bad service must not stop the others. */
+export function readValidLabel<Name extends LabelName>(labels: Labels, name: Name): LabelValue<Name> {
+  const text = labels?.[name]
+  return (
+    ((text === undefined ? undefined : labelTable[name].value.parse(text)) as LabelValue<Name>) ??
+    readLabel({}, name)
+  )
+}
+
+/**
+ * Checks the `skep.*` labels of an object. Unknown ones are refused, so that users notice their typos.
+ * @throws {SwarmError} InvalidArgument for an unknown, misplaced or malformed label.
+ */
+export function checkLabels(scope: LabelScope, labels: Labels): void {
+  for (const [name, text] of Object.entries(labels ?? {})) {
+    if (!name.startsWith('skep.')) continue
+    const definition = labelDefinitions.get(name)
+    if (definition?.of.includes(scope) === true) parse(name, definition, text)
+    else throw new SwarmError('InvalidArgument', refusalOf(name, scope, definition?.of[0]))
+  }
+}
+
+const taskLabels = labelNamesOf('service').filter(
+  (name) => labelDefinitions.get(name)?.actsOn === 'containers',
+)
+
+/** Whether a service's tasks must be replaced if its labels change from `before` to `after`. */
+export function labelsReplaceTasks(before: Labels, after: Labels): boolean {
+  return before !== after && taskLabels.some((name) => before?.[name] !== after?.[name])
+}
+
+function parse(name: string, { value }: LabelDefinition, text: string): unknown {
+  const parsed = value.parse(text)
+  if (parsed !== undefined) return parsed
+  throw new SwarmError('InvalidArgument', `invalid label ${name}=${text}: want ${value.expected}`)
+}
+
+const owners = { swarm: 'the swarm', service: 'services', container: 'containers' } as const
+const places = {
+  swarm: "set it with 'skep label'",
+  service: 'set it with --label, or move it to deploy.labels in a Compose file',
+  container: 'set it with --container-label, or move it to labels in a Compose file',
+} as const
+
+function refusalOf(name: string, scope: LabelScope, rightScope: LabelScope | undefined): string {
+  return rightScope === undefined
+    ? `unknown label ${name}; known labels of ${owners[scope]}: ${labelNamesOf(scope).join(', ')}`
+    : `${name} is a label of ${owners[rightScope]}: ${places[rightScope]}`
+}

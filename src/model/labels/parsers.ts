@@ -1,0 +1,56 @@
+import { parseDurationMs } from '../duration.js'
+
+/** The parser of a label's value. */
+export interface LabelParser<T> {
+  /** Describes the valid values, for errors and the documentation. It follows the word "want". */
+  readonly expected: string
+  /** Returns undefined for an invalid value. */
+  readonly parse: (text: string) => T | undefined
+}
+
+export function oneOf<const T extends string>(...values: readonly T[]): LabelParser<T> {
+  const expected = values.join(', ').replace(/, (?=[^,]*$)/, ' or ')
+  return { expected, parse: (text) => values.find((value) => value === text) }
+}
+
+export function matching(pattern: RegExp, expected: string): LabelParser<string> {
+  return { expected, parse: (text) => (pattern.test(text) ? text : undefined) }
+}
+
+/** Accepts any text. The code that uses it must check it. */
+export const anyText = (expected: string): LabelParser<string> => ({ expected, parse: (text) => text })
+
+/** Parses a Go duration into milliseconds. The limits are durations too. */
+export function duration(least: string, most?: string): LabelParser<number> {
+  const [leastMs, mostMs] = [parseDurationMs(least), most === undefined ? Infinity : parseDurationMs(most)]
+  return {
+    expected: `a duration ${most === undefined ? `of at least ${least}` : `from ${least} to ${most}`}, such as 10m`,
+    parse(text) {
+      const ms = durationMs(text)
+      return ms !== undefined && ms >= leastMs && ms <= mostMs ? ms : undefined
+    },
+  }
+}
+
+/** Parses a Go duration into milliseconds. Returns undefined if it is malformed or negative. */
+export function durationMs(text: string): number | undefined {
+  try {
+    const ms = parseDurationMs(text)
+    return ms < 0 ? undefined : ms
+  } catch {
+    // The label's error describes the valid values, which helps more than the parser's.
+    return undefined
+  }
+}
+
+export const stringList: LabelParser<readonly string[]> = {
+  expected: 'a JSON array of paths',
+  parse(text) {
+    try {
+      const list: unknown = JSON.parse(text)
+      return Array.isArray(list) && list.every((item) => typeof item === 'string') ? list : undefined
+    } catch {
+      return undefined
+    }
+  },
+}

@@ -1,0 +1,223 @@
+import { affinityTerms } from './affinity.js'
+import * as option from './container-options.js'
+import { percentOrOff, sizeOrOff } from './disk.js'
+import { anyText, duration, matching, oneOf, stringList, type LabelParser } from './parsers.js'
+import { publishAddrs } from './publish-addr.js'
+import * as simulated from './simulation.js'
+
+export type LabelScope = 'swarm' | 'service' | 'container'
+
+/** A `skep.*` label: a setting that Docker's specs lack. */
+export interface LabelDefinition {
+  /** The objects that may have the label. On the swarm, a label of services is the default for all of them. */
+  readonly of: readonly LabelScope[]
+  /**
+   * Where the label takes effect.
+   * - `managers`: workers need not know it.
+   * - `workers`: a node that is too old for the label gets no task with it. A change keeps the running tasks.
+   * - `containers`: as `workers`, but a change replaces the tasks.
+   */
+  readonly actsOn: 'managers' | 'workers' | 'containers'
+  /** The cluster version that has added the label. Default: 1. */
+  readonly since?: number
+  readonly value: LabelParser<unknown>
+  readonly default?: string
+  /** One line of Markdown for docs/settings.md. */
+  readonly doc: string
+}
+
+export const strategies = ['spread', 'binpack', 'random'] as const
+
+const ofSwarm = { of: ['swarm'], actsOn: 'managers' } as const
+const ofService = { of: ['service'], actsOn: 'managers' } as const
+const withSwarmDefault = { of: ['service', 'swarm'], actsOn: 'managers' } as const
+const ofNetworking = { of: ['service'], actsOn: 'workers' } as const
+const ofContainer = { of: ['container'], actsOn: 'containers' } as const
+const runOption = (flag: string) =>
+  ({
+    of: ['service'],
+    actsOn: 'containers',
+    doc: `[\`docker run --${flag}\`](containers.md#what-swarm-lacks)`,
+  }) as const
+const simulating = (what: string) => ({ ...ofContainer, doc: `[${what}](simulated.md#labels)` })
+
+/** Every label of Skep. The checks, the errors, the gates for versions and docs/settings.md follow from this table. */
+export const labelTable = {
+  'skep.allow': {
+    ...ofSwarm,
+    value: option.allowed,
+    default: option.optionNames.filter((name) => name !== 'privileged').join(),
+    doc: '[Options of `docker run` that services may use](containers.md#what-the-swarm-allows)',
+  },
+  'skep.brake.delay': {
+    ...ofSwarm,
+    value: duration('0s', '24h'),
+    default: '60s',
+    doc: 'How long tasks stay on their nodes if more than a third of the nodes (at least three) disappear at once',
+  },
+  'skep.disk.clean': {
+    ...ofSwarm,
+    value: percentOrOff,
+    default: '80%',
+    doc: 'The use of its disk above which a node [removes old images](disks.md#old-images)',
+  },
+  'skep.logs.limit': {
+    ...ofSwarm,
+    value: sizeOrOff,
+    doc: 'The size of all [log files](disks.md#logs) of one task. Without it, 100m',
+  },
+  'skep.remote-access': {
+    ...ofSwarm,
+    value: oneOf('on', 'off'),
+    default: 'on',
+    doc: 'Whether managers [reach containers on other nodes](cli.md#containers-on-other-nodes)',
+  },
+  'skep.simulated-nodes': {
+    ...ofSwarm,
+    value: oneOf('allow', 'refuse'),
+    default: 'refuse',
+    doc: 'Whether [simulated and real nodes](simulated.md#simulated-and-real-nodes) may share the swarm',
+  },
+
+  'skep.affinity': {
+    ...ofService,
+    value: affinityTerms,
+    doc: '[Services to run beside](placement.md#labels-of-services)',
+  },
+  'skep.anti-affinity': {
+    ...ofService,
+    value: affinityTerms,
+    doc: '[Services to keep away from](placement.md#labels-of-services)',
+  },
+  'skep.placement.strategy': {
+    ...withSwarmDefault,
+    value: oneOf(...strategies),
+    doc: '[How nodes are ranked](placement.md#labels-of-services). Without it, as in Docker',
+  },
+  'skep.rebalance': {
+    ...withSwarmDefault,
+    value: oneOf('auto', 'off'),
+    doc: '[Whether tasks move to nodes that come back](placement.md#rebalancing). Without it, they stay',
+  },
+  'skep.sticky': {
+    ...withSwarmDefault,
+    value: oneOf('prefer', 'require', 'off'),
+    doc: '[Whether tasks wait for the node with their data](local-data.md). Without it, those with named volumes do',
+  },
+  'skep.volume-copies': {
+    ...ofService,
+    value: oneOf('one', 'per-node'),
+    doc: '[Whether all tasks with a local volume run on one node](local-data.md)',
+  },
+
+  'skep.container-name': {
+    ...ofNetworking,
+    value: matching(/^[\w.-]+$/, 'a name of letters, digits, dots, dashes and underscores'),
+    doc: '[Another DNS name of the service](compose.md#keys-that-skep-translates)',
+  },
+  'skep.drain-delay': {
+    ...ofNetworking,
+    value: duration('0s', '1h'),
+    default: '0s',
+    doc: '[How long a container runs on after it gets no new connections](networks.md#change-how-connections-are-spread)',
+  },
+  'skep.ingress': {
+    ...ofNetworking,
+    value: oneOf('preserve', 'snat', 'local'),
+    default: 'preserve',
+    doc: '[How the routing mesh treats clients](networks.md#change-how-connections-are-spread)',
+  },
+  'skep.lb': {
+    ...ofNetworking,
+    value: oneOf('roundrobin', 'sourcehash'),
+    default: 'roundrobin',
+    doc: '[How connections are spread](networks.md#change-how-connections-are-spread)',
+  },
+  'skep.lb.idle': {
+    ...ofNetworking,
+    value: duration('1s', '168h'),
+    doc: '[How long an idle connection lasts](networks.md#change-how-connections-are-spread)',
+  },
+  'skep.publish-addr': {
+    ...ofNetworking,
+    value: publishAddrs,
+    doc: '[The addresses at which ports are published](networks.md#change-how-connections-are-spread)',
+  },
+
+  'skep.api': {
+    of: ['service'],
+    actsOn: 'containers',
+    value: oneOf('discover'),
+    doc: '[The mounted Docker socket serves only what Traefik and Prometheus need](discovery.md)',
+  },
+  'skep.image': {
+    of: ['service'],
+    actsOn: 'workers',
+    value: oneOf('local'),
+    doc: '[Nodes get the image from each other](images.md#without-a-registry), not from a registry',
+  },
+  'skep.project-paths': {
+    ...ofService,
+    value: anyText('JSON'),
+    doc: "Set by `skep deploy`: [where the project's folders are on the node](deploy.md#deploy-from-several-machines)",
+  },
+  'skep.start.protect': {
+    of: ['service'],
+    actsOn: 'workers',
+    value: oneOf('true', 'false'),
+    default: 'false',
+    doc: '[Skep does not stop a task that is still starting](deploy.md#the-first-start-of-a-database)',
+  },
+  'skep.update.deadline': {
+    ...ofService,
+    value: duration('1s'),
+    doc: '[How long an update may make no progress](updates.md#limit-how-long-an-update-may-wait)',
+  },
+
+  'skep.cron': {
+    ...ofService,
+    value: anyText('a schedule such as "0 3 * * *"'),
+    doc: '[Runs a job on a schedule](cron.md)',
+  },
+  'skep.cron.timezone': {
+    ...ofService,
+    value: anyText('a time zone such as Europe/Berlin'),
+    default: 'UTC',
+    doc: '[The time zone of the schedule](cron.md)',
+  },
+  'skep.cron.overlap': {
+    ...ofService,
+    value: oneOf('skip', 'replace'),
+    default: 'skip',
+    doc: '[What happens if a run is due while another is in progress](cron.md)',
+  },
+  'skep.cron.catch-up': {
+    ...ofService,
+    value: duration('1m'),
+    default: '1h',
+    doc: '[How late a run may start](cron.md)',
+  },
+  'skep.cron.timeout': { ...ofService, value: duration('1s'), doc: '[How long a run may take](cron.md)' },
+
+  'skep.devices': { ...runOption('device'), value: option.devices },
+  'skep.gpus': { ...runOption('gpus'), value: option.gpus },
+  'skep.ipc': { ...runOption('ipc'), value: oneOf('host', 'none', 'private', 'shareable') },
+  'skep.pid': { ...runOption('pid'), value: oneOf('host') },
+  'skep.privileged': { ...runOption('privileged'), value: oneOf('true', 'false') },
+  'skep.security-opt': { ...runOption('security-opt'), value: option.securityOptions },
+  'skep.shm-size': { ...runOption('shm-size'), value: option.shmSize },
+
+  'skep.files': {
+    ...ofContainer,
+    value: stringList,
+    doc: 'Set by `skep deploy`: the secrets that hold [files of the project](deploy.md#files-of-the-project)',
+  },
+  'skep.sim.exit': { ...simulating('When a simulated container exits'), value: simulated.exit },
+  'skep.sim.health': { ...simulating('How its health changes'), value: simulated.health },
+  'skep.sim.log': { ...simulating('What it logs'), value: simulated.log },
+  'skep.sim.pull': { ...simulating('How long the pull of its image takes'), value: simulated.delayOrFailure },
+  'skep.sim.start': { ...simulating('How long its start takes'), value: simulated.delayOrFailure },
+  'skep.sim.stop': { ...simulating('How long its stop takes'), value: duration('0s') },
+} as const satisfies Readonly<Record<string, LabelDefinition>>
+
+export type LabelName = keyof typeof labelTable
