@@ -161,12 +161,12 @@ async function prepare(
   if (config.pidfile !== undefined) base.add('the pid file', writePidfile(config.pidfile))
   const isInSwarm = directory.holdsCertificate
   const known = isInSwarm ? await readEngineOfTasks(env, config.dataRoot) : undefined
-  const desired = followDockerSocket(engineToOpen(env, config.engine, known), config.ownsDockerSocket)
-  const network = await openNetwork(env, desired.engine, config.dataRoot)
+  const choice = followDockerSocket(engineToOpen(env, config.engine, known), config.ownsDockerSocket)
+  const network = await openNetwork(env, choice.engine, config.dataRoot)
   if (network !== undefined) base.add('the network', () => network.close())
-  const socketMounts = await openSocketMounts(env, desired.engine, config)
+  const socketMounts = await openSocketMounts(env, choice.engine, config)
   if (socketMounts !== undefined) base.add('the socket mounts', () => socketMounts.close())
-  if (config.spawn === undefined) return { engine: desired, network, socketMounts }
+  if (config.spawn === undefined) return { engine: choice, network, socketMounts }
   const binary = config.spawn.dockerd ?? invocation.dockerd
   if (binary === undefined)
     throw new OptionError('no dockerd found in PATH: name one with --engine spawn:/path/to/dockerd')
@@ -185,7 +185,7 @@ async function prepare(
   base.add('reloading', () => {
     process.off('SIGHUP', reload)
   })
-  return { engine: { ...desired, engine: engine.url }, network, socketMounts, spawned: engine }
+  return { engine: { ...choice, engine: engine.url }, network, socketMounts, spawned: engine }
 }
 
 /** @returns undefined if containers are simulated, or run in a virtual machine that cannot mount this host's sockets. */
@@ -203,11 +203,11 @@ async function openSocketMounts(
 async function createNode(
   env: Env,
   config: DaemonConfig,
-  { engine: desired, network: opened, socketMounts, spawned }: Prepared,
+  { engine: choice, network: opened, socketMounts, spawned }: Prepared,
   cleanup: Cleanup,
 ) {
   const engine = await openEngine(env, {
-    ...desired,
+    ...choice,
     hostname: config.hostname,
     labels: config.labels,
     dataRoot: config.dataRoot,

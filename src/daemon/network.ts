@@ -46,10 +46,10 @@ export function networkBackend(network: NodeNetwork | undefined): NetworkBackend
         return { problem: 'its containers are simulated', warnings: [], repaired: 0, differences: [] }
       const { description, repaired } = network.dataPath
       const known = network.dataPath.networks()
-      const desired = known.find(({ id, name }) => nameOrId === id || nameOrId === name)
-      if (nameOrId !== undefined && desired === undefined)
+      const selected = known.find(({ id, name }) => nameOrId === id || nameOrId === name)
+      if (nameOrId !== undefined && selected === undefined)
         throw new SwarmError('NotFound', `no container of this node is in network ${nameOrId}`)
-      const differences = await network.dataPath.diff(desired?.id)
+      const differences = await network.dataPath.diff(selected?.id)
       return {
         problem: description.problem ?? '',
         warnings: description.warnings ?? [],

@@ -153,14 +153,14 @@ export class RootRotator {
 export function unconvergedNodes(view: Pick<View, 'clusters' | 'nodes'>): readonly Node[] {
   const cluster = clusterOf(view)
   if (cluster === undefined) return []
-  const desired = clusterTlsInfo(cluster)
+  const target = clusterTlsInfo(cluster)
   return view.nodes
     .list()
     .filter(({ description }) => {
       const shown = description?.TLSInfo
       return (
-        shown?.CertIssuerSubject !== desired.CertIssuerSubject ||
-        shown.CertIssuerPublicKey !== desired.CertIssuerPublicKey
+        shown?.CertIssuerSubject !== target.CertIssuerSubject ||
+        shown.CertIssuerPublicKey !== target.CertIssuerPublicKey
       )
     })
     .toSorted((a, b) => (a.id < b.id ? -1 : 1))

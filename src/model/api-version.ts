@@ -2,10 +2,10 @@ import { memoize } from '../env/memoize.js'
 
 const numbersOf = memoize((version) => version.split('.').map(Number))
 
-/** Clamps an API version to the range that an engine supports. Returns `max` if `desired` is empty. */
-export function clampApiVersion(desired: string, min: string, max: string): string {
-  if (desired === '' || compareVersions(desired, max) > 0) return max
-  return compareVersions(desired, min) < 0 ? min : desired
+/** Clamps an API version to the range that an engine supports. Returns `max` if `requested` is empty. */
+export function clampApiVersion(requested: string, min: string, max: string): string {
+  if (requested === '' || compareVersions(requested, max) > 0) return max
+  return compareVersions(requested, min) < 0 ? min : requested
 }
 
 /** Compares dotted versions number by number: 1.9 < 1.10 < 1.41 < 1.41.5. Negative when `a` is older. */

@@ -22,18 +22,18 @@ export const defaultAddressPools: readonly string[] = ['10.0.0.0/8']
 export const defaultSubnetSize = 24
 export const defaultDataPathPort = 4789
 
-/** Builds the spec of a new cluster. Values in `desired` override the defaults. */
-export function initialSwarmSpec(desired: SwarmSpec | undefined, autoLock: boolean): SwarmSpec {
-  return mergedSwarmSpec(defaultSwarmSpec, desired, autoLock)
+/** Builds the spec of a new cluster. Values in `requested` override the defaults. */
+export function initialSwarmSpec(requested: SwarmSpec | undefined, autoLock: boolean): SwarmSpec {
+  return mergedSwarmSpec(defaultSwarmSpec, requested, autoLock)
 }
 
 /**
- * Merges `desired` into `spec`, ignoring fields that have Go's zero value. This can turn autolock on, but not off.
+ * Merges `requested` into `spec`, ignoring fields that have Go's zero value. This can turn autolock on, but not off.
  * Behaviour: moby daemon/cluster/convert/swarm.go, MergeSwarmSpecToGRPC.
  */
 export function mergedSwarmSpec(
   spec: SwarmSpec,
-  desired: SwarmSpec | undefined,
+  requested: SwarmSpec | undefined,
   autoLock: boolean,
 ): SwarmSpec {
   const section = <T extends object>(present: T | undefined, given: T | undefined): T =>
@@ -42,13 +42,13 @@ export function mergedSwarmSpec(
   const isLocked = (of: SwarmSpec | undefined) => of?.EncryptionConfig?.AutoLockManagers ?? false
   return {
     ...spec,
-    Labels: { ...(isEmpty(desired?.Labels) ? spec.Labels : desired?.Labels) },
-    Orchestration: section(spec.Orchestration, desired?.Orchestration),
-    Raft: section(spec.Raft, desired?.Raft),
-    Dispatcher: section(spec.Dispatcher, desired?.Dispatcher),
-    CAConfig: section(spec.CAConfig, desired?.CAConfig),
-    TaskDefaults: section(spec.TaskDefaults, desired?.TaskDefaults),
-    EncryptionConfig: { AutoLockManagers: autoLock || isLocked(desired) || isLocked(spec) },
+    Labels: { ...(isEmpty(requested?.Labels) ? spec.Labels : requested?.Labels) },
+    Orchestration: section(spec.Orchestration, requested?.Orchestration),
+    Raft: section(spec.Raft, requested?.Raft),
+    Dispatcher: section(spec.Dispatcher, requested?.Dispatcher),
+    CAConfig: section(spec.CAConfig, requested?.CAConfig),
+    TaskDefaults: section(spec.TaskDefaults, requested?.TaskDefaults),
+    EncryptionConfig: { AutoLockManagers: autoLock || isLocked(requested) || isLocked(spec) },
   }
 }
 

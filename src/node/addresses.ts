@@ -35,7 +35,7 @@ export interface ResolvedAddresses {
  * @throws {SwarmError} InvalidArgument with the same message as Docker.
  */
 export function resolveAddresses(
-  desired: {
+  requested: {
     readonly listenAddr: string
     readonly advertiseAddr: string
     readonly dataPathAddr: string
@@ -44,14 +44,14 @@ export function resolveAddresses(
   interfaces: readonly NetworkInterface[],
   names: HostNames = new Map(),
 ): ResolvedAddresses {
-  const listen = resolveListen(desired.listenAddr, interfaces)
-  const desiredHost =
-    desired.advertiseAddr === '' ? (desired.defaultAdvertiseAddr ?? '') : desired.advertiseAddr
-  const advertise = resolveAdvertise(desiredHost, listen, interfaces, names)
+  const listen = resolveListen(requested.listenAddr, interfaces)
+  const requestedHost =
+    requested.advertiseAddr === '' ? (requested.defaultAdvertiseAddr ?? '') : requested.advertiseAddr
+  const advertise = resolveAdvertise(requestedHost, listen, interfaces, names)
   const advertisedIp = names.get(advertise.host) ?? advertise.host
   const local = localAddress(listen, advertisedIp, interfaces)
-  dataPathAddress(desired.dataPathAddr, interfaces)
-  return { listen, advertise, dataPath: desired.dataPathAddr, local }
+  dataPathAddress(requested.dataPathAddr, interfaces)
+  return { listen, advertise, dataPath: requested.dataPathAddr, local }
 }
 
 /** Maps each DNS name to one of its IP addresses. */
@@ -86,13 +86,13 @@ function resolveListen(text: string, interfaces: readonly NetworkInterface[]): H
 }
 
 function resolveAdvertise(
-  desired: string,
+  requested: string,
   listen: HostPort,
   interfaces: readonly NetworkInterface[],
   names: HostNames,
 ): HostPort {
-  if (desired !== '') {
-    const parsed = parseHostPort(desired, listen.port)
+  if (requested !== '') {
+    const parsed = parseHostPort(requested, listen.port)
     if (parsed === undefined || parsed.host === '') throw invalid(advertiseHint)
     const host = interfaceAddress(parsed.host, interfaces) ?? parsed.host
     const isAddress = isIP(host) !== 0 && !isWildcard(host)
@@ -169,11 +169,11 @@ function currentHost(
   const isHere = interfaces.some(({ addresses }) => addresses.includes(known))
   // If the user gave a literal address, keep it even if no local interface has it, because the node may be behind NAT.
   const text = defaultAdvertiseAddr ?? (isHere ? undefined : from)
-  const desired = text === undefined ? undefined : parseHostPort(text, defaultClusterPort)?.host
+  const requested = text === undefined ? undefined : parseHostPort(text, defaultClusterPort)?.host
   try {
     if (text === '') return isIP(known) === 0 || isWildcard(known) ? known : detectAddress(interfaces)
-    if (desired === undefined || desired === '') return known
-    const host = interfaceAddress(desired, interfaces) ?? desired
+    if (requested === undefined || requested === '') return known
+    const host = interfaceAddress(requested, interfaces) ?? requested
     return isIP(host) === 0 || isWildcard(host) ? known : host
   } catch (error) {
     if (error instanceof SwarmError) return known

@@ -8,11 +8,11 @@ import { dataPathAddress } from './addresses.js'
  * Wraps the overlay data path to add this node's `--data-path-addr` to what it reports to the managers. If the option
  * names an interface, its address is looked up for every report, because it may change. If the interface has no
  * address, the last known one is reported.
- * @param desired the option's value: an IP address, an interface name, or empty.
+ * @param setting the option's value: an IP address, an interface name, or empty.
  */
 export function addressedDataPath(
   dataPath: NetworkConsumer,
-  desired: string,
+  setting: string,
   interfaces: () => readonly NetworkInterface[],
 ): NetworkConsumer {
   let addr = ''
@@ -23,10 +23,10 @@ export function addressedDataPath(
       try {
         // List interfaces only if needed: this runs after every network table update, and each container adds an
         // interface.
-        addr = dataPathAddress(desired, desired === '' || isIP(desired) !== 0 ? [] : interfaces())
+        addr = dataPathAddress(setting, setting === '' || isIP(setting) !== 0 ? [] : interfaces())
       } catch (error) {
         if (!(error instanceof SwarmError)) throw error
-        problems.push(`data path address ${desired}: ${error.message}`)
+        problems.push(`data path address ${setting}: ${error.message}`)
       }
       const all = [...warnings, ...problems]
       return { ...description, addr, ...(all.length > 0 && { warnings: all }) }

@@ -45,10 +45,10 @@ export function diskUsageRoute(app: FastifyInstance, { backend: { engine } }: Ro
         const usage = (await engineJson(engine, request.url)) as Usage
         const isVerbose = lenientBoolean(request.query, 'verbose')
         const types = new URLSearchParams(request.url.split('?')[1]).getAll('type')
-        const desired = Object.entries(sums(usage, isVerbose)).filter(
+        const selected = Object.entries(sums(usage, isVerbose)).filter(
           ([, { type }]) => types.length === 0 || types.includes(type),
         )
-        const response = Object.fromEntries(desired.map(([name, { sum }]) => [name, sum]))
+        const response = Object.fromEntries(selected.map(([name, { sum }]) => [name, sum]))
         return sendJson(reply, isVerbose ? response : { ...usage, ...response })
       },
     },

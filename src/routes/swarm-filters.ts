@@ -33,8 +33,8 @@ export async function containerQuery(env: Env, engine: HostEngine, url: string):
   const all = await withEngineNetworks(env, engine, filters)
   const { 'is-task': _isTask, ...others } = all
   const label = [...filters.get('label'), taskIdLabel]
-  const desired = isTask === undefined ? all : isTask ? { ...others, label } : others
-  parameters.set('filters', JSON.stringify(desired))
+  const selection = isTask === undefined ? all : isTask ? { ...others, label } : others
+  parameters.set('filters', JSON.stringify(selection))
   if (isTask !== false) return { path: `${pathname}?${parameters.toString()}` }
   // Engines cannot filter by a missing label, so we remove the task containers here. We also apply `limit` here,
   // because the engine would count task containers towards it.
@@ -59,12 +59,12 @@ export async function withEngineNetworks(
   engine: HostEngine,
   filters: Filters,
 ): Promise<Readonly<Record<string, readonly string[]>>> {
-  const desired = filters.get('network')
-  if (desired.length === 0) return filters.all
+  const selection = filters.get('network')
+  if (selection.length === 0) return filters.all
   const carriers = (await localNetworks(env, engine)).filter(
     ({ network, engineId }) =>
       network.Id !== engineId &&
-      desired.some((value) => value === network.Name || network.Id.startsWith(value)),
+      selection.some((value) => value === network.Name || network.Id.startsWith(value)),
   )
-  return { ...filters.all, network: [...desired, ...carriers.map(({ engineId }) => engineId)] }
+  return { ...filters.all, network: [...selection, ...carriers.map(({ engineId }) => engineId)] }
 }

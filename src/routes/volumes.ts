@@ -157,7 +157,7 @@ function selectVolumes(view: View, filters: Filters): readonly Volume[] {
       (!filters.has('name') || filters.get('name').some((part) => spec.Name.includes(part))) &&
       (!filters.has('driver') || filters.get('driver').includes(spec.Driver.Name)) &&
       filters.allowsLabels('label', spec.Labels) &&
-      dangling.every((desired) => desired !== isMounted)
+      dangling.every((wantsDangling) => wantsDangling !== isMounted)
     )
   })
 }

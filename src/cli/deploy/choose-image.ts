@@ -133,10 +133,10 @@ export function withManagersImage(
 
 /** Returns the digests that the local image has in the tag's repository. */
 function digestsOf(tag: string, local: ImageFacts['local']): readonly string[] {
-  const desired = parseImageReference(tag)
+  const repository = parseImageReference(tag)
   return (local?.RepoDigests ?? []).flatMap((text) => {
     const { domain, path, digest } = parseImageReference(text) ?? {}
-    return domain === desired?.domain && path === desired?.path ? (digest ?? []) : []
+    return domain === repository?.domain && path === repository?.path ? (digest ?? []) : []
   })
 }
 

@@ -20,16 +20,16 @@ A switch restarts dockerd, and with it all containers of this host. It needs roo
   )
   .addArgument(new Argument('[state]').choices(['on', 'off']))
   .addOption(formatOption('Text for people, or JSON'))
-  .action(async (desired = currentState(), { format }) => {
-    const changed = desired !== currentState()
-    const warnings = changed ? await switchTo(desired) : []
+  .action(async (setting = currentState(), { format }) => {
+    const changed = setting !== currentState()
+    const warnings = changed ? await switchTo(setting) : []
     const state = currentState()
     if (format === 'json') console.log(JSON.stringify({ state, changed, warnings }, undefined, 2))
     else {
       for (const warning of warnings) console.error(`WARNING: ${warning}`)
       console.log(stateTexts[state])
     }
-    if (state !== desired) process.exitCode = 1
+    if (state !== setting) process.exitCode = 1
   })
 
 function switchTo(state: 'on' | 'off'): Promise<readonly string[]> {

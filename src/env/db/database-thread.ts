@@ -211,10 +211,10 @@ export class DatabaseThread implements Database {
 
   /** An idle database does not keep the process alive; pending work and a pending close do. */
   #keepAlive(): void {
-    const desired = !this.#idle() || this.#closed !== undefined
-    if (desired === this.#referenced) return
-    this.#referenced = desired
-    if (desired) this.#worker.ref()
+    const isBusy = !this.#idle() || this.#closed !== undefined
+    if (isBusy === this.#referenced) return
+    this.#referenced = isBusy
+    if (isBusy) this.#worker.ref()
     else this.#worker.unref()
   }
 

@@ -140,18 +140,18 @@ export class NetworkSpaces {
   /**
    * Allocates one address per IP family of a network, IPv4 first, in the form `10.0.1.5/24`. Returns an empty list for
    * a network without addresses.
-   * @param desired addresses that a user chose, without a prefix length.
+   * @param requested addresses that a user chose, without a prefix length.
    * @throws {AllocationError} without allocating anything, if an address is unavailable or the network is not
    * allocated.
    */
-  nextAddresses(networkId: string, desired: readonly string[] = []): readonly string[] {
+  nextAddresses(networkId: string, requested: readonly string[] = []): readonly string[] {
     const space = this.#spaces.get(networkId)
     if (space === undefined) throw new AllocationError(`network ${networkId} is not allocated yet`, networkId)
     const taken: string[] = []
     for (const family of families) {
       const pools = space.pools.filter(({ subnet }) => subnet.family === family)
       if (pools.length === 0) continue
-      const chosen = desired.flatMap((text) => addressIn(text) ?? []).find((one) => one.family === family)
+      const chosen = requested.flatMap((text) => addressIn(text) ?? []).find((one) => one.family === family)
       const address = chosen === undefined ? firstFree(pools) : takeGiven(pools, chosen)
       if (address === undefined) {
         for (const other of taken) this.freeAddress(networkId, other)
@@ -188,7 +188,7 @@ export class NetworkSpaces {
   }
 
   #takeSubnets(network: Network, defaults: DefaultPools, reserved: IpSubnet[]) {
-    return desiredConfigs(network).map(({ family, config }) => {
+    return requestedConfigs(network).map(({ family, config }) => {
       const subnet = this.#takeSubnet(network, config, family, defaults, reserved)
       const range = parseIpSubnet(config.IPRange ?? '')
       const pool = new AddressPool(subnet, range)
@@ -204,10 +204,10 @@ export class NetworkSpaces {
     defaults: DefaultPools,
     reserved: IpSubnet[],
   ): IpSubnet {
-    const desired = parseIpSubnet(config.Subnet ?? '')
-    if (desired === undefined || desired.base === 0n) {
+    const requested = parseIpSubnet(config.Subnet ?? '')
+    if (requested === undefined || requested.base === 0n) {
       const { pools, prefixLength } = defaults[family]
-      const subnet = this.#subnets.next(pools, desired?.prefixLength ?? prefixLength)
+      const subnet = this.#subnets.next(pools, requested?.prefixLength ?? prefixLength)
       if (subnet === undefined)
         throw new AllocationError(
           `network ${network.spec.Name}: could not find an available, non-overlapping IPv${family} address ` +
@@ -217,14 +217,14 @@ export class NetworkSpaces {
       reserved.push(subnet)
       return subnet
     }
-    const used = parseIpSubnet(config.IPRange ?? '') ?? desired
+    const used = parseIpSubnet(config.IPRange ?? '') ?? requested
     if (!this.#subnets.take(used))
       throw new AllocationError(
         `network ${network.spec.Name}: Pool overlaps with other one on this address space`,
         network.id,
       )
     reserved.push(used)
-    return desired
+    return requested
   }
 
   #takeVxlanIds(network: Network): readonly number[] {
@@ -249,7 +249,7 @@ function overlayState({ spec }: Network, vxlanIds: readonly number[]): NonNullab
 }
 
 /** Returns a network's subnet configs, IPv4 first. Adds an empty one for each enabled family that has none. */
-function desiredConfigs({ spec }: Network) {
+function requestedConfigs({ spec }: Network) {
   const given = (spec.IPAM?.Config ?? []).map((config) => ({
     family: parseIpSubnet(config.Subnet ?? '')?.family ?? 4,
     config,
@@ -280,11 +280,11 @@ function takeGiven(pools: readonly AddressPool[], address: IpAddress): string | 
 }
 
 function takeGateway(network: Network, { Gateway }: IPAMConfig, pool: AddressPool): string {
-  const desired = parseIp(Gateway ?? '')
-  const address = desired ?? pool.next()
-  if (address !== undefined && (desired === undefined || pool.take(desired))) return formatIp(address)
+  const requested = parseIp(Gateway ?? '')
+  const address = requested ?? pool.next()
+  if (address !== undefined && (requested === undefined || pool.take(requested))) return formatIp(address)
   const reason =
-    desired === undefined
+    requested === undefined
       ? `subnet ${formatIpSubnet(pool.subnet)} has no address left for the gateway`
       : `gateway ${Gateway} is not available`
   throw new AllocationError(`network ${network.spec.Name}: ${reason}`, network.id)

@@ -36,16 +36,16 @@ export class PortSpace {
    * Assigns a number to each ingress port of a service: the requested one, else its `current` one, else the next free
    * one. Frees ports that the service no longer needs. On failure, nothing changes.
    */
-  assign(serviceId: string, desired: readonly PortConfig[], current: readonly PortConfig[]): PortsOutcome {
-    for (const port of desired) {
+  assign(serviceId: string, requested: readonly PortConfig[], current: readonly PortConfig[]): PortsOutcome {
+    for (const port of requested) {
       if (!isIngress(port) || !port.PublishedPort) continue
       const owner = this.#owners.get(`${protocolOf(port)}/${port.PublishedPort}`)
       if (owner !== undefined && owner !== serviceId) return { takenBy: owner, port: port.PublishedPort }
     }
-    const kept = desired.length === current.length ? current : []
+    const kept = requested.length === current.length ? current : []
     const had = this.#heldBy.get(serviceId) ?? []
     this.free(serviceId)
-    const ports = this.#numbered(serviceId, desired, kept)
+    const ports = this.#numbered(serviceId, requested, kept)
     if (ports !== undefined) return { ports }
     this.free(serviceId)
     for (const { protocol, number } of had) this.#take(serviceId, protocol, number)
@@ -62,17 +62,17 @@ export class PortSpace {
 
   #numbered(
     serviceId: string,
-    desired: readonly PortConfig[],
+    requested: readonly PortConfig[],
     current: readonly PortConfig[],
   ): readonly PortConfig[] | undefined {
-    this.restore(serviceId, desired)
-    const sticky = desired.map((port) => {
+    this.restore(serviceId, requested)
+    const sticky = requested.map((port) => {
       if (!isIngress(port) || port.PublishedPort) return port.PublishedPort
       const before = current.find((candidate) => isSamePort(candidate, port))?.PublishedPort ?? 0
       return before !== 0 && this.#take(serviceId, protocolOf(port), before) ? before : undefined
     })
     const ports: PortConfig[] = []
-    for (const [at, port] of desired.entries()) {
+    for (const [at, port] of requested.entries()) {
       if (!isIngress(port)) {
         ports.push(port)
         continue

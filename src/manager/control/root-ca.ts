@@ -73,18 +73,18 @@ export async function nextRootCa(context: ControlContext, rootCa: RootCa, sent: 
     return rootCa
   }
 
-  const desired = checkNextRoot(context.env, certPem, keyPem)
+  const nextRoot = checkNextRoot(context.env, certPem, keyPem)
   if (keyPem === undefined) await requireExternalCa(certPem, 'desired')
   if (certPem === current) {
     return { certPem: rootCa.certPem, ...(keyPem !== undefined && { keyPem }), lastForcedRotation }
   }
   const present = parseCertificate(current)
   // If two roots share a key, a signature does not show which of them issued a certificate.
-  if (present.publicKeyDer.equals(desired.publicKeyDer)) {
+  if (present.publicKeyDer.equals(nextRoot.publicKeyDer)) {
     throw invalid('Cannot update to a cert with an identical key')
   }
   // OpenSSL confuses two roots with the same subject, unless the current one has a subject key identifier.
-  if (present.subjectKeyId === undefined && present.subjectDer.equals(desired.subjectDer)) {
+  if (present.subjectKeyId === undefined && present.subjectDer.equals(nextRoot.subjectDer)) {
     throw invalid(
       'the desired CA certificate has the subject of the current one, which has no subject key identifier: choose another subject',
     )

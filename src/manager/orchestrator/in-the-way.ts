@@ -9,8 +9,8 @@ export type FitsInsteadOf = (task: Task, old: Task) => boolean
  * Whether the old task blocks its replacement from being scheduled, for example because both need the same port or
  * volume. Without this check, a start-first update would wait forever, as it does in Docker.
  */
-export function isInTheWay(old: Task, desired: Task, fitsInsteadOf: FitsInsteadOf): boolean {
-  return isRefused(desired) && !isDead(old) && fitsInsteadOf(desired, old)
+export function isInTheWay(old: Task, successor: Task, fitsInsteadOf: FitsInsteadOf): boolean {
+  return isRefused(successor) && !isDead(old) && fitsInsteadOf(successor, old)
 }
 
 /** Whether the scheduler has tried to place the task and found no node. */

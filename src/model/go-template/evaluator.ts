@@ -264,9 +264,9 @@ class Evaluator {
     this.#step()
     this.#node = operand
     const { name } = operand
-    const desired = this.#functions[name]
-    if (desired === undefined) throw this.#error(`${goQuote(name)} is not a defined function`)
-    const { parameters, rest, call } = desired
+    const definition = this.#functions[name]
+    if (definition === undefined) throw this.#error(`${goQuote(name)} is not a defined function`)
+    const { parameters, rest, call } = definition
     const count = others.length + piped.length
     if (rest !== undefined && count < parameters.length)
       throw this.#error(

@@ -153,14 +153,14 @@ function parseManifest(bytes: Buffer): BackupManifest {
 }
 
 function checkSums(actual: ReadonlyMap<string, string>, text: string): void {
-  const desired = new Map(
+  const expected = new Map(
     text
       .split('\n')
       .filter((line) => line !== '')
       .map((line): [string, string] => [line.slice(66), line.slice(0, 64)]),
   )
-  for (const name of new Set([...actual.keys(), ...desired.keys()])) {
-    if (actual.get(name) !== desired.get(name)) throw invalid(`its ${name} is damaged`)
+  for (const name of new Set([...actual.keys(), ...expected.keys()])) {
+    if (actual.get(name) !== expected.get(name)) throw invalid(`its ${name} is damaged`)
   }
 }
 

@@ -12,12 +12,12 @@ export async function bind<T extends ClusterAddresses>(
   server: ClusterServer,
   state: T,
 ): Promise<{ listen: HostPort; state: T }> {
-  const desired = parseHostPort(state.listenAddr, defaultClusterPort)
+  const requested = parseHostPort(state.listenAddr, defaultClusterPort)
   const advertised = parseHostPort(state.advertiseAddr, defaultClusterPort)
-  if (desired === undefined || advertised === undefined)
+  if (requested === undefined || advertised === undefined)
     throw new Error('the node state has no usable addresses')
-  const listen = await server.listen(desired)
-  if (desired.port !== 0) return { listen, state }
+  const listen = await server.listen(requested)
+  if (requested.port !== 0) return { listen, state }
   const advertise = { ...advertised, port: advertised.port === 0 ? listen.port : advertised.port }
   return {
     listen,

@@ -60,7 +60,7 @@ export const encodeAttachedNetwork = cached((network: Network) => {
       ...unlessEmpty('Internal', spec.Internal),
       ...unlessEmpty('Attachable', spec.Attachable),
       ...unlessEmpty('Ingress', spec.Ingress),
-      ...(spec.IPAM !== undefined && { IPAMOptions: desiredIpam(spec.IPAM) }),
+      ...(spec.IPAM !== undefined && { IPAMOptions: requestedIpam(spec.IPAM) }),
       ...unlessEmpty('ConfigFrom', spec.ConfigFrom),
       Scope: 'swarm',
     },
@@ -90,7 +90,7 @@ function driverConfiguration({ spec }: Network): object {
   return isDefaultIngress ? {} : unlessEmpty('Name', spec.Driver)
 }
 
-function desiredIpam({
+function requestedIpam({
   Driver: name,
   Options: options,
   Config: configs,

@@ -14,8 +14,8 @@ export class EventFormat {
   /** @param accept the request's `Accept` header. */
   constructor(apiVersion: string, accept: string | undefined) {
     this.#isLegacy = isOlderThan(apiVersion, currentFormSince)
-    const desired = (accept ?? '').split(',').map((part) => part.split(';')[0]?.trim().toLowerCase())
-    const chosen = byAccept.find((type) => desired.includes(type))
+    const accepted = (accept ?? '').split(',').map((part) => part.split(';')[0]?.trim().toLowerCase())
+    const chosen = byAccept.find((type) => accepted.includes(type))
     this.contentType = this.#isLegacy ? 'application/json' : (chosen ?? 'application/jsonl')
   }
 

@@ -44,14 +44,14 @@ export class Filters {
 
   /** True if the request does not filter by `key`, or one of the filter's values equals `value`. */
   allows(key: string, value: string): boolean {
-    const desired = this.get(key)
-    return desired.length === 0 || desired.includes(value)
+    const filterValues = this.get(key)
+    return filterValues.length === 0 || filterValues.includes(value)
   }
 
   /** True if the request does not filter by `key`, or `text` starts with one of the filter's values. */
   allowsPrefixOf(key: string, text: string): boolean {
-    const desired = this.get(key)
-    return desired.length === 0 || desired.some((prefix) => text.startsWith(prefix))
+    const filterValues = this.get(key)
+    return filterValues.length === 0 || filterValues.some((prefix) => text.startsWith(prefix))
   }
 
   /** True if `labels` match every filter given for `key`. Each filter has the form `k` or `k=v`. */
@@ -84,9 +84,12 @@ export class Filters {
 }
 
 /** True if `labels` match all label filters. Both `k` and `k=` only require that the label exists. */
-export function matchesLabels(desired: readonly string[], labels: Readonly<Record<string, string>>): boolean {
+export function matchesLabels(
+  filterValues: readonly string[],
+  labels: Readonly<Record<string, string>>,
+): boolean {
   // If two filters name the same label, only the last one applies.
-  const pairs = new Map(desired.map((text) => splitLabel(text)))
+  const pairs = new Map(filterValues.map((text) => splitLabel(text)))
   for (const [name, value] of pairs) {
     if (!Object.hasOwn(labels, name) || (value !== '' && labels[name] !== value)) return false
   }

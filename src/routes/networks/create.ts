@@ -71,8 +71,10 @@ export function takenNames(
   local: readonly LocalNetwork[],
   view: View | undefined,
 ): Readonly<Record<Found['owner'], readonly string[]>> {
-  const namesIn = (desired: boolean) =>
-    local.filter(({ network }) => (network.Scope === 'swarm') === desired).map(({ network }) => network.Name)
+  const namesIn = (isOfSwarm: boolean) =>
+    local
+      .filter(({ network }) => (network.Scope === 'swarm') === isOfSwarm)
+      .map(({ network }) => network.Name)
   const shared = view?.networks.list().map(({ spec }) => spec.Name ?? '') ?? namesIn(true)
   return { swarm: shared, engine: namesIn(false) }
 }

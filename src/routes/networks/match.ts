@@ -46,14 +46,14 @@ export function wantsDangling(filters: Filters): boolean | undefined {
   const values = filters.get('dangling')
   if (values.length === 0) return undefined
   const [value = ''] = values
-  const desired = Object.hasOwn(danglingWords, value) ? danglingWords[value] : undefined
-  if (values.length > 1 || desired === undefined) {
+  const isDangling = Object.hasOwn(danglingWords, value) ? danglingWords[value] : undefined
+  if (values.length > 1 || isDangling === undefined) {
     throw new SwarmError(
       'InvalidArgument',
       `invalid value for filter 'dangling', must be "true" (or "1"), or "false" (or "0")`,
     )
   }
-  return desired
+  return isDangling
 }
 
 /** Returns a predicate that matches any of the regular expressions. With no expressions, it matches everything. */

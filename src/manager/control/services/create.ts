@@ -78,11 +78,11 @@ function checkNameIsFree(tx: Tx, spec: ServiceSpec): void {
   }
 }
 
-/** Returns `desired` if no service has that name, otherwise another unused name. */
-function freeName({ env }: ControlContext, tx: Tx, desired: string): string {
+/** Returns `requested` if no service has that name, otherwise another unused name. */
+function freeName({ env }: ControlContext, tx: Tx, requested: string): string {
   const isFree = (name: string) => tx.services.by('name', name.toLowerCase()).length === 0
-  let name = desired
+  let name = requested
   for (let attempt = 0; attempt < nameAttempts && !isFree(name); attempt++) name = randomName(env)
-  for (let number = 1; !isFree(name); number++) name = `${desired}${number}`
+  for (let number = 1; !isFree(name); number++) name = `${requested}${number}`
   return name
 }

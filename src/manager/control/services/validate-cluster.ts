@@ -61,9 +61,9 @@ export function checkPortConflicts(view: View, spec: ServiceSpec, ownId?: string
   others.delete(ownId ?? '')
   for (const service of [...others.values()].sort((a, b) => (a.id < b.id ? -1 : 1))) {
     for (const port of [...published(service.spec.EndpointSpec?.Ports), ...published(heldPorts(service))]) {
-      const desired = modes.get(portKey(port))
+      const newModes = modes.get(portKey(port))
       const isHost = port.PublishMode === 'host'
-      if (desired === undefined || (isHost && !desired.has('ingress'))) continue
+      if (newModes === undefined || (isHost && !newModes.has('ingress'))) continue
       throw portConflict(service, port, isHost ? 'a host-published port' : 'an ingress port')
     }
   }

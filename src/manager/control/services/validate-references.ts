@@ -19,14 +19,14 @@ export function validateSecretReferences(container: ContainerSpec): void {
 /** @throws {SwarmError} InvalidArgument. */
 export function validateConfigReferences(container: ContainerSpec): void {
   validateReferences('config', configReferences(container))
-  const desired = container.Privileges?.CredentialSpec?.Config ?? ''
+  const configId = container.Privileges?.CredentialSpec?.Config ?? ''
   const found = (container.Configs ?? []).some(
-    (config) => config.ConfigID === desired && config.Runtime !== undefined,
+    (config) => config.ConfigID === configId && config.Runtime !== undefined,
   )
-  if (desired !== '' && !found) {
+  if (configId !== '' && !found) {
     throw clusterError(
       'InvalidArgument',
-      `CredentialSpec references config '${desired}', but that config isn't in config references with RuntimeTarget`,
+      `CredentialSpec references config '${configId}', but that config isn't in config references with RuntimeTarget`,
     )
   }
 }

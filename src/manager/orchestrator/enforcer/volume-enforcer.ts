@@ -79,8 +79,8 @@ export function stillDesired(
   tasks: readonly Task[],
 ): readonly VolumePublishStatus[] | undefined {
   const users = new Set(tasks.filter((task) => !isDead(task)).map(({ nodeId }) => nodeId))
-  const desired = publishStatus.map((status) => (users.has(status.nodeId) ? status : released(status)))
-  return desired.every((one, at) => one === publishStatus[at]) ? undefined : desired
+  const next = publishStatus.map((status) => (users.has(status.nodeId) ? status : released(status)))
+  return next.every((one, at) => one === publishStatus[at]) ? undefined : next
 }
 
 export const volumeEnforcer: LoopFactory = (_env, store) => new VolumeEnforcer(store)

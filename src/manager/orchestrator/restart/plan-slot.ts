@@ -124,9 +124,9 @@ function tasksInTheWay(left: readonly Task[], view: SlotView): readonly Task[] {
   const isReplacing =
     isUpdating(service) || left.some((task) => isReconnecting(task, nodeOf) || isDrained(task, nodeOf))
   if (left.length < 2 || !isReplacing) return []
-  const desired = left.find((task) => task.status.state === TaskState.Pending && !isDirtyTask(task, view))
-  if (desired === undefined) return []
-  return left.filter((task) => task !== desired && isInTheWay(task, desired, fitsInsteadOf))
+  const successor = left.find((task) => task.status.state === TaskState.Pending && !isDirtyTask(task, view))
+  if (successor === undefined) return []
+  return left.filter((task) => task !== successor && isInTheWay(task, successor, fitsInsteadOf))
 }
 
 function isDirtyTask(task: Task, { service, nodeOf }: SlotView): boolean {

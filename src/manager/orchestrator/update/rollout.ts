@@ -432,5 +432,5 @@ function completed(service: Service, wallMs: number): UpdateStatus {
 
 /** Whether stopping the `old` tasks would let one of the unschedulable tasks fit. */
 function makesRoom(old: readonly Task[], refused: readonly Task[], { fitsInsteadOf }: RolloutView): boolean {
-  return old.some((task) => refused.some((desired) => isInTheWay(task, desired, fitsInsteadOf)))
+  return old.some((task) => refused.some((successor) => isInTheWay(task, successor, fitsInsteadOf)))
 }

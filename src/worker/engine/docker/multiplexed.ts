@@ -16,21 +16,21 @@ export async function* readFrames(
 ): AsyncGenerator<StreamFrame[], void, undefined> {
   let chunks: Buffer[] = []
   let size = 0
-  let desired = headBytes
+  let neededBytes = headBytes
   for await (const chunk of body) {
     chunks.push(chunk)
     size += chunk.length
     // Concatenate only once a frame is complete, because a large frame arrives in many chunks.
-    if (size < desired) continue
+    if (size < neededBytes) continue
     const frames: StreamFrame[] = []
     let buffer = Buffer.concat(chunks)
     while (buffer.length >= headBytes) {
       const end = headBytes + buffer.readUInt32BE(4)
-      desired = end
+      neededBytes = end
       if (buffer.length < end) break
       frames.push({ stream: buffer[0] ?? 0, data: buffer.subarray(headBytes, end) })
       buffer = buffer.subarray(end)
-      desired = headBytes
+      neededBytes = headBytes
     }
     if (frames.length > 0) yield frames
     chunks = [buffer]

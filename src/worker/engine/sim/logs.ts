@@ -72,8 +72,8 @@ function linesBetween(
   const spans: { startMs: number; first: number; count: number }[] = []
   for (const { startMs, endMs } of container.runs) {
     const last = Math.floor((Math.min(toMs, endMs ?? Infinity) - startMs) / intervalMs)
-    const desired = (fromMs - startMs) / intervalMs
-    const first = Math.max(1, exclusive ? Math.floor(desired) + 1 : Math.ceil(desired))
+    const position = (fromMs - startMs) / intervalMs
+    const first = Math.max(1, exclusive ? Math.floor(position) + 1 : Math.ceil(position))
     if (last >= first) spans.push({ startMs, first, count: last - first + 1 })
   }
   return {

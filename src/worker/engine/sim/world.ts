@@ -134,7 +134,7 @@ export class SimWorld {
       stopSignal: signalName(config.StopSignal ?? ''),
       stopTimeout: config.StopTimeout,
       autoRemove: config.HostConfig?.AutoRemove ?? false,
-      ports: desiredPorts(config),
+      ports: requestedPorts(config),
       networks: networksIn(config),
       ...given,
     }
@@ -238,14 +238,14 @@ const defaultNetwork = 'bridge'
 
 function networksIn({ HostConfig: host, NetworkingConfig: networking }: ContainerCreateBody) {
   const endpoints = Object.keys(networking?.EndpointsConfig ?? {})
-  const desired = endpoints.length > 0 ? endpoints : [host?.NetworkMode ?? '']
-  const names = desired
+  const requested = endpoints.length > 0 ? endpoints : [host?.NetworkMode ?? '']
+  const names = requested
     .filter((name) => name !== '')
     .map((name) => (name === 'default' ? defaultNetwork : name))
   return names.length === 0 ? [defaultNetwork] : [...new Set(names)]
 }
 
-function desiredPorts(config: ContainerCreateBody): SimContainerSpec['ports'] {
+function requestedPorts(config: ContainerCreateBody): SimContainerSpec['ports'] {
   return Object.entries(config.HostConfig?.PortBindings ?? {}).flatMap(([key, bindings]) => {
     const [target = '', protocol = 'tcp'] = key.split('/')
     return (bindings ?? []).map(({ HostPort }) => ({

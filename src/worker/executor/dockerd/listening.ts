@@ -36,12 +36,12 @@ export async function untilListening(
   ports: readonly PortConfig[],
   signal: AbortSignal,
 ): Promise<void> {
-  const desired = ports.flatMap(({ Protocol = 'tcp', TargetPort = 0 }) =>
+  const expected = ports.flatMap(({ Protocol = 'tcp', TargetPort = 0 }) =>
     Protocol === 'sctp' ? [] : `${Protocol === 'udp' ? 'udp' : 'tcp'}/${TargetPort}`,
   )
   const isReady = (open: readonly string[], isLate: boolean) => {
-    if (isLate) return open.some((port) => isTcp(port) || !isEphemeral(port) || desired.includes(port))
-    return desired.length > 0 ? desired.every((port) => open.includes(port)) : open.some(isTcp)
+    if (isLate) return open.some((port) => isTcp(port) || !isEphemeral(port) || expected.includes(port))
+    return expected.length > 0 ? expected.every((port) => open.includes(port)) : open.some(isTcp)
   }
   // If the native bindings (koffi) do not load, `listeningSockets` runs `ss` instead.
   const libc = await loadLibc().catch(() => undefined)
@@ -50,7 +50,7 @@ export async function untilListening(
     while (existsSync(sandbox)) {
       const ageMs = env.monotonicMs() - startMs
       const isLate = ageMs >= listenTimeoutMs - 2 * maxPauseMs
-      const sockets = await listeningSockets(libc, programs, sandbox, isLate || !desired.every(isTcp))
+      const sockets = await listeningSockets(libc, programs, sandbox, isLate || !expected.every(isTcp))
       const open = sockets.filter((socket) => !isOnLoopback(socket)).map(({ port }) => port)
       if (isReady(open, isLate)) return
       await sleep(env, pauseMs(ageMs), signal)

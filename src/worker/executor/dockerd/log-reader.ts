@@ -36,8 +36,8 @@ export async function* readLog(
   const heads = new HeadReader(details)
   const read = tty ? terminalMessages(body, heads, longLines[engine]) : framedMessages(body, heads)
   for await (const messages of read) {
-    const desired = sinceMs === undefined ? messages : messages.filter((each) => each.timestampNs >= fromNs)
-    if (desired.length > 0) yield desired
+    const selected = sinceMs === undefined ? messages : messages.filter((each) => each.timestampNs >= fromNs)
+    if (selected.length > 0) yield selected
   }
 }
 

@@ -208,7 +208,7 @@ export class SocketMounts {
     const isLimited = isForDiscovery(path)
     // A relay's socket copies the owner and mode of the socket that the user asked to mount. At boot, that one may not
     // exist yet, so fall back to the socket file that the previous relay left behind.
-    const desired = isLimited
+    const access = isLimited
       ? { uid: 0, gid: 0, mode: 0o600 }
       : ((await statSocket(source)) ?? (await statSocket(path)) ?? { uid: 0, gid: 0, mode: 0o660 })
     if (!(await isListening(path))) {
@@ -222,8 +222,8 @@ export class SocketMounts {
       this.#mayHaveDeadMounts = true
     }
     const { uid, gid, mode } = await stat(path)
-    if (uid !== desired.uid || gid !== desired.gid) await chownIfAllowed(path, desired)
-    if (((mode ^ desired.mode) & 0o7777) !== 0) await chmod(path, desired.mode)
+    if (uid !== access.uid || gid !== access.gid) await chownIfAllowed(path, access)
+    if (((mode ^ access.mode) & 0o7777) !== 0) await chmod(path, access.mode)
   }
 }
 

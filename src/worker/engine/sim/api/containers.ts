@@ -94,10 +94,12 @@ function matchesPorts(filters: EngineFilters, { publishedPorts }: SimContainer):
 }
 
 /** @param range `80`, `80/udp` or `8000-8080/tcp`. */
-function isInRange(range: string, port: number, desired: string): boolean {
+function isInRange(range: string, port: number, protocolOfPort: string): boolean {
   const [ports = '', protocol = 'tcp'] = range.split('/')
   const [first, last = first] = ports.split('-').map(Number)
-  return protocol === desired && first !== undefined && last !== undefined && first <= port && port <= last
+  return (
+    protocol === protocolOfPort && first !== undefined && last !== undefined && first <= port && port <= last
+  )
 }
 
 function isMadeFrom({ spec }: SimContainer, image: string): boolean {

@@ -52,9 +52,9 @@ export class EngineFilters {
    * (`label!`) exclude it only if it matches all of them.
    */
   labels(labels: Readonly<Record<string, string>>): boolean {
-    const matches = (desired: string) => {
-      const at = desired.indexOf('=')
-      return at < 0 ? Object.hasOwn(labels, desired) : labels[desired.slice(0, at)] === desired.slice(at + 1)
+    const matches = (pattern: string) => {
+      const at = pattern.indexOf('=')
+      return at < 0 ? Object.hasOwn(labels, pattern) : labels[pattern.slice(0, at)] === pattern.slice(at + 1)
     }
     const unwanted = this.values('label!')
     return this.values('label').every(matches) && (unwanted.length === 0 || !unwanted.every(matches))
@@ -89,10 +89,10 @@ export class EngineFilters {
 }
 
 /** Matches a name against a filter value: as a regular expression or, if that is invalid, as a substring. */
-export function nameMatches(name: string, desired: string): boolean {
+export function nameMatches(name: string, pattern: string): boolean {
   try {
-    return new RegExp(desired).test(name)
+    return new RegExp(pattern).test(name)
   } catch {
-    return name.includes(desired)
+    return name.includes(pattern)
   }
 }

@@ -20,7 +20,7 @@ export function list(world: SimWorld, { query }: SimRequest): SimResponse {
     // Simulated images have no labels.
     .filter(() => filters.labels({}))
     .filter(({ tags }) =>
-      filters.any('reference', (desired) => tags.some((tag) => matchesName(tag, desired))),
+      filters.any('reference', (reference) => tags.some((tag) => matchesName(tag, reference))),
     )
   return json(
     images.map((image) => ({
@@ -38,8 +38,8 @@ export function list(world: SimWorld, { query }: SimRequest): SimResponse {
   )
 }
 
-function matchesName(tag: string, desired: string): boolean {
-  const pattern = desired
+function matchesName(tag: string, reference: string): boolean {
+  const pattern = reference
     .replace(/[.+^${}()|[\]\\]/g, '\\$&')
     .replaceAll('*', '[^/]*')
     .replaceAll('?', '[^/]')

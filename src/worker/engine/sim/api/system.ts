@@ -181,8 +181,8 @@ function withLegacyFields(event: EngineEvent): object {
 
 function matches(filters: EngineFilters, event: EngineEvent): boolean {
   const { Type, Action, Actor } = event
-  const isActor = (type: string) => (desired: string) =>
-    Type === type && (Actor.ID.startsWith(desired) || Actor.Attributes['name'] === desired)
+  const isActor = (type: string) => (reference: string) =>
+    Type === type && (Actor.ID.startsWith(reference) || Actor.Attributes['name'] === reference)
   return (
     filters.any('type', (type) => Type === type) &&
     filters.any('event', (action) => Action === action || Action.split(':')[0] === action) &&
