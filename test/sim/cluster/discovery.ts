@@ -47,7 +47,8 @@ export class DiscoverySockets {
     const { leader, machines, world } = this.#cluster
     const truth = leader?.manager?.view
     if (truth === undefined || !hasProxy(truth)) return
-    await pause(world, 1000)
+    // A refresh that began during a fault may last until its call times out.
+    await pause(world, discoverCall.limits.timeoutMs + 1000)
     const views = await this.read()
     const versions = (view?: View) => view?.tasks.list().map(({ id, version }) => `${id} ${version}`)
     for (const [at, { name, membership }] of machines.entries()) {
