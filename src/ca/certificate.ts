@@ -97,7 +97,7 @@ type Chain = readonly [Certificate, ...Certificate[]]
  * parses the cluster's root.
  * @throws {SwarmError} InvalidArgument if the bundle has no certificate, or a malformed one.
  */
-export const parseCertificates = memoize((pem): Chain => {
+export const parseCertificates = memoize((pem: string): Chain => {
   const [first, ...rest] = parsePem(pem)
     .filter((block) => block.label === 'CERTIFICATE')
     .map((block) => parseCertificateDer(block.der))

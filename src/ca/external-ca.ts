@@ -125,7 +125,7 @@ export class ExternalCa {
     return {
       key: credentials.key.export({ type: 'pkcs8', format: 'pem' }).toString(),
       cert: credentials.certificatePem,
-      ca: roots.map(trustAnchors),
+      ca: roots.map((root) => trustAnchors(root)),
       minVersion: 'TLSv1.2',
     }
   }

@@ -1,5 +1,6 @@
-import { constants, type KeyObject } from 'node:crypto'
+import { constants } from 'node:crypto'
 import type { ConnectionOptions, DetailedPeerCertificate, TlsOptions, TLSSocket } from 'node:tls'
+import { memoize } from '../env/memoize.js'
 import { errorText, SwarmError } from '../model/errors.js'
 import { parseCertificateDer, parseCertificates, type Certificate } from './certificate.js'
 import { verifyChain } from './chain.js'
@@ -146,18 +147,12 @@ function common(
   return {
     key: keyPem(credentials.key),
     cert: credentials.certificatePem,
-    ca: roots.map(trustAnchors),
+    ca: roots.map((root) => trustAnchors(root)),
     minVersion: 'TLSv1.2',
     ciphers,
     ecdhCurve: curves,
   }
 }
 
-const keyPems = new WeakMap<KeyObject, string>()
-
-/** Exports a key as PEM and caches the result, because managers often call each other with the same key. */
-function keyPem(key: KeyObject): string {
-  const pem = keyPems.get(key) ?? privateKeyPem(key)
-  keyPems.set(key, pem)
-  return pem
-}
+/** Exports a key as PEM, with a cache, because managers often call each other with the same key. */
+const keyPem = memoize(privateKeyPem)

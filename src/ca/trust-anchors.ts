@@ -13,7 +13,7 @@ const trustSettings = toDer(sequence(sequence(oid(purposeOids.server), oid(purpo
  * so this adds them. Node's `allowPartialTrustChain` does not help, because servers ignore it.
  * @throws {SwarmError} InvalidArgument if the bundle is malformed.
  */
-export const trustAnchors = memoize((rootPem): string =>
+export const trustAnchors = memoize((rootPem: string): string =>
   parseCertificates(rootPem)
     .map((root) =>
       isSelfSigned(root)

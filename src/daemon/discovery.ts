@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { chmod, rm } from 'node:fs/promises'
 import { createServer, type Socket } from 'node:net'
-import { cached } from '../env/cached.js'
+import { memoize } from '../env/memoize.js'
 import type { Env } from '../env/env.js'
 import { SwarmError } from '../model/errors.js'
 import { DiscoveryCopy } from '../node/discovery/copy.js'
@@ -21,7 +21,7 @@ export async function serveDiscovery(
   path: string,
 ): Promise<() => void> {
   // Start a new cache each time the node joins a swarm, so that it never serves data from its previous swarm.
-  const copyOf = cached((managers: ManagerClient) => new DiscoveryCopy(env, managers))
+  const copyOf = memoize((managers: ManagerClient) => new DiscoveryCopy(env, managers))
   const serve = discoveryApi(env, version, () => {
     const managers = node.membership?.managers
     if (managers === undefined)

@@ -1,15 +1,28 @@
-/** The cache size. It is large enough for a typical working set, such as all images of a cluster. */
-const maxResults = 256
+/** The number of strings whose results are kept. It suffices for a typical working set, such as all images of a cluster. */
+const maxStrings = 256
 
-/** Caches the latest results of a pure function of a string. Use it when thousands of tasks or nodes repeat an input. */
-export function memoize<T>(fn: (text: string) => T): (text: string) => T {
-  const results = new Map<string, { readonly result: T }>()
-  return (text) => {
-    let known = results.get(text)
-    if (known === undefined) {
-      if (results.size === maxResults) results.clear()
-      results.set(text, (known = { result: fn(text) }))
-    }
+/**
+ * Caches the last result of a pure function for each first argument, and reuses it if the other arguments are identical
+ * too. Objects are compared by identity, so they must be immutable. An object's result is kept for as long as it lives.
+ * Do not pass the returned function to `map`, whose further arguments would defeat the cache.
+ */
+export function memoize<Key extends object | string, Rest extends readonly unknown[], Result>(
+  compute: (key: Key, ...rest: Rest) => Result,
+): (key: Key, ...rest: Rest) => Result {
+  interface Known {
+    readonly rest: Rest
+    readonly result: Result
+  }
+  const ofStrings = new Map<string, Known>()
+  const ofObjects = new WeakMap<object, Known>()
+  return (key, ...rest) => {
+    const last = typeof key === 'string' ? ofStrings.get(key) : ofObjects.get(key)
+    if (last?.rest.length === rest.length && last.rest.every((value, at) => value === rest[at]))
+      return last.result
+    const known = { rest, result: compute(key, ...rest) }
+    if (ofStrings.size === maxStrings) ofStrings.clear()
+    if (typeof key === 'string') ofStrings.set(key, known)
+    else ofObjects.set(key, known)
     return known.result
   }
 }

@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
+import { memoize } from '../env/memoize.js'
 import { createJoinToken, parseCertificate, tlsInfo } from '../ca/index.js'
 import type { Env } from '../env/env.js'
 import { SerialQueue } from '../env/serial-queue.js'
@@ -168,15 +169,10 @@ export function unconvergedNodes(view: Pick<View, 'clusters' | 'nodes'>): readon
 
 /** Returns the `TLSInfo` of `GET /swarm`: the root that nodes trust, and the issuer of new certificates. */
 export function clusterTlsInfo({ rootCa }: Pick<Cluster, 'rootCa'>): ReturnType<typeof tlsInfo> {
-  const known = tlsInfos.get(rootCa)
-  if (known !== undefined) return known
-  const made = tlsInfo(rootCa.certPem, parseCertificate(rootCa.rotation?.certPem ?? rootCa.certPem))
-  tlsInfos.set(rootCa, made)
-  return made
+  return tlsInfoOf(rootCa)
 }
 
-/**
- * Caches `clusterTlsInfo`, because parsing the root certificate is slower than comparing the issuers of a thousand
- * nodes.
- */
-const tlsInfos = new WeakMap<RootCa, ReturnType<typeof tlsInfo>>()
+/** Parsing the root certificate is slower than comparing the issuers of a thousand nodes. */
+const tlsInfoOf = memoize(({ certPem, rotation }: RootCa) =>
+  tlsInfo(certPem, parseCertificate(rotation?.certPem ?? certPem)),
+)

@@ -1,6 +1,6 @@
 import { memoize } from '../env/memoize.js'
 
-const numbersOf = memoize((version) => version.split('.').map(Number))
+const numbersOf = memoize((version: string) => version.split('.').map(Number))
 
 /** Clamps an API version to the range that an engine supports. Returns `max` if `requested` is empty. */
 export function clampApiVersion(requested: string, min: string, max: string): string {

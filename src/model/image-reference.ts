@@ -23,7 +23,7 @@ const digestLengths: Readonly<Record<string, number>> = { sha256: 64, sha384: 96
  * @returns undefined if it is invalid. Callers need no details, because Docker's error message gives none either.
  * Behaviour: distribution/reference ParseNormalizedNamed.
  */
-export const parseImageReference = memoize((text): ImageReference | undefined => {
+export const parseImageReference = memoize((text: string): ImageReference | undefined => {
   // A string that looks like an image ID cannot be a name.
   if (/^[a-f0-9]{64}$/.test(text)) return undefined
   const [beforeDigest = '', digest, ...more] = text.split('@')

@@ -1,4 +1,4 @@
-import { cached } from '../env/cached.js'
+import { memoize } from '../env/memoize.js'
 import type { AffinityTerm, ServiceSelector } from './labels/affinity.js'
 import { readValidLabel, type LabelValue } from './labels/index.js'
 import type { Node } from './objects.js'
@@ -23,7 +23,7 @@ export interface PlacementLabels {
 
 type Labels = Readonly<Record<string, string>>
 
-const parsePlacement = cached((labels: Labels): PlacementLabels => ({
+const parsePlacement = memoize((labels: Labels): PlacementLabels => ({
   strategy: readValidLabel(labels, 'skep.placement.strategy'),
   rebalance: readValidLabel(labels, 'skep.rebalance'),
   sticky: readValidLabel(labels, 'skep.sticky'),

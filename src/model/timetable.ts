@@ -21,8 +21,8 @@ const options = { mode: '5-part', fixedTimeRule: 'no-wildcard' } as const
 // oxlint-disable-next-line no-restricted-globals -- converts a given time, reads no clock
 const dateOf = (ms: number) => new Date(ms)
 
-const timetablesIn = memoize((timezone) =>
-  memoize((schedule): Timetable => {
+const timetablesIn = memoize((timezone: string) =>
+  memoize((schedule: string): Timetable => {
     // This only parses the schedule: croner does not start a timer unless it is given a callback.
     const cron = new Cron(schedule, { ...options, timezone })
     return {

@@ -160,7 +160,10 @@ function sendSelected(response: ServerResponse, discovered: Discovered, name: st
   if (name === 'networks') {
     // The `id` and `name` filters are not accepted, because they are regular expressions, which can be very slow.
     const filters = parseFilters(query, ['driver', 'scope', 'label'])
-    const networks = selectNetworks(visibleNetworks(view).map(toNetworkInspect), filters)
+    const networks = selectNetworks(
+      visibleNetworks(view).map((network) => toNetworkInspect(network)),
+      filters,
+    )
     return list(response, networks, (network) => Buffer.from(JSON.stringify(toSummary(network))))
   }
   const filters = parseFilters(query, ['id', 'name', 'service', 'node', 'desired-state', 'label'])

@@ -1,3 +1,4 @@
+import { memoize } from '../../env/memoize.js'
 import type { Service, Task } from '../../model/objects.js'
 import { isJob } from '../../model/service-mode.js'
 import { hasCompleted } from '../../model/task-predicates.js'
@@ -18,16 +19,9 @@ export function hasDoneItsWork(view: Pick<View, 'services'>, service: Service, t
 }
 
 /** Keyed by the list of services, which the store replaces whenever a service changes. */
-const awaited = new WeakMap<readonly Service[], ReadonlySet<string>>()
-
-function awaitedNames(services: readonly Service[]): ReadonlySet<string> {
-  let names = awaited.get(services)
-  if (names === undefined) {
-    const dependencies = services.flatMap(({ dependsOn = [] }) => dependsOn)
-    names = new Set(
-      dependencies.flatMap(({ dependsOn, condition }) => (condition === 'completed' ? dependsOn : [])),
-    )
-    awaited.set(services, names)
-  }
-  return names
-}
+const awaitedNames = memoize((services: readonly Service[]): ReadonlySet<string> => {
+  const dependencies = services.flatMap(({ dependsOn = [] }) => dependsOn)
+  return new Set(
+    dependencies.flatMap(({ dependsOn, condition }) => (condition === 'completed' ? dependsOn : [])),
+  )
+})

@@ -1,3 +1,4 @@
+import { memoize } from '../../env/memoize.js'
 import type { Env } from '../../env/env.js'
 import { clusterOf } from '../../model/cluster-of.js'
 import type { Service } from '../../model/objects.js'
@@ -13,16 +14,13 @@ const maxBytes = 512 * 1024
 const taskOverheadBytes = 800
 const updateBytes = 150
 
-const sizes = new WeakMap<ServiceSpec, number>()
+const copiedBytes = memoize(
+  ({ Name, Labels, EndpointSpec }: ServiceSpec) => JSON.stringify([Name, Labels, EndpointSpec]).length,
+)
 
 /** Estimates a new task's size in the Raft log. A task copies its service's labels and endpoint, but not the spec. */
 function newTaskBytes({ spec, registryAuth }: Service): number {
-  let size = sizes.get(spec)
-  if (size === undefined) {
-    size = taskOverheadBytes + JSON.stringify([spec.Name, spec.Labels, spec.EndpointSpec]).length
-    sizes.set(spec, size)
-  }
-  return size + (registryAuth ?? '').length
+  return taskOverheadBytes + copiedBytes(spec) + (registryAuth ?? '').length
 }
 
 /** Returns how many new tasks of the service fit in one transaction, at least one. */

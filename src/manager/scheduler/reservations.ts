@@ -1,3 +1,4 @@
+import { memoize } from '../../env/memoize.js'
 import type { Task } from '../../model/objects.js'
 import type { View } from '../../store/schema.js'
 import { loadOf } from './node-info.js'
@@ -8,14 +9,11 @@ interface Reservations {
 }
 
 /** Caches each node's total reservations. The key is the node's task array, which is replaced when a task changes. */
-const known = new WeakMap<readonly Task[], Reservations>()
+const totalOf = memoize(sum)
 
 /** Resources that the tasks on a node have reserved. */
 export function reservedOn(view: Pick<View, 'tasks'>, nodeId: string): Reservations {
-  const tasks = view.tasks.by('node', nodeId)
-  const reservations = known.get(tasks) ?? sum(tasks)
-  known.set(tasks, reservations)
-  return reservations
+  return totalOf(view.tasks.by('node', nodeId))
 }
 
 function sum(tasks: readonly Task[]): Reservations {

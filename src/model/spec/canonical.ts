@@ -1,5 +1,5 @@
 import type { TSchema } from 'typebox'
-import { cached } from '../../env/cached.js'
+import { memoize } from '../../env/memoize.js'
 import type { Presence, Spec } from './schema.js'
 
 interface Node {
@@ -21,7 +21,7 @@ export function canonical<S extends TSchema>(schema: S, value: Spec<S>): Spec<S>
 type Writer = (value: unknown) => unknown
 
 /** Compiles a schema into a function that normalizes values. Cached, because compiling is slower than normalizing. */
-const writerOf = cached((schema: Node): Writer => {
+const writerOf = memoize((schema: Node): Writer => {
   if (schema.properties !== undefined) return structWriter(schema.properties)
   if (schema.type === 'array') {
     const writeItem = writerOf(schema.items ?? {})

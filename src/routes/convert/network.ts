@@ -1,4 +1,4 @@
-import { cached } from '../../env/cached.js'
+import { memoize } from '../../env/memoize.js'
 import { formatIpSubnet, parseIpSubnet } from '../../model/ip.js'
 import type { Network } from '../../model/objects.js'
 import { formatTime } from '../../model/time.js'
@@ -20,7 +20,7 @@ export interface NetworkInspect {
 }
 
 /** Converts a cluster network to the JSON that engines use for their own networks. Shape: moby api/types/network. */
-export const toNetworkInspect = cached((network: Network): NetworkInspect => {
+export const toNetworkInspect = memoize((network: Network): NetworkInspect => {
   const { spec, driverState } = network
   return {
     Name: spec.Name ?? '',
@@ -48,7 +48,7 @@ export function toSummary({ Containers: _containers, ...summary }: NetworkInspec
 }
 
 /** Encodes a network as it appears in a task's attachments. Shape: moby api/types/swarm/network.go. */
-export const encodeAttachedNetwork = cached((network: Network) => {
+export const encodeAttachedNetwork = memoize((network: Network) => {
   const { spec, driverState, ipam } = network
   return stringifyExact({
     ...head(network),

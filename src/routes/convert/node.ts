@@ -1,11 +1,11 @@
-import { cached } from '../../env/cached.js'
+import { memoize } from '../../env/memoize.js'
 import type { Node } from '../../model/objects.js'
 import { canonical, NodeDescriptionSchema, NodeSpecSchema } from '../../model/spec/index.js'
 import type { ManagerStatus } from '../backend.js'
 import { stringifyExact } from './json.js'
 import { head, unlessEmpty } from './meta.js'
 
-const encodeWorker = cached((node: Node) => Buffer.from(`${withoutManager(node)}}`))
+const encodeWorker = memoize((node: Node) => Buffer.from(`${withoutManager(node)}}`))
 
 /** Encodes a node as Docker's JSON. Shape: moby api/types/swarm/node.go. */
 export function encodeNode(node: Node, manager: ManagerStatus | undefined): Buffer {
@@ -20,7 +20,7 @@ export function encodeNode(node: Node, manager: ManagerStatus | undefined): Buff
 }
 
 /** Returns a node's cached JSON, without the closing brace so that the caller can append `ManagerStatus`. */
-const withoutManager = cached((node: Node) => {
+const withoutManager = memoize((node: Node) => {
   const { state, message, addr } = node.status
   return stringifyExact({
     ...head(node),

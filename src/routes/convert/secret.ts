@@ -1,16 +1,16 @@
-import { cached } from '../../env/cached.js'
+import { memoize } from '../../env/memoize.js'
 import type { Config, Secret } from '../../model/objects.js'
 import { canonical, ConfigSpecSchema, SecretSpecSchema } from '../../model/spec/index.js'
 import { stringifyExact } from './json.js'
 import { head } from './meta.js'
 
 /** Encodes a secret as Docker's JSON. The result never contains the secret's data. */
-export const encodeSecret = cached((secret: Secret) => {
+export const encodeSecret = memoize((secret: Secret) => {
   const { Data: _data, ...spec } = canonical(SecretSpecSchema, secret.spec)
   return Buffer.from(stringifyExact({ ...head(secret), Spec: spec }))
 })
 
 /** Encodes a config as Docker's JSON, including its data. */
-export const encodeConfig = cached((config: Config) =>
+export const encodeConfig = memoize((config: Config) =>
   Buffer.from(stringifyExact({ ...head(config), Spec: canonical(ConfigSpecSchema, config.spec) })),
 )

@@ -1,4 +1,4 @@
-import { cached } from '../../env/cached.js'
+import { memoize } from '../../env/memoize.js'
 import type { JobStatus, Service, UpdateStatus } from '../../model/objects.js'
 import { canonical, ServiceSpecSchema, type ServiceSpec } from '../../model/spec/index.js'
 import { formatTime } from '../../model/time.js'
@@ -14,7 +14,7 @@ export interface ServiceStatus {
 }
 
 /** Encodes a service as Docker's JSON. Shape: moby api/types/swarm/service.go. */
-export const encodeService = cached((service: Service) => Buffer.concat(parts(service)))
+export const encodeService = memoize((service: Service) => Buffer.concat(parts(service)))
 
 /** Like `encodeService`, but includes the `ServiceStatus` field. */
 export function encodeServiceWithStatus(service: Service, status: ServiceStatus): Buffer {
@@ -28,7 +28,7 @@ export function encodeServiceWithSpec(service: Service, spec: ServiceSpec): Buff
 }
 
 /** A service's JSON, split at the position of the `ServiceStatus` field. */
-const parts = cached(encode)
+const parts = memoize(encode)
 
 /** The spec needs no conversion, because src/manager/control stores it in canonical form. */
 function encode(service: Service): readonly [before: Buffer, after: Buffer] {

@@ -1,4 +1,4 @@
-import { cached } from '../../env/cached.js'
+import { memoize } from '../../env/memoize.js'
 import type { ContainerStatus, Network, Task, TaskNetwork } from '../../model/objects.js'
 import type { TaskSpec } from '../../model/spec/index.js'
 import { TaskState, taskStateName } from '../../model/task-state.js'
@@ -62,7 +62,7 @@ function encode(task: Task, networks: readonly (Network | undefined)[]): string 
  * Encodes a task spec as JSON. The result is cached, because the tasks of a service share one spec object. Like Docker,
  * it omits `Runtime` when that is `container`.
  */
-const encodeTaskSpec = cached((spec: TaskSpec) => {
+const encodeTaskSpec = memoize((spec: TaskSpec) => {
   const { Runtime: runtime, ...rest } = spec
   return stringifyExact(
     runtime === undefined || runtime === 'container' ? rest : { ...rest, Runtime: runtime },

@@ -1,4 +1,5 @@
 import type { TSchema } from 'typebox'
+import { memoize } from '../../env/memoize.js'
 import { base64Fault } from './base64.js'
 import { JsonNumber, JsonObject, type JsonValue } from './json-syntax.js'
 
@@ -143,20 +144,14 @@ interface Fields {
   readonly inOrder: readonly string[]
 }
 
-const fieldsBySchema = new WeakMap<SchemaNode, Fields>()
-
-function fieldsOf(schema: SchemaNode): Fields {
-  let fields = fieldsBySchema.get(schema)
-  if (fields === undefined) {
-    const inOrder = Object.keys(schema.properties ?? {})
-    const names = new Map([
-      ...inOrder.map((name) => [name.toLowerCase(), name] as const),
-      ...inOrder.map((name) => [name, name] as const),
-    ])
-    fieldsBySchema.set(schema, (fields = { names, inOrder }))
-  }
-  return fields
-}
+const fieldsOf = memoize((schema: SchemaNode): Fields => {
+  const inOrder = Object.keys(schema.properties ?? {})
+  const names = new Map([
+    ...inOrder.map((name) => [name.toLowerCase(), name] as const),
+    ...inOrder.map((name) => [name, name] as const),
+  ])
+  return { names, inOrder }
+})
 
 /** In Go, null resets pointers, slices and maps, and leaves other types unchanged. */
 function isNullable(schema: SchemaNode): boolean {

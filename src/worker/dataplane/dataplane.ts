@@ -25,7 +25,7 @@ import { hasIpv6Mesh, planMesh, portsOf, type MeshInput } from './plan/mesh.js'
 import { planOverlay } from './plan/overlay.js'
 import { mtuOf, tunnelMtu, type Underlay } from './plan/underlay.js'
 import type { DesiredNamespace } from './plan/desired.js'
-import { remember } from './plan/remember.js'
+import { memoize } from '../../env/memoize.js'
 import { claimOf, collide, meshAddresses } from './plan/published.js'
 import { PortHolder } from './ports/holder.js'
 import { Ipv6Proxy } from './ports/ipv6-proxy.js'
@@ -61,7 +61,7 @@ const failedOpenMs = 60_000
 /** The parts that all networks share. Their plans have the same inputs. */
 const sharedParts = [gatewayNetworkId, hostPart]
 
-const withoutIpv6 = remember((gateway: Gateway): Gateway => ({ ...gateway, subnets: [gateway.subnets[0]] }))
+const withoutIpv6 = memoize((gateway: Gateway): Gateway => ({ ...gateway, subnets: [gateway.subnets[0]] }))
 
 export class KernelDataPath implements DataPath {
   readonly #env: Env
@@ -540,7 +540,7 @@ export class KernelDataPath implements DataPath {
     return this.#inputOf(usable, this.#tables, this.#silent, this.#underlay, ...local)
   }
 
-  readonly #inputOf = remember(
+  readonly #inputOf = memoize(
     (
       gateway: Gateway,
       tables: NetworkTables | undefined,

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { cached } from '../../../src/env/cached.js'
+import { memoize } from '../../../src/env/memoize.js'
 import { usesDiscovery } from '../../../src/model/discovery.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { DiscoveryCopy } from '../../../src/node/discovery/copy.js'
@@ -17,7 +17,7 @@ const hasProxy = (view: View) => view.services.countBy('name', proxyName) > 0
 /** The discovery sockets of all machines, and their rules. */
 export class DiscoverySockets {
   readonly #cluster: Cluster
-  readonly #copyOf = cached((process: NonNullable<Machine['process']>) => {
+  readonly #copyOf = memoize((process: NonNullable<Machine['process']>) => {
     const managers = managersReplying(async (_name, args) => {
       const response = await process.node?.membership?.managers.call(discoverCall, args as DiscoveryRequest)
       if (JSON.stringify(response ?? '').includes('REVISION'))

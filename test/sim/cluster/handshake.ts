@@ -10,7 +10,7 @@ export interface Handshake {
   readonly error: string | undefined
 }
 
-const parseChain = memoize((pem) =>
+const parseChain = memoize((pem: string) =>
   (pem.match(/-----BEGIN[^]+?-----END[^\n]+/g) ?? []).map((one) => new X509Certificate(one)),
 )
 

@@ -7,7 +7,7 @@ import type {
   NetworkTables,
 } from '../../../model/data-path.js'
 import type { LocalEndpoint } from '../local-endpoint.js'
-import { remember } from '../plan/remember.js'
+import { memoize } from '../../../env/memoize.js'
 
 /** Everything that the DNS server needs to know. */
 export interface DnsConfig {
@@ -116,7 +116,7 @@ function bySearchOrder(a: DataPathNetwork, b: DataPathNetwork): number {
 }
 
 /** Builds a network's DNS zone using only what the managers sent. Also returns the IDs of tasks still starting. */
-const managersZone = remember(({ network, endpoints: byId, services }: NetworkTable) => {
+const managersZone = memoize(({ network, endpoints: byId, services }: NetworkTable) => {
   const endpoints = [...byId.values()]
   const zone: Zone = {
     networkId: network.id,

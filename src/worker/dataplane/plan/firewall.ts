@@ -3,7 +3,7 @@ import type { Gateway } from '../gateway.js'
 import { byFamily, families, familyOf } from './families.js'
 import type { GatewayEndpoint } from './gateway-endpoints.js'
 import { nftChain, nftSet } from './nft.js'
-import { remember } from './remember.js'
+import { memoize } from '../../../env/memoize.js'
 import { uplinkDevice } from './uplink.js'
 import type { PortMapping } from '../local-endpoint.js'
 
@@ -102,7 +102,7 @@ export const tunnelFirewall = nftChain('sk_guard-tunnel', [
   'oifname "skwg*" drop',
 ])
 
-const targetsOf = remember(({ gatewayEndpoint, ports }: PublishedContainer) =>
+const targetsOf = memoize(({ gatewayEndpoint, ports }: PublishedContainer) =>
   byFamily(
     gatewayEndpoint.addresses.flatMap((address) =>
       ports.map(({ protocol, port }) => `${address} . ${protocol} . ${port}`),

@@ -3,7 +3,7 @@ import { isIpv6 } from '../addresses.js'
 import type { Gateway } from '../gateway.js'
 import type { DataPathNetwork } from '../../../model/data-path.js'
 import { groupBy } from '../../../env/group-by.js'
-import { remember } from './remember.js'
+import { memoize } from '../../../env/memoize.js'
 
 /** A container's interface to the gateway namespace, through which it reaches the outside and serves published ports. */
 export interface GatewayEndpoint {
@@ -45,7 +45,7 @@ export function gatewayEndpointsOf(
     })
 }
 
-const gatewayEndpointOf = remember(
+const gatewayEndpointOf = memoize(
   (
     endpoint: LocalEndpoint,
     taskId: string | undefined,

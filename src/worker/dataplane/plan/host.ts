@@ -9,7 +9,7 @@ import { routersFor, type MeshInput } from './mesh.js'
 import { nftChain } from './nft.js'
 import { publishedRules, publishedTimeouts, publishedUdp } from './published-rules.js'
 import type { HeldPorts, PublishedPort } from './published.js'
-import { remember } from './remember.js'
+import { memoize } from '../../../env/memoize.js'
 import { uplinkMac } from './uplink.js'
 import { vxlanSenderRules } from './vxlan-senders.js'
 
@@ -68,14 +68,14 @@ export function planHost({ tables, underlay, gateway, ports, held }: HostInput):
 }
 
 /** Returns the host's view of a port of the routing mesh: it leads to the same port of the gateway namespace. */
-const towardsRouter = remember((port: PublishedPort, gateway: Gateway): PublishedPort => ({
+const towardsRouter = memoize((port: PublishedPort, gateway: Gateway): PublishedPort => ({
   ...port,
   targets: routersFor(gateway, port.targets),
   targetPort: port.port,
 }))
 
 /** Returns the chains that depend only on the gateway network. */
-const translationRules = remember((gateway: Gateway): string =>
+const translationRules = memoize((gateway: Gateway): string =>
   [
     nftChain('sk_pre', [
       'type nat hook prerouting priority -105; policy accept;',

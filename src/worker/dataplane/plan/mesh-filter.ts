@@ -8,7 +8,7 @@ import { isLocalTask, type Mesh, type MeshPeer, type MeshTask } from './mesh-nod
 import { nftChain, nftMap } from './nft.js'
 import { publishedTimeouts } from './published-rules.js'
 import type { PublishedPort } from './published.js'
-import { remember } from './remember.js'
+import { memoize } from '../../../env/memoize.js'
 import { uplinkDevice } from './uplink.js'
 
 const largestHeaders = 60
@@ -82,7 +82,7 @@ const betweenNodes = ({ link, self }: Mesh): readonly string[] => [
 ]
 
 /** Returns a port's element of the map `sk_published`, and the chain that chooses a container. */
-const balancerOf = remember(
+const balancerOf = memoize(
   ({ protocol, port, targetPort, targets, balancing, idleMs, hidesClient }: PublishedPort) => {
     const name = `sk_to-${protocol}-${port}` as const
     const lines = families.flatMap(({ ip, nfproto, is }) =>
@@ -100,7 +100,7 @@ const balancerOf = remember(
   },
 )
 
-const entriesMap = remember((peers: readonly MeshPeer[]) =>
+const entriesMap = memoize((peers: readonly MeshPeer[]) =>
   nftMap(
     'sk_entries',
     'ether_addr : mark',
@@ -114,7 +114,7 @@ const hex = (value: number) => `0x${value.toString(16)}`
  * Returns a local task's entries for the nftables DNAT map. Each one translates the task's routing mesh address to the
  * address of its gateway endpoint.
  */
-const localTranslations = remember(({ addresses, gatewayEndpoint }: MeshTask) =>
+const localTranslations = memoize(({ addresses, gatewayEndpoint }: MeshTask) =>
   byFamily(
     addresses.flatMap((address) => {
       const own = gatewayEndpoint?.addresses.find((other) => isIpv6(other) === isIpv6(address))

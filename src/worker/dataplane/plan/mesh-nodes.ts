@@ -17,7 +17,7 @@ import type {
 import { nodesOf } from './host-tables.js'
 import type { GatewayEndpoint } from './gateway-endpoints.js'
 import { meshAddresses } from './published.js'
-import { remember } from './remember.js'
+import { memoize } from '../../../env/memoize.js'
 import { mtuOf, underlayOf, type Underlay } from './underlay.js'
 import type { DesiredEntries, DesiredLink, DesiredRoute } from './desired.js'
 
@@ -94,7 +94,7 @@ export function meshOf(
  * Returns this node's peers in the routing mesh.
  * @param contacts space-separated IDs of the nodes to include, or undefined for all nodes.
  */
-const peersOf = remember(
+const peersOf = memoize(
   (
     nodes: NetworkTables['nodes'],
     self: DataPathNode,
@@ -135,7 +135,7 @@ function tasksOf(
   })
 }
 
-const taskOf = remember(
+const taskOf = memoize(
   (
     _: DataPathEndpoint,
     addresses: readonly string[],
@@ -173,7 +173,7 @@ const addressesOf = (index: number, ipv6: boolean) => [
   ...(ipv6 ? [nodeAddress6(index)] : []),
 ]
 
-const peerEntries = remember((peers: readonly MeshPeer[], ipv6: boolean) => ({
+const peerEntries = memoize((peers: readonly MeshPeer[], ipv6: boolean) => ({
   neighbours: peers.flatMap(({ index }) =>
     addressesOf(index, ipv6).map((address) => ({ device: meshDevice, address, mac: nodeMac(index) })),
   ),
@@ -184,7 +184,7 @@ const peerEntries = remember((peers: readonly MeshPeer[], ipv6: boolean) => ({
   })),
 }))
 
-const taskEntries = remember(({ addresses, node: { index } }: MeshTask) => ({
+const taskEntries = memoize(({ addresses, node: { index } }: MeshTask) => ({
   routes: addresses.map((address) =>
     routeTo(address, meshDevice, isIpv6(address) ? nodeAddress6(index) : nodeAddress(index)),
   ),

@@ -1,6 +1,6 @@
 import { nodeAddress, nodeAddress6 } from '../addresses.js'
 import { meshDevice, type MeshPeer } from './mesh-nodes.js'
-import { remember } from './remember.js'
+import { memoize } from '../../../env/memoize.js'
 import type { DesiredEntries, DesiredRule } from './desired.js'
 
 /**
@@ -37,7 +37,7 @@ const levelBits = 4
  * Returns the routes and rules that send replies back through the node that the client connected to. Only nodes that
  * run containers with published ports need them.
  */
-export const replyRoutes = remember((peers: readonly MeshPeer[], ipv6: boolean): Partial<DesiredEntries> => {
+export const replyRoutes = memoize((peers: readonly MeshPeer[], ipv6: boolean): Partial<DesiredEntries> => {
   const families = ipv6 ? ([4, 6] as const) : ([4] as const)
   const indexes = peers.map(({ index }) => index)
   const rules = ruleTree(indexes)

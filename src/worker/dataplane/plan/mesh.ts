@@ -16,7 +16,7 @@ import { gatewayEndpointsOf, type GatewayEndpoint } from './gateway-endpoints.js
 import { isLocalTask, meshDevice, meshEntries, meshOf, routeTo } from './mesh-nodes.js'
 import { routing4, routing6 } from './overlay.js'
 import { hostModePorts, ingressPorts, isPort, protocolOf, type PublishedPort } from './published.js'
-import { remember } from './remember.js'
+import { memoize } from '../../../env/memoize.js'
 import { mtuOf, type Underlay } from './underlay.js'
 import { hostMac, uplinkDevice, uplinkMac } from './uplink.js'
 import { vxlanReceiverRules } from './vxlan-senders.js'
@@ -48,7 +48,7 @@ export function hasIpv6Mesh(input: Pick<MeshInput, 'tables' | 'underlay' | 'gate
 }
 
 /** Computes and caches the intermediate results that `portsOf` and `planMesh` share. */
-const basisOf = remember((input: MeshInput) => {
+const basisOf = memoize((input: MeshInput) => {
   const { tables, silent, gateway } = input
   const gatewayEndpoints = gatewayEndpointsOf(input.endpoints, input.networks, gateway)
   const ingress = ingressOf(input)
@@ -84,7 +84,7 @@ function publishedContainers(
   )
 }
 
-const publishedOf = remember(
+const publishedOf = memoize(
   (gatewayEndpoint: GatewayEndpoint, service: DataPathService | undefined): PublishedContainer | [] => {
     const ports = [
       ...gatewayEndpoint.hostPorts.map(({ protocol, containerPort: port }) => ({ protocol, port })),
@@ -158,7 +158,7 @@ export const routersFor = ({ subnets }: Gateway, targets: readonly string[]): re
     .map(({ router }) => router)
     .filter((router) => targets.some((target) => isIpv6(target) === isIpv6(router)))
 
-const endpointEntries = remember(
+const endpointEntries = memoize(
   ({ device, mac, addresses }: GatewayEndpoint, { subnets }: Gateway): Partial<DesiredEntries> => ({
     // By default, the kernel delays its ARP replies for other hosts by up to 0.8 s.
     sysctls: { [`net.ipv4.neigh.${device}.proxy_delay`]: '0' },
@@ -179,12 +179,12 @@ function ingressOf({ tables, idleTimeouts }: MeshInput): NetworkTable | undefine
   return { ...table, services: withoutIdleTimeouts(table.services) }
 }
 
-const withoutIdleTimeouts = remember(
+const withoutIdleTimeouts = memoize(
   (services: NetworkTable['services']) =>
     new Map([...services].map(([id, service]) => [id, withoutIdleTimeout(service)])),
 )
 
-const withoutIdleTimeout = remember((service: DataPathService): DataPathService => {
+const withoutIdleTimeout = memoize((service: DataPathService): DataPathService => {
   const { idleMs: _, ...options } = service.options
   return { ...service, options }
 })

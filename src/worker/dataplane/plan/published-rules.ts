@@ -8,7 +8,7 @@ import { idleTimeout } from './idle-timeout.js'
 import { leaveLoopback } from './loopback.js'
 import { nftChain, nftMap } from './nft.js'
 import { claimKey, type HeldAddresses, type HeldPorts, type PublishedPort } from './published.js'
-import { remember } from './remember.js'
+import { memoize } from '../../../env/memoize.js'
 import type { UdpDestination } from './desired.js'
 
 /**
@@ -34,7 +34,7 @@ export function publishedRules(ports: readonly PublishedPort[], held: HeldPorts,
   ].join('')
 }
 
-const rulesOf = remember((port: PublishedPort, held: HeldAddresses, gateway: Gateway) => ({
+const rulesOf = memoize((port: PublishedPort, held: HeldAddresses, gateway: Gateway) => ({
   name: `${port.protocol}-${port.port}`,
   translate: translations(port, held, gateway),
   refuse: refusals(port, held),
@@ -46,7 +46,7 @@ type PortRules = ReturnType<typeof rulesOf>
  * Merges the rules for one protocol and port number into shared nftables chains. There can be several sets of rules,
  * because different containers can publish the same port on different host addresses.
  */
-const chainsOf = remember((first: PortRules, ...others: readonly PortRules[]) => {
+const chainsOf = memoize((first: PortRules, ...others: readonly PortRules[]) => {
   const chainOf = (prefix: string, kind: 'translate' | 'refuse') => {
     const name = `sk_${prefix}-${first.name}` as const
     const lines = [first, ...others].flatMap((rules) => rules[kind])

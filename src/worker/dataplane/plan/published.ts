@@ -12,7 +12,7 @@ import { publishAddrsOfPorts } from '../../../model/labels/publish-addr.js'
 import { byId, targetsOf, type Peers } from './balancing.js'
 import { groupBy } from '../../../env/group-by.js'
 import type { GatewayEndpoint } from './gateway-endpoints.js'
-import { remember } from './remember.js'
+import { memoize } from '../../../env/memoize.js'
 
 /** A host port that Skep wants to reserve for containers. */
 export interface HostPortClaim {
@@ -85,7 +85,7 @@ function overlap(a: string | undefined, b: string | undefined): boolean {
   return isIpv6(a) === isIpv6(b) && (isWildcard(a) || isWildcard(b))
 }
 
-export const hostModePorts = remember(({ addresses, hostPorts }: GatewayEndpoint): readonly PublishedPort[] =>
+export const hostModePorts = memoize(({ addresses, hostPorts }: GatewayEndpoint): readonly PublishedPort[] =>
   hostPorts.map((hostPort) => ({
     ...claimOf(hostPort),
     isHostMode: true,
@@ -116,7 +116,7 @@ export function ingressPorts(input: PublishedInput): readonly PublishedPort[] {
 }
 
 /** @param joined the target addresses as one space-separated string, so that it works as a memoization key. */
-const servicePorts = remember(
+const servicePorts = memoize(
   (service: DataPathService, joined: string, router: string): readonly PublishedPort[] => {
     const targets = joined === '' ? [] : joined.split(' ')
     const { balancing, idleMs, publishAddr, ingress: mode } = service.options
@@ -173,7 +173,7 @@ export function meshAddresses(
   return addressesBetweenNodes(endpoint, network, ipv6)
 }
 
-const addressesBetweenNodes = remember(
+const addressesBetweenNodes = memoize(
   ({ addresses }: DataPathEndpoint, { subnets }: DataPathNetwork, ipv6: boolean): readonly string[] => {
     const address = parseIp(addresses.find((text) => !isIpv6(text)) ?? '')
     const subnet = parseIpSubnet(subnets.find(({ subnet }) => !isIpv6(subnet))?.subnet ?? '')

@@ -4,7 +4,7 @@ import { firstVxlanId } from '../../../model/reserved-ranges.js'
 import { families } from './families.js'
 import { meshDevice } from './mesh-nodes.js'
 import { nftChain, nftMap, nftSet } from './nft.js'
-import { remember } from './remember.js'
+import { memoize } from '../../../env/memoize.js'
 import type { Underlay } from './underlay.js'
 
 /**
@@ -90,7 +90,7 @@ export function vxlanSenderRules(tables: NetworkTables, underlay: Underlay): rea
   ]
 }
 
-const tagMaps = remember((nodes: NetworkTables['nodes'], nodeId: string, hasTunnel: boolean) => {
+const tagMaps = memoize((nodes: NetworkTables['nodes'], nodeId: string, hasTunnel: boolean) => {
   const peers = [...nodes.values()].filter(({ id, simulated }) => id !== nodeId && simulated !== true)
   const inTunnel = hasTunnel ? peers : []
   // The `Map` removes duplicate addresses, because `nft` rejects a map with two values for one key.
@@ -124,7 +124,7 @@ export function vxlanReceiverRules(
   ]
 }
 
-const peersSet = remember((peers: readonly Pick<DataPathNode, 'index'>[], encrypted: boolean) => {
+const peersSet = memoize((peers: readonly Pick<DataPathNode, 'index'>[], encrypted: boolean) => {
   const tags = peers.map(({ index }) => tagOf(index, encrypted))
   return nftSet('sk_peers', 'classid', encrypted ? tags : ['none', ...tags])
 })

@@ -39,7 +39,7 @@ export function familiarReference(text: string): FamiliarReference {
   return { repository, tag: tag ?? 'latest' }
 }
 
-const sha256 = memoize((text) => `sha256:${createHash('sha256').update(text).digest('hex')}`)
+const sha256 = memoize((text: string) => `sha256:${createHash('sha256').update(text).digest('hex')}`)
 
 /** Returns the digest of a tag in the simulated registry. It is the same on every node and in every run. */
 export function simDigest({ repository, tag, digest }: FamiliarReference): string {

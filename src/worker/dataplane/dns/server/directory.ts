@@ -1,3 +1,4 @@
+import { memoize } from '../../../../env/memoize.js'
 import type { DataPathEndpoint, DataPathService } from '../../../../model/data-path.js'
 import type { Zone } from '../config.js'
 import { reverseName } from './messages.js'
@@ -26,16 +27,11 @@ interface OwnNames {
   readonly addresses: readonly string[]
 }
 
-const directories = new WeakMap<Zone, Directory>()
-
 /** Builds the DNS lookup tables for a zone. The result is cached, because zones are immutable. */
-export function directoryOf(zone: Zone): Directory {
-  const known = directories.get(zone)
-  if (known !== undefined) return known
-  const directory = { ...namesIn(zone), pointers: pointersIn(zone) }
-  directories.set(zone, directory)
-  return directory
-}
+export const directoryOf = memoize((zone: Zone): Directory => ({
+  ...namesIn(zone),
+  pointers: pointersIn(zone),
+}))
 
 function namesIn({ endpoints, services }: Zone): Omit<Directory, 'pointers'> {
   const ofContainers = new Map<string, DataPathEndpoint[]>()
