@@ -81,8 +81,9 @@ export class Tunnels {
         await this.#ask(request)
         return
       } catch (error) {
-        const isTransient = hasCode(error, 'Unavailable')
-        if (!isTransient || this.#env.monotonicMs() >= untilMs) throw error
+        // After a timeout, the leader is probably being replaced. The time limit of the tunnel ends these retries.
+        const isWaiting = hasCode(error, 'Unavailable') && this.#env.monotonicMs() < untilMs
+        if (!isWaiting && !hasCode(error, 'DeadlineExceeded')) throw error
         await sleep(this.#env, askAgainMs, signal)
       }
     }

@@ -2,7 +2,6 @@ import { request as httpRequest, STATUS_CODES, type IncomingMessage, type Server
 import { duplexPair, type Duplex } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { createWebSocketStream, WebSocketServer, type WebSocket } from 'ws'
-import { readAll } from '../worker/engine/docker/connection.js'
 import { refusedUpgrade } from '../worker/engine/docker/upgrade-request.js'
 import type { Env } from '../env/env.js'
 import { errorText } from '../model/errors.js'
@@ -69,6 +68,11 @@ export class WebSockets {
     // Create the stream first, so that it buffers input that arrives before the process starts.
     const terminal = createWebSocketStream(socket).on('error', (error) => this.#note(error))
     const [near, far] = duplexPair()
+    // Closing one end of the pair does not close the other.
+    socket.once('close', () => far.destroy())
+    far.once('close', () => {
+      if (!far.writableEnded) near.destroy()
+    })
     this.#guard?.trust(far)
     this.#server.emit('connection', far)
     const body = JSON.stringify({ Detach: false, Tty: true })
@@ -92,10 +96,7 @@ export class WebSockets {
     )
     request.end(body)
     const { response, process, head } = await started
-    if (process === undefined) {
-      terminal.end(await readAll(response))
-      return
-    }
+    if (process === undefined) return pipeline(response, terminal)
     if (head !== undefined && head.length > 0) terminal.write(head)
     await Promise.all([pipeline(process, terminal), pipeline(terminal, process)])
   }

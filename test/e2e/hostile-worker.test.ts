@@ -41,11 +41,23 @@ const requests: readonly HttpSample[] = [
   { line: `GET /exec/${execId}/json` },
   { line: `POST /exec/${execId}/resize?h=1&w=1` },
   { line: `POST /exec/${execId}/start`, body: {}, headers: upgrade },
+  { line: `GET /skep/v1/exec/${execId}/ws`, messages: [] },
   { line: 'GET /skep/v1/usage' },
   { line: 'GET /skep/v1/volumes' },
   { line: 'GET /skep/v1/doctor?all=true' },
   { line: 'POST /skep/v1/volumes/use?name=data&node=evil' },
 ]
+
+const respond =
+  (status: number, body: object): HostileWorker['onCall'] =>
+  (_call, connection) =>
+    connection.write(
+      Buffer.concat([
+        frameBytes(FrameType.Message, JSON.stringify({ status, mediaType: 'application/json' })),
+        frameBytes(FrameType.Chunk, JSON.stringify(body)),
+        frameBytes(FrameType.End, ''),
+      ]),
+    )
 
 test('managers withstand any reply of a worker', { skip: needs('cli', 'schedstat') }, async (t) => {
   const { gaugeOf } = await installGauges(t)
@@ -66,14 +78,7 @@ test('managers withstand any reply of a worker', { skip: needs('cli', 'schedstat
 
   await leader.docker.ok('service create -d --name victim --constraint node.hostname==evil busybox')
   await leader.docker.ok('service create -d --name honest --constraint node.hostname==node-3 busybox')
-  evil.onCall = (_call, connection) =>
-    connection.write(
-      Buffer.concat([
-        frameBytes(FrameType.Message, '{"status":201}'),
-        frameBytes(FrameType.Chunk, `{"Id":"${execId}"}`),
-        frameBytes(FrameType.End, ''),
-      ]),
-    )
+  evil.onCall = respond(201, { Id: execId })
   for (const { skepd } of managers)
     await eventually('an exec on the hostile worker', async () => {
       return (await skepd.request('POST', `${container}/exec`, { body: {} })).status === 201
@@ -107,9 +112,9 @@ test('managers withstand any reply of a worker', { skip: needs('cli', 'schedstat
     },
   })
   const manners = Object.keys(badReplies)
-  // The short form has the two requests with the largest replies that a manager parses.
+  // The short form has the two requests with the largest replies that a manager parses, and the terminal.
   const fixed = requests
-    .filter(({ line }) => isSoak || [`GET ${container}/json`, 'GET /skep/v1/volumes'].includes(line))
+    .filter(({ line }) => isSoak || /containers.*json|ws$|volumes$/.test(line))
     .flatMap((request) =>
       manners.map((manner, at) => attack(at % 2 ? leader : follower, request, manner, at)),
     )
@@ -122,6 +127,27 @@ test('managers withstand any reply of a worker', { skip: needs('cli', 'schedstat
         attack(pick(random, managers), pick(random, requests), pick(random, manners), below(random, 1e6)),
     },
     serves: () => follower.docker.ok('node ls'),
+  })
+
+  await t.test('a client that leaves a quiet stream closes its tunnel', async () => {
+    for (const request of requests.filter(({ line }) => /logs|attach|start|ws$/.test(line))) {
+      const status = request.headers === undefined && request.messages === undefined ? 200 : 101
+      evil.onCall = (_call, connection) =>
+        connection.write(frameBytes(FrameType.Message, JSON.stringify({ status })))
+      const client = connect(leader.skepd.socketPath).on('error', () => undefined)
+      client.resume().write(httpRequest(request))
+      await eventually('the tunnel', () => evil.connections.size === 1 && client.bytesRead > 0)
+      client.destroy()
+      await eventually(`the tunnel of ${request.line} to close`, () => evil.connections.size === 0)
+    }
+  })
+
+  await t.test('the worker cannot name another container as its own', async () => {
+    evil.onCall = respond(200, { Id: 'another' })
+    assert.equal(
+      (await leader.docker.ok(`inspect -f {{.Id}} ${HostileWorker.containerId}`)).trim(),
+      HostileWorker.containerId,
+    )
   })
 
   await t.test("other nodes' work goes on while the worker answers nothing", async () => {

@@ -79,7 +79,8 @@ export class WorkerRole {
   #callServer(): CallServer {
     const { engine, examine } = this.#options
     return new CallServer(this.#env, [
-      new EngineProxy(this.#env, engine, (containerId) => this.agent.taskOfContainer(containerId)).handler,
+      ...new EngineProxy(this.#env, engine, (containerId) => this.agent.taskOfContainer(containerId))
+        .handlers,
       handle(doctorCall, () => examine()),
       ...new NodeVolumes(this.#env, engine).handlers,
       this.#inspector.handler,

@@ -42,7 +42,11 @@ export function inspectRoutes(
     if (call !== undefined) {
       const response = await remote.fetch(call, reply)
       if (response.status !== 200) return relay(reply, response)
-      const container = withUserSources(contentOf(response) as InspectedContainer)
+      // Clients use the ID for their next request, so the node must not choose it.
+      const container = {
+        ...withUserSources(contentOf(response) as InspectedContainer),
+        Id: call.container.containerId,
+      }
       return sendJson(reply, withTaskNetworking(container, swarm.localManager()?.view, call.container.taskId))
     }
     if (active().length === 0) return handOver(engine, request, reply)

@@ -4,12 +4,13 @@ import { TLSSocket } from 'node:tls'
 import type { FastifyReply } from 'fastify'
 import { Type } from 'typebox'
 import { anySignal } from '../../env/any-signal.js'
+import { closeOnHalfClose, closeWhenGone } from '../../env/half-close.js'
 import { withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
 import { SwarmError, errorText, hasCode } from '../../model/errors.js'
 import { mustAllowRemoteAccess } from '../../model/remote-access.js'
 import { Shape } from '../../model/shape.js'
-import { engineCall, type RelayedRequest } from '../../wire/calls/engine-call.js'
+import { engineCalls, type RelayedRequest } from '../../wire/calls/engine-call.js'
 import { jsonWeight } from '../../wire/index.js'
 import { megabytes, type CallOptions } from '../../wire/rpc/index.js'
 import { bodyOfUpgrade, refusedUpgrade } from '../../worker/engine/docker/upgrade-request.js'
@@ -94,7 +95,7 @@ export class RemoteContainers {
     const { raw } = reply
     if (head.mediaType !== undefined) raw.setHeader('Content-Type', head.mediaType)
     raw.setHeader('X-Content-Type-Options', 'nosniff')
-    if (call.verb === 'attach' || call.verb === 'start') {
+    if (isProcess(call.verb)) {
       // Without an upgrade, Docker sends the raw stream of a process until it closes the connection.
       raw.removeHeader('Transfer-Encoding')
       raw.shouldKeepAlive = false
@@ -127,6 +128,7 @@ export class RemoteContainers {
   ): Promise<void> {
     try {
       const signal = closingOf(socket)
+      closeWhenGone(this.#env, socket)
       const { body, rest } = await bodyOfUpgrade(request, socket, head)
       // The call destroys its input when it ends, while the socket may still have output to send.
       const input = new PassThrough()
@@ -146,6 +148,8 @@ export class RemoteContainers {
 
   async #send(call: RemoteCall, { request, raw }: FastifyReply, ...deadline: AbortSignal[]) {
     this.mustBeAllowed()
+    if (isFollowed(call.verb)) closeOnHalfClose(request.raw, raw)
+    else if (isProcess(call.verb)) closeWhenGone(this.#env, request.raw.socket)
     const { signal } = anySignal([closingOf(raw), ...deadline])
     const body = request.method === 'GET' ? '' : await readBody(this.#env, request.raw, maxRequestBytes)
     const relayed = { apiVersion: request.apiVersion, body: body.toString(), isUpgrade: false }
@@ -176,7 +180,7 @@ export class RemoteContainers {
     try {
       const callee = this.#swarm.calleeOf(container.nodeId)
       return await callee.open(
-        engineCall,
+        isFollowed(verb) ? engineCalls.follow : isProcess(verb) ? engineCalls.attach : engineCalls.request,
         { ...relayed, method: request.method ?? 'GET', path },
         { ...options, purpose },
       )
@@ -196,6 +200,9 @@ export class RemoteContainers {
     if (this.#execs.size > maxExecs && oldest !== undefined) this.#execs.delete(oldest)
   }
 }
+
+const isFollowed = (verb: string) => verb === 'logs' || verb === 'stats'
+const isProcess = (verb: string) => verb === 'attach' || verb === 'start'
 
 function unreachable({ container: { containerId, nodeId } }: RemoteCall, cause: unknown): SwarmError {
   const text = `container ${containerId.slice(0, 12)} is on node ${nodeId}, whose engine cannot be reached`

@@ -23,18 +23,27 @@ const RelayedRequestSchema = Type.Object({
 })
 export type RelayedRequest = Spec<typeof RelayedRequestSchema>
 
+const engineCall = (name: string, perPeer: number) =>
+  defineNodeCall({
+    name,
+    request: RelayedRequestSchema,
+    reply: Type.Object({
+      status: Type.Union([Type.Literal(101), Type.Integer({ minimum: 200, maximum: 599 })]),
+      mediaType: Type.Optional(Type.Enum(relayedMediaTypes)),
+    }),
+    limits: { requestBytes: 8 * megabytes, replyBytes: kilobytes, timeoutMs: 25_000, perPeer },
+    streams: { input: true, output: true, stallMs: Infinity },
+  })
+
 /**
- * Sends a request about a task's container to a node's engine. The output is the response's body, or the raw stream
+ * Each call sends a request about a task's container to a node's engine. The output is the response's body, or the raw stream
  * after an upgrade. The node parses its engine's HTTP, so that a manager never has to.
  */
-export const engineCall = defineNodeCall({
-  name: 'request-engine',
-  request: RelayedRequestSchema,
-  reply: Type.Object({
-    status: Type.Union([Type.Literal(101), Type.Integer({ minimum: 200, maximum: 599 })]),
-    mediaType: Type.Optional(Type.Enum(relayedMediaTypes)),
-  }),
-  // A worker may have 256 connections to a manager, and needs some for other calls.
-  limits: { requestBytes: 8 * megabytes, replyBytes: kilobytes, timeoutMs: 60_000, perPeer: 200 },
-  streams: { input: true, output: true, stallMs: Infinity },
-})
+export const engineCalls = {
+  /** Requests that end by themselves. */
+  request: engineCall('request-engine', 16),
+  /** Logs and statistics, which a log shipper may follow for every task. A worker may have 256 connections. */
+  follow: engineCall('follow-engine', 160),
+  /** The streams of processes. They have their own limit, so that followers cannot lock an administrator out. */
+  attach: engineCall('attach-engine', 48),
+}

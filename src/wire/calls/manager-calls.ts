@@ -134,7 +134,8 @@ export const tunnelCall = defineCall({
   servedBy: 'manager',
   request: TunnelRequestSchema,
   reply: Nothing,
-  limits: { ...small, requestBytes: 64 * kilobytes, perPeer: 128 },
+  // The time is short, because the caller asks again, possibly a new leader.
+  limits: { ...small, requestBytes: 64 * kilobytes, timeoutMs: 2000, perPeer: 128 },
 })
 
 /** Runs an API write of a follower's client. `args` has passed the follower's checks, and the leader trusts it. */

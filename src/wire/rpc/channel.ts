@@ -71,15 +71,17 @@ export class CallChannel {
 
   /**
    * Reads the next frame.
-   * @param type the expected type. A `Failure` may always come in its place, and `End` in place of a `Chunk`.
+   * @param type the expected type. `End` may come in place of a `Chunk`.
+   * @param mayFail whether a `Failure` may come in its place.
    * @throws the reason why the channel is closed. A frame of another type, or with more than `maxBytes`, closes it.
    */
-  async read(type: number, maxBytes: number): Promise<CallFrame> {
+  async read(type: number, maxBytes: number, mayFail = false): Promise<CallFrame> {
     const header = await this.#header
     const [found, length] = [header.readUInt8(0), header.readUInt32BE(1)]
-    const isFailure = found === FrameType.Failure
+    const isFailure = mayFail && found === FrameType.Failure
     if (found !== type && !isFailure && !(found === FrameType.End && type === FrameType.Chunk))
       this.close(new Error('it does not follow the protocol'))
+    else if (found === FrameType.Chunk && length === 0) this.close(new Error('it sends empty chunks'))
     else if (length > (isFailure ? maxFailureBytes : maxBytes))
       this.close(new Error('its message is too long'))
     const payload = await this.#take(length)
@@ -145,7 +147,7 @@ export class CallChannel {
       objectMode: true,
       highWaterMark: 1,
       read: () => {
-        this.within(stallMs, this.read(FrameType.Chunk, chunkBytes)).then(
+        this.within(stallMs, this.read(FrameType.Chunk, chunkBytes, true)).then(
           ({ type, payload }) => {
             if (type === FrameType.Failure) stream.destroy(errorOf(new PeerFailure(payload)))
             else stream.push(type === FrameType.End ? null : payload)

@@ -84,6 +84,8 @@ export interface Callee {
 /** Returns the means for a manager to call a node. */
 export type CalleeOf = (nodeId: string) => Callee
 
+/** The limit of concurrent TLS handshakes with a peer that keeps connections. */
+const maxHandshakes = 4
 /** Reused as the reason of aborts, because `abort()` without a reason captures a stack trace. */
 const callEnded = new Error('the call has ended')
 
@@ -133,16 +135,17 @@ export class CallClient {
       throw clusterError('InvalidArgument', `the request for ${name} exceeds ${limits.requestBytes} bytes`)
     const exchange = new Exchange(this.#env, peer, call, signal)
     try {
-      await this.#slots.take(`${peer.id} ${name}`, limits.perPeer, exchange.signal)
-      const channel =
-        this.#reuse(peer) ?? new CallChannel(this.#env, await peer.connect(exchange.signal, purpose))
+      // A follower forwards the calls of many nodes, and each has slots of its own.
+      const key = `${peer.id} ${name} ${origin?.identity?.nodeId ?? origin?.remoteAddress ?? ''}`
+      await exchange.hold(this.#slots.take(key, limits.perPeer, exchange.signal))
+      const channel = this.#reuse(peer) ?? (await this.#connect(peer, exchange.signal, purpose))
       exchange.use(channel)
       void channel.write(jsonFrame(FrameType.Message, { name, origin }), body)
       if (streams?.input === true && input !== undefined)
         channel
           .send(input, streams, () => exchange.wait())
           .catch((error: unknown) => exchange.failInput(error))
-      const frame = await channel.read(FrameType.Message, limits.replyBytes)
+      const frame = await channel.read(FrameType.Message, limits.replyBytes, true)
       if (exchange.onReply(frame)) this.#keep(peer, channel)
       if (frame.type === FrameType.Failure) throw new PeerFailure(frame.payload)
       const reply = exchange.parse(call.reply, frame.payload)
@@ -152,6 +155,20 @@ export class CallClient {
       const error = exchange.errorOf(cause)
       exchange.end()
       throw error
+    }
+  }
+
+  /** In a burst of calls, most take over the connection of an earlier one instead of making a handshake. */
+  async #connect(peer: CallPeer, signal: AbortSignal, purpose: string): Promise<CallChannel> {
+    const release = await this.#slots.take(
+      peer.id,
+      peer.idleMs === undefined ? Infinity : maxHandshakes,
+      signal,
+    )
+    try {
+      return this.#reuse(peer) ?? new CallChannel(this.#env, await peer.connect(signal, purpose))
+    } finally {
+      release()
     }
   }
 
@@ -187,6 +204,7 @@ class Exchange {
   readonly #ended = new AbortController()
   #channel: CallChannel | undefined
   #inputError: Error | undefined
+  #hasSlot = false
   /** Undefined once the reply has arrived. */
   #cancelTimer: (() => void) | undefined = () => undefined
 
@@ -203,9 +221,25 @@ class Exchange {
   wait(): void {
     if (this.#cancelTimer === undefined) return
     this.#cancelTimer()
-    this.#cancelTimer = this.#env.after(this.#call.limits.timeoutMs, () =>
-      this.#ended.abort(clusterError('DeadlineExceeded', 'context deadline exceeded')),
+    const { name, limits } = this.#call
+    this.#cancelTimer = this.#env.after(limits.timeoutMs, () =>
+      this.#ended.abort(
+        this.#hasSlot
+          ? clusterError('DeadlineExceeded', 'context deadline exceeded')
+          : new SwarmError(
+              'Unavailable',
+              `the limit of ${limits.perPeer} open calls of the kind ${name} is reached`,
+            ),
+      ),
     )
+  }
+
+  /** Waits for the call's slot, and releases it when the call ends. */
+  async hold(slot: Promise<() => void>): Promise<void> {
+    const release = await slot
+    this.#hasSlot = true
+    if (this.signal.aborted) release()
+    else this.signal.addEventListener('abort', release)
   }
 
   use(channel: CallChannel): void {

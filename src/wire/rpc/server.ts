@@ -102,7 +102,7 @@ export class CallServer {
   /** Serves one call, and returns whether another may follow. @throws the reason for refusing it. */
   async #serveNext(channel: CallChannel, sender: Sender, waitMs: number): Promise<boolean> {
     const first = await channel.within(waitMs, channel.read(FrameType.Message, maxHeadBytes))
-    const head = parseMessage(headShape, first.payload, Infinity)?.value
+    const head = parseMessage(headShape, first.payload, maxRequestWeight)?.value
     if (head === undefined) throw clusterError('InvalidArgument', 'malformed call')
     const handler = this.#handlers.get(head.name)
     if (handler === undefined) throw clusterError('Unimplemented', `this node knows no call ${head.name}`)
@@ -111,21 +111,21 @@ export class CallServer {
     requireAllowed(call, caller)
     const ended = new AbortController()
     const { signal } = anySignal([ended.signal, channel.closed])
-    const peer = caller.identity?.nodeId ?? caller.remoteAddress
-    await channel.within(
+    const key = `${caller.identity?.nodeId ?? caller.remoteAddress} ${call.name}`
+    // The slot lasts until the handler is done. A caller that hangs up at once could otherwise start any number of them.
+    const release = await channel.within(
       call.limits.timeoutMs,
-      this.#slots.take(`${peer} ${call.name}`, call.limits.perPeer, signal),
+      this.#slots.take(key, call.limits.perPeer, signal),
     )
-    const { payload } = await channel.within(
-      messageTimeoutMs,
-      channel.read(FrameType.Message, call.limits.requestBytes),
-    )
-    await sender.admit?.(payload.length)
-    const isTrusted = caller.identity?.role === 'manager'
-    const request = parseMessage(call.request, payload, isTrusted ? Infinity : maxRequestWeight)
-    if (request === undefined) throw clusterError('InvalidArgument', `malformed request for ${call.name}`)
-    await this.#run(channel, sender, handler, request.value, { caller, signal })
-    ended.abort(callEnded)
+    try {
+      await this.#run(channel, sender, handler, await readRequest(channel, sender, call, caller), {
+        caller,
+        signal,
+      })
+    } finally {
+      release()
+      ended.abort(callEnded)
+    }
     if (call.streams === undefined && !sender.isAnonymous) return true
     this.#closeAfter(channel, sender.isAnonymous ? closeGraceMs : idleTimeoutMs)
     return false
@@ -174,6 +174,26 @@ export class CallServer {
       this.#env.after(graceMs, () => channel.close(callEnded)),
     )
   }
+}
+
+async function readRequest(
+  channel: CallChannel,
+  sender: Sender,
+  call: Call,
+  { identity }: Caller,
+): Promise<unknown> {
+  const { payload } = await channel.within(
+    messageTimeoutMs,
+    channel.read(FrameType.Message, call.limits.requestBytes),
+  )
+  await sender.admit?.(payload.length)
+  const request = parseMessage(
+    call.request,
+    payload,
+    identity?.role === 'manager' ? Infinity : maxRequestWeight,
+  )
+  if (request === undefined) throw clusterError('InvalidArgument', `malformed request for ${call.name}`)
+  return request.value
 }
 
 function requireAllowed({ callers }: Call, { identity }: Caller): void {

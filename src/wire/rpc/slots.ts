@@ -4,22 +4,31 @@ export class Slots {
   readonly #queues = new Map<string, (() => void)[]>()
 
   /**
-   * Waits for one of the key's `limit` slots, and holds it until `signal` aborts.
+   * Waits for one of the key's `limit` slots.
+   * @returns the function that releases it.
    * @throws the signal's reason if it aborts first.
    */
-  take(key: string, limit: number, signal: AbortSignal): Promise<void> {
-    return new Promise((grant, reject) => {
+  take(key: string, limit: number, signal: AbortSignal): Promise<() => void> {
+    return new Promise((resolve, reject) => {
       signal.throwIfAborted()
       const queue = this.#queues.get(key) ?? []
       this.#queues.set(key, queue)
-      if (queue.push(grant) <= limit) grant()
-      signal.addEventListener('abort', () => {
-        reject(signal.reason)
+      const leave = () => {
         queue.splice(queue.indexOf(grant), 1)
         // Granting a slot to its holder again has no effect.
         queue[limit - 1]?.()
         if (queue.length === 0) this.#queues.delete(key)
-      })
+      }
+      const giveUp = () => {
+        leave()
+        reject(signal.reason)
+      }
+      const grant = () => {
+        signal.removeEventListener('abort', giveUp)
+        resolve(leave)
+      }
+      if (queue.push(grant) <= limit) grant()
+      else signal.addEventListener('abort', giveUp)
     })
   }
 }

@@ -3,7 +3,7 @@ import { createServer, request as httpRequest, type IncomingMessage } from 'node
 import { duplexPair, type Duplex } from 'node:stream'
 import type { Env } from '../../env/env.js'
 import { SwarmError } from '../../model/errors.js'
-import { engineCall, relayedMediaTypes, type RelayedRequest } from '../../wire/calls/engine-call.js'
+import { engineCalls, relayedMediaTypes, type RelayedRequest } from '../../wire/calls/engine-call.js'
 import { handleStream, type CallContext, type Handler } from '../../wire/rpc/index.js'
 import type { HostEngine } from '../engine/interface.js'
 
@@ -22,12 +22,14 @@ const execCalls: readonly (readonly [method: string, verb: RegExp])[] = [
  * interact with their processes, so a compromised manager gains nothing beyond what assigning tasks already allows.
  */
 export class EngineProxy {
-  readonly handler: Handler = handleStream(engineCall, async (request, context) => {
-    await this.#admit(request)
-    const { response, output } = await this.#send(request, context)
-    const mediaType = relayedMediaTypes.find((type) => response.headers['content-type']?.startsWith(type))
-    return { reply: { status: response.statusCode ?? 502, ...(mediaType && { mediaType }) }, output }
-  })
+  readonly handlers: readonly Handler[] = Object.values(engineCalls).map((call) =>
+    handleStream(call, async (request, context) => {
+      await this.#admit(request)
+      const { response, output } = await this.#send(request, context)
+      const mediaType = relayedMediaTypes.find((type) => response.headers['content-type']?.startsWith(type))
+      return { reply: { status: response.statusCode ?? 502, ...(mediaType && { mediaType }) }, output }
+    }),
+  )
 
   readonly #env: Env
   readonly #engine: HostEngine

@@ -15,7 +15,7 @@ import type { AgentMessage, LogFrame, ManagerMessage, RelayFrame } from '../../.
 import type { attachmentCalls } from '../../../src/node/attachments/calls.js'
 import type { discoverCall } from '../../../src/node/discovery/calls.js'
 import type { doctorCall } from '../../../src/wire/calls/doctor-call.js'
-import type { engineCall } from '../../../src/wire/calls/engine-call.js'
+import type { engineCalls } from '../../../src/wire/calls/engine-call.js'
 import type * as managerCalls from '../../../src/wire/calls/manager-calls.js'
 
 type Calls<T> = {
@@ -44,7 +44,7 @@ export interface Roots {
     managers: NodeCalls<typeof managerCalls>
     discovery: NodeCalls<{ discover: typeof discoverCall }>
     attachments: NodeCalls<typeof attachmentCalls>
-    nodes: NodeCalls<{ doctor: typeof doctorCall; engine: typeof engineCall }>
+    nodes: NodeCalls<{ doctor: typeof doctorCall; engine: typeof engineCalls.request }>
     volumes: { calls: NodeCalls<typeof volumeCalls>; archive: ArchiveRecord }
     images: NodeCalls<typeof imageCalls & { fetchBlob: typeof fetchBlobCall }>
     usage: NodeCalls<{ read: typeof usageCall }>

@@ -4,6 +4,7 @@ import { PassThrough, Readable, type Duplex } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { Type } from 'typebox'
+import { sleep } from '../../../src/env/env.js'
 import { SwarmError } from '../../../src/model/errors.js'
 import type { NodeRole } from '../../../src/model/node-identity.js'
 import { FrameType } from '../../../src/wire/rpc/channel.js'
@@ -27,7 +28,6 @@ const echo = defineNodeCall({ ...definition, name: 'echo' })
 const streams = { input: true, output: true, stallMs: 5000, chunkBytes: 4 } as const
 const pipe = defineNodeCall({ ...definition, name: 'pipe', streams })
 const ok = { text: 'ok' }
-const never = () => new Promise<never>(() => undefined)
 
 /** Connects a client to a node. @param node the node's handlers, or a function that gets its end of each connection. */
 function connect(
@@ -101,7 +101,11 @@ test('a node that never replies gets only its share of calls, and each one ends 
   const { env, callee, connections } = connect((connection) => connection.resume())
   const first = new AbortController()
   const aborted = assert.rejects(callee.call(echo, '', { signal: first.signal }), /no longer needed/)
-  const late = [1, 2, 3].map(() => assert.rejects(callee.call(echo, ''), { message: 'db does not answer' }))
+  const late = [
+    /db does not answer/,
+    /db does not answer/,
+    /db (does not answer|.* the limit of 2 open calls)/,
+  ].map((why) => assert.rejects(callee.call(echo, ''), why))
   await runFor(env, 500)
   assert.equal(connections.length, 2)
   first.abort(new Error('no longer needed'))
@@ -112,19 +116,46 @@ test('a node that never replies gets only its share of calls, and each one ends 
   assert.ok(connections.every(({ destroyed }) => destroyed))
 })
 
-test('a server runs only its share of the calls of one caller, and aborts a call whose caller hangs up', async () => {
-  const signals: AbortSignal[] = []
-  const { env, dial } = connect([handle(echo, (_said, { signal }) => (signals.push(signal), never()))])
+test('a server runs only its share of the calls of one caller, even if that caller hangs up', async () => {
+  const running: { readonly signal: AbortSignal; readonly finish: (reply: typeof ok) => void }[] = []
+  const { env, dial } = connect([
+    handle(echo, (_said, { signal }) => new Promise((finish) => running.push({ signal, finish }))),
+  ])
   const connections = [dial(), dial(), dial()]
   for (const connection of connections) connection.write(callBytes('echo', '""'))
   await runFor(env, 100)
-  assert.equal(signals.length, 2)
   connections[0]?.destroy()
   await runFor(env, 100)
   assert.deepEqual(
-    signals.map(({ aborted }) => aborted),
-    [true, false, false],
+    running.map(({ signal }) => signal.aborted),
+    [true, false],
   )
+  running[0]?.finish(ok)
+  await runFor(env, 100)
+  assert.equal(running.length, 3)
+})
+
+test('the calls that a follower forwards for one node do not wait for those of another', async () => {
+  const { env, callee, connections } = connect((connection) => connection.resume())
+  const calls = ['a', 'a', 'a', 'b'].map((remoteAddress) =>
+    callee.call(echo, '', { origin: { remoteAddress } }).catch(String),
+  )
+  await runFor(env, 100)
+  assert.equal(connections.length, 3)
+  await runFor(env, 1000)
+  await Promise.all(calls)
+})
+
+test('a burst of calls to a peer that keeps connections makes few handshakes', async () => {
+  const many = looseCall('many')
+  const { env, callee, dial, connections } = connect([handle(many, () => null)], {
+    idleMs: 1000,
+    connect: () => sleep(env, 10).then(dial),
+  })
+  const calls = Promise.all(Array.from({ length: 100 }, () => callee.call(many, null)))
+  await runFor(env, 500)
+  await calls
+  assert.ok(connections.length <= 40, `${connections.length} connections`)
 })
 
 test('a server refuses a wrong role, an unknown call, and a malformed or long request', async () => {
@@ -196,6 +227,7 @@ test('a stream that fails or is cut off delivers its data, and then an error', a
   for (const [{ callee }, why] of [
     [connect([handleStream(pipe, async () => ({ reply: ok, output: failing() }))]), /db: the disk is gone/],
     [connect((connection) => connection.resume().end(cutOff)), /the connection was interrupted/],
+    [replying(cutOff, frameBytes(FrameType.Chunk, '')), /it sends empty chunks/],
   ] as const) {
     const chunks = (await callee.open(pipe, '')).output[Symbol.asyncIterator]()
     assert.equal(String((await chunks.next()).value), 'a')

@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
+import { inTime } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import { nodeMatches, tryParseConstraints } from '../../../model/constraint.js'
 import { stampOf } from '../../../model/data-check.js'
@@ -16,6 +17,7 @@ import { askNodes, findingOf, type Answer, type Question } from './search.js'
 
 /** How often the leader asks again while a node is silent, or while several nodes have a copy. */
 const repeatMs = 5000
+const silentPatienceMs = 1000
 
 /**
  * Asks the nodes for the volumes and paths of pending tasks that the store knows nothing about. It records the copies
@@ -30,6 +32,8 @@ class SearchLoop implements Loop {
   readonly #inspect: InspectData
   /** The IDs of the pending tasks that have data mounts. */
   readonly #pending = new Set<string>()
+  /** The IDs of the nodes that did not answer their last question. */
+  readonly #silent = new Set<string>()
   /** Whether the next tick also searches for the tasks that already have an answer. */
   #repeats = true
   #cancelTimer: (() => void) | undefined
@@ -51,6 +55,7 @@ class SearchLoop implements Loop {
 
   onCommit({ changes }: Commit): void {
     for (const { table, id, before, after } of changes) {
+      if (table === 'nodes' && before?.status.state !== after?.status.state) this.#silent.delete(id)
       if (table === 'tasks') this.#note(id, after)
       else if (this.#pending.size === 0) continue
       else if (table === 'nodes' && before?.status.state !== after?.status.state) this.#repeat()
@@ -71,7 +76,7 @@ class SearchLoop implements Loop {
     )
     if (searches.size === 0) return
     const questions = [...searches.values()].flat()
-    const answers = await askNodes(this.#inspect, questions)
+    const answers = await askNodes((node, volumes) => this.#ask(node, volumes), questions)
     if (signal.aborted) return
     const findings = new Map(Array.from(answers, ([key, given]) => [key, findingOf(given)]))
     if ([...findings.values()].some(({ holders, unsearched }) => holders.length > 1 || unsearched.length > 0))
@@ -96,6 +101,16 @@ class SearchLoop implements Loop {
       return 1
     })
     await work.end()
+  }
+
+  /** A node that was silent last time gets little patience, so that it does not delay the searches of other tasks. */
+  #ask(...[node, volumes]: Parameters<InspectData>): ReturnType<InspectData> {
+    const answer = this.#inspect(node, volumes).then((facts) => {
+      if (facts === undefined) this.#silent.add(node.id)
+      else this.#silent.delete(node.id)
+      return facts
+    })
+    return this.#silent.has(node.id) ? inTime(this.#env, silentPatienceMs, answer) : answer
   }
 
   #repeatLater(): void {

@@ -6,6 +6,7 @@ import {
 } from 'node:http'
 import type { Duplex } from 'node:stream'
 import type { Env } from '../../../env/env.js'
+import { closeOnHalfClose, closeWhenGone } from '../../../env/half-close.js'
 import { errorText } from '../../../model/errors.js'
 import { keepOpen } from './connection.js'
 import { DialerAgent, type EngineDialer } from './dialer.js'
@@ -97,6 +98,7 @@ export function passThrough(
   })
   // If the client disconnects, cancel the engine's work too, such as a build, followed logs or a wait.
   response.once('close', () => outgoing.destroy())
+  if (/\/containers\/[^/]+\/(logs|stats)(\?|$)/.test(path)) closeOnHalfClose(request, response)
   request.once('error', () => outgoing.destroy())
   request.pipe(outgoing)
 }
@@ -159,6 +161,7 @@ function pipeUpgrade(env: Env, engine: Duplex, { request, socket, head, path }: 
     engine.destroy()
     socket.destroy()
   }
+  closeWhenGone(env, socket)
   socket.once('error', fail)
   engine.once('error', fail)
   if (socket.destroyed) {

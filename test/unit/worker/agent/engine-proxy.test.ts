@@ -7,7 +7,7 @@ import type { EngineRequest } from '../../../../src/worker/engine/interface.js'
 import { silentLog } from '../../../../src/env/log.js'
 import { systemEnv } from '../../../../src/env/system.js'
 import { errorText } from '../../../../src/model/errors.js'
-import { engineCall } from '../../../../src/wire/calls/engine-call.js'
+import { engineCalls } from '../../../../src/wire/calls/engine-call.js'
 import { calleeServing } from '../../../lib/calls.js'
 
 const env = systemEnv(silentLog)
@@ -42,12 +42,13 @@ async function start(context: TestContext) {
       ? response
       : { ...response, status: 200, body: Buffer.from(JSON.stringify(exec)) }
   }
-  const node = calleeServing('h', [
-    new EngineProxy(env, engine, (id) => (id === task ? 't1' : undefined)).handler,
-  ])
+  const node = calleeServing(
+    'h',
+    new EngineProxy(env, engine, (id) => (id === task ? 't1' : undefined)).handlers,
+  )
   /** Returns the status 403 if the node refuses the request. */
   const ask = (method: EngineRequest['method'], path: string, isUpgrade = false) =>
-    node.open(engineCall, { method, path, apiVersion: '1.41', body: '', isUpgrade }).then(
+    node.open(engineCalls.request, { method, path, apiVersion: '1.41', body: '', isUpgrade }).then(
       async ({ reply, output }) => ({ status: reply.status, text: await text(output) }),
       (error: unknown) => ({ status: 403, text: errorText(error) }),
     )
