@@ -28,17 +28,18 @@ export interface Feature {
   readonly needsWorker?: boolean
 }
 
-/** The features added after the first release. */
-export const features: readonly Feature[] = [
-  // List new tables and writes here.
-  ...[...labelDefinitions].flatMap(([name, { since = 1, actsOn }]) =>
-    since === 1 ? [] : { since, title: `label ${name}`, labels: [name], needsWorker: actsOn !== 'managers' },
-  ),
-]
+/** The tables and writes added after the first release. */
+export const features: readonly Feature[] = []
+
+const labelFeatures = [...labelDefinitions].flatMap(([name, { since = 1, actsOn }]): Feature[] =>
+  since === 1 ? [] : [{ since, title: `label ${name}`, labels: [name], needsWorker: actsOn !== 'managers' }],
+)
 
 /** Returns the features that one of the labels belongs to. */
 export function featuresOfLabels(labels: Readonly<Record<string, string>>): readonly Feature[] {
-  return features.filter((feature) => feature.labels?.some((label) => Object.hasOwn(labels, label)))
+  return [...features, ...labelFeatures].filter((feature) =>
+    feature.labels?.some((label) => Object.hasOwn(labels, label)),
+  )
 }
 
 /** The part of a store's view that feature checks need. */

@@ -122,7 +122,7 @@ test('containers of tasks on other nodes', { skip: needs('cli', 'engine') }, asy
       const path = `/swarm/update?version=${Version.Index}`
       return leader.skepd.request('POST', path, { body: { ...Spec, Labels: labels } })
     }
-    assert.match((await say({ 'skep.remote-access': 'maybe' })).text, /must be on or off/)
+    assert.match((await say({ 'skep.remote-access': 'maybe' })).text, /want on or off/)
     assert.equal((await say({ 'skep.remote-access': 'off' })).status, 200)
     for (const { docker } of both) {
       await eventually('the refusal', async () =>
