@@ -127,7 +127,8 @@ export class CallServer {
       ended.abort(callEnded)
     }
     if (call.streams === undefined && !sender.isAnonymous) return true
-    this.#closeAfter(channel, sender.isAnonymous ? closeGraceMs : idleTimeoutMs)
+    // The end of a stream may still be on its way to a slow reader, so the caller closes the connection.
+    this.#closeAfter(channel, call.streams?.stallMs ?? closeGraceMs)
     return false
   }
 
@@ -150,6 +151,8 @@ export class CallServer {
     } catch (error) {
       if (!channel.closed.aborted) await write(this.#failure(error, caller, false))
     }
+    // Discard the rest of the input. Otherwise, the channel would not notice when the caller hangs up.
+    if (streams.input === true) input.unpipe().resume()
   }
 
   /** Encodes an error. Only a manager may read the text of an unexpected one, which could reveal anything. */
@@ -168,7 +171,7 @@ export class CallServer {
 
   /** Gives the caller time to read the last frames and to hang up. */
   #closeAfter(channel: CallChannel, graceMs: number): void {
-    if (channel.closed.aborted) return
+    if (channel.closed.aborted || graceMs === Infinity) return
     channel.closed.addEventListener(
       'abort',
       this.#env.after(graceMs, () => channel.close(callEnded)),

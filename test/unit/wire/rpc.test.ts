@@ -286,3 +286,22 @@ test('a flood of tiny frames leaves turns of the event loop to others', async ()
   for (let round = 0; round < 5; round++) await runFor(env, 1)
   assert.equal(count, 1000)
 })
+
+test("a server keeps a client's stream open until the caller has read it, also if input comes late", async () => {
+  const watched = defineNodeCall({
+    ...definition,
+    name: 'watched',
+    streams: { ...streams, stallMs: Infinity },
+  })
+  const output = Readable.from([Buffer.from('all')])
+  const { env, dial } = connect([handleStream(watched, async () => ({ reply: ok, output }))])
+  const connection = dial().resume()
+  connection.write(callBytes('watched', '""'))
+  await runFor(env, 3600_000)
+  const late = frameBytes(FrameType.Chunk, 'late')
+  await new Promise((resolve) => connection.write(Buffer.alloc(20 * late.length, late), resolve))
+  await runFor(env, 1)
+  assert.equal(connection.readableEnded, false)
+  connection.end()
+  await once(connection, 'end')
+})
