@@ -28,6 +28,8 @@ function passagesOf(end: PacketEnd): readonly [Passage, ...Passage[]] {
   const interfaces = { input: hook === 'postrouting' ? '' : input, output }
   if (isReply) return [{ ...interfaces, isReply }]
   if (hook === 'forward') return [interfaces, { input: output, output: input, isReply: true }]
+  // The probe stands for all packets of containers that pass the host.
+  if (hook.endsWith('routing') && protocol !== 'udp') return [interfaces]
   // A UDP packet comes from another node. No one else needs that port.
   return [{ ...interfaces, protocol, port, ...(protocol === 'udp' && input !== '' && { source }) }]
 }

@@ -60,10 +60,12 @@ export class NetworkExaminer {
     const libc = scene && (await loadLibc().catch(() => undefined))
     if (scene === undefined || libc === undefined) return []
     const prober = new Prober(this.#env, this.#programs, libc, 'watch')
-    const results = await prober.run([
-      ...prober.outwardProbes(scene.gatewayNamespace).filter(({ goal }) => goal !== 'host'),
-      ...nodeProbes(scene, watchedNodes),
-    ])
+    const outward = prober.outwardProbes(scene.gatewayNamespace).filter(({ goal }) => goal !== 'host')
+    // A router that does not even answer the host would cause a trace in every round.
+    const results = await prober.run(
+      [...outward, ...nodeProbes(scene, watchedNodes)],
+      ({ isAnsweredForHost }) => isAnsweredForHost !== false,
+    )
     return results.flatMap((one) => {
       const { result, measured } = verdictOf(one)
       const { nodeId } = one.probe

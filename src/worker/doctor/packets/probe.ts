@@ -25,8 +25,8 @@ export interface PathProbeResult {
   readonly bytes: number
   /** If a ping of full size was lost, the largest one that was answered. 0 if none was. */
   readonly largestBytes?: number
-  /** True if the host gets the answer that its containers do not get. */
-  readonly isAnsweredForHost?: boolean
+  /** If a probe of the gateway or the outside was lost: whether the router answers the host itself. */
+  readonly isAnsweredForHost?: boolean | undefined
   readonly end?: PacketEnd
   /** Why the probe could not be sent. */
   readonly reason?: string

@@ -57,9 +57,16 @@ export class Prober {
     return [...probes, { goal: 'outside', target: 'the first router', packets }]
   }
 
-  /** @throws {ProgramError} if a probe is lost, and `nft` cannot trace it. */
-  async run(probes: readonly PathProbe[]): Promise<readonly PathProbeResult[]> {
-    const results = await Promise.all(inTurns(probes, probesAtOnce, (probe) => this.#try(probe)))
+  /**
+   * @param isWanted chooses the results to return. The others are not traced, which saves running programs.
+   * @throws {ProgramError} if a probe is lost, and `nft` cannot trace it.
+   */
+  async run(
+    probes: readonly PathProbe[],
+    isWanted: (result: PathProbeResult) => boolean = () => true,
+  ): Promise<readonly PathProbeResult[]> {
+    const all = await Promise.all(inTurns(probes, probesAtOnce, (probe) => this.#try(probe)))
+    const results = all.filter(isWanted)
     const lost = results
       .filter(({ outcome }) => outcome === 'lost' || outcome === 'refused')
       .slice(0, maxTraces)
@@ -87,8 +94,9 @@ export class Prober {
       if (outcome === 'ECONNREFUSED' && first.protocol !== 'icmp') return { probe, outcome: 'refused', bytes }
       const sizes = first.bytes === 'full' ? [...reductions.map((less) => bytes - less), smallBytes] : []
       const arrives = async (packet: Packet) => (await this.#send(packet)).outcome === 'answered'
+      const isOutward = probe.goal === 'gateway' || probe.goal === 'outside'
       const [isAnsweredForHost, ...arrived] = await Promise.all([
-        probe.goal === 'gateway' && arrives({ protocol: 'icmp', address: first.address }),
+        isOutward ? arrives({ protocol: 'icmp', address: first.address, hops: 1 }) : undefined,
         ...sizes.map((size) => size >= smallBytes && arrives({ ...first, bytes: size })),
       ])
       const largestBytes = Math.max(0, ...sizes.filter((_, at) => arrived[at]))

@@ -70,16 +70,14 @@ export function verdictOf(result: PathProbeResult): Verdict {
   const lost = `${subject} get no answer${end ? `: ${hopText(end)}` : ''}`
   if (end?.hasPassed === false)
     return fail(lost, 'See the routes, `ip rule` and `sysctl -a -r "rp_filter|forward"`')
-  const hasLeft = end?.hook === 'postrouting'
-  // Many routers answer no pings at all.
-  if (hasLeft && (goal === 'outside' || (goal === 'gateway' && result.isAnsweredForHost !== true)))
-    return skip(`cannot tell: ${lost}`)
-  if (goal === 'host' && end !== undefined) return skip(`cannot tell: ${lost}`)
-  if (goal === 'gateway' && hasLeft)
+  if (end !== undefined && result.isAnsweredForHost === true && end.hook === 'postrouting' && !end.isReply)
     return fail(
       `${lost}, but the host gets one`,
       'See whether the host translates their source: `nft list ruleset`',
     )
+  // Many routers answer no pings at all, and so do some hosts.
+  if (end !== undefined && (result.isAnsweredForHost === false || goal === 'host'))
+    return skip(`cannot tell: ${lost}`)
   if (goal !== 'node') return fail(lost, 'Compare the kernel with the networks’ tables: `skep net diff`')
   const ports = probe.udpPorts?.map((port) => `${port}/udp`).join(' and ') ?? 'the data path’s port'
   return fail(lost, `Open ${ports} on that node, and in the firewalls between the nodes`)
