@@ -4,7 +4,10 @@ import { certificateIdentity, parseCertificate } from '../../../ca/index.js'
 import { inTime } from '../../../env/deadline.js'
 import { sleep } from '../../../env/env.js'
 import { errorText, SwarmError } from '../../../model/errors.js'
+import { Iptables } from '../../../worker/dataplane/apply/iptables.js'
 import { HostPrograms } from '../../../worker/dataplane/apply/programs.js'
+import { namespaceOf } from '../../../worker/dataplane/interface.js'
+import { gatewayNetworkId } from '../../../worker/dataplane/local-endpoint.js'
 import { DaemonError } from '../../daemon-client.js'
 import {
   installUnits,
@@ -122,10 +125,15 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
     await stopContainers(host, plan)
     if (await isActive('skepd.service')) await tolerating([503], skepd.send('POST', '/swarm/leave?force=1'))
     else {
-      // skepd is not running, so it cannot leave the swarm itself. Delete its state and nftables table directly, so
+      // skepd is not running, so it cannot leave the swarm itself. Delete its state and network directly, so
       // that the migration can be undone even if skepd is broken.
       await env.files.remove(folders.skep.path)
-      await tryEach(() => execute('nft', ['delete', 'table', 'inet', 'skep']))
+      await tryEach(
+        () => execute('nft', ['delete', 'table', 'inet', 'skep']),
+        // The host's interface goes with this namespace. Docker needs its name for the bridge.
+        () => execute('ip', ['netns', 'delete', namespaceOf(gatewayNetworkId)]),
+        () => new Iptables(new HostPrograms()).repair([]),
+      )
     }
     await removeSkepNetworks(dockerd)
     const { gatewayBridge } = journalOf(host)
