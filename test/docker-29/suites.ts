@@ -7,11 +7,11 @@ export async function describeDocker29(backend: 'iptables' | 'nftables'): Promis
   if (skip !== false) return test(`Docker 29 with ${backend}`, { skip })
   process.env['SKEP_TEST_DOCKER_29'] = backend
   await import('../e2e/network.test.js')
-  await import('../e2e/standalone.test.js')
   const { describeApps } = await import('../apps/suite.js')
   describeApps(`applications on Docker 29 with ${backend}`, 'short', {
     orchestrator: 'skep',
     engines: ['docker-current', 'docker-current', 'docker-current'],
     managers: 1,
   })
+  await import('../e2e/standalone.test.js')
 }
