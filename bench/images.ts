@@ -100,7 +100,15 @@ export async function measureImages(
   const registry = await Registry.start({ inNetwork: lab.hosts.host(1).wrap }, undefined, registryHost)
   try {
     const [skep, other] = [new Contender(lab, 'skep'), new Contender(lab, 'registry')]
-    for (const contender of [skep, other]) await contender.createProject(Number(flags['image-mb']))
+    // Without a small deployment to warm up, the first contender would pay for the cold daemons.
+    for (const contender of [skep, other]) {
+      await contender.createProject(1)
+      await contender.deploy()
+      await contender.createProject(Number(flags['image-mb']))
+    }
+    await lab.on(1, 'stack rm skep registry')
+    for (const node of [1, ...workers])
+      await eventually('the tasks to end', async () => (await lab.on(node, 'ps -aq')) === '')
     const rounds: (readonly [skep: Sample, registry: Sample])[] = []
     const growth = await growthMb(
       lab.cluster.nodes.map(({ skepd }) => skepd.pid),
