@@ -10,10 +10,7 @@ test('every kind of network works on every engine over links with an MTU of 1280
   const bed = await NetworkBed.create()
   t.after(() => bed.stop())
   const { all } = bed.hosts
-  for (const host of all) {
-    host.run('ip link set eth0 mtu 1280 gso_max_segs 1')
-    await eventually('the new MTU', () => host.run('ip -n sk-gateway link show skmesh').includes('mtu 1230'))
-  }
+  for (const host of all) host.run('ip link set eth0 mtu 1280 gso_max_segs 1')
   const networks = { plain: '', dual: ' --ipv6', secret: ' --ipv6 --opt encrypted' }
   for (const [name, flags] of Object.entries(networks))
     await bed.manager.ok(`network create -d overlay${flags} ${name}`)
@@ -24,6 +21,7 @@ test('every kind of network works on every engine over links with an MTU of 1280
 
   for (const host of all) {
     await bed.balances(host, 8080)
+    assert.match(host.run('ip -n sk-gateway link show skmesh'), /mtu 1230/)
     assert.match((await bed.outside.ask(host.address6, 8080, 'tcp', 5000)) ?? '', /^node-/)
     const task = await bed.taskOf('web', host)
     const next = `node-${(host.number % all.length) + 1}`
