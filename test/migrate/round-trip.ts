@@ -80,7 +80,7 @@ docker service update --quiet --no-resolve-image --env-add V=2 ${name}`)
       await lab.install(lab.hosts.slice(0, -1))
       await assert.rejects(
         lab.migrate('--yes'),
-        /Host host-\d does not respond: .*refused\n +Install Skep there/,
+        /Host host-\d does not respond: .*ECONNREFUSED.*\n +Install Skep there/,
       )
       await lab.install([worker()])
       assert.deepEqual(await state(), before)
