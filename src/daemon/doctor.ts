@@ -1,6 +1,7 @@
 import { arch, release, type } from 'node:os'
 import { missingPrograms } from '../worker/dataplane/apply/probe.js'
 import { HostPrograms } from '../worker/dataplane/apply/programs.js'
+import { gatewayNetworkName } from '../worker/dataplane/gateway.js'
 import type { NodeNetwork } from '../worker/dataplane/node-network.js'
 import type { Facts } from '../worker/doctor/facts.js'
 import { Doctor, type NetworkExaminer } from '../worker/doctor/index.js'
@@ -40,7 +41,7 @@ export function createDoctor(env: Env, { config, engine, network, examiner, node
   return new Doctor(env, {
     engine: () => engineState(engine, url),
     leftovers: () => leftovers(engine, node.status().nodeId),
-    network: async () => network && networkState(programs, network),
+    network: async () => network && networkState(programs, network, node),
     async clusterPort() {
       const listenAddr = node.membership?.state.listenAddr ?? ''
       const isManager = node.membership?.identity.role === 'manager'
@@ -92,14 +93,14 @@ export function createDoctor(env: Env, { config, engine, network, examiner, node
           `Node.js ${process.versions.node}`,
         ].join(', '),
       ),
-    clashes: () =>
-      findClashes(
-        programs,
-        (network?.dataPath.networks() ?? []).map(({ name, subnets }) => ({
-          name,
-          subnets: subnets.map(({ subnet }) => subnet),
-        })),
-      ),
+    clashes() {
+      const gateway = network?.dataPath.gateway
+      const overlays = network?.dataPath.networks() ?? []
+      return findClashes(programs, [
+        ...overlays,
+        ...(gateway ? [{ ...gateway, name: gatewayNetworkName }] : []),
+      ])
+    },
   })
 }
 
@@ -108,8 +109,12 @@ async function holderOf(programs: HostPrograms, protocol: 'tcp' | 'udp', address
   return holder && { holder }
 }
 
-async function networkState(programs: HostPrograms, network: NodeNetwork): Promise<Facts['network']> {
-  const { problem, warnings = [] } = network.description
+async function networkState(
+  programs: HostPrograms,
+  network: NodeNetwork,
+  node: Node,
+): Promise<Facts['network']> {
+  const { problem = node.dataPathProblem, warnings = [] } = network.description
   const missing = await missingPrograms(programs)
   return {
     missingPackages: [...new Set(missing.values())],

@@ -96,6 +96,11 @@ export class Node {
     return this.#roles?.worker.agent.usage
   }
 
+  /** Why this member of a swarm cannot carry overlay networks, as its managers know it. */
+  get dataPathProblem(): string | undefined {
+    return this.#roles?.worker.agent.dataPath?.problem
+  }
+
   get disk(): Roles['worker']['agent']['disk'] {
     return this.#roles?.worker.agent.disk
   }

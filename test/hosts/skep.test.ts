@@ -55,7 +55,8 @@ for (const name of chosenProfiles(isSoak)) {
       const commandOf = ({ fix }: { fix: string }) => /`([^`]+)`/.exec(fix)?.[1] ?? ''
       assert.equal(commandOf(found).split(' ')[0], cure)
       // A narrow path fails several checks.
-      const commands = findings.filter(({ result }) => result === 'fail').map(commandOf)
+      const failed = findings.filter(({ result }) => result === 'fail').map(commandOf)
+      const commands = new Set(failed.filter((command) => command.startsWith(`${cure} `)))
       for (const each of cure === 'ip' ? bed.hosts.all : [host]) await shell(each, ...commands)
       await eventually('the cure to work', () => bed.answers(probe))
       assert.deepEqual(

@@ -1,3 +1,4 @@
+import { gatewayNetworkName } from '../../dataplane/gateway.js'
 import type { PortState } from '../facts.js'
 import { fail, ok, warn, type Verdict } from '../finding.js'
 import { goalChecks } from '../packets/verdicts.js'
@@ -44,7 +45,9 @@ export const networkChecks = [
       : clashes.map(({ network, subnet, route, device }) =>
           warn(
             `network ${network} (${subnet}) overlaps with ${route} on ${device}, so its containers cannot reach addresses there`,
-            `Create the network again with a free subnet: \`docker network create --driver overlay --subnet SUBNET ${network}\``,
+            network === gatewayNetworkName
+              ? 'Give it a free subnet, as docs/networks.md describes'
+              : `Create the network again with a free subnet: \`docker network create --driver overlay --subnet SUBNET ${network}\``,
           ),
         ),
   ),

@@ -36,7 +36,12 @@ const ownDevice = /^sk/
  */
 export async function findClashes(
   programs: Programs,
-  networks: readonly { readonly name: string; readonly subnets: readonly string[] }[],
+  networks: readonly {
+    readonly name: string
+    /** The host's own interface in the network. */
+    readonly device?: string
+    readonly subnets: readonly { readonly subnet: string }[]
+  }[],
 ): Promise<readonly Clash[]> {
   if (networks.length === 0) return []
   const responses = await Promise.all(
@@ -45,10 +50,10 @@ export async function findClashes(
   const routes = responses
     .flatMap((text) => (text.trim() === '' ? [] : (JSON.parse(text) as readonly Route[])))
     .filter(({ dst, dev = '' }) => dst !== 'default' && !ownDevice.test(dev))
-  return networks.flatMap(({ name, subnets }) =>
-    subnets.flatMap((subnet) =>
+  return networks.flatMap(({ name, device, subnets }) =>
+    subnets.flatMap(({ subnet }) =>
       routes
-        .filter(({ dst }) => overlap(subnet, dst))
+        .filter(({ dst, dev = '' }) => dev !== device && overlap(subnet, dst))
         .map(({ dst, dev = '' }) => ({ network: name, subnet, route: dst, device: dev })),
     ),
   )

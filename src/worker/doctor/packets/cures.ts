@@ -15,6 +15,8 @@ interface Passage {
 
 /** Returns a sentence with the commands that let the packets through, in the words of the firewall that owns the rule. */
 export function cureOf(end: PacketEnd, rule: DroppingRule): string {
+  if (rule.table === 'inet skep')
+    return 'This rule is Skep’s own. See why the node has it: `skep status; skep net diff`'
   const passages = passagesOf(end)
   const managed = ufwCommand(end, rule, passages[0]) ?? firewalldCommand(end, rule)
   if (managed !== undefined) return `If they should pass: \`${managed}\``
@@ -86,12 +88,13 @@ function ufwCommand({ hook, chains }: PacketEnd, { chain, text }: DroppingRule, 
 }
 
 function firewalldCommand(
-  { hook, input, chains, protocol, port, isReply }: PacketEnd,
+  { hook, input, chains, source, protocol, port, isReply }: PacketEnd,
   { table }: DroppingRule,
 ) {
   if (table !== 'inet firewalld' || isReply) return undefined
   const zone = chains.map((name) => /^filter_IN_([^_]+)$/.exec(name)?.[1]).find((name) => name !== undefined)
-  const opening = protocol === 'icmp' ? '--add-protocol=icmp' : `--add-port=${port}/${protocol}`
+  const what = protocol === 'icmp' ? 'protocol value=icmp' : `port port=${port} protocol=${protocol}`
+  const opening = `--add-rich-rule='rule family=ipv${source.includes(':') ? 6 : 4} source address=${source} ${what} accept'`
   const change =
     hook === 'forward'
       ? `--zone=trusted --change-interface=${input}`

@@ -79,6 +79,9 @@ export function journeysOf(messages: readonly NetlinkMessage[], table: string, m
         journeys.push(journey)
         byId.set(id, journey)
       }
+      // A packet gets a new ID when a bridge passes it up to the host.
+      const last = journeys.at(-1)
+      if (!byId.has(id) && last?.hook === 'prerouting' && last.drop === undefined) byId.set(id, last)
       Object.assign(byId.get(id) ?? {}, now, { hasPassed: place.chain === lastChain(hook) })
     }
     const journey = byId.get(id)

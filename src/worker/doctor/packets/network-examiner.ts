@@ -40,7 +40,7 @@ export class NetworkExaminer {
     if (scene === undefined) return []
     this.#watch.hurry()
     const prober = new Prober(this.#env, this.#programs, await loadLibc(), 'doctor')
-    const outward = prober.outwardProbes(scene.gatewayNamespace)
+    const outward = this.#outwardProbes(prober, scene)
     const own = scene.tables.nodes.get(scene.tables.nodeId)?.addr
     const address =
       own === undefined || isIpv6(own) ? outward.find(({ goal }) => goal === 'host')?.target : own
@@ -60,7 +60,7 @@ export class NetworkExaminer {
     const libc = scene && (await loadLibc().catch(() => undefined))
     if (scene === undefined || libc === undefined) return []
     const prober = new Prober(this.#env, this.#programs, libc, 'watch')
-    const outward = prober.outwardProbes(scene.gatewayNamespace).filter(({ goal }) => goal !== 'host')
+    const outward = this.#outwardProbes(prober, scene).filter(({ goal }) => goal !== 'host')
     // A router that does not even answer the host would cause a trace in every round.
     const results = await prober.run(
       [...outward, ...nodeProbes(scene, watchedNodes)],
@@ -71,6 +71,11 @@ export class NetworkExaminer {
       const { nodeId } = one.probe
       return result === 'fail' ? { text: measured, ...(nodeId !== undefined && { peerId: nodeId }) } : []
     })
+  }
+
+  /** The gateway namespace has a way out even if the user has made the containers' network internal. */
+  #outwardProbes(prober: Prober, { gatewayNamespace }: ProbeScene) {
+    return this.#network.dataPath.gateway?.settings.Internal ? [] : prober.outwardProbes(gatewayNamespace)
   }
 
   #scene(): ProbeScene | undefined {

@@ -2,6 +2,7 @@
 import { fail, ok, skip, warn, type Verdict } from '../finding.js'
 import { cureOf } from './cures.js'
 import type { ProbeGoal, PathProbeResult } from './probe.js'
+import { smallBytes } from './send.js'
 import type { PacketEnd } from './tracer.js'
 
 interface GoalTexts {
@@ -12,7 +13,7 @@ interface GoalTexts {
   readonly ifDropped: typeof fail
 }
 
-const noNetwork = 'containers of this node have no network yet'
+const noNetwork = 'containers of this node have no way to the host'
 const noRoute = `${noNetwork}, or the host has no default route`
 const goals: Readonly<Record<ProbeGoal, GoalTexts>> = {
   host: { check: 'to the host', untried: noNetwork, ifDropped: warn },
@@ -58,6 +59,13 @@ export function verdictOf(result: PathProbeResult): Verdict {
     return goal === 'published port'
       ? warn(`${target} refuses connections`, 'See whether its containers listen on the target port')
       : ok(`${target} answers`)
+  }
+  if (largestBytes === smallBytes) {
+    const text = `${subject} get no answer, and neither do slightly smaller ones, but small ones do`
+    // Many routers refuse large pings. Between nodes, pings travel in UDP.
+    return goal === 'node'
+      ? fail(text, 'Find the device between the nodes that drops large UDP packets')
+      : skip(`cannot tell: ${text}`)
   }
   if (largestBytes > 0) {
     const smaller =

@@ -50,6 +50,13 @@ test('the cure for a narrow path counts the headers of the tunnel', () => {
   assert.match(fix, /`ip link set dev eth0 mtu 1400`/)
 })
 
+test('no cure sets an MTU that was not measured, or changes the table of Skep', () => {
+  assert.equal(judge('gateway', { largestBytes: 64, end: left }).result, 'skip')
+  assert.doesNotMatch(judge('node', { largestBytes: 64, end: left }).fix, /mtu/)
+  const own = { program: 'nft', table: 'inet skep', chain: 'sk_guard-in' } as const
+  assert.doesNotMatch(judge('host', { end: { ...left, rule: own } }).fix, /insert/)
+})
+
 test('the cure for a closed port opens it only for the other node', () => {
   const end = {
     ...left,
