@@ -27,3 +27,8 @@ export function awaitsMigration(task: Task): boolean {
 
 /** How long a task with `skep.sticky=prefer` waits for the node with its data while that node restarts. */
 export const restartWaitMs = 600_000
+
+/** Whether the node is ready and active, so that it may get new tasks. */
+export function acceptsTasks(node: Node): boolean {
+  return node.status.state === 'ready' && (node.spec.Availability ?? 'active') === 'active'
+}

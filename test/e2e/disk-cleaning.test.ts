@@ -117,6 +117,25 @@ for (const { name, skip, ...options } of isSoak ? engines : engines.slice(0, 1))
       await node.docker.ok('service rm plain')
     })
 
+    test("a pull for a task does not make the user's image or tag Skep's", async () => {
+      const tagOf = (image: string) => image.replace(/@.*/, '')
+      const byDigest = publish('bydigest', 'latest')
+      await host.docker.ok(`pull -q ${byDigest.replace(':latest', '')}`)
+      await host.docker.ok(`pull -q ${tagOf(publish('moved', 'latest'))}`)
+      const moved = publish('moved', 'latest')
+      for (const image of [byDigest, moved].map(tagOf)) {
+        await node.docker.ok(`service create ${flags} --name shared ${image} sleep 9999`)
+        const container = await containerOf('shared', image)
+        await node.docker.ok('service rm shared')
+        await eventually(
+          'its container to go',
+          async () => (await host.docker.run(['inspect', container])).code !== 0,
+        )
+      }
+      assert.equal((await node.skepd.request('POST', '/skep/v1/prune')).status, 200)
+      assert.deepEqual([await has(byDigest), await has(tagOf(moved))], [true, true])
+    })
+
     test("deployments and a flood of logs do not fill the disk, and the user's data stays", async () => {
       // The user has pulled one image before a task used it, and tags another one afterwards.
       const [pulled, tagged] = [publish('own', 'pulled'), publish('own', 'tagged')]

@@ -1,8 +1,10 @@
+import { memoize } from '../../env/memoize.js'
 import { featuresOfLabels, type Feature } from '../../model/cluster-version.js'
-import { tryParseConstraints, type Constraint } from '../../model/constraint.js'
+import { nodeMatches, tryParseConstraints, type Constraint } from '../../model/constraint.js'
 import { localDigestOfTask } from '../../model/local-images.js'
 import { hasDataMounts } from '../../model/local-volumes.js'
-import type { Task } from '../../model/objects.js'
+import { acceptsTasks } from '../../model/node-absence.js'
+import type { Node, Task } from '../../model/objects.js'
 import type { AffinityTerm } from '../../model/labels/affinity.js'
 import { placementOf, spreadDescriptors, type Strategy } from '../../model/placement.js'
 import { isGlobal } from '../../model/service-mode.js'
@@ -54,7 +56,7 @@ export interface Requirements {
   readonly serviceId: string | undefined
   /** Whether the service has a task for each node. */
   readonly isGlobal: boolean
-  /** The IDs of the nodes that have the task's data and are short of room. Nearly always empty. */
+  /** The IDs of the nodes that may take the task although they are short of room. Nearly always empty. */
   readonly fullHomes: readonly string[]
   /** Labels to spread over, such as `node.labels.dc`, outermost first. */
   readonly spreadOver: readonly string[]
@@ -106,7 +108,7 @@ export function requirementsOf(task: Task, facts: ClusterFacts): Requirements {
     maxReplicas: Placement?.MaxReplicas ?? 0,
     serviceId: task.serviceId,
     isGlobal: isGlobal(facts.service(task.serviceId)?.spec ?? {}),
-    fullHomes: fullHomesOf(task, facts),
+    fullHomes: fullHomesOf(task, constraints, facts),
     spreadOver: spreadDescriptors(Placement?.Preferences),
     ...affinityOf(task, facts),
     preparedNodes: preparedNodesOf(task, facts),
@@ -115,10 +117,31 @@ export function requirementsOf(task: Task, facts: ClusterFacts): Requirements {
   }
 }
 
-function fullHomesOf(task: Task, { view }: ClusterFacts): readonly string[] {
-  if (!hasDataMounts(task)) return []
-  const homes = homesOf(view, task).flatMap(requiredCopies)
-  return homes.map(({ nodeId }) => nodeId).filter((id) => view.nodes.get(id)?.diskPressure !== undefined)
+const shortOfRoom = memoize((nodes: readonly Node[]) =>
+  nodes.filter(({ diskPressure }) => diskPressure !== undefined),
+)
+
+/**
+ * Disk pressure must not take a service down. So a task may go to its data, and, if no node with room is left for it,
+ * to a node that has run its service before.
+ */
+function fullHomesOf(
+  task: Task,
+  constraints: readonly Constraint[],
+  { view }: ClusterFacts,
+): readonly string[] {
+  const nodes = view.nodes.unsorted()
+  const full = shortOfRoom(nodes)
+  if (full.length === 0) return []
+  const homes = hasDataMounts(task) ? homesOf(view, task).flatMap(requiredCopies) : []
+  const hasAlternative = nodes.some(
+    (node) => node.diskPressure === undefined && acceptsTasks(node) && nodeMatches(constraints, node),
+  )
+  const hasRunService = (id: string) =>
+    view.tasks.by('node', id).some(({ serviceId }) => serviceId === task.serviceId)
+  return full
+    .map(({ id }) => id)
+    .filter((id) => homes.some(({ nodeId }) => nodeId === id) || (!hasAlternative && hasRunService(id)))
 }
 
 /** Returns the nodes that have a task's local image, and still run a task of its service with another image. */

@@ -2,6 +2,7 @@ import type { Env } from '../../env/env.js'
 import { inSlices } from '../../env/turns.js'
 import { isExclusive, pluginOn, reclaimed } from '../../model/cluster-volumes.js'
 import { hasDataMounts } from '../../model/local-volumes.js'
+import { acceptsTasks } from '../../model/node-absence.js'
 import type { Node, Task, Volume } from '../../model/objects.js'
 import { awaitsScheduling, hasFailed, isDesired } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
@@ -13,7 +14,6 @@ import type { Loop, LoopFactory } from '../../store/loop.js'
 import type { Commit, Store, Tx, View } from '../../store/store.js'
 import { Work } from '../../store/work.js'
 import { ClusterFacts } from './cluster-facts.js'
-import { isReady } from './filters/ready.js'
 import { expectedDataOn } from './local-data/choose.js'
 import { Planner, type Decision } from './planner.js'
 
@@ -59,7 +59,8 @@ export class Scheduler implements Loop {
     if (decision?.kind === 'explain') return { ...task, status: { ...task.status, err: decision.reason } }
     if (decision?.kind !== 'assign') return task
     const node = tx.nodes.get(decision.nodeId)
-    if (node !== undefined && isReady(node)) return { nodeId: node.id, ...task, ...assignment(tx, decision) }
+    if (node !== undefined && acceptsTasks(node))
+      return { nodeId: node.id, ...task, ...assignment(tx, decision) }
     // The scheduler's in-memory state is behind: the store says that the node is unavailable. Undo the placement.
     this.#planner.removeTask(task.id)
     return task
@@ -234,7 +235,7 @@ function assign(tx: Tx, task: Task, decision: Assignment): void {
   const { nodeId, volumes, preassigned } = decision
   const node = tx.nodes.get(nodeId)
   const isStillFree = task.nodeId === (preassigned ? nodeId : undefined)
-  if (!isStillFree || !isDesired(task) || node === undefined || !isReady(node)) return
+  if (!isStillFree || !isDesired(task) || node === undefined || !acceptsTasks(node)) return
   if (holdOn(tx, task, nodeId) !== undefined) return
   if (!volumes.every(({ id }) => canPublish(tx.volumes.get(id), nodeId))) return
   const expectedData = hasDataMounts(task) ? expectedDataOn(tx, task, nodeId) : undefined

@@ -1,7 +1,7 @@
 import { pressureText } from '../../../model/disk.js'
 import type { Filter } from './filter.js'
 
-/** Keeps new tasks away from a node that is short of room, except global ones and those whose data is there. */
+/** Keeps new tasks away from a node that is short of room, except global ones and those that need it (`fullHomes`). */
 export const disk: Filter = {
   name: 'disk',
   dependsOn: 'node',

@@ -1,6 +1,7 @@
 import type { Env } from '../../../env/env.js'
 import { inSlices } from '../../../env/turns.js'
 import { clusterOf } from '../../../model/cluster-of.js'
+import { acceptsTasks } from '../../../model/node-absence.js'
 import { madeAtMs, type Node, type Service, type Task } from '../../../model/objects.js'
 import { placementOf } from '../../../model/placement.js'
 import { isDead, isLive, runsAsDesired } from '../../../model/task-predicates.js'
@@ -9,7 +10,6 @@ import type { Loop, LoopFactory } from '../../../store/loop.js'
 import { slotKey } from '../../../store/schema.js'
 import type { Commit, Store, Tx, View } from '../../../store/store.js'
 import { ClusterFacts } from '../cluster-facts.js'
-import { isReady } from '../filters/ready.js'
 import { NodeSet } from '../node-set.js'
 import { obstacleOf } from './obstacle.js'
 import { MovePlanner, type Move } from './plan.js'
@@ -317,8 +317,8 @@ export async function nodesAsTheyWillBe(env: Env, view: View, signal: AbortSigna
 
 /** Whether a node may accept tasks that it did not before: it became available, or its labels changed. */
 function isBetterNow(before: Node | undefined, after: Node | undefined): boolean {
-  if (after === undefined || !isReady(after)) return false
-  return before === undefined || !isReady(before) || before.spec.Labels !== after.spec.Labels
+  if (after === undefined || !acceptsTasks(after)) return false
+  return before === undefined || !acceptsTasks(before) || before.spec.Labels !== after.spec.Labels
 }
 
 /** Whether the replacement task on the target node has ended. */
@@ -334,7 +334,7 @@ function begin(tx: Tx, { taskId, serviceId, fromNodeId, toNodeId }: Move): void 
   const node = tx.nodes.get(toNodeId)
   const service = tx.services.get(serviceId)
   if (task === undefined || node === undefined || service === undefined) return
-  if (task.nodeId !== fromNodeId || task.moveTo !== undefined || !runsAsDesired(task) || !isReady(node))
+  if (task.nodeId !== fromNodeId || task.moveTo !== undefined || !runsAsDesired(task) || !acceptsTasks(node))
     return
   tx.update('tasks', taskId, { moveTo: { nodeId: toNodeId, sinceMs: tx.clusterMs } })
 }

@@ -178,7 +178,7 @@ export const skepExamples: Examples = {
               check: 'disk space',
               result: 'warn',
               measured: '812 MB free in /var/lib/skep',
-              fix: 'Enlarge the disk, or delete the build cache and untagged images: `docker builder prune -f; docker image prune -f`',
+              fix: 'Enlarge the disk, or delete the build cache: `docker builder prune -f`. In a swarm, remove old images with skep prune',
             },
           ],
         },

@@ -9,8 +9,9 @@ const syncFailMs = 1000
 const megabyte = 2 ** 20
 const spaceWarnBytes = 1024 * megabyte
 // `docker system prune` would also delete stopped containers, with the files that they have written.
+// `docker image prune` would delete the images for rollbacks, which have no tags.
 const spaceFix =
-  "Enlarge the disk, or delete the build cache and untagged images: `docker builder prune -f; docker image prune -f`. In a swarm, 'skep prune' removes old images"
+  'Enlarge the disk, or delete the build cache: `docker builder prune -f`. In a swarm, remove old images with skep prune'
 
 export const hostChecks = [
   check('disk latency', 'sync', ({ path, medianMs }) => {

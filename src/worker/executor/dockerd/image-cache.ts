@@ -50,10 +50,19 @@ export class ImageCache implements EngineDisk {
     this.#running++
     try {
       const before = await this.#find(image, signal)
+      // The user may have the same image by its digest.
+      const present = before === undefined ? await this.#api.listImages() : [before]
       await this.#api.pullImage(image, registryAuth, signal, progress)
       // A pull that has ended must be recorded, even if its task has gone meanwhile.
       const after = await this.#api.findImage(image)
-      if (after !== undefined && after.Id !== before?.Id) this.#record(after, imageKey(image))
+      if (after === undefined) return
+      const [id, name] = [fullId(after.Id), imageKey(image)]
+      const wasPresent = present.some(({ Id }) => fullId(Id) === id)
+      if (wasPresent && (before !== undefined || this.#records.get(id) === undefined)) return
+      // If the pull has moved a user's tag, the tag stays the user's. The image can go once the tag has moved on.
+      if (before !== undefined && this.#records.get(fullId(before.Id))?.names.includes(name) !== true)
+        this.#records.use({ id, names: [`${repositoryOf(name)}@`] })
+      else this.#record(after, name)
     } finally {
       this.#running--
     }

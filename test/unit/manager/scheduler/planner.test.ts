@@ -410,3 +410,18 @@ test('a node that is short of room gets only global tasks, until it has room aga
   made.setNode(relieved)
   assert.deepEqual(tasksPerNode(decideAll(made)), { full: 2 })
 })
+
+test('a service stays on its node that is short of room, but only if no other node has room', (t) => {
+  const diskPressure = { level: 'almost full', path: '/d', resource: 'bytes', total: 1e9 } as const
+  const [full, roomy] = [aNode({ id: 'full', diskPressure }), aNode({ id: 'roomy' })]
+  const tasks = manyTasks(2)
+  tables.tasks.set('former', aTask({ id: 'former', serviceId: tasks[0]?.serviceId ?? '', nodeId: 'full' }))
+  tables.nodes.set('full', full)
+  t.after(() => {
+    tables.tasks.set('former', undefined)
+    for (const { id: nodeId } of [full, roomy]) tables.nodes.set(nodeId, undefined)
+  })
+  assert.deepEqual(tasksPerNode(decideAll(planner([full], tasks))), { full: 2 })
+  tables.nodes.set('roomy', roomy)
+  assert.deepEqual(tasksPerNode(decideAll(planner([full, roomy], tasks))), { roomy: 2 })
+})
