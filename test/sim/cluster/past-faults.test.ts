@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { playSeeds } from '../../lib/seed-workers.js'
+import { isSoak } from '../seeds.js'
 import type { Patch } from './builds.js'
 import type { Outcome } from './simulation.js'
 
@@ -8,9 +9,9 @@ const script = new URL('seed-worker.js', import.meta.url)
 
 /**
  * Faults that Skep once had. The search starts at a seed that found the fault. After a change of the product, other
- * seeds find it, so the test only takes longer.
+ * seeds find it, so the test only takes longer. The search for a rare fault can take minutes, so only the soak run has it.
  */
-const pastFaults: Readonly<Record<string, { patch: Patch; until: RegExp; from: number }>> = {
+const pastFaults: Readonly<Record<string, { patch: Patch; until: RegExp; from: number; isRare?: true }>> = {
   'a witness that misses the end of a root rotation never returns': {
     patch: [
       'node/manager-client.js',
@@ -19,6 +20,7 @@ const pastFaults: Readonly<Record<string, { patch: Patch; until: RegExp; from: n
     ],
     until: /does not converge: host\d is down/,
     from: 72,
+    isRare: true,
   },
   'a new label reaches a node that is too old for it': {
     patch: ['model/cluster-version.js', 'Object.hasOwn(labels, label)', 'false'],
@@ -57,10 +59,12 @@ const pastFaults: Readonly<Record<string, { patch: Patch; until: RegExp; from: n
     ],
     until: /has left, but stays a voter/,
     from: 18,
+    isRare: true,
   },
 }
 
-for (const [name, { patch, until, from }] of Object.entries(pastFaults)) {
+for (const [name, { patch, until, from, isRare }] of Object.entries(pastFaults)) {
+  if (isRare && !isSoak) continue
   test(`finds a past fault: ${name}`, async (t) => {
     const search = { until, found: new Int32Array(new SharedArrayBuffer(4)) }
     const outcomes = (await playSeeds(script, from, 400, { patches: [patch], search })) as readonly Outcome[]
