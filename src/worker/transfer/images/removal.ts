@@ -1,8 +1,7 @@
 import { builtImageLabel, localImageTag, ownRegistry } from '../../../model/local-images.js'
 import type { ListedImage } from './engine-images.js'
+import { repository } from './registry.js'
 
-/** How long to keep an unused image that Skep built, because the next build may hit the cache and deploy it again. */
-const latestBuildGraceMs = 5 * 60_000
 /** How long to keep an image that was built but not deployed. The stack's other images may still be building. */
 const undeployedGraceMs = 60 * 60_000
 
@@ -32,17 +31,21 @@ export function planRemoval(image: ListedImage): Removal | undefined {
   const isBuilt = image.labels[builtImageLabel] === 'true'
   const digest = taggedDigest(image)
   if (digest === undefined) {
-    // Remove the image only if it is untagged. A tagged image may belong to the user, and have the `skep.built` label
-    // only because it was built `FROM` one of ours.
-    return isBuilt && image.tags.length === 0 ? { graceMs: undeployedGraceMs, remove: [image.id] } : undefined
+    // An image with a name may belong to the user. The label `skep.built` survives a push, a pull and a `FROM`.
+    const hasName = image.tags.length > 0 || image.digests.some(isFromRegistry)
+    return isBuilt && !hasName ? { graceMs: undeployedGraceMs, remove: [image.id] } : undefined
   }
   const copyTag = localImageTag(digest, 'copy')
   const ours = [localImageTag(digest), copyTag].filter((tag) => image.tags.includes(tag))
   const others = image.tags.filter((tag) => !tag.startsWith(`${ownRegistry}/`))
   if (ours.includes(copyTag)) return { graceMs: 0, remove: ours }
-  // Skep gives an image that it builds one regular tag. If there are more, a user added them, so keep the image.
-  if (isBuilt && others.length === 1) return { graceMs: latestBuildGraceMs, remove: [...others, ...ours] }
+  // A regular tag always stays, because the tag of a build looks like one that a user has added.
   if (isBuilt || others.length > 0) return { graceMs: 0, remove: ours }
   // Adds a placeholder tag, because engines delete an image when its last tag is removed.
   return { graceMs: 0, addTag: localImageTag(digest, 'unused'), remove: ours }
+}
+
+/** Whether a reference `NAME@DIGEST` comes from a push or pull that was not Skep's own. */
+function isFromRegistry(reference: string): boolean {
+  return !reference.startsWith('<none>') && !reference.includes(`/${repository}@`)
 }

@@ -12,7 +12,7 @@ const [ours, copy, unused] = [localImageTag(id), localImageTag(id, 'copy'), loca
 const minute = 60_000
 
 /** Creates a node whose engine has the classic image store and one image. */
-function setUp(tags: readonly string[], isBuilt: boolean) {
+function setUp(tags: readonly string[], isBuilt: boolean, digests: readonly string[] = []) {
   const env = new SimulatedEnv()
   const image = { tags: [...tags], exists: true, hasContainer: false, lastTagTime: '1' }
   function respond(method: string, { pathname, searchParams: query }: URL): unknown {
@@ -20,7 +20,14 @@ function setUp(tags: readonly string[], isBuilt: boolean) {
     if (pathname === '/containers/json') return image.hasContainer ? [{ ImageID: id }] : []
     if (pathname === '/images/json')
       return image.exists
-        ? [{ Id: id, RepoTags: image.tags, Labels: isBuilt ? { 'skep.built': 'true' } : null }]
+        ? [
+            {
+              Id: id,
+              RepoTags: image.tags,
+              RepoDigests: digests,
+              Labels: isBuilt ? { 'skep.built': 'true' } : null,
+            },
+          ]
         : []
     if (method === 'GET')
       return { Id: id, Os: 'linux', Architecture: 'amd64', Metadata: { LastTagTime: image.lastTagTime } }
@@ -68,7 +75,8 @@ const cases: readonly (readonly [string, string[], isBuilt: boolean, afterMs: nu
     ['half a copy goes', [copy], false, 0, 'gone'],
     ['a copy that a user has tagged stays', [ours, copy, 'mine:1'], true, 0, ['mine:1']],
     ['a former build goes', [ours], true, 0, 'gone'],
-    ['the latest build goes after five minutes', ['web:latest', ours], true, 5 * minute, 'gone'],
+    ['the latest build stays', ['web:latest', ours], true, 0, ['web:latest']],
+    ['a former build that a user has tagged stays', ['web:good', ours], true, 0, ['web:good']],
     [
       'a build that a user has tagged stays',
       ['web:latest', 'mine:1', ours],
@@ -98,9 +106,18 @@ test('a copy stays while a revision or a container uses it', async () => {
   assert.deepEqual(await sweep(minute), [ours, copy])
 })
 
-test('a build from the cache restarts the five-minute grace period', async () => {
-  const { image, sweep } = setUp(['web:latest', ours], true)
+test('a build from the cache restarts the grace period', async () => {
+  const { image, sweep } = setUp([], true)
   await sweep(0)
   image.lastTagTime = '2'
-  assert.deepEqual([await sweep(5 * minute), await sweep(5 * minute)], [['web:latest', ours], 'gone'])
+  assert.deepEqual([await sweep(60 * minute), await sweep(60 * minute)], [[], 'gone'])
+})
+
+test('a build that was pulled by digest stays', async () => {
+  const after = async (reference: string) => {
+    const { sweep } = setUp([], true, [reference])
+    await sweep(0)
+    return sweep(60 * minute)
+  }
+  assert.deepEqual([await after(`reg.example/app@${id}`), await after('<none>@<none>')], [[], 'gone'])
 })
