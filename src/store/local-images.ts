@@ -46,6 +46,10 @@ export function storesImages(node: Node): boolean {
   return node.witness !== true
 }
 
+export function isDrained({ spec }: Node): boolean {
+  return spec.Availability === 'drain'
+}
+
 export interface AwaitedImage {
   readonly image: LocalImage
   /** The nodes whose old tasks must keep running, by ID. Never empty. */

@@ -2,7 +2,7 @@ import { localDigestOf, minHolders } from '../../model/local-images.js'
 import type { LocalImage, Node, Service } from '../../model/objects.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stack.js'
-import { copyText, hostnameOf, storesImages } from '../../store/local-images.js'
+import { copyText, hostnameOf, isDrained, storesImages } from '../../store/local-images.js'
 import type { View } from '../../store/schema.js'
 import { problemId, shell, type Problem, type Warning } from './problem.js'
 
@@ -20,6 +20,13 @@ export function missingImage(view: View, { id, spec }: Service): readonly Proble
     text: `Build or load ${image} on a manager, and update the service there.`,
     command: shell`docker service update --detach --image ${image} ${name}`,
   }
+  const [manager] = (view.localImages.get(digest)?.cachedOn ?? [])
+    .flatMap((nodeId) => view.nodes.get(nodeId) ?? [])
+    .filter((node) => node.role === 'manager' && isLive(node))
+  const takeBack = (from: Node) => ({
+    text: `Or update the service on ${hostnameOf(from)}, whose engine still has the image.`,
+    command: shell`docker service update --detach ${name}`,
+  })
   const deploy = (to: string) => ({
     text: "Deploy again from the project's folder, which builds the image.",
     command: shell`skep deploy ${to}`,
@@ -33,6 +40,7 @@ export function missingImage(view: View, { id, spec }: Service): readonly Proble
         ...(down ? [{ text: `Bring ${down} back.` }] : []),
         ...(stack === undefined ? [] : [deploy(stack)]),
         load,
+        ...(manager === undefined ? [] : [takeBack(manager)]),
       ],
       services: [name],
     },
@@ -61,14 +69,18 @@ function riskOf(view: View, image: LocalImage): string | undefined {
   if (only === undefined) return undefined
   if (image.manifest === undefined)
     return `is only in the engine of ${hostnameOf(only)}, which cannot reach skepd on 127.0.0.1: a prune deletes it, and other nodes cannot get it`
-  if (live.length >= minHolders) return undefined
-  const others = view.nodes.list().filter((node) => node !== only && storesImages(node))
+  const isLeaving = live.length >= minHolders && live.every(isDrained)
+  if (live.length >= minHolders && !isLeaving) return undefined
+  const others = view.nodes
+    .list()
+    .filter((node) => !live.includes(node) && storesImages(node) && !(isLeaving && isDrained(node)))
   // A swarm of one node has one copy of everything.
   if (others.length === 0) return undefined
   const [attempt = ''] = others.flatMap((node) => {
     const text = copyText(image, node.id)
     return text === '' ? [] : `; next: ${hostnameOf(node)}${text}`
   })
+  if (isLeaving) return `is only on drained nodes: ${live.map(hostnameOf).sort().join(', ')}${attempt}`
   return `has only one copy, on ${hostnameOf(only)}${attempt}`
 }
 

@@ -165,7 +165,7 @@ test("the scheduler's ways out become advice in their order, and a worker's do n
 })
 
 test('an image is missing if no live node has it, even without replicas', async () => {
-  const withHolders = (holders: readonly string[]) =>
+  const withHolders = (holders: readonly string[], role: Node['role'] = 'worker') =>
     problemsAfter((tx) => {
       addDatabase(tx, 0, { Labels: { 'skep.image': 'local', 'com.docker.stack.namespace': 'shop' } })
       tx.create('localImages', {
@@ -177,12 +177,16 @@ test('an image is missing if no live node has it, even without replicas', async 
         copies: {},
         failures: {},
       })
+      tx.update('nodes', 'id-a', { role })
       tx.update('nodes', 'id-b', { status: down })
     }).then((problems) => outline(problems).slice(1))
   const commands = ['skep deploy shop', 'docker service update --detach --image db:1 db']
   assert.deepEqual(await withHolders(['id-a', 'id-b']), [])
   assert.deepEqual(await withHolders(['id-b']), [['image-missing', undefined, ...commands]])
   assert.deepEqual(await withHolders([]), [['image-missing', ...commands]])
+  assert.deepEqual(await withHolders([], 'manager'), [
+    ['image-missing', ...commands, 'docker service update --detach db'],
+  ])
 })
 
 test('an image with one copy is a warning, and so is a rollback without an image', async () => {
@@ -200,6 +204,16 @@ test('an image with one copy is a warning, and so is a rollback without an image
   const two = { manifest: 'm', holders: ['id-a', 'id-b'] }
   const one = { manifest: 'm', holders: ['id-a'], cachedOn: ['id-b'], failures: { 'id-b': 'no room' } }
   assert.deepEqual(await warningsOf(two), [])
+  const drainAll = (tx: Tx) => {
+    for (const { id, spec } of tx.nodes.list())
+      tx.update('nodes', id, { spec: { ...spec, Availability: 'drain' } })
+  }
+  assert.deepEqual(await warningsOf(two, drainAll), [])
+  const replaceAll = (tx: Tx) => {
+    drainAll(tx)
+    tx.create('nodes', newObject(aNode({ id: 'id-c' })))
+  }
+  assert.deepEqual(await warningsOf(two, replaceAll), ['the image db:1 of db is only on drained nodes: a, b'])
   assert.deepEqual(await warningsOf(one), ['the image db:1 of db has only one copy, on a; next: b (no room)'])
   assert.deepEqual(await warningsOf(one, (tx) => tx.remove('nodes', 'id-b')), [])
   assert.match(

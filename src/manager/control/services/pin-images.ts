@@ -3,12 +3,14 @@ import { parseImageReference } from '../../../model/image-reference.js'
 import {
   imageSourceLabel,
   localDigestOf,
+  localImageTag,
   ownRegistry,
   usesLocalImage,
   type FoundImage,
 } from '../../../model/local-images.js'
+import type { LocalImage } from '../../../model/objects.js'
 import type { Platform, ServiceSpec } from '../../../model/spec/index.js'
-import { hostnameOf } from '../../../store/local-images.js'
+import { holdersOf, hostnameOf } from '../../../store/local-images.js'
 import type { View } from '../../../store/store.js'
 import type { FindOptions, ImageSource } from '../../../wire/calls/image-calls.js'
 import type { Control } from '../interface.js'
@@ -69,6 +71,7 @@ async function pinAll(
       const losesLabel = digest !== undefined && digest === localDigestOf(existing?.spec)
       specs.push(losesLabel ? withImage(spec, name, []) : spec)
     } else if (known !== undefined) {
+      if (use !== 'plan') images.push(...(await takeBack(finder, known)))
       specs.push(withImage(spec, `${name}@${known.id}`, [known.platform]))
     } else if (imageId.test(reference) || parseImageReference(reference) !== undefined) {
       const image = await find(finder, spec.Name ?? '', { name, digest }, use)
@@ -81,6 +84,20 @@ async function pinAll(
     }
   }
   return { specs, found: images.length === 0 ? {} : { images } }
+}
+
+/** Stores an image that has lost its holders again, if this manager's engine still has it. */
+async function takeBack({ view, nodeId, images }: ImageFinder, known: LocalImage): Promise<FoundImage[]> {
+  const isHeld = holdersOf(view, known).some(({ status }) => status.state !== 'down')
+  if (isHeld || known.manifest === undefined) return []
+  for (const reference of [localImageTag(known.id), known.id]) {
+    const image = await images.find(reference, { use: 'deploy' }).catch((error: unknown) => {
+      // A stopped engine or a full disk must not block the update. The status goes on reporting the image.
+      if (!(error instanceof SwarmError)) throw error
+    })
+    if (image?.digest === known.id) return [{ ...image, nodeId }]
+  }
+  return []
 }
 
 async function find(

@@ -14,8 +14,9 @@ export interface ImageContext {
   readonly calleeOf: CalleeOf
 }
 
-/** A copy fails after this long without a new byte. That leaves an engine time to unpack a large layer. */
+/** A copy fails if `minProgressBytes` take this long. That leaves an engine time to unpack a large layer. */
 const stallTimeoutMs = 10 * 60_000
+const minProgressBytes = 2 ** 20
 
 /** One attempt to copy an image to a node. It tries what the node has, and then each holder once. */
 export class ImageCopy {
@@ -102,7 +103,8 @@ export class ImageCopy {
         }
         return state === 'done'
       }
-      if (bytes.doneBytes > progress.doneBytes) progress = { doneBytes: bytes.doneBytes, atMs: askedAtMs }
+      if (bytes.doneBytes >= progress.doneBytes + minProgressBytes)
+        progress = { doneBytes: bytes.doneBytes, atMs: askedAtMs }
       if (askedAtMs - progress.atMs > stallTimeoutMs) throw new Error('the copy makes no progress')
       await this.#setProgress(bytes)
       // A node that answers at once must not cause a flood of writes.

@@ -17,6 +17,10 @@ const maxCopiesPerNode = 2
  */
 const maxStarting = 16
 const startMs = 5000
+/** A node whose copy for a holder has run this long becomes the last choice as a holder. */
+const slowMs = 60_000
+/** One more node may overtake a slow holder. Without a limit, a large image would spread to every node. */
+const maxNewHolders = 2
 const copyBackoff = { firstMs: 2000, maxMs: 60_000 }
 /**
  * Tasks that wait for an image are rejected after this many failed attempts to copy it. The retries give nodes time to
@@ -105,8 +109,14 @@ class ImageLoop implements Loop {
     const failuresOf = (copy: DesiredCopy) => this.#outcomes.get(keyOf(copy))?.failures ?? 0
     let room =
       maxStarting - [...this.#copies].filter(({ startedAtMs }) => nowMs - startedAtMs < startMs).length
-    for (const desired of desiredCopies(store.view, use, failuresOf)) {
+    const toHolders = [...this.#copies].filter(({ desired }) => desired.into === 'store')
+    const slow = new Set(
+      toHolders.flatMap(({ desired, startedAtMs }) => (nowMs - startedAtMs > slowMs ? desired.nodeId : [])),
+    )
+    for (const desired of desiredCopies(store.view, use, failuresOf, slow)) {
       if (room <= 0) return
+      const newHolders = toHolders.filter((copy) => copy.desired.image === desired.image)
+      if (desired.into === 'store' && newHolders.length >= maxNewHolders) continue
       if (nowMs < (this.#outcomes.get(keyOf(desired))?.nextAtMs ?? 0)) continue
       const running = this.#copiesTo(desired.nodeId)
       // A copy for a holder leaves the second place to a task.

@@ -1,7 +1,15 @@
+import { clusterOf } from '../../../model/cluster-of.js'
+import { cleanAbovePercent } from '../../../model/disk.js'
 import { localDigestOf, minHolders } from '../../../model/local-images.js'
 import type { LocalImage, Node } from '../../../model/objects.js'
 import { isJob } from '../../../model/service-mode.js'
-import { acceptsImageCalls, awaitedDigest, awaitedImage, holdersOf } from '../../../store/local-images.js'
+import {
+  acceptsImageCalls,
+  awaitedDigest,
+  awaitedImage,
+  holdersOf,
+  isDrained,
+} from '../../../store/local-images.js'
 import type { View } from '../../../store/store.js'
 import type { CopyRequest } from '../../../wire/calls/image-calls.js'
 
@@ -41,15 +49,24 @@ export function imageUse(view: View): ImageUse {
   }
 }
 
+/** Returns the images that a node may hold. A node that is short of room gives up those of older revisions. */
+export function imagesToHold(view: View, use: ImageUse, { diskPressure }: Node): ReadonlySet<string> {
+  const makesRoom =
+    diskPressure !== undefined && cleanAbovePercent(clusterOf(view)?.spec.Labels) !== undefined
+  return makesRoom ? use.recent : use.digests
+}
+
 /**
  * Returns which images to copy to which nodes, in the order in which each node should get them. A node whose task is
  * waiting for an image is included even if the store says that its engine has it, because a prune may have removed it.
  * @param failuresOf returns how many attempts of a copy failed in a row. A new holder is another node if possible.
+ * @param slow the IDs of nodes that are taking long to store an image.
  */
 export function desiredCopies(
   view: View,
   use: ImageUse,
   failuresOf: (copy: DesiredCopy) => number,
+  slow: ReadonlySet<string>,
 ): readonly DesiredCopy[] {
   const nodes = view.nodes.unsorted().filter(acceptsImageCalls)
   const reachable = new Set(nodes.map(({ id }) => id))
@@ -70,9 +87,15 @@ export function desiredCopies(
     const image = view.localImages.get(digest)
     // A node that is reconnecting still counts as a holder.
     const holders = holdersOf(view, image).filter(({ status }) => status.state !== 'down')
-    if (image === undefined || holders.length >= minHolders || !holders.some(acceptsImageCalls)) return []
+    // A drained node may be about to leave, so its copy counts only if no other node can take one.
+    const staying = holders.filter((node) => !isDrained(node))
+    if (image === undefined || staying.length >= minHolders || !holders.some(acceptsImageCalls)) return []
+    const candidates = nodes.filter(
+      (node) =>
+        (holders.length < minHolders || !isDrained(node)) && imagesToHold(view, use, node).has(digest),
+    )
     const copyTo = (nodeId: string) => ({ image: digest, nodeId, into: 'store' }) as const
-    const holder = chooseHolder(view, image, nodes, (nodeId) => failuresOf(copyTo(nodeId)))
+    const holder = chooseHolder(view, image, candidates, slow, (nodeId) => failuresOf(copyTo(nodeId)))
     return holder === undefined ? [] : [copyTo(holder.id)]
   })
   // A new holder that also runs the image stores it first. Its engine then needs no second transfer.
@@ -82,27 +105,30 @@ export function desiredCopies(
 }
 
 /**
- * Chooses a further holder. Prefers, in this order: nodes without disk pressure, nodes with fewer failed copies, nodes
- * that are not drained, nodes that hold more images and so probably have most layers, and managers.
+ * Chooses a further holder. Prefers, in this order: nodes without disk pressure, nodes that are not slow, nodes with
+ * fewer failed copies, nodes that are not drained, nodes that hold more images and so probably have most layers, and
+ * managers.
  */
 function chooseHolder(
   view: View,
   image: LocalImage,
   nodes: readonly Node[],
+  slow: ReadonlySet<string>,
   failuresOf: (nodeId: string) => number,
 ): Node | undefined {
+  const others = nodes.filter(({ id }) => !image.holders.includes(id))
+  if (others.length === 0) return undefined
   const held = new Map<string, number>()
   for (const id of view.localImages.unsorted().flatMap(({ holders }) => holders))
     held.set(id, (held.get(id) ?? 0) + 1)
   const costs: readonly ((node: Node) => number)[] = [
     ({ diskPressure }) => Number(diskPressure !== undefined),
+    ({ id }) => Number(slow.has(id)),
     ({ id }) => failuresOf(id),
-    ({ spec }) => Number(spec.Availability === 'drain'),
+    (node) => Number(isDrained(node)),
     ({ id }) => -(held.get(id) ?? 0),
     ({ role }) => Number(role !== 'manager'),
   ]
   const compare = (a: Node, b: Node) => costs.map((cost) => cost(a) - cost(b)).find((by) => by !== 0)
-  return nodes
-    .filter(({ id }) => !image.holders.includes(id))
-    .sort((a, b) => compare(a, b) ?? (a.id < b.id ? -1 : 1))[0]
+  return others.sort((a, b) => compare(a, b) ?? (a.id < b.id ? -1 : 1))[0]
 }

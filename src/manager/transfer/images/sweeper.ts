@@ -3,7 +3,7 @@ import type { LocalImage, Node } from '../../../model/objects.js'
 import { acceptsImageCalls, setPresence } from '../../../store/local-images.js'
 import { imageCalls } from '../../../wire/calls/image-calls.js'
 import type { ImageContext } from './copy.js'
-import type { ImageUse } from './plan.js'
+import { imagesToHold, type ImageUse } from './plan.js'
 
 export const sweepEveryMs = 60_000
 /** The interval for a node with an image that is unused or idle. */
@@ -64,13 +64,15 @@ export class Sweeper {
     this.#stopped.abort()
   }
 
-  async #sweep({ id: nodeId, role }: Node, { digests, recent }: ImageUse): Promise<void> {
+  async #sweep(node: Node, use: ImageUse): Promise<void> {
+    const { id: nodeId, role } = node
+    const { digests, recent } = use
     const { store, calleeOf } = this.#context
     const { signal } = this.#stopped
     const before = store.view.localImages.unsorted()
     // For an image without a holder, an engine has the only copy.
     const unheld = before.flatMap(({ id, holders }) => (digests.has(id) && holders.length === 0 ? id : []))
-    const request = { used: [...digests], wanted: [...recent, ...unheld] }
+    const request = { used: [...imagesToHold(store.view, use, node)], wanted: [...recent, ...unheld] }
     const reply = await calleeOf(nodeId).call(imageCalls.sweep, request, { signal })
     const [held, cached] = [new Set(reply.held), reply.cached && new Set(reply.cached)]
     const corrections = before.flatMap((image) => {

@@ -42,6 +42,8 @@ export class NodeImages implements ImageSource {
   readonly #configDigests = new Map<string, string>()
   /** The monotonic time until which each image stays without a service, by digest. */
   readonly #keptUntilMs = new Map<string, number>()
+  /** A request records its images only after it has stored the last one. So none expires during a store, or just after. */
+  readonly #stores = { running: 0, lastEndMs: -Infinity }
 
   /** @param folder for the blobs and other files. It is created on first use. */
   constructor(env: ImageEnv, engine: HostEngine, folder: string, fetch: FetchBlob) {
@@ -56,14 +58,34 @@ export class NodeImages implements ImageSource {
   }
 
   async find(reference: string, { use, onProgress }: FindOptions): Promise<EngineImage | undefined> {
-    const { blobs, cache } = this.#context
     const image = await this.#images.inspect(reference)
     if (image === undefined) return undefined
     const { id, platform } = image
     const known = (await this.#images.usesConfigDigestsAsIds()) ? id : this.#configDigests.get(id)
     if (use === 'plan') return { digest: known ?? (await this.#probe(image)), platform }
 
-    if (known !== undefined) this.#keep(known, use)
+    this.#stores.running++
+    try {
+      const found = await this.#hold(image, known, onProgress)
+      // The deployment that a staged image has waited for ends its hour.
+      if (use === 'deploy') this.#keptUntilMs.delete(found.digest)
+      this.#keep(found.digest, use)
+      return found
+    } finally {
+      this.#stores.running--
+      this.#stores.lastEndMs = this.#env.monotonicMs()
+    }
+  }
+
+  /** Stores an image and gives it Skep's tag. @param known the digest of its config, if that needs no push. */
+  async #hold(
+    image: ImageDetails,
+    known: string | undefined,
+    onProgress: FindOptions['onProgress'],
+  ): Promise<EngineImage> {
+    const { blobs, cache } = this.#context
+    const { id, platform } = image
+    if (known !== undefined) this.#keep(known, 'deploy')
     const isAdopted = known !== undefined && (await cache.has(known))
     const held = known === undefined ? undefined : blobs.find(known)
     const [manifest] = await Promise.all([
@@ -71,7 +93,7 @@ export class NodeImages implements ImageSource {
       isAdopted || this.#link.flush(),
     ])
     const digest = manifest?.config.digest ?? id
-    this.#keep(digest, use)
+    this.#keep(digest, 'deploy')
     if (!isAdopted) await cache.adopt(id, digest)
     return { digest, platform, ...(manifest !== undefined && { manifest: manifest.digest }) }
   }
@@ -168,7 +190,9 @@ export class NodeImages implements ImageSource {
   async #sweep(used: ReadonlySet<string>, wanted: ReadonlySet<string>) {
     const { blobs, cache } = this.#context
     const nowMs = this.#env.monotonicMs()
-    for (const [digest, untilMs] of this.#keptUntilMs) if (nowMs >= untilMs) this.#keptUntilMs.delete(digest)
+    if (this.#stores.running === 0 && nowMs >= this.#stores.lastEndMs + graceMs.deploy)
+      for (const [digest, untilMs] of this.#keptUntilMs)
+        if (nowMs >= untilMs) this.#keptUntilMs.delete(digest)
     await blobs.remove(blobs.list().filter((image) => !used.has(image) && !this.#keptUntilMs.has(image)))
     // The blobs do not depend on the engine, so report them while it is down.
     const cached = await cache
@@ -183,6 +207,7 @@ export class NodeImages implements ImageSource {
   }
 
   #keep(digest: string, use: keyof typeof graceMs): void {
-    this.#keptUntilMs.set(digest, this.#env.monotonicMs() + graceMs[use])
+    const untilMs = this.#env.monotonicMs() + graceMs[use]
+    this.#keptUntilMs.set(digest, Math.max(untilMs, this.#keptUntilMs.get(digest) ?? untilMs))
   }
 }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import { test, type TestContext } from 'node:test'
+import { sleep } from '../../../../src/env/env.js'
 import { createControl } from '../../../../src/manager/control/index.js'
 import { pinningControl } from '../../../../src/manager/control/services/pin-images.js'
 import { SimulatedEngine, SimWorld } from '../../../../src/worker/engine/index.js'
@@ -44,6 +45,13 @@ async function setUp(t: TestContext) {
     return { files, images, callee: calleeServing(id, images.handlers), stored: engine.world.images }
   }
   const nodes = { a: newNode('a'), b: newNode('b'), c: newNode('c') }
+  /** Reports one more byte each time, and never ends. */
+  let doneBytes = 0
+  const trickling = calleeServing('trickling', [
+    handle(imageCalls.copy, () =>
+      Promise.resolve({ state: 'running' as const, doneBytes: ++doneBytes, totalBytes: 1e9 }),
+    ),
+  ])
   /** Other nodes never answer. */
   const silent = calleeServing(
     'silent',
@@ -51,7 +59,11 @@ async function setUp(t: TestContext) {
     env,
   )
   const calleeOf = (nodeId: string): Callee =>
-    nodeId in nodes ? nodes[nodeId as keyof typeof nodes].callee : silent
+    nodeId in nodes
+      ? nodes[nodeId as keyof typeof nodes].callee
+      : nodeId.startsWith('trickling')
+        ? trickling
+        : silent
   const fetchAs = (caller: string, ...[request, signal]: Parameters<FetchBlob>): ReturnType<FetchBlob> =>
     serveBlob({ view: store.view, calleeOf, images: nodes.a.images }, { own: 'a', caller }, request, signal)
   const leader = new LoopRunner(env, store, [imageLoop(calleeOf)])
@@ -97,6 +109,10 @@ async function setUp(t: TestContext) {
       return changes[0]?.action
     },
     fetchAs,
+    /** Lets time pass in steps, so that the leader works meanwhile. */
+    pass: async (ms: number) => {
+      for (let passedMs = 0; passedMs < ms; passedMs += 2000) await env.advanceAsync(2000)
+    },
     /** Waits until both the disks and the store show exactly these holders. */
     heldBy: (digest: string, expected: string) =>
       until(`${expected} to hold the image`, () => {
@@ -349,4 +365,90 @@ test("an image is in use while a revision or the stack's history has it", async 
   }
   // Only the first update's image is unused, because it has dropped out of the ten kept revisions.
   assert.deepEqual(imageUse(store.view).digests, new Set(digests.toSpliced(1, 1)))
+})
+
+test('a request keeps its first image while it stores a slow second one', async (t) => {
+  const { env, nodes, build, deploy, pass } = await setUp(t)
+  await build('deployed')
+  await deploy()
+  await build('first')
+  const first = (await nodes.a.images.find('app', { use: 'deploy' }))?.digest ?? ''
+  await build('second')
+  const rename = nodes.a.files.rename.bind(nodes.a.files)
+  const slow = t.mock.method(nodes.a.files, 'rename', async (from: string, to: string) => {
+    slow.mock.restore()
+    await sleep(env, 150_000)
+    await rename(from, to)
+  })
+  await Promise.all([nodes.a.images.find('app', { use: 'deploy' }), pass(160_000)])
+  assert.ok(nodes.a.files.size(blobPath(first)))
+})
+
+test("a leader's copy does not shorten the hour of a staged image", async (t) => {
+  const { nodes, build, deploy, pass } = await setUp(t)
+  await build('deployed')
+  await deploy()
+  await build('staged')
+  const image = (await nodes.a.images.find('app', { use: 'stage' }))?.digest ?? ''
+  await nodes.a.callee.call(imageCalls.copy, { image, into: 'engine' })
+  await pass(150_000)
+  assert.ok(nodes.a.files.size(blobPath(image)))
+})
+
+test('a drained holder gets a successor', async (t) => {
+  const { store, build, deploy, digest, heldBy } = await setUp(t)
+  await build('first')
+  await deploy()
+  await heldBy(digest(), 'ab')
+  await store.update((tx) =>
+    tx.update('nodes', 'b', { spec: { ...aNode({ id: 'b' }).spec, Availability: 'drain' } }),
+  )
+  await heldBy(digest(), 'abc')
+})
+
+test("an update takes an image without holders back from the manager's engine", async (t) => {
+  const { nodes, build, deploy, spec, digest, heldBy } = await setUp(t)
+  await build('first')
+  await deploy()
+  await heldBy(digest(), 'ab')
+  await build('the-tag-has-moved')
+  await Promise.all([nodes.a, nodes.b].map(({ files }) => files.remove(blobPath(digest()))))
+  await heldBy(digest(), '')
+  await deploy(spec())
+  await heldBy(digest(), 'ab')
+})
+
+test('another node overtakes a new holder that trickles, and that copy fails later', async (t) => {
+  const { store, build, deploy, digest, pass } = await setUp(t)
+  await store.update((tx) => {
+    for (const id of ['b', 'c']) tx.update('nodes', id, { role: 'worker' })
+    tx.create('nodes', newObject(aNode({ id: 'trickling', role: 'manager' })))
+  })
+  await build('first')
+  await deploy()
+  const image = () => store.view.localImages.get(digest())
+  await pass(50_000)
+  assert.deepEqual(image()?.holders, ['a'])
+  await pass(50_000)
+  assert.deepEqual(image()?.holders, ['a', 'b'])
+  await pass(10 * 60_000)
+  assert.deepEqual(image()?.failures, { trickling: 'the copy makes no progress' })
+})
+
+test('a holder that is short of room gives up the images of older revisions', async (t) => {
+  const { store, nodes, build, deploy, digest, heldBy, pass } = await setUp(t)
+  await store.update((tx) => tx.remove('nodes', 'c'))
+  const digests: string[] = []
+  for (const source of ['first', 'second', 'third']) {
+    await build(source)
+    await deploy()
+    await heldBy(digest(), 'ab')
+    digests.push(digest())
+  }
+  const diskPressure = { level: 'almost full', path: '/', resource: 'bytes', total: 1000 } as const
+  await store.update((tx) => tx.update('nodes', 'b', { diskPressure }))
+  await pass(150_000)
+  const isOnB = (image: string) => nodes.b.files.size(blobPath(image)) !== undefined
+  assert.deepEqual(digests.map(isOnB), [false, true, true])
+  await heldBy(digests[0] ?? '', 'a')
 })
