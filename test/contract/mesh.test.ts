@@ -268,6 +268,47 @@ describe('published ports', { skip: needs('nftables') }, () => {
     for (const rule of ['-D FORWARD -j REJECT', '-F DOCKER-USER']) bed.run(1, `iptables ${rule}`)
   })
 
+  test('DOCKER-USER still closes a port after a reload has deleted Docker’s jump', async () => {
+    bed.run(2, 'iptables -N DOCKER-USER')
+    bed.run(2, 'iptables -A DOCKER-USER -i eth0 -p tcp --dport 8080 -j REJECT')
+    bed.run(2, 'iptables -F FORWARD')
+    await bed.repair(2)
+    assert.deepEqual(await ask('outside', 'tcp', address4(2), 8080, 1), ['ECONNREFUSED'])
+    bed.run(2, 'iptables -F DOCKER-USER')
+    assert.match((await ask('outside', 'tcp', address4(2), 8080, 1)).join(), /^task/)
+    assert.deepEqual(await bed.repair(2), [])
+  })
+
+  test('a source in the subnet of docker_gwbridge reaches the host only from where the host routes it', async () => {
+    // The counter comes after Skep's guard, and before the bed's own check of the reverse path.
+    const counting = 'chain seen { type filter hook prerouting priority 0; udp dport 7002 counter; }'
+    bed.run(2, 'nft -f -', `table inet seen {\n${counting}\n}\n`)
+    const seen = () => Number(/packets (\d+)/.exec(bed.run(2, 'nft list table inet seen'))?.[1])
+    for (const [source, address] of [
+      ['172.18.200.9', address4],
+      ['fd18::c809', address6],
+    ] as const) {
+      const arrives = async () => {
+        const before = seen()
+        await ask('outside', 'udp', address(2), 7002, 1)
+        return seen() > before
+      }
+      const [, device] = / dev (\S+)/.exec(bed.run(bed.outside, `ip route get ${address(2)}`)) ?? []
+      // Resolves the neighbour while the client still has its usual address.
+      assert.equal(await arrives(), true)
+      bed.run(bed.outside, `ip addr add ${source} dev ${device}${source.includes(':') ? ' nodad' : ''}`)
+      bed.run(bed.outside, `ip route add ${address(2)} dev ${device} src ${source}`)
+      const forged = await arrives()
+      bed.run(2, `ip route add ${source} via ${address(bed.outside)}`)
+      const routed = await arrives()
+      bed.run(2, `ip route del ${source}`)
+      bed.run(bed.outside, `ip route del ${address(2)} dev ${device}`)
+      bed.run(bed.outside, `ip addr del ${source}/${source.includes(':') ? 128 : 32} dev ${device}`)
+      assert.deepEqual({ source, forged, routed }, { source, forged: false, routed: true })
+    }
+    bed.run(2, 'nft delete table inet seen')
+  })
+
   test('containers reach the host and its published ports at 172.18.0.1, as in Docker', async () => {
     await client('node2').call('listen', 9323)
     for (const protocol of ['tcp', 'udp'] as const) {

@@ -52,7 +52,8 @@ const bridgeOption = (name: string) => `com.docker.network.bridge.${name}`
  */
 export function gatewayOf(settings: GatewaySettings): Gateway {
   const { Config, Options } = settings
-  const mtu = Number(Options['com.docker.network.driver.mtu']) || 1500
+  // Podman stores Docker's option as `mtu`.
+  const mtu = Number(Options['com.docker.network.driver.mtu'] ?? Options['mtu']) || 1500
   const range4 = Config.find(({ Subnet }) => !isIpv6(Subnet))
   const range6 = mtu < minIpv6Mtu ? undefined : Config.find(({ Subnet }) => isIpv6(Subnet))
   if (range4 === undefined) throw new RangeError(`${gatewayNetworkName} has no IPv4 subnet`)

@@ -59,7 +59,9 @@ export class Iptables {
         const program = programs[family]
         const present = await this.#read(program)
         if (present === undefined) return []
-        const ours = desired.filter((one) => one.family === family && hasChains(present, one))
+        const ours = [...desired, ...userJumps(present, desired)].filter(
+          (one) => one.family === family && hasChains(present, one),
+        )
         return [{ program, present, ...compare(present, ours) }]
       }),
     )
@@ -94,11 +96,29 @@ const textOf = ({ match, target }: DesiredIptablesRule) => `${match} ${comment} 
 const lineOf = (rule: DesiredIptablesRule) => `-A ${rule.chain} ${textOf(rule)}`
 const isOwn = (line: string) => line.includes(` ${comment} -j `)
 
-/** Returns the position in a chain of Docker's last jump to one of its chains, from 1. Returns 0 if there is none. */
+/** The chain in which Docker's users restrict their containers' traffic. */
+const userChain = 'DOCKER-USER'
+
+/**
+ * Returns the jumps that stand in for Docker's own jump to DOCKER-USER. A firewall reload deletes that jump until the
+ * engine restarts, and Skep's rules would then accept the packets that the user drops.
+ */
+const userJumps = (
+  present: readonly string[],
+  desired: readonly DesiredIptablesRule[],
+): readonly DesiredIptablesRule[] =>
+  desired
+    .filter(({ chain, followsEngine }) => followsEngine && !present.includes(`-A ${chain} -j ${userChain}`))
+    .map(({ family, chain, match }) => ({ family, chain, match, target: userChain }))
+
+/**
+ * Returns the position in a chain, from 1, of the last jump to DOCKER-USER or of Docker's last jump to one of its
+ * chains. Returns 0 if there is none.
+ */
 const engineRules = (lines: readonly string[], chain: string): number =>
   lines
     .filter((line) => line.startsWith(`-A ${chain} `))
-    .findLastIndex((line) => !isOwn(line) && line.includes(' -j DOCKER')) + 1
+    .findLastIndex((line) => line.includes(isOwn(line) ? ` -j ${userChain}` : ' -j DOCKER')) + 1
 
 const builtIn = new Set(['INPUT', 'OUTPUT', 'FORWARD', 'ACCEPT'])
 

@@ -77,8 +77,10 @@ export const hostFirewall = ({ device, subnets }: Gateway): readonly string[] =>
     // Drops packets from containers to loopback addresses. Docker 20.10 would forward them to ports published on
     // 127.0.0.1, and Podman enables `route_localnet` on its bridges, which exposes the host's own services.
     `ip daddr ${loopbackSubnet} iifname { "${device}", "podman*", "cni-podman*" } drop`,
+    // The host may route a part of the subnet elsewhere, such as to a VPN. Packets from there are not forged.
     ...subnets.map(
-      ({ subnet }) => `${familyOf(subnet).ip} saddr ${subnet} iifname != { "${device}", "lo" } drop`,
+      ({ subnet }) =>
+        `${familyOf(subnet).ip} saddr ${subnet} iifname != { "${device}", "lo" } ${dropForgedSource}`,
     ),
     `ip saddr ${tunnelSubnet} iifname != { "skwg*", "lo" } drop`,
     `ip daddr ${tunnelSubnet} iifname != { "skwg*", "lo" } drop`,

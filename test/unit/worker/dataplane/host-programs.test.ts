@@ -306,6 +306,20 @@ test("a repair of iptables puts Skep's rules between Docker's and the firewall's
   await assert.rejects(iptables.differences([]), /locked/)
 })
 
+test("Skep jumps to DOCKER-USER before it accepts, as long as Docker's own jump is missing", async () => {
+  const [jump, accepted] = [own('-i a', 'DOCKER-USER'), own('-i a')]
+  const changes = async (...rules: string[]) => {
+    const present = ['-N DOCKER-USER', ...rules.map((rule) => `-A FORWARD ${rule}`)]
+    const programs = new ScriptedPrograms({ ip6tables: notInstalled, '-S': present.join('\n') })
+    await new Iptables(programs).repair([accept('-i a')])
+    return programs.take(/restore/).flatMap((call) => call.split('\n').slice(2, -1))
+  }
+  assert.deepEqual(await changes(), [`-I FORWARD 1 ${accepted}`, `-I FORWARD ${jump}`])
+  assert.deepEqual(await changes(jump, accepted), [])
+  assert.deepEqual(await changes(accepted, jump), [`-D FORWARD ${accepted}`, `-I FORWARD 2 ${accepted}`])
+  assert.deepEqual(await changes('-j DOCKER-USER', jump, accepted), [`-D FORWARD ${jump}`])
+})
+
 test('a broken ip6tables does not affect IPv4, and is reported only if IPv6 needs it', async () => {
   const programs = new ScriptedPrograms({ ip6tables: failure("can't initialize table") })
   const iptables = new Iptables(programs)

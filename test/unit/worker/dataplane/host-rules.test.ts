@@ -474,6 +474,20 @@ test('iptables accepts the traffic of the gateway network where Docker’s own r
   )
 })
 
+test('the host drops a source in the gateway subnet only if no route leads back to its interface', () => {
+  const guards = hostOf()
+    .rules('sk_guard-addresses')
+    ?.filter((rule) => / saddr .*docker_gwbridge/.test(rule))
+  assert.deepEqual(
+    guards?.map((rule) => rule.endsWith('} fib saddr . iif oif missing drop')),
+    [true, true],
+  )
+})
+
+test('the MTU of docker_gwbridge also applies in Podman’s spelling', () => {
+  assert.equal(gatewayOf(gatewaySettings(['10.9.0.0/24'], { mtu: '1400' })).mtu, 1400)
+})
+
 test('the options of docker_gwbridge apply as in Docker', () => {
   const bridge = 'com.docker.network.bridge.'
   const withOptions = (Options: Record<string, string>, subnets = ['10.9.0.0/24']) => ({
