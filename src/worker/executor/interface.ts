@@ -112,7 +112,7 @@ export interface Controller {
    * networking. If this method is absent, the answer is false.
    */
   isIsolated?(): boolean
-  /** True if another program has deleted an interface of the container. */
+  /** True if another program has deleted an interface of the container, or a past problem kept it from getting one. */
   hasLostInterface?(): boolean
   /** Resolves when the container exits with 0. Rejects with a fatal `TaskError` if it fails. */
   wait(signal: AbortSignal): Promise<void>

@@ -10,7 +10,7 @@ import { errorText, hasCode, SwarmError } from '../../../model/errors.js'
 import { withoutPrefix } from '../../../model/ip.js'
 import type { EngineApi } from './api.js'
 import { isUnavailable } from './engine-errors.js'
-import { doOverlap, subnetsOfHost } from './host-subnets.js'
+import { doOverlap, routesOfHost, subnetsOfHost } from './host-subnets.js'
 
 /**
  * How long to wait before trying again after the engine rejects Skep's network driver. Each failed attempt blocks for
@@ -102,20 +102,32 @@ export class GatewayNetwork {
       }
     }
     try {
-      const settings = known ?? (await this.#settingsFromPools())
-      // The data path comes first, because it saves the settings.
-      await this.#dataPath.setGateway(settings)
-      await this.#create(withSkepDriver(settings))
+      await this.#open(known)
       this.#isOurs = true
       return undefined
     } catch (error) {
       if (isUnavailable(error)) throw error
+      // Do not cache this error: the attempt is quick, and the user may remove the other network at any time.
+      if (known !== undefined && isOverlap(error)) return overlapProblem(known, networks)
       const problem = `the container engine cannot use skepd's network driver: ${errorText(error)}`
       // The engine got there first and created its own `docker_gwbridge`. Do not cache this error, because the next
       // call replaces that network if it is unused.
       if (hasCode(error, 'AlreadyExists')) return problem
       this.#refusal = { problem, untilMs: this.#env.monotonicMs() + refusalMs }
       return problem
+    }
+  }
+
+  /** Creates the network. Takes another subnet if skepd had chosen the known one, and it is no longer free. */
+  async #open(known: GatewaySettings | undefined): Promise<void> {
+    const settings = known ?? (await this.#settingsFromPools())
+    // The data path comes first, because it saves the settings.
+    await this.#dataPath.setGateway(settings)
+    try {
+      await this.#create(withSkepDriver(settings))
+    } catch (error) {
+      if (known === undefined || !(defaultLabel in known.Labels) || !isOverlap(error)) throw error
+      await this.#open(undefined)
     }
   }
 
@@ -139,6 +151,8 @@ export class GatewayNetwork {
    * @param networks the engine's networks before Skep's were removed.
    */
   async restore(networks: readonly NetworkSummary[]): Promise<void> {
+    this.#isOurs = false
+    this.#refusal = undefined
     const made = networks.find(({ Name, Driver }) => Name === gatewayNetworkName && Driver === driverName)
     const settings = (await this.#dataPath.closeGateway()) ?? (made && settingsOf(made))
     if (settings === undefined || defaultLabel in settings.Labels) return
@@ -149,6 +163,21 @@ export class GatewayNetwork {
       this.#env.log.warn({ settings, err: errorText(error) }, `could not restore your ${gatewayNetworkName}`)
     }
   }
+}
+
+/** True if the engine has refused a subnet because another of its networks has it. */
+const isOverlap = (error: unknown): boolean => /pool overlaps/i.test(errorText(error))
+
+function overlapProblem({ Config }: GatewaySettings, networks: readonly NetworkSummary[]): string {
+  const subnets = Config.map(({ Subnet }) => Subnet)
+  const other = networks.find(
+    ({ Name, IPAM }) =>
+      Name !== gatewayNetworkName &&
+      IPAM?.Driver !== 'null' &&
+      IPAM?.Config?.some(({ Subnet = '' }) => subnets.some((subnet) => doOverlap(subnet, Subnet))),
+  )
+  const holder = other === undefined ? 'another network' : `network ${other.Name}`
+  return `${holder} overlaps with ${gatewayNetworkName} (${subnets.join(', ')}): remove it, or create ${gatewayNetworkName} with another subnet`
 }
 
 /** Returns the settings of a network, without those that `withSkepDriver` adds. */
@@ -208,7 +237,7 @@ const dockerPools = [
  */
 export function namespaceGateway(
   networks: readonly NetworkSummary[],
-  ofHost = subnetsOfHost(),
+  ofHost = [...subnetsOfHost(), ...routesOfHost()],
 ): GatewaySettings {
   const own = networks.find(({ Name }) => Name === gatewayNetworkName)
   if (own !== undefined) return settingsOf(own)

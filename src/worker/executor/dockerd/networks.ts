@@ -72,6 +72,8 @@ export class EngineNetworks implements Attacher {
   readonly #hadEndpoints: boolean
   readonly #hostSubnets: () => readonly SubnetHolder[]
   #problem: string | undefined
+  /** The tasks that were set up while `#problem` kept them off the data path, by ID. */
+  readonly #onFallback = new Map<string, AssignedTask>()
   /** The IDs of the swarm networks that each task has requested. */
   readonly #planned = new NetworkUsers()
   /**
@@ -136,7 +138,8 @@ export class EngineNetworks implements Attacher {
   }
 
   hasLostInterface(taskId: string): boolean {
-    return this.#lostEndpoints(taskId).length > 0
+    const task = this.#problem === undefined ? this.#onFallback.get(taskId) : undefined
+    return (task !== undefined && this.isIsolated(task)) || this.#lostEndpoints(taskId).length > 0
   }
 
   #lostEndpoints(taskId: string): readonly LocalEndpoint[] {
@@ -154,6 +157,7 @@ export class EngineNetworks implements Attacher {
   /** Releases the task's networks. Looks them up by task ID, because `task.networks` may no longer list them. */
   async release(task: AssignedTask, signal: AbortSignal): Promise<void> {
     const wasLast = [this.#planned.delete(task.id), this.#seen.delete(task.id)].includes(true)
+    this.#onFallback.delete(task.id)
     this.#dataPath?.withdraw(task.id)
     // An engine that crashed while it connected the container never detaches that endpoint.
     for (const { id } of this.#lostEndpoints(task.id)) {
@@ -185,10 +189,15 @@ export class EngineNetworks implements Attacher {
 
   clear(): Promise<void> {
     this.#planned.clear()
+    this.#onFallback.clear()
     return this.#changes.run(async () => {
       await this.#creations.idle()
       const networks = await this.#api.listNetworks()
       await this.#disconnectAll(networks.filter(isCarrier))
+      // The gateway network comes last, because the engine keeps it for a container that is in an overlay network.
+      await this.#disconnectAll(
+        networks.filter((other) => !isCarrier(other) && other.Driver === dataPathDriver.name),
+      )
       for (const network of networks.filter(
         (other) => isCarrier(other) || other.Driver === dataPathDriver.name,
       )) {
@@ -229,6 +238,7 @@ export class EngineNetworks implements Attacher {
       networks.map(({ network }) => network.id),
     )
     const { carriers, driver, earlier } = await abortable(signal, this.#ensure(networks, signal))
+    if (this.#dataPath !== undefined && driver === bridgeDriver) this.#onFallback.set(task.id, task)
     if (isGatewayOnly) {
       const { gatewayNetwork } = driver
       const endpoints = gatewayNetwork === undefined ? [] : [[gatewayNetwork, driver.endpoint(task)] as const]

@@ -18,6 +18,7 @@ import { aTask, attached } from '../../../contract/executor-suite.js'
 import { EngineServer } from '../../../lib/engine-server.js'
 import { eventually } from '../../../lib/eventually.js'
 import { MemoryDataPath } from '../../../lib/memory-data-path.js'
+import { fakeRoot } from '../dataplane/fake-root.js'
 
 const never = new AbortController().signal
 // Many tasks listen to this one signal, so disable the listener limit.
@@ -298,6 +299,70 @@ describe('networks of the swarm on an engine', () => {
     assert.equal(subnetOf([other], '172.18.0.7/24'), '172.20.0.0/16')
     assert.equal(subnetOf([{ ...other, Name: 'docker_gwbridge' }]), '172.19.3.0/24')
     assert.throws(() => subnetOf([], '172.16.0.1/12', '192.168.0.1/16'), /podman network create --subnet/)
+  })
+
+  it('get on Podman no subnet that the host routes elsewhere, except by a default route', (t) => {
+    const route = (destination: string, mask: string) => `eth0\t${destination}\t0\t3\t0\t0\t0\t${mask}\t0`
+    // 0.0.0.0/0, 128.0.0.0/1 and 172.16.0.0/12.
+    const routes = [
+      route('00000000', '00000000'),
+      route('00000080', '00000080'),
+      route('000010AC', '0000F0FF'),
+    ]
+    fakeRoot(t).write('/proc/thread-self/net/route', ['Iface', ...routes, ''].join('\n'))
+    assert.match(namespaceGateway([]).Config[0]?.Subnet ?? '', /^192\.168\./)
+  })
+
+  it('get another gateway subnet if theirs was taken after a prune, unless the user chose it', async (t) => {
+    const Config = [{ Subnet: '10.9.0.0/24' }]
+    const compose = { Id: 'c', Name: 'compose', IPAM: { Config } }
+    const afterPrune = async (Labels: Record<string, string>) => {
+      const [withPlugin, dataPath] = [new ApiWithPlugin(engine), new MemoryDataPath()]
+      await dataPath.setGateway({ Config, Options: {}, Labels, Internal: false })
+      const overlap = new Error('invalid pool request: Pool overlaps with other one on this address space')
+      t.mock.method(withPlugin, 'createNetwork').mock.mockImplementationOnce(() => Promise.reject(overlap))
+      const gateway = new GatewayNetwork(env, withPlugin, dataPath, isLocal)
+      const problem = await gateway.ensure([compose], false)
+      if (problem !== undefined) assert.equal(await gateway.ensure([], false), undefined)
+      return [problem?.split(':')[0], dataPath.gateway?.subnets[0].subnet]
+    }
+    assert.deepEqual(await afterPrune({ 'skep.network.default': 'true' }), [undefined, '172.30.0.0/16'])
+    assert.deepEqual(await afterPrune({}), [
+      'network compose overlaps with docker_gwbridge (10.9.0.0/24)',
+      '10.9.0.0/24',
+    ])
+  })
+
+  it('release the gateway network from containers at a leave, and work again even if it stays', async (t) => {
+    const [withPlugin, dataPath] = [new ApiWithPlugin(engine), new MemoryDataPath()]
+    const gateway = new GatewayNetwork(env, withPlugin, dataPath, isLocal)
+    const joined = new EngineNetworks(env, withPlugin, { dataPath, gateway })
+    await joined.problem(never)
+    const side = { Id: 'side', State: 'running', NetworkSettings: { Networks: { docker_gwbridge: {} } } }
+    t.mock.method(withPlugin, 'listContainers', () => Promise.resolve([side]))
+    const disconnects = t.mock.method(withPlugin, 'disconnectNetwork', () => Promise.resolve())
+    const removals = t.mock.method(withPlugin, 'removeNetwork')
+    removals.mock.mockImplementationOnce(() => Promise.reject(new Error('it has active endpoints')))
+    await joined.clear()
+    assert.deepEqual(
+      disconnects.mock.calls.map((call) => call.arguments),
+      [['gateway', 'side']],
+    )
+    assert.equal(await joined.problem(never), undefined)
+    assert.equal(dataPath.gateway?.subnets[0].subnet, '172.30.0.0/16')
+  })
+
+  it('report the tasks on a fallback bridge once the engine can use the data path', async () => {
+    const [withPlugin, dataPath] = [new ApiWithPlugin(engine), new MemoryDataPath()]
+    let isHere = false
+    const gateway = new GatewayNetwork(env, withPlugin, dataPath, () => Promise.resolve(isHere))
+    const joined = new EngineNetworks(env, withPlugin, { dataPath, gateway })
+    const [early, late] = [taskIn(['web', 60, 2]), taskIn(['web', 60, 3])]
+    await joined.plan(early, never)
+    assert.equal(joined.hasLostInterface(early.id), false, 'a new task would be no better')
+    isHere = true
+    await joined.plan(late, never)
+    assert.deepEqual([joined.hasLostInterface(early.id), joined.hasLostInterface(late.id)], [true, false])
   })
 
   it('get another name if the engine already has a network of that name', async () => {
