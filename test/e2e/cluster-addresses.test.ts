@@ -11,6 +11,9 @@ test(
   { skip: needs('cli') },
   async (t) => {
     const cluster = await TestCluster.start(3)
+    const others: Skepd[] = []
+    // The moved daemon uses the data root of a node, which the cluster deletes.
+    t.after(() => Promise.all(others.map((skepd) => skepd.stop())))
     t.after(() => cluster.stop())
     const [one, two, three] = [cluster.node(1), cluster.node(2), cluster.node(3)]
     const addrOf = async (name: string, docker = one.docker) =>
@@ -51,11 +54,9 @@ test(
       dataRoot: three.skepd.dataRoot,
       args: ['--hostname', 'node-3', '--swarm-default-advertise-addr', '127.0.0.7'],
     })
+    others.push(moved)
     const movedDocker = new DockerCli(moved.host)
-    t.after(async () => {
-      movedDocker.dispose()
-      await moved.stop()
-    })
+    t.after(() => movedDocker.dispose())
 
     await t.test('the other managers learn its new address', async () => {
       await eventually(
