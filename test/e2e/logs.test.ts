@@ -10,6 +10,8 @@ import { findProgram, needs } from '../lib/needs.js'
 const megabyte = 1024 * 1024
 /** How much a daemon's memory may grow while it relays 100 MB of logs. */
 const mostGrowthMb = 60
+/** Skep's default limit would drop the start of the long log. */
+const logFlags = '--log-driver json-file --log-opt max-size=1g'
 
 /** Writes `HOSTNAME 1`, `HOSTNAME 2` and so on. */
 const counting =
@@ -43,7 +45,7 @@ test('logs of a service', { skip: needs('cli', 'engine') }, async (t) => {
   await cluster.join(3, 'manager')
   await cluster.join(4, 'worker', 2)
   const create = (name: string, ...command: string[]) => {
-    const flags = '--detach --no-resolve-image --constraint node.hostname==node-4 --restart-condition none'
+    const flags = `--detach --no-resolve-image --constraint node.hostname==node-4 --restart-condition none ${logFlags}`
     return leader.docker.run([...`service create ${flags} --name ${name} busybox`.split(' '), ...command])
   }
   await create('count', 'sh', '-c', counting)
