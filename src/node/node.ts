@@ -140,8 +140,8 @@ export class Node {
   }
 
   /** Prepares for a request that may free the disk: starts the manager, if it has paused because the disk is full. */
-  async resumeForRemoval(): Promise<void> {
-    await this.#roles?.manager.resumeForRemoval()
+  async resumeForRemoval(): Promise<boolean> {
+    return (await this.#roles?.manager.resumeForRemoval()) === true
   }
 
   /** @throws {SwarmError} Unavailable if this node is not a manager. */

@@ -96,8 +96,8 @@ export interface SwarmBackend {
   calleeOf(nodeId: string): Callee
   /** Whether this manager has stopped voting, because its disk is full. */
   readonly isPaused?: boolean
-  /** Starts a manager that has paused for a full disk, for a request that may free the disk. */
-  resumeForRemoval?(): Promise<void>
+  /** Starts a manager that has paused for a full disk, for a request that may free the disk. False if none had. */
+  resumeForRemoval?(): Promise<boolean>
   /** Measures the resource usage of this node and its tasks. Undefined outside a cluster. */
   readonly usage?: Pick<UsageSampler, 'sample' | 'diskSpace'> | undefined
   /** Watches and cleans this node's disks. Undefined outside a cluster. */

@@ -97,16 +97,21 @@ export class ManagerRole {
     })
   }
 
-  /** Lets a paused manager run for a short time on the last part of the reserve, so that a user can free the disk. */
-  async resumeForRemoval(): Promise<void> {
-    if (this.#pause.reason === '') return
-    await this.#changes.run(async () => {
-      if (this.#pause.reason === '' || this.#membership.stopping.aborted) return
+  /**
+   * Lets a paused manager run for a short time on the last part of the reserve, so that a user can free the disk.
+   * @returns false if the manager had not paused.
+   */
+  async resumeForRemoval(): Promise<boolean> {
+    // On a full disk, a pause may be waiting in the queue.
+    if (this.#pause.reason === '' && !this.#pause.isDiskFull) return false
+    return this.#changes.run(async () => {
+      if (this.#pause.reason === '' || this.#membership.stopping.aborted) return false
       await this.#startOrPause(reserveShares.removal)
       const server = this.#server
       this.#cancelRemoval = this.#env.after(removalMs, () => {
         if (this.#pause.isDiskFull) this.#pauseIf(() => this.#server === server)
       })
+      return true
     })
   }
 

@@ -63,9 +63,13 @@ export function serviceRoutes(app: FastifyInstance, context: RouteContext): void
   )
 
   app.delete<WithId>('/services/:id', { schema: operations.remove }, async ({ params }, reply) => {
+    const remove = async () => (await swarm.manager()).control.removeService({ id: params.id })
     await swarm.resumeForRemoval?.()
-    const { control } = await swarm.manager()
-    await control.removeService({ id: params.id })
+    await remove().catch(async (error: unknown) => {
+      // This write may have been the one that found the disk full, and paused the manager.
+      if ((await swarm.resumeForRemoval?.()) !== true) throw error
+      await remove()
+    })
     return sendNothing(reply)
   })
 
