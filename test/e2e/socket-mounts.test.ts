@@ -66,7 +66,7 @@ suite("containers that mount the engine's socket", { skip }, () => {
       await bed.at(host).ok(`run -d --name box --network none --restart always ${mounts.join(' ')} ${idle}`)
       for (const target of ['/short', '/engine', '/skepd'])
         assert.match(await get(host, 'box', target), fromSkep)
-      assert.equal(await host.docker.ok('exec box stat -c %u:%g:%a /engine /skepd'), '0:1234:620\n0:0:660\n')
+      assert.equal(await host.docker.ok('exec box stat -c %u:%g:%a /engine /skepd'), '0:1234:620\n0:0:600\n')
       assert.match(await bed.at(host).ok('inspect box'), /"\/run\/docker.sock:\/short:ro/)
     })
   })
