@@ -25,7 +25,7 @@ const pastFaults: Readonly<Record<string, { patch: Patch; until: RegExp; from: n
   'a new label reaches a node that is too old for it': {
     patch: ['model/cluster-version.js', 'Object.hasOwn(labels, label)', 'false'],
     until: /which is too old/,
-    from: 8,
+    from: 35,
   },
   'an unchanged deployment replaces healthy tasks': {
     patch: [
