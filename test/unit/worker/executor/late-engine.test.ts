@@ -18,8 +18,9 @@ async function latePodman(t: TestContext) {
   const podman = createServer(({ method, url = '' }, response) => {
     if (method === 'POST') created.push(url)
     const isVersion = url.endsWith('/version')
+    const other = url.includes('/networks') ? [] : {}
     response.end(
-      JSON.stringify(isVersion ? { ApiVersion: '1.41', Components: [{ Name: 'Podman Engine' }] } : {}),
+      JSON.stringify(isVersion ? { ApiVersion: '1.41', Components: [{ Name: 'Podman Engine' }] } : other),
     )
   }).listen(join(dir, 'engine.sock'))
   await once(podman, 'listening')
