@@ -5,7 +5,7 @@ import { join } from 'node:path'
 
 /**
  * The reserve is a folder of files that only take up room. skepd deletes them one by one when a write finds the disk
- * full. One large file would not do: it frees no inodes, and whoever has filled the disk would take all of its room.
+ * full. One large file would free no inodes, and the program that filled the disk would take all of its room.
  */
 const pieces = 128
 const maxPieceBytes = 128 * 1024

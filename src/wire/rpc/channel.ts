@@ -34,6 +34,9 @@ export class PeerFailure extends Error {
   }
 }
 
+/** Reused as the reason of aborts, because `abort()` without a reason captures a stack trace. */
+export const callEnded = new Error('the call has ended')
+
 const headerBytes = 5
 const defaultChunkBytes = 256 * kilobytes
 const maxFailureBytes = 64 * kilobytes

@@ -8,7 +8,7 @@ import type { Shape } from '../../model/shape.js'
 import type { Spec } from '../../model/spec/index.js'
 import { cutText } from '../bounds.js'
 import type { Call, Origin } from './call.js'
-import { CallChannel, FrameType, jsonFrame, PeerFailure, type CallFrame } from './channel.js'
+import { CallChannel, callEnded, FrameType, jsonFrame, PeerFailure, type CallFrame } from './channel.js'
 import { errorOfFailure, failureShape, parseHostileMessage, parseMessage } from './message.js'
 import { Slots } from './slots.js'
 
@@ -57,7 +57,7 @@ export interface CallOptions {
   readonly signal?: AbortSignal
   /** The stream of a call with `streams.input`. If it fails, the call fails with the same error. */
   readonly input?: AsyncIterable<Buffer>
-  /** Who makes the call and why, for the log of a node that opens a tunnel. Without it, that node logs nothing. */
+  /** Names the user and the reason for the call. A node that opens a tunnel logs this text, unless it is empty. */
   readonly purpose?: string
   /** The node that made the call, if a follower forwards it. */
   readonly origin?: Origin
@@ -86,8 +86,6 @@ export type CalleeOf = (nodeId: string) => Callee
 
 /** The limit of concurrent TLS handshakes with a peer that keeps connections. */
 const maxHandshakes = 4
-/** Reused as the reason of aborts, because `abort()` without a reason captures a stack trace. */
-const callEnded = new Error('the call has ended')
 
 /** Makes calls, and enforces what their definitions declare. */
 export class CallClient {

@@ -6,7 +6,7 @@ import { clusterError, errorText, SwarmError } from '../../model/errors.js'
 import type { Spec } from '../../model/spec/index.js'
 import { cutText } from '../bounds.js'
 import { headShape, kilobytes, type Call, type Caller, type Origin } from './call.js'
-import { CallChannel, FrameType, jsonFrame, type CallFrame } from './channel.js'
+import { CallChannel, callEnded, FrameType, jsonFrame, type CallFrame } from './channel.js'
 import { parseMessage } from './message.js'
 import { Slots } from './slots.js'
 
@@ -73,8 +73,6 @@ const messageTimeoutMs = 20_000
 const idleTimeoutMs = 60_000
 /** Time for a caller to read a refusal. Closing a connection that has unread data would discard the refusal. */
 const closeGraceMs = 1000
-/** Reused as the reason of aborts, because `abort()` without a reason captures a stack trace. */
-const callEnded = new Error('the call has ended')
 
 /** Serves calls, and enforces what their definitions declare. */
 export class CallServer {
