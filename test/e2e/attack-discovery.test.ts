@@ -47,15 +47,15 @@ test('the socket of a task with skep.api=discover withstands any input', { skip 
     },
   )
 
-  // One task takes all connections that it can get.
+  // The other task takes all connections that it can get. The relay needs a moment to release them afterwards.
   const held = Array.from({ length: 2 * maxDiscoveryClients }, () =>
-    connect(socketPath).on('error', String).resume(),
+    connect(otherPath).on('error', String).resume(),
   )
   await eventually(
     'the relay to close the rest',
     () => held.filter(({ closed }) => !closed).length === maxDiscoveryClients,
   )
-  assert.equal((await request({ socketPath: otherPath }, 'GET', '/services')).status, 200)
+  assert.equal((await request({ socketPath }, 'GET', '/services')).status, 200)
   for (const socket of held) socket.destroy()
 
   const relayPid = await eventually('the relay', () =>
