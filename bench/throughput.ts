@@ -7,6 +7,8 @@ import type { Machine } from '../test/lib/machine.js'
 
 const program = fileURLToPath(new URL('stream-program.js', import.meta.url))
 const port = 5001
+/** Differs from `port`, on which the host itself listens. */
+const publishedPort = 5002
 const streamMs = 1500
 /** Only the fastest of these rounds counts, because other programs slow down the rest. */
 const rounds = 3
@@ -67,7 +69,7 @@ async function measureAll(
     return taskOf(hosts.host(node), name)
   }
   const [source, beside] = [await service('source', 1), await service('beside', 1)]
-  const sink = await service('sink', 2, `--publish ${port}:${port} `)
+  const sink = await service('sink', 2, `--publish ${publishedPort}:${port} `)
   await near.docker.ok('network create local')
   const bridged = async (name: string) => {
     await near.docker.ok(`run --detach --name ${name} --network local ${sleep}`)
@@ -86,22 +88,22 @@ async function measureAll(
 
   const outside = own(hosts.outside)
   const task = await namespaceOf(near, source)
-  const ways: readonly [path: string, from: Namespace, address: string, base: string][] = [
+  const ways: readonly [path: string, from: Namespace, address: string, base: string, port?: number][] = [
     [betweenHosts, own(near), far.address, betweenHosts],
     ['task to task', task, await addressIn(far, sink, 'plain'), betweenHosts],
     ['task to the service’s virtual IP', task, await virtualIp(cluster, 'sink'), betweenHosts],
-    ['published port, task on this node', outside, far.address, betweenHosts],
-    ['published port, task on another node', outside, near.address, betweenHosts],
+    ['published port, task on this node', outside, far.address, betweenHosts, publishedPort],
+    ['published port, task on another node', outside, near.address, betweenHosts, publishedPort],
     [onBridge, await namespaceOf(near, left), await addressIn(near, right, 'local'), onBridge],
     ['task to task on one host', task, await addressIn(near, beside, 'plain'), onBridge],
   ]
   const figures = new Map<string, number>()
-  for (const [path, from, address, base] of ways) {
+  for (const [path, from, address, base, toPort = port] of ways) {
     // A published port accepts connections only after its node has learned that the task listens.
-    await eventually(`an answer: ${path}`, async () => (await stream(from, address, 1)) !== undefined)
+    await eventually(`an answer: ${path}`, async () => (await stream(from, address, toPort, 1)) !== undefined)
     let best = 0
     for (let round = 0; round < rounds; round++) {
-      best = Math.max(best, (await stream(from, address, streamMs)) ?? 0)
+      best = Math.max(best, (await stream(from, address, toPort, streamMs)) ?? 0)
     }
     figures.set(path, best)
     onFigure({ path, gbitPerSecond: best, ratio: best / (figures.get(base) ?? best) })
@@ -153,9 +155,10 @@ async function serve({ machine, enter }: Namespace): Promise<void> {
 async function stream(
   { machine, enter }: Namespace,
   address: string,
+  toPort: number,
   ms: number,
 ): Promise<number | undefined> {
-  const line = [...enter, process.execPath, program, 'source', address, String(port), String(ms)]
+  const line = [...enter, process.execPath, program, 'source', address, String(toPort), String(ms)]
   const [command = '', ...args] = line
   try {
     return Number(await machine.exec(command, ...args))
