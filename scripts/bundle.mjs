@@ -55,7 +55,7 @@ export async function bundle(out) {
     // Holds the API's socket for containers while skepd restarts.
     'relay-main': 'src/worker/executor/socket-mounts/relay-main.ts',
     // Switches a host from Docker's swarm mode, which restarts skepd.
-    'migration-main': 'src/cli/migrate/migration-main.ts',
+    'migration-main': 'src/migrate/migration-main.ts',
     // Entry points of threads and child processes, which the programs start by file name.
     worker: 'src/env/db/worker.ts',
     'checkpoint-worker': 'src/env/db/checkpoint-worker.ts',

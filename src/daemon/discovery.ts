@@ -5,7 +5,7 @@ import { memoize } from '../env/memoize.js'
 import type { Env } from '../env/env.js'
 import { SwarmError } from '../model/errors.js'
 import { DiscoveryCopy } from '../node/discovery/copy.js'
-import type { ManagerClient } from '../node/manager-client.js'
+import type { ManagerClient } from '../node/membership/manager-client.js'
 import type { Node } from '../node/node.js'
 import { discoveryApi } from '../routes/discovery.js'
 

@@ -45,7 +45,7 @@ export function offerMigration(
 
   async function offer(): Promise<void> {
     if (!(await isNeeded())) return
-    const { launchMigrationService } = await import('../cli/migrate/launch.js')
+    const { launchMigrationService } = await import('../migrate/launch.js')
     const { problem } = network?.description ?? {}
     const skepdSocket = join(dataRoot, mountsFolder, upstreamSocket)
     const settings = { dataRoot, folder, skepdSocket, hostname, genericResources }

@@ -5,7 +5,7 @@ import { NodeNetwork } from '../worker/dataplane/node-network.js'
 import type { NetworkExaminer } from '../worker/doctor/index.js'
 import type { Env } from '../env/env.js'
 import { SwarmError } from '../model/errors.js'
-import type { HostNetwork } from '../node/host.js'
+import type { HostNetwork } from '../node/host/host.js'
 import type { NetworkBackend } from '../routes/backend.js'
 
 /** Opens this node's data plane. Returns undefined for the simulated engine, which does not need one. */

@@ -3,7 +3,7 @@ import { newId } from '../env/id.js'
 import { managerAddressPatch } from '../model/node-address.js'
 import { predefinedNetworkLabel, type Cluster, type NodeCertificate } from '../model/objects.js'
 import type { NodeSpec } from '../model/spec/index.js'
-import { doubtVolumes } from '../store/cluster-volumes.js'
+import { doubtVolumes } from './policy/cluster-volumes.js'
 import type { Store, Tx } from '../store/store.js'
 
 /** The initial state that the first leader writes to a new cluster. */

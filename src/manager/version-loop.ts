@@ -1,6 +1,6 @@
 import { clusterOf } from '../model/cluster-of.js'
 import { appliesLog, clusterVersion, latestClusterVersion, nodeVersion } from '../model/cluster-version.js'
-import type { LoopFactory } from '../store/loop.js'
+import type { LoopFactory } from './loop/loop.js'
 import type { Tx } from '../store/store.js'
 
 /** Raises the cluster version to the highest one that all managers support. */

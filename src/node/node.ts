@@ -11,18 +11,18 @@ import { SwarmError, errorText, hasCode } from '../model/errors.js'
 import type { StopScope } from '../model/node-absence.js'
 import type { SwarmInitRequest, SwarmJoinRequest } from '../model/spec/index.js'
 import type { Callee } from '../wire/rpc/index.js'
-import { currentAddresses } from './addresses.js'
+import { currentAddresses } from './cluster-port/addresses.js'
 import type { ContainerAttachments } from './attachments/container-attachments.js'
 import type { Backup } from './backup/backup.js'
 import type { BackupManifest } from './backup/format.js'
-import type { Bootstrap } from './bootstrap.js'
-import { joinCluster } from './certificates.js'
-import type { Host } from './host.js'
-import { HostCleanup } from './host-cleanup.js'
-import { lookUpNames, nodeAddresses } from './host-names.js'
-import type { InitPlan } from './init-request.js'
-import { planJoin, type JoinPlan } from './join-request.js'
-import type { ManagerServer } from './manager-server.js'
+import type { Bootstrap } from './setup/bootstrap.js'
+import { joinCluster } from './membership/certificates.js'
+import type { Host } from './host/host.js'
+import { HostCleanup } from './host/host-cleanup.js'
+import { lookUpNames, nodeAddresses } from './setup/host-names.js'
+import type { InitPlan } from './setup/init-request.js'
+import { planJoin, type JoinPlan } from './setup/join-request.js'
+import type { ManagerServer } from './manager/manager-server.js'
 import {
   mergeSettings,
   recovered,
@@ -33,11 +33,17 @@ import {
   type Recovered,
   type RecoverRequest,
   type RestoreRequest,
-} from './recovery.js'
-import { alreadyInSwarmText, joinTimeoutText, leaveRefusal, lockedText, noManagerText } from './refusals.js'
+} from './setup/recovery.js'
+import {
+  alreadyInSwarmText,
+  joinTimeoutText,
+  leaveRefusal,
+  lockedText,
+  noManagerText,
+} from './membership/refusals.js'
 import { leaveRoles, startRoles, stopRoles, type Roles } from './roles/index.js'
 import { restartBackoff } from './roles/manager.js'
-import { SwarmDirectory, type SavedNodeState } from './state-file.js'
+import { SwarmDirectory, type SavedNodeState } from './membership/state-file.js'
 import { statusOf, type LocalNodeState, type NodeStatus } from './status.js'
 
 export interface NodeOptions {
@@ -174,7 +180,7 @@ export class Node {
       const isForced = request.ForceNewCluster === true && this.#directory.holdsCertificate
       if (!isForced) this.#requireInactive()
       const keys = isForced ? await this.#managerKeys() : undefined
-      const plan = (await import('./manager-code.js')).planInit(request)
+      const plan = (await import('./manager/manager-code.js')).planInit(request)
       const {
         ListenAddr: listenAddr = '',
         AdvertiseAddr: advertiseAddr = '',
@@ -280,7 +286,7 @@ export class Node {
   async backup({ unlockKey, stale }: BackupRequest): Promise<Backup> {
     const key = unlockKey === '' ? undefined : parseUnlockKey(unlockKey)
     if (!stale) await this.manager()
-    const { createBackup } = await import('./manager-code.js')
+    const { createBackup } = await import('./manager/manager-code.js')
     const [{ replica }, { membership }] = [this.#server(), this]
     if (membership === undefined) throw this.#noManager()
     const { keys, state } = membership
@@ -297,7 +303,7 @@ export class Node {
   async restore(archive: AsyncIterable<Uint8Array>, request: RestoreRequest): Promise<BackupManifest> {
     const manifest = await this.#changes.run(async () => {
       this.#requireInactive()
-      const { unpackBackup } = await import('./manager-code.js')
+      const { unpackBackup } = await import('./manager/manager-code.js')
       const directory = this.#directory
       await directory.begin()
       try {
@@ -359,7 +365,7 @@ export class Node {
 
   /** Creates a new swarm with this node as its first manager. On failure, deletes everything that it has written. */
   async #bootstrap(plan: InitPlan, addresses: NodeAddresses): Promise<Roles> {
-    const { bootstrapCluster } = await import('./manager-code.js')
+    const { bootstrapCluster } = await import('./manager/manager-code.js')
     await this.#directory.begin()
     let roles: Roles | undefined
     try {

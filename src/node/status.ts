@@ -1,6 +1,6 @@
-import { defaultClusterPort, parseHostPort } from './addresses.js'
-import type { Membership } from './membership.js'
-import type { RemoteManager } from './remotes.js'
+import { defaultClusterPort, parseHostPort } from './cluster-port/addresses.js'
+import type { Membership } from './membership/membership.js'
+import type { RemoteManager } from './membership/remotes.js'
 import type { Roles } from './roles/index.js'
 
 export type LocalNodeState = 'inactive' | 'pending' | 'active' | 'error' | 'locked'

@@ -13,7 +13,7 @@ import type { ContainerAttachments } from '../node/attachments/container-attachm
 import type { Backup } from '../node/backup/backup.js'
 import type { BackupManifest } from '../node/backup/format.js'
 import type { NodeStatus } from '../node/status.js'
-import type { BackupRequest, Recovered, RecoverRequest, RestoreRequest } from '../node/recovery.js'
+import type { BackupRequest, Recovered, RecoverRequest, RestoreRequest } from '../node/setup/recovery.js'
 import type { ClusterClock } from '../store/cluster-clock.js'
 import type { View } from '../store/store.js'
 import type { Callee } from '../wire/rpc/index.js'

@@ -6,10 +6,10 @@ import { dataMountsOf, isCurrent, isTemplate, userOf, volumeKey } from '../model
 import { taskName, type LocalVolume, type Node, type Task } from '../model/objects.js'
 import { isActiveTask, isLive } from '../model/task-predicates.js'
 import { TaskState } from '../model/task-state.js'
-import { copyOn, tasksUsing } from '../store/local-volumes.js'
+import { copyOn, tasksUsing } from '../manager/policy/local-volumes.js'
 import type { View } from '../store/schema.js'
-import { hostnameOfCopy } from '../store/stickiness.js'
-import { activeMoveOf, namedVolume } from '../store/volume-moves.js'
+import { hostnameOfCopy } from '../manager/policy/stickiness.js'
+import { activeMoveOf, namedVolume } from '../manager/policy/volume-moves.js'
 import type { DrainPlan } from './schema/drain.js'
 
 type Move = DrainPlan['moves'][number]

@@ -9,7 +9,7 @@ import {
 } from '../model/local-volumes.js'
 import { placementOf } from '../model/placement.js'
 import type { Mount, ServiceSpec } from '../model/spec/index.js'
-import { hostnameOfCopy, isNonLocal } from '../store/stickiness.js'
+import { hostnameOfCopy, isNonLocal } from '../manager/policy/stickiness.js'
 import type { View } from '../store/store.js'
 
 /** Returns notes for a deployment plan that explain how the stack's local volumes constrain where its services run. */

@@ -63,7 +63,7 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
 
   app.get('/skep/v1/service-data', { schema: operations.data }, async (_request, reply) => {
     const { view } = await swarm.manager()
-    const { servicesWithData } = await import('../store/service-data.js')
+    const { servicesWithData } = await import('../manager/policy/service-data.js')
     return sendJson(reply, { services: servicesWithData(view) })
   })
 

@@ -13,7 +13,7 @@ import {
   type ServiceState,
 } from '../manager/orchestrator/status/service-state.js'
 import { stabilityOf } from '../manager/orchestrator/status/stability.js'
-import { currentRevision } from '../store/revisions.js'
+import { currentRevision } from '../manager/policy/revisions.js'
 import type { View } from '../store/store.js'
 import type { ManagerBackend, SwarmBackend } from './backend.js'
 import type { Plain, RouteContext, WithId } from './context.js'

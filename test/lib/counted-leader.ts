@@ -9,7 +9,7 @@ import { EventLog } from '../../src/manager/events/event-log.js'
 import { orchestratorLoops } from '../../src/manager/orchestrator-loops.js'
 import { TaskState } from '../../src/model/task-state.js'
 import { rebalancerLoop, schedulerLoop } from '../../src/manager/scheduler/index.js'
-import { LoopRunner } from '../../src/store/loop.js'
+import { LoopRunner } from '../../src/manager/loop/loop.js'
 import { ObjectPersistence } from '../../src/store/persistence.js'
 import { Store } from '../../src/store/store.js'
 import {

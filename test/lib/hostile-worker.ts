@@ -3,7 +3,7 @@ import type { WebSocket } from 'ws'
 import { clientTlsOptions, type NodeCredentials } from '../../src/ca/index.js'
 import { latestClusterVersion } from '../../src/model/cluster-version.js'
 import { TaskState } from '../../src/model/task-state.js'
-import { parseHostPort, type HostPort } from '../../src/node/addresses.js'
+import { parseHostPort, type HostPort } from '../../src/node/cluster-port/addresses.js'
 import { connectForCalls, tunnelPath } from '../../src/node/cluster-port/connect.js'
 import { openSocket } from '../../src/node/cluster-port/open-socket.js'
 import {

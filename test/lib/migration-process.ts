@@ -3,8 +3,8 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parsePrivateKey } from '../../src/ca/index.js'
-import { serveControlSocket } from '../../src/cli/migrate/control-socket.js'
-import { migrationServer } from '../../src/cli/migrate/port.js'
+import { serveControlSocket } from '../../src/migrate/control-socket.js'
+import { migrationServer } from '../../src/migrate/port.js'
 import { realEnv } from './real-env.js'
 
 const folder = process.argv[2] ?? ''

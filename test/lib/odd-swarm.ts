@@ -1,5 +1,5 @@
-import { apiAt } from '../../src/cli/migrate/docker-api.js'
-import { readSwarmObjects, type SwarmObjects } from '../../src/cli/migrate/swarm-objects.js'
+import { apiAt } from '../../src/migrate/docker-api.js'
+import { readSwarmObjects, type SwarmObjects } from '../../src/migrate/swarm-objects.js'
 import type { DockerCli } from './docker-cli.js'
 import type { DockerVersion } from './docker-versions.js'
 import type { Dockerd } from './dockerd.js'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { copyFileSync, existsSync } from 'node:fs'
 import { setTimeout } from 'node:timers/promises'
-import type { HostStep } from '../../src/cli/migrate/protocol.js'
+import type { HostStep } from '../../src/migrate/protocol.js'
 import type { Debian } from '../lib/debian.js'
 import { eventually } from '../lib/eventually.js'
 import type { MigrationLab } from './lab.js'

@@ -11,7 +11,8 @@ import { test } from 'node:test'
 const layers: readonly (readonly string[])[] = [
   ['env'],
   ['model'],
-  ['wire', 'raft', 'store', 'ca', 'worker/engine', 'worker/dataplane', 'cli/compose'],
+  ['wire', 'raft', 'store', 'ca', 'worker/engine', 'worker/dataplane', 'cli/compose', 'client', 'systemd'],
+  ['manager/loop', 'manager/policy'],
   [
     ...['events', 'orchestrator', 'allocator', 'scheduler', 'dispatcher', 'transfer', 'csi'].map(
       (name) => `manager/${name}`,
@@ -21,6 +22,7 @@ const layers: readonly (readonly string[])[] = [
   ['worker/agent', 'manager'],
   ['node'],
   ['routes'],
+  ['migrate'],
   ['cli', 'daemon/metrics'],
   ['daemon'],
   ['main.ts'],

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 /** For each call that creates a server or a UDP socket, grouped by file: its rows in docs/sockets.md. */
 const rowsByCall: Readonly<Record<string, readonly (readonly string[])[]>> = {
   'src/routes/app.ts': [['API over a unix socket', 'API over TCP']],
-  'src/cli/migrate/control-socket.ts': [['migration socket']],
+  'src/migrate/control-socket.ts': [['migration socket']],
   'src/cli/ui/command.ts': [['`skep ui`']],
   'src/daemon/discovery.ts': [['discovery socket']],
   'src/daemon/listeners.ts': [['API over a unix socket'], ['API over TCP']],

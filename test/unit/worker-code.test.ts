@@ -16,7 +16,7 @@ const shared = [
   /^src\/manager\/orchestrator\/(status\/|(completion|equal|node|slot|spec|restart-policy|dirty)\.)/,
   /^src\/manager\/problems\/problem\./,
   /^src\/raft\/transport\/connection\./,
-  /^src\/store\/(cluster-volumes|local-images|local-volumes|revisions|stickiness|volume-moves)\./,
+  /^src\/manager\/policy\/(cluster-volumes|local-images|local-volumes|revisions|stickiness|volume-moves)\./,
 ]
 
 /** Returns the source files of a bundle and of its static imports. */
@@ -35,5 +35,5 @@ test('skepd starts without the code of a manager', () => {
   const sources = sourcesOf(skepdPath)
   assert.ok(sources.includes('src/worker/agent/agent.ts') && sources.includes('src/model/errors.ts'))
   const loaded = sources.filter((path) => managerCode.test(path) && !shared.some((rule) => rule.test(path)))
-  assert.deepEqual(loaded, [], 'import these through src/node/manager-code.ts, or with import()')
+  assert.deepEqual(loaded, [], 'import these through src/node/manager/manager-code.ts, or with import()')
 })

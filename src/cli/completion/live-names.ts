@@ -3,7 +3,7 @@ import { silentLog } from '../../env/log.js'
 import { systemEnv } from '../../env/system.js'
 import { labelNamesOf } from '../../model/labels/index.js'
 import { stackLabel } from '../../model/stack.js'
-import { DaemonClient } from '../daemon-client.js'
+import { DaemonClient } from '../../client/daemon-client.js'
 
 /** A word that the shell can insert at the cursor. */
 export interface Candidate {

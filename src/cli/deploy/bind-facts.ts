@@ -4,7 +4,7 @@ import { fileIdentity } from '../../env/file-identity.js'
 import { projectPathsLabel, type ServiceData } from '../../model/service-data.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel, stackOf } from '../../model/stack.js'
-import type { DaemonClient } from '../daemon-client.js'
+import type { DaemonClient } from '../../client/daemon-client.js'
 import { readPath } from './read-path.js'
 
 interface ListedTask {

@@ -1,6 +1,6 @@
 import { Command } from 'commander'
 import { isOn } from '../compose/locate.js'
-import { DaemonClient } from '../daemon-client.js'
+import { DaemonClient } from '../../client/daemon-client.js'
 import { formatOption, hostOption, leaveDataOption, repeated } from '../flags.js'
 import { applyStack, defaultTimeout } from './apply.js'
 import { withPreparedStack } from './prepare.js'

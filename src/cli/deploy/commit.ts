@@ -1,5 +1,5 @@
 import { errorText } from '../../model/errors.js'
-import { DaemonError } from '../daemon-client.js'
+import { DaemonError } from '../../client/daemon-client.js'
 import { isInterruption, type DeployTimeout } from './timeout.js'
 import { hasChanges, type DeployPlan } from './text.js'
 

@@ -2,7 +2,7 @@ import { cronLabel } from '../../model/cron.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stack.js'
 import { hasData } from '../compose/stack/local-data.js'
-import type { DaemonClient } from '../daemon-client.js'
+import type { DaemonClient } from '../../client/daemon-client.js'
 import { listTasks, logTail } from './log-tail.js'
 import type { Expected } from './progress.js'
 

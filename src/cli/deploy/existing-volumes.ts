@@ -7,7 +7,7 @@ import type { Mount, ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stack.js'
 import type { NodeVolumeList } from '../../routes/schema/local-volumes.js'
 import { isPlain } from '../../worker/transfer/index.js'
-import { DaemonError, type DaemonClient } from '../daemon-client.js'
+import { DaemonError, type DaemonClient } from '../../client/daemon-client.js'
 
 type Desired = NonNullable<Mount['VolumeOptions']>
 type Texts = Readonly<Record<string, string>>

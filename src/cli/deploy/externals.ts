@@ -2,7 +2,7 @@ import { ComposeError } from '../compose/positions.js'
 import type { Project } from '../compose/project.js'
 import { nodeNetworks } from '../compose/stack/service.js'
 import type { NodeVolumeList } from '../../routes/schema/local-volumes.js'
-import { DaemonError, type DaemonClient } from '../daemon-client.js'
+import { DaemonError, type DaemonClient } from '../../client/daemon-client.js'
 
 type Api = Pick<DaemonClient, 'json'>
 

@@ -1,4 +1,4 @@
-import { DaemonError, type DaemonClient } from '../daemon-client.js'
+import { DaemonError, type DaemonClient } from '../../client/daemon-client.js'
 import { problemLines, warningLine, type SwarmState } from '../status/text.js'
 import { logTail } from './log-tail.js'
 import { readTimeoutMs, type DeployTimeout } from './timeout.js'

@@ -1,5 +1,5 @@
 import { errorText } from '../../model/errors.js'
-import { readAll, type DaemonClient } from '../daemon-client.js'
+import { readAll, type DaemonClient } from '../../client/daemon-client.js'
 import { readTimeoutMs } from './timeout.js'
 
 interface ListedTask {

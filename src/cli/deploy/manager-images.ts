@@ -4,7 +4,7 @@ import { readProgress } from '../../worker/engine/responses.js'
 import { parseImageReference } from '../../model/image-reference.js'
 import { PullProgress } from '../../model/pull-progress.js'
 import { byteText } from '../../model/units.js'
-import { DaemonError, type DaemonClient } from '../daemon-client.js'
+import { DaemonError, type DaemonClient } from '../../client/daemon-client.js'
 import { pullHeaders } from './registry-headers.js'
 
 /** The part of `GET /images/NAME/json` that a deployment reads. */

@@ -3,7 +3,7 @@ import { isSameTag, parseImageReference } from '../../model/image-reference.js'
 import { usesLocalImage } from '../../model/local-images.js'
 import { placeOf, writableMounts } from '../../model/service-data.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import { DaemonError, type DaemonClient } from '../daemon-client.js'
+import { DaemonError, type DaemonClient } from '../../client/daemon-client.js'
 import { comparePath, type KnownServices } from './bind-facts.js'
 import {
   chooseImage,

@@ -5,7 +5,7 @@ import type { DeployedService } from '../compose/files/facts.js'
 import { declaredDataMounts } from '../../model/local-volumes.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stack.js'
-import type { DaemonClient } from '../daemon-client.js'
+import type { DaemonClient } from '../../client/daemon-client.js'
 import { hasDataIn, isDiscoverable, readsSocket, withConstraint } from './one-host.js'
 
 /** The swarm around a stack. */

@@ -3,7 +3,7 @@ import type { Project } from '../compose/project.js'
 import { serviceNameOf } from '../compose/stack/adapt/swarm-names.js'
 import { containerOptionLabels } from '../compose/stack/labels.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import { DaemonError } from '../daemon-client.js'
+import { DaemonError } from '../../client/daemon-client.js'
 
 /**
  * Adds the relevant Compose file position to an error in which the daemon rejects a service, or a label generated from

@@ -1,5 +1,5 @@
 import { errorText } from '../../model/errors.js'
-import { DaemonError } from '../daemon-client.js'
+import { DaemonError } from '../../client/daemon-client.js'
 
 /** The deployment's timeout expired while the swarm was unreachable. */
 export class OutOfTime extends Error {

@@ -1,5 +1,5 @@
 import { Command } from 'commander'
-import { DaemonClient } from '../daemon-client.js'
+import { DaemonClient } from '../../client/daemon-client.js'
 import { formatOption, hostOption } from '../flags.js'
 import { examinationText, resultOf, type Examination } from './text.js'
 

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { NodeSpec } from '../../model/spec/index.js'
 import type { DrainPlan } from '../../routes/schema/drain.js'
 import type { VolumeMoveResponse } from '../../routes/schema/local-volumes.js'
-import { DaemonError, type DaemonClient } from '../daemon-client.js'
+import { DaemonError, type DaemonClient } from '../../client/daemon-client.js'
 import { readPatiently, startMove, statusLine, watchMove } from '../volume/move.js'
 import { outcomeText } from '../volume/text.js'
 

@@ -1,5 +1,5 @@
 import { Command } from 'commander'
-import { DaemonClient, DaemonError } from '../daemon-client.js'
+import { DaemonClient, DaemonError } from '../../client/daemon-client.js'
 import { formatOption, hostOption } from '../flags.js'
 import { explanationText, type Explanation } from './text.js'
 

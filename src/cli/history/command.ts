@@ -1,5 +1,5 @@
 import { Command } from 'commander'
-import { DaemonClient } from '../daemon-client.js'
+import { DaemonClient } from '../../client/daemon-client.js'
 import { applyStack, defaultTimeout, followService } from '../deploy/apply.js'
 import { formatOption, hostOption, leaveDataOption, wholeNumber } from '../flags.js'
 import { findStackHistory, stackAt, stackHistoryText } from './stack.js'

@@ -1,5 +1,5 @@
 import type { Stack } from '../compose/stack/stack.js'
-import { DaemonError, type DaemonClient } from '../daemon-client.js'
+import { DaemonError, type DaemonClient } from '../../client/daemon-client.js'
 import { changeRows, type PlannedChange } from '../deploy/text.js'
 import { table } from '../table.js'
 import { timeText } from '../change-text.js'

@@ -1,6 +1,6 @@
 import { Command } from 'commander'
 import { labelDefinitions } from '../../model/labels/index.js'
-import { DaemonClient } from '../daemon-client.js'
+import { DaemonClient } from '../../client/daemon-client.js'
 import { formatOption, hostOption, repeated } from '../flags.js'
 
 type Labels = Readonly<Record<string, string>>

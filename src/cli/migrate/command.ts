@@ -2,7 +2,7 @@ import { Command, Option } from 'commander'
 import { sleep } from '../../env/env.js'
 import { silentLog } from '../../env/log.js'
 import { systemEnv } from '../../env/system.js'
-import { DaemonClient, DaemonError } from '../daemon-client.js'
+import { DaemonClient, DaemonError } from '../../client/daemon-client.js'
 import { formatOption, repeated } from '../flags.js'
 import { readKeyFile } from '../recovery/backup.js'
 import { ask } from './prompt.js'
@@ -12,7 +12,7 @@ import {
   type MigrationProgress,
   type MigrationReport,
   type MigrationStatus,
-} from './protocol.js'
+} from '../../migrate/protocol.js'
 import { goalTexts, linesDisplay, progressLines, reportText } from './text.js'
 
 const env = systemEnv(silentLog)

@@ -1,5 +1,5 @@
 import { table } from '../table.js'
-import type { Goal, MigrationProgress, MigrationReport } from './protocol.js'
+import type { Goal, MigrationProgress, MigrationReport } from '../../migrate/protocol.js'
 
 interface GoalTexts {
   readonly summary: string

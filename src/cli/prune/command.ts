@@ -1,6 +1,6 @@
 import { Command } from 'commander'
 import type { PruneResult } from '../../routes/schema/prune.js'
-import { DaemonClient } from '../daemon-client.js'
+import { DaemonClient } from '../../client/daemon-client.js'
 import { formatOption, hostOption, nonEmpty } from '../flags.js'
 import { pruneText } from './text.js'
 

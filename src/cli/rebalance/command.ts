@@ -1,6 +1,6 @@
 import { Command } from 'commander'
 import type { Move, RebalancePreview } from '../../manager/scheduler/index.js'
-import { DaemonClient } from '../daemon-client.js'
+import { DaemonClient } from '../../client/daemon-client.js'
 import { formatOption, hostOption } from '../flags.js'
 import { table } from '../table.js'
 

@@ -6,7 +6,7 @@ import { Command } from 'commander'
 import { formatUnlockKey, parseUnlockKey } from '../../ca/index.js'
 import { errorText } from '../../model/errors.js'
 import { readBackup, type BackupManifest } from '../../node/backup/format.js'
-import { DaemonClient } from '../daemon-client.js'
+import { DaemonClient } from '../../client/daemon-client.js'
 import { formatOption, hostOption } from '../flags.js'
 
 const keyBytes = 32

@@ -1,6 +1,6 @@
 import { Command } from 'commander'
-import type { Recovered } from '../../node/recovery.js'
-import { DaemonClient } from '../daemon-client.js'
+import type { Recovered } from '../../node/setup/recovery.js'
+import { DaemonClient } from '../../client/daemon-client.js'
 import { formatOption, hostOption } from '../flags.js'
 
 export const recoverCommand = new Command('recover')

@@ -2,7 +2,7 @@ import { createReadStream } from 'node:fs'
 import { Command } from 'commander'
 import { parseKeyFile, parseUnlockKey } from '../../ca/index.js'
 import { collect, readBackup, type BackupManifest } from '../../node/backup/format.js'
-import { DaemonClient } from '../daemon-client.js'
+import { DaemonClient } from '../../client/daemon-client.js'
 import { formatOption, hostOption } from '../flags.js'
 import { readKeyFile } from './backup.js'
 

@@ -3,7 +3,7 @@ import { sleep, type Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
 import { absenceText } from '../../model/logs.js'
 import { readFrames } from '../../worker/engine/docker/multiplexed.js'
-import type { DaemonClient } from '../daemon-client.js'
+import type { DaemonClient } from '../../client/daemon-client.js'
 
 const reopenDelayMs = 1000
 

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { Command, InvalidArgumentError, Option } from 'commander'
 import { errorText } from '../../model/errors.js'
-import { defaultClusterPort, parseHostPort, type HostPort } from '../../node/addresses.js'
+import { defaultClusterPort, parseHostPort, type HostPort } from '../../node/cluster-port/addresses.js'
 import { formatOption, memorySize, nonEmpty, repeated, wholeNumber } from '../flags.js'
 import { parseChaos } from './chaos.js'
 import type { SimOptions } from './run.js'

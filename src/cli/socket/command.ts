@@ -1,7 +1,7 @@
 import { Argument, Command } from 'commander'
 import { dockerSocket, movedDockerSocket } from '../../model/docker-socket.js'
 import { formatOption } from '../flags.js'
-import { isSocketOn } from './daemons.js'
+import { isSocketOn } from '../../systemd/daemons.js'
 import { switchOff, switchOn } from './switch.js'
 
 const stateTexts = {

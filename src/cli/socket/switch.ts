@@ -6,7 +6,7 @@ import { silentLog } from '../../env/log.js'
 import { systemEnv } from '../../env/system.js'
 import { taskIdLabel } from '../../worker/executor/container-config.js'
 import { errorText } from '../../model/errors.js'
-import { usualSocket } from '../endpoint.js'
+import { usualSocket } from '../../client/endpoint.js'
 import {
   checkHost,
   installUnits,
@@ -16,8 +16,8 @@ import {
   startDaemons,
   stopDaemons,
   tryEach,
-} from './daemons.js'
-import { isActive } from './systemd.js'
+} from '../../systemd/daemons.js'
+import { isActive } from '../../systemd/systemd.js'
 
 const requestTimeoutMs = 60_000
 const retryMs = 500

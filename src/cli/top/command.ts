@@ -1,7 +1,7 @@
 import { setTimeout as wait } from 'node:timers/promises'
 import { Command } from 'commander'
 import type { Usage } from '../../routes/schema/usage.js'
-import { DaemonClient } from '../daemon-client.js'
+import { DaemonClient } from '../../client/daemon-client.js'
 import { formatOption, hostOption, nonEmpty } from '../flags.js'
 import { isStdoutOpen } from '../output.js'
 import { usageText } from './text.js'

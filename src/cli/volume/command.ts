@@ -1,6 +1,6 @@
 import { Command } from 'commander'
 import type { ForgottenVolume, NodeVolumeList, UsedVolume } from '../../routes/schema/local-volumes.js'
-import { DaemonClient } from '../daemon-client.js'
+import { DaemonClient } from '../../client/daemon-client.js'
 import { formatOption, hostOption } from '../flags.js'
 import { move } from './move.js'
 import { listText, usedText } from './text.js'

@@ -4,7 +4,7 @@ import { systemEnv } from '../../env/system.js'
 import { errorText } from '../../model/errors.js'
 import { hasEnded } from '../../model/volume-move.js'
 import type { VolumeMoveResponse } from '../../routes/schema/local-volumes.js'
-import { DaemonClient, DaemonError } from '../daemon-client.js'
+import { DaemonClient, DaemonError } from '../../client/daemon-client.js'
 import { outcomeText, progressText } from './text.js'
 
 const env = systemEnv(silentLog)

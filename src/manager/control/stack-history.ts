@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { Deployment } from '../../model/objects.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stack.js'
-import { currentRevision } from '../../store/revisions.js'
+import { currentRevision } from '../policy/revisions.js'
 import type { Tx, View } from '../../store/store.js'
 
 /** Number of deployments kept per stack. */

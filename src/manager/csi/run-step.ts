@@ -1,7 +1,7 @@
 import { hasCode } from '../../model/errors.js'
 import type { UnconfirmedNode, Volume, VolumePublishStatus } from '../../model/objects.js'
 import { isDead } from '../../model/task-predicates.js'
-import { csiVolumeOf, publishStatusOn, setPublishStatus } from '../../store/cluster-volumes.js'
+import { csiVolumeOf, publishStatusOn, setPublishStatus } from '../policy/cluster-volumes.js'
 import type { Tx, View } from '../../store/store.js'
 import type { Callee, CalleeOf } from '../../wire/rpc/index.js'
 import { csiCalls } from '../../wire/calls/csi-calls.js'

@@ -1,6 +1,6 @@
 import { isReleasing } from '../../model/cluster-volumes.js'
 import type { UnconfirmedNode, Volume, VolumePublishStatus } from '../../model/objects.js'
-import { publishStatusOn } from '../../store/cluster-volumes.js'
+import { publishStatusOn } from '../policy/cluster-volumes.js'
 
 /** One CSI plugin call that the leader makes to bring a cluster volume closer to its desired state. */
 export type CsiStep =

@@ -1,6 +1,6 @@
 import { imageKey } from '../../model/image-reference.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import { revisionsOf } from '../../store/revisions.js'
+import { revisionsOf } from '../policy/revisions.js'
 import type { View } from '../../store/store.js'
 
 const imageOf = (spec: ServiceSpec | undefined) => spec?.TaskTemplate?.ContainerSpec?.Image

@@ -2,7 +2,7 @@ import type { AssignedTask } from '../../model/assigned-task.js'
 import type { AttachedVolume } from '../../model/cluster-volumes.js'
 import type { Task } from '../../model/objects.js'
 import { isDead } from '../../model/task-predicates.js'
-import { csiVolumeOf, doubtAbout, publishStatusOn } from '../../store/cluster-volumes.js'
+import { csiVolumeOf, doubtAbout, publishStatusOn } from '../policy/cluster-volumes.js'
 import type { View } from '../../store/store.js'
 
 /** Returns the cluster volumes to send to a task's node. They include secrets, so a task that has ended gets none. */

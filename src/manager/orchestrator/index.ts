@@ -1,4 +1,4 @@
-import type { LoopFactory } from '../../store/loop.js'
+import type { LoopFactory } from '../loop/loop.js'
 import { constraintEnforcer } from './enforcer/constraint-enforcer.js'
 import { volumeEnforcer } from './enforcer/volume-enforcer.js'
 import { dependencyLoop } from './dependencies/dependency-loop.js'

@@ -1,6 +1,6 @@
 import type { Env } from '../../env/env.js'
 import type { Tx } from '../../store/transaction.js'
-import type { Work } from '../../store/work.js'
+import type { Work } from '../loop/work.js'
 import { TaskWriter } from './write.js'
 
 /** Limits the work in one transaction: no more steps are added once the sum of their `PlanStep.cost` reaches this. */

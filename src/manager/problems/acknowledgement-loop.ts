@@ -1,5 +1,5 @@
 import { clusterOf } from '../../model/cluster-of.js'
-import type { LoopFactory } from '../../store/loop.js'
+import type { LoopFactory } from '../loop/loop.js'
 import type { Tx } from '../../store/store.js'
 import { findProblems } from './index.js'
 import type { ProblemFacts } from './problem.js'

@@ -10,12 +10,12 @@ import {
 import type { LocalVolume, Service, Task, VolumeMove } from '../../model/objects.js'
 import { isRunning } from '../../model/task-predicates.js'
 import { hasEnded } from '../../model/volume-move.js'
-import { doubtAbout } from '../../store/cluster-volumes.js'
-import { copiesOf } from '../../store/local-volumes.js'
+import { doubtAbout } from '../policy/cluster-volumes.js'
+import { copiesOf } from '../policy/local-volumes.js'
 import type { View } from '../../store/schema.js'
-import { unmountedData } from '../../store/service-data.js'
-import { copyUsedBy, dataLeftBy, hostnameOfCopy, stickinessOf } from '../../store/stickiness.js'
-import { namedVolume } from '../../store/volume-moves.js'
+import { unmountedData } from '../policy/service-data.js'
+import { copyUsedBy, dataLeftBy, hostnameOfCopy, stickinessOf } from '../policy/stickiness.js'
+import { namedVolume } from '../policy/volume-moves.js'
 import { nodeArgument, problemId, shell, type Advice, type Problem } from './problem.js'
 
 type Copy = Pick<LocalVolume, 'type' | 'source' | 'nodeId' | 'hostname'>

@@ -2,7 +2,7 @@ import { localDigestOf, minHolders } from '../../model/local-images.js'
 import type { LocalImage, Node, Service } from '../../model/objects.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stack.js'
-import { copyText, hostnameOf, isDrained, storesImages } from '../../store/local-images.js'
+import { copyText, hostnameOf, isDrained, storesImages } from '../policy/local-images.js'
 import type { View } from '../../store/schema.js'
 import { problemId, shell, type Problem, type Warning } from './problem.js'
 

@@ -7,7 +7,7 @@ import {
   isRealNode,
   isSimulatedNode,
 } from '../../model/simulated-nodes.js'
-import { hostnameOf } from '../../store/local-images.js'
+import { hostnameOf } from '../policy/local-images.js'
 import type { View } from '../../store/schema.js'
 import { nodeArgument, problemId, shell, type Advice, type Problem, type ProblemFacts } from './problem.js'
 

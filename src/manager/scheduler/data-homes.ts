@@ -20,7 +20,7 @@ import { placementOf } from '../../model/placement.js'
 import { isJob } from '../../model/service-mode.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stack.js'
-import { copiesOf, isUnknown, tasksUsing } from '../../store/local-volumes.js'
+import { copiesOf, isUnknown, tasksUsing } from '../policy/local-volumes.js'
 import type { View } from '../../store/schema.js'
 import {
   copyUsedBy,
@@ -29,7 +29,7 @@ import {
   inheritsData,
   stickinessOf,
   stickinessOfService,
-} from '../../store/stickiness.js'
+} from '../policy/stickiness.js'
 
 /** Where the data of one of a task's volumes is. Volumes are local, so each node that has one holds its own "copy". */
 export interface Home {

@@ -2,8 +2,8 @@ import { isExclusive, isReleasing, pluginOn } from '../../model/cluster-volumes.
 import type { Node, Task, TaskVolume, Volume, VolumePublishStatus } from '../../model/objects.js'
 import type { Topology } from '../../model/spec/index.js'
 import { isDead } from '../../model/task-predicates.js'
-import { doubtAbout } from '../../store/cluster-volumes.js'
-import { hostnameOf } from '../../store/local-images.js'
+import { doubtAbout } from '../policy/cluster-volumes.js'
+import { hostnameOf } from '../policy/local-images.js'
 import type { View } from '../../store/schema.js'
 
 /** A mount of a cluster volume. */

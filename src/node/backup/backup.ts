@@ -5,7 +5,7 @@ import { latestClusterVersion } from '../../model/cluster-version.js'
 import { epoch } from '../../model/data-format.js'
 import { SwarmError } from '../../model/errors.js'
 import { formatTime } from '../../model/time.js'
-import type { SavedNodeState, SwarmDirectory } from '../state-file.js'
+import type { SavedNodeState, SwarmDirectory } from '../membership/state-file.js'
 import { writeBackup, type BackupFile, type BackupManifest } from './format.js'
 
 export interface BackupSource {

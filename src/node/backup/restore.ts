@@ -1,7 +1,7 @@
 import { dirname, join } from 'node:path'
 import type { Files } from '../../env/io.js'
 import { SwarmError } from '../../model/errors.js'
-import type { SwarmDirectory } from '../state-file.js'
+import type { SwarmDirectory } from '../membership/state-file.js'
 import { readBackup, type BackupManifest } from './format.js'
 
 const fileNames: readonly string[] = [

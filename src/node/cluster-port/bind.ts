@@ -1,4 +1,4 @@
-import { defaultClusterPort, formatHostPort, parseHostPort, type HostPort } from '../addresses.js'
+import { defaultClusterPort, formatHostPort, parseHostPort, type HostPort } from './addresses.js'
 import type { ClusterServer } from './cluster-server.js'
 
 /** The address on which a node listens for cluster traffic, and the address that it advertises to other nodes. */

@@ -4,7 +4,7 @@ import type { IoEnv } from '../../env/io.js'
 import { asError } from '../../env/as-error.js'
 import { SwarmError, clusterError } from '../../model/errors.js'
 import type { CallPeer } from '../../wire/rpc/index.js'
-import { formatHostPort, type HostPort } from '../addresses.js'
+import { formatHostPort, type HostPort } from './addresses.js'
 import { keepAliveMs } from './open-socket.js'
 
 /** The path of a connection for calls to the node that listens. */

@@ -1,7 +1,7 @@
 import type { Server } from 'node:net'
 import type { TlsNetwork } from '../../env/io.js'
 import { SwarmError } from '../../model/errors.js'
-import { formatHostPort, type HostPort } from '../addresses.js'
+import { formatHostPort, type HostPort } from './addresses.js'
 
 /**
  * Starts listening, and returns the address with the assigned port.

@@ -1,7 +1,7 @@
 import type { ConnectionOptions, TLSSocket } from 'node:tls'
 import { WebSocket, type ClientOptions } from 'ws'
 import type { IoEnv } from '../../env/io.js'
-import { formatHostPort, type HostPort } from '../addresses.js'
+import { formatHostPort, type HostPort } from './addresses.js'
 
 /**
  * The idle time before TCP keepalive probes start. The kernel closes the connection if they go unanswered for ten

@@ -9,12 +9,12 @@ import type { IoEnv } from '../../env/io.js'
 import { reserveShares } from '../../env/reserve.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { errorText } from '../../model/errors.js'
-import type { Bootstrap } from '../bootstrap.js'
-import type { ManagerServer, ManagerServerOptions } from '../manager-server.js'
-import type { Membership } from '../membership.js'
-import { joinRaft, leaveRaft } from '../raft-membership.js'
-import type { ManagerCounts } from '../refusals.js'
-import type { SwarmDirectory } from '../state-file.js'
+import type { Bootstrap } from '../setup/bootstrap.js'
+import type { ManagerServer, ManagerServerOptions } from '../manager/manager-server.js'
+import type { Membership } from '../membership/membership.js'
+import { joinRaft, leaveRaft } from '../replica/raft-membership.js'
+import type { ManagerCounts } from '../membership/refusals.js'
+import type { SwarmDirectory } from '../membership/state-file.js'
 import { FullDiskPause } from './full-disk.js'
 
 export interface ManagerRoleOptions extends Pick<
@@ -224,7 +224,7 @@ export class ManagerRole {
   }
 
   async #startServer(bootstrap?: Bootstrap, reserveShare: number = reserveShares.manager): Promise<void> {
-    const { ManagerServer, Replica } = await import('../manager-code.js')
+    const { ManagerServer, Replica } = await import('../manager/manager-code.js')
     const [env, membership, { directory }] = [this.#env, this.#membership, this.#options]
     const { keys, nodeId, managers } = membership
     directory.create()

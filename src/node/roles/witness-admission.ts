@@ -1,9 +1,9 @@
 import { certificateIdentity, KeyReadWriter, type LoadOutcome } from '../../ca/index.js'
 import type { IoEnv } from '../../env/io.js'
-import { defaultClusterPort, formatHostPort, parseHostPort } from '../addresses.js'
-import { joinCluster } from '../certificates.js'
-import { planJoin } from '../join-request.js'
-import { Membership } from '../membership.js'
+import { defaultClusterPort, formatHostPort, parseHostPort } from '../cluster-port/addresses.js'
+import { joinCluster } from '../membership/certificates.js'
+import { planJoin } from '../setup/join-request.js'
+import { Membership } from '../membership/membership.js'
 import type { WitnessDirectory, WitnessState } from './witness-directory.js'
 
 /** The flags of `skep witness`. Token and manager are needed only at the first start. */

@@ -8,9 +8,9 @@ import type { TunnelMessage } from '../../wire/index.js'
 import { CallServer, handle } from '../../wire/rpc/index.js'
 import { Agent, EngineProxy, type AgentOptions } from '../../worker/agent/index.js'
 import { DataInspector, NodeImages, NodeVolumes } from '../../worker/transfer/index.js'
-import { defaultClusterPort, parseHostPort } from '../addresses.js'
-import type { Host } from '../host.js'
-import type { Membership } from '../membership.js'
+import { defaultClusterPort, parseHostPort } from '../cluster-port/addresses.js'
+import type { Host } from '../host/host.js'
+import type { Membership } from '../membership/membership.js'
 
 type WorkerRoleOptions = Pick<Host, 'hostname' | 'executor' | 'engine' | 'examine' | 'csiPlugins'> &
   Pick<AgentOptions, 'network' | 'openStorage' | 'onRemoved'> &

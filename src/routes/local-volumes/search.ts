@@ -18,9 +18,9 @@ import { placementOf } from '../../model/placement.js'
 import { isJob } from '../../model/service-mode.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { isDesired, isRunning } from '../../model/task-predicates.js'
-import { copiesOf, copyOn, isUnknown, tasksUsing } from '../../store/local-volumes.js'
+import { copiesOf, copyOn, isUnknown, tasksUsing } from '../../manager/policy/local-volumes.js'
 import type { View } from '../../store/schema.js'
-import { stickinessOfService } from '../../store/stickiness.js'
+import { stickinessOfService } from '../../manager/policy/stickiness.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
 
 /** A service that mounts a volume or path. */

@@ -1,6 +1,6 @@
 import type { Service } from '../../model/objects.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import { currentRevision, revisionsOf } from '../../store/revisions.js'
+import { currentRevision, revisionsOf } from '../../manager/policy/revisions.js'
 import type { View } from '../../store/store.js'
 import { specChanges, type SpecChange } from './spec-changes.js'
 

@@ -14,7 +14,7 @@ const script = new URL('seed-worker.js', import.meta.url)
 const pastFaults: Readonly<Record<string, { patch: Patch; until: RegExp; from: number; isRare?: true }>> = {
   'a witness that misses the end of a root rotation never returns': {
     patch: [
-      'node/manager-client.js',
+      'node/membership/manager-client.js',
       'if (isForeignRoot(error))',
       "if (isForeignRoot(error) && certificateIdentity(this.#keys.certificate).role !== 'witness')",
     ],

@@ -4,9 +4,9 @@ import { findProblems } from '../../../src/manager/problems/index.js'
 import { stackLabel } from '../../../src/model/stack.js'
 import { isRunning } from '../../../src/model/task-predicates.js'
 import { TaskState } from '../../../src/model/task-state.js'
-import { copyOn, ensureCopy, retireCopy } from '../../../src/store/local-volumes.js'
-import { unmountedData } from '../../../src/store/service-data.js'
-import { dataLeftBy } from '../../../src/store/stickiness.js'
+import { copyOn, ensureCopy, retireCopy } from '../../../src/manager/policy/local-volumes.js'
+import { unmountedData } from '../../../src/manager/policy/service-data.js'
+import { dataLeftBy } from '../../../src/manager/policy/stickiness.js'
 import { composed, data, database, on, preferred, required, specOf, World } from './data-world.js'
 
 const files = { isLocal: true, exists: true, hasFiles: true }

@@ -11,7 +11,7 @@ import {
 } from '../../../src/model/objects.js'
 import type { NodeSpec, ServiceSpec } from '../../../src/model/spec/index.js'
 import { TaskState } from '../../../src/model/task-state.js'
-import { LoopRunner, type LoopFactory } from '../../../src/store/loop.js'
+import { LoopRunner, type LoopFactory } from '../../../src/manager/loop/loop.js'
 import type { Proposer } from '../../../src/store/proposer.js'
 import type { View } from '../../../src/store/schema.js'
 import { Store, type Tx } from '../../../src/store/store.js'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { DaemonError } from '../../../src/cli/daemon-client.js'
+import { DaemonError } from '../../../src/client/daemon-client.js'
 import { checkExternals } from '../../../src/cli/deploy/externals.js'
 import { servicesWithFoundData } from '../../../src/cli/compose/files/found-data.js'
 import { onOneHost } from '../../../src/cli/deploy/one-host.js'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { DaemonError } from '../../../src/cli/daemon-client.js'
+import { DaemonError } from '../../../src/client/daemon-client.js'
 import { expectedServices } from '../../../src/cli/deploy/apply.js'
 import { commit } from '../../../src/cli/deploy/commit.js'
 import { follow } from '../../../src/cli/deploy/follow.js'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { checkDockerd } from '../../../src/cli/socket/units.js'
+import { checkDockerd } from '../../../src/systemd/units.js'
 
 const check = (flags: string, listen = '/run/docker.sock (Stream)') =>
   checkDockerd(['dockerd', ...flags.split(' ')], listen)

@@ -1,5 +1,5 @@
 import { encodeMemberContext, MembershipError, type MemberStatus } from '../../../src/raft/index.js'
-import type { MemberLog } from '../../../src/manager/manager-members.js'
+import type { MemberLog } from '../../../src/manager/members/manager-members.js'
 
 /** A fake Raft driver. The test controls its members and whether they are reachable. */
 export class FakeRaft implements MemberLog {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { versionLoop } from '../../../src/manager/version-loop.js'
 import { clusterVersion, latestClusterVersion, requireFeature } from '../../../src/model/cluster-version.js'
-import { LoopRunner } from '../../../src/store/loop.js'
+import { LoopRunner } from '../../../src/manager/loop/loop.js'
 import { Fixture } from './control/fixture.js'
 
 // This build cannot raise the version beyond its own, so the swarm starts one below.

@@ -1,9 +1,9 @@
 import { dirname } from 'node:path'
 import { simulatedNetwork } from '../../../src/worker/agent/index.js'
 import type { IoEnv } from '../../../src/env/io.js'
-import type { Host } from '../../../src/node/host.js'
+import type { Host } from '../../../src/node/host/host.js'
 import { Node } from '../../../src/node/node.js'
-import type { SwarmDirectory } from '../../../src/node/state-file.js'
+import type { SwarmDirectory } from '../../../src/node/membership/state-file.js'
 import { FakeExecutor } from '../../lib/fake-executor.js'
 import { FakeEngine } from '../routes/fake-backend.js'
 

@@ -4,7 +4,7 @@ import { statusText, type SwarmState } from '../../../src/cli/status/text.js'
 import { SwarmError } from '../../../src/model/errors.js'
 import type { Node } from '../../../src/model/objects.js'
 import { TaskState } from '../../../src/model/task-state.js'
-import { ensureCopy } from '../../../src/store/local-volumes.js'
+import { ensureCopy } from '../../../src/manager/policy/local-volumes.js'
 import { aCluster, aNode, aService, aTask } from '../../lib/builders.js'
 import { testApp, type TestApp } from './fake-backend.js'
 

@@ -6,9 +6,9 @@ import type { RevisionCause, Service } from '../../../model/objects.js'
 import { isJob } from '../../../model/service-mode.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import type { Patch } from '../../../store/action.js'
-import { recordImages } from '../../../store/local-images.js'
-import { currentRevision, keepRevision, revisionsOf } from '../../../store/revisions.js'
-import { dataOf, leaveUnmountedData } from '../../../store/service-data.js'
+import { recordImages } from '../../policy/local-images.js'
+import { currentRevision, keepRevision, revisionsOf } from '../../policy/revisions.js'
+import { dataOf, leaveUnmountedData } from '../../policy/service-data.js'
 import type { Tx } from '../../../store/store.js'
 import { checkVersion, type ControlContext } from '../context.js'
 import { checkDataIsKept } from '../dropped-data.js'
@@ -67,7 +67,7 @@ export function changeService(tx: Tx, args: Args, checkPorts = checkPortConflict
   replace(tx, service, patch, args.rollback === 'previous' ? 'rollback' : 'update')
 }
 
-/** Implements `Control.rollbackService`. See `src/store/revisions.ts` for revision numbers. */
+/** Implements `Control.rollbackService`. See `src/manager/policy/revisions.ts` for revision numbers. */
 export async function rollbackService({ store }: ControlContext, args: RollbackArgs): Promise<void> {
   await store.update((tx) => {
     const service = findService(tx, args.id)

@@ -1,9 +1,9 @@
 import { waitingText } from '../../../model/dependencies.js'
-import type { Loop, LoopFactory } from '../../../store/loop.js'
+import type { Loop, LoopFactory } from '../../loop/loop.js'
 import type { View } from '../../../store/schema.js'
 import type { Commit, Store } from '../../../store/store.js'
 import type { Tx } from '../../../store/transaction.js'
-import { Work } from '../../../store/work.js'
+import { Work } from '../../loop/work.js'
 import { unmetDependencies } from './unmet.js'
 
 /**

@@ -1,13 +1,13 @@
 import type { Node } from '../../../model/objects.js'
 import { sameValue } from '../equal.js'
-import type { Loop, LoopFactory } from '../../../store/loop.js'
+import type { Loop, LoopFactory } from '../../loop/loop.js'
 import type { View } from '../../../store/schema.js'
 import type { Commit, Store } from '../../../store/store.js'
 import type { Tx } from '../../../store/transaction.js'
 import { mayChangeEligibility } from '../node.js'
-import { Work } from '../../../store/work.js'
+import { Work } from '../../loop/work.js'
 import { planEnforcement } from './plan.js'
-import { stopTask } from '../../../store/stop-task.js'
+import { stopTask } from '../../policy/stop-task.js'
 
 /**
  * Stops tasks whose node no longer meets their constraints or reservations.

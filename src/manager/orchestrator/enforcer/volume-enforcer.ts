@@ -1,12 +1,12 @@
 import { released } from '../../../model/cluster-volumes.js'
 import type { Task, Volume, VolumePublishStatus } from '../../../model/objects.js'
 import { isActiveTask, isDead } from '../../../model/task-predicates.js'
-import type { Loop, LoopFactory } from '../../../store/loop.js'
+import type { Loop, LoopFactory } from '../../loop/loop.js'
 import type { View } from '../../../store/schema.js'
 import type { Commit, Store } from '../../../store/store.js'
 import type { Tx } from '../../../store/transaction.js'
-import { Work } from '../../../store/work.js'
-import { stopTask } from '../../../store/stop-task.js'
+import { Work } from '../../loop/work.js'
+import { stopTask } from '../../policy/stop-task.js'
 
 /**
  * Stops tasks that use a draining cluster volume, and marks volumes for release from nodes that no longer use

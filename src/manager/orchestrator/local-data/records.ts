@@ -7,7 +7,7 @@ import {
   type VolumeName,
 } from '../../../model/local-volumes.js'
 import type { LocalVolume, Task } from '../../../model/objects.js'
-import { copyOn, ensureCopy, recordStamps } from '../../../store/local-volumes.js'
+import { copyOn, ensureCopy, recordStamps } from '../../policy/local-volumes.js'
 import type { View } from '../../../store/schema.js'
 import {
   copyUsedBy,
@@ -17,7 +17,7 @@ import {
   nonLocalMounts,
   stickinessOf,
   inheritsData,
-} from '../../../store/stickiness.js'
+} from '../../policy/stickiness.js'
 import type { Tx } from '../../../store/transaction.js'
 import { isLostNode } from '../node.js'
 import { newestTask, placeKey } from '../slot.js'

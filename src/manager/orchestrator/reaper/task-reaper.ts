@@ -2,11 +2,11 @@ import type { Env } from '../../../env/env.js'
 import type { Service, Task } from '../../../model/objects.js'
 import { isJob } from '../../../model/service-mode.js'
 import { isDead, isLive } from '../../../model/task-predicates.js'
-import type { Loop, LoopFactory } from '../../../store/loop.js'
+import type { Loop, LoopFactory } from '../../loop/loop.js'
 import { slotKey, type View } from '../../../store/schema.js'
 import type { Commit, Store } from '../../../store/store.js'
 import type { Tx } from '../../../store/transaction.js'
-import { Work } from '../../../store/work.js'
+import { Work } from '../../loop/work.js'
 import { defaultHistoryLimit, historyLimit, isOver, isRemovable, planHistory } from './plan.js'
 
 /** How long to collect changes before deleting tasks. The wait ends early if more than `maxBatch` pile up. */

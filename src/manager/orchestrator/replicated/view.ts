@@ -3,7 +3,7 @@ import { declaredDataMounts } from '../../../model/local-volumes.js'
 import type { Service, Task } from '../../../model/objects.js'
 import { placementOf } from '../../../model/placement.js'
 import type { View } from '../../../store/schema.js'
-import { followsData } from '../../../store/stickiness.js'
+import { followsData } from '../../policy/stickiness.js'
 import type { ReplicatedView } from './plan.js'
 
 /** Reads the inputs of `planReplicated` from the store. @param tasks all tasks of the service. */

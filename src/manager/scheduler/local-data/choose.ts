@@ -3,9 +3,9 @@ import { isCurrent, serviceOfUser, userOf, volumeKey } from '../../../model/loca
 import { taskName, type LocalVolume, type Node, type Task } from '../../../model/objects.js'
 import { isDesired, mayRun } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
-import { copiesOf, copyOn, holdOn, isUnknown } from '../../../store/local-volumes.js'
+import { copiesOf, copyOn, holdOn, isUnknown } from '../../policy/local-volumes.js'
 import type { View } from '../../../store/schema.js'
-import { hostnameOfCopy, isUnrecorded, stickinessOf } from '../../../store/stickiness.js'
+import { hostnameOfCopy, isUnrecorded, stickinessOf } from '../../policy/stickiness.js'
 import {
   copiesNeededBy,
   homesOf,

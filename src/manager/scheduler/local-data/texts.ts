@@ -1,9 +1,9 @@
 import { secondOf } from '../../../model/data-check.js'
 import { volumeKey, type VolumeName } from '../../../model/local-volumes.js'
 import type { LocalVolume, Node, Service } from '../../../model/objects.js'
-import { copyOn } from '../../../store/local-volumes.js'
+import { copyOn } from '../../policy/local-volumes.js'
 import type { View } from '../../../store/schema.js'
-import { hostnameOfCopy } from '../../../store/stickiness.js'
+import { hostnameOfCopy } from '../../policy/stickiness.js'
 import { locationText } from '../data-homes.js'
 
 /**

@@ -6,7 +6,7 @@ import { madeAtMs, type Node, type Service, type Task } from '../../../model/obj
 import { placementOf } from '../../../model/placement.js'
 import { isDead, isLive, runsAsDesired } from '../../../model/task-predicates.js'
 import type { Change } from '../../../store/apply.js'
-import type { Loop, LoopFactory } from '../../../store/loop.js'
+import type { Loop, LoopFactory } from '../../loop/loop.js'
 import { slotKey } from '../../../store/schema.js'
 import type { Commit, Store, Tx, View } from '../../../store/store.js'
 import { ClusterFacts } from '../cluster-facts.js'

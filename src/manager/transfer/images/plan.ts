@@ -9,7 +9,7 @@ import {
   awaitedImage,
   holdersOf,
   isDrained,
-} from '../../../store/local-images.js'
+} from '../../policy/local-images.js'
 import type { View } from '../../../store/store.js'
 import type { CopyRequest } from '../../../wire/calls/image-calls.js'
 

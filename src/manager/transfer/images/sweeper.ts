@@ -1,6 +1,6 @@
 import { errorText } from '../../../model/errors.js'
 import type { LocalImage, Node } from '../../../model/objects.js'
-import { acceptsImageCalls, setPresence } from '../../../store/local-images.js'
+import { acceptsImageCalls, setPresence } from '../../policy/local-images.js'
 import { imageCalls } from '../../../wire/calls/image-calls.js'
 import type { ImageContext } from './copy.js'
 import { imagesToHold, type ImageUse } from './plan.js'

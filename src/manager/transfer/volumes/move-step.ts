@@ -8,7 +8,7 @@ import type { MoveEnd, Task, VolumeMove } from '../../../model/objects.js'
 import { TaskState } from '../../../model/task-state.js'
 import { hasEnded } from '../../../model/volume-move.js'
 import type { Spec } from '../../../model/spec/index.js'
-import { copyOn, tasksUsing } from '../../../store/local-volumes.js'
+import { copyOn, tasksUsing } from '../../policy/local-volumes.js'
 import type { Store, View } from '../../../store/store.js'
 import type { Tx } from '../../../store/transaction.js'
 import {
@@ -18,7 +18,7 @@ import {
   holdVolumes,
   namedVolume,
   releaseVolumes,
-} from '../../../store/volume-moves.js'
+} from '../../policy/volume-moves.js'
 import type { Call, Callee, CalleeOf, CallOptions } from '../../../wire/rpc/index.js'
 import { volumeCalls } from '../../../wire/calls/volume-calls.js'
 

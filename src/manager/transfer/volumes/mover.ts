@@ -1,7 +1,7 @@
 import { sleep } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
 import type { VolumeMove } from '../../../model/objects.js'
-import type { Loop, LoopFactory } from '../../../store/loop.js'
+import type { Loop, LoopFactory } from '../../loop/loop.js'
 import type { Commit } from '../../../store/store.js'
 import { MoveStep, type MoverContext } from './move-step.js'
 

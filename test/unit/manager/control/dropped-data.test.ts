@@ -2,8 +2,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Mount, ServiceSpec } from '../../../../src/model/spec/index.js'
 import { declaredDataMounts } from '../../../../src/model/local-volumes.js'
-import { ensureCopy } from '../../../../src/store/local-volumes.js'
-import { maxRemovedServices, servicesWithData, unmountedData } from '../../../../src/store/service-data.js'
+import { ensureCopy } from '../../../../src/manager/policy/local-volumes.js'
+import {
+  maxRemovedServices,
+  servicesWithData,
+  unmountedData,
+} from '../../../../src/manager/policy/service-data.js'
 import { aTask } from '../orchestrator/builders.js'
 import { Fixture } from './fixture.js'
 

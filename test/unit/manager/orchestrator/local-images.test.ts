@@ -6,7 +6,7 @@ import type { Node, NodeState } from '../../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { serviceState } from '../../../../src/manager/orchestrator/index.js'
 import { schedulerLoop } from '../../../../src/manager/scheduler/index.js'
-import { recordImages, setPresence } from '../../../../src/store/local-images.js'
+import { recordImages, setPresence } from '../../../../src/manager/policy/local-images.js'
 import { aNode, newObject } from '../../../lib/builders.js'
 import { Harness } from '../../../sim/orchestrator/harness.js'
 

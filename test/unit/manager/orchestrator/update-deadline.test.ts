@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { serviceState } from '../../../../src/manager/orchestrator/index.js'
 import type { UpdateConfig } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/task-state.js'
-import { revisionsOf } from '../../../../src/store/revisions.js'
+import { revisionsOf } from '../../../../src/manager/policy/revisions.js'
 import { Harness, replicated, second, withImage } from '../../../sim/orchestrator/harness.js'
 
 const minuteMs = 60_000

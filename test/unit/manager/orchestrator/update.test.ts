@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { Task } from '../../../../src/model/objects.js'
 import type { ServiceSpec, UpdateConfig } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/task-state.js'
-import { revisionsOf } from '../../../../src/store/revisions.js'
+import { revisionsOf } from '../../../../src/manager/policy/revisions.js'
 import { Harness, ms, replicated, second, withImage } from '../../../sim/orchestrator/harness.js'
 import { inOrder } from './builders.js'
 

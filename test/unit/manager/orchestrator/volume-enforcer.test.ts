@@ -7,7 +7,7 @@ import {
   tasksToStop,
   volumeEnforcer,
 } from '../../../../src/manager/orchestrator/enforcer/volume-enforcer.js'
-import { LoopRunner } from '../../../../src/store/loop.js'
+import { LoopRunner } from '../../../../src/manager/loop/loop.js'
 import { aTask, newObject } from '../../../lib/builders.js'
 import { memoryStore } from '../../../lib/memory-log.js'
 import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'

@@ -1,6 +1,6 @@
 import type { Node, Service, Task } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/task-state.js'
-import { LoopRunner, type LoopFactory } from '../../../../src/store/loop.js'
+import { LoopRunner, type LoopFactory } from '../../../../src/manager/loop/loop.js'
 import type { Store } from '../../../../src/store/store.js'
 import { aTask, newObject } from '../../../lib/builders.js'
 import { memoryStore } from '../../../lib/memory-log.js'

@@ -9,7 +9,7 @@ import { hexOf, localDigestOf, localImageTag } from '../../../../src/model/local
 import type { NodeState } from '../../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/task-state.js'
-import { LoopRunner } from '../../../../src/store/loop.js'
+import { LoopRunner } from '../../../../src/manager/loop/loop.js'
 import { imageUse } from '../../../../src/manager/transfer/images/plan.js'
 import { imageLoop } from '../../../../src/manager/transfer/images/image-loop.js'
 import { memoryFiles } from '../../../../src/cli/sim/memory-files.js'

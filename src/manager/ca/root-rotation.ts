@@ -1,0 +1,178 @@
+import { isDeepStrictEqual } from 'node:util'
+import { memoize } from '../../env/memoize.js'
+import { createJoinToken, parseCertificate, tlsInfo } from '../../ca/index.js'
+import type { Env } from '../../env/env.js'
+import { SerialQueue } from '../../env/serial-queue.js'
+import { clusterOf } from '../../model/cluster-of.js'
+import { errorText } from '../../model/errors.js'
+import type { Cluster, Node, RootCa } from '../../model/objects.js'
+import type { Change, Store, View } from '../../store/store.js'
+
+/** Number of nodes that renew their certificates at a time. Behaviour: moby/swarmkit ca/reconciler.go. */
+const nodesAtOnce = 30
+/** How long to wait after a store change before checking the nodes, so that a burst of changes needs only one check. */
+const settleMs = 100
+/** Delay before asking a node to renew again if it still reports the wrong issuer. */
+const askAgainMs = 5000
+
+/**
+ * Runs on the leader and drives root CA rotation. It asks the nodes whose certificates come from the wrong issuer to
+ * renew them, a few at a time. Once all nodes have a certificate from the new root, it completes the rotation.
+ * Behaviour: moby/swarmkit ca/reconciler.go, without its pauses.
+ */
+export class RootRotator {
+  readonly #env: Env
+  readonly #store: Store
+  readonly #unwatch: () => void
+  readonly #askedAtMs = new Map<string, number>()
+  /** Certificate of the issuer that the nodes were last asked to switch to. */
+  #desiredPem = ''
+  #cancelTimer: (() => void) | undefined
+  /** The monotonic time at which the nodes' certificates will next be checked. */
+  #dueAtMs = Infinity
+  readonly #passes = new SerialQueue()
+  #waitsFor = ''
+  #isStopped = false
+
+  constructor(env: Env, store: Store) {
+    this.#env = env
+    this.#store = store
+    this.#unwatch = store.watch(({ changes }) => {
+      if (changes.some((change) => this.#concerns(change))) this.#schedule(settleMs)
+    })
+    this.#schedule(0)
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true
+    this.#unwatch()
+    this.#cancelTimer?.()
+    await this.#passes.idle()
+  }
+
+  /**
+   * Whether a store change means that the nodes' certificates must be checked again. When no rotation is running, a
+   * node update only matters if it changes the node's `description`, which includes its certificate's issuer.
+   */
+  #concerns(change: Change): boolean {
+    if (change.table !== 'nodes') return change.table === 'clusters'
+    const isRotating = clusterOf(this.#store.view)?.rootCa.rotation !== undefined
+    return isRotating || change.before?.description !== change.after?.description
+  }
+
+  #schedule(delayMs: number): void {
+    const atMs = this.#env.monotonicMs() + delayMs
+    if (this.#isStopped || this.#dueAtMs <= atMs) return
+    this.#cancelTimer?.()
+    this.#dueAtMs = atMs
+    this.#cancelTimer = this.#env.after(delayMs, () => {
+      this.#dueAtMs = Infinity
+      this.#passes
+        .run(() => this.#reconcile())
+        .catch((error: unknown) => {
+          this.#env.log.warn({ err: errorText(error) }, 'the rotation of the root CA failed; retrying')
+          this.#schedule(askAgainMs)
+        })
+    })
+  }
+
+  async #reconcile(): Promise<void> {
+    const cluster = clusterOf(this.#store.view)
+    if (cluster === undefined || this.#isStopped) return
+    const { rotation, certPem } = cluster.rootCa
+    const desiredPem = rotation?.certPem ?? certPem
+    if (desiredPem !== this.#desiredPem) this.#askedAtMs.clear()
+    this.#desiredPem = desiredPem
+    const others = unconvergedNodes(this.#store.view)
+    if (rotation !== undefined && others.length === 0) {
+      await this.#finish(cluster.id, cluster.rootCa)
+      return
+    }
+    const toAsk = this.#nextToAsk(others, rotation !== undefined)
+    if (toAsk.length > 0) await this.#ask(toAsk)
+    if (rotation !== undefined) this.#report(others)
+  }
+
+  /** Returns the next ready nodes to ask for a renewal: those not asked yet, or due to be asked again. */
+  #nextToAsk(others: readonly Node[], isRotating: boolean): readonly Node[] {
+    const nowMs = this.#env.monotonicMs()
+    const there = others.filter(({ status }) => status.state === 'ready')
+    const underWay = there.filter(({ certificate }) => certificate?.status === 'rotate').length
+    const idle = there.filter(({ id, certificate }) => {
+      const askedAtMs = this.#askedAtMs.get(id)
+      // Repeat the request only during a rotation. At other times, a wrong issuer is either left over from a cancelled
+      // rotation, or will never match because an external CA signs with an intermediate certificate.
+      const isDue = askedAtMs === undefined || (isRotating && nowMs - askedAtMs >= askAgainMs)
+      return certificate?.status !== 'rotate' && isDue
+    })
+    if (isRotating && idle.length < there.length) this.#schedule(askAgainMs)
+    return idle.slice(0, Math.max(0, nodesAtOnce - underWay))
+  }
+
+  async #ask(nodes: readonly Node[]): Promise<void> {
+    for (const { id } of nodes) this.#askedAtMs.set(id, this.#env.monotonicMs())
+    await this.#store.update((tx) => {
+      for (const { id } of nodes) {
+        const certificate = tx.nodes.get(id)?.certificate
+        if (certificate !== undefined) {
+          tx.update('nodes', id, { certificate: { ...certificate, status: 'rotate' } })
+        }
+      }
+    })
+  }
+
+  async #finish(clusterId: string, seen: RootCa): Promise<void> {
+    const isDone = await this.#store.update((tx) => {
+      const rootCa = tx.clusters.get(clusterId)?.rootCa
+      if (rootCa?.rotation === undefined || !isDeepStrictEqual(rootCa, seen)) return false
+      if (unconvergedNodes(tx).length > 0) return false
+      const { certPem, keyPem } = rootCa.rotation
+      const { lastForcedRotation } = rootCa
+      tx.update('clusters', clusterId, {
+        rootCa: { certPem, ...(keyPem !== undefined && { keyPem }), lastForcedRotation },
+        joinTokens: {
+          worker: createJoinToken(this.#env, certPem),
+          manager: createJoinToken(this.#env, certPem),
+        },
+      })
+      return true
+    })
+    if (isDone) this.#env.log.info({}, 'completed root rotation')
+  }
+
+  /** Logs the down nodes that block the rotation, whenever that set changes, because an operator may need to act. */
+  #report(others: readonly Node[]): void {
+    const down = others.filter(({ status }) => status.state !== 'ready').map(({ id }) => id)
+    if (this.#waitsFor === down.join()) return
+    this.#waitsFor = down.join()
+    if (down.length > 0)
+      this.#env.log.warn({ nodes: down }, 'the rotation of the root CA waits for nodes that are down')
+  }
+}
+
+/** Returns the nodes whose certificates are not from the cluster's desired issuer, sorted by ID. */
+export function unconvergedNodes(view: Pick<View, 'clusters' | 'nodes'>): readonly Node[] {
+  const cluster = clusterOf(view)
+  if (cluster === undefined) return []
+  const target = clusterTlsInfo(cluster)
+  return view.nodes
+    .list()
+    .filter(({ description }) => {
+      const shown = description?.TLSInfo
+      return (
+        shown?.CertIssuerSubject !== target.CertIssuerSubject ||
+        shown.CertIssuerPublicKey !== target.CertIssuerPublicKey
+      )
+    })
+    .toSorted((a, b) => (a.id < b.id ? -1 : 1))
+}
+
+/** Returns the `TLSInfo` of `GET /swarm`: the root that nodes trust, and the issuer of new certificates. */
+export function clusterTlsInfo({ rootCa }: Pick<Cluster, 'rootCa'>): ReturnType<typeof tlsInfo> {
+  return tlsInfoOf(rootCa)
+}
+
+/** Parsing the root certificate is slower than comparing the issuers of a thousand nodes. */
+const tlsInfoOf = memoize(({ certPem, rotation }: RootCa) =>
+  tlsInfo(certPem, parseCertificate(rotation?.certPem ?? certPem)),
+)

@@ -1,0 +1,72 @@
+import { isFreelyShared, pluginOn, type CsiVolume } from '../../model/cluster-volumes.js'
+import type { Volume, VolumePublishStatus } from '../../model/objects.js'
+import { hostnameOf } from './local-images.js'
+import type { View } from '../../store/schema.js'
+import type { Tx } from '../../store/transaction.js'
+
+export function csiVolumeOf(view: View, { id, spec, info }: Volume): CsiVolume {
+  const secrets = (spec.Secrets ?? []).map(({ Key = '', Secret = '' }): [string, string] => [
+    Key,
+    Buffer.from(view.secrets.get(Secret)?.spec.Data ?? '', 'base64').toString(),
+  ])
+  return { id, spec, ...(info !== undefined && { info }), secrets: Object.fromEntries(secrets) }
+}
+
+export function publishStatusOn(volume: Volume, nodeId: string | undefined): VolumePublishStatus | undefined {
+  return volume.publishStatus?.find((status) => status.nodeId === nodeId)
+}
+
+/** Sets a volume's publish status for one node. Omit `status` to remove the node's entry. */
+export function setPublishStatus(tx: Tx, volume: Volume, nodeId: string, status?: VolumePublishStatus): void {
+  const others = (volume.publishStatus ?? []).filter((other) => other.nodeId !== nodeId)
+  tx.update('volumes', volume.id, { publishStatus: status === undefined ? others : [...others, status] })
+}
+
+/**
+ * Records that any node may have any volume for one writer, because the store has lost its latest writes.
+ * @param pause also pauses these volumes. Use it if nodes may be missing from the store, so that nobody can ask them.
+ */
+export function doubtVolumes(tx: Tx, pause: boolean): void {
+  const nodes = tx.nodes.list().filter(({ witness }) => witness !== true)
+  for (const volume of tx.volumes.list()) {
+    if (isFreelyShared(volume) || volume.pendingDelete === true) continue
+    const candidates = [
+      ...nodes.map((node) => ({ nodeId: node.id, pluginNodeId: pluginOn(node, volume)?.NodeID })),
+      ...(volume.unconfirmed ?? []),
+      ...(volume.publishStatus ?? []),
+    ]
+    const pluginNodeIds = new Map(candidates.map(({ nodeId, pluginNodeId }) => [nodeId, pluginNodeId]))
+    tx.update('volumes', volume.id, {
+      unconfirmed: Array.from(pluginNodeIds, ([nodeId, pluginNodeId]) => ({
+        nodeId,
+        ...(pluginNodeId !== undefined && { pluginNodeId }),
+      })),
+      ...(pause && { spec: { ...volume.spec, Availability: 'pause' } }),
+    })
+  }
+}
+
+/** Why no task may mount a volume after a restore or recovery. */
+export interface VolumeDoubt {
+  /** The words that follow the volume's name in a sentence. */
+  readonly text: string
+  /** The node that has failed to confirm. Absent if none has, or if the volume is paused. */
+  readonly failed?: { readonly nodeId: string; readonly hostname: string }
+}
+
+export function doubtAbout(
+  view: Pick<View, 'nodes'>,
+  { spec, unconfirmed }: Volume,
+): VolumeDoubt | undefined {
+  if (unconfirmed === undefined) return undefined
+  if (spec.Availability === 'pause')
+    return { text: 'is paused, because a node that joined after the backup may still use it' }
+  const { nodeId, error } = unconfirmed.find((one) => one.error !== undefined) ?? {}
+  if (nodeId === undefined) return { text: 'waits until all nodes have confirmed their use of it' }
+  const node = view.nodes.get(nodeId)
+  const hostname = node === undefined ? nodeId : hostnameOf(node)
+  return {
+    text: `may be in use on ${hostname}, which has not confirmed: ${error}`,
+    failed: { nodeId, hostname },
+  }
+}

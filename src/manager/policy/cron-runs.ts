@@ -1,0 +1,33 @@
+import type { CronStatus, RunOutcome } from '../../model/cron.js'
+import type { Service } from '../../model/objects.js'
+import type { Tx } from '../../store/transaction.js'
+
+/**
+ * Records a new run of a cron job, replacing any run in progress. The job orchestrator then creates its tasks.
+ * @returns the job iteration number of the new run.
+ */
+export function startRun(tx: Tx, { id, jobStatus }: Service, cron: CronStatus): number {
+  const iteration = (jobStatus?.iteration ?? 0) + 1
+  const run = { iteration, startedAtMs: tx.nowMs, startedAtClusterMs: tx.clusterMs }
+  const before = withEndedRun(
+    cron,
+    { result: 'replaced', error: `run ${iteration} took its place` },
+    tx.nowMs,
+  )
+  tx.update('services', id, { jobStatus: { iteration, lastExecutionMs: tx.nowMs }, cron: { ...before, run } })
+  return iteration
+}
+
+/** Returns the cron status with its current run, if any, recorded as having ended at `nowMs` (Unix time). */
+export function withEndedRun(cron: CronStatus, outcome: RunOutcome, nowMs: number): CronStatus {
+  const { run, skipped, ...rest } = cron
+  if (run === undefined) return cron
+  // A run that started before the skipped one does not make up for it: a backup would lack the newer data.
+  const makesUp = outcome.result === 'succeeded' && run.iteration !== skipped?.afterIteration
+  return {
+    ...rest,
+    ...(skipped && !makesUp && { skipped }),
+    lastRun: { iteration: run.iteration, startedAtMs: run.startedAtMs, endedAtMs: nowMs, ...outcome },
+    ...(outcome.result === 'succeeded' && { lastSuccessMs: nowMs }),
+  }
+}

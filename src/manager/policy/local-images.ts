@@ -1,0 +1,125 @@
+import { nodeMatches, tryParseConstraints } from '../../model/constraint.js'
+import { localDigestOf, localDigestOfTask, type FoundImage } from '../../model/local-images.js'
+import type { LocalImage, Node, Service, Task } from '../../model/objects.js'
+import { hasPlatform } from '../../model/platform.js'
+import { progressText } from '../../model/pull-progress.js'
+import { isDesired, runsAsDesired } from '../../model/task-predicates.js'
+import { TaskState } from '../../model/task-state.js'
+import type { View } from '../../store/schema.js'
+import type { Tx } from '../../store/transaction.js'
+
+/** The lists of a `LocalImage` that name the nodes that have it. */
+export type ImagePlace = 'holders' | 'cachedOn'
+
+/** Records local images in the store. Call it in the same transaction that writes the services that use them. */
+export function recordImages(tx: Tx, images: readonly FoundImage[] = []): void {
+  for (const { digest: id, platform, manifest, nodeId } of images) {
+    const image =
+      tx.localImages.get(id) ??
+      tx.create('localImages', { id, platform, holders: [], cachedOn: [], copies: {}, failures: {} })
+    setPresence(tx, id, 'cachedOn', nodeId, true)
+    if (manifest === undefined) continue
+    // Engines compress differently, so one image can have several manifests. The swarm keeps one that it can reach.
+    if (manifest === image.manifest) setPresence(tx, id, 'holders', nodeId, true)
+    else if (!holdersOf(tx, image).some(acceptsImageCalls))
+      tx.update('localImages', id, { manifest, holders: [nodeId] })
+  }
+}
+
+/** Records whether a node has an image. Writes nothing if nothing changes. */
+export function setPresence(tx: Tx, digest: string, place: ImagePlace, nodeId: string, has: boolean): void {
+  const ids = tx.localImages.get(digest)?.[place]
+  if (ids === undefined || ids.includes(nodeId) === has) return
+  tx.update('localImages', digest, { [place]: has ? [...ids, nodeId] : ids.filter((id) => id !== nodeId) })
+}
+
+export function holdersOf(view: View, image: LocalImage | undefined): readonly Node[] {
+  return image?.holders.flatMap((id) => view.nodes.get(id) ?? []) ?? []
+}
+
+/** Whether the leader can ask this node to send or receive an image. */
+export function acceptsImageCalls(node: Node): boolean {
+  return node.status.state === 'ready' && storesImages(node)
+}
+
+export function storesImages(node: Node): boolean {
+  return node.witness !== true
+}
+
+export function isDrained({ spec }: Node): boolean {
+  return spec.Availability === 'drain'
+}
+
+export interface AwaitedImage {
+  readonly image: LocalImage
+  /** The nodes whose old tasks must keep running, by ID. Never empty. */
+  readonly nodes: ReadonlyMap<string, Node>
+}
+
+/**
+ * Returns the nodes on which a rolling update may not yet stop the old tasks, because their engines lack the service's
+ * new image (`skep.image=local`). The scheduler prefers these nodes for the new tasks. An update that starts the new
+ * task first needs no such wait. If no node can supply the image, all old tasks keep running.
+ */
+export function awaitedImage(view: View, { id, spec, updateStatus }: Service): AwaitedImage | undefined {
+  const image = view.localImages.get(localDigestOf(spec) ?? '')
+  if (image === undefined) return undefined
+  const isLost = holdersOf(view, image).every(({ status }) => status.state === 'down')
+  const config = updateStatus?.state.startsWith('rollback') === true ? spec.RollbackConfig : spec.UpdateConfig
+  if (config?.Order === 'start-first' && !isLost) return undefined
+  const constraints = tryParseConstraints(spec.TaskTemplate?.Placement?.Constraints) ?? []
+  const staysEligible = (node: Node) =>
+    node.spec.Availability === 'active' &&
+    hasPlatform(node, [image.platform]) &&
+    nodeMatches(constraints, node)
+  const cached = new Set(image.cachedOn)
+  const isOld = (task: Task) => runsAsDesired(task) && localDigestOfTask(task) !== image.id
+  const nodes = view.tasks
+    .by('service', id)
+    .flatMap((task) => (isOld(task) ? (view.nodes.get(task.nodeId ?? '') ?? []) : []))
+    // Include `unknown` nodes, because after a leader election, ready nodes have that state until they reconnect.
+    .filter(({ status }) => status.state === 'ready' || status.state === 'unknown')
+    .filter((node) => !cached.has(node.id) && (isLost || staysEligible(node)))
+  return nodes.length === 0 ? undefined : { image, nodes: new Map(nodes.map((node) => [node.id, node])) }
+}
+
+const namedNodes = 3
+
+/**
+ * Formats a status such as `waits for its image to reach node-2 (12 MiB of 300 MiB), node-3 (REASON OF A FAILURE)`.
+ * Covers the nodes that an update waits for, and those whose new task waits.
+ */
+export function imageWaitText(view: View, service: Service): string | undefined {
+  const image = view.localImages.get(localDigestOf(service.spec) ?? '')
+  if (image === undefined) return undefined
+  const preparing = view.tasks
+    .by('service', service.id)
+    .flatMap((task) => (awaitedDigest(task) === image.id ? (task.nodeId ?? []) : []))
+    .filter((id) => id in image.copies || id in image.failures)
+  const ids = new Set([...(awaitedImage(view, service)?.nodes.keys() ?? []), ...preparing])
+  const names = [...ids]
+    .flatMap((id) => view.nodes.get(id) ?? [])
+    .map((node) => `${hostnameOf(node)}${copyText(image, node.id)}`)
+    .sort()
+  if (names.length === 0) return undefined
+  const more = names.length > namedNodes ? ` and ${names.length - namedNodes} more` : ''
+  return `waits for its image to reach ${names.slice(0, namedNodes).join(', ')}${more}`
+}
+
+/** Formats the progress or the last failure of a copy, in parentheses after a space. Empty if there is neither. */
+export function copyText({ copies, failures }: LocalImage, nodeId: string): string {
+  const { doneBytes = 0, totalBytes = 0 } = copies[nodeId] ?? {}
+  const text = totalBytes > 0 ? progressText(doneBytes, totalBytes) : failures[nodeId]
+  return text === undefined ? '' : ` (${text})`
+}
+
+/** Returns the digest of the local image that a task is waiting for, if any. Its node may already have the image. */
+export function awaitedDigest(task: Task): string | undefined {
+  const { state } = task.status
+  const isPreparing = state >= TaskState.Assigned && state <= TaskState.Preparing
+  return isPreparing && isDesired(task) ? localDigestOfTask(task) : undefined
+}
+
+export function hostnameOf({ id, description }: Node): string {
+  return description?.Hostname ?? id
+}

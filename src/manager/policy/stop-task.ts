@@ -1,0 +1,16 @@
+import { TaskState } from '../../model/task-state.js'
+import type { Tx } from '../../store/transaction.js'
+
+/**
+ * Tells a task to stop. The reason is also saved in `stopReason`, where later status reports cannot overwrite it.
+ * @param enforcer who is stopping the task, such as `constraint enforcer`. It appears in the task's status message.
+ */
+export function stopTask(tx: Tx, taskId: string, enforcer: string, reason: string): void {
+  const task = tx.tasks.get(taskId)
+  if (task === undefined) return
+  tx.update('tasks', taskId, {
+    desiredState: TaskState.Shutdown,
+    stopReason: reason,
+    status: { ...task.status, message: `task rejected by ${enforcer}`, err: reason },
+  })
+}

@@ -1,0 +1,91 @@
+import type { VolumeName } from '../../model/local-volumes.js'
+import type { VolumeMove } from '../../model/objects.js'
+import { hasEnded } from '../../model/volume-move.js'
+import { copyOn, ensureCopy, retireCopy } from './local-volumes.js'
+import type { View } from '../../store/schema.js'
+import type { Tx } from '../../store/transaction.js'
+
+/** Updates the `localVolumes` records at each step of moving volumes from one node to another. */
+
+export const namedVolume = (source: string): VolumeName => ({ type: 'volume', source })
+
+export function activeMoveOf(view: View, name: string): VolumeMove | undefined {
+  return view.volumeMoves.list().find((move) => !hasEnded(move) && move.volumes.includes(name))
+}
+
+/**
+ * Puts the volumes on hold on both the source and the target node. Tasks that use them are stopped, and their
+ * replacements wait until the hold is lifted.
+ */
+export function holdVolumes(tx: Tx, { id, volumes, from, to }: VolumeMove): void {
+  const placeholders: string[] = []
+  for (const name of volumes) {
+    const hold = `volume ${name} is being moved to ${to.hostname}`
+    for (const { nodeId } of [from, to]) {
+      const isNew = copyOn(tx, namedVolume(name), nodeId) === undefined
+      const copy = tx.update('localVolumes', ensureCopy(tx, namedVolume(name), nodeId).id, { hold })
+      if (isNew) placeholders.push(copy.id)
+    }
+  }
+  tx.update('volumeMoves', id, { state: 'stopping', placeholders, error: undefined })
+}
+
+/** Completes a volume move: records that the replicas' data is now on the target node, and lets their tasks start. */
+export function completeMove(
+  tx: Tx,
+  { id, volumes, from, to }: VolumeMove,
+  backups: readonly string[],
+): void {
+  for (const volume of volumes.map(namedVolume)) {
+    const source = ensureCopy(tx, volume, from.nodeId)
+    const target = ensureCopy(tx, volume, to.nodeId)
+    const users = [...new Set([...target.users, ...source.users])]
+    const leftBy = source.leftBy.filter((user) => !users.includes(user))
+    // The stamp travels with the files. An old copy stays old, unless it replaces the files of a replica.
+    const { stamp, oldSinceMs } = source
+    retireCopy(tx, source)
+    tx.update('localVolumes', target.id, {
+      users,
+      leftBy,
+      stamp,
+      oldSinceMs: users.length > 0 ? undefined : oldSinceMs,
+      isFound: undefined,
+      hold: undefined,
+    })
+  }
+  tx.update('volumeMoves', id, { state: 'done', backups, error: undefined })
+}
+
+/**
+ * Aborts a move, and lets the tasks start on their old node. Marks it as failed if `error` is set, else as cancelled.
+ * If the target may have begun to install the copy, its volumes stay on hold until it has restored them.
+ */
+export function abandonMove(tx: Tx, move: VolumeMove, error?: string): void {
+  const { id, state, from, to } = move
+  const needsUndo = state === 'installing' || undefined
+  releaseVolumes(tx, move, from.nodeId)
+  if (needsUndo) holdForRestore(tx, move)
+  else releaseVolumes(tx, move, to.nodeId)
+  tx.update('volumeMoves', id, { state: error === undefined ? 'cancelled' : 'failed', error, needsUndo })
+}
+
+/** Keeps tasks away from the target's volumes after an aborted move. @param obstacle why the target cannot restore them. */
+export function holdForRestore(tx: Tx, { volumes, to }: VolumeMove, obstacle?: string): void {
+  for (const name of volumes) {
+    const hold = `${to.hostname} must restore volume ${name} after an unfinished move${obstacle === undefined ? '' : ` (${obstacle})`}`
+    const copy = ensureCopy(tx, namedVolume(name), to.nodeId)
+    if (copy.hold !== hold) tx.update('localVolumes', copy.id, { hold })
+  }
+}
+
+/** Lifts the holds of an aborted move on one of its nodes. */
+export function releaseVolumes(tx: Tx, { volumes, placeholders }: VolumeMove, nodeId: string): void {
+  for (const volume of volumes.map(namedVolume)) {
+    const copy = copyOn(tx, volume, nodeId)
+    if (copy?.hold === undefined) continue
+    // Delete the placeholder record that this move created, unless it is now in use. Otherwise the scheduler would
+    // think that the node has the volume's data.
+    if (placeholders.includes(copy.id) && copy.users.length === 0) tx.remove('localVolumes', copy.id)
+    else tx.update('localVolumes', copy.id, { hold: undefined })
+  }
+}

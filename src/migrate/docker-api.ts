@@ -1,0 +1,53 @@
+import type { Static, TSchema } from 'typebox'
+import { SwarmError } from '../model/errors.js'
+import type { Shape } from '../model/shape.js'
+import { decodeBody } from '../routes/decode/body.js'
+import { DaemonClient, DaemonError, readAll } from '../client/daemon-client.js'
+
+/** A daemon with Docker's API: dockerd or skepd. Both methods throw a `DaemonError` for a status other than 2xx. */
+export interface DockerApi {
+  /**
+   * Sends a GET request, and decodes the response as Go would, dropping unknown fields and nulls.
+   * @throws {SwarmError} FailedPrecondition if the result does not match `shape`.
+   */
+  get<S extends TSchema>(path: string, shape: Shape<S>): Promise<Static<S>>
+  /** Resolves with the response's JSON, unchecked. */
+  send(method: string, path: string, json?: object, timeoutMs?: number): Promise<unknown>
+}
+
+const defaultTimeoutMs = 60_000
+
+/**
+ * @param socketPath returns the socket's current path. It is called per request, because migration moves dockerd's
+ * socket.
+ */
+export function apiAt(socketPath: () => string): DockerApi {
+  const client = () => new DaemonClient(`unix://${socketPath()}`, {})
+  return {
+    async get(path, shape) {
+      const response = await client().open('GET', path, undefined, {}, AbortSignal.timeout(defaultTimeoutMs))
+      const value = decodeBody(shape.schema, await readAll(response))
+      if (shape.validate(value)) return value
+      throw new SwarmError('FailedPrecondition', `GET ${path} has an unknown format${shape.errors(value)}`)
+    },
+    send: (method, path, json, timeoutMs = defaultTimeoutMs) =>
+      client().json(method, path, json && { json }, {}, AbortSignal.timeout(timeoutMs)),
+  }
+}
+
+/** Resolves with undefined if the request fails with one of these statuses. */
+export async function tolerating<T>(
+  statuses: readonly number[],
+  request: Promise<T>,
+): Promise<T | undefined> {
+  try {
+    return await request
+  } catch (error) {
+    if (error instanceof DaemonError && statuses.includes(error.status)) return undefined
+    throw error
+  }
+}
+
+/** Builds the query parameter `filters`. */
+export const filtersQuery = (filters: Readonly<Record<string, readonly string[]>>): string =>
+  `filters=${encodeURIComponent(JSON.stringify(filters))}`

@@ -1,0 +1,108 @@
+import { join } from 'node:path'
+import { buffer } from 'node:stream/consumers'
+import type { Files } from '../../env/io.js'
+import {
+  decodeMessage,
+  unknownFormat,
+  unseal,
+  type StoredObjects,
+  type StoredServiceSpec,
+} from './records.js'
+
+/** The data that Docker's managers store but its API never returns. It may still include deleted objects. */
+export interface HiddenData {
+  /** The value of each secret in base64, by ID. */
+  readonly secrets: ReadonlyMap<string, string>
+  /** Registry credentials (`X-Registry-Auth`) of the current and previous spec, by service ID. Empty if none. */
+  readonly logins: ReadonlyMap<string, { readonly current: string; readonly previous: string }>
+  /** The root CA's private key. Empty if the swarm uses an external CA that holds the key. */
+  readonly rootKeyPem: string
+  /** When the certificate of each removed node expires (Unix ms), by node ID. Undefined if Docker did not know. */
+  readonly removedNodes: ReadonlyMap<string, number | undefined>
+}
+
+const entryRecord = 2
+const normalEntry = 0
+
+/**
+ * Reads the Raft data in a Docker manager's swarm folder, even while dockerd runs. Also reads the entries after the
+ * saved commit index, which may be uncommitted, because that index lags behind the real one.
+ * @param keys the keys that encrypt the Raft data.
+ * @throws {SwarmError} FailedPrecondition for an unknown format.
+ * Behaviour: moby/swarmkit manager/state/raft/storage.
+ */
+export async function readHiddenData(
+  files: Files,
+  folder: string,
+  keys: readonly Uint8Array[],
+): Promise<HiddenData> {
+  const pathsIn = (name: string, suffix: string) => {
+    const path = join(folder, 'raft', name)
+    const names = files.list(path).filter((file) => file.endsWith(suffix))
+    return names.sort().map((file) => join(path, file))
+  }
+  const newest = pathsIn('snap-v3-encrypted', '.snap').at(-1)
+  const { index, objects } =
+    newest === undefined ? { index: 0, objects: [] } : readSnapshot(await buffer(files.stream(newest)), keys)
+  const requests: (Uint8Array | undefined)[] = []
+  for (const path of pathsIn('wal-v3-encrypted', '.wal')) {
+    for (const entry of entriesIn(await buffer(files.stream(path)))) {
+      const at = (entry.index ?? 0) - index - 1
+      if (at > requests.length) throw unknownFormat(`the Raft log has a gap before entry ${entry.index}`)
+      // As in Raft, an entry whose index was already read overwrites the old entry and discards all later ones.
+      requests.length = Math.max(0, at)
+      if (at >= 0) requests.push((entry.type ?? normalEntry) === normalEntry ? entry.data : undefined)
+    }
+  }
+  const actions = requests.flatMap((sealed) => decodeMessage('Request', unseal(sealed, keys)).actions ?? [])
+  return latestOf([...objects, ...actions])
+}
+
+function readSnapshot(file: Buffer, keys: readonly Uint8Array[]) {
+  const { data, metadata } = decodeMessage('SnapshotFile', file).snapshot ?? {}
+  const { store } = decodeMessage('Snapshot', unseal(data, keys))
+  const objects: readonly StoredObjects[] = [
+    ...(store?.clusters ?? []).map((cluster) => ({ cluster })),
+    ...(store?.secrets ?? []).map((secret) => ({ secret })),
+    ...(store?.services ?? []).map((service) => ({ service })),
+  ]
+  return { index: metadata?.index ?? 0, objects }
+}
+
+/**
+ * Yields the Raft entries in a WAL file. Each record has an 8-byte little-endian header with its length, and its
+ * padding size in the last byte. The file is zero-filled after the last record.
+ */
+function* entriesIn(file: Buffer) {
+  for (let at = 0; at + 8 <= file.length;) {
+    const [start, length, padding] = [at + 8, file.readUInt32LE(at), file.readUInt8(at + 7) & 7]
+    if (length === 0 || start + length > file.length) return
+    const { type, data } = decodeMessage('WalRecord', file.subarray(start, start + length))
+    if (type === entryRecord) yield decodeMessage('Entry', data)
+    at = start + length + padding
+  }
+}
+
+function latestOf(versions: readonly StoredObjects[]): HiddenData {
+  const cluster = versions.findLast((version) => version.cluster !== undefined)?.cluster
+  if (cluster === undefined) throw unknownFormat('the Raft data has no cluster')
+  const loginOf = (spec?: StoredServiceSpec) => spec?.task?.container?.pullOptions?.registryAuth ?? ''
+  const secrets = versions.flatMap(({ secret }) => secret ?? [])
+  const services = versions.flatMap(({ service }) => service ?? [])
+  return {
+    secrets: new Map(secrets.map(({ id, spec }) => [id, Buffer.from(spec?.data ?? []).toString('base64')])),
+    logins: new Map(
+      services.map(({ id, spec, previousSpec }) => [
+        id,
+        { current: loginOf(spec), previous: loginOf(previousSpec) },
+      ]),
+    ),
+    rootKeyPem: cluster.rootCa?.key ?? '',
+    removedNodes: new Map(
+      Object.entries(cluster.removedNodes ?? {}).map(([id, { expiry }]) => [
+        id,
+        expiry?.seconds === undefined ? undefined : expiry.seconds * 1000,
+      ]),
+    ),
+  }
+}

@@ -1,0 +1,130 @@
+import { BlockList } from 'node:net'
+import { forgetConnections } from '../../worker/dataplane/apply/connections.js'
+import { ProgramError, type Programs } from '../../worker/dataplane/apply/programs.js'
+
+/**
+ * Removes what Docker's swarm mode left in the kernel: the firewall rules of the routing mesh and of encrypted
+ * networks, IPsec keys, the namespaces of overlay networks, and connections to former tasks. Call it while dockerd is
+ * stopped. Calling it again is safe.
+ *
+ * Behaviour: moby libnetwork, service_linux.go and drivers/overlay/encryption.go.
+ * @throws {ProgramError} when a listing or a removal fails. A missing program or kernel feature is not an error.
+ */
+export async function removeLeftovers(programs: Programs): Promise<void> {
+  const [rules, rules6, states, policies, mounts, addresses] = await Promise.all([
+    list(programs, 'iptables-save'),
+    list(programs, 'ip6tables-save'),
+    // The output includes IPsec keys, so list only Docker's SAs. This process must not see other tunnels' keys.
+    list(programs, 'ip', '-o', 'xfrm', 'state', 'list', 'reqid', String(dockerMark)),
+    list(programs, 'ip', '-o', 'xfrm', 'policy', 'list'),
+    list(programs, 'cat', '/proc/mounts'),
+    list(programs, 'ip', '-o', '-4', 'address', 'show'),
+  ])
+  const commands = [
+    ...ruleRemovals('iptables', rules),
+    ...ruleRemovals('ip6tables', rules6),
+    ...ipsecRemovals(states, policies),
+    ...namespaceRemovals(mounts),
+  ]
+  for (const command of commands) await programs.run(...command)
+  // List conntrack entries only now: Docker's NAT rules kept creating new ones until they were removed above.
+  const connections = await list(programs, 'conntrack', '-L', '--dst-nat')
+  await forgetConnections(programs, undefined, formerTargets(addresses, connections))
+}
+
+/** Returns the lines that a program prints, or none if the host lacks the program or its kernel feature. */
+async function list(programs: Programs, program: string, ...args: string[]): Promise<Lines> {
+  try {
+    return (await programs.run(program, args)).split('\n')
+  } catch (error) {
+    if (error instanceof ProgramError && (error.isMissing || missingFeature.test(error.stderr))) return []
+    throw error
+  }
+}
+
+const missingFeature = /not supported|Operation failed: invalid parameters/
+
+type Lines = readonly string[]
+type Command = Parameters<Programs['run']>
+
+/** Docker marks the packets of encrypted networks with this number, and uses it as the `reqid` of its IPsec states. */
+const dockerMark = 0xd0c4e3
+const mark = `0x${dockerMark.toString(16)}/0xffffffff`
+
+const ingressChain = 'DOCKER-INGRESS'
+/** Matches the packets of one VXLAN ID. Older versions of Docker use `u32`, and newer ones `bpf`. */
+const vxlanId =
+  '-m udp --dport \\d+ -m (u32 --u32 "0x0>>0x16&0x3c@0xc&0xffffff00=\\w+"|bpf --bytecode "7,32 0 0 4294963252,7 0 0 0,64 0 0 4,116 0 0 8,[^"]+")'
+/** Matches exactly the rules that Docker writes, because users may have their own rules for the same ports. */
+const dockerRule = new RegExp(
+  `^-A (${[
+    `${ingressChain} .*`,
+    `(PREROUTING|OUTPUT) -m addrtype --dst-type LOCAL -j ${ingressChain}`,
+    `(FORWARD|DOCKER-FORWARD) -j ${ingressChain}`,
+    'POSTROUTING -o docker_gwbridge -m addrtype --src-type LOCAL -j MASQUERADE',
+    `OUTPUT -p udp ${vxlanId} -j MARK --set-xmark ${mark}`,
+    `INPUT -p udp (-m policy --dir in --pol \\w+ )?${vxlanId} -j (ACCEPT|DROP)`,
+  ].join('|')})$`,
+)
+
+function ruleRemovals(program: string, saved: Lines): readonly Command[] {
+  const tables = saved.join('\n').match(/^\*.*?^COMMIT$/gms) ?? []
+  const script = tables.flatMap((table) => {
+    const [name = '', ...lines] = table.split('\n')
+    const changes = lines.filter((line) => dockerRule.test(line)).map((line) => line.replace('-A', '-D'))
+    // The kernel refuses to delete a chain while a user's rule jumps to it.
+    const isUsed = lines.some((line) => line.endsWith(` ${ingressChain}`) && !dockerRule.test(line))
+    if (table.includes(`\n:${ingressChain} `) && !isUsed) changes.push(`-X ${ingressChain}`)
+    return changes.length === 0 ? [] : [name, ...changes, 'COMMIT']
+  })
+  return batch(`${program}-restore`, ['--noflush', '-w', '10'], script)
+}
+
+const dockerState = new RegExp(`^(src \\S+ dst \\S+)\\\\\\s+(proto esp spi \\w+) reqid ${dockerMark} `)
+const dockerPolicy = new RegExp(`^(src \\S+ dst \\S+ proto udp dport \\d+) .*\\sdir out .*\\smark ${mark} `)
+
+function ipsecRemovals(states: Lines, policies: Lines): readonly Command[] {
+  const script = [
+    ...captures(policies, dockerPolicy).map(
+      (selector) => `xfrm policy delete ${selector} dir out mark ${dockerMark} mask 0xffffffff`,
+    ),
+    ...captures(states, dockerState).map((id) => `xfrm state delete ${id}`),
+  ]
+  return batch('ip', ['-batch', '-'], script)
+}
+
+/** Matches the network namespaces of the routing mesh, load balancers and overlay networks, but never a container's. */
+const swarmNamespace = /^nsfs (\/run\/docker\/netns\/(?:ingress_sbox|lb_\w+|\d+-\w+)) /
+
+/**
+ * Returns the commands that delete Docker's swarm network namespaces. This also deletes their VXLAN devices, which
+ * frees the UDP port and the VXLAN IDs.
+ */
+function namespaceRemovals(mounts: Lines): readonly Command[] {
+  const paths = [...new Set(captures(mounts, swarmNamespace))]
+  if (paths.length === 0) return []
+  return [
+    ['umount', ['--lazy', ...paths]],
+    ['rm', ['-f', ...paths]],
+  ]
+}
+
+/**
+ * Returns the `docker_gwbridge` addresses that conntrack entries still DNAT to. These entries must be deleted, because
+ * a UDP flow keeps its old destination for as long as its sender keeps sending.
+ */
+function formerTargets(addresses: Lines, connections: Lines): readonly string[] {
+  const bridge = new BlockList()
+  for (const subnet of captures(addresses, /^\d+: docker_gwbridge\s+inet (\S+)/)) {
+    const [address = '', length] = subnet.split('/')
+    bridge.addSubnet(address, Number(length))
+  }
+  return [...new Set(captures(connections, / src=.* src=(\S+)/))].filter((address) => bridge.check(address))
+}
+
+/** Returns the captured groups of each matching line, joined by spaces. */
+const captures = (lines: Lines, pattern: RegExp): Lines =>
+  lines.flatMap((line) => pattern.exec(line)?.slice(1).join(' ') ?? [])
+
+const batch = (program: string, args: Lines, script: Lines): readonly Command[] =>
+  script.length === 0 ? [] : [[program, args, `${script.join('\n')}\n`]]

@@ -1,0 +1,106 @@
+// Sends the probes of `skep doctor`: before the switch from Docker's containers, and afterwards from Skep's.
+import Type from 'typebox'
+import { groupBy } from '../../env/group-by.js'
+import { errorText } from '../../model/errors.js'
+import { Shape } from '../../model/shape.js'
+import { FindingSchema } from '../../routes/schema/doctor.js'
+import { isIpv6 } from '../../worker/dataplane/addresses.js'
+import { HostPrograms } from '../../worker/dataplane/apply/programs.js'
+import { loadLibc } from '../../worker/dataplane/netlink/libc.js'
+import type { Verdict } from '../../worker/doctor/finding.js'
+import { nodeProbe, tunnelPorts } from '../../worker/doctor/packets/plan.js'
+import type { PathProbe } from '../../worker/doctor/packets/probe.js'
+import { Prober } from '../../worker/doctor/packets/prober.js'
+import { goalChecks, verdictOf } from '../../worker/doctor/packets/verdicts.js'
+import { filtersQuery, tolerating, type DockerApi } from '../docker-api.js'
+import type { HostContext } from './context.js'
+
+const text = Type.String()
+const listShape = new Shape(Type.Array(Type.Object({ Id: text })))
+const containerShape = new Shape(Type.Object({ NetworkSettings: Type.Object({ SandboxKey: text }) }))
+const TaskSchema = Type.Object({ EndpointIP: text, Info: Type.Optional(Type.Record(text, text)) })
+const networkShape = new Shape(
+  Type.Object({
+    Name: text,
+    Containers: Type.Optional(Type.Record(text, Type.Object({ IPv4Address: text }))),
+    Services: Type.Optional(Type.Record(text, Type.Object({ Tasks: Type.Optional(Type.Array(TaskSchema)) }))),
+  }),
+)
+const examinationShape = new Shape(
+  Type.Object({ nodes: Type.Array(Type.Object({ findings: Type.Array(FindingSchema) })) }),
+)
+
+const faultText = ({ measured, fix }: Omit<Verdict, 'result'>) => `${measured}. ${fix}`
+
+/**
+ * Returns the faults that this host's network has in Docker's swarm, or would have in Skep's. Never rejects.
+ * @param tunnelPeers the addresses of the nodes that will need encrypted tunnels.
+ */
+export async function faultsBeforeSwitch(
+  { env, dockerd }: HostContext,
+  tunnelPeers: readonly string[],
+): Promise<readonly string[]> {
+  try {
+    const prober = new Prober(env, new HostPrograms(), await loadLibc(), 'migrate')
+    const outward = prober.outwardProbes((await readNetwork(dockerd, 'docker_gwbridge')).namespace)
+    const overlays = await dockerd.get(`/networks?${filtersQuery({ driver: ['overlay'] })}`, listShape)
+    const between = await Promise.all(overlays.map(({ Id }) => overlayProbes(dockerd, Id)))
+    const perNode = new Map(between.flat().map((probe) => [probe.nodeId, probe]))
+    const results = await prober.run([...outward, ...perNode.values(), ...tunnelProbes(tunnelPeers)])
+    const faults = results.map(verdictOf).filter(({ result }) => result === 'fail' || result === 'warn')
+    const untried =
+      outward.length === 0 ? ['no container is in a swarm network, so none could try the way out'] : []
+    return [...faults.map(faultText), ...untried]
+  } catch (error) {
+    return [`the network could not be examined: ${errorText(error)}`]
+  }
+}
+
+/** Returns the failed probes of this host's skepd. */
+export async function faultsAfterSwitch({ skepd, settings }: HostContext): Promise<readonly string[]> {
+  const { nodes } = await skepd.get('/skep/v1/doctor', examinationShape)
+  return nodes
+    .flatMap(({ findings }) => findings)
+    .filter(({ check, result }) => result === 'fail' && goalChecks.some(({ name }) => name === check))
+    .map((finding) => `On ${settings.hostname}, ${faultText(finding)}`)
+}
+
+/** Inspects a network. `namespace` is that of one of its containers on this host. */
+async function readNetwork(dockerd: DockerApi, ref: string) {
+  const network = await tolerating([404], dockerd.get(`/networks/${ref}?verbose=true`, networkShape))
+  // Docker also lists its load balancers, under names that are no container IDs.
+  const id = Object.keys(network?.Containers ?? {}).find((one) => /^[0-9a-f]{64}$/.test(one))
+  const container = id && (await tolerating([404], dockerd.get(`/containers/${id}/json`, containerShape)))
+  return { ...network, namespace: container ? container.NetworkSettings.SandboxKey : undefined }
+}
+
+/** Returns a probe for each other node that has tasks in a network. */
+async function overlayProbes(dockerd: DockerApi, networkId: string): Promise<readonly PathProbe[]> {
+  const { Name, Containers = {}, Services = {}, namespace } = await readNetwork(dockerd, networkId)
+  if (namespace === undefined) return []
+  const own = Object.values(Containers).map(({ IPv4Address }) => IPv4Address.split('/')[0])
+  const remote = Object.values(Services)
+    .flatMap(({ Tasks = [] }) => Tasks)
+    .filter(({ EndpointIP }) => !own.includes(EndpointIP))
+  return [...groupBy(remote, ({ Info }) => Info?.['Host IP'] ?? '')].flatMap(([nodeId, tasks]) =>
+    nodeProbe(
+      `${nodeId} in network ${Name}`,
+      namespace,
+      tasks.map(({ EndpointIP }) => EndpointIP),
+      { nodeId },
+    ),
+  )
+}
+
+/** Nothing listens on these ports yet, so a host refuses the datagram unless a firewall drops it first. */
+const tunnelProbes = (peers: readonly string[]): readonly PathProbe[] =>
+  peers
+    .filter((address) => !isIpv6(address))
+    .flatMap((address) =>
+      tunnelPorts.map((port) => ({
+        goal: 'node',
+        target: `${address}, port ${port}/udp, which Skep’s encrypted networks need,`,
+        packets: [{ protocol: 'udp', address, port }],
+        udpPorts: [port],
+      })),
+    )

@@ -1,0 +1,215 @@
+// Carries this host's standalone (non-task) containers through the restart of the engine, in both directions.
+import Type, { type Static } from 'typebox'
+import { Shape } from '../../model/shape.js'
+import type { Spec } from '../../model/spec/index.js'
+import { stringMap } from '../../model/spec/schema.js'
+import { chosenSettings, endpointRequestOf } from '../../node/attachments/requests.js'
+import { EndpointSchema } from '../../worker/engine/responses.js'
+import { swarmNetworkIdLabel } from '../../worker/engine/swarm-networks.js'
+import { taskIdLabel } from '../../worker/executor/container-config.js'
+import { userSource } from '../../worker/executor/socket-mounts/sources.js'
+import { tolerating, type DockerApi } from '../docker-api.js'
+import type { Inventory } from '../protocol.js'
+import { listContainers, listNetworks } from './containers.js'
+
+const text = Type.String()
+const texts = Type.Array(text)
+const RestartPolicySchema = Type.Partial(Type.Object({ Name: text, MaximumRetryCount: Type.Integer() }))
+const InspectedEndpointSchema = Type.Partial(
+  Type.Object({ EndpointID: text, Aliases: texts, Links: texts, DriverOpts: stringMap() }),
+)
+
+const InspectSchema = Type.Object({
+  State: Type.Object({ Status: text, ExitCode: Type.Integer() }),
+  HostConfig: Type.Partial(
+    Type.Object({
+      AutoRemove: Type.Boolean(),
+      NetworkMode: text,
+      PidMode: text,
+      IpcMode: text,
+      RestartPolicy: RestartPolicySchema,
+    }),
+  ),
+  NetworkSettings: Type.Object({
+    // Not `Type.Record`, because the decoder drops nulls only below `additionalProperties`.
+    Networks: Type.Optional(
+      Type.Unsafe<Record<string, Static<typeof InspectedEndpointSchema>>>({
+        type: 'object',
+        additionalProperties: InspectedEndpointSchema,
+      }),
+    ),
+  }),
+})
+const inspectShape = new Shape(InspectSchema)
+type Inspected = Static<typeof InspectSchema>
+
+/** The settings of a container that the migration changes, and the host must remember. */
+export const StandaloneSchema = Type.Object({
+  id: text,
+  name: text,
+  /** True if it ran before the migration, and can run afterwards. */
+  returns: Type.Boolean(),
+  /** True if it is in a swarm network, or shares a namespace with a container that is. */
+  needsSwarm: Type.Boolean(),
+  /** The user's settings for each swarm network, by the network's name. */
+  networks: Type.Record(text, EndpointSchema),
+  /** Absent if the engine never restarts it. */
+  restartPolicy: Type.Optional(RestartPolicySchema),
+})
+export type Standalone = Spec<typeof StandaloneSchema>
+
+interface StandaloneSurvey extends Pick<Inventory, 'lostContainers' | 'attachedContainers'> {
+  /** Oldest first. Includes stopped containers. */
+  readonly containers: readonly Standalone[]
+}
+
+/** A container in a crash loop spends most of its time in the state `restarting`. */
+const liveStates = ['running', 'restarting', 'paused']
+
+const inspect = (engine: DockerApi, id: string) =>
+  tolerating([404], engine.get(`/containers/${id}/json`, inspectShape))
+
+const listStandalone = async (engine: DockerApi, status: readonly string[]) =>
+  (await listContainers(engine, { status }))
+    .filter(({ Labels }) => Labels?.[taskIdLabel] === undefined)
+    .reverse()
+
+/** Lists a container's endpoints. `request` is set on those that Skep made, whose `key` may not be the network's name. */
+const endpointsOf = ({ NetworkSettings: { Networks = {} } }: Inspected) =>
+  Object.entries(Networks).map(([key, endpoint]) => {
+    const request = endpointRequestOf(endpoint)
+    return { key, endpoint, request, network: request?.network ?? key }
+  })
+
+/** Finds the standalone containers, and decides which of them run again after the migration. */
+export async function surveyStandalone(engine: DockerApi): Promise<StandaloneSurvey> {
+  const all = await listNetworks(engine)
+  const ofDocker = all.filter(({ Scope }) => Scope === 'swarm')
+  // An engine has a swarm network only while a container uses it, so every unknown name counts as one.
+  const isLocal = (name: string) =>
+    all.some(
+      ({ Name, Scope, Labels }) =>
+        Name === name && Scope !== 'swarm' && Labels?.[swarmNetworkIdLabel] === undefined,
+    )
+  const containers = new Map<string, Standalone>()
+  const lostContainers: Inventory['lostContainers'][number][] = []
+  for (const listed of await listStandalone(engine, [...liveStates, 'created', 'exited'])) {
+    const { Id: id, Names, State, Mounts = [] } = listed
+    const inspected = await inspect(engine, id)
+    if (inspected === undefined) continue
+    const { AutoRemove, NetworkMode = 'default', PidMode, IpcMode, RestartPolicy = {} } = inspected.HostConfig
+    // The containers whose namespaces this one shares. They are always older, so they come earlier in the list.
+    const owners = [NetworkMode, PidMode, IpcMode]
+      .flatMap((mode = '') => /^container:(.+)/.exec(mode)?.[1] ?? [])
+      .map((ownerId) => containers.get(ownerId))
+    const endpoints = endpointsOf(inspected).filter(({ key }) => !isLocal(key))
+    const reasons = {
+      'it was started with --rm, so Docker deletes it and its anonymous volumes': AutoRemove === true,
+      "it mounts Skep's socket. Create it again afterwards": Mounts.some(
+        ({ Source = '' }) => userSource(Source) !== Source,
+      ),
+      'it names a swarm network by its ID. Create it again afterwards': ofDocker.some(
+        ({ Id, Name }) =>
+          NetworkMode !== Name && endpoints.some(({ key }) => key === Name) && Id.startsWith(NetworkMode),
+      ),
+      'it shares a namespace with a container that does not return. Create it again afterwards': owners.some(
+        (owner) => owner?.returns !== true,
+      ),
+      'it is paused. Start it afterwards': State === 'paused',
+    }
+    const [reason] = Object.entries(reasons).find(([, applies]) => applies) ?? []
+    const name = Names[0]?.slice(1) ?? id
+    const isLive = liveStates.includes(State)
+    if (isLive && reason !== undefined) lostContainers.push({ name, reason })
+    containers.set(id, {
+      id,
+      name,
+      returns: isLive && reason === undefined,
+      needsSwarm: endpoints.length > 0 || owners.some((owner) => owner?.needsSwarm),
+      networks: Object.fromEntries(
+        endpoints.map(({ network, endpoint, request }) => [
+          network,
+          request?.settings ?? chosenSettings(endpoint),
+        ]),
+      ),
+      ...((RestartPolicy.Name || 'no') !== 'no' && { restartPolicy: RestartPolicy }),
+    })
+  }
+  const attachedContainers = [...containers.values()]
+    .filter(({ returns, needsSwarm }) => returns && needsSwarm)
+    .map(({ name, networks }) => ({ name, networks: Object.keys(networks) }))
+  return { containers: [...containers.values()], lostContainers, attachedContainers }
+}
+
+/** Adds a new survey to the saved one. The saved one knows the containers that an interrupted step has changed since. */
+export function mergeStandalone(
+  saved: readonly Standalone[],
+  found: readonly Standalone[],
+): readonly Standalone[] {
+  return found.map((container) => {
+    const before = saved.find(({ id }) => id === container.id) ?? container
+    return {
+      ...container,
+      ...before,
+      returns: before.returns || container.returns,
+      needsSwarm: before.needsSwarm || container.needsSwarm,
+      networks: { ...before.networks, ...container.networks },
+    }
+  })
+}
+
+/**
+ * Stops the containers, each with its own stop timeout, and suspends their restart policies. Otherwise the engine would
+ * start them before their networks exist. With `always` or `on-failure`, it would even start those that a user stopped.
+ */
+export async function suspendStandalone(engine: DockerApi, containers: readonly Standalone[]): Promise<void> {
+  const suspend = async ({ id, restartPolicy }: Standalone) => {
+    await tolerating([304, 404], engine.send('POST', `/containers/${id}/stop`))
+    if (restartPolicy !== undefined) await setRestartPolicy(engine, id, { Name: 'no' })
+  }
+  await Promise.all(containers.map(suspend))
+}
+
+const setRestartPolicy = (engine: DockerApi, id: string, RestartPolicy: Static<typeof RestartPolicySchema>) =>
+  tolerating([404], engine.send('POST', `/containers/${id}/update`, { RestartPolicy }))
+
+/**
+ * Gives a container its restart policy and its swarm networks back, and starts it if it returns.
+ * @param swarm the daemon that runs the swarm now, and so can connect the container.
+ * @throws {DaemonError} if a daemon refuses.
+ */
+export async function resumeStandalone(
+  engine: DockerApi,
+  swarm: DockerApi,
+  { id, returns, needsSwarm, networks, restartPolicy }: Standalone,
+): Promise<void> {
+  const inspected = await inspect(engine, id)
+  if (inspected === undefined) return
+  if (restartPolicy !== undefined) await setRestartPolicy(engine, id, restartPolicy)
+  const missing = new Map(Object.entries(networks))
+  for (const { key, network, request } of endpointsOf(inspected)) {
+    // Docker's swarm cannot use an endpoint that Skep made: it has a fixed address, and the ID of a removed network.
+    if (request !== undefined && swarm === engine)
+      await engine.send('POST', `/networks/${key}/disconnect`, { Container: id, Force: true })
+    else missing.delete(network)
+  }
+  for (const [network, EndpointConfig] of missing)
+    await swarm.send('POST', `/networks/${network}/connect`, { Container: id, EndpointConfig })
+  if (returns) await tolerating([304], (needsSwarm ? swarm : engine).send('POST', `/containers/${id}/start`))
+}
+
+/** Returns warnings if a container that was started again does not run, or lacks one of its swarm networks. */
+export async function checkStandalone(
+  engine: DockerApi,
+  { id, name, networks }: Standalone,
+): Promise<readonly string[]> {
+  const inspected = await inspect(engine, id)
+  if (inspected === undefined) return [`container ${name} was removed`]
+  const { Status, ExitCode } = inspected.State
+  if (Status !== 'running')
+    return [`container ${name} started, but has exited with code ${ExitCode}: see "docker logs ${name}"`]
+  const connected = endpointsOf(inspected).filter(({ endpoint }) => endpoint.EndpointID)
+  return Object.keys(networks)
+    .filter((network) => !connected.some((one) => one.network === network))
+    .map((network) => `container ${name} lacks a network: run "docker network connect ${network} ${name}"`)
+}

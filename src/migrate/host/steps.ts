@@ -1,0 +1,278 @@
+// The migration steps that each host runs when the coordinating manager tells it to. Every step is safe to run again
+// after a crash at any point.
+import { certificateIdentity, parseCertificate } from '../../ca/index.js'
+import { inTime } from '../../env/deadline.js'
+import { sleep } from '../../env/env.js'
+import { errorText, SwarmError } from '../../model/errors.js'
+import { Iptables } from '../../worker/dataplane/apply/iptables.js'
+import { HostPrograms } from '../../worker/dataplane/apply/programs.js'
+import { namespaceOf } from '../../worker/dataplane/interface.js'
+import { gatewayNetworkId } from '../../worker/dataplane/local-endpoint.js'
+import { DaemonError } from '../../client/daemon-client.js'
+import {
+  installUnits,
+  isSocketOn,
+  removeUnits,
+  socketAccess,
+  startDaemons,
+  stopDaemons,
+  stopDockerd,
+  tryEach,
+} from '../../systemd/daemons.js'
+import { execute, isActive, systemctl } from '../../systemd/systemd.js'
+import { tolerating, type DockerApi } from '../docker-api.js'
+import { readDockerAddresses } from '../docker-state/node-files.js'
+import type { HostStep, MigrationPlan } from '../protocol.js'
+import { setAvailability } from '../swarm-objects.js'
+import { holdVolumes, releaseVolumes, removeSkepNetworks, removeTasks } from './containers.js'
+import type { HostContext } from './context.js'
+import { readGatewayBridge, restoreGatewayBridge } from './gateway-bridge.js'
+import { journalPath, readJournal, writeJournal, type HostJournal } from './journal.js'
+import { removeLeftovers } from './leftovers.js'
+import { faultsAfterSwitch } from './network.js'
+import { stageNode, type DockerNode } from './stage.js'
+import {
+  checkStandalone,
+  mergeStandalone,
+  resumeStandalone,
+  surveyStandalone,
+  suspendStandalone,
+  type Standalone,
+} from './standalone.js'
+
+/** Runs one migration step on this host. Resolves with warnings for the user, if there are any. */
+type Step = (host: HostContext, plan: MigrationPlan) => Promise<readonly string[] | void>
+
+/**
+ * Undoing a migration first pauses all nodes, so that Skep does not reschedule tasks as hosts leave. This is how long a
+ * manager keeps trying. Giving up is safe, because a swarm without a leader cannot reschedule tasks anyway.
+ */
+const pauseTimeoutMs = 15_000
+/** How long to retry starting a container in a swarm network: the managers may still be electing a leader. */
+const attachTimeoutMs = 30_000
+const retryMs = 250
+const dockerdStopMs = 2000
+
+export const hostSteps: Readonly<Record<HostStep, Step>> = {
+  async prepare(host, plan) {
+    await begin(host, plan)
+    const node = await dockerNodeOf(host)
+    const { nodeId } = certificateIdentity(parseCertificate(node.keys.credentials.certificatePem))
+    // Prepare Skep's state folder. The host that coordinates the migration has already prepared its own.
+    if (nodeId !== plan.coordinatorId) await stageNode(host.env, host.folders.staged, node, plan)
+  },
+
+  async 'stop-tasks'(host, plan) {
+    await amend(host, { hasStoppedTasks: true })
+    await stopContainers(host, plan)
+  },
+
+  async 'stop-docker'({ env, folders }) {
+    const stopped = stopDockerd()
+    // Kill dockerd if it is slow to stop: a manager without a quorum waits 20 s for a leader. This is safe, because its
+    // containers have already stopped.
+    if ((await inTime(env, dockerdStopMs, stopped)) === undefined)
+      await tryEach(() => systemctl('kill --signal=KILL docker.service'))
+    await stopped
+    await stopDaemons()
+    await folders.save()
+    await removeLeftovers(new HostPrograms())
+  },
+
+  async 'start-skep'(host) {
+    if (host.folders.staged.holdsCertificate) {
+      // Stop the daemons again, in case a reboot since the previous step has restarted them.
+      await stopDaemons()
+      await installUnits(journalOf(host).socketAccess)
+      await host.folders.activate()
+    }
+    await startDaemons()
+    await unlock(host, host.skepd)
+  },
+
+  // These do not wait for the swarm, because one of them may be the VPN through which the host reaches it.
+  'start-containers': (host, plan) => resumeContainers(host, plan, ({ needsSwarm }) => !needsSwarm),
+
+  'attach-containers': (host, plan) => resumeContainers(host, plan, ({ needsSwarm }) => needsSwarm),
+
+  async 'check-containers'(host) {
+    const { started } = journalOf(host)
+    return (await Promise.all(started.map((container) => checkStandalone(host.dockerd, container)))).flat()
+  },
+
+  'check-network': faultsAfterSwitch,
+
+  async recall(host, plan) {
+    if (!(await isActive('docker.service'))) await startDaemons('docker.service')
+    await begin(host, plan)
+  },
+
+  async 'pause-skep'({ env, folders, skepd }) {
+    if (!folders.skep.holdsCertificate || !(await isActive('skepd.service'))) return
+    const untilMs = env.monotonicMs() + pauseTimeoutMs
+    for (;;) {
+      const [err] = await tryEach(() => tolerating([503], setAvailability(skepd, 'all', ['active', 'pause'])))
+      if (err === undefined) return
+      if (env.monotonicMs() > untilMs)
+        return env.log.warn({ err }, "could not pause the nodes of Skep's swarm")
+      await sleep(env, retryMs)
+    }
+  },
+
+  async 'leave-skep'(host, plan) {
+    const { env, folders, dockerd, skepd } = host
+    if (!folders.isSaved) return []
+    await stopContainers(host, plan)
+    if (await isActive('skepd.service')) await tolerating([503], skepd.send('POST', '/swarm/leave?force=1'))
+    else {
+      // skepd is not running, so it cannot leave the swarm itself. Delete its state and network directly, so
+      // that the migration can be undone even if skepd is broken.
+      await env.files.remove(folders.skep.path)
+      await tryEach(
+        () => execute('nft', ['delete', 'table', 'inet', 'skep']),
+        // The host's interface goes with this namespace. Docker needs its name for the bridge.
+        () => execute('ip', ['netns', 'delete', namespaceOf(gatewayNetworkId)]),
+        () => new Iptables(new HostPrograms()).repair([]),
+      )
+    }
+    await removeSkepNetworks(dockerd)
+    const { gatewayBridge } = journalOf(host)
+    if (gatewayBridge === undefined) return []
+    return warningOf('docker_gwbridge has lost its settings', restoreGatewayBridge(dockerd, gatewayBridge))
+  },
+
+  async 'start-docker'(host) {
+    const { env, folders } = host
+    if (folders.isSaved) {
+      await stopDockerd()
+      const failures = await removeUnits()
+      if (isSocketOn()) throw new Error(`could not give the socket back: ${failures.join('; ')}`)
+      await folders.restore()
+    }
+    await startDaemons().catch((error: unknown) => {
+      env.log.warn({ err: errorText(error) }, 'could not start both daemons; starting dockerd alone')
+      return startDaemons('docker.service')
+    })
+    await unlock(host, host.dockerd)
+    if (host.keys.unlockKeys.length === 0 || (await canCreateSwarmNetworks(host.dockerd))) return
+    await stopDockerd()
+    throw new Error('dockerd lost its swarm networks when it was unlocked, and must start again')
+  },
+
+  async clean({ env, settings, folders, dockerd }, { goal }) {
+    await releaseVolumes(dockerd)
+    if (goal === 'finish') await env.files.remove(folders.saved)
+    // Delete this host's migration journal first. On the coordinator, the same folder holds the progress file, which
+    // makes this step run again after a crash.
+    await env.files.remove(journalPath(settings.folder))
+    await env.files.remove(settings.folder)
+  },
+}
+
+/** @throws {SwarmError} FailedPrecondition if this host is not in Docker's swarm, or is locked. */
+export async function dockerNodeOf({ env, folders, keys }: HostContext): Promise<DockerNode> {
+  const addresses = readDockerAddresses(env.files, folders.ofDockerSwarm)
+  if (addresses === undefined)
+    throw new SwarmError('FailedPrecondition', "this host is not in Docker's swarm")
+  return { keys: await keys.mustOpenDocker(), addresses }
+}
+
+/** Unlocks a daemon, if it is a locked manager. */
+export async function unlock({ keys }: HostContext, daemon: DockerApi): Promise<void> {
+  for (const UnlockKey of keys.unlockKeys) {
+    // Tries every known key, and ignores the errors for a wrong key and for a daemon that is not locked.
+    await tolerating([400, 401, 409, 503], daemon.send('POST', '/swarm/unlock', { UnlockKey }))
+  }
+}
+
+/**
+ * Detects a race in dockerd (`UnlockSwarm`, seen in 28.5): after an unlock, its network layer may think that swarm mode
+ * is inactive, and all tasks then fail until dockerd restarts. We test for it by asking for a swarm network and looking
+ * at the error. The network name is deliberately invalid, so nothing is created.
+ */
+function canCreateSwarmNetworks(dockerd: DockerApi): Promise<boolean> {
+  return dockerd
+    .send('POST', '/networks/create', { Name: 'skep probe', Driver: 'bridge', Scope: 'swarm' })
+    .then(
+      () => true,
+      (error: unknown) => !errorText(error).includes('when swarm is not active'),
+    )
+}
+
+/** Removes the tasks' containers, and suspends all others. */
+async function stopContainers(host: HostContext, plan: MigrationPlan): Promise<void> {
+  const { dockerd } = host
+  const suspended = mergeStandalone(journalOf(host).suspended, (await surveyStandalone(dockerd)).containers)
+  await amend(host, { suspended })
+  await Promise.all([removeTasks(dockerd, plan.graceSeconds), suspendStandalone(dockerd, suspended)])
+}
+
+async function resumeContainers(
+  host: HostContext,
+  { goal }: MigrationPlan,
+  isDue: (container: Standalone) => boolean,
+): Promise<readonly string[]> {
+  const { env, dockerd, skepd } = host
+  const { suspended, started } = journalOf(host)
+  const untilMs = env.monotonicMs() + attachTimeoutMs
+  const resume = async (container: Standalone): Promise<readonly string[]> => {
+    const request = resumeStandalone(dockerd, goal === 'undo' ? dockerd : skepd, container)
+    const warnings = await warningOf(`container ${container.name} could not be restored`, request)
+    if (warnings.length === 0 || !container.needsSwarm || env.monotonicMs() > untilMs) return warnings
+    await sleep(env, retryMs)
+    return resume(container)
+  }
+  const warnings: string[] = []
+  const running = [...started]
+  for (const container of suspended.filter(isDue)) {
+    const own = await resume(container)
+    warnings.push(...own)
+    if (container.returns && own.length === 0) running.push(container)
+  }
+  await amend(host, { suspended: suspended.filter((container) => !isDue(container)), started: running })
+  return warnings
+}
+
+/** If the engine rejects the request, returns a warning instead of throwing, because a retry would not help. */
+async function warningOf(what: string, request: Promise<unknown>): Promise<readonly string[]> {
+  try {
+    await request
+    return []
+  } catch (error) {
+    if (!(error instanceof DaemonError)) throw error
+    return [`${what}: ${error.message}`]
+  }
+}
+
+/**
+ * Runs before anything is stopped. Saves the migration plan in this host's journal, and protects the tasks' anonymous
+ * volumes from deletion.
+ */
+async function begin(
+  { env, settings, dockerRoot, dockerd }: HostContext,
+  plan: MigrationPlan,
+): Promise<void> {
+  const before = readJournal(env.files, settings.folder)
+  const gatewayBridge = before?.gatewayBridge ?? (await readGatewayBridge(dockerd))
+  await writeJournal(env.files, settings.folder, {
+    plan,
+    dockerRoot,
+    socketAccess: before?.socketAccess ?? (await socketAccess()),
+    ...(gatewayBridge !== undefined && { gatewayBridge }),
+    suspended: before?.suspended ?? [],
+    started: [],
+    hasStoppedTasks: before?.hasStoppedTasks ?? false,
+  })
+  await holdVolumes(dockerd, plan.id)
+}
+
+function journalOf({ env, settings }: HostContext): HostJournal {
+  const journal = readJournal(env.files, settings.folder)
+  if (journal === undefined)
+    throw new SwarmError('FailedPrecondition', `${journalPath(settings.folder)} is missing`)
+  return journal
+}
+
+function amend(host: HostContext, changes: Partial<HostJournal>): Promise<void> {
+  return writeJournal(host.env.files, host.settings.folder, { ...journalOf(host), ...changes })
+}

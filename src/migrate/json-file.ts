@@ -1,0 +1,33 @@
+import { dirname } from 'node:path'
+import type { Static, TSchema } from 'typebox'
+import { replaceFile, type Files } from '../env/io.js'
+import { SwarmError } from '../model/errors.js'
+import type { Shape } from '../model/shape.js'
+
+/**
+ * Reads and validates a JSON file. Returns undefined if the file does not exist.
+ * @throws {SwarmError} FailedPrecondition if its content does not match the schema.
+ */
+export function readJsonFile<S extends TSchema>(
+  files: Files,
+  path: string,
+  shape: Shape<S>,
+): Static<S> | undefined {
+  const text = files.read(path)
+  if (text === undefined) return undefined
+  let value: unknown
+  try {
+    value = JSON.parse(text)
+  } catch (cause) {
+    throw new SwarmError('FailedPrecondition', `${path} has an unknown format: it is not JSON`, { cause })
+  }
+  if (shape.validate(value)) return value
+  throw new SwarmError('FailedPrecondition', `${path} has an unknown format${shape.errors(value)}`)
+}
+
+/** Replaces a file atomically. The file and its folder survive a power loss. */
+export async function writeJsonFile(files: Files, path: string, value: object): Promise<void> {
+  files.makeFolder(dirname(path))
+  await replaceFile(files, path, JSON.stringify(value, undefined, 2), 0o600)
+  await files.syncFolder(dirname(dirname(path)))
+}

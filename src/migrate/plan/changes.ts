@@ -1,0 +1,57 @@
+import { createHash } from 'node:crypto'
+import { normaliseServiceSpec } from '../../manager/control/services/normalise.js'
+import { canonical, NodeSpecSchema, SwarmSpecSchema } from '../../model/spec/index.js'
+import type { ObjectDigest } from '../protocol.js'
+import { hostnameOf, type SwarmObjects } from '../swarm-objects.js'
+
+/**
+ * Hashes the user-editable state of each object, to detect later changes. An object has the same digest in Docker and
+ * in Skep.
+ */
+export function digestsOf(objects: SwarmObjects): readonly ObjectDigest[] {
+  const { swarm, unlockKey, nodes, services, networks, secrets, configs } = objects
+  const digest = (id: string, title: string, value: unknown) => ({
+    id,
+    title,
+    digest: createHash('sha256').update(JSON.stringify(value)).digest('base64url'),
+  })
+  const ofFiles = (kind: string, files: typeof configs) =>
+    files.map(({ ID, Spec }) =>
+      digest(
+        ID,
+        `${kind} ${Spec.Name}`,
+        Object.entries(Spec.Labels ?? {}).sort(([a], [b]) => (a < b ? -1 : 1)),
+      ),
+    )
+  return [
+    digest('spec', "the swarm's configuration", canonical(SwarmSpecSchema, swarm.Spec)),
+    digest('root', 'the root CA', swarm.TLSInfo.TrustRoot),
+    digest('tokens', 'a join token', [swarm.JoinTokens.Worker, swarm.JoinTokens.Manager]),
+    digest('unlock', 'the unlock key', unlockKey),
+    ...nodes.map((node) => {
+      // Treat `pause` and `active` as the same availability, because the migration itself pauses nodes.
+      const Availability = node.Spec.Availability === 'drain' ? 'drain' : ''
+      return digest(
+        node.ID,
+        `node ${hostnameOf(node)}`,
+        canonical(NodeSpecSchema, { ...node.Spec, Availability }),
+      )
+    }),
+    ...services.map(({ ID, Spec }) => digest(ID, `service ${Spec.Name}`, normaliseServiceSpec(Spec))),
+    ...networks.map(({ Id, Name }) => digest(Id, `network ${Name}`, '')),
+    ...ofFiles('secret', secrets),
+    ...ofFiles('config', configs),
+  ]
+}
+
+/** Describes each difference, such as `service web was changed`. */
+export function changesSince(before: readonly ObjectDigest[], objects: SwarmObjects): readonly string[] {
+  const known = new Map(before.map((object) => [object.id, object]))
+  const changes = digestsOf(objects).flatMap(({ id, title, digest }) => {
+    const old = known.get(id)
+    known.delete(id)
+    if (old === undefined) return `${title} was added`
+    return old.digest === digest ? [] : `${title} was changed`
+  })
+  return [...changes, ...[...known.values()].map(({ title }) => `${title} was removed`)]
+}

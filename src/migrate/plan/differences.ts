@@ -1,0 +1,107 @@
+import { joinedNetworks } from '../../model/joined-networks.js'
+import { isDockerSocket } from '../../model/docker-socket.js'
+import { declaredDataMounts } from '../../model/local-volumes.js'
+import type { Stickiness } from '../../model/placement.js'
+import { stickinessOfSpec } from '../../manager/policy/stickiness.js'
+import type { Inventories } from '../protocol.js'
+import type { ApiNetwork, ApiService, ApiTask, SwarmObjects } from '../swarm-objects.js'
+import { anonymousVolumesIn, runningTasksIn } from './homes.js'
+import { hasIpv6, isEncrypted } from './networks.js'
+
+/** The properties of a service that `rules` checks to predict whether it will behave differently under Skep. */
+interface ServiceFacts extends Pick<ApiService, 'Spec'> {
+  readonly networks: readonly ApiNetwork[]
+  readonly usesMesh: boolean
+  readonly hasAnonymousVolumes: boolean
+  /** The value of `skep.sticky` that will apply. `off` for a service that Skep does not keep with local data. */
+  readonly stickiness: Stickiness
+  /** True if some active node has no task for this service, not even a finished one. */
+  readonly skipsNodes: boolean
+}
+
+/**
+ * The differences from Docker (see docs/differences.md) that can break a working service. Each has a predicate that
+ * selects the affected services.
+ */
+const rules: readonly (readonly [text: string, concerns: (service: ServiceFacts) => boolean])[] = [
+  [
+    "Containers see the client's address. Rules in DOCKER-USER must name the container's port, not the published one",
+    ({ usesMesh }) => usesMesh,
+  ],
+  [
+    'A published port no longer gives a task in an internal network access to the outside',
+    ({ usesMesh, networks }) => usesMesh && networks.length > 0 && networks.every(({ Internal }) => Internal),
+  ],
+  [
+    'Encrypted networks use WireGuard. Open 51820/udp and 51821/udp between the nodes',
+    ({ networks }) => networks.some(isEncrypted),
+  ],
+  [
+    'A network with the IPv6 flag but without an IPv6 subnet loses the flag. Its containers had no IPv6 address',
+    ({ networks }) => networks.some((network) => network.EnableIPv6 === true && !hasIpv6(network)),
+  ],
+  [
+    "NET_ADMIN: a task cannot be another one's gateway, as a VPN container is. Other containers cannot reach an address that it adds to its interface, as keepalived does",
+    ({ Spec, networks }) =>
+      networks.length > 0 &&
+      (Spec.TaskTemplate?.ContainerSpec?.CapabilityAdd ?? []).some((name) => /NET_ADMIN|ALL/.test(name)),
+  ],
+  [
+    'If the node with its data is down or drained, a task waits for it (skep.sticky=require). To let it start elsewhere without its data, set skep.sticky=prefer or off on the service, or on the swarm with "skep label"',
+    ({ stickiness }) => stickiness === 'require',
+  ],
+  [
+    'New tasks start on the node that has their data, if it can run them (skep.sticky=prefer)',
+    ({ stickiness }) => stickiness === 'prefer',
+  ],
+  [
+    'Anonymous volumes are kept now. The next update starts with empty ones, as in Docker',
+    ({ hasAnonymousVolumes }) => hasAnonymousVolumes,
+  ],
+  [
+    "The mounted Docker socket reaches Skep's API",
+    ({ Spec }) =>
+      (Spec.TaskTemplate?.ContainerSpec?.Mounts ?? []).some(({ Source = '' }) => isDockerSocket(Source)),
+  ],
+  [
+    'A port in host mode without a published number gets a new one',
+    ({ Spec }) =>
+      (Spec.EndpointSpec?.Ports ?? []).some((port) => port.PublishMode === 'host' && !port.PublishedPort),
+  ],
+  [
+    'Tasks of a lost or drained node are replaced, although the restart condition is "none"',
+    ({ Spec }) =>
+      Spec.Mode?.Replicated !== undefined && Spec.TaskTemplate?.RestartPolicy?.Condition === 'none',
+  ],
+  [
+    'A global job also runs on matching nodes that joined after its last run',
+    ({ Spec, skipsNodes }) => Spec.Mode?.GlobalJob !== undefined && skipsNodes,
+  ],
+]
+
+/** Lists what will behave differently after the migration to Skep, and which services are affected. */
+export function differencesOf(objects: SwarmObjects, inventories: Inventories): readonly string[] {
+  const [tasksOf, volumesOf] = [runningTasksIn(objects), anonymousVolumesIn(inventories)]
+  const services = objects.services.map((service): ServiceFacts => {
+    const { ID, Spec } = service
+    const targets = joinedNetworks(Spec).map(({ Target }) => Target)
+    const isOn = (nodeId: string) => (task: ApiTask) => task.ServiceID === ID && task.NodeID === nodeId
+    const hasData = declaredDataMounts(Spec.TaskTemplate).length > 0
+    return {
+      Spec,
+      stickiness: hasData ? stickinessOfSpec(Spec, objects.swarm.Spec.Labels) : 'off',
+      networks: objects.networks.filter(({ Id, Driver }) => Driver === 'overlay' && targets.includes(Id)),
+      usesMesh: (Spec.EndpointSpec?.Ports ?? []).some(({ PublishMode }) => PublishMode !== 'host'),
+      hasAnonymousVolumes: tasksOf(service).some((task) => volumesOf(task).length > 0),
+      get skipsNodes() {
+        return objects.nodes.some(
+          (node) => node.Spec.Availability === 'active' && !objects.tasks.some(isOn(node.ID)),
+        )
+      },
+    }
+  })
+  return rules.flatMap(([text, concerns]) => {
+    const names = services.filter(concerns).map(({ Spec }) => Spec.Name ?? '')
+    return names.length === 0 ? [] : `${names.sort().join(', ')}: ${text}`
+  })
+}

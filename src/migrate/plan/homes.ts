@@ -1,0 +1,245 @@
+import { groupBy } from '../../env/group-by.js'
+import { declaredDataMounts, withNamedVolumes } from '../../model/local-volumes.js'
+import type { FormerContainer } from '../../model/objects.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
+import type { Inventories, MigrationPlan, ServiceHome } from '../protocol.js'
+import {
+  byAge,
+  isDesired,
+  isRunning,
+  type ApiService,
+  type ApiTask,
+  type SkepSwarm,
+  type SwarmObjects,
+} from '../swarm-objects.js'
+import { previousSpecRule } from './previous-specs.js'
+
+const bySlot = (a: ApiTask, b: ApiTask) => (a.Slot ?? 0) - (b.Slot ?? 0)
+/** True for an ended task that had a container. A task that is still waiting to start has one too, but no data yet. */
+const hadContainer = (task: ApiTask) => !isDesired(task) && Boolean(task.Status.ContainerStatus?.ContainerID)
+
+/**
+ * Returns a function that finds a task's container. Only the inventory from the task's own host is trusted, so that a
+ * compromised worker cannot choose the image and volumes of a task on a manager.
+ */
+export function containersIn(inventories: Inventories): (task: ApiTask) => FormerContainer {
+  const containers = new Map(
+    [...inventories].flatMap(([nodeId, { taskContainers }]) =>
+      taskContainers.map(({ taskId, ...container }) => [`${nodeId} ${taskId}`, container]),
+    ),
+  )
+  return ({ NodeID, ID }) => containers.get(`${NodeID} ${ID}`) ?? { volumes: [] }
+}
+
+/** Returns a function that finds the anonymous volumes of a task's container. */
+export function anonymousVolumesIn(inventories: Inventories): (task: ApiTask) => ServiceHome['volumes'] {
+  const containerOf = containersIn(inventories)
+  return (task) =>
+    containerOf(task).volumes.filter(
+      ({ name }) => !task.Spec.ContainerSpec?.Mounts?.some(({ Source }) => Source === name),
+    )
+}
+
+/** Returns the running tasks of each service, lowest slot first. */
+export function runningTasksIn({ tasks }: SwarmObjects): (service: ApiService) => readonly ApiTask[] {
+  const byService = groupBy(tasks.filter(isRunning).sort(bySlot), ({ ServiceID }) => ServiceID)
+  return ({ ID }) => byService.get(ID) ?? []
+}
+
+/**
+ * Returns a function that lists a service's running tasks, lowest slot first. If a replica with local data is waiting
+ * to restart, the list has its last task that had a container instead, because that task's node holds the data.
+ */
+export function placedTasksIn(objects: SwarmObjects): (service: ApiService) => readonly ApiTask[] {
+  const runningOf = runningTasksIn(objects)
+  const byService = groupBy(byAge(objects.tasks), ({ ServiceID }) => ServiceID)
+  return (service) => {
+    const { Mode, TaskTemplate } = service.Spec
+    if (Mode?.Replicated === undefined || declaredDataMounts(TaskTemplate).length === 0)
+      return runningOf(service)
+    return [...groupBy(byService.get(service.ID) ?? [], ({ Slot }) => Slot).values()]
+      .filter((slot) => slot.some(isDesired))
+      .flatMap((slot) => slot.find(isRunning) ?? slot.findLast(hadContainer) ?? [])
+      .sort(bySlot)
+  }
+}
+
+/**
+ * Finds the nodes and volumes that hold each service's data. Skips jobs, and services with no task in `tasksOf`,
+ * unless they have data and are scaled to zero.
+ */
+export function findHomes(
+  objects: SwarmObjects,
+  inventories: Inventories,
+  tasksOf: (service: ApiService) => readonly ApiTask[],
+): readonly ServiceHome[] {
+  const volumesOf = anonymousVolumesIn(inventories)
+  return objects.services.flatMap((service) => {
+    const { Name: name = '', Mode, TaskTemplate } = service.Spec
+    const tasks = tasksOf(service)
+    const isIdle = Mode?.Replicated?.Replicas === 0 && declaredDataMounts(TaskTemplate).length > 0
+    if ((tasks.length === 0 && !isIdle) || service.JobStatus !== undefined) return []
+    const volumes =
+      tasks.length === 1 && Mode?.Replicated !== undefined ? tasks.filter(isRunning).flatMap(volumesOf) : []
+    const hasData =
+      Mode?.Replicated !== undefined && declaredDataMounts(TaskTemplate).length + volumes.length > 0
+    const nodeIds = hasData ? tasks.map(({ NodeID = '' }) => NodeID) : []
+    const isBySlot = TaskTemplate?.ContainerSpec?.Mounts?.some(({ Source = '' }) =>
+      Source.includes('.Task.Slot'),
+    )
+    const slots = hasData && isBySlot === true ? tasks.map(({ Slot = 0 }) => Slot) : []
+    const isUpdated = hasData || specForRestart(service.Spec) !== service.Spec
+    const keepsPrevious = isUpdated ? previousSpecRule(service) : 'always'
+    const replicas = Mode?.Replicated?.Replicas ?? 0
+    return { serviceId: service.ID, name, replicas, nodeIds, slots, volumes, keepsPrevious }
+  })
+}
+
+/**
+ * Updates the record of which nodes hold each service's data, because the data may have moved since the migration to
+ * Skep. Uses the running tasks, or Skep's volume records if some replicas are not running. Keeps the replica counts
+ * from Docker's specs.
+ */
+export function moveHomes(
+  atSwitch: readonly ServiceHome[],
+  { objects, replicaData }: SkepSwarm,
+  inventories: Inventories,
+): readonly ServiceHome[] {
+  const running = findHomes(objects, inventories, runningTasksIn(objects))
+  return atSwitch.map((former) => {
+    const current = running.find(
+      ({ serviceId, nodeIds }) => serviceId === former.serviceId && nodeIds.length > 0,
+    )
+    const { nodeIds, slots, volumes } = current ?? former
+    const home = { ...former, nodeIds, slots, volumes: former.replicas === 1 ? volumes : [] }
+    const all = replicaData.filter(({ service }) => service === home.name)
+    if (home.replicas === 0) {
+      // No constraint can give each future replica its own node.
+      const holders = [...new Set([...nodeIds, ...all.map(({ nodeId }) => nodeId)])]
+      return { ...home, nodeIds: holders.length === 1 ? holders : [] }
+    }
+    const recorded = all.slice(0, home.replicas)
+    if (recorded.length <= (current?.nodeIds.length ?? 0)) return home
+    return {
+      ...home,
+      nodeIds: recorded.map(({ nodeId }) => nodeId),
+      slots: slots.length > 0 ? recorded.map(({ slot }) => slot) : [],
+      // Drop the anonymous volumes if the replica is now on another node, because they do not move with it.
+      volumes: recorded[0]?.nodeId === nodeIds[0] ? home.volumes : [],
+    }
+  })
+}
+
+/**
+ * Whether any service with local data runs fewer replicas than before the migration, or none. If so, the running tasks do not
+ * show where all the data is, and the caller must also give `moveHomes` Skep's records of which node has each volume.
+ */
+export function lacksReplicas(atSwitch: readonly ServiceHome[], { services, tasks }: SwarmObjects): boolean {
+  const running = groupBy(tasks.filter(isRunning), ({ ServiceID }) => ServiceID)
+  const idle = services.filter(({ Spec }) => Spec.Mode?.Replicated?.Replicas === 0)
+  return atSwitch.some(
+    ({ serviceId, nodeIds }) =>
+      nodeIds.length > (running.get(serviceId)?.length ?? 0) || idle.some(({ ID }) => ID === serviceId),
+  )
+}
+
+/**
+ * Whether the service's replicas are on more than one node. If so, they must be started one at a time, so that Docker
+ * puts each replica back on the node that has its data.
+ */
+export const isSpread = ({ nodeIds, replicas }: ServiceHome): boolean =>
+  new Set(nodeIds.slice(0, replicas)).size > 1
+
+/** Whether the replicas would mount other volumes if their slots started at 1 again. */
+export const isRenumbered = ({ slots }: ServiceHome): boolean => slots.some((slot, at) => slot !== at + 1)
+
+/** Whether `docker service rollback` leads to the same spec after an undo as before the migration. */
+export const keepsPreviousSpec = (home: ServiceHome): boolean =>
+  home.keepsPrevious === 'always' || (home.keepsPrevious === 'on-one-node' && !isSpread(home))
+
+/**
+ * Constrains a Docker service spec so that its tasks restart only on the nodes that have their data.
+ * @param replicas the replica count to set, if the service spans several nodes. The caller raises it one at a time.
+ * Only the nodes of that many slots are allowed, which steers each new replica to its own node.
+ * @param allNodeIds all nodes of the swarm. Constraints have no "or", so the only way to allow several nodes is to
+ * exclude the rest.
+ */
+export function specAtHome(
+  spec: ServiceSpec,
+  home: ServiceHome,
+  replicas: number,
+  allNodeIds: readonly string[],
+): ServiceSpec {
+  const [first] = home.nodeIds
+  const { TaskTemplate: task = {} } = spec
+  if (first === undefined) return spec
+  const allowed = home.nodeIds.slice(0, replicas)
+  const constraints = isSpread(home)
+    ? allNodeIds.filter((id) => !allowed.includes(id)).map((id) => `node.id!=${id}`)
+    : [`node.id==${first}`]
+  const others = (task.Placement?.Constraints ?? []).filter((text) => !/^node\.id[!=]=/.test(text))
+  const mounts = withNamedVolumes(task.ContainerSpec?.Mounts ?? [], home.volumes)
+  return {
+    ...spec,
+    ...(isSpread(home) && { Mode: { Replicated: { Replicas: replicas } } }),
+    TaskTemplate: {
+      ...task,
+      Placement: { ...task.Placement, Constraints: [...others, ...constraints] },
+      ...(home.volumes.length > 0 && { ContainerSpec: { ...task.ContainerSpec, Mounts: mounts } }),
+    },
+  }
+}
+
+const defaultRestartDelayNs = 5e9
+
+/**
+ * Returns a spec that makes Docker replace the tasks that the migration stopped. If the restart policy might not do
+ * that promptly (it has a condition, an attempt limit or a long delay), this increments `ForceUpdate`.
+ * @param current the spec with the policy. A previous spec changes with it, so that a rollback restarts no more tasks.
+ */
+export function specForRestart(spec: ServiceSpec, current = spec): ServiceSpec {
+  const { ForceUpdate = 0 } = spec.TaskTemplate ?? {}
+  const { Condition = 'any', MaxAttempts = 0, Delay = 0 } = current.TaskTemplate?.RestartPolicy ?? {}
+  if (Condition === 'any' && MaxAttempts === 0 && Delay <= defaultRestartDelayNs) return spec
+  return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: ForceUpdate + 1 } }
+}
+
+/** Returns a warning for each service that was running before the migration and has not converged yet. */
+export function unconverged(
+  homes: readonly ServiceHome[],
+  services: readonly ApiService[],
+  tasks: readonly ApiTask[],
+): readonly string[] {
+  const live = tasks.filter(isDesired)
+  return homes.flatMap(({ serviceId, name }) => {
+    const service = services.find(({ ID }) => ID === serviceId)
+    const own = live.filter(({ ServiceID }) => ServiceID === serviceId)
+    const isUpdating = ['updating', 'rollback_started'].includes(service?.UpdateStatus?.State ?? '')
+    const hasTasks = own.length > 0 || service?.Spec.Mode?.Replicated?.Replicas === 0
+    const runs = !isUpdating && hasTasks && own.every(isRunning)
+    if (service === undefined || runs) return []
+    return `Service ${name} does not run all its tasks yet: see "docker service ps --no-trunc ${name}"`
+  })
+}
+
+/**
+ * Returns a warning for each replica that runs without its data. This can happen after a migration is undone, because
+ * Docker then chooses the slot numbers and their nodes.
+ */
+export function misplaced({ homes, hosts }: MigrationPlan, tasks: readonly ApiTask[]): readonly string[] {
+  const nameOf = (id = '') => hosts.find(({ nodeId }) => nodeId === id)?.hostname ?? id
+  return tasks.filter(isRunning).flatMap(({ ServiceID, Slot = 0, NodeID }) => {
+    const home = homes.find(({ serviceId, nodeIds }) => serviceId === ServiceID && nodeIds.length > 0)
+    if (home === undefined) return []
+    // Without slots in its mounts, a replica can use the volumes of any other. But no node's volumes may stay unused.
+    const isUnused = (id: string) =>
+      !tasks.some((one) => one.ServiceID === ServiceID && one.NodeID === id && isDesired(one))
+    const nodeId =
+      home.nodeIds[home.slots.length > 0 ? home.slots.indexOf(Slot) : isSpread(home) ? Slot - 1 : 0]
+    if (nodeId === NodeID || (home.slots.length === 0 && (nodeId === undefined || !isUnused(nodeId))))
+      return []
+    const reason =
+      nodeId === undefined ? 'this slot did not run before' : `its volumes are on ${nameOf(nodeId)}`
+    return `Replica ${home.name}.${Slot} runs on ${nameOf(NodeID)}, but ${reason}`
+  })
+}

@@ -1,0 +1,63 @@
+import { normaliseNetworkSpec } from '../../manager/control/network-spec.js'
+import { predefinedNetworkLabel, vxlanIdsOption, type Network } from '../../model/objects.js'
+import { firstVxlanId } from '../../model/reserved-ranges.js'
+import type { NetworkSpec } from '../../model/spec/index.js'
+import { parseTime } from '../../model/time.js'
+import type { NewObject } from '../../store/action.js'
+import type { ApiNetwork, SwarmObjects } from '../swarm-objects.js'
+
+/**
+ * Converts Docker's networks, with their subnets and gateways. Overlay networks get new VXLAN IDs, so that they never
+ * exchange packets with a host that has not migrated yet.
+ */
+export function importNetworks(objects: SwarmObjects): readonly NewObject<Network>[] {
+  const listed = objects.networks.map((network, at) => {
+    const spec = networkSpecOf(network, objects)
+    const { Driver: name = '', Options: options = {} } = spec
+    if (name !== 'overlay') return { ...headOf(network), spec, driverState: { name, options } }
+    const configs = (network.IPAM?.Config ?? []).map(({ Subnet = '', IPRange = '', Gateway = '' }) => ({
+      subnet: Subnet,
+      ...(IPRange !== '' && { range: IPRange }),
+      gateway: Gateway,
+    }))
+    const driverState = { name, options: { ...options, [vxlanIdsOption]: String(firstVxlanId + at) } }
+    return { ...headOf(network), spec, driverState, ipam: { driver: 'default', configs } }
+  })
+  const predefined = objects.predefinedNetworks.map((network) => {
+    const { Name = '' } = network
+    return { ...headOf(network), spec: { Name, Driver: Name, Labels: { [predefinedNetworkLabel]: 'true' } } }
+  })
+  return [...listed, ...predefined]
+}
+
+/**
+ * Returns the network's spec as the user wrote it. Docker's network list mixes in values that the allocator or the
+ * engine chose, so this prefers the copy of the spec in a task's network attachment.
+ */
+export function networkSpecOf(network: ApiNetwork, { tasks }: SwarmObjects): NetworkSpec {
+  const copy = tasks
+    .flatMap(({ NetworksAttachments = [] }) => NetworksAttachments)
+    .find(({ Network }) => Network.ID === network.Id)?.Network.Spec
+  const asked = (copy?.IPAMOptions?.Configs ?? []).map(({ Range = '', ...rest }) => ({
+    ...rest,
+    IPRange: Range,
+  }))
+  const isOverlay = network.Driver === 'overlay'
+  const { [vxlanIdsOption]: _docker, ...listedOptions } = network.Options ?? {}
+  return normaliseNetworkSpec({
+    ...network,
+    ...(isOverlay && { EnableIPv4: true, EnableIPv6: hasIpv6(network) }),
+    IPAM: { ...network.IPAM, ...(copy !== undefined && { Config: asked }) },
+    Options: copy === undefined || isOverlay ? listedOptions : (copy.DriverConfiguration?.Options ?? {}),
+  })
+}
+
+export const hasIpv6 = ({ IPAM }: ApiNetwork): boolean =>
+  (IPAM?.Config ?? []).some(({ Subnet = '' }) => Subnet.includes(':'))
+
+function headOf({ Id, Created }: ApiNetwork) {
+  const createdAtMs = parseTime(Created) ?? 0
+  return { id: Id, createdAtMs, updatedAtMs: createdAtMs }
+}
+
+export const isEncrypted = ({ Options }: ApiNetwork): boolean => Options?.['encrypted'] !== undefined

@@ -1,0 +1,97 @@
+import { defaultNodeExpiryMs, parseUnlockKey } from '../../ca/index.js'
+import { defaultDataPathPort, defaultSubnetSize } from '../../model/cluster-defaults.js'
+import { latestClusterVersion } from '../../model/cluster-version.js'
+import { statusAddress } from '../../model/node-address.js'
+import type { Cluster, Node, Tables } from '../../model/objects.js'
+import { canonical, NodeSpecSchema, SwarmSpecSchema } from '../../model/spec/index.js'
+import type { NewObject } from '../../store/action.js'
+import type { HiddenData } from '../docker-state/raft-data.js'
+import type { Inventories } from '../protocol.js'
+import type { ApiNode, SwarmObjects } from '../swarm-objects.js'
+import { importNetworks } from './networks.js'
+import { importService, importTasks, metaOf, revisionsFrom } from './services.js'
+
+/** Everything that is read from Docker's swarm before it migrates to Skep. */
+export interface DockerSwarm {
+  readonly objects: SwarmObjects
+  readonly hidden: HiddenData
+  readonly inventories: Inventories
+}
+
+/** The store tables that the migration fills, in dependency order: objects refer only to objects in earlier tables. */
+export const importedTables = [
+  'clusters',
+  'nodes',
+  'networks',
+  'secrets',
+  'configs',
+  'services',
+  'revisions',
+  'tasks',
+] as const
+
+export type ImportedObjects = {
+  readonly [K in (typeof importedTables)[number]]: readonly NewObject<Tables[K]>[]
+}
+
+/** Converts Docker's swarm to the objects of Skep's store. Call it only if `obstaclesOf` has found no obstacles. */
+export function importObjects({ objects, hidden, inventories }: DockerSwarm, nowMs: number): ImportedObjects {
+  const services = objects.services.map((service) => importService(service, hidden))
+  return {
+    clusters: [importCluster(objects, hidden, nowMs)],
+    nodes: objects.nodes.map((node) => importNode(node, inventories)),
+    networks: importNetworks(objects),
+    secrets: objects.secrets.map((secret) => ({
+      ...metaOf(secret),
+      spec: { ...secret.Spec, Data: hidden.secrets.get(secret.ID) ?? '' },
+    })),
+    configs: objects.configs.map((config) => ({ ...metaOf(config), spec: config.Spec })),
+    services,
+    revisions: services.flatMap(revisionsFrom),
+    tasks: importTasks(objects, services, inventories),
+  }
+}
+
+function importCluster(
+  { swarm, unlockKey }: SwarmObjects,
+  { rootKeyPem, removedNodes }: HiddenData,
+  nowMs: number,
+): NewObject<Cluster> {
+  return {
+    ...metaOf(swarm),
+    spec: canonical(SwarmSpecSchema, swarm.Spec),
+    clusterVersion: latestClusterVersion,
+    rootCa: {
+      certPem: swarm.TLSInfo.TrustRoot,
+      ...(rootKeyPem !== '' && { keyPem: rootKeyPem }),
+      lastForcedRotation: swarm.Spec.CAConfig?.ForceRotate ?? 0,
+    },
+    joinTokens: { worker: swarm.JoinTokens.Worker, manager: swarm.JoinTokens.Manager },
+    ...(unlockKey !== '' && { unlockKey: parseUnlockKey(unlockKey).toString('base64') }),
+    defaultAddressPools: swarm.DefaultAddrPool ?? null,
+    // Old swarms report 0 for the subnet size and the data path port, so use the defaults.
+    subnetSize: swarm.SubnetSize || defaultSubnetSize,
+    dataPathPort: swarm.DataPathPort || defaultDataPathPort,
+    blacklistedCertificates: Object.fromEntries(
+      [...removedNodes].map(([id, expiryMs]) => [id, expiryMs ?? nowMs + defaultNodeExpiryMs]),
+    ),
+  }
+}
+
+/** Converts a node. Leaves out a manager's Raft address, which is set when it joins Skep's Raft cluster. */
+function importNode(node: ApiNode, inventories: Inventories): NewObject<Node> {
+  const role = node.Spec.Role === 'manager' ? 'manager' : 'worker'
+  const certificatePem = inventories.get(node.ID)?.certificatePem ?? ''
+  return {
+    ...metaOf(node),
+    spec: canonical(NodeSpecSchema, node.Spec),
+    role,
+    description: node.Description,
+    status: { state: 'unknown', message: 'the host has not switched to Skep yet', addr: addressOf(node) },
+    certificate: { role, status: 'issued', certificatePem },
+  }
+}
+
+/** Returns a node's IP address. Prefers a manager's advertised address, because Docker sometimes reports 0.0.0.0. */
+export const addressOf = ({ ManagerStatus, Status }: ApiNode): string =>
+  statusAddress(ManagerStatus?.Addr, Status.Addr ?? '')

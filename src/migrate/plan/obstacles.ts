@@ -1,0 +1,154 @@
+import { isDeepStrictEqual } from 'node:util'
+import { checkImportedRoot } from '../../ca/index.js'
+import { validateNetworkSpec } from '../../manager/control/network-spec.js'
+import { normaliseServiceSpec } from '../../manager/control/services/normalise.js'
+import { validateServiceSpec } from '../../manager/control/services/validate-spec.js'
+import { latestClusterVersion } from '../../model/cluster-version.js'
+import { errorText } from '../../model/errors.js'
+import { checkLabels } from '../../model/labels/index.js'
+import type { Inventory, MigrationObstacle } from '../protocol.js'
+import {
+  hostnameOf,
+  isActive,
+  type ApiNetwork,
+  type ApiNode,
+  type ApiService,
+  type ApiTask,
+} from '../swarm-objects.js'
+import { isEncrypted, networkSpecOf } from './networks.js'
+import type { DockerSwarm } from './objects.js'
+
+type Found = readonly MigrationObstacle[]
+
+/** Returns the obstacle if the condition holds. */
+export const obstacleIf = (condition: boolean, problem: string, cure: string): Found =>
+  condition ? [{ problem, cure }] : []
+
+/** Finds everything that prevents Skep from taking over this swarm. */
+export function obstaclesOf(swarm: DockerSwarm, nowMs: number): Found {
+  const { objects, hidden, inventories } = swarm
+  const { RootRotationInProgress, TLSInfo, Spec } = objects.swarm
+  const needsWireGuard = objects.networks.some(isEncrypted)
+  return [
+    ...obstacleIf(
+      RootRotationInProgress,
+      'The root CA is being rotated',
+      'Wait until "docker swarm ca" ends',
+    ),
+    ...refusal('the root CA', 'Replace it with "docker swarm ca --rotate"', () =>
+      checkImportedRoot(nowMs, TLSInfo.TrustRoot, hidden.rootKeyPem || undefined),
+    ),
+    ...refusal("the swarm's labels", 'Remove the label', () => checkLabels('swarm', Spec.Labels)),
+    ...objects.nodes.flatMap((node) => ofNode(node, inventories.get(node.ID), needsWireGuard)),
+    ...objects.services.flatMap((service) => ofService(service, objects.tasks)),
+    ...objects.networks.flatMap((network) => ofNetwork(network, swarm)),
+    ...objects.secrets.flatMap(({ ID, Spec: { Name, Driver } }) =>
+      Driver?.Name === undefined
+        ? obstacleIf(!hidden.secrets.get(ID), `This manager has no value for secret ${Name}`, 'Try again')
+        : {
+            problem: `Secret ${Name} comes from the driver ${Driver.Name}, and Skep has no secret drivers`,
+            cure: 'Replace it with a secret that has a value',
+          },
+    ),
+  ]
+}
+
+/** Runs one of Skep's validation functions. If it throws, returns the error as an obstacle to the migration. */
+function refusal(what: string, cure: string, check: () => unknown): Found {
+  try {
+    check()
+    return []
+  } catch (error) {
+    return [
+      { problem: `Skep refuses ${what}: ${errorText(error).replace(/^rpc error: .*? desc = /, '')}`, cure },
+    ]
+  }
+}
+
+function ofNode(node: ApiNode, inventory: Inventory | undefined, needsWireGuard: boolean): Found {
+  const name = hostnameOf(node)
+  const { Spec, Status, ManagerStatus, Description } = node
+  const remove = `remove it with "docker node rm --force ${node.ID}"`
+  if (Description.Platform?.OS === 'windows')
+    return [{ problem: `Node ${name} runs Windows`, cure: `Move its services, and ${remove}` }]
+  if (Status.State !== 'ready')
+    return [{ problem: `Node ${name} is ${Status.State}`, cure: `Bring it back, or ${remove}` }]
+  if ((Spec.Role === 'manager') !== (ManagerStatus?.Reachability === 'reachable'))
+    return [
+      { problem: `Node ${name} is changing its role, or its manager is unreachable`, cure: 'Try again' },
+    ]
+  if (inventory === undefined) return []
+  const settings = 'in /etc/skep/skepd.json there, and restart skepd'
+  const sorted = (resources: readonly object[] = []) => resources.map((one) => JSON.stringify(one)).sort()
+  return [
+    ...obstacleIf(
+      inventory.phase !== 'docker',
+      `Host ${name} is part of another migration`,
+      'Run "skep migrate --undo"',
+    ),
+    ...obstacleIf(
+      inventory.clusterVersion !== latestClusterVersion,
+      `Host ${name} has another version of Skep (${inventory.release})`,
+      'Install the same version on all hosts',
+    ),
+    ...obstacleIf(
+      inventory.hostname !== name,
+      `skepd calls node ${name} "${inventory.hostname}", so constraints would no longer match it`,
+      `Set "hostname" ${settings}`,
+    ),
+    ...obstacleIf(
+      !isDeepStrictEqual(sorted(inventory.genericResources), sorted(Description.Resources?.GenericResources)),
+      `skepd and dockerd offer different generic resources on ${name}`,
+      `Copy "node-generic-resources" ${settings}`,
+    ),
+    ...obstacleIf(
+      needsWireGuard && !inventory.hasWireGuard,
+      `Host ${name} cannot carry encrypted networks`,
+      'Install wireguard-tools there',
+    ),
+  ]
+}
+
+function ofService(
+  { ID, Spec, PreviousSpec, UpdateStatus, JobStatus }: ApiService,
+  tasks: readonly ApiTask[],
+) {
+  const { Name: name, TaskTemplate } = Spec
+  return [
+    ...refusal(`service ${name}`, 'Update or remove the service', () => {
+      validateServiceSpec(normaliseServiceSpec(Spec))
+      if (PreviousSpec !== undefined) normaliseServiceSpec(PreviousSpec)
+    }),
+    ...obstacleIf(
+      ['updating', 'rollback_started'].includes(UpdateStatus?.State ?? ''),
+      `Service ${name} is being updated`,
+      `Wait until the update ends, or run "docker service rollback ${name}"`,
+    ),
+    ...obstacleIf(
+      JobStatus !== undefined && tasks.some((task) => task.ServiceID === ID && isActive(task)),
+      `Job ${name} is running`,
+      'Wait until it ends',
+    ),
+    ...obstacleIf(
+      TaskTemplate?.ContainerSpec?.Mounts?.some(({ Type }) => Type === 'cluster') === true,
+      `Service ${name} mounts a cluster volume, which the migration cannot move`,
+      'Remove the service and the volume, and create them again afterwards',
+    ),
+  ]
+}
+
+function ofNetwork(network: ApiNetwork, { objects }: DockerSwarm): Found {
+  const cure = 'Move its services to another network, and remove it'
+  const hasIpv4 = network.IPAM?.Config?.some(({ Subnet = '' }) => Subnet.includes('.')) === true
+  return [
+    ...refusal(`network ${network.Name}`, cure, () =>
+      validateNetworkSpec(networkSpecOf(network, objects), false),
+    ),
+    ...obstacleIf(
+      // Docker shows no driver for a network whose subnet it could not allocate.
+      (network.Driver || 'overlay') === 'overlay' && !hasIpv4,
+      `Network ${network.Name} has no IPv4 subnet`,
+      cure,
+    ),
+  ]
+}

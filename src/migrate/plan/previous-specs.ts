@@ -1,0 +1,46 @@
+// An undo must update Docker's services, which overwrites their previous specs. It restores one by two more updates:
+// to the previous spec, and back. This file decides when that cannot harm the service.
+import { isDeepStrictEqual } from 'node:util'
+import type { ServiceSpec } from '../../model/spec/index.js'
+import type { ServiceHome } from '../protocol.js'
+
+export interface ServiceSpecs {
+  readonly Spec: ServiceSpec
+  readonly PreviousSpec?: ServiceSpec
+}
+
+/**
+ * Whether an update with these settings leaves no way for a task with the old spec to start. `start-first` keeps that
+ * task until its successor runs, and an automatic rollback creates it again.
+ */
+export const isGentle = (config: ServiceSpec['UpdateConfig']): boolean =>
+  config?.Order !== 'start-first' && config?.FailureAction !== 'rollback'
+
+/** Returns where the service's data may be, for an undo to keep its previous spec. */
+export function previousSpecRule({ Spec, PreviousSpec = Spec }: ServiceSpecs): ServiceHome['keepsPrevious'] {
+  const differs = (part: (spec: ServiceSpec) => unknown) => !isDeepStrictEqual(part(Spec), part(PreviousSpec))
+  const hasOtherTasks = differs(({ TaskTemplate }) => TaskTemplate)
+  const hasOtherScale = differs(({ Mode }) => Mode)
+  const hasAssignedPort = Spec.EndpointSpec?.Ports?.some(({ PublishedPort }) => !PublishedPort) === true
+  // Scaling can renumber the slots, and a port that Docker has released once gets another number.
+  if (hasOtherScale && JSON.stringify(Spec.TaskTemplate ?? {}).includes('.Task.Slot')) return 'never'
+  if (hasAssignedPort && differs(({ EndpointSpec }) => EndpointSpec)) return 'never'
+  if (hasOtherTasks && !isGentle(Spec.UpdateConfig) && !isGentle(Spec.RollbackConfig)) return 'never'
+  // Only one replica at a time can be steered back to its node.
+  const stopsSeveral = hasOtherScale || (hasOtherTasks && (PreviousSpec.UpdateConfig?.Parallelism ?? 1) !== 1)
+  return stopsSeveral ? 'on-one-node' : 'always'
+}
+
+/**
+ * Whether the two updates can come before the service's tasks have nodes, which saves a second restart. The second
+ * update must then create each task.
+ */
+export function restoresUnplaced({ Spec, PreviousSpec }: Required<ServiceSpecs>): boolean {
+  const replicas = Spec.Mode?.Replicated?.Replicas ?? 0
+  if (replicas === 0 || PreviousSpec.Mode?.Replicated?.Replicas === 0) return true
+  return (
+    replicas === 1 &&
+    isGentle(Spec.UpdateConfig) &&
+    !isDeepStrictEqual(Spec.TaskTemplate, PreviousSpec.TaskTemplate)
+  )
+}

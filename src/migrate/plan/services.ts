@@ -1,0 +1,178 @@
+import { isDeepStrictEqual } from 'node:util'
+import { groupBy } from '../../env/group-by.js'
+import { scheduleJob } from '../../manager/control/services/cron.js'
+import { normaliseServiceSpec } from '../../manager/control/services/normalise.js'
+import { joinedNetworks } from '../../model/joined-networks.js'
+import { hasDataMounts } from '../../model/local-volumes.js'
+import type { Revision, Service, Task, TaskStatus, UpdateState } from '../../model/objects.js'
+import { parseTaskState, TaskState } from '../../model/task-state.js'
+import { parseTime } from '../../model/time.js'
+import type { NewObject } from '../../store/action.js'
+import type { HiddenData } from '../docker-state/raft-data.js'
+import type { Inventories } from '../protocol.js'
+import { byAge, type ApiService, type ApiTask, type SwarmObjects } from '../swarm-objects.js'
+import { containersIn } from './homes.js'
+import { hasIpv6 } from './networks.js'
+
+/**
+ * Placeholder spec versions for imported services, because Docker's API does not expose the real ones. A later update
+ * always gets a higher version, because it uses the Raft log index.
+ */
+const specVersions = { previous: 0, current: 1 }
+
+/** Converts a Docker object's ID and timestamps to Skep's format. */
+export const metaOf = ({ ID, CreatedAt, UpdatedAt }: Pick<ApiTask, 'ID' | 'CreatedAt' | 'UpdatedAt'>) => ({
+  id: ID,
+  createdAtMs: parseTime(CreatedAt) ?? 0,
+  updatedAtMs: parseTime(UpdatedAt) ?? 0,
+})
+
+export function importService(service: ApiService, { logins }: HiddenData): NewObject<Service> {
+  const { Spec, PreviousSpec, Endpoint = {}, UpdateStatus, JobStatus } = service
+  const { current = '', previous = '' } = logins.get(service.ID) ?? {}
+  const spec = normaliseServiceSpec(Spec)
+  return {
+    ...metaOf(service),
+    spec,
+    specVersion: specVersions.current,
+    ...(PreviousSpec !== undefined && {
+      previousSpec: normaliseServiceSpec(PreviousSpec),
+      previousSpecVersion: specVersions.previous,
+    }),
+    ...(current !== '' && { registryAuth: current }),
+    ...(previous !== '' && { previousRegistryAuth: previous }),
+    endpoint: {
+      spec: spec.EndpointSpec ?? {},
+      ports: Endpoint.Ports ?? [],
+      virtualIPs: (Endpoint.VirtualIPs ?? []).map(({ NetworkID = '', Addr = '' }) => ({
+        networkId: NetworkID,
+        addr: Addr,
+      })),
+    },
+    ...(UpdateStatus?.State !== undefined && { updateStatus: updateStatusOf(UpdateStatus) }),
+    ...(JobStatus !== undefined && {
+      jobStatus: {
+        iteration: JobStatus.JobIteration?.Index ?? 0,
+        lastExecutionMs: parseTime(JobStatus.LastExecution ?? '') ?? 0,
+      },
+    }),
+    ...scheduleJob(spec, metaOf(service).updatedAtMs),
+  }
+}
+
+function updateStatusOf({ State, StartedAt, CompletedAt, Message }: NonNullable<ApiService['UpdateStatus']>) {
+  const [startedAtMs, completedAtMs] = [parseTime(StartedAt ?? ''), parseTime(CompletedAt ?? '')]
+  return {
+    state: State as UpdateState,
+    ...(startedAtMs !== undefined && { startedAtMs }),
+    ...(completedAtMs !== undefined && { completedAtMs }),
+    message: Message ?? '',
+  }
+}
+
+/** Returns the previous spec as the service's first revision, so that `skep history` shows it. */
+export function revisionsFrom(service: NewObject<Service>): readonly NewObject<Revision>[] {
+  const { id: serviceId, previousSpec: spec, createdAtMs: setAtMs, updatedAtMs } = service
+  if (spec === undefined) return []
+  const meta = { id: `${serviceId}.1`, createdAtMs: updatedAtMs, updatedAtMs }
+  const specVersion = specVersions.previous
+  return [{ ...meta, serviceId, number: 1, spec, specVersion, setAtMs, replacedBy: 'update' }]
+}
+
+/**
+ * Converts Docker's tasks. A running task keeps its ID, node and addresses, and restarts on the same node. Ended tasks
+ * are imported too, because Skep would otherwise run finished jobs again.
+ */
+export function importTasks(
+  objects: SwarmObjects,
+  services: readonly NewObject<Service>[],
+  inventories: Inventories,
+): readonly NewObject<Task>[] {
+  const serviceById = new Map(services.map((service) => [service.id, service]))
+  const containerOf = containersIn(inventories)
+  const dualStack = new Set(objects.networks.filter(hasIpv6).map(({ Id }) => Id))
+  const kept = objects.tasks.filter(({ DesiredState }) => DesiredState !== 'remove')
+  // Global services and global jobs have one slot on each node.
+  const slotOf = ({ ServiceID = '', Slot = 0, NodeID }: ApiTask) => {
+    const { Global, GlobalJob } = serviceById.get(ServiceID)?.spec.Mode ?? {}
+    return `${ServiceID}.${(Global ?? GlobalJob) === undefined ? Slot : NodeID}`
+  }
+  return [...groupBy(byAge(kept), slotOf).values()].flatMap((slot) =>
+    slot.flatMap((found) => {
+      const service = serviceById.get(found.ServiceID ?? '')
+      if (service === undefined) return []
+      const task = taskOf(found, service, objects)
+      const { state } = task.status
+      if (state > TaskState.Running) return found === slot.at(-1) ? withoutAttempts(task) : task
+      if (task.desiredState > TaskState.Complete) return withState(task, TaskState.Shutdown, 'shutdown')
+      if (state < TaskState.Assigned) return task
+      // Docker has chosen this node without regard to the slot's data, and the task has not written anything there yet.
+      if (state < TaskState.Starting && service.spec.Mode?.Replicated !== undefined && hasDataMounts(task)) {
+        const { nodeId: _chosen, assignedGenericResources: _reserved, ...unplaced } = task
+        return withState({ ...unplaced, networks: [] }, TaskState.New, 'created')
+      }
+      // Docker gives a task only one address per network. In a dual-stack network, the task goes back to NEW, so that
+      // Skep's allocator adds an address of the other IP family.
+      const lacksAddress = task.networks.some(({ networkId }) => dualStack.has(networkId))
+      return {
+        ...withState(task, lacksAddress ? TaskState.New : TaskState.Assigned, 'moves from Docker to Skep'),
+        migrated: containerOf(found),
+      }
+    }),
+  )
+}
+
+function taskOf(task: ApiTask, service: NewObject<Service>, { swarm }: SwarmObjects): NewObject<Task> {
+  const template = service.spec.TaskTemplate ?? {}
+  const own = normaliseServiceSpec({ TaskTemplate: task.Spec }).TaskTemplate ?? {}
+  const isCurrent = isDeepStrictEqual(own, template)
+  const joined = joinedNetworks({ ...service.spec, TaskTemplate: own })
+  const logDriver = own.LogDriver ?? swarm.Spec.TaskDefaults?.LogDriver
+  return {
+    ...metaOf(task),
+    serviceId: service.id,
+    ...(isCurrent ? { spec: template, specVersion: service.specVersion } : { spec: own }),
+    slot: task.Slot ?? 0,
+    ...(task.NodeID !== undefined && { nodeId: task.NodeID }),
+    serviceAnnotations: { name: service.spec.Name ?? '', labels: service.spec.Labels ?? {} },
+    status: statusOf(task),
+    desiredState: parseTaskState(task.DesiredState) ?? TaskState.Shutdown,
+    networks: (task.NetworksAttachments ?? []).map(({ Network: { ID }, Addresses = [] }) => ({
+      networkId: ID,
+      addresses: Addresses,
+      aliases: joined.find(({ Target }) => Target === ID)?.Aliases ?? [],
+    })),
+    ...(service.endpoint !== undefined && { endpoint: service.endpoint }),
+    ...(logDriver !== undefined && { logDriver }),
+    ...(task.JobIteration !== undefined && { jobIteration: task.JobIteration.Index ?? 0 }),
+    ...(task.GenericResources !== undefined && { assignedGenericResources: task.GenericResources }),
+    ...(service.registryAuth !== undefined && { registryAuth: service.registryAuth }),
+  }
+}
+
+function statusOf({ Status: { State, Timestamp, Message = '', Err, ContainerStatus } }: ApiTask): TaskStatus {
+  const { ContainerID: containerId = '', PID: pid = 0, ExitCode: exitCode = 0 } = ContainerStatus ?? {}
+  return {
+    state: parseTaskState(State) ?? TaskState.Shutdown,
+    timestampMs: parseTime(Timestamp) ?? 0,
+    message: Message,
+    ...(Err !== undefined && { err: Err }),
+    ...(containerId !== '' && { container: { containerId, pid, exitCode } }),
+  }
+}
+
+const withState = (task: NewObject<Task>, state: TaskState, message: string): NewObject<Task> => ({
+  ...task,
+  status: { state, timestampMs: task.status.timestampMs, message },
+})
+
+/**
+ * If Docker has given up restarting a task, records all of its restart attempts as used, so that Skep does not restart
+ * it either. The real count cannot be imported, because Docker keeps it only in the leader's memory.
+ */
+function withoutAttempts(task: NewObject<Task>): NewObject<Task> {
+  const attempts = task.spec.RestartPolicy?.MaxAttempts ?? 0
+  if (attempts === 0 || task.desiredState < TaskState.Shutdown) return task
+  const timesMs = Array.from({ length: attempts }, () => task.status.timestampMs - 1)
+  return { ...task, restart: { attempts, timesMs, quickFailures: 0 } }
+}

@@ -1,0 +1,36 @@
+import { isIP } from 'node:net'
+import type { NetworkConsumer } from '../../worker/agent/index.js'
+import type { NetworkInterface } from '../../env/io.js'
+import { SwarmError } from '../../model/errors.js'
+import { dataPathAddress } from '../cluster-port/addresses.js'
+
+/**
+ * Wraps the overlay data path to add this node's `--data-path-addr` to what it reports to the managers. If the option
+ * names an interface, its address is looked up for every report, because it may change. If the interface has no
+ * address, the last known one is reported.
+ * @param setting the option's value: an IP address, an interface name, or empty.
+ */
+export function addressedDataPath(
+  dataPath: NetworkConsumer,
+  setting: string,
+  interfaces: () => readonly NetworkInterface[],
+): NetworkConsumer {
+  let addr = ''
+  return {
+    get description() {
+      const { warnings = [], ...description } = dataPath.description
+      const problems: string[] = []
+      try {
+        // List interfaces only if needed: this runs after every network table update, and each container adds an
+        // interface.
+        addr = dataPathAddress(setting, setting === '' || isIP(setting) !== 0 ? [] : interfaces())
+      } catch (error) {
+        if (!(error instanceof SwarmError)) throw error
+        problems.push(`data path address ${setting}: ${error.message}`)
+      }
+      const all = [...warnings, ...problems]
+      return { ...description, addr, ...(all.length > 0 && { warnings: all }) }
+    },
+    setTables: (tables) => dataPath.setTables(tables),
+  }
+}

@@ -1,0 +1,155 @@
+import type { TSchema } from 'typebox'
+import { nodeTlsOptions, type KeyReadWriter, type NodeIdentity } from '../../ca/index.js'
+import type { IoEnv } from '../../env/io.js'
+import { taskAssignment } from '../../manager/dispatcher/assignment-set.js'
+import { applyForwarded } from '../../manager/forwarding-control.js'
+import { noLeaderText, repeatable } from '../../manager/leader-access.js'
+import type { Manager } from '../../manager/manager.js'
+import { serveBlob } from '../../manager/transfer/images/serve-blob.js'
+import { clusterError } from '../../model/errors.js'
+import type { LogBatch } from '../../model/logs.js'
+import type { Spec } from '../../model/spec/index.js'
+import { fetchBlobCall } from '../../wire/calls/image-calls.js'
+import {
+  certificateCall,
+  joinRaftCall,
+  leaveRaftCall,
+  logsCall,
+  probeCall,
+  reachabilityCall,
+  rootCaCall,
+  tunnelCall,
+  writeCall,
+} from '../../wire/calls/manager-calls.js'
+import { decodeLogStarts, encodeLogFrame } from '../../wire/index.js'
+import {
+  CallClient,
+  handle,
+  handleStream,
+  type Call,
+  type Caller,
+  type Handler,
+} from '../../wire/rpc/index.js'
+import { defaultClusterPort, parseHostPort } from '../cluster-port/addresses.js'
+import { attachmentCalls } from '../attachments/calls.js'
+import { managerPeer } from '../cluster-port/connect.js'
+import { discover, discoverCall } from '../discovery/calls.js'
+import type { LeaderCalls } from './leader-calls.js'
+
+interface ManagerCallOptions {
+  readonly keys: KeyReadWriter
+  readonly identity: NodeIdentity
+  /** Undefined until the manager has started. */
+  readonly running: () => Manager | undefined
+  readonly leader: LeaderCalls
+}
+
+/** Returns a handler that runs only on the leader. */
+type OnLeader = <Request extends TSchema, Reply extends TSchema>(
+  call: Call<Request, Reply>,
+  run: (request: Spec<Request>, manager: Manager, caller: Caller) => Spec<Reply> | Promise<Spec<Reply>>,
+) => Handler
+
+/** Returns the handlers of the calls that managers serve. */
+export function managerCalls(env: IoEnv, options: ManagerCallOptions): readonly Handler[] {
+  const { keys, identity, running } = options
+  const onLeader = leaderOnly(options)
+  return [
+    handle(probeCall, () => ({ nodeId: identity.nodeId })),
+    onLeader(rootCaCall, (_request, { caServer }) => ({ rootPem: caServer.rootPem() })),
+    onLeader(certificateCall, async (request, { caServer, dispatcher }, caller) => ({
+      ...(await repeatable(() => caServer.issue(request, caller.identity))),
+      managers: dispatcher.managers,
+    })),
+    onLeader(joinRaftCall, (request, { members }, caller) => {
+      const member = { identity: nodeOf(caller), remoteAddress: caller.remoteAddress }
+      return repeatable(() => members.join(request, member, (addr, nodeId) => probe(env, keys, addr, nodeId)))
+    }),
+    onLeader(leaveRaftCall, async (_request, manager, caller) => {
+      await repeatable(() => manager.resign(nodeOf(caller).nodeId))
+      return null
+    }),
+    onLeader(writeCall, async (write, { controlFor }) => ({
+      result: await applyForwarded(controlFor, write),
+    })),
+    onLeader(tunnelCall, (request, manager, caller) => {
+      manager.openTunnel(request, nodeOf(caller).nodeId)
+      return null
+    }),
+    onLeader(discoverCall, async (request, manager, caller) => {
+      // Confirm leadership first. A deposed leader's stale store could grant access for a task that has since ended.
+      await repeatable(() => manager.readBarrier())
+      return discover(manager, nodeOf(caller).nodeId, request)
+    }),
+    onLeader(reachabilityCall, (_request, { members }) => members.reachabilities()),
+    handleStream(logsCall, async ({ starts, ...request }, { signal }) => {
+      const dispatcher = running()?.dispatcher
+      if (dispatcher === undefined) throw clusterError('Unavailable', noLeaderText)
+      const batches = dispatcher.logs({ ...request, starts: decodeLogStarts(starts) }, signal)
+      return { reply: null, output: logFrames(batches) }
+    }),
+    handleStream(fetchBlobCall, async (request, { caller, signal }) => {
+      const manager = running()
+      if (manager === undefined) throw clusterError('Unavailable', noLeaderText)
+      // The leader has allowed this call only a moment ago.
+      await manager.readBarrier()
+      const nodeIds = { own: identity.nodeId, caller: nodeOf(caller).nodeId }
+      return { reply: null, output: await serveBlob(manager, nodeIds, request, signal) }
+    }),
+    ...attachmentHandlers(onLeader),
+  ]
+}
+
+/** A node can access only the attachments of its own containers. */
+function attachmentHandlers(onLeader: OnLeader): readonly Handler[] {
+  const { find, attach, rename, detach, list } = attachmentCalls
+  return [
+    onLeader(find, ({ network }, { attachments }) => attachments.find(network)),
+    onLeader(attach, async (request, { attachments, view }, caller) =>
+      taskAssignment(view, await attachments.attach({ ...request, nodeId: nodeOf(caller).nodeId })),
+    ),
+    onLeader(rename, async ({ id, containerId, names }, { attachments }, caller) => {
+      await attachments.rename(nodeOf(caller).nodeId, id, containerId, names)
+      return null
+    }),
+    onLeader(detach, async ({ id }, { attachments }, caller) => {
+      await attachments.detach(nodeOf(caller).nodeId, id)
+      return null
+    }),
+    onLeader(list, ({ containerId }, { attachments, view }, caller) =>
+      attachments.list(nodeOf(caller).nodeId, containerId).map((task) => taskAssignment(view, task)),
+    ),
+  ]
+}
+
+/** A follower forwards the call to the leader, unless it was already forwarded. */
+function leaderOnly({ running, leader }: ManagerCallOptions): OnLeader {
+  return (call, run) =>
+    handle(call, (request, { caller }) => {
+      const here = running()
+      if (here?.isLeading === true) return run(request, here, caller)
+      const { identity, remoteAddress, isForwarded } = caller
+      if (isForwarded)
+        throw clusterError('Unavailable', `more than one redirect to leader from: ${remoteAddress}`)
+      return leader.call(call, request, { ...(identity && { identity }), remoteAddress })
+    })
+}
+
+/** Returns the caller of a call that is not open to anyone. */
+function nodeOf({ identity }: Caller): NodeIdentity {
+  if (identity === undefined) throw new TypeError('the call has no authenticated caller')
+  return identity
+}
+
+async function* logFrames(batches: AsyncIterable<LogBatch>): AsyncIterable<Buffer> {
+  for await (const batch of batches) yield encodeLogFrame({ subscriptionId: '', ...batch })
+}
+
+/** Rejects unless the node `nodeId` responds at `addr`. */
+async function probe(env: IoEnv, keys: KeyReadWriter, addr: string, nodeId: string): Promise<void> {
+  const address = parseHostPort(addr, defaultClusterPort)
+  if (address === undefined) throw clusterError('InvalidArgument', `malformed address ${addr}`)
+  const peer = managerPeer(env, address, { tls: nodeTlsOptions(keys.credentials, nodeId) })
+  const responder = await new CallClient(env).to(peer).call(probeCall, null)
+  if (responder.nodeId !== nodeId) throw clusterError('FailedPrecondition', `another node answers at ${addr}`)
+}

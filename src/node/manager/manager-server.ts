@@ -1,0 +1,230 @@
+import type { KeyReadWriter, NodeIdentity } from '../../ca/index.js'
+import type { IoEnv } from '../../env/io.js'
+import { Manager, noLeaderText } from '../../manager/manager.js'
+import { clusterError, errorText } from '../../model/errors.js'
+import type { Recovery } from '../../manager/bootstrap.js'
+import type { Cluster } from '../../model/objects.js'
+import { hostnameOf } from '../../manager/policy/local-images.js'
+import type { Store } from '../../store/store.js'
+import type { ImageSource } from '../../wire/calls/image-calls.js'
+import { reachabilityCall, tunnelCall, writeCall } from '../../wire/calls/manager-calls.js'
+import type { CalleeOf } from '../../wire/rpc/index.js'
+import type { HostPort } from '../cluster-port/addresses.js'
+import { bind } from '../cluster-port/bind.js'
+import { ClusterServer } from '../cluster-port/cluster-server.js'
+import type { Bootstrap } from '../setup/bootstrap.js'
+import { hostProbeOf } from '../host/host-probes.js'
+import { LeaderCalls } from './leader-calls.js'
+import { managerCalls } from './manager-calls.js'
+import { managerSockets } from './manager-sockets.js'
+import { Replica, type ReplicaOptions } from '../replica/replica.js'
+import type { SavedNodeState, SwarmDirectory } from '../membership/state-file.js'
+import { Tunnels } from './tunnels.js'
+
+export interface ManagerServerOptions extends Pick<
+  ReplicaOptions,
+  'onUnsupported' | 'onFatal' | 'reserveShare'
+> {
+  readonly keys: KeyReadWriter
+  readonly identity: NodeIdentity
+  readonly state: SavedNodeState
+  /** Set only when this manager creates the swarm. */
+  readonly bootstrap?: Bootstrap | undefined
+  readonly recovery?: Recovery | undefined
+  readonly images: ImageSource
+  readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
+  /** Called once the cluster port is open, to save the node's addresses. Port 0 is replaced by the actual port. */
+  readonly onBound: (state: SavedNodeState) => Promise<void>
+  /** Called, possibly more than once, when this manager has been removed from Raft. */
+  readonly onRemoved: () => void
+  /** Whether this node can run tasks, or is about to. */
+  readonly isAgentAlive: () => boolean
+}
+
+/** Runs a manager. Owns the server on the cluster port, the local replica of the swarm's state, and the `Manager`. */
+export class ManagerServer {
+  readonly manager: Manager
+  readonly replica: Replica
+  readonly calleeOf: CalleeOf
+  /** The node's state, with the assigned port if the user asked for port 0. */
+  readonly state: SavedNodeState
+  /** The address at which this node's own agent connects to this manager. */
+  readonly ownAddress: HostPort
+  readonly #server: ClusterServer
+  readonly #leader: LeaderCalls
+  readonly #stopped = new AbortController()
+
+  private constructor(
+    manager: Manager,
+    replica: Replica,
+    port: {
+      readonly server: ClusterServer
+      readonly leader: LeaderCalls
+      readonly calleeOf: CalleeOf
+      readonly state: SavedNodeState
+      readonly listen: HostPort
+    },
+  ) {
+    this.manager = manager
+    this.replica = replica
+    this.calleeOf = port.calleeOf
+    this.state = port.state
+    this.ownAddress = ownAddress(port.listen)
+    this.#server = port.server
+    this.#leader = port.leader
+  }
+
+  /**
+   * Opens the cluster port, then starts the manager.
+   * @throws {SwarmError} if the port is taken or the state is damaged.
+   */
+  static async start(
+    env: IoEnv,
+    directory: SwarmDirectory,
+    options: ManagerServerOptions,
+  ): Promise<ManagerServer> {
+    const { keys, identity, bootstrap } = options
+    let started: ManagerServer | undefined
+    const running = () => started
+    const leader = new LeaderCalls(env, keys, () => running()?.replica.leader)
+    const tunnels = new Tunnels(env, async (request) => {
+      const here = running()
+      if (here?.leads === true) here.manager.openTunnel(request, identity.nodeId)
+      else await leader.call(tunnelCall, request)
+    })
+    const server = new ClusterServer(env, identity.clusterId, keys.credentials, {
+      sockets: managerSockets(env, running),
+      acceptTunnel: (socket, tunnelId, node) => tunnels.accept(socket, tunnelId, node),
+      calls: managerCalls(env, { keys, identity, leader, running: () => running()?.manager }),
+      roleOf: (node, certificate) => {
+        const here = running()
+        return here === undefined ? node.role : here.manager.roleOf(node, certificate)
+      },
+    })
+    const { listen, state } = await bind(server, options.state)
+    try {
+      await options.onBound(state)
+      const isBootstrapping = bootstrap !== undefined
+      const replica = await Replica.open(env, directory, { ...options, state, isBootstrapping })
+      const calleeOf: CalleeOf = (nodeId) => {
+        const node = replica.store.view.nodes.get(nodeId)
+        return tunnels.calleeOf(nodeId, node === undefined ? nodeId : hostnameOf(node))
+      }
+      const manager = newManager(env, replica, { leader, calleeOf }, { ...options, state })
+      followUnlockKey(env, replica.store, keys)
+      replica.connect()
+      replica.raft.onLeadershipChange(({ isLeader }) => manager.onLeadership(isLeader))
+      if (replica.raft.leadership.isLeader) manager.onLeadership(true)
+      manager.onRolesChanged((nodeIds) => server.recheck(nodeIds))
+      started = new ManagerServer(manager, replica, { server, leader, calleeOf, state, listen })
+      return started
+    } catch (error) {
+      await server.close()
+      throw error
+    }
+  }
+
+  /** Whether this manager is the leader and has started all of the leader's components. */
+  get leads(): boolean {
+    return this.manager.isLeading
+  }
+
+  /** Whether the Raft log lists this manager as a member with the address `addr`. */
+  isMemberAt(addr: string): boolean {
+    const { id } = this.replica.raft.status()
+    return this.manager.members.list().some((member) => member.id === id && member.addr === addr)
+  }
+
+  /** Asks the leader which managers it can reach. Calls the leader directly, because other managers may be down. */
+  async learnReachabilities(): Promise<void> {
+    this.manager.members.learnReachabilities(await this.#leader.call(reachabilityCall, null))
+  }
+
+  get stopped(): AbortSignal {
+    return this.#stopped.signal
+  }
+
+  /** Lists the endpoints served on the manager's cluster port. */
+  get routes(): readonly string[] {
+    return this.#server.routes
+  }
+
+  useCredentials({ credentials }: KeyReadWriter): void {
+    this.#server.setCredentials(credentials)
+  }
+
+  async stop(): Promise<void> {
+    this.#stopped.abort()
+    try {
+      await this.replica.handOver()
+      await this.manager.stop()
+      await this.replica.close()
+    } finally {
+      // Always release the port, because this node may start a manager again.
+      this.#leader.close()
+      await this.#server.close()
+    }
+  }
+}
+
+function newManager(
+  env: IoEnv,
+  replica: Replica,
+  { leader, calleeOf }: { readonly leader: LeaderCalls; readonly calleeOf: CalleeOf },
+  {
+    keys,
+    identity,
+    state,
+    bootstrap,
+    recovery,
+    findLocalNetwork,
+    images,
+    isAgentAlive,
+  }: ManagerServerOptions,
+): Manager {
+  return new Manager(env, replica.store, {
+    raft: replica.raft,
+    node: {
+      id: identity.nodeId,
+      availability: bootstrap?.availability ?? 'active',
+      managerAddr: state.advertiseAddr,
+      certificate: { role: 'manager', status: 'issued', certificatePem: keys.credentials.certificatePem },
+    },
+    newCluster: bootstrap?.newCluster,
+    recovery,
+    calleeOf,
+    findLocalNetwork,
+    images,
+    events: replica.events,
+    forward: async (write) => {
+      if (replica.leader === undefined) throw clusterError('Unknown', noLeaderText)
+      return (await leader.call(writeCall, write)).result
+    },
+    leader,
+    credentials: () => keys.credentials,
+    isOwnAgentAlive: isAgentAlive,
+    probeOf: (nodeId) => hostProbeOf(replica.store.view, nodeId),
+  })
+}
+
+/** Locks the key file with the cluster's unlock key, now and after each change. */
+function followUnlockKey(env: IoEnv, store: Store, keys: KeyReadWriter): void {
+  const follow = ({ unlockKey, version }: Cluster) => {
+    keys
+      .setUnlockKey(unlockKey === undefined ? undefined : Buffer.from(unlockKey, 'base64'), version)
+      .catch((error: unknown) => {
+        env.log.error({ err: errorText(error) }, 'could not encrypt the key file with the new unlock key')
+      })
+  }
+  for (const cluster of store.view.clusters.list()) follow(cluster)
+  store.watch(({ changes }) => {
+    for (const change of changes) {
+      if (change.table === 'clusters' && change.after !== undefined) follow(change.after)
+    }
+  })
+}
+
+function ownAddress({ host, port }: HostPort): HostPort {
+  if (host === '0.0.0.0') return { host: '127.0.0.1', port }
+  return host === '::' ? { host: '::1', port } : { host, port }
+}

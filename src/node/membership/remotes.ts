@@ -1,0 +1,117 @@
+import type { Env } from '../../env/env.js'
+import { clusterError, isTransient, type SwarmError } from '../../model/errors.js'
+import {
+  defaultClusterPort,
+  formatHostPort,
+  parseHostPort,
+  type HostPort,
+} from '../cluster-port/addresses.js'
+
+export interface RemoteManager {
+  readonly nodeId: string
+  /** Host and port, such as `10.0.0.1:2377`. */
+  readonly addr: string
+}
+
+/** A manager as listed in a session message. Nodes choose managers in proportion to their weights. */
+export interface WeightedManager extends RemoteManager {
+  readonly weight?: number
+}
+
+const defaultWeight = 10
+/** A manager that fails has its weight divided by this for `failedForMs`, so that this node prefers the others. */
+const failedDivisor = 64
+const failedForMs = 30_000
+
+/**
+ * The managers that this node knows. Picks one at random for each connection, so that nodes spread over all managers.
+ * Behaviour: moby/swarmkit remotes/remotes.go, except that failures expire.
+ */
+export class Remotes {
+  readonly #env: Env
+  #managers: readonly RemoteManager[] = []
+  #weights: ReadonlyMap<string, number> = new Map()
+  /** Maps the address of each recently failed manager to the monotonic time at which its failure expires. */
+  readonly #failed = new Map<string, number>()
+
+  constructor(env: Env, managers: readonly WeightedManager[]) {
+    this.#env = env
+    this.learn(managers)
+  }
+
+  get managers(): readonly RemoteManager[] {
+    return this.#managers
+  }
+
+  /** Replaces the managers, unless the new list is empty. Returns whether their IDs or addresses changed. */
+  learn(managers: readonly WeightedManager[]): boolean {
+    if (managers.length === 0) return false
+    this.#weights = new Map(managers.map(({ addr, weight }) => [addr, weight ?? defaultWeight]))
+    const text = (list: readonly RemoteManager[]) =>
+      list.map(({ nodeId, addr }) => `${nodeId} ${addr}`).join()
+    if (text(managers) === text(this.#managers)) return false
+    this.#managers = managers.map(({ nodeId, addr }) => ({ nodeId, addr }))
+    return true
+  }
+
+  /** Picks a manager at random, by weight. Never picks the node with the ID `except`. */
+  pick(except?: string): HostPort | undefined {
+    const choices = this.#managers
+      .filter(({ nodeId }) => nodeId !== except)
+      .map(({ addr }) => ({ addr, weight: this.#weightOf(addr) }))
+    const total = choices.reduce((sum, { weight }) => sum + weight, 0)
+    let at = this.#env.randomInt(Math.max(1, total))
+    const chosen = choices.find(({ weight }) => (at -= weight) < 0)
+    return chosen === undefined ? undefined : parseHostPort(chosen.addr, defaultClusterPort)
+  }
+
+  /**
+   * Picks the manager to connect to when this node is itself a manager. Prefers the local one, unless it has failed
+   * more recently than a randomly picked remote one.
+   * @param own the address at which this node reaches its local manager.
+   */
+  pickOwnFirst(own: HostPort, nodeId: string): HostPort {
+    if (!this.hasFailed(formatHostPort(own))) return own
+    const other = this.pick(nodeId)
+    const failedMs = (address: HostPort) => this.#failed.get(formatHostPort(address)) ?? 0
+    return other === undefined || failedMs(other) >= failedMs(own) ? own : other
+  }
+
+  /**
+   * Calls the managers that `pick` returns, one after another, until one responds.
+   * @throws {SwarmError} the error in the response, or Unavailable if no manager responded.
+   */
+  async ask<T>(call: (address: HostPort) => Promise<T>, pick = () => this.pick()): Promise<T> {
+    let last: SwarmError | undefined
+    for (let left = Math.max(1, this.#managers.length); left > 0; left--) {
+      const address = pick()
+      if (address === undefined) break
+      try {
+        return await call(address)
+      } catch (error) {
+        if (!isTransient(error)) throw error
+        this.failed(formatHostPort(address))
+        last = error
+      }
+    }
+    throw last ?? clusterError('Unavailable', 'no manager is known')
+  }
+
+  hasFailed(addr: string): boolean {
+    return (this.#failed.get(addr) ?? 0) > this.#env.monotonicMs()
+  }
+
+  succeeded(addr: string): void {
+    this.#failed.delete(addr)
+  }
+
+  failed(addr: string): void {
+    this.#failed.set(addr, this.#env.monotonicMs() + failedForMs)
+  }
+
+  /** Returns a manager's effective weight, a positive integer. */
+  #weightOf(addr: string): number {
+    const weight = Math.max(1, Math.round((this.#weights.get(addr) ?? defaultWeight) * failedDivisor))
+    return this.hasFailed(addr) ? Math.max(1, Math.round(weight / failedDivisor)) : weight
+  }
+}

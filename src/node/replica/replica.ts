@@ -1,0 +1,252 @@
+import type { KeyReadWriter, NodeIdentity } from '../../ca/index.js'
+import type { Database, Sealer } from '../../env/db/index.js'
+import type { IoEnv } from '../../env/io.js'
+import type { EventLog } from '../../manager/events/event-log.js'
+import { noLeaderText } from '../../manager/manager.js'
+import { clusterError, errorText, SwarmError } from '../../model/errors.js'
+import {
+  NotLeaderError,
+  RaftDriver,
+  SqliteLog,
+  decodeMemberContext,
+  encodeMemberContext,
+  formNewCluster,
+  raftLogChain,
+  type MemberContext,
+  type StateMachine,
+} from '../../raft/index.js'
+import { PeerTransport } from '../../raft/transport/index.js'
+import { ObjectPersistence, encodeSnapshot } from '../../store/persistence.js'
+import { Store } from '../../store/store.js'
+import { checkSupported, UnsupportedStateError } from '../../store/unsupported.js'
+import { databaseFailure } from '../membership/damage.js'
+import { DataKeyRotation, dataSealer } from './data-key-rotation.js'
+import { openManagerDatabase, type ManagerDatabase } from './manager-database.js'
+import { dialMember } from './raft-dial.js'
+import type { SavedNodeState, SwarmDirectory } from '../membership/state-file.js'
+
+export interface ReplicaOptions {
+  readonly keys: KeyReadWriter
+  readonly identity: NodeIdentity
+  readonly state: SavedNodeState
+  /** True if this node creates the swarm. Its log then starts with itself as the only member. */
+  readonly isBootstrapping: boolean
+  /** Called, possibly more than once, when another member reports that this one was removed from Raft. */
+  readonly onRemoved: () => void
+  /** Called, possibly more than once, when the swarm needs a newer skepd. No further entries are applied. */
+  readonly onUnsupported: (error: Error) => void
+  /** Called when Raft has stopped, because it could not write or apply its log. It acknowledges nothing more. */
+  readonly onFatal: (error: Error) => void
+  /** See `IoEnv.openDatabase`. */
+  readonly reserveShare?: number
+}
+
+interface Parts {
+  readonly store: Store
+  readonly raft: RaftDriver
+  readonly transport: PeerTransport
+  readonly events: EventLog
+  readonly db: Database
+  readonly persistence: ObjectPersistence
+  readonly keyRotation: DataKeyRotation
+}
+
+/**
+ * A manager's copy of the swarm's state: the Raft log, the store that it is applied to, and their database. This class
+ * connects Raft and the store, which do not depend on each other.
+ */
+export class Replica {
+  readonly store: Store
+  readonly raft: RaftDriver
+  readonly transport: PeerTransport
+  readonly events: EventLog
+  readonly #env: IoEnv
+  readonly #db: Database
+  readonly #persistence: ObjectPersistence
+  readonly #keyRotation: DataKeyRotation
+
+  private constructor(env: IoEnv, parts: Parts) {
+    this.#env = env
+    this.store = parts.store
+    this.raft = parts.raft
+    this.transport = parts.transport
+    this.events = parts.events
+    this.#db = parts.db
+    this.#persistence = parts.persistence
+    this.#keyRotation = parts.keyRotation
+  }
+
+  /**
+   * Loads the replica from disk and starts Raft. It receives no messages from other members until `connect` is called.
+   * @throws {SwarmError} Internal if the database is damaged or does not match the data key.
+   */
+  static async open(env: IoEnv, directory: SwarmDirectory, options: ReplicaOptions): Promise<Replica> {
+    const path = directory.managerDatabase
+    const sealer = sealerOf(options.keys)
+    const database = await openManagerDatabase(
+      env,
+      path,
+      sealer,
+      options.isBootstrapping,
+      options.reserveShare,
+    )
+    try {
+      return new Replica(env, await openParts(env, database, sealer, options))
+    } catch (error) {
+      await database.db.close()
+      throw databaseFailure(path, error)
+    }
+  }
+
+  /** Creates a new member's database. After this, a missing or empty database file is treated as data loss. */
+  static async create(env: IoEnv, directory: SwarmDirectory, keys: KeyReadWriter): Promise<void> {
+    directory.create()
+    const { db } = await openManagerDatabase(env, directory.managerDatabase, sealerOf(keys), true)
+    await db.close()
+  }
+
+  /** Starts delivering messages from other members to Raft. */
+  connect(): void {
+    this.transport.attach(this.raft)
+  }
+
+  get hasLog(): boolean {
+    return this.raft.status().lastIndex > 0
+  }
+
+  /** Whether this member knows that it is a voter. A new member starts as a learner. */
+  get hasVote(): boolean {
+    const { id, members } = this.raft.status()
+    return members.some((member) => member.id === id && member.kind === 'voter')
+  }
+
+  /** The leader's node and its address, as far as this member knows. */
+  get leader(): MemberContext | undefined {
+    const { leaderId } = this.raft.leadership
+    if (leaderId === undefined) return undefined
+    const listed = this.raft.membership.members.find(({ id }) => id === leaderId)?.context
+    // Prefer the address that the leader itself sent, because the one in the log may be outdated.
+    return decodeMemberContext(this.transport.contextOf(leaderId) ?? listed ?? '')
+  }
+
+  /** Writes a consistent copy of the database to `path`. It includes every entry applied before the call. */
+  async copyDatabase(path: string): Promise<void> {
+    // Flush pending writes first: an entry is applied once a majority has it, which may be before it is on this disk.
+    await this.#db.write([])
+    await this.#db.copyTo(path)
+  }
+
+  /** Transfers leadership to another member, so that the swarm does not have to wait for an election timeout. */
+  async handOver(): Promise<void> {
+    if (!this.raft.leadership.isLeader || this.raft.membership.members.length <= 1) return
+    await this.raft.transferLeadership().catch((error: unknown) => {
+      this.#env.log.warn({ err: errorText(error) }, 'no other manager took over leadership')
+    })
+  }
+
+  async close(): Promise<void> {
+    await this.#keyRotation.stop()
+    await this.raft.stop()
+    this.transport.stop()
+    try {
+      await this.#persistence.stop()
+    } finally {
+      await this.#db.close()
+    }
+  }
+}
+
+async function openParts(
+  env: IoEnv,
+  { db, stored, events }: ManagerDatabase,
+  sealer: Sealer,
+  { state, identity, keys, isBootstrapping, onRemoved, onUnsupported, onFatal }: ReplicaOptions,
+): Promise<Parts> {
+  // The store and Raft refer to each other, so Raft is filled in after the store is created.
+  const log: { raft?: RaftDriver } = {}
+  const store = new Store(env, {
+    propose: (data) => {
+      if (log.raft === undefined) throw new SwarmError('Unavailable', noLeaderText)
+      return propose(log.raft, data)
+    },
+  })
+  for (const { table, object } of stored.objects) checkSupported(table, object)
+  if (stored.appliedIndex > 0) store.restore(stored.appliedIndex, stored.objects)
+  const id = memberId(state)
+  const context = () => encodeMemberContext({ nodeId: identity.nodeId, addr: state.advertiseAddr })
+  const transport = new PeerTransport(env, {
+    id,
+    context,
+    dial: dialMember(env, keys),
+    nodeIdOf: (other) => decodeMemberContext(other)?.nodeId,
+    onRemoved,
+  })
+  store.watch((commit) => events.onCommit(commit))
+  const onPersisted = (index: number) => {
+    log.raft?.compactTo(index).catch((error: unknown) => {
+      env.log.warn({ err: errorText(error) }, 'could not compact the raft log; retrying later')
+    })
+  }
+  // A leader applies entries before its own disk has them. If that write fails, the objects must not overtake the log.
+  const afterLog: Pick<Database, 'read' | 'write'> = {
+    read: (sql, params) => db.read(sql, params),
+    write: (ops) => db.write(ops, raftLogChain),
+  }
+  const persistence = new ObjectPersistence(env, afterLog, sealer, store, onPersisted, events)
+  const storage = new SqliteLog(db, sealer)
+  if (state.newCluster === true) await formNewCluster(storage, store.appliedIndex, id, context())
+  const raft = await RaftDriver.start(env, {
+    id,
+    storage,
+    stateMachine: stateMachineOf(env, store, persistence, onUnsupported),
+    transport,
+    ...(isBootstrapping && { bootstrap: { context: context() } }),
+    // Raft must not continue: it could acknowledge entries that are not on disk, or let members diverge.
+    onFatal: (error) => {
+      if (error.cause instanceof UnsupportedStateError) onUnsupported(error.cause)
+      else onFatal(error)
+    },
+  })
+  log.raft = raft
+  const keyRotation = new DataKeyRotation(env, keys, sealer, [storage, persistence])
+  return { store, raft, transport, events, db, persistence, keyRotation }
+}
+
+function sealerOf({ dataKey, pendingDataKey }: KeyReadWriter): Sealer {
+  if (dataKey === undefined)
+    throw new SwarmError('Internal', 'the key file of this manager holds no data key')
+  return dataSealer(dataKey, pendingDataKey)
+}
+
+function memberId({ raftMemberId }: SavedNodeState): string {
+  if (raftMemberId === undefined) throw new SwarmError('Internal', 'the node state names no raft member')
+  return raftMemberId
+}
+
+function propose(raft: RaftDriver, data: Uint8Array): number {
+  try {
+    return raft.propose(data)
+  } catch (error) {
+    if (error instanceof NotLeaderError) throw clusterError('Unknown', noLeaderText, { cause: error })
+    throw error
+  }
+}
+
+/** Adapts the store to Raft's state machine interface. A snapshot contains all objects. */
+function stateMachineOf(
+  env: IoEnv,
+  store: Store,
+  persistence: ObjectPersistence,
+  onUnsupported: ReplicaOptions['onUnsupported'],
+): StateMachine {
+  return {
+    appliedIndex: store.appliedIndex,
+    apply: (index, _term, data) => store.apply(index, data),
+    snapshot: () => encodeSnapshot(env, store.view),
+    restore: ({ index }, content) =>
+      persistence.stage(index, content).catch((error: unknown) => {
+        if (error instanceof UnsupportedStateError) onUnsupported(error)
+        throw error
+      }),
+  }
+}

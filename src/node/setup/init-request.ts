@@ -1,0 +1,103 @@
+import { normaliseSwarmSpec, validateSwarmSpec } from '../../manager/control/swarm.js'
+import { SwarmError, errorText } from '../../model/errors.js'
+import {
+  defaultAddressPools,
+  defaultDataPathPort,
+  defaultSubnetSize,
+  initialSwarmSpec,
+} from '../../model/cluster-defaults.js'
+import { formatIpSubnet, parseIpSubnet } from '../../model/ip.js'
+import { reservedSubnetIn } from '../../model/reserved-ranges.js'
+import type { CAConfig, SwarmInitRequest, SwarmSpec } from '../../model/spec/index.js'
+import { availabilityOf } from './join-request.js'
+
+/** A validated `docker swarm init` request, with defaults applied. */
+export interface InitPlan {
+  readonly spec: SwarmSpec
+  /** The CA settings as sent, including a user-supplied root CA, which `spec` does not keep. */
+  readonly caConfig: CAConfig
+  readonly availability: 'active' | 'pause' | 'drain'
+  readonly addressPools: readonly string[] | null
+  readonly subnetSize: number
+  readonly dataPathPort: number
+}
+
+const largestSubnetPrefix = 29
+
+/**
+ * Validates the parts of `docker swarm init` that do not depend on this machine.
+ * @throws {SwarmError} with the same error message as Docker.
+ * Behaviour: moby daemon/cluster/swarm.go, validateAndSanitizeInitRequest.
+ */
+export function planInit(request: SwarmInitRequest): InitPlan {
+  if ((request.ListenAddr ?? '') === '') throw badRequest('invalid ListenAddr "": invalid empty address')
+  checkSpecName(request.Spec)
+  const spec = normaliseSwarmSpec(initialSwarmSpec(request.Spec, request.AutoLockManagers ?? false))
+  checkSettings(spec)
+  return {
+    spec,
+    caConfig: request.Spec?.CAConfig ?? {},
+    availability: availabilityOf(request.Availability),
+    ...planPools(request),
+    dataPathPort: dataPathPort(request.DataPathPort ?? 0),
+  }
+}
+
+/** Rejects invalid settings up front. Docker detects them only after it has created the swarm, and keeps that swarm. */
+function checkSettings(spec: SwarmSpec): void {
+  try {
+    validateSwarmSpec(spec)
+  } catch (error) {
+    throw new SwarmError('InvalidArgument', `error updating cluster settings: ${errorText(error)}`, {
+      cause: error,
+    })
+  }
+}
+
+/** @throws {SwarmError} InvalidArgument. */
+function checkSpecName(spec: SwarmSpec | undefined): void {
+  const name = spec?.Name ?? ''
+  if (name !== '' && name !== 'default') throw badRequest('swarm spec must be named "default"')
+}
+
+function planPools(request: SwarmInitRequest): Pick<InitPlan, 'addressPools' | 'subnetSize'> {
+  const subnetSize =
+    request.SubnetSize === undefined || request.SubnetSize === 0 ? defaultSubnetSize : request.SubnetSize
+  if (subnetSize > largestSubnetPrefix)
+    throw new SwarmError('Unknown', `subnet size is out of range: ${subnetSize}`)
+  const pools = request.DefaultAddrPool
+  for (const pool of pools ?? []) {
+    const parsed = parseIpSubnet(pool)
+    if (parsed?.family !== 4) throw badRequest(`invalid CIDR address: ${pool}`)
+    const reserved = reservedSubnetIn(parsed)
+    if (reserved !== undefined) {
+      throw badRequest(
+        `address pool ${pool} overlaps with ${formatIpSubnet(reserved)}, which the swarm itself uses between its nodes`,
+      )
+    }
+    if (subnetSize < parsed.prefixLength) {
+      throw new SwarmError(
+        'Unknown',
+        `invalid CIDR: "${pool}". Subnet size is too small for pool: ${subnetSize}`,
+      )
+    }
+  }
+  // By default, the Docker CLI sends an empty list of address pools. Like Docker, report the pools as null in that
+  // case, but still allocate from the default pool.
+  return {
+    addressPools: pools === undefined ? defaultAddressPools : pools.length === 0 ? null : pools,
+    subnetSize,
+  }
+}
+
+function dataPathPort(port: number): number {
+  if (port === 0) return defaultDataPathPort
+  if (port < 1024 || port > 49151) {
+    throw new SwarmError('Unknown', `Datapath port number is not in valid range (1024-49151) : ${port}`)
+  }
+  return port
+}
+
+function badRequest(text: string): SwarmError {
+  return new SwarmError('InvalidArgument', text)
+}

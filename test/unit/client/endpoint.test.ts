@@ -1,0 +1,49 @@
+import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { findEndpoint, usualSocket } from '../../../src/client/endpoint.js'
+
+test('the flag overrides DOCKER_HOST, which overrides DOCKER_CONTEXT', (t) => {
+  const DOCKER_CONFIG = mkdtempSync(join(tmpdir(), 'skep-endpoint-'))
+  t.after(() => rmSync(DOCKER_CONFIG, { recursive: true }))
+  const addContext = (name: string, Host: string) => {
+    const folder = join(DOCKER_CONFIG, 'contexts/meta', createHash('sha256').update(name).digest('hex'))
+    mkdirSync(folder, { recursive: true })
+    writeFileSync(join(folder, 'meta.json'), JSON.stringify({ Name: name, Endpoints: { docker: { Host } } }))
+  }
+  addContext('prod', 'tcp://10.0.0.1:2376')
+  addContext('test', 'ssh://root@node-1:2222/run/skepd.sock')
+  writeFileSync(join(DOCKER_CONFIG, 'config.json'), JSON.stringify({ currentContext: 'prod' }))
+
+  const url = (flag: string | undefined, environment: Record<string, string>) =>
+    findEndpoint(flag, { DOCKER_CONFIG, ...environment }).url
+  assert.equal(url('unix:///a.sock', { DOCKER_HOST: 'tcp://b' }), 'unix:///a.sock')
+  assert.equal(url(undefined, { DOCKER_HOST: 'tcp://b', DOCKER_CONTEXT: 'test' }), 'tcp://b')
+  assert.equal(url(undefined, { DOCKER_CONTEXT: 'test' }), 'ssh://root@node-1:2222/run/skepd.sock')
+  assert.equal(url(undefined, {}), 'tcp://10.0.0.1:2376')
+  assert.match(url(undefined, { DOCKER_CONTEXT: 'default' }), /^unix:\/\//)
+  assert.throws(() => url(undefined, { DOCKER_CONTEXT: 'gone' }), {
+    message: /context "gone" does not exist/,
+  })
+  assert.throws(() => url('http://a', {}), { message: /invalid host "http:\/\/a"/ })
+})
+
+test("the default daemon is the user's skepd, then root's skepd, then the one on dockerd's socket", () => {
+  const sockets = ['/home/me/skep/skepd.sock', '/var/lib/skep/skepd.sock', '/var/run/docker.sock']
+  const found = (isRoot: boolean, ...existing: readonly string[]) =>
+    usualSocket(
+      { XDG_DATA_HOME: '/home/me' },
+      isRoot,
+      (path) => existing.includes(path),
+      () => true,
+    )
+  assert.equal(found(false, ...sockets), sockets[0])
+  assert.equal(found(false, ...sockets.slice(1)), sockets[1])
+  assert.equal(found(true, ...sockets), sockets[1])
+  assert.equal(found(true, ...sockets.slice(2)), sockets[2])
+  assert.equal(found(false, '/run/skep-engine.sock', ...sockets.slice(1)), sockets[2], 'skep socket on')
+  assert.equal(found(false), sockets[0])
+})
