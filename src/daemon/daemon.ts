@@ -37,10 +37,8 @@ import {
 import { exitOnErrors } from './fatal-errors.js'
 import { Listeners } from './listeners.js'
 import { createLog } from './log.js'
-import { trimAtRest } from './memory-trimmer.js'
 import { serveMetrics } from './metrics-server.js'
 import { OptionError } from './options.js'
-import { ownMemory } from './own-memory.js'
 import type { Program } from './program.js'
 import { StateDump } from './state-dump.js'
 import { stopScope } from './stop-scope.js'
@@ -110,7 +108,6 @@ export async function runDaemon(config: DaemonConfig, invocation: Invocation): P
     if (starting.signal.aborted && error === starting.signal.reason) return 0
     throw error
   }
-  cleanup.add('the trimming of memory', trimAtRest(env, ownMemory))
   await notifySystemd(env, '--ready')
   env.log.info({ signal: await signal }, 'stopping')
   return stop(env, config, cleanup, base)

@@ -1,23 +1,27 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { Socket } from 'node:net'
-import type { Duplex } from 'node:stream'
 import type { Env } from './env.js'
+import { socketOf } from './paced-socket.js'
 
 // The API keeps a connection open after its client has stopped writing. A client that has closed it completely looks
 // the same until the next write, which a quiet container may never cause.
 
 const probeEveryMs = 5000
 
-/** Ends a response without end, such as followed logs, when its client stops writing. Behaviour: Go net/http. */
-export function closeOnHalfClose({ socket }: IncomingMessage, response: ServerResponse): void {
-  const close = () => response.destroy()
-  if (socket.readableEnded) close()
-  socket.once('end', close)
-  response.once('close', () => socket.off('end', close))
+/**
+ * Calls `listener` if the client stops writing before the response has ended. For a response without end, such as
+ * followed logs, this means that the client has gone. Behaviour: Go net/http.
+ */
+export function onHalfClose(response: ServerResponse, listener: () => void): void {
+  const socket = socketOf(response.req)
+  if (socket.readableEnded) listener()
+  socket.once('end', listener)
+  response.once('close', () => socket.off('end', listener))
 }
 
 /** Closes a hijacked connection once its client is gone. A client that has only ended its input keeps it. */
-export function closeWhenGone(env: Env, socket: Duplex): void {
+export function closeWhenGone(env: Env, request: IncomingMessage): void {
+  const socket = socketOf(request)
   if (!(socket instanceof Socket)) return
   let cancel: () => void = () => undefined
   const probe = () => {

@@ -68,8 +68,6 @@ export function createApp(env: Env, backend: Backend, options: AppOptions = {}):
       }
     },
   })
-  // A client that half-closes the connection after its request still gets the response.
-  Object.assign(app.server, { httpAllowHalfOpen: true })
   // dockerd keeps idle connections forever, and sends no `Keep-Alive` header. HTTP/2 forbids that header, so it breaks
   // proxies that copy it, such as Portainer's agent.
   app.server.keepAliveTimeout = 0
@@ -80,7 +78,7 @@ export function createApp(env: Env, backend: Backend, options: AppOptions = {}):
   const remote = new RemoteContainers(env, backend.swarm)
   const webSockets = new WebSockets(env, app.server, backend.swarm, options.guard)
   acceptUpgrades(env, app.server, backend.engine, remote, webSockets, options.guard)
-  limitRequests(app.server)
+  limitRequests(app.server, { allowHalfOpen: true })
 
   useOwnCompilers(app)
   app.decorateRequest('apiVersion', maxApiVersion)

@@ -1,4 +1,5 @@
 import type { FastifyInstance, FastifyReply } from 'fastify'
+import { onHalfClose } from '../env/half-close.js'
 import type { Plain, RouteContext } from './context.js'
 import { handOver } from './engine.js'
 
@@ -34,14 +35,7 @@ export function buildRoute(app: FastifyInstance, { backend: { engine, swarm } }:
  * Resolves when the response is complete or the client has disconnected. Cancels the build when the client half-closes,
  * because the engine would otherwise notice Ctrl+C only at the build's next output.
  */
-function endOf({ raw, request }: FastifyReply): Promise<void> {
-  const { socket } = request.raw
-  const cancel = () => raw.destroy()
-  socket.once('end', cancel)
-  return new Promise((resolve) =>
-    raw.once('close', () => {
-      socket.off('end', cancel)
-      resolve()
-    }),
-  )
+function endOf({ raw }: FastifyReply): Promise<void> {
+  onHalfClose(raw, () => raw.destroy())
+  return new Promise((resolve) => raw.once('close', resolve))
 }

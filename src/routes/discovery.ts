@@ -3,6 +3,7 @@ import { Readable, type Duplex } from 'node:stream'
 import { Budget } from '../env/budget.js'
 import { sleep, type Env } from '../env/env.js'
 import { limitRequests } from '../env/http-limits.js'
+import { socketOf } from '../env/paced-socket.js'
 import { SerialQueue } from '../env/serial-queue.js'
 import { ownTurn } from '../env/turns.js'
 import { findNode } from '../manager/control/lookup.js'
@@ -85,7 +86,7 @@ export function discoveryApi(
 
   // This server has no `upgrade` listener, so clients can never hijack a connection.
   const server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
-    const taskId = taskOf.get(request.socket) ?? ''
+    const taskId = taskOf.get(socketOf(request)) ?? ''
     const line = lines.get(taskId) ?? { queue: new SerialQueue(), waiting: 0 }
     if (line.waiting >= maxWaiting) {
       request.socket.destroy()
@@ -101,9 +102,7 @@ export function discoveryApi(
       .then((respond) => line.queue.run(() => serve(request, response, respond)))
       .finally(() => --line.waiting === 0 && lines.delete(taskId))
   })
-  // A client that half-closes the connection after its request still gets the response.
-  Object.assign(server, { httpAllowHalfOpen: true })
-  limitRequests(server, maxPipelined)
+  limitRequests(server, { maxPipelined, allowHalfOpen: true })
   // Node.js enforces request timeouts only after the `listening` event, and this server never listens itself.
   server.emit('listening')
   return (socket, taskId) => {

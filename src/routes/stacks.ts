@@ -2,6 +2,7 @@ import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import { isDeepStrictEqual } from 'node:util'
 import type { FastifyInstance } from 'fastify'
+import { socketOf } from '../env/paced-socket.js'
 import type { StackChange, StackSpec } from '../manager/control/interface.js'
 import { stackHistory } from '../manager/control/stack-history.js'
 import type { Env } from '../env/env.js'
@@ -109,7 +110,7 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
       registryAuths: registryAuths(request.headers['x-registry-config']),
       ...(basis !== '' && { basis }),
       // Strip control characters, because other users see the author in their terminals.
-      author: (clientName(request.raw.socket) ?? author).replace(/\p{Cc}/gu, '').slice(0, longestAuthor),
+      author: (clientName(socketOf(request.raw)) ?? author).replace(/\p{Cc}/gu, '').slice(0, longestAuthor),
     })
     return sendJson(reply, { changes: changes.map(described) })
   })

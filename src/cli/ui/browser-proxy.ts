@@ -1,6 +1,7 @@
 import { randomBytes, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
+import { socketOf } from '../../env/paced-socket.js'
 import { refusedUpgrade } from '../../worker/engine/docker/upgrade-request.js'
 import { errorText, SwarmError } from '../../model/errors.js'
 import type { ConnectionCounter } from '../../node/cluster-port/connection-limits.js'
@@ -116,10 +117,11 @@ export class BrowserProxy {
    * Checks the session's secret, and that the dashboard's mode allows the request.
    * @throws {SwarmError} PermissionDenied, Unavailable.
    */
-  async #admit({ method = '', url = '', socket }: IncomingMessage, secret: unknown): Promise<void> {
+  async #admit(request: IncomingMessage, secret: unknown): Promise<void> {
+    const { method = '', url = '' } = request
     if (typeof secret !== 'string' || !isEqual(secret, this.#session))
       throw new SwarmError('PermissionDenied', 'Run skep ui, and open the address that it prints.')
-    this.#options.anonymous.admitted(socket)
+    this.#options.anonymous.admitted(socketOf(request))
     // Never cache whether changes are allowed, because skepd may have restarted with a different `--ui` setting.
     if (isShownByDashboard(method, url) || (await this.#options.files.allowsChanges())) return
     throw new SwarmError(

@@ -44,8 +44,8 @@ the command with Ctrl+C.`,
     })
     const server = createServer((request, response) => proxy.handle(request, response))
     server.on('upgrade', (request, socket, head) => proxy.upgrade(request, socket, head))
-    server.on('connection', (socket) => anonymous.arrived(socket))
     limitRequests(server)
+    server.on('connection', (socket) => anonymous.arrived(socket))
     server.listen(port, address)
     await once(server, 'listening')
     const url = `http://${address}:${(server.address() as AddressInfo).port}/#${code}`

@@ -1,5 +1,4 @@
 import { hostname } from 'node:os'
-import { setFlagsFromString } from 'node:v8'
 import { Command, Option } from 'commander'
 import { formatOption, nonEmpty } from '../flags.js'
 
@@ -25,10 +24,6 @@ at most one witness.`,
   .addOption(formatOption('How to print events, one per line'))
   .option('-D, --debug', 'Log what it does to stderr', false)
   .action(async (options) => {
-    // Shrink V8's young generation. It takes most of Node.js's heap, and a witness allocates little.
-    for (const flag of ['--max-semi-space-size=1', '--semi-space-growth-factor=1', '--optimize-for-size']) {
-      setFlagsFromString(flag)
-    }
     const { runWitness } = await import('./run.js')
     await runWitness(options)
   })

@@ -14,7 +14,7 @@ import {
 } from '../../ca/index.js'
 import { sleep } from '../../env/env.js'
 import type { IoEnv, TlsNetwork } from '../../env/io.js'
-import { limitRequests } from '../../env/http-limits.js'
+import { limitPipelining } from '../../env/http-limits.js'
 import { SwarmError, errorText, hasCode } from '../../model/errors.js'
 import { CloseCode, maxAgentMessageBytes } from '../../wire/index.js'
 import { CallServer, type Caller, type Handler, type Origin, type Sender } from '../../wire/rpc/index.js'
@@ -136,11 +136,15 @@ export class ClusterServer {
     this.#webSockets = new Map([...routes.sockets].map(([path, route]) => [path, webSocketServers(route)]))
     this.#server.on('connection', (socket: Socket) => this.#connections.arrived(socket))
     this.#server.on('secureConnection', (socket: TLSSocket) => this.#authenticate(socket))
-    this.#server.on('request', (_request, response) => response.writeHead(404, { Connection: 'close' }).end())
+    this.#server.on('request', (request, response) => {
+      // No call has a chunked body, and a flood of tiny chunks would block the event loop.
+      if ('transfer-encoding' in request.headers) request.socket.destroy()
+      else response.writeHead(404, { Connection: 'close' }).end()
+    })
     this.#server.on('upgrade', (request: IncomingMessage, socket: TLSSocket, head: Buffer) =>
       this.#upgrade(request, socket, head),
     )
-    limitRequests(this.#server)
+    limitPipelining(this.#server)
     this.#server.on('tlsClientError', (error: Error) =>
       env.log.debug({ err: error.message }, 'TLS handshake failed'),
     )

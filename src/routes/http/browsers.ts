@@ -1,6 +1,7 @@
 import type { IncomingMessage } from 'node:http'
 import { isIP } from 'node:net'
 import type { Duplex } from 'node:stream'
+import { socketOf } from '../../env/paced-socket.js'
 import { SwarmError } from '../../model/errors.js'
 
 /** The host names that clients may use for this daemon, and the web sites that may call it. */
@@ -51,8 +52,9 @@ export class BrowserGuard {
    * let any page open a WebSocket to another site.
    * @throws {SwarmError} PermissionDenied. The message names the flag that allows the request.
    */
-  check({ method = '', headers, socket }: IncomingMessage, isUpgrade: boolean): void {
-    if (this.#trusted.has(socket)) return
+  check(request: IncomingMessage, isUpgrade: boolean): void {
+    if (this.#trusted.has(socketOf(request))) return
+    const { method = '', headers } = request
     const host = headers.host?.toLowerCase() ?? ''
     const name = host
       .replace(/:\d*$/, '')

@@ -1,5 +1,6 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { anySignal } from '../../env/any-signal.js'
+import { onHalfClose } from '../../env/half-close.js'
 
 /** A streaming response. It sends the headers immediately, and applies backpressure if the client is slow. */
 export class ResponseStream {
@@ -16,12 +17,9 @@ export class ResponseStream {
     reply.hijack()
     reply.raw.once('close', hangUp)
     reply.raw.on('error', hangUp)
-    // Like Go's server, treat a client that half-closes the connection as disconnected.
-    const { socket } = request.raw
-    socket.once('end', hangUp)
-    reply.raw.once('close', () => socket.off('end', hangUp))
+    onHalfClose(reply.raw, hangUp)
     // The client may have disconnected while the route prepared its response.
-    if (socket.readableEnded || socket.destroyed) hangUp()
+    if (request.raw.socket.destroyed) hangUp()
     reply.raw.writeHead(200, { 'Content-Type': contentType })
     reply.raw.flushHeaders()
   }

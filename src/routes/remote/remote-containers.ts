@@ -4,7 +4,8 @@ import { TLSSocket } from 'node:tls'
 import type { FastifyReply } from 'fastify'
 import { Type } from 'typebox'
 import { anySignal } from '../../env/any-signal.js'
-import { closeOnHalfClose, closeWhenGone } from '../../env/half-close.js'
+import { closeWhenGone, onHalfClose } from '../../env/half-close.js'
+import { socketOf } from '../../env/paced-socket.js'
 import { withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
 import { SwarmError, errorText, hasCode } from '../../model/errors.js'
@@ -128,7 +129,7 @@ export class RemoteContainers {
   ): Promise<void> {
     try {
       const signal = closingOf(socket)
-      closeWhenGone(this.#env, socket)
+      closeWhenGone(this.#env, request)
       const { body, rest } = await bodyOfUpgrade(request, socket, head)
       // The call destroys its input when it ends, while the socket may still have output to send.
       const input = new PassThrough()
@@ -148,8 +149,8 @@ export class RemoteContainers {
 
   async #send(call: RemoteCall, { request, raw }: FastifyReply, ...deadline: AbortSignal[]) {
     this.mustBeAllowed()
-    if (isFollowed(call.verb)) closeOnHalfClose(request.raw, raw)
-    else if (isProcess(call.verb)) closeWhenGone(this.#env, request.raw.socket)
+    if (isFollowed(call.verb)) onHalfClose(raw, () => raw.destroy())
+    else if (isProcess(call.verb)) closeWhenGone(this.#env, request.raw)
     const { signal } = anySignal([closingOf(raw), ...deadline])
     const body = request.method === 'GET' ? '' : await readBody(this.#env, request.raw, maxRequestBytes)
     const relayed = { apiVersion: request.apiVersion, body: body.toString(), isUpgrade: false }
@@ -259,7 +260,8 @@ function commandOf(json: string): string {
 }
 
 /** Identifies a client for the log: by the common name in its certificate, or else by its address. */
-function clientOf({ socket }: IncomingMessage): string {
+function clientOf(request: IncomingMessage): string {
+  const socket = socketOf(request)
   const name = socket instanceof TLSSocket ? socket.getPeerCertificate().subject?.CN : undefined
   return name?.toString() ?? socket.remoteAddress ?? 'a local user'
 }

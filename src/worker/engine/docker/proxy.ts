@@ -6,7 +6,7 @@ import {
 } from 'node:http'
 import type { Duplex } from 'node:stream'
 import type { Env } from '../../../env/env.js'
-import { closeOnHalfClose, closeWhenGone } from '../../../env/half-close.js'
+import { closeWhenGone, onHalfClose } from '../../../env/half-close.js'
 import { errorText } from '../../../model/errors.js'
 import { keepOpen } from './connection.js'
 import { DialerAgent, type EngineDialer } from './dialer.js'
@@ -98,7 +98,7 @@ export function passThrough(
   })
   // If the client disconnects, cancel the engine's work too, such as a build, followed logs or a wait.
   response.once('close', () => outgoing.destroy())
-  if (/\/containers\/[^/]+\/(logs|stats)(\?|$)/.test(path)) closeOnHalfClose(request, response)
+  if (/\/containers\/[^/]+\/(logs|stats)(\?|$)/.test(path)) onHalfClose(response, () => response.destroy())
   request.once('error', () => outgoing.destroy())
   request.pipe(outgoing)
 }
@@ -113,7 +113,8 @@ function relayResponse(env: Env, incoming: IncomingMessage, response: ServerResp
   if (
     headers['content-length'] === undefined &&
     headers['transfer-encoding'] === undefined &&
-    mayHaveBody(incoming)
+    response.req.method !== 'HEAD' &&
+    mayHaveBody(response.statusCode)
   ) {
     // The engine hijacked the connection (attach without upgrade), so the body ends when the connection closes.
     response.removeHeader('Transfer-Encoding')
@@ -128,9 +129,7 @@ function relayResponse(env: Env, incoming: IncomingMessage, response: ServerResp
   incoming.pipe(response)
 }
 
-function mayHaveBody({ statusCode = 0, req }: IncomingMessage & { req?: { method?: string } }): boolean {
-  return statusCode >= 200 && statusCode !== 204 && statusCode !== 304 && req?.method !== 'HEAD'
-}
+const mayHaveBody = (status: number) => status >= 200 && status !== 204 && status !== 304
 
 /** Proxies a client's upgrade request to the engine. `head` has the bytes that followed the request headers. */
 export function upgrade(
@@ -161,7 +160,7 @@ function pipeUpgrade(env: Env, engine: Duplex, { request, socket, head, path }: 
     engine.destroy()
     socket.destroy()
   }
-  closeWhenGone(env, socket)
+  closeWhenGone(env, request)
   socket.once('error', fail)
   engine.once('error', fail)
   if (socket.destroyed) {

@@ -1,7 +1,6 @@
 import { createHash } from 'node:crypto'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
-import { collectBuffers } from '../../../env/buffer-garbage.js'
 import type { Env } from '../../../env/env.js'
 import { replaceFile, type IoEnv } from '../../../env/io.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
@@ -69,7 +68,6 @@ export class BlobStore {
     // The last chunk waits for the verdict. A reader that has all bytes may hang up before it.
     let last: Buffer | undefined
     for await (const chunk of this.#env.files.stream(this.#pathOf(digest))) {
-      collectBuffers(chunk.length)
       hash.update(chunk)
       if (last !== undefined) yield last
       last = chunk
@@ -164,7 +162,6 @@ async function* inBatches(chunks: Chunks, onBatch: (batch: Buffer) => void): Asy
     const batch = Buffer.concat(waiting)
     waiting = []
     size = 0
-    collectBuffers(batch.length)
     onBatch(batch)
     return batch
   }

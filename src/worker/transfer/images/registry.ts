@@ -6,6 +6,7 @@ import { buffer } from 'node:stream/consumers'
 import { pipeline } from 'node:stream/promises'
 import { asError } from '../../../env/as-error.js'
 import { limitRequests } from '../../../env/http-limits.js'
+import { socketOf } from '../../../env/paced-socket.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import type { Chunks, ImageEnv } from './blob-store.js'
 import {
@@ -129,7 +130,7 @@ export class LoopbackRegistry {
       response.writeHead(401, { 'WWW-Authenticate': 'Basic realm="skep"', Connection: 'close' }).end()
       return
     }
-    this.#strangers.delete(request.socket)
+    this.#strangers.delete(socketOf(request))
     grant.wasReached = true
     respond(grant.peer, request, response).catch((error: unknown) => {
       // If the engine has hung up, it reports the reason itself.
