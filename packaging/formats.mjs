@@ -45,7 +45,7 @@ export function buildDeb({ root, out, version, architecture }) {
     Maintainer: 'The Skep authors <skep@localhost>',
     'Installed-Size': kib,
     Depends: `passwd, ${libraryPackages(root)}`,
-    Recommends: 'conntrack, iproute2, nftables, procps',
+    Recommends: 'conntrack, iproute2, nftables',
     Suggests: 'docker.io | docker-ce | podman, wireguard-tools',
     Section: 'admin',
     Priority: 'optional',

@@ -8,7 +8,6 @@ Requires(pre): /usr/sbin/groupadd
 Recommends: conntrack-tools
 Recommends: iproute
 Recommends: nftables
-Recommends: procps-ng
 Suggests: wireguard-tools
 
 # The programs stay as they were built.

@@ -77,7 +77,7 @@ export class Listeners {
       }
     const secured = (next: Accept) => (tls === undefined ? next : withTls(tls, this.#strangers, next))
     if (tls?.clientCa !== undefined) return secured(serve)
-    const peerUid = allowsInsecureTcp ? undefined : await peerUidsOf(server)
+    const peerUid = allowsInsecureTcp ? undefined : peerUidsOf(server)
     if (peerUid !== undefined) return secured(onlyForOwner(peerUid, this.#strangers, serve))
     const url = formatAddress({ kind: 'tcp', host: bound.address, port: bound.port })
     this.#log.warn(

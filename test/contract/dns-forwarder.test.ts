@@ -98,7 +98,7 @@ test('a query without a response fails in time, and the next one has a new socke
   assert.equal(upstream.dials, 2)
 })
 
-test('this Node.js version lets the server read a socket directly, and reading continues after an error', async (t) => {
+test('reading a socket continues after an error', async (t) => {
   const [socket, closed] = [await bound(), await bound()]
   const [own, peer] = [socket.address(), closed.address()]
   socket.connect(peer.port, peer.address)
@@ -110,7 +110,6 @@ test('this Node.js version lets the server read a socket directly, and reading c
     error: () => seen.push('error'),
   })
   t.after(() => datagrams.close())
-  assert.throws(() => socket.address(), { code: 'ERR_SOCKET_DGRAM_NOT_RUNNING' })
 
   datagrams.send(Buffer.from('lost'))
   await eventually('the error', () => seen.length === 1)
@@ -139,16 +138,3 @@ test('a late response goes to the client that asked, not to the last one', async
   assert.equal(String((await once(last, 'message'))[0]), 'last')
 })
 
-test('a socket whose descriptor is hidden is read through Node.js', async (t) => {
-  const [socket, client] = [await bound(), await bound()]
-  const datagrams = takeDatagrams(Object.create(socket) as Socket, {
-    message: (message, reply) => reply(message),
-    error: () => assert.fail('no error was expected'),
-  })
-  t.after(() => {
-    datagrams.close()
-    client.close()
-  })
-  client.send('echo', socket.address().port, '127.0.0.1')
-  assert.equal(String((await once(client, 'message'))[0]), 'echo')
-})

@@ -5,7 +5,6 @@ import { after, before, test } from 'node:test'
 import { HostPrograms } from '../../src/worker/dataplane/apply/programs.js'
 import { namespaceOf, type DataPath } from '../../src/worker/dataplane/interface.js'
 import { gatewayNetworkId } from '../../src/worker/dataplane/local-endpoint.js'
-import { loadLibc } from '../../src/worker/dataplane/netlink/libc.js'
 import { openDataPath } from '../../src/worker/dataplane/open.js'
 import { ProbeResponder } from '../../src/worker/dataplane/peers/host-probe.js'
 import type { NetworkTables } from '../../src/model/data-path.js'
@@ -241,7 +240,7 @@ test('a port is published at an interface when its cable is plugged in', { skip 
 })
 
 test('the host probe rule is restored exactly once', { skip }, async () => {
-  const responder = new ProbeResponder(timers.env, new HostPrograms(), await loadLibc())
+  const responder = new ProbeResponder(timers.env, new HostPrograms())
   await responder.respondAs({ nodeId: 'node1', port: 4789 })
   sh('nft delete table inet skep_probe')
   await eventually('the table', () => sh('nft list tables').includes('skep_probe'))

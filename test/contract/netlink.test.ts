@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { readlinkSync } from 'node:fs'
 import { test } from 'node:test'
-import { loadLibc } from '../../src/worker/dataplane/netlink/libc.js'
+import { libc } from '../../src/env/libc.js'
 import {
   attributeText,
   decodeAttributes,
@@ -27,7 +27,7 @@ const ip = (...lines: string[]) => execFileSync('ip', ['-batch', '-'], { input: 
 test('a socket makes requests in another namespace, and the thread stays in its own', { skip }, async () => {
   ip('netns add other', 'link add there netns other type bridge')
   const home = readlinkSync('/proc/thread-self/ns/net')
-  const socket = new NetlinkSocket(await loadLibc(), { protocol: 'route', namespace: '/run/netns/other' })
+  const socket = new NetlinkSocket({ protocol: 'route', namespace: '/run/netns/other' })
   assert.equal(readlinkSync('/proc/thread-self/ns/net'), home)
   const names = socket
     .request({ type: RTM_GETLINK, flags: NLM_F_DUMP, payload: ifinfomsg })
@@ -40,7 +40,6 @@ test('a socket makes requests in another namespace, and the thread stays in its 
 
 test('the thread returns to its previous namespace after work in another one', { skip }, async () => {
   ip('netns add outer', 'netns add inner')
-  const libc = await loadLibc()
   const current = () => readlinkSync('/proc/thread-self/ns/net')
   libc.inNamespace('/run/netns/outer', () => {
     const outer = current()
@@ -50,7 +49,7 @@ test('the thread returns to its previous namespace after work in another one', {
 })
 
 test('a listener is notified of an overrun, and gets further notifications after it', { skip }, async () => {
-  const socket = new NetlinkSocket(await loadLibc(), {
+  const socket = new NetlinkSocket({
     protocol: 'route',
     groups: [RTNLGRP_IPV4_ROUTE],
     bufferBytes: 4096,

@@ -1,7 +1,5 @@
 import assert from 'node:assert/strict'
 import { after, before, mock, suite, test } from 'node:test'
-import { HostPrograms } from '../../src/worker/dataplane/apply/programs.js'
-import { loadLibc } from '../../src/worker/dataplane/netlink/libc.js'
 import { isOnLoopback, listeningSockets } from '../../src/worker/dataplane/ports/listening-sockets.js'
 import { silentLog } from '../../src/env/log.js'
 import { systemEnv } from '../../src/env/system.js'
@@ -102,11 +100,9 @@ suite('the open ports of a namespace', { skip: needs('netns') }, () => {
   test('include both IP families, but not those on the loopback device', async () => {
     const started = machine.spawn('server', process.execPath, ['-e', server])
     await eventually('the server to listen', () => started.log().includes('ready'))
-    for (const libc of [await loadLibc(), undefined]) {
-      const sockets = await listeningSockets(libc, new HostPrograms(), `/proc/${machine.initPid}/ns/net`)
+      const sockets = listeningSockets(`/proc/${machine.initPid}/ns/net`)
       const ports = sockets.filter((socket) => !isOnLoopback(socket)).map(({ port }) => port)
       assert.deepEqual(ports.sort(), ['tcp/443', 'tcp/80', 'udp/53'])
-    }
   })
 
   test('are not awaited once the namespace is gone', async () => {

@@ -19,7 +19,7 @@ for (const [listenAt, connectTo] of [
     const server = createServer({ allowHalfOpen: true }).listen(0, listenAt)
     t.after(() => server.close())
     await once(server, 'listening')
-    const peerUid = (await peerUidsOf(server)) ?? assert.fail('this kernel cannot tell')
+    const peerUid = peerUidsOf(server) ?? assert.fail('this kernel cannot tell')
     const { port } = server.address() as AddressInfo
     const client = spawn('bash', ['-c', `exec 3<>/dev/tcp/${connectTo}/${port}; read`], { uid, cwd: '/' })
     const [socket] = (await once(server, 'connection')) as [Socket]

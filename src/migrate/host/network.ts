@@ -6,7 +6,6 @@ import { Shape } from '../../model/shape.js'
 import { FindingSchema } from '../../routes/schema/doctor.js'
 import { isIpv6 } from '../../worker/dataplane/addresses.js'
 import { HostPrograms } from '../../worker/dataplane/apply/programs.js'
-import { loadLibc } from '../../worker/dataplane/netlink/libc.js'
 import type { Verdict } from '../../worker/doctor/finding.js'
 import { nodeProbe, tunnelPorts } from '../../worker/doctor/packets/plan.js'
 import type { PathProbe } from '../../worker/doctor/packets/probe.js'
@@ -41,7 +40,7 @@ export async function faultsBeforeSwitch(
   tunnelPeers: readonly string[],
 ): Promise<readonly string[]> {
   try {
-    const prober = new Prober(env, new HostPrograms(), await loadLibc(), 'migrate')
+    const prober = new Prober(env, new HostPrograms(), 'migrate')
     const outward = prober.outwardProbes((await readNetwork(dockerd, 'docker_gwbridge')).namespace)
     const overlays = await dockerd.get(`/networks?${filtersQuery({ driver: ['overlay'] })}`, listShape)
     const between = await Promise.all(overlays.map(({ Id }) => overlayProbes(dockerd, Id)))

@@ -8,7 +8,8 @@ import { forgetUnaccepted } from './apply/connections.js'
 import { Firewalld } from './apply/firewalld.js'
 import { findUnderlay, isIpv6Enabled } from './apply/host-addresses.js'
 import type { HostFacts } from './apply/probe.js'
-import { firstError, type Programs } from './apply/programs.js'
+import type { Kernel } from './apply/kernel.js'
+import { firstError } from './apply/programs.js'
 import { BootFile } from './boot-file.js'
 import { awaitTable } from './dns/await-table.js'
 import type { DnsSupervisor } from './dns/supervisor.js'
@@ -17,7 +18,6 @@ import type { Tunnel } from './encryption/tunnel.js'
 import { gatewayNetworkName, type Gateway, type GatewaySettings } from './gateway.js'
 import { namespaceOf, type DataPath, type Drift } from './interface.js'
 import { gatewayNetworkId, type LocalEndpoint } from './local-endpoint.js'
-import type { Libc } from './netlink/libc.js'
 import { hostPart, Parts } from './parts.js'
 import { concernsHost, haveSameNodes } from './plan/host-tables.js'
 import { planHost } from './plan/host.js'
@@ -68,7 +68,7 @@ export class KernelDataPath implements DataPath {
   readonly #addr: string
   readonly #dns: DnsSupervisor | undefined
   readonly #announced = new Set<string>()
-  readonly #programs: Programs
+  readonly #kernel: Kernel
   readonly #facts: HostFacts
   readonly #tunnel: Tunnel
   readonly #file: BootFile<LocalState>
@@ -101,8 +101,8 @@ export class KernelDataPath implements DataPath {
   #closed = false
 
   constructor(
-    { env, addr, stateDir, dns, libc }: KernelDataPathOptions & { readonly libc: Libc | undefined },
-    programs: Programs,
+    { env, addr, stateDir, dns }: KernelDataPathOptions,
+    kernel: Kernel,
     facts: HostFacts,
     tunnel: Tunnel,
     release: () => void,
@@ -110,22 +110,22 @@ export class KernelDataPath implements DataPath {
     this.#env = env
     this.#addr = addr
     this.#dns = dns
-    this.#programs = programs
+    this.#kernel = kernel
     this.#facts = facts
     this.#tunnel = tunnel
     this.#file = new BootFile(join(stateDir, 'endpoints.json'))
     this.#gateway = new SavedGateway(join(stateDir, 'gateway.json'), () =>
       this.#parts.apply([gatewayNetworkId]),
     )
-    this.#firewalld = new Firewalld(programs)
+    this.#firewalld = new Firewalld(kernel)
     this.#release = release
-    this.#watch = new DriftWatch(env, programs, libc, {
+    this.#watch = new DriftWatch(env, kernel, {
       parts: () => this.#parts,
       partIds: () => this.#partIds(),
       refreshHost: () => this.#refreshHost(),
       tend: () => this.#tend(),
     })
-    this.#parts = new Parts(env, programs, (id) => this.#plan(id), this.#watch)
+    this.#parts = new Parts(env, kernel, (id) => this.#plan(id), this.#watch)
     this.#proxy = new Ipv6Proxy(env, stateDir)
     this.#ports = new PortHolder({
       env,
@@ -249,7 +249,7 @@ export class KernelDataPath implements DataPath {
       const addresses = behind.flatMap((endpoint) =>
         network.ingress ? meshAddresses(network, endpoint, this.#hasIpv6Mesh) : endpoint.addresses,
       )
-      await forgetUnaccepted(this.#programs, namespaceOf(network.ingress ? gatewayNetworkId : id), addresses)
+      await forgetUnaccepted(this.#kernel, namespaceOf(network.ingress ? gatewayNetworkId : id), addresses)
     }
   }
 
@@ -475,7 +475,7 @@ export class KernelDataPath implements DataPath {
   #readHost(next?: NetworkTables): Promise<void> {
     return this.#hostReads.run(async () => {
       const query = this.#hostQuery(next ?? this.#tables)
-      this.#underlay = await findUnderlay(this.#programs, query.own, query.peer)
+      this.#underlay = await findUnderlay(this.#kernel, query.own, query.peer)
       this.#hostIpv6 = this.#facts.ipv6 && isIpv6Enabled()
       this.#lastQuery = query
       this.#tables = next ?? this.#tables

@@ -3,16 +3,15 @@ import { join } from 'node:path'
 import type { Env } from '../../env/env.js'
 import type { DataPathDescription, NetworkTables } from '../../model/data-path.js'
 import { errorText, SwarmError } from '../../model/errors.js'
-import { HostPrograms } from './apply/programs.js'
+import { hostKernel } from './apply/host-kernel.js'
 import { NetworkPlugin } from './attach/index.js'
 import { DnsSupervisor } from './dns/supervisor.js'
 import type { DataPath } from './interface.js'
-import { loadLibc, type Libc } from './netlink/libc.js'
 import { NoDataPath } from './no-data-path.js'
 import { openDataPath } from './open.js'
 import { ProbeResponder } from './peers/host-probe.js'
 import { PeerProbes } from './peers/peer-probes.js'
-import { probeWith } from './peers/probe.js'
+import { probePeer } from './peers/probe.js'
 
 /** Combines a daemon's data path, DNS server, network plugin for the engine, and probes of other nodes. */
 export class NodeNetwork {
@@ -23,11 +22,11 @@ export class NodeNetwork {
   readonly #responder: ProbeResponder | undefined
   #tables: NetworkTables | undefined
 
-  private constructor(env: Env, dataPath: DataPath, plugin: NetworkPlugin | undefined, libc?: Libc) {
+  private constructor(env: Env, dataPath: DataPath, plugin: NetworkPlugin | undefined) {
     this.dataPath = dataPath
     this.#plugin = plugin
-    if (plugin !== undefined) this.#responder = new ProbeResponder(env, new HostPrograms(), libc)
-    this.#probes = new PeerProbes(env, probeWith(libc), (silent) => {
+    if (plugin !== undefined) this.#responder = new ProbeResponder(env, hostKernel)
+    this.#probes = new PeerProbes(env, probePeer, (silent) => {
       dataPath.setSilentPeers(silent).catch((error: unknown) => {
         env.log.warn(
           { err: errorText(error) },
@@ -51,9 +50,7 @@ export class NodeNetwork {
       const recordsPath = join(stateDir, 'engine-networks.json')
       const plugin =
         problem === undefined ? await NetworkPlugin.start({ env, dataPath, recordsPath }) : undefined
-      // If libc cannot be loaded through FFI, carry on without it. `openDataPath` has already logged the error.
-      const libc = plugin && (await loadLibc().catch(() => undefined))
-      return new NodeNetwork(env, dataPath, plugin, libc)
+      return new NodeNetwork(env, dataPath, plugin)
     } catch (error) {
       await dataPath.close()
       if (!(error instanceof SwarmError)) throw error

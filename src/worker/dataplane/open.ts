@@ -1,13 +1,11 @@
 import { join } from 'node:path'
-import { errorText } from '../../model/errors.js'
-import { DirectPrograms } from './apply/direct-programs.js'
+import { hostKernel } from './apply/host-kernel.js'
 import { lockHostNetwork } from './apply/lock.js'
 import { probeHost } from './apply/probe.js'
 import { BootFile } from './boot-file.js'
 import { KernelDataPath, type KernelDataPathOptions } from './dataplane.js'
 import { Tunnel } from './encryption/tunnel.js'
 import type { DataPath } from './interface.js'
-import { loadLibc } from './netlink/libc.js'
 import { NoDataPath } from './no-data-path.js'
 
 /**
@@ -16,8 +14,7 @@ import { NoDataPath } from './no-data-path.js'
  */
 export async function openDataPath(options: KernelDataPathOptions, runFolder = '/run'): Promise<DataPath> {
   const { env, addr, stateDir } = options
-  const programs = new DirectPrograms()
-  const probed = await probeHost(programs, new BootFile(join(stateDir, 'trials.json')))
+  const probed = await probeHost(hostKernel, new BootFile(join(stateDir, 'trials.json')))
   if ('problem' in probed) return new NoDataPath(addr, probed.problem)
   const release = lockHostNetwork(runFolder)
   if (release === undefined) {
@@ -27,12 +24,8 @@ export async function openDataPath(options: KernelDataPathOptions, runFolder = '
     )
   }
   try {
-    const tunnel = await Tunnel.open({ env, programs, kind: probed.facts.wireguard })
-    const libc = await loadLibc().catch((error: unknown) => {
-      env.log.warn({ error: errorText(error) }, 'dataplane: cannot load koffi; polling the kernel instead')
-      return undefined
-    })
-    const dataplane = new KernelDataPath({ ...options, libc }, programs, probed.facts, tunnel, release)
+    const tunnel = await Tunnel.open({ env, kernel: hostKernel, kind: probed.facts.wireguard })
+    const dataplane = new KernelDataPath(options, hostKernel, probed.facts, tunnel, release)
     await dataplane.start()
     return dataplane
   } catch (error) {

@@ -1,6 +1,7 @@
 import type { Env } from '../../env/env.js'
 import { Namespace, type Applied } from './apply/namespace.js'
-import { firstError, type Programs } from './apply/programs.js'
+import type { Kernel } from './apply/kernel.js'
+import { firstError } from './apply/programs.js'
 import { ourNamespaces } from './apply/vxlan-owner.js'
 import { namespaceOf, type Drift } from './interface.js'
 import type { LocalEndpoint } from './local-endpoint.js'
@@ -37,7 +38,7 @@ export interface PartObserver {
  */
 export class Parts {
   readonly #env: Env
-  readonly #programs: Programs
+  readonly #kernel: Kernel
   readonly #plan: PartPlan
   readonly #observer: PartObserver
   readonly #parts = new Map<string, Part>()
@@ -53,10 +54,10 @@ export class Parts {
   #repaired = 0
   #isClosed = false
 
-  constructor(env: Env, programs: Programs, plan: PartPlan, observer: PartObserver) {
+  constructor(env: Env, kernel: Kernel, plan: PartPlan, observer: PartObserver) {
     this.#observer = observer
     this.#env = env
-    this.#programs = programs
+    this.#kernel = kernel
     this.#plan = plan
   }
 
@@ -165,7 +166,7 @@ export class Parts {
   async removeOthers(): Promise<void> {
     const known = this.#names()
     for (const name of await ourNamespaces()) {
-      if (!known.has(name)) await new Namespace(name, this.#programs, this.#env.log).remove()
+      if (!known.has(name)) await new Namespace(name, this.#kernel, this.#env.log).remove()
     }
   }
 
@@ -177,7 +178,7 @@ export class Parts {
     const known = this.#parts.get(id)
     if (known !== undefined) return known
     const name = id === hostPart ? undefined : namespaceOf(id)
-    const namespace = new Namespace(name, this.#programs, this.#env.log, () => this.#names())
+    const namespace = new Namespace(name, this.#kernel, this.#env.log, () => this.#names())
     const part = { namespace, work: new Coalescer(() => this.#work(id, namespace)) }
     this.#parts.set(id, part)
     return part

@@ -1,4 +1,3 @@
-import type { KernelEntry } from './entries.js'
 import type { Iptables } from './iptables.js'
 import type { Programs } from './programs.js'
 
@@ -13,7 +12,7 @@ const ipv6Forwarding = 'net.ipv6.conf.all.forwarding'
 export async function prepareForwarding(
   programs: Programs,
   iptables: Iptables,
-  sysctls: KernelEntry,
+  sysctls: ReadonlyMap<string, string>,
 ): Promise<void> {
   if (sysctls.get('net.ipv4.ip_forward') === '0') await iptables.closeForwarding(4)
   if (sysctls.get(ipv6Forwarding) !== '0') return

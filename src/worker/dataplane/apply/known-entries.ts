@@ -1,8 +1,7 @@
+import type { Entry } from '../netlink/entries.js'
 import type { DesiredEntries, DesiredNamespace } from '../plan/desired.js'
-import { changesBetween, withoutDevices, type Changes } from './compare.js'
-import { desiredEntries, type Entries } from './entries.js'
-
-type Kind = keyof Entries
+import { changesBetween, isSame, withoutDevices, type Changes } from './compare.js'
+import { desiredEntries, filterEntries, type Entries } from './entries.js'
 
 /**
  * Remembers the routes, addresses and other entries that skepd has applied to a network namespace, and computes the
@@ -10,12 +9,12 @@ type Kind = keyof Entries
  * same object as last time.
  */
 export class KnownEntries {
-  readonly #entries: Record<Kind, Map<string, string>>
+  readonly #entries: Map<string, Entry>
   /** The desired state that was applied last. If undefined, the next one is compared in full. */
   #plan: DesiredNamespace | undefined
 
   constructor(entries: Entries) {
-    this.#entries = byKind((kind) => new Map(entries[kind]))
+    this.#entries = new Map(entries)
   }
 
   /** A live view of the entries: `advance` and `dropDevice` modify it. */
@@ -30,12 +29,7 @@ export class KnownEntries {
 
   /** Removes all entries that refer to a deleted device, as the kernel has done. */
   dropDevice(device: string): void {
-    const words = `dev ${device}`
-    const { sysctls, addresses, routes, neighbours } = this.#entries
-    for (const key of sysctls.keys()) if (key.includes(`.${device}.`)) sysctls.delete(key)
-    for (const entries of [addresses, neighbours])
-      for (const key of entries.keys()) if (key.endsWith(words)) entries.delete(key)
-    for (const [key, value] of routes) if (value === words) routes.delete(key)
+    for (const [id, entry] of this.#entries) if (entry.device === device) this.#entries.delete(id)
   }
 
   /**
@@ -51,10 +45,8 @@ export class KnownEntries {
       ? this.#replacedBy(next, desiredEntries(withoutGroupsOf(desired, last)))
       : this.#entries
     const changes = changesBetween(before, next)
-    byKind((kind) => {
-      for (const key of before[kind].keys()) if (!next[kind].has(key)) this.#entries[kind].delete(key)
-      for (const [key, value] of next[kind]) this.#entries[kind].set(key, value)
-    })
+    for (const id of before.keys()) if (!next.has(id)) this.#entries.delete(id)
+    for (const [id, entry] of next) this.#entries.set(id, entry)
     this.#plan = desired
     return changes
   }
@@ -65,15 +57,12 @@ export class KnownEntries {
    * @param old the entries that the update drops. One that has already been overwritten with another value is ignored.
    */
   #replacedBy(next: Entries, old: Entries): Entries {
-    return byKind((kind) => {
-      const known = this.#entries[kind]
-      const replaced = new Map([...old[kind]].filter(([key, value]) => known.get(key) === value))
-      for (const key of next[kind].keys()) {
-        const value = known.get(key)
-        if (value !== undefined) replaced.set(key, value)
-      }
-      return replaced
-    })
+    const replaced = new Map(filterEntries(old, (entry, id) => isSame(this.#entries.get(id), entry)))
+    for (const id of next.keys()) {
+      const known = this.#entries.get(id)
+      if (known !== undefined) replaced.set(id, known)
+    }
+    return replaced
   }
 }
 
@@ -81,15 +70,3 @@ function withoutGroupsOf(other: DesiredNamespace, plan: DesiredNamespace): Desir
   const shared = new Set<Partial<DesiredEntries>>(other.groups)
   return { ...plan, groups: (plan.groups ?? []).filter((group) => !shared.has(group)) }
 }
-
-const byKind = <T>(valueOf: (kind: Kind) => T): Record<Kind, T> => ({
-  links: valueOf('links'),
-  mtus: valueOf('mtus'),
-  sysctls: valueOf('sysctls'),
-  addresses: valueOf('addresses'),
-  routes: valueOf('routes'),
-  neighbours: valueOf('neighbours'),
-  forwarding: valueOf('forwarding'),
-  rules4: valueOf('rules4'),
-  rules6: valueOf('rules6'),
-})

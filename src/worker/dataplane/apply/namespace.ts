@@ -1,25 +1,23 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Logger } from '../../../env/log.js'
 import { asError } from '../../../env/as-error.js'
-import { errorText } from '../../../model/errors.js'
-import { emptyNamespace, type DesiredLink, type DesiredNamespace } from '../plan/desired.js'
+import { sysctlEntry, type Link, type Operation } from '../netlink/entries.js'
+import type { DesiredNamespace } from '../plan/desired.js'
 import {
   additionsOf,
   addressOfHostRoute,
-  devicesOf,
   differences,
   withoutDevices,
-  type Batches,
   type Changes,
 } from './compare.js'
-import { desiredEntries, type Entries } from './entries.js'
+import { desiredEntries, sysctlsOf, type Entries } from './entries.js'
 import { prepareForwarding } from './forwarding.js'
 import { Iptables } from './iptables.js'
-import { enter, inNamespace, isTunnelDevice, readKernel, type KernelState } from './kernel.js'
+import { changeAll, isTunnelDevice, KernelError, readKernel, type Kernel, type KernelState } from './kernel.js'
 import { KnownEntries } from './known-entries.js'
 import { NamespaceFile } from './namespace-file.js'
-import { ProgramError, type Programs } from './programs.js'
-import { isIpv6Change, Refusals } from './refusals.js'
+import { ProgramError } from './programs.js'
+import { Refusals } from './refusals.js'
 import { Ruleset } from './ruleset.js'
 import { StaleConnections } from './stale-connections.js'
 import { UdpFlows } from './udp-flows.js'
@@ -41,11 +39,11 @@ export interface Applied {
 
 /**
  * Makes one network namespace match its desired state. `apply` compares against the last applied state and runs only
- * the commands that differ; `repair` reads the kernel first. Calls must not overlap.
+ * the operations that differ; `repair` reads the kernel first. Calls must not overlap.
  */
 export class Namespace {
   readonly #name: string | undefined
-  readonly #programs: Programs
+  readonly #kernel: Kernel
   readonly #log: Logger
   readonly #inUse: () => ReadonlySet<string>
   /** Undefined for the host's namespace. */
@@ -55,7 +53,7 @@ export class Namespace {
   readonly #stale: StaleConnections
   readonly #broadcast: Ruleset
   readonly #iptables: Iptables
-  /** The kernel's expected state after the commands run so far. Undefined if it must be read again. */
+  /** The kernel's expected state after the operations run so far. Undefined if it must be read again. */
   #known: KnownEntries | undefined
   /** Devices that the desired state refers to, but that no longer exist because their containers have exited. */
   #absent = new Set<string>()
@@ -72,20 +70,20 @@ export class Namespace {
    */
   constructor(
     name: string | undefined,
-    programs: Programs,
+    kernel: Kernel,
     log: Logger,
     inUse: () => ReadonlySet<string> = () => new Set(),
   ) {
     this.#inUse = inUse
     this.#name = name
-    this.#programs = programs
+    this.#kernel = kernel
     this.#log = log
-    this.#file = name === undefined ? undefined : new NamespaceFile(name, programs)
-    this.#ruleset = new Ruleset(name, programs, log)
-    this.#udpFlows = new UdpFlows(name, programs)
-    this.#stale = new StaleConnections(name, programs)
-    this.#broadcast = new Ruleset(name, programs, log, 'ip skep')
-    this.#iptables = new Iptables(programs)
+    this.#file = name === undefined ? undefined : new NamespaceFile(name, kernel)
+    this.#ruleset = new Ruleset(name, kernel, log)
+    this.#udpFlows = new UdpFlows(name, kernel)
+    this.#stale = new StaleConnections(name, kernel)
+    this.#broadcast = new Ruleset(name, kernel, log, 'ip skep')
+    this.#iptables = new Iptables(kernel)
   }
 
   get applied(): Applied {
@@ -127,10 +125,10 @@ export class Namespace {
     this.#stale.addGone(addresses)
   }
 
-  /** @param settings lines such as `net.ipv4.ip_forward=1`. */
-  async setSysctls(settings: readonly string[]): Promise<void> {
-    if (settings.length === 0) return
-    await this.#programs.run(...enter(this.#name, 'sysctl', ['-q', '-w', ...settings]))
+  /** @param settings values by key, such as `net.ipv4.ip_forward` → `1`. */
+  setSysctls(settings: ReadonlyMap<string, string>): Promise<void> {
+    const entries = [...settings].map(([key, value]) => sysctlEntry(key, value))
+    return changeAll(this.#kernel, this.#name, entries.map((entry) => ({ verb: 'set', entry })))
   }
 
   async apply(desired: DesiredNamespace): Promise<void> {
@@ -142,7 +140,7 @@ export class Namespace {
         await this.#change(this.#known, desired)
         return
       } catch (error) {
-        if (!(error instanceof ProgramError)) throw error
+        if (!isRefusal(error)) throw error
         this.#log.debug(
           { error: error.message },
           'dataplane: the kernel differs from its last known state; reading it again',
@@ -160,21 +158,22 @@ export class Namespace {
     const before = this.#known?.entries
     const file = (await this.#file?.ensure()) ?? 'found'
     const planned = desiredEntries(desired)
-    const sysctls = new Set([...planned.sysctls.keys(), ...(before?.sysctls.keys() ?? [])])
+    const managed = sysctlsOf(before ?? new Map())
+    const sysctls = new Set([...sysctlsOf(planned).keys(), ...managed.keys()])
     const [{ entries: actual, devices }, ruleset] =
       file === 'created'
         ? [this.#startEmpty(), []]
-        : await Promise.all([readKernel(this.#programs, this.#name, [...sysctls]), this.#ruleDifferences()])
+        : await Promise.all([readKernel(this.#kernel, this.#name, [...sysctls]), this.#ruleDifferences()])
     // After a skepd restart, the previous NAT rules are unknown. Assume that any address with a host route may have
     // been a NAT target, and so may have conntrack entries.
-    if (before === undefined) this.#stale.addTargets([...actual.routes.keys()].flatMap(addressOfHostRoute))
-    this.#absent = new Set(
-      [...devicesOf(planned)].filter((device) => !devices.has(device) && !planned.links.has(device)),
-    )
+    if (before === undefined) this.#stale.addTargets([...actual.values()].flatMap(addressOfHostRoute))
+    const used = [...planned.values()].flatMap(({ kind, device }) => (kind === 'sysctl' ? [] : (device ?? [])))
+    const created = desired.links.map(({ name }) => name)
+    this.#absent = new Set(used.filter((device) => !devices.has(device) && !created.includes(device)))
     if (ruleset.length > 0) this.doubtRules()
     if (desired.iptables !== undefined) {
-      const unmanaged = new Map([...actual.sysctls].filter(([key]) => before?.sysctls.has(key) !== true))
-      await prepareForwarding(this.#programs, this.#iptables, unmanaged)
+      const unmanaged = new Map([...sysctlsOf(actual)].filter(([key]) => !managed.has(key)))
+      await prepareForwarding(this.#kernel, this.#iptables, unmanaged)
     }
     // Repairs the rest even if iptables fails, as it does after `nft` has rewritten its tables.
     const iptables =
@@ -209,7 +208,7 @@ export class Namespace {
     if ((await this.#file?.exists()) === false) return [`missing namespace ${this.#name}`]
     const entries = desiredEntries(desired)
     const [{ entries: actual }, ruleset, iptables] = await Promise.all([
-      readKernel(this.#programs, this.#name, [...entries.sysctls.keys()]),
+      readKernel(this.#kernel, this.#name, [...sysctlsOf(entries).keys()]),
       this.#ruleDifferences(),
       desired.iptables === undefined ? [] : this.#iptables.differences(desired.iptables),
     ])
@@ -227,9 +226,10 @@ export class Namespace {
     }
     // Delete the devices explicitly. An open socket can keep a removed namespace alive, and its VXLAN device would then
     // block reuse of the VXLAN ID. The host's end of the uplink goes with the gateway namespace's end.
-    const { devices, entries } = await readKernel(this.#programs, this.#name, [])
-    const ours = this.#file === undefined ? [...devices].filter(isTunnelDevice) : [...entries.links.keys()]
-    await this.#ip(ours.map((name) => `link del ${name}`))
+    const { devices, entries } = await readKernel(this.#kernel, this.#name, [])
+    const links = [...entries.values()].flatMap((entry) => (entry.kind === 'link' ? entry.device : []))
+    for (const name of this.#file === undefined ? [...devices].filter(isTunnelDevice) : links)
+      await this.#kernel.deleteLink(this.#name, name)
     if (this.#file !== undefined) {
       await this.#file.remove()
       return
@@ -247,7 +247,7 @@ export class Namespace {
   #startEmpty(): KernelState {
     this.#ruleset.assumeEmpty()
     this.#broadcast.assumeEmpty()
-    return { entries: desiredEntries(emptyNamespace), devices: new Set() }
+    return { entries: new Map(), devices: new Set() }
   }
 
   async #ruleDifferences(): Promise<readonly string[]> {
@@ -264,15 +264,14 @@ export class Namespace {
       const isLoaded = await this.#ruleset.exists()
       await this.#execute(
         additionsOf(changes),
-        desired.links,
         isLoaded ? undefined : desired.nftables,
         refusals,
       )
       return
     }
-    this.#stale.addGone(changes.gone)
+    this.#stale.addGone(changes.remove.flatMap(({ entry }) => addressOfHostRoute(entry)))
     this.#stale.addTargets(desired.targets ?? [])
-    await this.#execute(changes, desired.links, desired.nftables, refusals)
+    await this.#execute(changes, desired.nftables, refusals)
     const optional = (part: string, work: Promise<void>) => refusals?.tolerate(part, work) ?? work
     await optional(
       'delete old connections',
@@ -289,7 +288,6 @@ export class Namespace {
    */
   async #execute(
     changes: Changes,
-    links: readonly DesiredLink[],
     nftables: string | undefined,
     refusals?: Refusals,
   ): Promise<void> {
@@ -298,63 +296,30 @@ export class Namespace {
       work.catch((error: unknown) => {
         errors.push(asError(error))
       })
-    const run = async (lines: readonly string[], apply: (some: readonly string[]) => Promise<void>) => {
-      if (refusals === undefined) return step(apply(lines))
-      await step(apply(lines.filter((line) => !isIpv6Change(line))))
-      await step(refusals.tolerateIpv6(apply(lines.filter(isIpv6Change))))
+    const change = async (operations: readonly Operation[]) => {
+      for (const [operation, error] of await this.#kernel.change(this.#name, operations))
+        if (refusals?.accept(operation, error) !== true) errors.push(error)
     }
-    const bridge = (lines: readonly string[]) => this.#batch('bridge', [], lines)
-    const batches = ({ ip, rules4, rules6 }: Batches, peers: Promise<void>) => {
-      const ofIpv6 = this.#batch('ip', ['-6'], rules6)
-      return Promise.all([
-        run(ip, (lines) => this.#ip(lines)),
-        ...[peers, this.#ip(rules4), refusals?.tolerateIpv6(ofIpv6) ?? ofIpv6].map(step),
-      ])
-    }
-    const { add, remove } = changes
-    await run(changes.sysctls, (lines) => this.setSysctls(lines))
-    await step(this.#ip(changes.deletedLinks.map((name) => `link del ${name}`)))
-    for (const [name, words] of changes.newLinks)
-      await step(this.#addLink(name, `${words}${peerWords(links, name)}`))
-    await batches(add, refusals?.addPeers(add.bridge, bridge) ?? bridge(add.bridge))
-    await run(changes.deviceSysctls, (lines) => this.setSysctls(lines))
+    await step(change(changes.prepare))
+    for (const name of changes.deletedLinks) await step(this.#kernel.deleteLink(this.#name, name))
+    for (const link of changes.newLinks) await step(this.#addLink(link))
+    await step(change(changes.add))
     if (nftables !== undefined) await step(this.#ruleset.load(nftables))
-    await batches(remove, bridge(remove.bridge))
-    // Prefer an error raised by Skep, which has advice for the operator, to the raw failure of a command like `ip`.
-    const first = errors.find((error) => !(error instanceof ProgramError)) ?? errors[0]
+    await step(change(changes.remove))
+    // Prefer an error raised by Skep, which has advice for the operator, to the raw refusal of the kernel.
+    const first = errors.find((error) => !isRefusal(error)) ?? errors[0]
     if (first !== undefined) throw first
   }
 
-  #ip(lines: readonly string[]): Promise<void> {
-    return this.#batch('ip', [], lines)
-  }
-
-  async #batch(program: string, options: readonly string[], lines: readonly string[]): Promise<void> {
-    if (lines.length === 0) return
-    const args = [...inNamespace(this.#name), ...options, '-force', '-batch', '-']
-    await this.#programs.run(program, args, `${lines.join('\n')}\n`)
-  }
-
-  /**
-   * Adds a network device. Runs `ip` in the host's namespace, because a VXLAN device's UDP socket stays in the
-   * namespace where the device was created.
-   */
-  async #addLink(name: string, words: string): Promise<void> {
-    const target = this.#name === undefined ? [] : ['netns', this.#name]
-    const add = () => this.#programs.run('ip', ['link', 'add', name, ...target, ...words.split(' ')])
+  async #addLink(link: Link): Promise<void> {
     try {
-      await add()
+      await this.#kernel.addLink(this.#name, link)
     } catch (error) {
-      const vxlanId = / vxlan id (\d+) /.exec(words)?.[1]
-      if (vxlanId === undefined || !errorText(error).includes('exists')) throw error
-      await freeVxlanId(this.#programs, Number(vxlanId), this.#inUse())
-      await add()
+      if (link.kind !== 'vxlan' || !(error instanceof KernelError) || error.code !== 'EEXIST') throw error
+      await freeVxlanId(this.#kernel, link.vxlanId, this.#inUse())
+      await this.#kernel.addLink(this.#name, link)
     }
   }
 }
 
-/** Returns the `ip link add` arguments for the other end of a veth pair, or nothing for other links. */
-function peerWords(links: readonly DesiredLink[], name: string): string {
-  const link = links.find((one) => one.name === name)
-  return link?.kind === 'veth' ? ` peer name ${link.peer.name} address ${link.peer.mac} mtu ${link.mtu}` : ''
-}
+const isRefusal = (error: unknown) => error instanceof KernelError || error instanceof ProgramError

@@ -22,11 +22,9 @@ export type ProbeResult = { readonly problem: string } | { readonly facts: HostF
 /** The required programs, each with the package that error messages suggest installing. */
 const programs = {
   ip: 'iproute2',
-  bridge: 'iproute2',
   nft: 'nftables',
   conntrack: 'conntrack',
   nsenter: 'util-linux',
-  sysctl: 'procps',
 }
 
 /** Returns the programs that the data path needs and this host lacks, each with its package. */

@@ -1,9 +1,7 @@
-import { execFile } from 'node:child_process'
+import { execFile, type ExecFileException } from 'node:child_process'
 import { errorText } from '../../../model/errors.js'
-import { loadLibc } from '../netlink/libc.js'
-import { Spawner, type ProgramEnd, type SpawnRequest } from './spawn.js'
 
-/** Runs external programs, such as `ip` and `nft`. Tests substitute a fake. */
+/** Runs external programs, such as `nft`. Tests substitute a fake. */
 export interface Programs {
   /**
    * Runs a program until it exits, and returns its stdout.
@@ -48,6 +46,9 @@ export class HostPrograms implements Programs {
     else this.#running++
     try {
       return await execute(program, args, input)
+    } catch (error) {
+      // `execFile` throws some errors at once, such as a lack of memory.
+      throw error instanceof ProgramError ? error : new ProgramError(program, errorText(error), undefined, '')
     } finally {
       const next = this.#waiting.shift()
       if (next === undefined) this.#running--
@@ -56,37 +57,14 @@ export class HostPrograms implements Programs {
   }
 }
 
-let spawner: Promise<Pick<Spawner, 'run'>> | undefined
-
-async function execute(program: string, args: readonly string[], input: string): Promise<string> {
-  spawner ??= loadLibc().then(
-    (libc) => new Spawner(libc),
-    () => ({ run: fork }),
-  )
+function execute(program: string, args: readonly string[], input: string): Promise<string> {
   const PATH = [process.env['PATH'], folders].filter((part) => part !== undefined).join(':')
   const env = { ...process.env, PATH, LC_ALL: 'C' }
-  const { status, stdout, stderr } = await (
-    await spawner
-  )
-    .run({ program, args, input, env, timeoutMs })
-    .catch((error: NodeJS.ErrnoException) => {
-      throw new ProgramError(program, error.code === 'ENOENT' ? notFound : error.message, undefined, '')
-    })
-  if (status === 0) return stdout
-  const command = [program, ...args].join(' ')
-  const reason = namingLines(stderr, input)
-  throw typeof status === 'string'
-    ? new ProgramError(command, `killed by ${status}`, undefined, reason)
-    : new ProgramError(command, `exit code ${status}`, status, reason)
-}
-
-/** Runs a program with `execFile`. This is the fallback for hosts where koffi does not load. */
-function fork({ program, args, input, env, timeoutMs }: SpawnRequest): Promise<ProgramEnd> {
+  const options = { env, timeout: timeoutMs, killSignal: 'SIGKILL', maxBuffer: Infinity } as const
   return new Promise((resolve, reject) => {
-    const options = { env, timeout: timeoutMs, killSignal: 'SIGKILL', maxBuffer: Infinity } as const
     const child = execFile(program, args, options, (error, stdout, stderr) => {
-      if (typeof error?.code === 'string') reject(error)
-      else resolve({ status: error?.signal ?? error?.code ?? 0, stdout, stderr })
+      if (error === null) resolve(stdout)
+      else reject(failureOf([program, ...args].join(' '), error, stderr))
     })
     child.on('exit', (_, signal) => {
       if (signal === null) return
@@ -95,21 +73,17 @@ function fork({ program, args, input, env, timeoutMs }: SpawnRequest): Promise<P
       child.stderr?.destroy()
     })
     // Ignores write errors: if the program exits without reading its input, its exit code reports the problem.
-    child.stdin?.on('error', () => undefined)
-    child.stdin?.end(input)
+    child.stdin?.on('error', () => undefined).end(input)
   })
 }
 
-/** Replaces line numbers in the errors of `ip -batch` and `bridge -batch` with the text of the failed lines. */
-function namingLines(errors: string, batch: string): string {
-  const lines = batch.split('\n')
-  return errors.replace(/Command failed -:(\d+)/g, (text, number: string) => {
-    const line = lines[Number(number) - 1]
-    return line === undefined ? text : `in "${line}"`
-  })
+function failureOf(command: string, { code, signal, message }: ExecFileException, stderr: string) {
+  if (typeof code === 'number') return new ProgramError(command, `exit code ${code}`, code, stderr)
+  const how = signal ? `killed by ${signal}` : code === 'ENOENT' ? notFound : message
+  return new ProgramError(command, how, undefined, stderr)
 }
 
-/** Returns a program's first error as one line, joined with the faulty input that `nft` and `ip` print below it. */
+/** Returns a program's first error as one line, joined with the faulty input that `nft` prints below it. */
 export function firstError(error: unknown): string {
   const [reason = '', input] = errorText(error)
     .split('\n')

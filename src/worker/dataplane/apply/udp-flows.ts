@@ -1,6 +1,6 @@
 import type { UdpDestination, DesiredNamespace } from '../plan/desired.js'
 import { forget } from './connections.js'
-import { enter, inNamespace } from './kernel.js'
+import { enter } from './kernel.js'
 import type { Programs } from './programs.js'
 
 /**
@@ -63,7 +63,7 @@ export class UdpFlows {
   }
 
   async #ownAddresses(): Promise<ReadonlySet<string>> {
-    const listed = await this.#programs.run('ip', [...inNamespace(this.#name), '-o', 'addr', 'show'])
+    const listed = await this.#programs.run(...enter(this.#name, 'ip', ['-o', 'addr', 'show']))
     return new Set(listed.match(/(?<= inet6? )[^\s/]+/g))
   }
 

@@ -1,7 +1,7 @@
 import { readdir } from 'node:fs/promises'
 import { SwarmError } from '../../../model/errors.js'
-import { enter } from './kernel.js'
-import type { Programs } from './programs.js'
+import type { Entry } from '../netlink/entries.js'
+import type { Kernel } from './kernel.js'
 
 /** Lists the namespaces that Skep has created, which it recognizes by their name prefix. */
 export async function ourNamespaces(): Promise<readonly string[]> {
@@ -19,26 +19,24 @@ const dockerFolder = '/run/docker/netns'
  * @throws {SwarmError} FailedPrecondition when the device is still needed or belongs to another program.
  */
 export async function freeVxlanId(
-  programs: Programs,
+  kernel: Kernel,
   vxlanId: number,
   inUse: ReadonlySet<string>,
 ): Promise<void> {
   for (const name of await ourNamespaces()) {
-    const device = await findDevice(vxlanId, (args) => programs.run(...enter(name, 'ip', args)))
+    const device = await findDevice(kernel, name, vxlanId)
     if (device === undefined) continue
     if (inUse.has(name)) throw taken(vxlanId, `the network of namespace ${name}`)
     // Delete the device explicitly, because an open socket can keep the namespace alive after `ip netns del`.
-    await programs.run(...enter(name, 'ip', ['link', 'del', device]))
-    await programs.run('ip', ['netns', 'del', name])
+    await kernel.deleteLink(name, device)
+    await kernel.run('ip', ['netns', 'del', name])
     return
   }
-  const onHost = await findDevice(vxlanId, (args) => programs.run('ip', args))
+  const onHost = await findDevice(kernel, undefined, vxlanId)
   if (onHost !== undefined) throw taken(vxlanId, `device ${onHost} of the host`)
   for (const name of await filesIn(dockerFolder)) {
     const path = `${dockerFolder}/${name}`
-    const device = await findDevice(vxlanId, (args) =>
-      programs.run('nsenter', [`--net=${path}`, 'ip', ...args]),
-    )
+    const device = await findDevice(kernel, path, vxlanId)
     if (device !== undefined) throw taken(vxlanId, `device ${device} of Docker's swarm mode, in ${path}`)
   }
   throw taken(vxlanId, 'a device in another network namespace')
@@ -51,16 +49,14 @@ function taken(vxlanId: number, owner: string): SwarmError {
   )
 }
 
-async function findDevice(
-  vxlanId: number,
-  ip: (args: readonly string[]) => Promise<string>,
-): Promise<string | undefined> {
-  const output = await ip(['-d', '-o', 'link', 'show', 'type', 'vxlan'])
-  const line = output.split('\n').find((line) => line.includes(` vxlan id ${vxlanId} `))
-  return /^\d+: ([^:@]+)/.exec(line ?? '')?.[1]
+async function findDevice(kernel: Kernel, namespace: string | undefined, vxlanId: number) {
+  const { links } = await kernel.list(namespace)
+  const hasId = (entry: Entry) => entry.kind === 'link' && entry.link.kind === 'vxlan' && entry.link.vxlanId === vxlanId
+  return links.find(({ entries }) => entries.some(hasId))?.name
 }
 
-async function filesIn(folder: string): Promise<readonly string[]> {
+/** Lists a folder, which may not exist. */
+export async function filesIn(folder: string): Promise<readonly string[]> {
   try {
     return await readdir(folder)
   } catch (error) {

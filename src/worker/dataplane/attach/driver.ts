@@ -6,7 +6,7 @@ import { withoutPrefix } from '../../../model/ip.js'
 import { gatewayNetworkName, type Gateway } from '../gateway.js'
 import { namespaceOf, type DataPath } from '../interface.js'
 import { gatewayNetworkId, type PortMapping, type LocalEndpoint } from '../local-endpoint.js'
-import type { Programs } from '../apply/programs.js'
+import type { Kernel } from '../apply/kernel.js'
 import {
   checker,
   CreateEndpoint,
@@ -21,7 +21,7 @@ import {
 import { chooseHostPorts, type DesiredHostPort } from './host-ports.js'
 import { purposeOf, type NetworkPurpose, type NetworkRecords } from './network-records.js'
 import { gatewayRoutes, overlayRoutes, type ContainerRoute } from './routes.js'
-import { macOf, createVeth, removeVeth, vethNames } from './veth.js'
+import { macOf, createVeth, vethNames } from './veth.js'
 
 /** Endpoint option with the ID of the container's task. The engine passes endpoint options to the driver. */
 export const taskOption = 'skep.task'
@@ -49,7 +49,7 @@ interface Planned extends Pick<
 export interface DriverOptions {
   readonly env: Env
   readonly dataPath: DataPath
-  readonly programs: Programs
+  readonly kernel: Kernel
   readonly records: NetworkRecords
 }
 
@@ -62,7 +62,7 @@ export type DriverCall = (request: unknown) => Promise<object>
 export class NetworkDriver {
   readonly #env: Env
   readonly #dataPath: DataPath
-  readonly #programs: Programs
+  readonly #kernel: Kernel
   readonly #records: NetworkRecords
   readonly #planned = new Map<string, Planned>()
   /** The networks that are still opening after `CreateNetwork`, by ID. These promises never reject. */
@@ -70,10 +70,10 @@ export class NetworkDriver {
   /** Serializes the choice of host ports, so that two containers never get the same one. */
   readonly #portChoices = new SerialQueue()
 
-  constructor({ env, dataPath, programs, records }: DriverOptions) {
+  constructor({ env, dataPath, kernel, records }: DriverOptions) {
     this.#env = env
     this.#dataPath = dataPath
-    this.#programs = programs
+    this.#kernel = kernel
     this.#records = records
   }
 
@@ -219,7 +219,8 @@ export class NetworkDriver {
       await this.#dataPath.openNetwork(purpose.network)
     }
     const mtu = purpose.kind === 'gateway' ? this.#gateway.mtu : this.#dataPath.mtu(purpose.network)
-    await createVeth(this.#programs, { pair, outerNamespace: namespaceOf(endpoint.networkId), mtu })
+    const veth = { kind: 'veth', name: pair.outer, mtu, peer: { name: pair.inner } } as const
+    await createVeth(this.#kernel, namespaceOf(endpoint.networkId), veth)
     await this.#dataPath.attach(endpoint)
   }
 
@@ -243,7 +244,7 @@ export class NetworkDriver {
     const endpoint = this.#endpoint(endpointId)
     if (endpoint === undefined) return
     const { networkId, device } = endpoint
-    await this.#dataPath.detach(endpointId, () => removeVeth(this.#programs, device, namespaceOf(networkId)))
+    await this.#dataPath.detach(endpointId, () => this.#kernel.deleteLink(namespaceOf(networkId), device))
   }
 
   /**
@@ -259,7 +260,7 @@ export class NetworkDriver {
       const taken = this.#dataPath.endpoints().flatMap(({ hostPorts = [] }) => hostPorts)
       const hostPorts = await chooseHostPorts(
         this.#env,
-        this.#programs,
+        this.#kernel,
         desired,
         taken,
         this.#gateway.bindAddress,

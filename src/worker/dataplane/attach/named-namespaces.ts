@@ -1,17 +1,19 @@
-import { readdir } from 'node:fs/promises'
 import type { Env } from '../../../env/env.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import type { DataPathNetwork } from '../../../model/data-path.js'
 import { withoutPrefix } from '../../../model/ip.js'
 import { isIpv6 } from '../addresses.js'
 import type { GatewaySettings } from '../gateway.js'
-import { ProgramError, type Programs } from '../apply/programs.js'
+import { changeAll, type Kernel } from '../apply/kernel.js'
+import { ProgramError } from '../apply/programs.js'
+import { filesIn } from '../apply/vxlan-owner.js'
+import type { Operation } from '../netlink/entries.js'
 import { namespaceOf, type DataPath } from '../interface.js'
 import { gatewayNetworkId, type LocalEndpoint } from '../local-endpoint.js'
 import { chooseHostPorts, type DesiredHostPort } from './host-ports.js'
 import { chooseGatewayAddresses } from './gateway-addresses.js'
 import { gatewayRoutes, overlayRoutes, type ContainerRoute } from './routes.js'
-import { macOf, createVeth, removeVeth, vethNames } from './veth.js'
+import { macOf, createVeth, vethNames } from './veth.js'
 
 /** Describes the network namespace in which a task's container starts. */
 export interface NamespaceSpec {
@@ -47,14 +49,14 @@ interface Interface {
 export class NamedNamespaces {
   readonly #env: Env
   readonly #dataPath: DataPath
-  readonly #programs: Programs
+  readonly #kernel: Kernel
   /** Runs one change at a time, so that a network is not torn down while a new container joins it. */
   readonly #changes = new SerialQueue()
 
-  constructor(env: Env, dataPath: DataPath, programs: Programs) {
+  constructor(env: Env, dataPath: DataPath, kernel: Kernel) {
     this.#env = env
     this.#dataPath = dataPath
-    this.#programs = programs
+    this.#kernel = kernel
   }
 
   /** Creates a task's namespace, unless it already exists. */
@@ -80,16 +82,13 @@ export class NamedNamespaces {
 
   /** Returns the IDs of the tasks that have a namespace. */
   async taskIds(): Promise<readonly string[]> {
-    const names = await readdir(folder).catch((error: NodeJS.ErrnoException) => {
-      if (error.code === 'ENOENT') return []
-      throw error
-    })
+    const names = await filesIn(folder)
     return names.filter((name) => name.startsWith(prefix)).map((name) => name.slice(prefix.length))
   }
 
   async #build(spec: NamespaceSpec): Promise<void> {
     const { taskId, networks, dnsServers } = spec
-    await this.#programs.run('ip', ['netns', 'add', nameOf(taskId)])
+    await this.#kernel.run('ip', ['netns', 'add', nameOf(taskId)])
     const interfaces: Interface[] = []
     for (const [index, { network, addresses }] of networks.entries()) {
       await this.#dataPath.openNetwork(network)
@@ -103,15 +102,12 @@ export class NamedNamespaces {
     }
     if (hasGateway(spec)) interfaces.push(await this.#gatewayEndpoint(spec))
     for (const { name, endpoint, mtu } of interfaces) {
-      await createVeth(this.#programs, {
-        pair: { inner: name, outer: endpoint.device },
-        innerNamespace: nameOf(taskId),
-        outerNamespace: namespaceOf(endpoint.networkId),
-        mtu,
-      })
+      const peer = { name, mac: endpoint.mac, namespace: nameOf(taskId) }
+      const veth = { kind: 'veth', name: endpoint.device, mtu, peer } as const
+      await createVeth(this.#kernel, namespaceOf(endpoint.networkId), veth)
     }
-    const lines = ['link set lo up', ...interfaces.flatMap(configuration)]
-    await this.#programs.run('ip', ['-n', nameOf(taskId), '-batch', '-'], `${lines.join('\n')}\n`)
+    const loopback = { verb: 'bring up', device: 'lo' } as const
+    await changeAll(this.#kernel, nameOf(taskId), [loopback, ...interfaces.flatMap(configuration)])
     for (const { endpoint } of interfaces) {
       await this.#dataPath.attach({ ...endpoint, ...(dnsServers !== undefined && { dnsServers }) })
     }
@@ -132,7 +128,7 @@ export class NamedNamespaces {
     )
     const { nextHops, routes } = gatewayRoutes(gateway)
     const taken = endpoints.flatMap((endpoint) => endpoint.hostPorts ?? [])
-    const ports = await chooseHostPorts(this.#env, this.#programs, hostPorts, taken, gateway.bindAddress)
+    const ports = await chooseHostPorts(this.#env, this.#kernel, hostPorts, taken, gateway.bindAddress)
     return {
       name: `eth${networks.length}`,
       endpoint: {
@@ -152,11 +148,11 @@ export class NamedNamespaces {
     const endpoints = this.#endpointsOf(taskId)
     for (const endpoint of endpoints) {
       await this.#dataPath.detach(endpoint.id, () =>
-        removeVeth(this.#programs, endpoint.device, namespaceOf(endpoint.networkId)),
+        this.#kernel.deleteLink(namespaceOf(endpoint.networkId), endpoint.device),
       )
     }
     try {
-      await this.#programs.run('ip', ['netns', 'delete', nameOf(taskId)])
+      await this.#kernel.run('ip', ['netns', 'delete', nameOf(taskId)])
     } catch (error) {
       if (!(error instanceof ProgramError && error.stderr.includes('No such file or directory'))) throw error
     }
@@ -192,14 +188,11 @@ function endpointOf(taskId: string, networkId: string, cidrs: readonly string[])
   }
 }
 
-/** Returns the `ip -batch` lines that configure an interface inside the namespace. */
-function configuration({ name, endpoint, addresses, routes }: Interface): readonly string[] {
+/** Returns the operations that configure an interface inside the namespace. */
+function configuration({ name: device, addresses, routes }: Interface): readonly Operation[] {
   return [
-    `link set ${name} address ${endpoint.mac} up`,
-    ...addresses.map((cidr) => `addr add ${cidr} dev ${name}${isIpv6(cidr) ? ' nodad' : ''}`),
-    ...routes.map(
-      ({ destination, via }) =>
-        `route replace ${destination}${via === undefined ? '' : ` via ${via}`} dev ${name}`,
-    ),
+    { verb: 'bring up', device },
+    ...addresses.map((address): Operation => ({ verb: 'set', entry: { kind: 'address', device, address } })),
+    ...routes.map((route): Operation => ({ verb: 'set', entry: { kind: 'route', device, ...route } })),
   ]
 }

@@ -5,8 +5,8 @@ import { connect } from 'node:net'
 import { dirname } from 'node:path'
 import { limitRequests } from '../../../env/http-limits.js'
 import { errorText, SwarmError } from '../../../model/errors.js'
-import { DirectPrograms } from '../apply/direct-programs.js'
-import type { Programs } from '../apply/programs.js'
+import { hostKernel } from '../apply/host-kernel.js'
+import type { Kernel } from '../apply/kernel.js'
 import { NetworkDriver, type DriverOptions } from './driver.js'
 import { NetworkRecords } from './network-records.js'
 
@@ -20,7 +20,7 @@ export interface PluginOptions extends Pick<DriverOptions, 'env' | 'dataPath'> {
   readonly socketPath?: string
   /** Path of the file in which the driver remembers which of the engine's networks use it. */
   readonly recordsPath: string
-  readonly programs?: Programs
+  readonly kernel?: Kernel
 }
 
 /** Serves the network driver to Docker. The socket must exist before the engine starts. */
@@ -43,10 +43,10 @@ export class NetworkPlugin {
       dataPath,
       recordsPath,
       socketPath = pluginSocketPath,
-      programs = new DirectPrograms(),
+      kernel = hostKernel,
     } = options
     const records = await NetworkRecords.open(env, recordsPath)
-    const driver = new NetworkDriver({ env, dataPath, records, programs })
+    const driver = new NetworkDriver({ env, dataPath, records, kernel })
     const server = createServer((request, response) => {
       void respond(driver, request).then(
         (body) => send(response, body),

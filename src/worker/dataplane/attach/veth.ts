@@ -1,7 +1,8 @@
 import { createHash } from 'node:crypto'
 import { SwarmError } from '../../../model/errors.js'
 import { parseIp } from '../../../model/ip.js'
-import { ProgramError, type Programs } from '../apply/programs.js'
+import { KernelError, type Kernel } from '../apply/kernel.js'
+import type { Link } from '../netlink/entries.js'
 
 /** The two ends of a container's interface. */
 export interface VethPair {
@@ -29,45 +30,13 @@ export function macOf(address: string): string {
   return ['02', '42', ...bytes].join(':')
 }
 
-export interface VethSpec {
-  readonly pair: VethPair
-  /** Undefined means the host's namespace. */
-  readonly innerNamespace?: string
-  readonly outerNamespace: string
-  readonly mtu: number
-}
-
-/** Creates a veth pair and brings its outer end up. Replaces a pair that an interrupted call left behind. */
-export async function createVeth(programs: Programs, spec: VethSpec): Promise<void> {
-  const { pair, outerNamespace, innerNamespace, mtu } = spec
-  const end = (name: string, namespace: string | undefined) => [
-    'name',
-    name,
-    'mtu',
-    String(mtu),
-    ...(namespace === undefined ? [] : ['netns', namespace]),
-  ]
-  const outer = end(pair.outer, outerNamespace)
-  const inner = end(pair.inner, innerNamespace)
-  const add = () => programs.run('ip', ['link', 'add', ...outer, 'up', 'type', 'veth', 'peer', ...inner])
+/** Creates a veth pair with its outer end up in `namespace`. Replaces a pair that an interrupted call left behind. */
+export async function createVeth(kernel: Kernel, namespace: string, veth: Link): Promise<void> {
   try {
-    await add()
+    await kernel.addLink(namespace, veth)
   } catch (error) {
-    if (!(error instanceof ProgramError && error.stderr.includes('exists'))) throw error
-    await removeVeth(programs, pair.outer, outerNamespace)
-    await add()
+    if (!(error instanceof KernelError && error.code === 'EEXIST')) throw error
+    await kernel.deleteLink(namespace, veth.name)
+    await kernel.addLink(namespace, veth)
   }
 }
-
-/** Deletes a veth pair by its outer end. Does nothing if the pair or its namespace no longer exists. */
-export async function removeVeth(programs: Programs, outer: string, outerNamespace: string): Promise<void> {
-  try {
-    await programs.run('ip', ['-n', outerNamespace, 'link', 'delete', 'dev', outer])
-  } catch (error) {
-    if (!isGone(error)) throw error
-  }
-}
-
-/** Recognizes `Cannot find device "x"` and `Cannot open network namespace "x": No such file or directory`. */
-const isGone = (error: unknown): boolean =>
-  error instanceof ProgramError && /Cannot find device|No such file or directory/i.test(error.stderr)

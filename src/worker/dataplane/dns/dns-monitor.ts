@@ -4,9 +4,8 @@ import { dirname } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { silentLog } from '../../../env/log.js'
 import { systemEnv } from '../../../env/system.js'
-import { loadLibc } from '../netlink/libc.js'
+import { trimMalloc } from '../../../env/libc.js'
 import { Channel } from './channel.js'
-import { trimMalloc } from './libc.js'
 import { DnsMonitor } from './monitor/monitor.js'
 import { nodeFlags, type MonitorRequest } from './protocol.js'
 
@@ -20,14 +19,13 @@ const drainMs = 5000
 const sweepEveryMs = 5000
 
 const env = systemEnv(silentLog)
-const libc = await loadLibc()
 const path = process.argv[2] ?? ''
 const program = fileURLToPath(new URL('./dns-server.js', import.meta.url))
 const server = spawn('unshare', ['--net', '--ipc', process.execPath, ...nodeFlags, program], {
   cwd: dirname(path),
   stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
 })
-const monitor = new DnsMonitor(env, libc, server)
+const monitor = new DnsMonitor(env, server)
 
 try {
   setPriority(constants.priority.PRIORITY_HIGH)

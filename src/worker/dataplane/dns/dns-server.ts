@@ -6,7 +6,7 @@ import { becomeUser } from '../../../env/helper-users.js'
 import { silentLog } from '../../../env/log.js'
 import { systemEnv } from '../../../env/system.js'
 import { Channel } from './channel.js'
-import { chroot, trimMalloc } from './libc.js'
+import { cFunction, trimMalloc } from '../../../env/libc.js'
 import type { DialRequest, DialResponse, DnsServerRequest } from './protocol.js'
 import { DnsServer } from './server/server.js'
 
@@ -16,7 +16,7 @@ import { DnsServer } from './server/server.js'
 const root = resolve(mkdtempSync('dns-root-'))
 process.chdir(root)
 rmdirSync(root)
-chroot('.')
+cFunction('int', 'chroot', 'const char *')('.')
 becomeUser('dnsServer')
 
 const server = new DnsServer(systemEnv(silentLog), (request) => monitor.request(request))

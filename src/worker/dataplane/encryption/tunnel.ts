@@ -1,18 +1,17 @@
 import type { Env } from '../../../env/env.js'
 import type { DataPathNetwork, DataPathNode, NetworkTables } from '../../../model/data-path.js'
 import { errorText } from '../../../model/errors.js'
-import type { Programs } from '../apply/programs.js'
-import { refusedOf } from '../apply/refusals.js'
+import { changeAll, type Kernel } from '../apply/kernel.js'
 import type { DesiredNamespace } from '../plan/desired.js'
 import { keyPairOf, newKeyPair, type KeyPair } from './keys.js'
 import { isConnected, peerNodes, peersOf, strayNodes, type DeviceState } from './peers.js'
 import { deviceOf, isRenewalTime, periodOf, portOf, preferredSlot, slots, type KeySlot } from './slots.js'
 import { withTunnel, type TunnelRouting } from './tunnel-plan.js'
-import { parseDump, peerChanges, peerConfig } from './wireguard.js'
+import { parseDump, peerChanges, peerConfig, refusedOf } from './wireguard.js'
 
 export interface TunnelOptions {
   readonly env: Env
-  readonly programs: Programs
+  readonly kernel: Kernel
   /** The WireGuard implementation: the kernel module or `wireguard-go`. Undefined if the host has neither. */
   readonly kind: 'kernel' | 'userspace' | undefined
 }
@@ -37,7 +36,7 @@ interface SlotKey extends KeyPair {
  */
 export class Tunnel {
   readonly #env: Env
-  readonly #programs: Programs
+  readonly #kernel: Kernel
   readonly #kind: TunnelOptions['kind']
   readonly #spread: number
   readonly #keys: [SlotKey, SlotKey]
@@ -50,9 +49,9 @@ export class Tunnel {
   #problem: string | undefined
   #refused: readonly string[] = []
 
-  private constructor({ env, programs, kind }: TunnelOptions, devices: ReadonlyMap<string, DeviceState>) {
+  private constructor({ env, kernel, kind }: TunnelOptions, devices: ReadonlyMap<string, DeviceState>) {
     this.#env = env
-    this.#programs = programs
+    this.#kernel = kernel
     this.#kind = kind
     this.#spread = env.randomInt(1000) / 1000
     this.#routing = { preferred: preferredSlot(env.nowMs()), strays: [] }
@@ -67,13 +66,13 @@ export class Tunnel {
   }
 
   static async open(options: TunnelOptions): Promise<Tunnel> {
-    const { env, programs, kind } = options
+    const { env, kernel, kind } = options
     if (kind === undefined) return new Tunnel(options, new Map())
     try {
-      return new Tunnel(options, await readDevices(programs))
+      return new Tunnel(options, await readDevices(kernel))
     } catch (error) {
       env.log.warn({ error: errorText(error) }, 'encryption: cannot use WireGuard')
-      return new Tunnel({ env, programs, kind: undefined }, new Map())
+      return new Tunnel({ env, kernel, kind: undefined }, new Map())
     }
   }
 
@@ -129,16 +128,13 @@ export class Tunnel {
 
   async #removeDevices(): Promise<void> {
     this.#refused = []
-    if (this.#created.size === 0) return
-    const devices = await readDevices(this.#programs)
-    for (const name of this.#created)
-      if (devices.has(name)) await this.#programs.run('ip', ['link', 'del', name])
+    for (const name of this.#created) await this.#kernel.deleteLink(undefined, name)
     this.#created.clear()
   }
 
   async #createDevices({ tables, mtu }: TunnelInput): Promise<void> {
     const nowMs = this.#env.nowMs()
-    const devices = await readDevices(this.#programs)
+    const devices = await readDevices(this.#kernel)
     const nodes = tables === undefined ? [] : peerNodes(tables)
     const preferred = preferredSlot(nowMs)
     this.#routing = { preferred, strays: strayNodes(nodes, preferred, devices, nowMs) }
@@ -154,7 +150,7 @@ export class Tunnel {
         await this.#createDevice(name)
       }
       if (device === undefined || this.#mtu !== mtu) {
-        await this.#programs.run('ip', ['link', 'set', name, 'mtu', String(mtu), 'up'])
+        await changeAll(this.#kernel, undefined, [{ verb: 'set', entry: { kind: 'MTU', device: name, mtu } }, { verb: 'bring up', device: name }])
       }
       await this.#setKey(slot, device)
       // After a restart of skepd, keep the existing peers until the managers' network state arrives.
@@ -179,8 +175,8 @@ export class Tunnel {
 
   /** Creates a WireGuard device. `wireguard-go` daemonizes itself, and exits when its device is deleted. */
   async #createDevice(name: string): Promise<void> {
-    if (this.#kind === 'kernel') await this.#programs.run('ip', ['link', 'add', name, 'type', 'wireguard'])
-    else await this.#programs.run('wireguard-go', [name])
+    if (this.#kind === 'kernel') await this.#kernel.addLink(undefined, { kind: 'wireguard', name })
+    else await this.#kernel.run('wireguard-go', [name])
   }
 
   async #setKey(slot: KeySlot, device: DeviceState | undefined): Promise<void> {
@@ -206,7 +202,7 @@ export class Tunnel {
     // Find out whether the device is at fault rather than the peers: if so, even adding an empty peer list throws.
     if (refused.size > 0) await add([])
     if (remove.length > 0) {
-      await this.#programs.run('wg', ['set', name, ...remove.flatMap((key) => ['peer', key, 'remove'])])
+      await this.#kernel.run('wg', ['set', name, ...remove.flatMap((key) => ['peer', key, 'remove'])])
     }
     return [...refused].map(
       ([{ endpoint }, reason]) => `no encrypted traffic goes to the node at ${endpoint}: ${reason}`,
@@ -218,7 +214,7 @@ export class Tunnel {
    * `cat` to get a real pipe: Node.js gives a child a socket as stdin, which `wg` cannot open as `/dev/stdin`.
    */
   async #configure(input: string, ...args: readonly string[]): Promise<void> {
-    await this.#programs.run('sh', ['-c', 'cat | wg "$@" /dev/stdin', 'sh', ...args], input)
+    await this.#kernel.run('sh', ['-c', 'cat | wg "$@" /dev/stdin', 'sh', ...args], input)
   }
 }
 
@@ -231,6 +227,6 @@ function hasEncrypted(
   return [...open.values(), ...known.filter(({ ingress }) => ingress)].some(({ encrypted }) => encrypted)
 }
 
-async function readDevices(programs: Programs): Promise<ReadonlyMap<string, DeviceState>> {
-  return parseDump(await programs.run('wg', ['show', 'all', 'dump']))
+async function readDevices(kernel: Kernel): Promise<ReadonlyMap<string, DeviceState>> {
+  return parseDump(await kernel.run('wg', ['show', 'all', 'dump']))
 }

@@ -10,9 +10,8 @@ export const NLMSG_ERROR = 2
 
 export const SOCK_DIAG_BY_FAMILY = 20
 
-export const RTM_NEWLINK = 16
-export const RTM_DELLINK = 17
-export const RTM_GETLINK = 18
+/** The message types `RTM_NEW…`. The matching `RTM_DEL…` is one higher, and `RTM_GET…` two. */
+export const RTM = { LINK: 16, ADDR: 20, ROUTE: 24, NEIGH: 28, RULE: 32, NETCONF: 80 }
 
 export const ifinfomsgBytes = 16
 export const IFF_UP = 1
@@ -24,3 +23,7 @@ export const RT_SCOPE = { UNIVERSE: 0, LINK: 253, NOWHERE: 255 }
 export const RT_TABLE_MAIN = 254
 export const NDA = { DST: 1, LLADDR: 2 }
 export const NUD = { NOARP: 0x40, PERMANENT: 0x80 }
+export const RTN_UNICAST = 1
+export const FRA = { GOTO: 4, PRIORITY: 6, MARK: 10, TABLE: 15, MASK: 16, PROTOCOL: 21 }
+export const FR_ACT = { TABLE: 1, GOTO: 2, NOP: 3 }
+export const FIB_RULE_INVERT = 2

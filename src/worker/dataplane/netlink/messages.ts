@@ -1,4 +1,5 @@
-import { formatIp } from '../../../model/ip.js'
+import { formatIp, parseIp } from '../../../model/ip.js'
+import { AF_INET } from './constants.js'
 
 /** Encodes and decodes netlink messages (`man 7 netlink`). Assumes little-endian, as on all supported processors. */
 
@@ -85,4 +86,16 @@ export function attributeIp(value: Buffer | undefined): string {
   return value.length === 4
     ? value.join('.')
     : formatIp({ family: 6, value: BigInt(`0x${value.toString('hex')}`) })
+}
+
+/** @throws {RangeError} if the text is no IPv4 or IPv6 address. */
+export function ipBytes(text: string): Buffer {
+  const address = parseIp(text)
+  if (address === undefined) throw new RangeError(`${text} is not an IP address`)
+  return Buffer.from(address.value.toString(16).padStart(address.family === 4 ? 8 : 32, '0'), 'hex')
+}
+
+/** Returns a `struct sockaddr_in`. */
+export function socketAddress(ipv4: string, port = 0): Buffer {
+  return Buffer.concat([Buffer.of(AF_INET, 0, port >> 8, port & 0xff), ipBytes(ipv4)], 16)
 }

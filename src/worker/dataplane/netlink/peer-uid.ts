@@ -1,7 +1,8 @@
 import type { Server, Socket } from 'node:net'
 import { parseIp } from '../../../model/ip.js'
 import { AF_INET, AF_INET6, SOCK_DIAG_BY_FAMILY } from './constants.js'
-import { loadLibc, SystemCallError, type Libc } from './libc.js'
+import { SystemCallError } from '../../../env/libc.js'
+import { ipBytes } from './messages.js'
 import { NetlinkSocket } from './socket.js'
 
 /**
@@ -17,34 +18,33 @@ interface Endpoint {
 
 /**
  * Returns the `PeerUid` for the connections of a listening TCP server.
- * @returns undefined if this system cannot tell. It needs Linux with `tcp_diag`, and koffi.
+ * @returns undefined if this system cannot tell. It needs Linux with `tcp_diag`.
  */
-export async function peerUidsOf(server: Server): Promise<PeerUid | undefined> {
-  const libc = process.platform === 'linux' ? await loadLibc().catch(() => undefined) : undefined
+export function peerUidsOf(server: Server): PeerUid | undefined {
   const bound = server.address()
-  if (libc === undefined || bound === null || typeof bound === 'string') return undefined
+  if (process.platform !== 'linux' || bound === null || typeof bound === 'string') return undefined
   // A kernel that does not find the listening socket would find no other.
-  if (ownerOf(libc, bound, { ...bound, port: 0 }) === undefined) return undefined
+  if (ownerOf(bound, { ...bound, port: 0 }) === undefined) return undefined
   return ({ localAddress = '', localPort = 0, remoteAddress = '', remotePort = 0 }) =>
-    ownerOf(libc, { address: remoteAddress, port: remotePort }, { address: localAddress, port: localPort })
+    ownerOf({ address: remoteAddress, port: remotePort }, { address: localAddress, port: localPort })
 }
 
 const IPPROTO_TCP = 6
 
 /** Asks the kernel for the owner of the TCP socket from `own` to `peer`: see `man 7 sock_diag`. */
-function ownerOf(libc: Libc, own: Endpoint, peer: Endpoint): number | undefined {
-  const [source, destination] = [own, peer].map(bytesOf)
-  if (source === undefined || destination === undefined) return undefined
+function ownerOf(own: Endpoint, peer: Endpoint): number | undefined {
+  if (parseIp(own.address) === undefined || parseIp(peer.address) === undefined) return undefined
+  const source = ipBytes(own.address)
   // The request is a `struct inet_diag_req_v2`, with all states and no cookie.
   const payload = Buffer.alloc(56).fill(0xff, 4, 8).fill(0xff, 48)
   payload.set([source.length === 4 ? AF_INET : AF_INET6, IPPROTO_TCP])
   payload.writeUInt16BE(own.port, 8)
   payload.writeUInt16BE(peer.port, 10)
   payload.set(source, 12)
-  payload.set(destination, 28)
+  payload.set(ipBytes(peer.address), 28)
   let netlink: NetlinkSocket | undefined
   try {
-    netlink = new NetlinkSocket(libc, { protocol: 'sockets' })
+    netlink = new NetlinkSocket({ protocol: 'sockets' })
     // The response is a `struct inet_diag_msg`.
     const found = netlink.request({ type: SOCK_DIAG_BY_FAMILY, flags: 0, payload })[0]?.payload
     // If the connection is gone, the kernel reports a socket that listens on its port instead.
@@ -57,9 +57,4 @@ function ownerOf(libc: Libc, own: Endpoint, peer: Endpoint): number | undefined 
   } finally {
     netlink?.close()
   }
-}
-
-function bytesOf({ address }: Endpoint): Buffer | undefined {
-  const ip = parseIp(address)
-  return ip && Buffer.from(ip.value.toString(16).padStart(ip.family === 4 ? 8 : 32, '0'), 'hex')
 }

@@ -1,8 +1,8 @@
-import { closeSync, write } from 'node:fs'
+import { closeSync, read, write } from 'node:fs'
 import { constants } from 'node:os'
 import { promisify } from 'node:util'
 import { NLM_F_REQUEST, NLMSG_ERROR } from './constants.js'
-import { SystemCallError, type Libc } from './libc.js'
+import { libc, SystemCallError } from '../../../env/libc.js'
 import {
   attributeText,
   decodeAttributes,
@@ -12,7 +12,7 @@ import {
   type NetlinkRequest,
 } from './messages.js'
 
-const { EAGAIN, ENOBUFS, EPERM } = constants.errno
+const { EAGAIN, ENOBUFS } = constants.errno
 const AF_NETLINK = 16
 const SOCK_RAW_NONBLOCK_CLOEXEC = 3 | 0x800 | 0x8_0000
 const SOL_SOCKET = 1
@@ -22,6 +22,7 @@ const SOL_NETLINK = 270
 const NETLINK_ADD_MEMBERSHIP = 1
 const NETLINK_CAP_ACK = 10
 const NETLINK_EXT_ACK = 11
+const NETLINK_GET_STRICT_CHK = 12
 const NLM_F_REQUEST_ACK = 1 | 4
 const NLMSG_DONE = 3
 const NLMSGERR_ATTR_MSG = 1
@@ -48,37 +49,24 @@ export interface NetlinkBatch {
   readonly isOverrun: boolean
 }
 
-const bindCalls = ({ bind }: Libc) => ({
-  socket: bind('int', 'socket', 'int, int, int'),
-  bind: bind('int', 'bind', 'int, void *, int'),
-  setsockopt: bind('int', 'setsockopt', 'int, int, int, void *, int', EPERM),
-  send: bind('long', 'send', 'int, void *, size_t, int'),
-  recv: bind('long', 'recv', 'int, void *, size_t, int', EAGAIN, ENOBUFS),
-  /** A receive buffer that is larger than any datagram from the kernel. */
-  scratch: Buffer.allocUnsafeSlow(65_536),
-})
-let bound: ReturnType<typeof bindCalls> | undefined
+/** A receive buffer that is larger than any datagram from the kernel. */
+const scratch = Buffer.allocUnsafeSlow(65_536)
 
 /** A netlink socket that is polled by the event loop. Methods throw {@link SystemCallError} on failure. */
 export class NetlinkSocket {
-  readonly #libc: Libc
-  readonly #calls: ReturnType<typeof bindCalls>
   /** The file descriptor. Set to -1 on `close`, because the number may then be reused for another file. */
   #fd: number
-  #poll: ReturnType<Libc['poll']> | undefined
+  #poll: ReturnType<typeof libc.poll> | undefined
   #sequence = 0
 
-  constructor(libc: Libc, { protocol, namespace, groups = [], bufferBytes }: NetlinkOptions) {
-    const calls = (bound ??= bindCalls(libc))
-    this.#libc = libc
-    this.#calls = calls
+  constructor({ protocol, namespace, groups = [], bufferBytes }: NetlinkOptions) {
     this.#fd = libc.inNamespace(namespace, () =>
-      calls.socket(AF_NETLINK, SOCK_RAW_NONBLOCK_CLOEXEC, protocols[protocol]),
+      libc.socket(AF_NETLINK, SOCK_RAW_NONBLOCK_CLOEXEC, protocols[protocol]),
     )
     try {
       const address = Buffer.alloc(addressBytes)
       address.writeUInt16LE(AF_NETLINK)
-      calls.bind(this.#fd, address, addressBytes)
+      libc.bind(this.#fd, address, addressBytes)
       this.#set(SOL_NETLINK, NETLINK_CAP_ACK, 1)
       this.#set(SOL_NETLINK, NETLINK_EXT_ACK, 1)
       // Falls back to SO_RCVBUF, because root in a user namespace may not exceed `net.core.rmem_max`.
@@ -93,16 +81,15 @@ export class NetlinkSocket {
 
   /** Sends encoded messages. The kernel processes them synchronously, which blocks the thread until it is done. */
   send(datagram: Buffer): void {
-    this.#calls.send(this.#fd, datagram, datagram.length, 0)
+    libc.send(this.#fd, datagram, datagram.length, 0)
   }
 
   /** Reads all messages that have arrived, without blocking. */
   receive(): NetlinkBatch {
-    const { recv, scratch } = this.#calls
     const messages: NetlinkMessage[] = []
     let isOverrun = false
     for (;;) {
-      const length = recv(this.#fd, scratch, scratch.length, 0)
+      const length = libc.recv(this.#fd, scratch, scratch.length, 0)
       if (length === -EAGAIN) return { messages, isOverrun }
       if (length === -ENOBUFS) isOverrun = true
       else messages.push(...decodeMessages(Buffer.from(scratch.subarray(0, length))))
@@ -141,6 +128,25 @@ export class NetlinkSocket {
     return requests.map((_, at) => results.get(at))
   }
 
+  /** Like `request` for a dump, but in libuv's thread pool. Do not use or close the socket until this resolves. */
+  async dumpInPool(request: NetlinkRequest): Promise<readonly NetlinkMessage[]> {
+    // Makes the kernel apply the request's filters. Linux before 4.20 ignores them.
+    this.#trySet(SOL_NETLINK, NETLINK_GET_STRICT_CHK, 1)
+    await promisify(write)(this.#fd, encodeMessage({ ...request, flags: request.flags | NLM_F_REQUEST }, 0))
+    const responses: NetlinkMessage[] = []
+    const buffer = Buffer.allocUnsafe(scratch.length)
+    for (;;) {
+      // The kernel produces the next datagram during each read, so a read never finds the socket empty.
+      const { bytesRead } = await promisify(read)(this.#fd, buffer, 0, buffer.length, null)
+      for (const message of decodeMessages(Buffer.from(buffer.subarray(0, bytesRead)))) {
+        const error = refusalOf(message)
+        if (error !== undefined) throw error
+        if (isEnd(message)) return responses
+        responses.push(message)
+      }
+    }
+  }
+
   /**
    * Calls `listener` when `receive` has something to return. The listener must call `receive`. Waiting takes no thread
    * and no timer, and does not keep the process alive.
@@ -156,7 +162,7 @@ export class NetlinkSocket {
         listener()
       })
     }
-    this.#poll = this.#libc.poll(this.#fd, wake)
+    this.#poll = libc.poll(this.#fd, wake)
     this.#poll.unref()
   }
 
@@ -168,11 +174,17 @@ export class NetlinkSocket {
   }
 
   #trySet(level: number, option: number, value: number): boolean {
-    return this.#calls.setsockopt(this.#fd, level, option, Int32Array.of(value), 4) === 0
+    try {
+      this.#set(level, option, value)
+      return true
+    } catch (error) {
+      if (error instanceof SystemCallError) return false
+      throw error
+    }
   }
 
   #set(level: number, option: number, value: number): void {
-    if (!this.#trySet(level, option, value)) throw new SystemCallError('setsockopt', EPERM)
+    libc.setsockopt(this.#fd, level, option, Int32Array.of(value), 4)
   }
 }
 

@@ -9,7 +9,6 @@ import type { Env } from '../../../env/env.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import { isIpv6 } from '../addresses.js'
 import { firstError, type Programs } from '../apply/programs.js'
-import type { Libc } from '../netlink/libc.js'
 import { nftChain } from '../plan/nft.js'
 import { Paced } from '../watch/paced.js'
 import { TableWatch } from '../watch/table-watch.js'
@@ -26,8 +25,7 @@ export interface ProbedNode {
  */
 const table = 'inet skep_probe'
 const deleteTable = `add table ${table}\ndelete table ${table}\n`
-/** A firewall reload may delete the probe table. If we cannot watch for that, we reload the table at this interval. */
-const reloadMs = 30_000
+const retryMs = 30_000
 
 /**
  * Returns a 64-bit probe payload that is not a valid VXLAN header. It identifies the node, because another host may
@@ -58,20 +56,19 @@ export class ProbeResponder {
   readonly #changes = new SerialQueue()
   #script: string | undefined
   readonly #check: Paced
-  readonly #watch: TableWatch | undefined
+  readonly #watch: TableWatch
   /**
    * How many times skepd itself has changed the probe's nftables table since the last check. If the kernel reports more
    * changes than this, another program has touched the table.
    */
   #transactions = 0
-  #cancelReload: () => void = () => undefined
+  #cancelRetry: () => void = () => undefined
 
-  /** @param libc used to watch for nftables changes. Without it, the rule is reloaded periodically instead. */
-  constructor(env: Env, programs: Programs, libc: Libc | undefined) {
+  constructor(env: Env, programs: Programs) {
     this.#env = env
     this.#programs = programs
     this.#check = new Paced(env, { delayMs: 50, burst: 10, perSecond: 0.2 }, () => this.#repair())
-    this.#watch = libc && new TableWatch(libc, table, () => this.#check.request())
+    this.#watch = new TableWatch(table, () => this.#check.request())
   }
 
   /** Loads the rule, unless it is unchanged. After a failure, it logs the reason and retries later. */
@@ -89,11 +86,11 @@ export class ProbeResponder {
 
   /** Stops maintaining the rule, but leaves it in the kernel. */
   async close(): Promise<void> {
-    this.#cancelReload()
+    this.#cancelRetry()
     this.#script = undefined
     this.#check.stop()
     await this.#changes.idle()
-    this.#watch?.close()
+    this.#watch.close()
   }
 
   /**
@@ -101,7 +98,7 @@ export class ProbeResponder {
    * @throws {ProgramError} if `nft` fails.
    */
   async remove(): Promise<void> {
-    this.#cancelReload()
+    this.#cancelRetry()
     this.#script = undefined
     await this.#run(deleteTable)
   }
@@ -110,19 +107,19 @@ export class ProbeResponder {
     const isDoubted = await this.#changes.run(async () => {
       const own = this.#transactions
       this.#transactions = 0
-      return this.#watch?.mayHaveForeignChanges(own)
+      return this.#watch.mayHaveForeignChanges(own)
     })
-    if (isDoubted === true && this.#script !== undefined) await this.#keepLoaded(this.#script)
+    if (isDoubted && this.#script !== undefined) await this.#keepLoaded(this.#script)
   }
 
   async #keepLoaded(script: string): Promise<void> {
     this.#script = script
-    this.#cancelReload()
-    const cancelReload = this.#env.after(reloadMs, () => void this.#keepLoaded(script))
-    this.#cancelReload = cancelReload
+    this.#cancelRetry()
+    const cancelRetry = this.#env.after(retryMs, () => void this.#keepLoaded(script))
+    this.#cancelRetry = cancelRetry
     try {
       await this.#run(script)
-      if (this.#watch !== undefined) cancelReload()
+      cancelRetry()
     } catch (error) {
       this.#env.log.warn(
         { err: firstError(error) },

@@ -13,7 +13,7 @@ import { silentLog } from '../../../env/log.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import { systemEnv } from '../../../env/system.js'
 import { ownTurn } from '../../../env/turns.js'
-import { loadLibc } from '../netlink/libc.js'
+import { cFunction } from '../../../env/libc.js'
 import { isPort } from '../plan/published.js'
 import { bindProblem, openForwarding, proxyTitle, type ForwardingSocket } from './sockets.js'
 
@@ -87,19 +87,19 @@ const PR_SET_KEEPCAPS = 8
 const LINUX_CAPABILITY_VERSION_3 = 0x20080522
 const CAP_NET_BIND_SERVICE = 1 << 10
 
-/** Gives up root, except for the right to listen on ports below 1024. Without koffi, that right is lost too. */
-async function dropPrivileges(): Promise<void> {
-  const libc = process.getuid?.() === 0 ? await loadLibc().catch(() => undefined) : undefined
-  libc?.bind('int', 'prctl', 'int, long')(PR_SET_KEEPCAPS, 1)
+/** Gives up root, except for the right to listen on ports below 1024. */
+function dropPrivileges(): void {
+  const isRoot = process.getuid?.() === 0
+  if (isRoot) cFunction('int', 'prctl', 'int, long')(PR_SET_KEEPCAPS, 1)
   becomeUser('ipv6Proxy')
   // The effective, permitted and inheritable sets: first the low 32 capabilities of each, then the high ones.
   const sets = Int32Array.of(CAP_NET_BIND_SERVICE, CAP_NET_BIND_SERVICE, 0, 0, 0, 0)
-  libc?.bind('int', 'capset', 'void *, void *')(Int32Array.of(LINUX_CAPABILITY_VERSION_3, 0), sets)
+  if (isRoot) cFunction('int', 'capset', 'void *, void *')(Int32Array.of(LINUX_CAPABILITY_VERSION_3, 0), sets)
 }
 
 process.title = proxyTitle
 process.umask(0o177)
 await once(control.listen(process.argv[2]), 'listening')
 exitWithFolder(openSync('.', 'r'))
-await dropPrivileges()
+dropPrivileges()
 process.stdout.write('ready\n')

@@ -5,7 +5,6 @@ import { Iptables } from '../apply/iptables.js'
 import { namespacePath } from '../apply/kernel.js'
 import type { Applied, Namespace } from '../apply/namespace.js'
 import type { Programs } from '../apply/programs.js'
-import type { Libc } from '../netlink/libc.js'
 import { hostPart, type PartObserver, type Parts } from '../parts.js'
 import type { DesiredNamespace } from '../plan/desired.js'
 import { LegacyIptables } from './legacy-iptables.js'
@@ -61,10 +60,9 @@ interface WatchedPart {
 /** Decides when to compare a network namespace with its desired state. See `DESIGN.md` in this folder. */
 export class DriftWatch implements PartObserver {
   readonly #env: Env
-  readonly #libc: Libc | undefined
   readonly #target: DriftTarget
   readonly #iptables: Iptables
-  readonly #legacy: LegacyIptables | undefined
+  readonly #legacy = new LegacyIptables()
   readonly #watched = new Map<string, WatchedPart>()
   /** IDs of the namespaces for which subscribing to kernel notifications failed. Used to log that only once. */
   readonly #unwatchable = new Set<string>()
@@ -75,13 +73,10 @@ export class DriftWatch implements PartObserver {
   #comparedTurn = 0
   #isClosed = false
 
-  /** @param libc if undefined, there are no kernel notifications, so the namespaces are polled instead. */
-  constructor(env: Env, programs: Programs, libc: Libc | undefined, target: DriftTarget) {
+  constructor(env: Env, programs: Programs, target: DriftTarget) {
     this.#env = env
-    this.#libc = libc
     this.#target = target
     this.#iptables = new Iptables(programs)
-    this.#legacy = libc && new LegacyIptables(libc)
     this.#iptablesCheck = this.#paced(checkingIptables, () => this.#checkIptables())
     this.#hostRead = this.#paced(readingHost, () => target.refreshHost())
   }
@@ -97,12 +92,12 @@ export class DriftWatch implements PartObserver {
   }
 
   observe(id: string, { name, iptables, isIncomplete }: DesiredNamespace, { transactions }: Applied): void {
-    if (this.#libc === undefined || this.#isClosed) return
+    if (this.#isClosed) return
     try {
       if (this.#watched.get(id)?.watch.isCurrent === false) this.forget(id)
       const path = name === undefined ? undefined : namespacePath(name)
       if (!this.#watched.has(id) && (path === undefined || existsSync(path)))
-        this.#open(this.#libc, id, path, transactions)
+        this.#open(id, path, transactions)
     } catch (error) {
       if (!this.#unwatchable.has(id)) {
         const fields = { networkId: id, error: errorText(error) }
@@ -136,9 +131,9 @@ export class DriftWatch implements PartObserver {
     for (const id of this.#watched.keys()) this.forget(id)
   }
 
-  #open(libc: Libc, id: string, path: string | undefined, transactions: number): void {
+  #open(id: string, path: string | undefined, transactions: number): void {
     this.#watched.set(id, {
-      watch: new NamespaceWatch(libc, path, transactions, (topic) => this.#onChange(id, topic)),
+      watch: new NamespaceWatch(path, transactions, (topic) => this.#onChange(id, topic)),
       judge: this.#paced(judging, () => this.#judge(id, 'notified')),
       repairs: {
         nftables: this.#paced(repairing, () => this.#reloadRules(id)),
@@ -216,14 +211,14 @@ export class DriftWatch implements PartObserver {
     this.doubtHost()
     // Discard the cached hash of the iptables-legacy rules, which predates the repair. If another program broke the
     // rules in the same way again, the hash would match and we would miss it.
-    this.#legacy?.doubt()
+    this.#legacy.doubt()
     return found
   }
 
   async #restoreSysctls(id: string, namespace: Namespace): Promise<readonly string[]> {
-    const changed = this.#watched.get(id)?.watch.changedSysctls(namespace.applied) ?? []
+    const changed = this.#watched.get(id)?.watch.changedSysctls(namespace.applied) ?? new Map<string, string>()
     await namespace.setSysctls(changed)
-    return changed.map((setting) => `changed sysctl ${setting.replace('=', ' ')}`)
+    return [...changed].map(([key, value]) => `changed sysctl ${key} ${value}`)
   }
 
   async #checkIptables(): Promise<void> {
@@ -238,8 +233,8 @@ export class DriftWatch implements PartObserver {
 
   #findLegacyTables(): void {
     const legacy = this.#legacy
-    legacy?.findTables()
-    if (legacy?.isUsed !== true || this.#timers.has('legacy')) return
+    legacy.findTables()
+    if (!legacy.isUsed || this.#timers.has('legacy')) return
     this.#repeat('legacy', 0, legacyIptablesMs, async () => {
       if (legacy.hasChanged()) this.#iptablesCheck.request()
     })

@@ -1,15 +1,7 @@
+import { isSame } from '../apply/compare.js'
 import type { Entries } from '../apply/entries.js'
-import type { EntryEvent, LinkEvent } from './route-events.js'
-
-type Kind = Exclude<keyof Entries, 'sysctls'>
-
-interface Change {
-  readonly kind: Kind
-  readonly key: string
-  /** The entry's new value, or undefined if Skep's entry is no longer in the kernel. */
-  readonly value: string | undefined
-  readonly device: string
-}
+import { idOf, type Entry } from '../netlink/entries.js'
+import type { EntryEvent, LinkEvent } from '../netlink/route-events.js'
 
 /**
  * Collects the addresses, routes and other network entries that the kernel reports as changed, with their latest
@@ -19,7 +11,8 @@ interface Change {
 export class EntryChanges {
   readonly #isHost: boolean
   readonly #isOurs: (device: string) => boolean
-  readonly #changes = new Map<string, Change>()
+  /** The latest state of each changed entry, by ID. `isDeleted` means that Skep's entry is no longer in the kernel. */
+  readonly #changes = new Map<string, { readonly entry: Entry; readonly isDeleted: boolean }>()
   /** Devices whose IPv4 routes the kernel may have dropped. It sends no notification for those. */
   readonly #flushed = new Set<string>()
 
@@ -37,46 +30,41 @@ export class EntryChanges {
   addLink(link: LinkEvent, before: LinkEvent | undefined): void {
     if (before !== undefined && before.name !== link.name)
       this.addLink({ ...before, isDeleted: true, isUp: false }, before)
-    const { name, isDeleted, isUp, words, mtu } = link
+    const { name, isDeleted, isUp, entries } = link
     if (!this.#isOurs(name)) return
     if (before?.isUp === true && !isUp) this.#flush(name)
-    if (words === undefined) return
-    this.#set({ kind: 'links', key: name, value: isDeleted ? undefined : words, device: name })
-    this.#set({ kind: 'mtus', key: name, value: isDeleted ? undefined : mtu, device: name })
+    for (const entry of entries) this.#set(entry, isDeleted)
   }
 
-  add(event: EntryEvent): void {
-    const { kind, origin, device, key, value } = event
-    if (origin === undefined) {
-      if (!this.#isOurs(device)) return
-      if (kind === 'addresses' && value === undefined && !key.includes(':')) this.#flush(device)
-      this.#set(event)
-      return
+  add({ entry, origin, isDeleted }: EntryEvent): void {
+    if (entry.kind === 'rule') {
+      if (origin === 'own') this.#set(entry, isDeleted)
+    } else if (entry.kind === 'route') {
+      // In the host's namespace, another program's route may have replaced Skep's, so record Skep's as missing.
+      if (origin !== 'automatic') this.#set(entry, isDeleted || (origin === 'foreign' && this.#isHost))
+    } else if (this.#isOurs(entry.device)) {
+      if (entry.kind === 'address' && isDeleted && !entry.address.includes(':')) this.#flush(entry.device)
+      this.#set(entry, isDeleted)
     }
-    const isCompared = origin === 'own' || (kind === 'routes' && origin === 'foreign' && !this.#isHost)
-    if (isCompared) this.#set(event)
-    // Another program's route may have replaced Skep's route to the same destination, so record Skep's as missing.
-    else if (kind === 'routes' && origin === 'foreign') this.#set({ ...event, value: undefined })
   }
 
   /** Returns the ID of the first changed entry that no longer matches what skepd configured (`applied`), if any. */
   firstDifference(applied: Entries): string | undefined {
-    for (const [id, { kind, key, value }] of this.#changes) if (applied[kind].get(key) !== value) return id
+    for (const [id, { entry, isDeleted }] of this.#changes)
+      if (!isSame(applied.get(id), isDeleted ? undefined : entry)) return id
     if (this.#flushed.size === 0) return undefined
-    for (const [key, words] of applied.routes) {
-      const id = `routes ${key}`
-      if (this.#flushed.has(/dev (\S+)/.exec(words)?.[1] ?? '') && !this.#changes.has(id)) return id
-    }
+    for (const [id, { kind, device }] of applied)
+      if (kind === 'route' && this.#flushed.has(device) && !this.#changes.has(id)) return id
     return undefined
   }
 
-  #set(change: Change): void {
-    this.#changes.set(`${change.kind} ${change.key}`, change)
+  #set(entry: Entry, isDeleted: boolean): void {
+    this.#changes.set(idOf(entry), { entry, isDeleted })
   }
 
   #flush(device: string): void {
     this.#flushed.add(device)
-    for (const [id, change] of this.#changes)
-      if (change.kind === 'routes' && change.device === device) this.#changes.delete(id)
+    for (const [id, { entry }] of this.#changes)
+      if (entry.kind === 'route' && entry.device === device) this.#changes.delete(id)
   }
 }

@@ -1,7 +1,8 @@
 import { isOurHostDevice } from '../apply/kernel.js'
+import { idOf } from '../netlink/entries.js'
 import { hostMac } from '../plan/uplink.js'
 import type { NftEvent } from './nft-events.js'
-import type { EntryEvent, LinkEvent } from './route-events.js'
+import type { EntryEvent, LinkEvent } from '../netlink/route-events.js'
 
 /** Detects when other programs change host settings that Skep depends on: links, addresses, routes and firewalls. */
 
@@ -22,10 +23,11 @@ export function changesUplink(link: LinkEvent, before: LinkEvent | undefined): b
 export class HostRouting {
   readonly #addresses = new Set<string>()
 
-  isChangedBy({ kind, key, value, origin }: EntryEvent): boolean {
+  isChangedBy({ entry, isDeleted, origin }: EntryEvent): boolean {
     if (origin === 'own') return false
-    if (kind !== 'addresses') return origin !== undefined
-    if (value === undefined) {
+    if (entry.kind !== 'address') return origin !== undefined
+    const key = idOf(entry)
+    if (isDeleted) {
       this.#addresses.delete(key)
       return true
     }

@@ -1,7 +1,6 @@
 import { createHash } from 'node:crypto'
 import { closeSync, existsSync, readFileSync } from 'node:fs'
-import { constants } from 'node:os'
-import type { Libc } from '../netlink/libc.js'
+import { libc } from '../../../env/libc.js'
 
 const SOCK_RAW_CLOEXEC = 3 | 0x8_0000
 const IPPROTO_RAW = 255
@@ -24,15 +23,8 @@ type Family = (typeof families)[number]
 
 /** Notices changes of the `filter` tables of iptables-legacy, which sends no notifications. */
 export class LegacyIptables {
-  readonly #socket: ReturnType<Libc['bind']>
-  readonly #getsockopt: ReturnType<Libc['bind']>
   #used: readonly Family[] = []
   #fingerprint = ''
-
-  constructor({ bind }: Libc) {
-    this.#socket = bind('int', 'socket', 'int, int, int')
-    this.#getsockopt = bind('int', 'getsockopt', 'int, int, int, void *, void *', constants.errno.EAGAIN)
-  }
 
   /** Whether the host had an iptables-legacy `filter` table when `findTables` last ran. */
   get isUsed(): boolean {
@@ -65,10 +57,10 @@ export class LegacyIptables {
   }
 
   #read({ domain, level, nextAt, countersAt }: Family): Buffer {
-    const fd = this.#socket(domain, SOCK_RAW_CLOEXEC, IPPROTO_RAW)
+    const fd = libc.socket(domain, SOCK_RAW_CLOEXEC, IPPROTO_RAW)
     const get = (option: number, value: Buffer) => {
       value.write('filter')
-      return this.#getsockopt(fd, level, option, value, Int32Array.of(value.length)) === 0
+      return libc.getsockopt(fd, level, option, value, Int32Array.of(value.length)) === 0
     }
     try {
       const info = Buffer.alloc(infoBytes)

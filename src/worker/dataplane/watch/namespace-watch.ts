@@ -1,14 +1,14 @@
 import { statSync } from 'node:fs'
+import { sysctlsOf } from '../apply/entries.js'
 import { isOurHostDevice } from '../apply/kernel.js'
 import type { Applied } from '../apply/namespace.js'
-import { ifinfomsgBytes, NLM_F_DUMP, RTM_GETLINK } from '../netlink/constants.js'
-import type { Libc } from '../netlink/libc.js'
 import type { NetlinkMessage } from '../netlink/messages.js'
+import { listLinks } from '../netlink/requests.js'
+import { linkEventOf, routeEventOf, routeGroups, type LinkEvent } from '../netlink/route-events.js'
 import { NetlinkSocket, type NetlinkOptions } from '../netlink/socket.js'
 import { EntryChanges } from './entry-changes.js'
 import { changesFirewall, changesIptables, changesUplink, HostRouting } from './host-changes.js'
 import { nftEventOf, nftGroups, notificationBytes, TransactionCounter } from './nft-events.js'
-import { routeEventOf, routeGroups, type LinkEvent } from './route-events.js'
 import { deviceOfSysctl, isNotified, Sysctls } from './sysctls.js'
 
 /** What a kernel notification concerns: state that Skep manages (`own`), or the host's firewall or routing setup. */
@@ -20,7 +20,6 @@ export type ChangeTopic = 'own' | 'iptables' | 'firewall' | 'routing'
  * skepd is changing the namespace.
  */
 export class NamespaceWatch {
-  readonly #libc: Libc
   readonly #path: string | undefined
   readonly #inode: number | undefined
   readonly #onChange: (topic: ChangeTopic) => void
@@ -43,17 +42,15 @@ export class NamespaceWatch {
    * @param ownTransactions how many nftables transactions skepd has run on its own tables so far.
    */
   constructor(
-    libc: Libc,
     path: string | undefined,
     ownTransactions: number,
     onChange: (topic: ChangeTopic) => void,
   ) {
-    this.#libc = libc
     this.#path = path
     this.#inode = inodeOf(path)
     this.#hostDevices = path === undefined ? new Set() : undefined
     this.#onChange = onChange
-    this.#sysctls = new Sysctls((open) => libc.inNamespace(path, open))
+    this.#sysctls = new Sysctls(path)
     this.#ownTransactions = ownTransactions
     this.#entries = new EntryChanges(this.#hostDevices)
     try {
@@ -108,12 +105,12 @@ export class NamespaceWatch {
     if (entries === undefined || (changes === 'notified' && settings.size === 0)) return false
     const isChecked = (key: string) =>
       (changes === 'silent' && !isNotified(key)) || (settings.size > 0 && settings.has(deviceOfSysctl(key)))
-    return this.#sysctls.differences(entries.sysctls, isChecked).length > 0
+    return this.#sysctls.differences(sysctlsOf(entries), isChecked).size > 0
   }
 
-  /** Returns a `key=value` setting, such as `net.ipv4.ip_forward=1`, for each sysctl that needs to be restored. */
-  changedSysctls({ entries }: Applied): readonly string[] {
-    return entries === undefined ? [] : this.#sysctls.differences(entries.sysctls, () => true)
+  /** Returns the expected value of each sysctl that needs to be restored, by key. */
+  changedSysctls({ entries }: Applied): ReadonlyMap<string, string> {
+    return this.#sysctls.differences(sysctlsOf(entries ?? new Map()), () => true)
   }
 
   close(): void {
@@ -130,7 +127,7 @@ export class NamespaceWatch {
   }
 
   #subscribe(options: NetlinkOptions, add: (message: NetlinkMessage) => void): void {
-    const socket = new NetlinkSocket(this.#libc, {
+    const socket = new NetlinkSocket({
       ...options,
       namespace: this.#path,
       bufferBytes: notificationBytes,
@@ -140,18 +137,11 @@ export class NamespaceWatch {
   }
 
   #listLinks(): void {
-    const socket = new NetlinkSocket(this.#libc, { protocol: 'route', namespace: this.#path })
+    const socket = new NetlinkSocket({ protocol: 'route', namespace: this.#path })
     try {
-      const links = socket.request({
-        type: RTM_GETLINK,
-        flags: NLM_F_DUMP,
-        payload: Buffer.alloc(ifinfomsgBytes),
-      })
+      const links = socket.request(listLinks).flatMap((message) => linkEventOf(message) ?? [])
       this.#links.clear()
-      for (const message of links) {
-        const link = routeEventOf(message, () => '')
-        if (link?.kind === 'link') this.#addLink(link)
-      }
+      for (const link of links) this.#addLink(link)
     } finally {
       socket.close()
     }
@@ -173,7 +163,7 @@ export class NamespaceWatch {
   }
 
   #addRouteEvent(message: NetlinkMessage): void {
-    const event = routeEventOf(message, (index) => this.#links.get(index)?.name ?? '')
+    const event = routeEventOf(message, (index) => this.#links.get(index)?.name)
     if (event === undefined) return
     if (event.kind === 'setting') {
       this.#settings.add(event.device)
@@ -185,7 +175,9 @@ export class NamespaceWatch {
       if (this.#isHost && changesUplink(event, before)) this.#onChange('routing')
     } else {
       this.#entries.add(event)
-      if (this.#hostDevices?.has(event.device) === false && this.#routing.isChangedBy(event))
+      const { device } = event.entry
+      const isOurs = device !== undefined && this.#hostDevices?.has(device)
+      if (this.#isHost && !isOurs && this.#routing.isChangedBy(event))
         this.#onChange('routing')
     }
   }

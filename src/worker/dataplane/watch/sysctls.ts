@@ -1,5 +1,6 @@
 import { closeSync, openSync, readSync } from 'node:fs'
-import type { KernelEntry } from '../apply/entries.js'
+import { libc } from '../../../env/libc.js'
+import { sysctlPath } from '../apply/kernel.js'
 
 /** Whether the kernel sends a notification when this sysctl changes. */
 export const isNotified = (key: string): boolean => /\.(ip_forward|forwarding|rp_filter)$/.test(key)
@@ -11,26 +12,23 @@ const buffer = Buffer.alloc(64)
 
 /** Reads a network namespace's sysctls. Keeps the files open, because opening costs far more than reading. */
 export class Sysctls {
-  readonly #inNamespace: (open: () => number) => number
+  readonly #namespace: string | undefined
   readonly #files = new Map<string, number>()
 
-  /** @param inNamespace runs the given function inside the network namespace, and returns its result. */
-  constructor(inNamespace: (open: () => number) => number) {
-    this.#inNamespace = inNamespace
+  /** @param namespace the network namespace's file, or undefined for the host's namespace. */
+  constructor(namespace: string | undefined) {
+    this.#namespace = namespace
   }
 
   /**
-   * Finds the sysctls whose values differ from `applied`. Returns the expected settings, e.g. `net.ipv4.ip_forward=1`.
+   * Finds the sysctls whose values differ from `applied`. Returns the expected values by key.
    * @param isChecked selects the keys to read.
    */
-  differences(applied: KernelEntry, isChecked: (key: string) => boolean): readonly string[] {
+  differences(applied: ReadonlyMap<string, string>, isChecked: (key: string) => boolean): ReadonlyMap<string, string> {
     for (const key of this.#files.keys()) if (!applied.has(key)) this.#close(key)
-    const settings: string[] = []
-    for (const [key, value] of applied) {
-      // Retry a failed read once, because the cached file descriptor becomes invalid when its device is recreated.
-      if (isChecked(key) && (this.#read(key) ?? this.#read(key)) !== value) settings.push(`${key}=${value}`)
-    }
-    return settings
+    // Retry a failed read once, because the cached file descriptor becomes invalid when its device is recreated.
+    const read = (key: string) => this.#read(key) ?? this.#read(key)
+    return new Map([...applied].filter(([key, value]) => isChecked(key) && read(key) !== value))
   }
 
   close(): void {
@@ -42,7 +40,7 @@ export class Sysctls {
     try {
       const fd =
         this.#files.get(key) ??
-        this.#inNamespace(() => openSync(`/proc/sys/${key.replaceAll('.', '/')}`, 'r'))
+        libc.inNamespace(this.#namespace, () => openSync(sysctlPath(key), 'r'))
       this.#files.set(key, fd)
       return buffer.toString('latin1', 0, readSync(fd, buffer, 0, buffer.length, 0)).trim()
     } catch (error) {

@@ -1,4 +1,3 @@
-import type { Libc } from '../netlink/libc.js'
 import { NetlinkSocket } from '../netlink/socket.js'
 import { nftEventOf, nftGroups, notificationBytes, TransactionCounter } from './nft-events.js'
 
@@ -12,9 +11,9 @@ export class TableWatch {
    * @param onChange called after each change to the table, including the caller's own.
    * @throws {SystemCallError} if the netlink socket cannot be opened.
    */
-  constructor(libc: Libc, table: string, onChange: () => void) {
+  constructor(table: string, onChange: () => void) {
     this.#transactions = new TransactionCounter([table])
-    this.#socket = new NetlinkSocket(libc, {
+    this.#socket = new NetlinkSocket({
       protocol: 'netfilter',
       groups: nftGroups,
       bufferBytes: notificationBytes,

@@ -5,7 +5,6 @@ import { isIpv6 } from '../../dataplane/addresses.js'
 import { HostPrograms } from '../../dataplane/apply/programs.js'
 import { namespaceOf } from '../../dataplane/interface.js'
 import { gatewayNetworkId } from '../../dataplane/local-endpoint.js'
-import { loadLibc } from '../../dataplane/netlink/libc.js'
 import type { NodeNetwork } from '../../dataplane/node-network.js'
 import { nodeProbes, portProbes, virtualIpProbes, type ProbeScene } from './plan.js'
 import type { PathProbeResult } from './probe.js'
@@ -39,7 +38,7 @@ export class NetworkExaminer {
     const scene = this.#scene()
     if (scene === undefined) return []
     this.#watch.hurry()
-    const prober = new Prober(this.#env, this.#programs, await loadLibc(), 'doctor')
+    const prober = new Prober(this.#env, this.#programs, 'doctor')
     const outward = this.#outwardProbes(prober, scene)
     const own = scene.tables.nodes.get(scene.tables.nodeId)?.addr
     const address =
@@ -56,10 +55,8 @@ export class NetworkExaminer {
     const { failures } = this.#network.dataPath
     if (failures.length > 0) return failures.map(({ what }) => ({ text: what }))
     const scene = this.#scene()
-    // Skep works without koffi. `skep doctor` then says that it cannot send packets.
-    const libc = scene && (await loadLibc().catch(() => undefined))
-    if (scene === undefined || libc === undefined) return []
-    const prober = new Prober(this.#env, this.#programs, libc, 'watch')
+    if (scene === undefined) return []
+    const prober = new Prober(this.#env, this.#programs, 'watch')
     const outward = this.#outwardProbes(prober, scene).filter(({ goal }) => goal !== 'host')
     // A router that does not even answer the host would cause a trace in every round.
     const results = await prober.run(

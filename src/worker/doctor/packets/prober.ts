@@ -3,7 +3,7 @@ import type { Env } from '../../../env/env.js'
 import { inTurns } from '../../../env/in-turns.js'
 import { errorText } from '../../../model/errors.js'
 import type { Programs } from '../../dataplane/apply/programs.js'
-import type { Libc } from '../../dataplane/netlink/libc.js'
+import { libc } from '../../../env/libc.js'
 import type { PathProbe, PathProbeResult } from './probe.js'
 import { PacketSender, smallBytes, type Packet } from './send.js'
 import { withTrace } from './tracer.js'
@@ -23,16 +23,14 @@ const outsideAddress = '192.0.2.1'
 export class Prober {
   readonly #env: Env
   readonly #programs: Programs
-  readonly #libc: Libc
   readonly #sender: PacketSender
   readonly #table: string
 
   /** @param user names the nftables table of the traces. Probers that may run at the same time need different names. */
-  constructor(env: Env, programs: Programs, libc: Libc, user: string) {
+  constructor(env: Env, programs: Programs, user: string) {
     this.#env = env
     this.#programs = programs
-    this.#libc = libc
-    this.#sender = new PacketSender(env, libc)
+    this.#sender = new PacketSender(env)
     this.#table = `skep_trace_${user}`
   }
 
@@ -74,7 +72,7 @@ export class Prober {
     const tunnelPorts = [...new Set(lost.flatMap(({ probe }) => (probe.isEncrypted && probe.udpPorts) || []))]
     const options = { table: this.#table, mark: this.#mark(), tunnelPorts }
     const traced = new Map<PathProbeResult, PathProbeResult>()
-    await withTrace(this.#programs, this.#libc, options, async (trace) => {
+    await withTrace(this.#programs, options, async (trace) => {
       for (const result of lost) {
         const packet = { ...result.probe.packets[0], bytes: result.largestBytes ? result.bytes : smallBytes }
         const send = () => this.#sender.send(packet, options.mark, traceMs)
@@ -118,7 +116,7 @@ export class Prober {
 
   /** Returns the next hop of a namespace's default route: `0.0.0.0` if that names only an interface. */
   #defaultRoute(namespace: string | undefined): string | undefined {
-    const routes = this.#libc.inNamespace(namespace, () =>
+    const routes = libc.inNamespace(namespace, () =>
       readFileSync('/proc/thread-self/net/route', 'utf8'),
     )
     const [, hop] = /^\S+\t0{8}\t(\w{8})\t(?:\S+\t){4}0{8}\t/m.exec(routes) ?? []

@@ -1,8 +1,8 @@
 import { closeSync } from 'node:fs'
-import { constants } from 'node:os'
 import { sleep, type Env } from '../../../env/env.js'
 import { AF_INET } from '../../dataplane/netlink/constants.js'
-import { SystemCallError, type Libc } from '../../dataplane/netlink/libc.js'
+import { socketAddress } from '../../dataplane/netlink/messages.js'
+import { libc, SystemCallError } from '../../../env/libc.js'
 
 /** An IPv4 packet that asks for an answer: a ping, the start of a TCP connection, or a datagram. */
 export interface Packet {
@@ -26,7 +26,6 @@ export interface PacketAnswer {
 
 export const smallBytes = 64
 
-const { EAGAIN, EALREADY, EINPROGRESS, EMSGSIZE } = constants.errno
 const NONBLOCK_CLOEXEC = 0x800 | 0x8_0000
 const sockets = { tcp: [1, 0], udp: [2, 0], icmp: [3, 1] } as const
 const [SOL_IP, IP_TTL, IP_MTU_DISCOVER, IP_MTU, IP_PMTUDISC_DO] = [0, 2, 10, 14, 2]
@@ -40,22 +39,9 @@ const resendPolls = 16
 /** Sends packets from any network namespace. Node.js has neither raw sockets nor namespaces. */
 export class PacketSender {
   readonly #env: Env
-  readonly #libc: Libc
-  readonly #calls
 
-  constructor(env: Env, libc: Libc) {
+  constructor(env: Env) {
     this.#env = env
-    this.#libc = libc
-    const { bind } = libc
-    this.#calls = {
-      socket: bind('int', 'socket', 'int, int, int'),
-      bind: bind('int', 'bind', 'int, void *, int'),
-      connect: bind('int', 'connect', 'int, void *, int', EINPROGRESS, EALREADY),
-      setsockopt: bind('int', 'setsockopt', 'int, int, int, void *, int'),
-      getsockopt: bind('int', 'getsockopt', 'int, int, int, void *, void *'),
-      sendto: bind('long', 'sendto', 'int, void *, size_t, int, void *, int', EMSGSIZE),
-      recv: bind('long', 'recv', 'int, void *, size_t, int', EAGAIN, EMSGSIZE),
-    }
   }
 
   /**
@@ -65,8 +51,8 @@ export class PacketSender {
    */
   async send(packet: Packet, mark: number, waitMs: number): Promise<PacketAnswer> {
     const [type, protocol] = sockets[packet.protocol]
-    const fd = this.#libc.inNamespace(packet.namespace, () =>
-      this.#calls.socket(AF_INET, type | NONBLOCK_CLOEXEC, protocol),
+    const fd = libc.inNamespace(packet.namespace, () =>
+      libc.socket(AF_INET, type | NONBLOCK_CLOEXEC, protocol),
     )
     let bytes = 0
     try {
@@ -91,30 +77,30 @@ export class PacketSender {
 
   #prepare(fd: number, packet: Packet, mark: number): void {
     const set = (level: number, option: number, value: number) =>
-      this.#calls.setsockopt(fd, level, option, Int32Array.of(value), 4)
+      libc.setsockopt(fd, level, option, Int32Array.of(value), 4)
     set(SOL_IP, IP_MTU_DISCOVER, IP_PMTUDISC_DO)
     set(SOL_SOCKET, SO_REUSEADDR, 1)
     if (packet.protocol !== 'icmp')
-      this.#calls.bind(fd, socketAddress({ address: '0.0.0.0', port: mark }), 16)
+      libc.bind(fd, socketAddress('0.0.0.0', mark), 16)
     // A connected socket would not receive the router's error.
     if (packet.hops !== undefined) set(SOL_IP, IP_TTL, packet.hops)
-    else if (packet.protocol !== 'tcp') this.#calls.connect(fd, socketAddress(packet), 16)
+    else if (packet.protocol !== 'tcp') libc.connect(fd, socketAddress(packet.address, packet.port), 16)
   }
 
   #mtu(fd: number): number {
     const value = new Int32Array(1)
-    this.#calls.getsockopt(fd, SOL_IP, IP_MTU, value, Int32Array.of(4))
+    libc.getsockopt(fd, SOL_IP, IP_MTU, value, Int32Array.of(4))
     return value[0] ?? 0
   }
 
   #transmit(fd: number, packet: Packet, payload: Buffer): void {
-    this.#calls.sendto(fd, payload, payload.length, 0, socketAddress(packet), 16)
+    libc.sendto(fd, payload, payload.length, 0, socketAddress(packet.address, packet.port), 16)
   }
 
   #isAnswered(fd: number, packet: Packet, mark: number): boolean {
-    if (packet.protocol === 'tcp') return this.#calls.connect(fd, socketAddress(packet), 16) === 0
+    if (packet.protocol === 'tcp') return libc.connect(fd, socketAddress(packet.address, packet.port), 16) === 0
     const received = Buffer.alloc(128)
-    while (this.#calls.recv(fd, received, received.length, 0) > 0) {
+    while (libc.recv(fd, received, received.length, 0) > 0) {
       if (packet.protocol === 'udp' || answers(received.subarray(ipHeaderBytes), mark)) return true
     }
     return false
@@ -136,11 +122,4 @@ function ping(mark: number, bytes: number): Buffer {
   const sum = (icmp.echo << 8) + mark
   message.writeUInt16BE(~((sum & 0xffff) + (sum >> 16)) & 0xffff, 2)
   return message
-}
-
-/** Returns a `struct sockaddr_in`. */
-function socketAddress({ address, port = 0 }: Pick<Packet, 'address' | 'port'>): Buffer {
-  const bytes = Buffer.alloc(16)
-  bytes.set([AF_INET, 0, port >> 8, port, ...address.split('.').map(Number)])
-  return bytes
 }

@@ -1,6 +1,5 @@
 import { readFile } from 'node:fs/promises'
 import type { Programs } from '../../dataplane/apply/programs.js'
-import type { Libc } from '../../dataplane/netlink/libc.js'
 import { NetlinkSocket } from '../../dataplane/netlink/socket.js'
 import { hooks, journeysOf, lastChain, type Header, type Hook } from './journeys.js'
 import { legacyRule, nftablesRule, type DroppingRule } from './rules.js'
@@ -41,7 +40,6 @@ const NFNLGRP_NFTRACE = 9
  */
 export async function withTrace<T>(
   programs: Programs,
-  libc: Libc,
   options: TraceOptions,
   work: (trace: Trace) => Promise<T>,
 ): Promise<T> {
@@ -49,7 +47,7 @@ export async function withTrace<T>(
   const remove = `add table inet ${table}\ndelete table inet ${table}\n`
   const [names, hasLegacy] = await Promise.all([interfaceNames(programs), usesLegacy()])
   const saveLegacy = async () => (hasLegacy ? programs.run('iptables-legacy-save', ['-c']) : '')
-  const socket = new NetlinkSocket(libc, {
+  const socket = new NetlinkSocket({
     protocol: 'netfilter',
     groups: [NFNLGRP_NFTRACE],
     bufferBytes: 4 << 20,

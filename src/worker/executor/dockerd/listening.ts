@@ -1,6 +1,4 @@
 import { existsSync } from 'node:fs'
-import { HostPrograms } from '../../dataplane/apply/programs.js'
-import { loadLibc } from '../../dataplane/netlink/libc.js'
 import { isOnLoopback, listeningSockets } from '../../dataplane/ports/listening-sockets.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
@@ -17,8 +15,6 @@ const maxPauseMs = 500
 const maxLatePauseMs = 3600_000
 /** Start of Linux's default ephemeral port range. A UDP socket in this range is probably a client, not a server. */
 const firstEphemeralPort = 32_768
-
-const programs = new HostPrograms()
 
 const isTcp = (port: string) => port.startsWith('tcp/')
 const isEphemeral = (port: string) => Number(port.split('/')[1]) >= firstEphemeralPort
@@ -43,14 +39,12 @@ export async function untilListening(
     if (isLate) return open.some((port) => isTcp(port) || !isEphemeral(port) || expected.includes(port))
     return expected.length > 0 ? expected.every((port) => open.includes(port)) : open.some(isTcp)
   }
-  // If the native bindings (koffi) do not load, `listeningSockets` runs `ss` instead.
-  const libc = await loadLibc().catch(() => undefined)
   const startMs = env.monotonicMs()
   try {
     while (existsSync(sandbox)) {
       const ageMs = env.monotonicMs() - startMs
       const isLate = ageMs >= listenTimeoutMs - 2 * maxPauseMs
-      const sockets = await listeningSockets(libc, programs, sandbox, isLate || !expected.every(isTcp))
+      const sockets = listeningSockets(sandbox, isLate || !expected.every(isTcp))
       const open = sockets.filter((socket) => !isOnLoopback(socket)).map(({ port }) => port)
       if (isReady(open, isLate)) return
       await sleep(env, pauseMs(ageMs), signal)

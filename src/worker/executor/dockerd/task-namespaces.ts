@@ -1,6 +1,6 @@
 import { withoutPrefix } from '../../../model/ip.js'
 import { resolverAddress } from '../../dataplane/addresses.js'
-import { DirectPrograms } from '../../dataplane/apply/direct-programs.js'
+import { hostKernel } from '../../dataplane/apply/host-kernel.js'
 import { NamedNamespaces, namespacePath, type DesiredHostPort } from '../../dataplane/attach/index.js'
 import type { GatewaySettings } from '../../dataplane/gateway.js'
 import type { DataPath } from '../../dataplane/interface.js'
@@ -44,7 +44,7 @@ export class TaskNamespaces implements Attacher {
     this.#env = env
     this.#api = api
     this.#dataPath = dataPath
-    this.#namespaces = new NamedNamespaces(env, dataPath, new DirectPrograms())
+    this.#namespaces = new NamedNamespaces(env, dataPath, hostKernel)
     this.#onNode = new EngineNetworks(env, api)
   }
 

@@ -1,10 +1,8 @@
 import { constants } from 'node:os'
-import { getSystemErrorName } from 'node:util'
-import koffi from 'koffi'
+import { cFunction } from '../../../env/libc.js'
 
 /** Linux file system calls that Node.js does not expose (64-bit only). None of them follows symbolic links. */
 
-const libc = koffi.load(null)
 const { ENOTSUP, ENXIO } = constants.errno
 const AT_FDCWD = -100
 const AT_SYMLINK_NOFOLLOW = 0x100
@@ -14,30 +12,15 @@ const SYNC_FILE_RANGE_WAIT_BEFORE = 1
 const SYNC_FILE_RANGE_WRITE = 2
 const XATTR_SIZE_MAX = 65_536
 
-/**
- * Wraps a libc function. The symbol is looked up on the first call, so that a missing one only affects callers that
- * need it: glibc before 2.33 does not export `mknod`, which few volumes require.
- * @param expectedErrno if the call fails with this errno, the wrapper returns -1. It throws for any other error.
- */
-function bind(result: string, name: string, parameters: string, expectedErrno?: number) {
-  let call: ((...args: unknown[]) => unknown) | undefined
-  return (...args: readonly (Buffer | BigInt64Array | number | bigint)[]): number => {
-    call ??= libc.func(`${result} ${name}(${parameters})`)
-    const value = Number(call(...args))
-    if (value !== -1 || koffi.errno() === expectedErrno) return value
-    throw new Error(`${name}: ${getSystemErrorName(-koffi.errno())}`)
-  }
-}
+const llistxattr = cFunction('long', 'llistxattr', 'void *, void *, size_t', ENOTSUP)
+const lgetxattr = cFunction('long', 'lgetxattr', 'void *, void *, void *, size_t')
+const lsetxattr = cFunction('int', 'lsetxattr', 'void *, void *, void *, size_t, int')
+const lseek = cFunction('long', 'lseek', 'int, long, int', ENXIO)
+const mknod = cFunction('int', 'mknod', 'void *, uint32_t, uint64_t')
+const utimensat = cFunction('int', 'utimensat', 'int, void *, void *, int')
+const syncFileRange = cFunction('int', 'sync_file_range', 'int, long, long, uint32_t')
 
-const llistxattr = bind('long', 'llistxattr', 'void *, void *, size_t', ENOTSUP)
-const lgetxattr = bind('long', 'lgetxattr', 'void *, void *, void *, size_t')
-const lsetxattr = bind('int', 'lsetxattr', 'void *, void *, void *, size_t, int')
-const lseek = bind('long', 'lseek', 'int, long, int', ENXIO)
-const mknod = bind('int', 'mknod', 'void *, uint32_t, uint64_t')
-const utimensat = bind('int', 'utimensat', 'int, void *, void *, int')
-const syncFileRange = bind('int', 'sync_file_range', 'int, long, long, uint32_t')
-
-export const syncFileSystem: (fd: number) => void = bind('int', 'syncfs', 'int')
+export const syncFileSystem: (fd: number) => void = cFunction('int', 'syncfs', 'int')
 
 /**
  * Converts a path to its bytes. The archive code holds paths as Latin-1 strings, one character per byte, because file
@@ -69,7 +52,7 @@ export function writeAttribute(path: string, name: string, base64: string): void
 
 /** Yields the byte ranges of a file that contain data, skipping holes. */
 export function* dataRanges(fd: number): Generator<readonly [start: number, end: number]> {
-  for (let start = lseek(fd, 0, SEEK_DATA); start !== -1;) {
+  for (let start = lseek(fd, 0, SEEK_DATA); start !== -ENXIO;) {
     const end = lseek(fd, start, SEEK_HOLE)
     yield [start, end]
     start = lseek(fd, end, SEEK_DATA)

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import { silentLog } from '../../../../src/env/log.js'
 import { SwarmError } from '../../../../src/model/errors.js'
-import type { Programs } from '../../../../src/worker/dataplane/apply/programs.js'
+import { ScriptedKernel } from './scripted-kernel.js'
 import { driverOptions, NetworkPlugin } from '../../../../src/worker/dataplane/attach/index.js'
 import { NetworkRecords } from '../../../../src/worker/dataplane/attach/network-records.js'
 import { request } from '../../../lib/http-client.js'
@@ -25,17 +25,17 @@ describe('the network driver for Docker', () => {
   /** The output that the fake `ss` returns. */
   let listeners = ''
 
-  const programs: Programs = {
-    run(program, args) {
+  const kernel = Object.assign(new ScriptedKernel(), {
+    run(program: string, args: readonly string[]) {
       commands.push([program, ...args].join(' '))
       return Promise.resolve(program === 'ss' ? listeners : '')
     },
-  }
+  })
   const startPlugin = async () => {
     plugin = await NetworkPlugin.start({
       env: new SimulatedEnv(),
       dataPath,
-      programs,
+      kernel,
       socketPath: join(dir, 'skep.sock'),
       recordsPath: join(dir, 'networks.json'),
     })
@@ -122,7 +122,7 @@ describe('the network driver for Docker', () => {
       addresses: ['10.0.2.11', 'fd00:2::11'],
     })
     assert.deepEqual(commands, [
-      `ip link add name ${device} mtu 1450 netns sk-swarmnet1234 up type veth peer name ${InterfaceName.SrcName} mtu 1450`,
+      `sk-swarmnet1234: add link ${device} type veth mtu 1450 peer ${InterfaceName.SrcName}`,
     ])
   })
 
@@ -200,7 +200,7 @@ describe('the network driver for Docker', () => {
     dataPath.open.clear()
     await startPlugin()
     assert.deepEqual(await driver('Leave', overlayEnd), {})
-    assert.match(commands.at(-1) ?? '', /^ip -n sk-swarmnet1234 link delete dev sko/)
+    assert.match(commands.at(-1) ?? '', /^sk-swarmnet1234: delete link sko/)
     await joinOverlay()
     assert.deepEqual([...dataPath.open.keys()], [network.id])
   })
@@ -336,7 +336,7 @@ describe('the network driver for Docker', () => {
     assert.deepEqual(Object.keys(joined), ['InterfaceName', 'StaticRoutes'])
     assert.match(
       commands.join('\n'),
-      /^ip -n \S+ link delete .*\nip link add /,
+      /^\S+ delete link .*\n\S+ add link /,
       'the old interface is replaced',
     )
   })
@@ -361,7 +361,7 @@ describe('the network driver for Docker', () => {
     assert.deepEqual(await gateways(''), { Gateway: '172.18.0.1' })
     assert.match(
       commands.join('\n'),
-      /^ip link add name (skg\w{12}) mtu 1500 netns sk-gateway up type veth peer name skc\w{12} mtu 1500\nip -n sk-gateway link delete dev \1$/,
+      /^sk-gateway: add link (skg\w{12}) type veth mtu 1500 peer skc\w{12}\nsk-gateway: delete link \1$/,
     )
     dataPath.gateway = dualStackGateway
     assert.deepEqual(await gateways('fd18::3/64'), {

@@ -7,7 +7,7 @@ import {
   NamedNamespaces,
   type NamespaceSpec,
 } from '../../../../src/worker/dataplane/attach/named-namespaces.js'
-import { createVeth, removeVeth } from '../../../../src/worker/dataplane/attach/veth.js'
+import { createVeth } from '../../../../src/worker/dataplane/attach/veth.js'
 import type { DataPath } from '../../../../src/worker/dataplane/interface.js'
 import type { LocalEndpoint } from '../../../../src/worker/dataplane/local-endpoint.js'
 import { NoDataPath } from '../../../../src/worker/dataplane/no-data-path.js'
@@ -17,7 +17,7 @@ import { MemoryDataPath } from '../../../lib/memory-data-path.js'
 import { dualStackNetwork } from '../../../lib/network-tables.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
 import { fakeRoot } from './fake-root.js'
-import { ScriptedPrograms } from './scripted-programs.js'
+import { alreadyExists, ScriptedKernel } from './scripted-kernel.js'
 
 const envChoosing = (choose: (bound: number) => number) =>
   Object.assign(new SimulatedEnv(), { randomInt: choose })
@@ -36,7 +36,7 @@ test('a host port avoids other containers and other programs, but not the socket
     `*:82 * pid=${process.pid},`,
     '[::]:82 * "skep-ipv6-proxy"',
   ]
-  const programs = new ScriptedPrograms({
+  const kernel = new ScriptedKernel({
     ss: listeners.map((line) => `tcp LISTEN 0  1  ${line}`).join('\n'),
   })
   const port = { protocol: 'tcp', containerPort: 80 } as const
@@ -44,7 +44,7 @@ test('a host port avoids other containers and other programs, but not the socket
     const all = desired.map((fields) => ({ ...port, from: 80, to: 83, ...fields }))
     const chosen = await chooseHostPorts(
       envChoosing((bound) => bound - 1),
-      programs,
+      kernel,
       all,
       [{ ...port, hostPort: 83 }],
     )
@@ -55,19 +55,15 @@ test('a host port avoids other containers and other programs, but not the socket
   await assert.rejects(choose({}, {}), /Bind for 0.0.0.0:80 failed/)
 })
 
-test('a veth pair replaces a leftover of its name, and a missing one counts as removed', async () => {
-  const programs = new ScriptedPrograms({
-    add: failure('File exists'),
-    delete: failure('Cannot find device'),
-  })
-  const spec = { pair: { inner: 'in', outer: 'out' }, outerNamespace: 'ns', mtu: 1400 }
-  const add = 'ip link add name out mtu 1400 netns ns up type veth peer name in mtu 1400'
-  await assert.rejects(createVeth(programs, spec), /File exists/)
-  assert.deepEqual(programs.take(), [add, 'ip -n ns link delete dev out', add])
-  Object.assign(programs.outputs, { add: failure('refused'), delete: failure('refused') })
-  await assert.rejects(createVeth(programs, spec), /refused/)
-  await assert.rejects(removeVeth(programs, 'out', 'ns'), /refused/)
-  assert.deepEqual(programs.take(), [add, 'ip -n ns link delete dev out'])
+test('a veth pair replaces a leftover of its name', async () => {
+  const kernel = new ScriptedKernel({ add: alreadyExists })
+  const create = () => createVeth(kernel, 'ns', { kind: 'veth', name: 'out' })
+  const add = 'ns: add link out type veth'
+  await assert.rejects(create(), /already exists/)
+  assert.deepEqual(kernel.take(), [add, 'ns: delete link out', add])
+  kernel.outputs['add'] = failure('refused')
+  await assert.rejects(create(), /refused/)
+  assert.deepEqual(kernel.take(), [add])
 })
 
 test("a task's namespace has an interface for each network, and a gateway unless all are internal", async (t) => {
@@ -81,11 +77,11 @@ test("a task's namespace has an interface for each network, and a gateway unless
     openGateway: (settings) => Promise.resolve(gatewayOf(settings)),
     closeNetwork: (id) => Promise.resolve(void open.delete(id)),
   }
-  const programs = new ScriptedPrograms({ 'netns delete': failure('No such file or directory') })
+  const kernel = new ScriptedKernel({ 'netns delete': failure('No such file or directory') })
   const namespaces = new NamedNamespaces(
     envChoosing(() => 0),
     Object.assign(new NoDataPath('', ''), changes),
-    programs,
+    kernel,
   )
   t.mock.method(namespaces, 'taskIds', () => Promise.resolve(['a']))
   const build = async (taskId: string, internal: boolean, isPublished = false) => {
@@ -100,26 +96,25 @@ test("a task's namespace has an interface for each network, and a gateway unless
       gateway: ipv4Gateway.settings,
       dnsServers: ['10.0.0.53'],
     })
-    return programs.take(/-batch/).join()
+    return kernel.take(/^sk-t-/).join('\n')
   }
   const commands = await build('a', false)
   for (const line of [
-    'link set eth0 address 02:42:0a:00:02:09 up',
-    'addr add fd00:2::9/64 dev eth0 nodad',
-    'addr add 10.0.2.9/24 dev eth0',
-    'route replace 10.0.2.1/32 dev eth0',
-    'route replace 10.0.2.128/25 via 10.0.2.1 dev eth0',
-    'addr add 172.18.0.3/16 dev eth1',
-    'route replace 0.0.0.0/0 via 172.18.0.1 dev eth1',
+    'set address fd00:2::9/64 dev eth0',
+    'set address 10.0.2.9/24 dev eth0',
+    'set route 10.0.2.1/32 table main dev eth0',
+    'set route 10.0.2.128/25 table main via 10.0.2.1 dev eth0 onlink',
+    'set address 172.18.0.3/16 dev eth1',
+    'set route 0.0.0.0/0 table main via 172.18.0.1 dev eth1 onlink',
   ])
-    assert.ok(commands.split('\n').includes(line), line)
+    assert.ok(commands.split('\n').includes(`sk-t-a: ${line}`), line)
   assert.deepEqual(endpoints.get('a.net')?.dnsServers, ['10.0.0.53'])
   assert.equal(await build('a', false), '')
   assert.doesNotMatch(await build('b', true), /eth1/)
   assert.match(await build('c', true, true), /172.18.0.4\/16 dev eth1/)
-  programs.outputs['-batch'] = failure('refused')
+  kernel.outputs['set address'] = failure('refused')
   await assert.rejects(build('d', true), /refused/)
-  assert.equal(programs.take(/netns delete sk-t-d/).length, 2)
+  assert.equal(kernel.take(/netns delete sk-t-d/).length, 2)
   for (const taskId of ['a', 'b', 'c']) {
     assert.equal(open.size, 1)
     await namespaces.remove(taskId)
@@ -129,11 +124,11 @@ test("a task's namespace has an interface for each network, and a gateway unless
 
 /** Returns the namespaces of a host with IPv6, and a function that builds one and returns the commands. */
 function tasks(t: TestContext) {
-  const [root, dataPath, programs] = [fakeRoot(t), new MemoryDataPath(), new ScriptedPrograms()]
+  const [root, dataPath, kernel] = [fakeRoot(t), new MemoryDataPath(), new ScriptedKernel()]
   const namespaces = new NamedNamespaces(
     envChoosing(() => 0),
     dataPath,
-    programs,
+    kernel,
   )
   const build = async (taskId: string, fields: Partial<NamespaceSpec> = {}) => {
     await namespaces.build({
@@ -145,9 +140,9 @@ function tasks(t: TestContext) {
       ...fields,
     })
     root.write(`/run/netns/sk-t-${taskId}`)
-    return programs.take().flatMap((call) => call.replace(/\b(sk[go])\w{12}\b/, '$1').split('\n'))
+    return kernel.take().map((call) => call.replace(/\b(sk[go])\w{12}\b/, '$1').replace(`sk-t-${taskId}: `, ''))
   }
-  return { root, dataPath, programs, namespaces, build }
+  return { root, dataPath, kernel, namespaces, build }
 }
 
 const attachment = (id: string, internal: boolean) => ({
@@ -160,17 +155,16 @@ test('a task without networks gets only a gateway endpoint, with IPv6 if the gat
   assert.deepEqual(await build('a'), [
     'ip netns delete sk-t-a',
     'ip netns add sk-t-a',
-    'ip link add name skg mtu 1500 netns sk-gateway up type veth peer name eth0 mtu 1500 netns sk-t-a',
-    'ip -n sk-t-a -batch -',
-    'link set lo up',
-    'link set eth0 address 02:42:ac:12:00:03 up',
-    'addr add 172.18.0.3/16 dev eth0',
-    'addr add fd18::3/64 dev eth0 nodad',
-    'route replace fd18::2/128 dev eth0',
-    'route replace fd18::/65 via fd18::2 dev eth0',
-    'route replace fd18::8000:0:0:0/65 via fd18::2 dev eth0',
-    'route replace 0.0.0.0/0 via 172.18.0.1 dev eth0',
-    'route replace ::/0 via fd18::2 dev eth0',
+    'sk-gateway: add link skg type veth mtu 1500 peer eth0 02:42:ac:12:00:03 sk-t-a',
+    'bring up lo',
+    'bring up eth0',
+    'set address 172.18.0.3/16 dev eth0',
+    'set address fd18::3/64 dev eth0',
+    'set route fd18::2/128 table main dev eth0',
+    'set route fd18::/65 table main via fd18::2 dev eth0 onlink',
+    'set route fd18::8000:0:0:0/65 table main via fd18::2 dev eth0 onlink',
+    'set route 0.0.0.0/0 table main via 172.18.0.1 dev eth0 onlink',
+    'set route ::/0 table main via fd18::2 dev eth0 onlink',
   ])
   await build('b', { gateway: ipv4Gateway.settings })
   const { device: _device, ...endpoint } = dataPath.attached.get('b.gateway') ?? {}
@@ -199,14 +193,14 @@ test("a task's host port is not one that another task has", async (t) => {
 })
 
 test('a namespace is built again if its file or one of its endpoints is missing', async (t) => {
-  const { root, dataPath, programs, namespaces, build } = tasks(t)
+  const { root, dataPath, kernel, namespaces, build } = tasks(t)
   assert.deepEqual(await namespaces.taskIds(), [])
   const networks = [attachment('inner', true), attachment('outer', false)]
-  const added = async () => (await build('a', { networks })).filter((line) => line.startsWith('ip link add'))
+  const added = async () => (await build('a', { networks })).filter((line) => line.includes('add link'))
   const all = [
-    'ip link add name sko mtu 1450 netns sk-inner up type veth peer name eth0 mtu 1450 netns sk-t-a',
-    'ip link add name sko mtu 1450 netns sk-outer up type veth peer name eth1 mtu 1450 netns sk-t-a',
-    'ip link add name skg mtu 1500 netns sk-gateway up type veth peer name eth2 mtu 1500 netns sk-t-a',
+    'sk-inner: add link sko type veth mtu 1450 peer eth0 02:42:0a:00:02:09 sk-t-a',
+    'sk-outer: add link sko type veth mtu 1450 peer eth1 02:42:0a:00:02:09 sk-t-a',
+    'sk-gateway: add link skg type veth mtu 1500 peer eth2 02:42:ac:12:00:03 sk-t-a',
   ]
   assert.deepEqual([await added(), await added()], [all, []])
   root.move('/run/netns/sk-t-a', '/run/netns/sk-web')
@@ -217,14 +211,14 @@ test('a namespace is built again if its file or one of its endpoints is missing'
   const closed = t.mock.method(dataPath, 'closeNetwork')
   await namespaces.remove('a')
   assert.deepEqual(
-    programs.take(/link delete/).map((call) => call.split(' link')[0]),
-    ['ip -n sk-inner', 'ip -n sk-outer', 'ip -n sk-gateway'],
+    kernel.take(/delete link/).map((call) => call.split(':')[0]),
+    ['sk-inner', 'sk-outer', 'sk-gateway'],
   )
   assert.deepEqual(
     closed.mock.calls.flatMap((call) => call.arguments),
     ['inner', 'outer'],
   )
-  programs.outputs['netns delete'] = failure('Device or resource busy')
+  kernel.outputs['netns delete'] = failure('Device or resource busy')
   await assert.rejects(namespaces.remove('a'), /busy/)
   root.remove('/run/netns')
   root.write('/run/netns')

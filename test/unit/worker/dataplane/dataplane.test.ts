@@ -4,16 +4,15 @@ import files from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import koffi from 'koffi'
 import { silentLog } from '../../../../src/env/log.js'
 import type { DataPathNode, NetworkTable } from '../../../../src/model/data-path.js'
 import { SwarmError } from '../../../../src/model/errors.js'
 import { lockHostNetwork } from '../../../../src/worker/dataplane/apply/lock.js'
-import { DirectPrograms } from '../../../../src/worker/dataplane/apply/direct-programs.js'
+import { hostKernel } from '../../../../src/worker/dataplane/apply/host-kernel.js'
 import { Firewalld } from '../../../../src/worker/dataplane/apply/firewalld.js'
 import { NamespaceFile } from '../../../../src/worker/dataplane/apply/namespace-file.js'
 import { Namespace } from '../../../../src/worker/dataplane/apply/namespace.js'
-import { HostPrograms, ProgramError } from '../../../../src/worker/dataplane/apply/programs.js'
+import { ProgramError } from '../../../../src/worker/dataplane/apply/programs.js'
 import { NetworkPlugin } from '../../../../src/worker/dataplane/attach/index.js'
 import { KernelDataPath } from '../../../../src/worker/dataplane/dataplane.js'
 import { DnsSupervisor } from '../../../../src/worker/dataplane/dns/supervisor.js'
@@ -31,8 +30,9 @@ import { dualStackGateway, gatewaySettings } from '../../../lib/gateway.js'
 import { endpoint, networkTable, networkTables, service } from '../../../lib/network-tables.js'
 import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'
 import { shareBuiltinMocks } from './builtin-mocks.js'
+import { FakeNetlink } from './fake-netlink.js'
 import { fakeRoot } from './fake-root.js'
-import { ScriptedPrograms } from './scripted-programs.js'
+import { aDevice, ScriptedKernel } from './scripted-kernel.js'
 
 const table = networkTable(
   { id: 'web' },
@@ -61,23 +61,21 @@ async function aHost(t: TestContext, { hasDns = false, wireguard = false, ipv6 =
   t.mock.method(Parts.prototype, 'removeOthers', () => Promise.resolve())
   const env = new SimulatedEnv()
   const stateDir = mkdtempSync(join(tmpdir(), 'skep-dataplane-'))
-  const programs = new ScriptedPrograms({
+  const kernel = new ScriptedKernel({
     '-j addr show': JSON.stringify([{ ifname: 'eth0', mtu: 9000, addr_info: [{ local: '192.0.2.1' }] }]),
-    '-d -batch': JSON.stringify([
-      { ifname: 'sko1' },
-      { ifname: 'skg1' },
-      { ifname: 'docker_gwbridge', address: hostMac },
-    ]),
   })
+  kernel.links = [aDevice('sko1'), aDevice('skg1'), aDevice('docker_gwbridge', hostMac)]
+  // Nothing subscribes to the kernel's notifications, so each sweep compares all parts.
+  t.mock.method(DriftWatch.prototype, 'observe', () => undefined)
   const facts = { ipv6, idleTimeouts: true, broadcast: false, wireguard: undefined }
   const release = t.mock.fn()
   const dns = new DnsSupervisor(env, stateDir)
   const dnsUpdate = t.mock.method(dns, 'update', () => Promise.resolve())
   const start = async () => {
-    const tunnel = await Tunnel.open({ env, programs, kind: wireguard ? 'kernel' : undefined })
+    const tunnel = await Tunnel.open({ env, kernel, kind: wireguard ? 'kernel' : undefined })
     const started = new KernelDataPath(
-      { env, addr: '', stateDir, libc: undefined, ...(hasDns && { dns }) },
-      programs,
+      { env, addr: '', stateDir, ...(hasDns && { dns }) },
+      kernel,
       facts,
       tunnel,
       release,
@@ -89,89 +87,90 @@ async function aHost(t: TestContext, { hasDns = false, wireguard = false, ipv6 =
   const dataPath = await start()
   t.after(() => rmSync(stateDir, { recursive: true }))
   await dataPath.setTables(tables)
-  return { env, programs, stateDir, release, dataPath, start, dns, dnsUpdate }
+  return { env, kernel, stateDir, release, dataPath, start, dns, dnsUpdate }
 }
 
 test('networks and endpoints reach the kernel, survive a restart, and end with the swarm', async (t) => {
-  const { programs, stateDir, release, dataPath, start } = await aHost(t)
+  const { kernel, stateDir, release, dataPath, start } = await aHost(t)
   assert.deepEqual([dataPath.description, dataPath.mtu(network)], [{ addr: '' }, 8950])
   await assert.rejects(dataPath.attach(local), /network web is not open/)
   await dataPath.openNetwork(network)
   assert.equal(
-    programs.take(/^ip link add vx0 netns sk-web .* id 4097 dstport 4789 local 192.0.2.1/).length,
+    kernel.take(/^sk-web: add link vx0 .* id 4097 dstport 4789 local 192.0.2.1/).length,
     1,
   )
   await dataPath.attach(local)
-  assert.match(programs.take().join(), /route replace 10.0.1.9\/32 table main dev sko1/)
+  assert.match(kernel.take().join(), /set route 10.0.1.9\/32 table main dev sko1/)
   await dataPath.setTables(tables)
-  assert.deepEqual(programs.take(), [])
+  assert.deepEqual(kernel.take(), [])
   await Promise.all([dataPath.close(), dataPath.close()])
   assert.equal(release.mock.callCount(), 1)
 
   const next = await start()
   assert.deepEqual([next.networks(), next.endpoints()], [[network], [local]])
   await next.remove()
-  assert.deepEqual(programs.take(/netns del|delete table/).length, 3)
+  assert.deepEqual(kernel.take(/netns del|delete table/).length, 3)
   assert.deepEqual([next.networks(), next.endpoints(), readdirSync(stateDir)], [[], [], []])
-  assert.deepEqual([await next.reconcile(), programs.take()], [[], []])
+  assert.deepEqual([await next.reconcile(), kernel.take()], [[], []])
 })
 
 test('an endpoint without an interface is refused, and a detached one loses its route', async (t) => {
-  const { programs, dataPath } = await aHost(t)
+  const { kernel, dataPath } = await aHost(t)
   await dataPath.openGateway(gatewaySettings())
   await dataPath.openNetwork(network)
   await dataPath.attach(local)
   await dataPath.detach('e1')
-  assert.match(programs.take().join(), /route del 10.0.1.9/)
+  assert.match(kernel.take().join(), /delete route 10.0.1.9/)
   await dataPath.attach(local)
   const deleteDevice = t.mock.fn(() => Promise.resolve())
   for (const id of ['e1', 'unknown']) await dataPath.detach(id, deleteDevice)
   assert.deepEqual([deleteDevice.mock.callCount(), dataPath.endpoints()], [1, []])
 
-  programs.outputs['dev sko2'] = new ProgramError('ip', '', 1, 'Cannot find device')
+  kernel.outputs['dev sko2'] = new Error('no such device')
   await assert.rejects(dataPath.attach({ ...local, device: 'sko2' }), /interface sko2 does not exist/)
   assert.deepEqual(dataPath.endpoints(), [])
   await dataPath.closeNetwork('web')
-  assert.deepEqual(programs.take(/netns del/), ['ip netns del sk-web'])
+  assert.deepEqual(kernel.take(/netns del/), ['ip netns del sk-web'])
   await dataPath.closeNetwork('web')
-  assert.deepEqual(programs.take(), [])
+  assert.deepEqual(kernel.take(), [])
 })
 
 test('a silent peer gets no new connections, and those that wait for it are deleted once', async (t) => {
-  const { programs, dataPath } = await aHost(t)
+  const { kernel, dataPath } = await aHost(t)
   await dataPath.openGateway(gatewaySettings())
   await dataPath.openNetwork(network)
-  programs.take()
+  kernel.take()
   await dataPath.setSilentPeers(new Set(['node-2']))
   assert.match(
-    programs.take().join(),
+    kernel.take().join(),
     /dnat ip to 10.0.1.3\n.*sk-web conntrack .*SYN_SENT --reply-src 10.0.1.2/s,
   )
   await dataPath.setSilentPeers(new Set(['node-2']))
-  assert.deepEqual(programs.take(), [])
+  assert.deepEqual(kernel.take(), [])
 })
 
 test('a network that cannot be opened is closed again, and reported until it opens', async (t) => {
-  const { programs, dataPath } = await aHost(t)
+  const { kernel, dataPath } = await aHost(t)
   await assert.rejects(
     dataPath.openNetwork({ ...network, encrypted: true }),
     /network web: .* need WireGuard/,
   )
-  programs.outputs['link add vx0'] = new ProgramError('ip', '', 1, 'refused')
-  await assert.rejects(dataPath.openNetwork(network), /network web: ip: refused/)
-  const failures = [{ networkId: 'web', what: 'cannot set up network web: ip: refused' }]
+  kernel.outputs['add link vx0'] = new Error('refused')
+  await assert.rejects(dataPath.openNetwork(network), /network web: cannot add link vx0 .*: refused/)
+  const failures = [{ networkId: 'web', what: dataPath.failures[0]?.what }]
+  assert.match(failures[0]?.what ?? '', /^cannot set up network web: .*: refused$/)
   assert.deepEqual(
     [dataPath.networks(), dataPath.failures, await dataPath.diff('web')],
     [[], failures, failures],
   )
   assert.deepEqual(await dataPath.diff('other'), [])
-  programs.outputs['link add vx0'] = ''
+  kernel.outputs['add link vx0'] = ''
   await dataPath.openNetwork(network)
   assert.deepEqual(dataPath.failures, [])
 })
 
 test('without notifications, a sweep finds and repairs what the kernel has lost', async (t) => {
-  const { env, programs, dataPath } = await aHost(t)
+  const { env, kernel, dataPath } = await aHost(t)
   await dataPath.openNetwork(network)
   await dataPath.openGateway(gatewaySettings())
   assert.ok(
@@ -181,25 +180,24 @@ test('without notifications, a sweep finds and repairs what the kernel has lost'
   )
   assert.equal(dataPath.repaired, 0)
   for (let sweep = 0; sweep < 2; sweep++) {
-    programs.take()
+    kernel.take()
     await env.advanceAsync(sweep === 0 ? 0 : 5000)
-    assert.equal(programs.take(/^ip link add (vx0|uplink)/).length, 2)
+    assert.equal(kernel.take(/add link (vx0|uplink)/).length, 2)
   }
   assert.ok(dataPath.repaired > 0)
   await dataPath.close()
   await env.advanceAsync(600_000)
-  assert.deepEqual(programs.take(), [])
+  assert.deepEqual(kernel.take(), [])
 })
 
 test('a device is deleted also if its part is unknown, and a known part forgets its entries', async () => {
-  const programs = new ScriptedPrograms({
-    '-d -batch': JSON.stringify([{ ifname: 'sko1', address: hostMac }]),
-  })
+  const kernel = new ScriptedKernel()
+  kernel.links = [aDevice('sko1', hostMac)]
   let routes = [{ destination: '10.0.1.9/32', family: 4 as const, device: 'sko1' }]
   const observer = { observe: () => undefined, forget: () => undefined }
   const parts = new Parts(
     new SimulatedEnv(),
-    programs,
+    kernel,
     () => Promise.resolve({ ...emptyNamespace, routes }),
     observer,
   )
@@ -210,7 +208,7 @@ test('a device is deleted also if its part is unknown, and a known part forgets 
   await deleteDevice()
   routes = []
   await parts.apply(['host'])
-  assert.deepEqual([deletions, programs.take(/route del/)], [2, []])
+  assert.deepEqual([deletions, kernel.take(/delete route/)], [2, []])
 })
 
 const gateway: LocalEndpoint = {
@@ -261,12 +259,12 @@ test('each change plans only the parts that depend on it', async (t) => {
 })
 
 test("a gateway endpoint belongs to the gateway namespace, and a network's changed properties are saved", async (t) => {
-  const { programs, dataPath, start } = await aHost(t)
+  const { kernel, dataPath, start } = await aHost(t)
   await assert.rejects(dataPath.attach(gateway), /network gateway is not open/)
   await dataPath.openGateway(gatewaySettings())
   await dataPath.attach(gateway)
   await dataPath.openNetwork(network)
-  assert.doesNotMatch(programs.take(/sk-web/).join(), /skg1/)
+  assert.doesNotMatch(kernel.take(/sk-web/).join(), /skg1/)
   await dataPath.openNetwork({ ...network, name: 'renamed' })
   assert.deepEqual((await start()).networks(), [{ ...network, name: 'renamed' }])
 })
@@ -294,11 +292,11 @@ test('a container is refused if another container or program has its host port',
 })
 
 test('an endpoint is lost once a repair finds its interface deleted', async (t) => {
-  const { programs, dataPath } = await aHost(t)
+  const { kernel, dataPath } = await aHost(t)
   await dataPath.openNetwork(network)
   await dataPath.attach(local)
   assert.equal(dataPath.isLost(local), false)
-  programs.outputs['-d -batch'] = '[]'
+  kernel.links = []
   await dataPath.reconcile()
   assert.equal(dataPath.isLost(local), true)
 })
@@ -307,22 +305,22 @@ const disableIpv6 = '/proc/sys/net/ipv6/conf/default/disable_ipv6'
 
 test("the host's plan follows when an administrator switches IPv6 on or off", async (t) => {
   const root = fakeRoot(t)
-  const { env, programs, dataPath } = await aHost(t, { ipv6: true })
+  const { env, kernel, dataPath } = await aHost(t, { ipv6: true })
   await dataPath.openGateway(dualStackGateway.settings)
-  programs.outputs['sh net.ipv'] = 'net.ipv6.conf.all.forwarding = 0'
+  kernel.sysctls['net.ipv6.conf.all.forwarding'] = '0'
   const commandsAfter = async (value: string) => {
     root.write(disableIpv6, value)
-    programs.take()
+    kernel.take()
     await dataPath.reconcile()
     await env.advanceAsync(0)
-    return programs.take().join('\n')
+    return kernel.take().join('\n')
   }
-  assert.doesNotMatch(await commandsAfter('1\n'), /addr replace fd18/)
+  assert.doesNotMatch(await commandsAfter('1\n'), /set address fd18/)
   assert.match(
     await commandsAfter('0\n'),
-    /ip6tables .* FORWARD DROP.*all.forwarding=1.*addr replace fd18::1/s,
+    /ip6tables .* FORWARD DROP.*all.forwarding 1.*set address fd18::1/s,
   )
-  assert.doesNotMatch(await commandsAfter('1\n'), /addr replace fd18/)
+  assert.doesNotMatch(await commandsAfter('1\n'), /set address fd18/)
 })
 
 test('the DNS server learns of each change, and a container that gets no DNS is refused', async (t) => {
@@ -366,18 +364,18 @@ for (const hasDns of [true, false]) {
 }
 
 test("the description has the host's keys", async (t) => {
-  const { programs, dataPath } = await aHost(t, { wireguard: true })
+  const { kernel, dataPath } = await aHost(t, { wireguard: true })
   const addr_info = ['192.0.2.1', '192.0.2.99'].map((local) => ({ local, scope: 'global' }))
-  programs.outputs['-j addr show'] = JSON.stringify([{ ifname: 'eth0', mtu: 1400, addr_info }])
+  kernel.outputs['-j addr show'] = JSON.stringify([{ ifname: 'eth0', mtu: 1400, addr_info }])
   assert.notDeepEqual(await dataPath.reconcile(), [])
   assert.equal(dataPath.description.publicKeys?.length, 2)
-  programs.take()
+  kernel.take()
   await dataPath.openNetwork({ ...network, encrypted: true })
-  assert.match(programs.take().join(), /link add skwg0.*skwg0 mtu 1320.*link add vx0/s)
+  assert.match(kernel.take().join(), /add link skwg0.*MTU skwg0 1320.*add link vx0/s)
 })
 
 test('the route to the oldest real peer decides the underlay, and a peer with an invalid address is reported', async (t) => {
-  const { programs, dataPath } = await aHost(t)
+  const { kernel, dataPath } = await aHost(t)
   const rows: DataPathNode[] = [
     { id: 'node-1', index: 1, addr: '198.51.100.1' },
     { id: 'young', index: 9, addr: '192.0.2.9' },
@@ -386,9 +384,9 @@ test('the route to the oldest real peer decides the underlay, and a peer with an
     { id: 'simulated', index: 2, addr: '192.0.2.2', simulated: true },
     { id: 'bad', index: 3, addr: '::' },
   ]
-  programs.take()
+  kernel.take()
   await dataPath.setTables({ ...tables, nodes: new Map(rows.map((row) => [row.id, row])) })
-  assert.deepEqual(programs.take(/route get/), ['ip -j route get 192.0.2.4'])
+  assert.deepEqual(kernel.take(/route get/), ['ip -j route get 192.0.2.4'])
   const failures = [
     { networkId: 'host', what: 'no traffic goes to node bad: :: cannot be the address of another node' },
   ]
@@ -396,9 +394,9 @@ test('the route to the oldest real peer decides the underlay, and a peer with an
 })
 
 test("a failure of the host's part is reported for every network, and retried with the next change", async (t) => {
-  const { programs, dataPath } = await aHost(t)
+  const { kernel, dataPath } = await aHost(t)
   await dataPath.openNetwork(network)
-  programs.outputs['nft -f'] = new ProgramError('nft', '', 1, 'refused')
+  kernel.outputs['nft -f'] = new ProgramError('nft', '', 1, 'refused')
   await assert.rejects(dataPath.setTables({ ...tables, port: 4790, networks: new Map() }), /refused/)
   await assert.rejects(dataPath.openNetwork({ ...network, id: 'new' }), /refused/)
   await assert.rejects(dataPath.openNetwork(network), /refused/)
@@ -407,7 +405,7 @@ test("a failure of the host's part is reported for every network, and retried wi
     { networkId: 'web', what: 'cannot set up network web: nft: refused' },
   ]
   assert.deepEqual([new Set(await dataPath.diff()), dataPath.networks()], [new Set(failures), [network]])
-  programs.outputs['nft -f'] = ''
+  kernel.outputs['nft -f'] = ''
   await dataPath.attach(local)
   assert.deepEqual(dataPath.failures, [])
 })
@@ -423,11 +421,11 @@ test('a failure to open a network is forgotten after a minute', async (t) => {
 })
 
 test('a node without networks leaves the host alone, and a restarted one deletes nothing before it has tables', async (t) => {
-  const { env, programs, dataPath, start } = await aHost(t)
+  const { env, kernel, dataPath, start } = await aHost(t)
   await dataPath.setTables({ ...tables, networks: new Map() })
-  programs.take()
+  kernel.take()
   await env.advanceAsync(10_000)
-  assert.deepEqual(programs.take(), [])
+  assert.deepEqual(kernel.take(), [])
   await dataPath.openNetwork(network)
   await dataPath.close()
   const repair = t.mock.method(Namespace.prototype, 'repair')
@@ -439,14 +437,14 @@ test('a node without networks leaves the host alone, and a restarted one deletes
 })
 
 test("a change of the host's MTU reaches the networks", async (t) => {
-  const { env, programs, dataPath } = await aHost(t)
+  const { env, kernel, dataPath } = await aHost(t)
   await dataPath.openNetwork(network)
   const apply = t.mock.method(Parts.prototype, 'apply')
   for (const [mtu, parts] of [
     [9000, ['gateway', 'host']],
     [1400, ['web', 'gateway', 'host']],
   ] as const) {
-    programs.outputs['-j addr show'] = JSON.stringify([
+    kernel.outputs['-j addr show'] = JSON.stringify([
       { ifname: 'eth0', mtu, addr_info: [{ local: '192.0.2.1' }] },
     ])
     // The sweep requests the read, which starts 100 ms later.
@@ -461,12 +459,12 @@ test("a change of the host's MTU reaches the networks", async (t) => {
 })
 
 test("connections to a silent peer's published tasks are deleted in the gateway namespace, and those of closed networks nowhere", async (t) => {
-  const { programs, dataPath } = await aHost(t)
+  const { kernel, dataPath } = await aHost(t)
   const ingress = networkTable({ id: 'ingress', ingress: true }, [...table.endpoints.values()])
   await dataPath.openGateway(gatewaySettings())
   await dataPath.setTables({ ...networkTables([table, ingress]), nodes })
   await dataPath.setSilentPeers(new Set(['node-2']))
-  assert.deepEqual(programs.take(/SYN_SENT/), [
+  assert.deepEqual(kernel.take(/SYN_SENT/), [
     'nsenter --net=/run/netns/sk-gateway conntrack -D -f ipv4 -p tcp --state SYN_SENT --reply-src 241.0.0.2',
   ])
 })
@@ -523,21 +521,21 @@ test('parts report their changes to the observer, and only namespaces without a 
   shareBuiltinMocks(t)
   t.mock.method(NamespaceFile.prototype, 'ensure', () => Promise.resolve('found'))
   t.mock.method(NamespaceFile.prototype, 'exists', () => Promise.resolve(true))
-  const programs = new ScriptedPrograms({ '-d -batch': '[]' })
+  const kernel = new ScriptedKernel()
   const events: string[] = []
   const observer = {
     observe: (id: string) => events.push(id),
     forget: (id: string) => events.push(`no ${id}`),
   }
   const plan = async (id: string) => (id === 'kept' ? { ...emptyNamespace, name: 'sk-kept' } : undefined)
-  const parts = new Parts(new SimulatedEnv(), programs, plan, observer)
+  const parts = new Parts(new SimulatedEnv(), kernel, plan, observer)
   assert.deepEqual([await parts.apply(['kept', 'kept']), await parts.apply(['closed'])], [[], []])
   assert.deepEqual(events.splice(0), ['kept', 'kept', 'no closed'])
   const exists = (id: string) => parts.between(id, () => true)
   assert.deepEqual([await exists('kept'), await exists('closed')], [true, undefined])
-  programs.take()
+  kernel.take()
   await parts.removeOthers()
-  assert.deepEqual(programs.take(/netns del/), ['ip netns del sk-left', 'ip netns del sk-closed'])
+  assert.deepEqual(kernel.take(/netns del/), ['ip netns del sk-left', 'ip netns del sk-closed'])
   t.mock.getter(Namespace.prototype, 'refused', () => ['an entry'])
   assert.deepEqual(parts.refused, [{ networkId: 'kept', what: 'an entry' }])
   await parts.close()
@@ -550,19 +548,17 @@ function aNode(t: TestContext, { uid = 0, isLocked = false } = {}) {
   const folder = mkdtempSync(join(tmpdir(), 'skep-node-network-'))
   t.after(() => rmSync(folder, { recursive: true }))
   const trials = 'vxlan bridge veth nftables rules'.replaceAll(' ', '\n')
-  const programs = new ScriptedPrograms({ 'unshare --net sh': trials })
-  for (const { prototype } of [DirectPrograms, HostPrograms])
-    t.mock.method(prototype, 'run', programs.run.bind(programs))
+  const kernel = new ScriptedKernel({ 'unshare --net sh': trials })
+  for (const name of ['run', 'list'] as const) t.mock.method(hostKernel, name, kernel[name].bind(kernel))
   t.mock.method(process as Required<typeof process>, 'getuid', () => uid)
   if (isLocked) t.after(lockHostNetwork(folder) ?? assert.fail('the lock is taken'))
-  // Without koffi, nothing subscribes to the kernel's notifications.
-  t.mock.method(koffi, 'load', () => assert.fail('no koffi'))
+  void new FakeNetlink(t)
   const stop = t.mock.fn()
   const plugin = t.mock.method(NetworkPlugin, 'start', () => Promise.resolve({ stop }))
   return {
     env,
     folder,
-    programs,
+    kernel,
     isUnlocked: () => {
       const release = lockHostNetwork(folder)
       release?.()
@@ -581,7 +577,7 @@ test('a host that cannot have a data path gets a stand-in, which refuses network
     [{}, /the socket is taken/],
   ] as const) {
     await t.test(problem.source, async (t) => {
-      const { folder, programs, plugin, open } = aNode(t, host)
+      const { folder, kernel, plugin, open } = aNode(t, host)
       plugin.mock.mockImplementation(() =>
         Promise.reject(new SwarmError('FailedPrecondition', 'the socket is taken')),
       )
@@ -599,38 +595,39 @@ test('a host that cannot have a data path gets a stand-in, which refuses network
         await dataPath.diff(),
       ]
       assert.deepEqual(lists, [[], [], [], [], []])
-      programs.take()
+      kernel.take()
       await node.setTables(tables)
       await node.remove()
       await node.close()
-      assert.deepEqual([programs.take(), statSync(join(folder, 'a/b')).mode & 0o777], [[], 0o700])
+      assert.deepEqual([kernel.take(), statSync(join(folder, 'a/b')).mode & 0o777], [[], 0o700])
     })
   }
 })
 
 test("an unexpected failure to open the node's network is thrown, and frees the lock", async (t) => {
-  const { programs, isUnlocked, plugin, open } = aNode(t)
+  const { kernel, isUnlocked, plugin, open } = aNode(t)
   plugin.mock.mockImplementation(() => Promise.reject(new Error('a bug')))
   await assert.rejects(open(), /a bug/)
-  programs.outputs['-j addr show'] = new Error('no memory')
+  kernel.outputs['-j addr show'] = new Error('no memory')
   await assert.rejects(open(), /no memory/)
   assert.ok(isUnlocked())
 })
 
 test('a node probes its peers only if there is an ingress network', async (t) => {
-  const { env, programs, stop, isUnlocked, open } = aNode(t)
+  const { env, kernel, stop, isUnlocked, open } = aNode(t)
+  fakeRoot(t)
   const node = await open()
   const [setTables, setSilentPeers, remove] = (['setTables', 'setSilentPeers', 'remove'] as const).map(
     (name) => t.mock.method(node.dataPath, name, () => Promise.resolve()),
   )
   assert.deepEqual([node.port, node.description.problem], [undefined, undefined])
   await node.setTables(tables)
-  assert.deepEqual([node.tables, node.port, programs.take(/skep_probe/).length], [tables, 4789, 1])
+  assert.deepEqual([node.tables, node.port, kernel.take(/skep_probe/).length], [tables, 4789, 1])
   await node.setTables({ ...networkTables([table, networkTable({ id: 'ingress', ingress: true })]), nodes })
   await env.advanceAsync(2000)
-  assert.equal(setSilentPeers?.mock.callCount(), 0, 'without koffi, every peer counts as reachable')
+  assert.deepEqual(setSilentPeers?.mock.calls[0]?.arguments, [new Set(['node-2', 'node-3'])])
   await node.remove()
-  assert.deepEqual([node.tables, programs.take(/skep_probe/).length], [undefined, 1])
+  assert.deepEqual([node.tables, kernel.take(/skep_probe/).length], [undefined, 1])
   await node.close()
   assert.ok(isUnlocked())
   assert.deepEqual(
@@ -641,18 +638,18 @@ test('a node probes its peers only if there is an ingress network', async (t) =>
 })
 
 test('the gateway network survives a reboot, new settings replace its link, and it ends with the swarm', async (t) => {
-  const { programs, stateDir, dataPath, start } = await aHost(t)
+  const { kernel, stateDir, dataPath, start } = await aHost(t)
   await dataPath.openGateway(gatewaySettings())
-  programs.take()
+  kernel.take()
   const narrow = gatewaySettings(['10.9.0.0/24'], { 'com.docker.network.driver.mtu': '1400' })
   await dataPath.openGateway(narrow)
-  assert.match(programs.take().join(), /netns del sk-gateway.*peer name docker_gwbridge \S+ \S+ mtu 1400/s)
+  assert.match(kernel.take().join(), /netns del sk-gateway.*mtu 1400 peer docker_gwbridge/s)
   await dataPath.close()
   rmSync(join(stateDir, 'endpoints.json'), { force: true })
   const next = await start()
-  programs.take()
+  kernel.take()
   await next.reconcile()
-  assert.deepEqual([next.gateway?.settings, programs.take()], [narrow, []], 'the node may be in no swarm')
+  assert.deepEqual([next.gateway?.settings, kernel.take()], [narrow, []], 'the node may be in no swarm')
   await next.remove()
   assert.deepEqual([next.gateway, readdirSync(stateDir)], [undefined, []])
 })

@@ -14,7 +14,7 @@ import { TableWatch } from '../../../../src/worker/dataplane/watch/table-watch.j
 import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'
 import { FakeNetlink, linkMessage, messageOf, type Received } from './fake-netlink.js'
 import { fakeRoot } from './fake-root.js'
-import { ScriptedPrograms } from './scripted-programs.js'
+import { ScriptedKernel } from './scripted-kernel.js'
 
 test('without notifications, each sweep compares the host, and the networks take turns', async () => {
   const env = new SimulatedEnv()
@@ -25,7 +25,7 @@ test('without notifications, each sweep compares the host, and the networks take
     compared.push(ids)
     return []
   }
-  const watch = new DriftWatch(env, { run: async () => '' }, undefined, {
+  const watch = new DriftWatch(env, { run: async () => '' }, {
     parts: () => ({
       repair,
       apply: async () => [],
@@ -94,7 +94,7 @@ async function watching(t: TestContext) {
   kernel.respond = () => [linkMessage(5, 'skg1'), linkMessage(6, 'eth0')]
   const done: string[] = []
   const env = new SimulatedEnv(1, { log: { ...silentLog, warn: (_, message) => done.push(message) } })
-  const programs = new ScriptedPrograms({
+  const programs = new ScriptedKernel({
     'iptables -w': '-A FORWARD -i skg+ -m comment --comment skep -j ACCEPT',
   })
   const state = {
@@ -113,7 +113,7 @@ async function watching(t: TestContext) {
     done.push(...objects.map((object) => `${verb} ${object}`))
     return []
   }
-  const watch = new DriftWatch(env, programs, kernel.libc, {
+  const watch = new DriftWatch(env, programs, {
     parts: () => ({
       ...state,
       repair: async (ids) => note('repair', ids),
@@ -146,14 +146,14 @@ test('a notification leads to the cheapest repair that covers it, and to none if
     [['repair web'], 'route', netns, deleted],
     [['repair host'], 'route', undefined, deleted],
     [[], 'route', netns, deleted, restored, setting(5), { type: 4, flags: 0, payload: Buffer.alloc(0) }],
-    [['repair web'], 'route', netns, linkMessage(5, 'skg1', 'mtu 1400')],
+    [['repair web'], 'route', netns, linkMessage(5, 'skg1', 1400)],
     // A link that is already down has no routes to lose.
-    [[], 'route', netns, linkMessage(5, 'skg1', 'mtu 1300')],
-    [[], 'route', netns, linkMessage(6, 'eth0', 'mtu 1400')],
+    [[], 'route', netns, linkMessage(5, 'skg1', 1300)],
+    [[], 'route', netns, linkMessage(6, 'eth0', 1400)],
     [['repair web'], 'route', netns, messageOf('addr replace 10.0.0.1/24 dev eth0', 6)],
     [['read host'], 'route', undefined, messageOf('addr replace 10.0.0.1/24 dev eth0', 6)],
-    [['read host'], 'route', undefined, linkMessage(6, 'eth0', 'mtu 1400')],
-    [[], 'route', undefined, linkMessage(6, 'eth0', 'mtu 1400'), messageOf('neigh del 10.0.0.1 dev a', 99)],
+    [['read host'], 'route', undefined, linkMessage(6, 'eth0', 1400)],
+    [[], 'route', undefined, linkMessage(6, 'eth0', 1400), messageOf('neigh del 10.0.0.1 dev a', 99)],
     [['read host'], 'route', undefined, linkMessage(7, 'eth1'), linkMessage(7, 'eth2')],
     [
       [],
@@ -257,7 +257,7 @@ test('a changed sysctl is restored after its notification, or by the sweep if it
   assert.deepEqual(await within(), ['repair host', 'read host'])
   kernel.notify('route', netns, setting(5))
   assert.deepEqual(await within(), [restored('rp_filter')])
-  assert.deepEqual(programs.take(), ['sysctl -q -w net.ipv4.conf.skg1.rp_filter=2'])
+  assert.deepEqual(programs.take(), ['host: set sysctl net.ipv4.conf.skg1.rp_filter 2'])
 
   root.write(sysctlFile('rp_filter'), '2\n')
   root.write(sysctlFile('proxy_arp'), '0\n')
@@ -278,10 +278,10 @@ test('a sysctl that cannot be read leads to a comparison', async (t) => {
 test('the files of sysctls stay open only while they are in the plan', (t) => {
   const root = fakeRoot(t)
   for (const name of ['a', 'b']) root.write(`/proc/sys/net/${name}`, '1\n')
-  const sysctls = new Sysctls((open) => open())
+  const sysctls = new Sysctls(undefined)
   const differences = (...keys: string[]) =>
-    sysctls.differences(new Map(keys.map((key) => [key, '1'])), () => true)
-  assert.deepEqual(differences('net.a', 'net.b', 'net.gone'), ['net.gone=1'])
+    [...sysctls.differences(new Map(keys.map((key) => [key, '1'])), () => true)]
+  assert.deepEqual(differences('net.a', 'net.b', 'net.gone'), [['net.gone', '1']])
   root.move('/proc/sys/net/b', '/proc/sys/net/moved')
   assert.deepEqual([differences('net.b'), root.openFiles()], [[], ['/proc/sys/net/moved']])
   sysctls.close()
@@ -405,7 +405,7 @@ function legacyRules(kernel: FakeNetlink, size = 224): Buffer {
 
 test('a change of a legacy iptables rule is noticed, but not one of its counters', (t) => {
   const [root, kernel] = [fakeRoot(t), new FakeNetlink(t)]
-  const legacy = new LegacyIptables(kernel.libc)
+  const legacy = new LegacyIptables()
   assert.equal(legacy.isUsed, false)
   const isUsed = (names: string) => {
     root.write(legacyNames, names)
@@ -454,7 +454,7 @@ test('legacy iptables is polled once the host uses it, and the same damage is re
 test("a table's watch tells the caller's transactions from those of others", async (t) => {
   const kernel = new FakeNetlink(t)
   let calls = 0
-  const watch = new TableWatch(kernel.libc, 'inet probe', () => calls++)
+  const watch = new TableWatch('inet probe', () => calls++)
   const cases: readonly (readonly [Received[], own: number, calls: number, isForeign: boolean])[] = [
     [transaction(1, 'other'), 0, 0, false],
     [transaction(1, 'probe'), 1, 1, false],

@@ -2,8 +2,9 @@ import { mkdtempSync, openSync, readFileSync, realpathSync, rmSync, truncateSync
 import { constants, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
-import { parseIpCommand } from '../../../../src/worker/dataplane/netlink/ip-commands.js'
-import type { Libc } from '../../../../src/worker/dataplane/netlink/libc.js'
+import type { EntryEvent } from '../../../../src/worker/dataplane/netlink/route-events.js'
+import { requestOf } from '../../../../src/worker/dataplane/netlink/requests.js'
+import { libc, SystemCallError } from '../../../../src/env/libc.js'
 import {
   decodeMessages,
   encodeAttribute,
@@ -30,9 +31,6 @@ interface FakeSocket {
   wake?: (() => void) | undefined
 }
 
-/** `NetlinkSocket` binds its system calls once for each process, so they always go to the latest kernel. */
-let current: FakeNetlink
-
 /** A kernel behind `libc` that has only sockets. It responds as the test says. */
 export class FakeNetlink {
   readonly sockets: FakeSocket[] = []
@@ -45,12 +43,7 @@ export class FakeNetlink {
   readonly #byFd = new Map<number, FakeSocket>()
   #namespace: string | undefined
 
-  readonly libc: Libc = {
-    bind:
-      (_result, name) =>
-      (...args) =>
-        Number(Reflect.apply(Reflect.get(current.#calls, name) as () => number, undefined, args)),
-    bindAsync: () => () => Promise.resolve(0),
+  readonly #calls = {
     poll: (fd: number, ...args: unknown[]) => {
       const socket = this.#socket(fd)
       const start = (wake: unknown) => void (socket.wake = wake as () => void)
@@ -58,13 +51,10 @@ export class FakeNetlink {
       start(args[0])
       return { start, stop, close: stop, ref: () => undefined, unref: () => undefined }
     },
-    inNamespace: (path, work) => {
+    inNamespace: (path: string | undefined, work: () => unknown) => {
       this.#namespace = path
       return work()
     },
-  }
-
-  readonly #calls = {
     socket: (...kind: number[]) => {
       const path = join(this.#folder, String(this.sockets.length))
       const socket = { kind, path, namespace: this.#namespace, options: [], inbox: [] }
@@ -76,7 +66,7 @@ export class FakeNetlink {
     bind: (_fd: number, address: Buffer) => (address[0] === 16 ? 0 : fail('not a netlink address')),
     setsockopt: (fd: number, level: number, option: number, [value]: Int32Array) => {
       const text = `${level} ${option} ${value}`
-      if (this.forbidden.test(text)) return -EPERM
+      if (this.forbidden.test(text)) throw new SystemCallError('setsockopt', EPERM)
       this.#socket(fd).options.push(text)
       return 0
     },
@@ -92,8 +82,9 @@ export class FakeNetlink {
   }
 
   constructor(t: TestContext) {
-    // oxlint-disable-next-line no-this-alias -- see `current`
-    current = this
+    const real = { ...libc }
+    Object.assign(libc, this.#calls)
+    t.after(() => Object.assign(libc, real))
     t.after(() => rmSync(this.#folder, { recursive: true }))
   }
 
@@ -132,13 +123,30 @@ function fail(message: string): never {
 const datagramOf = (message: Received, sequence: number) =>
   message === 'overrun' ? message : encodeMessage(message, sequence)
 
-/** Returns the request for an `ip` command. The kernel reports the change in the same format. */
-export const messageOf = (command: string, index = 5): NetlinkRequest =>
-  parseIpCommand(command)?.request({ index, namespaceFd: () => 9 }) ?? fail(command)
+/** Returns the message that reports a change, which is given in the words of `ip`. Requests have the same format. */
+export function messageOf(command: string, index = 5): NetlinkRequest {
+  const [object, verb, subject = '', ...rest] = command.split(' ')
+  const after = (word: string) => (rest.includes(word) ? rest[rest.indexOf(word) + 1] : undefined)
+  const device = after('dev') ?? ''
+  const table = Number(after('table')) || undefined
+  const entries: Record<string, EntryEvent['entry']> = {
+    addr: { kind: 'address', device, address: subject },
+    route: { kind: 'route', device, destination: subject, table, via: after('via') },
+    neigh: { kind: 'neighbour', device, address: subject, mac: after('lladdr') ?? '' },
+    fdb: { kind: 'fdb entry', device, mac: subject, destination: after('dst') ?? '' },
+  }
+  const entry = entries[object ?? ''] ?? fail(command)
+  const message = requestOf({ verb: verb === 'del' ? 'delete' : 'set', entry }, index)
+  if (object === 'route') message.payload.writeUInt8(Number(after('proto') ?? 0), 5)
+  return message
+}
 
-/** Returns the message that describes a link. Type 17 reports its deletion. */
-export function linkMessage(index: number, name: string, words = 'up', type = 16): NetlinkRequest {
-  const { payload } = messageOf(`link set ${name} ${words}`)
+/**
+ * Returns the message that describes a link. Type 17 reports its deletion.
+ * @param state `up`, or the MTU of a link that is down.
+ */
+export function linkMessage(index: number, device: string, state: 'up' | number = 'up', type = 16): NetlinkRequest {
+  const { payload } = requestOf(state === 'up' ? { verb: 'bring up', device } : { verb: 'set', entry: { kind: 'MTU', device, mtu: state } }, index)
   payload.writeInt32LE(index, 4)
   return { type, flags: 0, payload }
 }

@@ -4,11 +4,9 @@ import { once } from 'node:events'
 import { connect, createServer, type AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
-import { isOnLoopback, listeningSockets } from '../../../../src/worker/dataplane/ports/listening-sockets.js'
 import { openForwarding } from '../../../../src/worker/dataplane/ports/sockets.js'
 import { eventually } from '../../../lib/eventually.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
-import { ScriptedPrograms } from './scripted-programs.js'
 
 const host = '127.0.0.1'
 
@@ -47,26 +45,6 @@ test('a forwarded UDP client keeps its source port until it has been idle for a 
   assert.match(await sourcePort(), /^\d+$/)
 })
 
-test('without koffi, ss lists the sockets of a container', async () => {
-  const lines = [
-    'tcp   LISTEN 10  128  0.0.0.0:80 *',
-    'udp   UNCONN 0  0  127.0.0.53%lo:53 *',
-    'tcp   LISTEN 0  1  [::1]:81 *',
-  ]
-  const sockets = await listeningSockets(
-    undefined,
-    new ScriptedPrograms({ '--net=ns ss': lines.join('\n') }),
-    'ns',
-  )
-  assert.deepEqual(
-    sockets.map((socket) => [socket.port, socket.address, isOnLoopback(socket)]),
-    [
-      ['tcp/80', '0.0.0.0', false],
-      ['udp/53', '127.0.0.53', true],
-      ['tcp/81', '[::1]', true],
-    ],
-  )
-})
 
 test("a container's reset reaches the forwarded TCP client", async (t) => {
   const container = createServer((socket) => socket.once('data', () => socket.resetAndDestroy()))

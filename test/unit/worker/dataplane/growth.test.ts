@@ -15,6 +15,7 @@ import type {
   DataPathService,
 } from '../../../../src/model/data-path.js'
 import { dualStackGateway } from '../../../lib/gateway.js'
+import { aDevice, ScriptedKernel } from './scripted-kernel.js'
 
 /**
  * Measures the work that one more published task causes in the gateway namespace and the host's. V8 counts the function calls, so the
@@ -115,23 +116,18 @@ async function workForOneMore(others: number, idleTimeouts: boolean) {
     const { iptables: _, ...host } = planHost({ ...input, ports, held })
     return [planMesh(input), host]
   }
-  const commands: string[] = []
-  const links = JSON.stringify(
-    containers.map(({ gatewayEndpoint }) => ({ ifname: gatewayEndpoint.device, address: hostMac })),
-  )
-  const run = (program: string, args: readonly string[], input = '') => {
-    commands.push([program, ...args, input].join(' '))
-    return Promise.resolve(input.startsWith('addr show') ? `${links}\n[]\n[]\n[]\n` : '')
-  }
-  const namespaces = [0, 1].map(() => new Namespace(undefined, { run }, silentLog))
+  const kernel = new ScriptedKernel()
+  kernel.links = containers.map(({ gatewayEndpoint }) => aDevice(gatewayEndpoint.device, hostMac))
+  const namespaces = [0, 1].map(() => new Namespace(undefined, kernel, silentLog))
   const apply = async (running: typeof containers) => {
     for (const [at, desired] of plan(running).entries()) await namespaces[at]?.apply(desired)
   }
   await apply(containers.slice(1))
-  commands.length = 0
+  kernel.take()
   await takeCalls()
   await apply(containers)
   const calls = await takeCalls()
+  const commands = kernel.take()
   const callsIn = (file: string) =>
     calls.reduce((sum, { url, count }) => sum + (url.includes(file) ? count : 0), 0)
   return { commands, calls: callsIn('/'), nftCalls: callsIn('/plan/nft.') }

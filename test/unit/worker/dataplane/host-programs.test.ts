@@ -3,18 +3,19 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import koffi from 'koffi'
 import { forgetConnections, forgetUnaccepted } from '../../../../src/worker/dataplane/apply/connections.js'
-import { DirectPrograms } from '../../../../src/worker/dataplane/apply/direct-programs.js'
 import { Firewalld } from '../../../../src/worker/dataplane/apply/firewalld.js'
 import { prepareForwarding } from '../../../../src/worker/dataplane/apply/forwarding.js'
 import { Iptables } from '../../../../src/worker/dataplane/apply/iptables.js'
 import { readKernel } from '../../../../src/worker/dataplane/apply/kernel.js'
 import { lockHostNetwork } from '../../../../src/worker/dataplane/apply/lock.js'
-import { HostPrograms, ProgramError } from '../../../../src/worker/dataplane/apply/programs.js'
+import { ProgramError } from '../../../../src/worker/dataplane/apply/programs.js'
 import { UdpFlows } from '../../../../src/worker/dataplane/apply/udp-flows.js'
+import { routeEventOf, type EntryEvent } from '../../../../src/worker/dataplane/netlink/route-events.js'
 import { emptyNamespace } from '../../../../src/worker/dataplane/plan/desired.js'
 import { hostMac } from '../../../../src/worker/dataplane/plan/uplink.js'
+import { messageOf } from './fake-netlink.js'
+import { aBridge, aDevice, ScriptedKernel } from './scripted-kernel.js'
 import { fakeRoot } from './fake-root.js'
 import { ScriptedPrograms } from './scripted-programs.js'
 
@@ -115,106 +116,27 @@ test('UDP flows that began before their destination was served are deleted once'
 })
 
 test("the host's kernel state contains only Skep's entries, and a namespace's state all of them", async () => {
-  const address = (local: string, scope = 'global') => ({ local, prefixlen: 32, scope })
-  const vxlan = { info_kind: 'vxlan', info_data: { id: 7, port: 4789, local: '10.0.0.1', learning: false } }
-  const links = [
-    { ifname: 'lo', addr_info: [address('127.0.0.1')] },
-    { ifname: 'br0', mtu: 1500, linkinfo: { info_kind: 'bridge' }, addr_info: [address('10.0.0.1')] },
-    { ifname: 'skwg0', mtu: 1450, address: 'MAC', linkinfo: vxlan },
-    {
-      ifname: 'skg1',
-      address: hostMac,
-      mtu: 1500,
-      addr_info: [address('242.0.0.1'), address('fe80::1', 'link')],
-    },
+  const kernel = new ScriptedKernel()
+  kernel.links = [aDevice('lo'), aBridge('br0'), aDevice('skwg0'), aDevice('skg1', hostMac)]
+  kernel.sysctls['net.a'] = '1'
+  const rule = (priority: number, origin: 'own' | 'foreign'): EntryEvent => ({ kind: 'entry', isDeleted: false, origin, entry: { kind: 'rule', family: 4, priority, mark: 0, mask: 0, action: 'nop' } })
+  const blackhole = messageOf('route replace 10.4.0.0/16 proto 83')
+  blackhole.payload.writeUInt8(6, 7)
+  const messages = [
+    ...[0, 1, 3].map((index) => messageOf('addr replace 10.0.0.1/32', index)),
+    ...[83, 4, 2].map((protocol) => messageOf(`route replace 10.${protocol}.0.0/24 proto ${protocol}`, 2)),
+    messageOf('neigh del 10.0.0.2', 2),
+    blackhole,
   ]
-  const routes = [
-    { type: 'unicast', dst: '242.0.0.2', dev: 'skg1' },
-    { type: 'unicast', dst: 'default', gateway: 'fd00::1', dev: 'skwg0', table: 9 },
-    { type: 'local', dst: '242.0.0.1', dev: 'skg1' },
-  ]
-  const neighbours = ['skg1', 'br0'].map((dev) => ({ dst: '242.0.0.2', dev, lladdr: 'MAC' }))
-  const rules = [
-    { priority: 0, table: 'local' },
-    { priority: 1, protocol: '83' },
-    { priority: 2, protocol: '83', fwmark: '0x5', table: '9' },
-    { priority: 3, protocol: '83', fwmark: '0x5', fwmask: '0xf', not: null, goto: 7 },
-  ]
-  const programs = new ScriptedPrograms({
-    '-batch': [links, routes, neighbours, rules].map((list) => JSON.stringify(list)).join('\n'),
-    fdb: JSON.stringify([
-      { mac: 'A', ifname: 'skwg0', dst: '10.0.0.2' },
-      { mac: 'B', ifname: 'skwg0' },
-      { mac: 'C', ifname: 'br0', dst: '10.0.0.3' },
-    ]),
-    sysctl: 'net.ipv4.ip_forward = 1\n',
-  })
-  const { entries, devices } = await readKernel(programs, undefined, ['net.ipv4.ip_forward'])
-  const mapOf = (pairs: Record<string, string>) => new Map(Object.entries(pairs))
-  assert.deepEqual([...devices], ['skwg0', 'skg1'])
-  assert.deepEqual(entries, {
-    links: mapOf({ skwg0: 'address MAC type vxlan id 7 dstport 4789 local 10.0.0.1 nolearning' }),
-    mtus: mapOf({ skwg0: '1450' }),
-    sysctls: mapOf({ 'net.ipv4.ip_forward': '1' }),
-    addresses: mapOf({ '242.0.0.1/32 dev skg1': '' }),
-    routes: mapOf({ '242.0.0.2/32 table main': 'dev skg1', '::/0 table 9': 'via fd00::1 dev skwg0 onlink' }),
-    neighbours: mapOf({ '242.0.0.2 dev skg1': 'lladdr MAC' }),
-    forwarding: mapOf({ 'A dev skwg0': 'dst 10.0.0.2' }),
-    rules4: mapOf({
-      'fwmark 0x0/0x0 pref 1 nop': '',
-      'fwmark 0x5/0xffffffff pref 2 table 9': '',
-      'not fwmark 0x5/0xf pref 3 goto 7': '',
-    }),
-    rules6: new Map(),
-  })
-  const own = (await readKernel(programs, 'sk-a', [])).entries
-  assert.deepEqual(
-    [own.links, own.addresses, own.neighbours, own.forwarding, own.sysctls].map(({ size }) => size),
-    [2, 2, 2, 2, 0],
-  )
-})
-
-test("a namespace's state omits automatic routes, and shows a link that learns as different", async () => {
-  const vxlan = { info_kind: 'vxlan', info_data: { id: 7, port: 4789, local6: 'fd00::1', learning: true } }
-  const links = [
-    null,
-    { ifname: 'vx0', address: 'MAC', linkinfo: vxlan },
-    { ifname: 'sko1', linkinfo: { info_kind: 'veth' } },
-  ]
-  const routes = [
-    { dst: '10.0.2.0/24', protocol: 'kernel' },
-    { dst: 'fd00::/64', protocol: 'ra' },
-    { dst: '10.0.3.0/24', protocol: 'boot' },
-    { dst: 'default' },
-    { dst: 'default', pref: 'medium' },
-  ].map((route) => ({ type: 'unicast', dev: 'vx0', ...route }))
-  const programs = new ScriptedPrograms({
-    '-batch': ['Warning', JSON.stringify(links), JSON.stringify(routes)].join('\n'),
-    '-6 rule show': '[{"priority":1,"protocol":"83"}]',
-    fdb: '\n',
-    sysctl: 'net.a = 1 \n',
-  })
-  const { entries } = await readKernel(programs, 'sk-a', ['net.a'])
-  assert.deepEqual(programs.take(), [
-    'ip -n sk-a -j -d -batch -\naddr show\nroute show table all\nneigh show nud permanent\nrule show',
-    'ip -n sk-a -j -d -6 rule show',
-    'bridge -n sk-a -j fdb show',
-    'nsenter --net=/run/netns/sk-a sh -c sysctl "$@" 2>/dev/null || true sh net.a',
-  ])
-  assert.deepEqual(
-    Object.values(entries).flatMap((entry: Map<string, string>) => [...entry]),
-    [
-      ['vx0', 'address MAC type vxlan id 7 dstport 4789 local fd00::1 nolearning learning'],
-      ['vx0', ''],
-      ['net.a', '1'],
-      ['10.0.3.0/24 table main', 'dev vx0'],
-      ['0.0.0.0/0 table main', 'dev vx0'],
-      ['::/0 table main', 'dev vx0'],
-      ['fwmark 0x0/0x0 pref 1 nop', ''],
-    ],
-  )
-  await readKernel(programs, undefined, [])
-  assert.equal(programs.take(/route show table all proto 83\n/).length, 1)
+  kernel.entries = messages
+    .map((message) => routeEventOf({ ...message, sequence: 0 }, (index) => kernel.links[index]?.name))
+    .filter((event) => event?.kind === 'entry')
+    .concat(rule(1, 'own'), rule(2, 'foreign'))
+  const host = await readKernel(kernel, undefined, ['net.a'])
+  assert.deepEqual([...host.devices], ['skwg0', 'skg1'])
+  assert.deepEqual([...host.entries.keys()], ['sysctl net.a', 'address 10.0.0.1/32 dev skg1', 'route 10.83.0.0/24 table main', 'IPv4 rule fwmark 0x0/0x0 pref 1 nop'])
+  const own = await readKernel(kernel, 'sk-a', [])
+  assert.deepEqual([...own.entries.keys()].filter((id) => !host.entries.has(id)), ['link br0', 'MTU br0', 'address 10.0.0.1/32 dev br0', 'route 10.4.0.0/24 table main'])
 })
 
 test("a UDP destination concerns only its family's flows, and addresses are read only if its port has flows", async () => {
@@ -239,26 +161,6 @@ test("a UDP destination concerns only its family's flows, and addresses are read
   ])
 })
 
-test('programs also run on a host where koffi does not load', async (t) => {
-  t.mock.method(koffi, 'load', () => assert.fail('no binary for this processor'))
-  const scripted = new ScriptedPrograms()
-  await new DirectPrograms(scripted).run('ip', ['link', 'set', 'a', 'up'])
-  assert.deepEqual(scripted.take(), ['ip link set a up'])
-
-  const programs = new HostPrograms()
-  const large = 'x'.repeat(2_000_000)
-  assert.ok((await programs.run('cat', [], large)) === large)
-  await assert.rejects(programs.run('sh', ['-c', 'exit 3'], large), {
-    exitCode: 3,
-    message: /: exit code 3$/,
-  })
-  // The result does not wait for the program's child, which keeps the pipes open.
-  await assert.rejects(
-    programs.run('sh', ['-c', '(sleep 20; echo late >&2) & kill -KILL $$']),
-    /killed by SIGKILL$/,
-  )
-  await assert.rejects(programs.run('/skep/missing', []), { isMissing: true })
-})
 
 const own = (match: string, target = 'ACCEPT') => `${match} -m comment --comment skep -j ${target}`
 const accept = (match: string, family: 4 | 6 = 4) =>

@@ -1,14 +1,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { desiredEntries } from '../../../../src/worker/dataplane/apply/entries.js'
-import { parseIpCommand } from '../../../../src/worker/dataplane/netlink/ip-commands.js'
+import { textOf } from '../../../../src/worker/dataplane/netlink/entries.js'
+import { addLink } from '../../../../src/worker/dataplane/netlink/requests.js'
 import {
   decodeMessages,
   encodeAttribute,
   encodeMessage,
 } from '../../../../src/worker/dataplane/netlink/messages.js'
 import { emptyNamespace } from '../../../../src/worker/dataplane/plan/desired.js'
-import { hostMac } from '../../../../src/worker/dataplane/plan/uplink.js'
+import { hostMac, uplinkMac } from '../../../../src/worker/dataplane/plan/uplink.js'
 import { EntryChanges } from '../../../../src/worker/dataplane/watch/entry-changes.js'
 import {
   changesFirewall,
@@ -21,8 +22,9 @@ import {
   routeEventOf,
   type EntryEvent,
   type LinkEvent,
-} from '../../../../src/worker/dataplane/watch/route-events.js'
+} from '../../../../src/worker/dataplane/netlink/route-events.js'
 import { messageOf } from './fake-netlink.js'
+import { aBridge, aDevice } from './scripted-kernel.js'
 
 /** The kernel reports a change in the format of the request that made it. */
 function eventOf(command: string, device = /dev (\S+)/.exec(command)?.[1] ?? '') {
@@ -32,54 +34,43 @@ function eventOf(command: string, device = /dev (\S+)/.exec(command)?.[1] ?? '')
 
 function entryOf(command: string): EntryEvent {
   const event = eventOf(command)
-  assert.ok(event !== undefined && 'key' in event, command)
+  assert.ok(event?.kind === 'entry', command)
   return event
 }
 
-const link = (fields: Partial<LinkEvent> = {}): LinkEvent => ({
-  kind: 'link',
-  index: 5,
-  name: 'skg1',
-  mac: '',
-  isDeleted: false,
-  isUp: true,
-  isRunning: true,
-  mtu: '1500',
-  words: undefined,
-  ...fields,
-})
+const link = (fields: Partial<LinkEvent> = {}): LinkEvent => ({ ...aDevice('skg1'), ...fields })
+
+/** Describes an event in the words of `skep net diff`. */
+function words(event: ReturnType<typeof routeEventOf>): string | undefined {
+  if (event?.kind === 'link') return event.entries.map(textOf).join(', ')
+  if (event?.kind !== 'entry') return undefined
+  return [event.isDeleted ? 'no' : [], event.origin ?? [], textOf(event.entry)].flat().join(' ')
+}
 
 const mac = '02:53:00:00:00:01'
 
-test('an event has the words of the command that caused it', () => {
-  const cases = [
-    ['addresses', 'addr', '10.0.0.1/24 dev a', '', ''],
-    ['addresses', 'addr', 'fd00::1/128 dev a', '', ' nodad'],
-    ['routes', 'route', '10.0.0.0/24 table main', 'dev a', ' proto 83'],
-    ['routes', 'route', 'fd00::2/128 table 7', 'via fd00::1 dev a onlink', ' proto 83'],
-    ['neighbours', 'neigh', '10.0.0.2 dev a', `lladdr ${mac}`, ' nud permanent'],
-    ['forwarding', 'fdb', `${mac} dev a`, 'dst 10.0.0.2', ' self permanent'],
-  ] as const
-  for (const [kind, object, key, value, suffix] of cases) {
-    const words = `${key} ${value}`.trim() + suffix
-    const expected = { kind, key, value, device: 'a', ...(kind === 'routes' && { origin: 'own' }) }
-    assert.deepEqual(entryOf(`${object} replace ${words}`), expected)
-    assert.deepEqual(entryOf(`${object} del ${words}`), { ...expected, value: undefined })
+test('an event has the entry of the request that caused it', () => {
+  for (const [object, text, expected] of [
+    ['addr', '10.0.0.1/24 dev a', 'address'],
+    ['addr', 'fd00::1/128 dev a', 'address'],
+    ['route', '10.0.0.0/24 table main dev a', 'own route'],
+    ['route', 'fd00::2/128 table 7 via fd00::1 dev a onlink', 'own route'],
+    ['neigh', `10.0.0.2 dev a lladdr ${mac}`, 'neighbour'],
+    ['fdb', `${mac} dev a dst 10.0.0.2`, 'fdb entry'],
+  ]) {
+    assert.equal(words(eventOf(`${object} replace ${text} proto 83`)), `${expected} ${text}`)
+    assert.equal(words(eventOf(`${object} del ${text} proto 83`)), `no ${expected} ${text}`)
   }
-  const vxlans = ['10.0.0.1', 'fd00::1'].map(
-    (local) => `address ${mac} type vxlan id 7 dstport 4789 local ${local} nolearning`,
-  )
-  const added = { index: 0, name: 'a', isRunning: false }
-  for (const words of ['type bridge', ...vxlans])
-    assert.deepEqual(
-      eventOf(`link add a ${words}`),
-      link({ ...added, isUp: false, mtu: '0', words, mac: words === 'type bridge' ? '' : mac }),
+  const added = (one: Parameters<typeof addLink>[1]) =>
+    words(routeEventOf({ ...addLink(undefined, one, () => undefined), sequence: 0 }, () => ''))
+  assert.equal(added({ kind: 'bridge', name: 'a' }), 'link a type bridge, MTU a 0')
+  assert.equal(added({ kind: 'veth', name: 'a', mac }), '')
+  assert.equal(added({ kind: 'veth', name: 'a', mac: uplinkMac, mtu: 9 }), `link a address ${uplinkMac} type veth, MTU a 9`)
+  for (const local of ['10.0.0.1', 'fd00::1'])
+    assert.equal(
+      added({ kind: 'vxlan', name: 'a', mac, vxlanId: 7, port: 4789, local }),
+      `link a address ${mac} type vxlan id 7 dstport 4789 local ${local} nolearning, MTU a 0`,
     )
-  assert.deepEqual(
-    eventOf('link add name a mtu 1400 up type veth peer name b'),
-    link({ ...added, mtu: '1400' }),
-  )
-  assert.equal(parseIpCommand('link set a down'), undefined)
 })
 
 test("the kernel's own routes are told from those of other programs", () => {
@@ -100,7 +91,7 @@ test('a link event reports the carrier, and a deleted link is down', () => {
   const [added, deleted] = [16, 17].map((type) =>
     routeEventOf({ type, flags: 0, sequence: 0, payload }, () => ''),
   )
-  const running = link({ index: 0, name: '', mtu: '0' })
+  const running = link({ index: 0, name: '', mtu: 0 })
   assert.deepEqual([added, deleted], [running, { ...running, isDeleted: true, isUp: false }])
 })
 
@@ -112,42 +103,28 @@ test('events that no plan can contain are ignored', () => {
     return routeEventOf({ ...message, sequence: 0 }, () => 'a')
   }
   const [bridgeFamily, otherFamily, linkScope] = [7, 128, 253]
-  assert.equal(changed('link set a up', 0, bridgeFamily), undefined)
+  assert.equal(routeEventOf({ type: 16, flags: 0, sequence: 0, payload: Buffer.of(bridgeFamily) }, () => 'a'), undefined)
   assert.equal(changed('addr replace 10.0.0.1/24 dev a', 0, otherFamily), undefined)
   assert.equal(changed('addr replace fe80::1/64 dev a', 3, linkScope), undefined)
   assert.equal(changed('route replace 10.0.0.0/24 table main dev a', 0, otherFamily), undefined)
-  assert.equal(eventOf(`fdb replace ${mac} dev a self`), undefined)
+  // The route is a cached one (RTM_F_CLONED).
+  assert.equal(changed('route replace 10.0.0.0/24 table main dev a', 9, 2), undefined)
   // A neighbour that the kernel has learned (NUD_REACHABLE) is not Skep's.
-  assert.deepEqual(changed(`neigh replace 10.0.0.2 dev a lladdr ${mac} nud permanent`, 8, 2), {
-    kind: 'neighbours',
-    key: '10.0.0.2 dev a',
-    value: undefined,
-    device: 'a',
-  })
+  assert.match(words(changed(`neigh replace 10.0.0.2 dev a lladdr ${mac}`, 8, 2)) ?? '', /^no neighbour/)
 })
 
 test('an event may lack attributes: a route without a destination is the default route', () => {
   const decode = (type: number, ...parts: Buffer[]) =>
-    routeEventOf({ type, flags: 0, sequence: 0, payload: Buffer.concat(parts) }, () => '')
+    words(routeEventOf({ type, flags: 0, sequence: 0, payload: Buffer.concat(parts) }, () => 'a'))
   const header = Buffer.alloc(12).fill(2, 0, 1)
-  const foreign = { device: '', origin: 'foreign' }
-  assert.deepEqual(decode(25, header, encodeAttribute(15, 254)), {
-    ...foreign,
-    kind: 'routes',
-    key: '0.0.0.0/0 table main',
-    value: undefined,
-  })
-  assert.deepEqual(decode(32, header), {
-    ...foreign,
-    kind: 'rules4',
-    key: 'fwmark 0x0/0x0 pref 0 nop',
-    value: '',
-  })
+  assert.equal(decode(25, header, encodeAttribute(15, 254)), 'no foreign route 0.0.0.0/0 table main dev a')
+  assert.equal(decode(32, header), 'foreign IPv4 rule fwmark 0x0/0x0 pref 0 nop')
+  assert.equal(decode(28, header), undefined)
   // The kernel reports an IPv6 address without IFA_LOCAL.
   const address = [Buffer.of(10, 128, 0, 0, 0, 0, 0, 0), encodeAttribute(1, Buffer.alloc(16).fill(1, 15))]
-  assert.deepEqual(decode(20, ...address), { kind: 'addresses', key: '::1/128 dev ', value: '', device: '' })
+  assert.deepEqual(decode(20, ...address), 'address ::1/128 dev a')
   const vxlan = decode(16, Buffer.alloc(16), encodeAttribute(18, [encodeAttribute(1, 'vxlan')]))
-  assert.match(vxlan?.kind === 'link' ? `${vxlan.words}` : '', /id 0 dstport 0 .* learning$/)
+  assert.match(vxlan ?? '', /id 0 dstport 0 .* learning,/)
 })
 
 test('routing rules and device settings are decoded', () => {
@@ -168,19 +145,8 @@ test('routing rules and device settings are decoded', () => {
         [21, 83],
       ],
     )
-  const own = { device: '', origin: 'own' }
-  assert.deepEqual(rule(32, 2, 1, 0), {
-    ...own,
-    kind: 'rules4',
-    key: 'fwmark 0x1/0x3 pref 500 table 7',
-    value: '',
-  })
-  assert.deepEqual(rule(33, 10, 2, 2), {
-    ...own,
-    kind: 'rules6',
-    key: 'not fwmark 0x1/0x3 pref 500 goto 8',
-    value: undefined,
-  })
+  assert.equal(words(rule(32, 2, 1, 0)), 'own IPv4 rule fwmark 0x1/0x3 pref 500 table 7')
+  assert.equal(words(rule(33, 10, 2, 2)), 'no own IPv6 rule not fwmark 0x1/0x3 pref 500 goto 8')
   assert.equal(rule(32, 128, 1, 0), undefined)
   assert.deepEqual(
     [5, -1, -2].map((index) => decode(80, [2, 0, 0, 0], [[1, index]])),
@@ -203,7 +169,7 @@ test('events count as drift only if the kernel ends up different from what Skep 
     assert.ok(changes.isEmpty)
     for (const event of events) {
       if (typeof event === 'string') changes.add(entryOf(event))
-      else changes.addLink(event, link({ words: event.words, name: event.words ? 'skhost' : 'skg1' }))
+      else changes.addLink(event, event.entries.length > 0 ? aBridge('skhost') : link())
     }
     const difference = changes.firstDifference(applied)
     assert.ok(difference === undefined || !changes.isEmpty)
@@ -211,34 +177,34 @@ test('events count as drift only if the kernel ends up different from what Skep 
   }
   const route = '242.0.0.2/32 table main dev skg1 proto 83'
   const foreign = 'route replace 10.9.0.0/16 table main dev eth0'
-  const bridge = link({ name: 'skhost', words: 'type bridge' })
+  const bridge = aBridge('skhost')
   const cases: readonly (readonly [expected: string | undefined, ...Parameters<typeof drift>])[] = [
-    ['routes', true, `route del ${route}`],
+    ['route', true, `route del ${route}`],
     [undefined, true, `route del ${route}`, `route replace ${route}`],
-    ['routes', true, 'route replace 242.0.0.2/32 table main dev skg1'],
+    ['route', true, 'route replace 242.0.0.2/32 table main dev skg1'],
     [undefined, true, foreign],
-    ['routes', false, foreign],
+    ['route', false, foreign],
     [undefined, false, `${foreign} proto 2`],
     [undefined, true, 'addr replace 10.0.0.1/32 dev eth0'],
-    ['addresses', false, 'addr replace 10.0.0.1/32 dev eth0'],
+    ['address', false, 'addr replace 10.0.0.1/32 dev eth0'],
     [undefined, false, 'addr replace 10.0.0.1/32 dev lo'],
     // The kernel deletes a device's IPv4 routes without an event.
-    ['routes', true, 'addr del 10.0.0.1/32 dev skg1'],
+    ['route', true, 'addr del 10.0.0.1/32 dev skg1'],
     [undefined, true, 'addr del fd00::1/128 dev skg1'],
     [undefined, true, 'neigh del 10.0.0.1 dev skg1'],
-    ['routes', true, `route replace ${route}`, link({ isUp: false })],
+    ['route', true, `route replace ${route}`, link({ isUp: false })],
     [undefined, true, link({ isUp: false }), `route replace ${route}`],
     [undefined, true, link(), bridge],
-    ['mtus', true, { ...bridge, mtu: '1400' }],
-    ['links', true, { ...bridge, isDeleted: true }],
-    ['links', true, { ...bridge, name: 'renamed' }],
-    ['routes', true, link({ name: 'renamed' })],
-    [undefined, true, link({ name: 'skg1', mtu: '1400' })],
+    ['MTU', true, { ...bridge, entries: [{ kind: 'MTU', device: 'skhost', mtu: 1400 }] }],
+    ['link', true, { ...bridge, isDeleted: true }],
+    ['link', true, { ...bridge, name: 'renamed' }],
+    ['route', true, link({ name: 'renamed' })],
+    [undefined, true, link({ name: 'skg1', mtu: 1400 })],
     [undefined, true, 'addr del 10.0.0.1/32 dev skg2'],
     [undefined, true, 'route replace 242.0.0.2/32 table main dev skg1 proto 2'],
-    ['routes', true, 'route replace 242.0.0.3/32 table main dev skg2 proto 83', link({ isUp: false })],
+    ['route', true, 'route replace 242.0.0.3/32 table main dev skg2 proto 83', link({ isUp: false })],
     [
-      'neighbours',
+      'neighbour',
       true,
       `neigh replace 10.0.0.1 dev skg1 lladdr ${mac} nud permanent`,
       link({ isUp: false }),
@@ -249,7 +215,7 @@ test('events count as drift only if the kernel ends up different from what Skep 
 
 test("only changes of the host's own links, addresses and routes concern its routing", () => {
   const eth0 = link({ name: 'eth0' })
-  const changed = [{}, { isRunning: false }, { name: 'eth1' }, { mtu: '9000' }, { isUp: false }]
+  const changed = [{}, { isRunning: false }, { name: 'eth1' }, { mtu: 9000 }, { isUp: false }]
   assert.deepEqual(
     changed.map((fields) => changesUplink({ ...eth0, ...fields }, eth0)),
     [false, false, true, true, true],

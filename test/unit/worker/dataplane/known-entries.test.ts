@@ -8,6 +8,7 @@ import {
 } from '../../../../src/worker/dataplane/apply/compare.js'
 import { desiredEntries } from '../../../../src/worker/dataplane/apply/entries.js'
 import { KnownEntries } from '../../../../src/worker/dataplane/apply/known-entries.js'
+import { operationText } from '../../../../src/worker/dataplane/netlink/entries.js'
 import { routeTo } from '../../../../src/worker/dataplane/plan/mesh-nodes.js'
 import {
   emptyNamespace,
@@ -69,7 +70,7 @@ test('between any two plans, the changes equal those of a full comparison', () =
 test('a container keeps its route when an earlier one with the same address is removed', () => {
   const known = knowing(plan([first]))
   known.advance(plan([first, successor]), none)
-  assert.doesNotMatch(known.advance(plan([successor]), none).remove.ip.join(), /route/)
+  assert.doesNotMatch(known.advance(plan([successor]), none).remove.map(operationText).join(), /route/)
   assert.deepEqual(known.entries, desiredEntries(plan([successor])))
 })
 
@@ -103,36 +104,26 @@ test('an entry whose value changes is replaced in place', () => {
       neighbours: [{ device: 'skmesh', address: '10.0.0.9', mac: `0${last}` }],
       forwarding: [{ device: 'skmesh', mac: '09', destination: `10.0.0.${last}` }],
     })
-  const nothing = { ip: [], bridge: [], rules4: [], rules6: [] }
-  assert.deepEqual(changesBetween(entries(1450, 1), entries(1400, 2)), {
-    sysctls: ['net.ipv6.neigh.default.a=2'],
-    deviceSysctls: ['net.ipv6.neigh.skmesh.a=2'],
-    deletedLinks: [],
-    newLinks: [],
-    add: {
-      ...nothing,
-      ip: [
-        'link set skmesh mtu 1400',
-        'neigh replace 10.0.0.9 dev skmesh lladdr 02 nud permanent',
-        'route replace 0.0.0.0/0 table main via 10.0.0.2 dev skmesh onlink proto 83',
-      ],
-      bridge: ['fdb replace 09 dev skmesh dst 10.0.0.2 self permanent'],
-    },
-    remove: nothing,
-    gone: [],
-  })
+  const { prepare, add, ...rest } = changesBetween(entries(1450, 1), entries(1400, 2))
+  assert.deepEqual(prepare.map(operationText), ['set sysctl net.ipv6.neigh.default.a 2'])
+  assert.deepEqual(add.map(operationText), [
+    'set MTU skmesh 1400',
+    'set sysctl net.ipv6.neigh.skmesh.a 2',
+    'set neighbour 10.0.0.9 dev skmesh lladdr 02',
+    'set fdb entry 09 dev skmesh dst 10.0.0.2',
+    'set route 0.0.0.0/0 table main via 10.0.0.2 dev skmesh onlink',
+  ])
+  assert.deepEqual(rest, { deletedLinks: [], newLinks: [], remove: [] })
 })
 
 test('a device is brought up before it gets an address or a route, and so is a new link', () => {
   const raised = (desired: DesiredNamespace) =>
-    changesBetween(desiredEntries(plan([])), desiredEntries(desired)).add.ip.filter((line) =>
-      line.endsWith(' up'),
-    )
-  assert.deepEqual(raised(plan([{ routes: [routeTo('242.0.0.2', 'skg1')] }])), ['link set skg1 up'])
+    changesBetween(desiredEntries(plan([])), desiredEntries(desired)).add.flatMap((one) => (one.verb === 'bring up' ? one.device : []))
+  assert.deepEqual(raised(plan([{ routes: [routeTo('242.0.0.2', 'skg1')] }])), ['skg1'])
   assert.deepEqual(raised(plan([{ addresses: [{ device: 'skg2', address: '::1/128' }] }])), [
-    'link set skg2 up',
+    'skg2',
   ])
-  assert.deepEqual(raised(plan([], vxlan(2))), ['link set skmesh up'])
+  assert.deepEqual(raised(plan([], vxlan(2))), ['skmesh'])
 })
 
 test('without a device, the entries are those of a plan that never had it', () => {
@@ -154,19 +145,14 @@ test('each kind of entry has a name in the differences', () => {
     'missing MTU skhost 1500',
     'missing sysctl net.ipv4.conf.skg1.rp_filter 2',
     'missing address 242.0.0.1/32 dev skg1',
-    'missing route 242.0.0.2/32 table main dev skg1',
     'missing neighbour 242.0.0.2 dev skg1 lladdr 02:42:00:00:00:01',
+    'missing route 242.0.0.2/32 table main dev skg1',
     'missing IPv4 rule fwmark 0x0/0x0 pref 1 nop',
     'missing IPv6 rule fwmark 0x0/0x0 pref 1 nop',
   ])
 })
 
 test('only a host route in the main table stands for a container', () => {
-  const keys = [
-    '10.0.0.2/32 table main',
-    'fd00::2/128 table main',
-    '10.0.0.0/24 table main',
-    '10.0.0.3/32 table 9',
-  ]
-  assert.deepEqual(keys.flatMap(addressOfHostRoute), ['10.0.0.2', 'fd00::2'])
+  const routes = [routeTo('10.0.0.2', 'a'), routeTo('fd00::2', 'a'), { ...routeTo('10.0.0.3', 'a'), table: 9 }, { ...routeTo('10.0.0.0', 'a'), destination: '10.0.0.0/24' }]
+  assert.deepEqual([...desiredEntries(plan([{ routes }])).values()].flatMap(addressOfHostRoute), ['10.0.0.2', 'fd00::2'])
 })

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
 import { readlinkSync } from 'node:fs'
 import { constants } from 'node:os'
-import { mock, test, type TestContext } from 'node:test'
-import koffi from 'koffi'
-import { DirectPrograms } from '../../../../src/worker/dataplane/apply/direct-programs.js'
-import { loadLibc, SystemCallError } from '../../../../src/worker/dataplane/netlink/libc.js'
+import { test, type TestContext } from 'node:test'
+import { hostKernel } from '../../../../src/worker/dataplane/apply/host-kernel.js'
+import { sysctlEntry, type Operation } from '../../../../src/worker/dataplane/netlink/entries.js'
+import { addLink, requestOf } from '../../../../src/worker/dataplane/netlink/requests.js'
+import { cFunction, libc, SystemCallError } from '../../../../src/env/libc.js'
 import {
   attributeIp,
   attributeText,
@@ -16,74 +17,41 @@ import { NetlinkSocket } from '../../../../src/worker/dataplane/netlink/socket.j
 import { settle } from '../../../lib/simulated-env.js'
 import { errorMessage, FakeNetlink, linkMessage, messageOf } from './fake-netlink.js'
 import { fakeRoot, openFiles } from './fake-root.js'
-import { ScriptedPrograms } from './scripted-programs.js'
 
 const { EBADF, EEXIST, EINVAL, ENODEV } = constants.errno
 const bytes = (hex: string) => Buffer.from(hex.replaceAll(' ', ''), 'hex')
 const empty = Buffer.alloc(0)
 
-/** The files that were passed to `setns`. It is the only fake function of the C library, because it needs root. */
-const entered: string[] = []
-const library = koffi.load(null)
-mock.method(koffi, 'load', () => ({
-  func: (declaration: string) =>
-    declaration.includes('setns')
-      ? (fd: number) => entered.push(readlinkSync(`/proc/self/fd/${fd}`))
-      : library.func(declaration),
-}))
-
-test('a command becomes the header and attributes that rtnetlink defines', () => {
+test('an operation becomes the header and attributes that rtnetlink defines', () => {
   const [down, up] = ['00'.repeat(16), `${'00'.repeat(8)} 01000000 01000000`]
   const [name, mtu, netns] = ['06000300 61000000', '08000400 78050000', '08001c00 09000000']
   const [ip4, ip6] = ['0a000001', `fd${'00'.repeat(14)}01`]
   const [mac, lladdr] = ['02:53:00:00:00:01', '0a000200 025300000001 0000']
   const mainByDevice = '08000f00 fe000000 08000400 05000000'
-  const cases: Record<string, readonly [type: number, flags: number, payload: string]> = {
-    'link set a up': [16, 0, `${up} ${name}`],
-    'link set a mtu 1400': [16, 0, `${down} ${name} ${mtu}`],
-    'link add a netns n type bridge': [
-      16,
-      0x600,
-      `${down} ${name} ${netns} 10001200 0b000100 6272696467650000`,
-    ],
-    'link add name a up type veth peer name a mtu 1400 netns n': [
-      16,
-      0x600,
-      `${up} ${name} 40001200 09000100 7665746800000000 30000200 2c000100 ${down} ${name} ${mtu} ${netns}`,
-    ],
-    [`link add a address ${mac} type vxlan id 7 dstport 4789 local 10.0.0.1 nolearning`]: [
-      16,
-      0x600,
+  const added = (link: Parameters<typeof addLink>[1], namespace?: string) => addLink(namespace, link, (one) => (one ? 9 : undefined))
+  const rule = { kind: 'rule', priority: 5, mark: 1, mask: 3 } as const
+  const match = '08000600 05000000 08000a00 01000000 08001000 03000000 05001500 53000000'
+  const cases = [
+    [linkMessage(0, 'a'), 16, 0, `${up} ${name}`],
+    [linkMessage(0, 'a', 1400), 16, 0, `${down} ${name} ${mtu}`],
+    [added({ kind: 'bridge', name: 'a' }, 'n'), 16, 0x600, `${down} ${name} ${netns} 10001200 0b000100 6272696467650000`],
+    [added({ kind: 'veth', name: 'a', mtu: 1400, peer: { name: 'a', namespace: 'n' } }), 16, 0x600, `${up} ${name} ${mtu} 40001200 09000100 7665746800000000 30000200 2c000100 ${down} ${name} ${mtu} ${netns}`],
+    [added({ kind: 'vxlan', name: 'a', mac, vxlanId: 7, port: 4789, local: '10.0.0.1' }), 16, 0x600,
       `${down} ${name} 0a000100 025300000001 0000 34001200 0a000100 76786c616e000000 24000200
-       08000100 07000000 08000400 ${ip4} 05000700 00000000 06000f00 12b50000`,
-    ],
-    'addr del 10.0.0.1/24 dev a': [21, 0, `02180000 05000000 08000200 ${ip4} 08000100 ${ip4}`],
-    'addr replace fd00::1/64 dev a nodad': [20, 0x500, `0a400200 05000000 14000200 ${ip6} 14000100 ${ip6}`],
-    'route replace 10.0.0.1/32 table main dev a proto 83': [
-      24,
-      0x500,
-      `02200000 0053fd01 00000000 08000100 ${ip4} ${mainByDevice}`,
-    ],
-    'route replace 0.0.0.0/0 table main via 10.0.0.1 dev a onlink': [
-      24,
-      0x500,
-      `02000000 00000001 04000000 08000100 00000000 ${mainByDevice} 08000500 ${ip4}`,
-    ],
-    'route del 10.0.0.1/32 table main dev a': [
-      25,
-      0,
-      `02200000 0000ff01 00000000 08000100 ${ip4} ${mainByDevice}`,
-    ],
-    'route del fd00::1/128 table main dev a': [
-      25,
-      0,
-      `0a800000 00000001 00000000 14000100 ${ip6} ${mainByDevice}`,
-    ],
-    'neigh del fd00::1 dev a': [29, 0, `0a000000 05000000 80000000 14000100 ${ip6}`],
-    [`fdb del ${mac} dev a self`]: [29, 0, `07000000 05000000 c0000200 ${lladdr}`],
-  }
-  for (const [command, [type, flags, hex]] of Object.entries(cases))
-    assert.deepEqual(messageOf(command), { type, flags, payload: bytes(hex.replace('\n', '')) }, command)
+       08000100 07000000 08000400 ${ip4} 05000700 00000000 06000f00 12b50000`],
+    [messageOf('addr del 10.0.0.1/24'), 21, 0, `02180000 05000000 08000200 ${ip4} 08000100 ${ip4}`],
+    [messageOf('addr replace fd00::1/64'), 20, 0x500, `0a400200 05000000 14000200 ${ip6} 14000100 ${ip6}`],
+    [requestOf({ verb: 'set', entry: { kind: 'route', device: 'a', destination: '10.0.0.1/32' } }, 5), 24, 0x500, `02200000 0053fd01 00000000 08000100 ${ip4} ${mainByDevice}`],
+    [messageOf('route replace 0.0.0.0/0 via 10.0.0.1'), 24, 0x500, `02000000 00000001 04000000 08000100 00000000 ${mainByDevice} 08000500 ${ip4}`],
+    [messageOf('route del 10.0.0.1/32'), 25, 0, `02200000 0000ff01 00000000 08000100 ${ip4} ${mainByDevice}`],
+    [messageOf('route del fd00::1/128'), 25, 0, `0a800000 00000001 00000000 14000100 ${ip6} ${mainByDevice}`],
+    [messageOf(`neigh del fd00::1 lladdr ${mac}`), 29, 0, `0a000000 05000000 80000000 14000100 ${ip6} ${lladdr}`],
+    [messageOf(`fdb del ${mac} dst 10.0.0.1`), 29, 0, `07000000 05000000 c0000200 08000100 ${ip4} ${lladdr}`],
+    [requestOf({ verb: 'set', entry: { ...rule, family: 4, action: { table: 7 } } }, 0), 32, 0x600, `02000000 00000001 00000000 ${match} 08000f00 07000000`],
+    [requestOf({ verb: 'delete', entry: { ...rule, family: 6, action: { goto: 7 }, not: true } }, 0), 33, 0, `0a000000 00000002 02000000 ${match} 08000400 07000000`],
+  ] as const
+  for (const [request, type, flags, hex] of cases)
+    assert.deepEqual(request, { type, flags, payload: bytes(hex.replace('\n', '')) }, hex)
   assert.throws(() => messageOf('neigh del web dev a'), new RangeError('web is not an IP address'))
 })
 
@@ -105,11 +73,10 @@ test('messages and attributes are padded to four bytes, and a length that is too
   assert.deepEqual([attributeText(undefined), attributeIp(undefined)], ['', ''])
 })
 
-test('a failed system call throws, unless the caller expects its error', async () => {
-  const libc = await loadLibc()
-  assert.equal(libc.bind('int', 'getpid', '')(), process.pid)
-  assert.equal(libc.bind('int', 'close', 'int', EBADF)(-1), -EBADF)
-  assert.throws(() => libc.bind('int', 'close', 'int', EINVAL)(-1), {
+test('a failed system call throws, unless the caller expects its error', () => {
+  assert.equal(cFunction('int', 'getpid', '')(), process.pid)
+  assert.equal(cFunction('int', 'close', 'int', EBADF)(-1), -EBADF)
+  assert.throws(() => cFunction('int', 'close', 'int', EINVAL)(-1), {
     message: 'close: EBADF',
     code: 'EBADF',
     reason: 'bad file descriptor',
@@ -117,8 +84,9 @@ test('a failed system call throws, unless the caller expects its error', async (
   assert.equal(new SystemCallError('call', 4000).reason, 'Unknown system error -4000')
 })
 
-test('a thread returns to its namespace after work in another one, even if the work fails', async () => {
-  const libc = await loadLibc()
+test('a thread returns to its namespace after work in another one, even if the work fails', (t) => {
+  const entered: string[] = []
+  t.mock.method(libc, 'setns', (fd: number) => entered.push(readlinkSync(`/proc/self/fd/${fd}`)))
   const [own, other] = [readlinkSync('/proc/self/ns/net'), '/dev/zero']
   const enteredByWork = (path?: string) => libc.inNamespace(path, () => entered.splice(0))
   assert.deepEqual([enteredByWork(), enteredByWork(other), entered.splice(0)], [[], [other], [own]])
@@ -130,7 +98,7 @@ test('a thread returns to its namespace after work in another one, even if the w
 test('a socket joins its groups, and gets the largest buffer that the process may have', (t) => {
   const kernel = new FakeNetlink(t)
   const open = (options: object) => {
-    const socket = new NetlinkSocket(kernel.libc, { protocol: 'netfilter', ...options })
+    const socket = new NetlinkSocket({ protocol: 'netfilter', ...options })
     socket.close()
     socket.close()
     return kernel.sockets.at(-1)?.options
@@ -147,7 +115,7 @@ test('a socket joins its groups, and gets the largest buffer that the process ma
 
 test("a request returns only its own responses, or throws the kernel's reason", async (t) => {
   const kernel = new FakeNetlink(t)
-  const socket = new NetlinkSocket(kernel.libc, { protocol: 'route', groups: [1] })
+  const socket = new NetlinkSocket({ protocol: 'route', groups: [1] })
   t.after(() => socket.close())
   const dump = { type: 18, flags: 0x300, payload: empty }
   const done = (hex: string) => ({ type: 3, flags: 0, payload: bytes(hex) })
@@ -170,7 +138,7 @@ test("a request returns only its own responses, or throws the kernel's reason", 
 
 test('a listener is called for each arrival, but not after the socket is closed', async (t) => {
   const kernel = new FakeNetlink(t)
-  const socket = new NetlinkSocket(kernel.libc, { protocol: 'route', groups: [1] })
+  const socket = new NetlinkSocket({ protocol: 'route', groups: [1] })
   const batches: unknown[] = []
   socket.onReadable(() => {
     const { messages, isOverrun } = socket.receive()
@@ -191,11 +159,9 @@ test('a listener is called for each arrival, but not after the socket is closed'
   ])
 })
 
-/** Returns `DirectPrograms` on a kernel that has the device `a`, with index 5, and refuses to add neighbours. */
-async function direct(t: TestContext) {
-  const libc = await loadLibc()
-  const [root, kernel, real] = [fakeRoot(t), new FakeNetlink(t), new ScriptedPrograms({ '': 'output' })]
-  for (const name of ['bind', 'poll', 'inNamespace'] as const) t.mock.method(libc, name, kernel.libc[name])
+/** Fakes a kernel that has the device `a`, with index 5, and refuses to add neighbours. */
+function aKernel(t: TestContext) {
+  const [root, kernel] = [fakeRoot(t), new FakeNetlink(t)]
   kernel.respond = ({ type, payload }) => {
     if (type === 28) return [errorMessage(EEXIST, 'twice')]
     if (type !== 18) return []
@@ -205,74 +171,55 @@ async function direct(t: TestContext) {
         : errorMessage(ENODEV),
     ]
   }
-  const programs = new DirectPrograms(real)
-  const run = (command: string, input?: string) => {
-    const [program = '', ...args] = command.split(' ')
-    return programs.run(program, args, input)
-  }
-  return { root, kernel, real, run }
+  return { root, kernel }
 }
 
-test('a batch runs without a process, continues after a failure, and names each failed line', async (t) => {
-  const { kernel, real, run } = await direct(t)
-  const neighbour = 'neigh replace 10.0.0.2 dev a lladdr 02:53:00:00:00:01 nud permanent'
-  const addresses = Array.from({ length: 40 }, (_, at) => `addr del 10.0.0.${at}/32 dev a`)
-  const lines = ['addr del 10.0.0.1/32 dev b', neighbour, ...addresses, 'link set a up']
-  await assert.rejects(run('ip -n sk-a -force -batch -', `${lines.join('\n')}\n`), {
-    exitCode: 1,
-    stderr: `Cannot find device "b"\nin "${lines[0]}"\nfile already exists: twice\nin "${neighbour}"`,
-  })
+test('operations continue after a failure, and each error names its operation', async (t) => {
+  const { kernel } = aKernel(t)
+  const address = (device: string, at: number): Operation => ({ verb: 'delete', entry: { kind: 'address', device, address: `10.0.0.${at}/32` } })
+  const operations: Operation[] = [
+    address('b', 1),
+    { verb: 'set', entry: { kind: 'neighbour', device: 'a', address: '10.0.0.2', mac: '02' } },
+    ...Array.from({ length: 40 }, (_, at) => address('a', at)),
+    { verb: 'bring up', device: 'a' },
+  ]
   assert.deepEqual(
-    kernel.requests
-      .filter(({ type }) => type !== 18)
-      .map(({ type, flags, payload }) => ({ type, flags, payload })),
-    lines.slice(1).map((line) => ({ ...messageOf(line), flags: messageOf(line).flags | 1 })),
+    [...(await hostKernel.change('sk-a', operations)).values()].map(({ message }) => message),
+    [
+      'cannot delete address 10.0.0.1/32 dev b: no such device',
+      'cannot set neighbour 10.0.0.2 dev a lladdr 02: file already exists: twice',
+    ],
+  )
+  assert.deepEqual(
+    kernel.requests.filter(({ type }) => type !== 18).map(({ payload }) => payload),
+    operations.slice(1).map((operation) => requestOf(operation, 5).payload),
   )
   assert.equal(kernel.requests.filter(({ type }) => type === 18).length, 2)
-  await assert.rejects(run(`ip ${neighbour}`), { stderr: 'file already exists: twice' })
-  assert.equal(await run('bridge fdb del 02:53:00:00:00:01 dev a self'), '')
-  assert.deepEqual(
-    kernel.sockets.map(({ namespace, options }) => [namespace, options.length]),
-    ['/run/netns/sk-a', undefined, undefined].map((namespace) => [namespace, 2]),
-  )
-  assert.deepEqual([real.take(), kernel.openSockets], [[], 0])
+  await hostKernel.change(undefined, [])
+  assert.deepEqual([kernel.sockets.map(({ namespace }) => namespace), kernel.openSockets], [['/run/netns/sk-a'], 0])
 })
 
-test('a link is created in a namespace through its file, which is closed afterwards', async (t) => {
-  const { root, run } = await direct(t)
-  await assert.rejects(run('ip link add gw0 netns sk-a type bridge'), /no such file or directory/)
+test("a link is requested from the host's namespace through a file, which is closed afterwards", async (t) => {
+  const { root, kernel } = aKernel(t)
+  const add = () => hostKernel.addLink('sk-a', { kind: 'bridge', name: 'gw0' })
+  await assert.rejects(add(), { code: 'ENOENT' })
   root.write('/run/netns/sk-a')
-  assert.equal(await run('ip link add gw0 netns sk-a type bridge'), '')
-  assert.deepEqual(root.openFiles(), [])
-})
-
-test('the real program runs every command that has no translation', async (t) => {
-  const { kernel, real, run } = await direct(t)
-  for (const [command, input] of [
-    ['ip -j addr show'],
-    ['ip link set a up arp off'],
-    ['ip link delete dev a type veth'],
-    ['ip -6 link delete dev a'],
-    ['ip -force -batch -', 'link set a up\nrule add pref 1'],
-    ['nsenter ip link set a up'],
-    ['env sysctl -q -w a=1'],
-  ] as const) {
-    assert.equal(await run(command, input), 'output')
-    assert.deepEqual(real.take(), [input === undefined ? command : `${command}\n${input}`])
-  }
-  assert.deepEqual(kernel.requests, [])
+  await add()
+  kernel.respond = () => [errorMessage(EEXIST)]
+  await assert.rejects(add(), { code: 'EEXIST', message: 'cannot add link gw0: file already exists' })
+  assert.deepEqual([root.openFiles(), kernel.sockets[1]?.namespace], [[], undefined])
 })
 
 test("the deletion of a link reports the kernel's refusal, unless the link is already reported as gone", async (t) => {
-  const { kernel, run } = await direct(t)
-  const remove = () => run('ip -n sk-a link delete dev veth1')
-  assert.equal(await remove(), '')
+  const { kernel } = aKernel(t)
+  const remove = () => hostKernel.deleteLink('sk-a', 'veth1')
+  await remove()
   assert.deepEqual(
     kernel.requests.map(({ type, payload }) => [type, attributeText(decodeAttributes(payload, 16).get(3))]),
     [[17, 'veth1']],
   )
   kernel.respond = () => [errorMessage(ENODEV)]
-  await assert.rejects(remove(), { stderr: 'Cannot find device "veth1"' })
+  await remove()
 
   // The notifications arrive while the kernel still works on the request.
   const during = (...messages: ReturnType<typeof linkMessage>[]) =>
@@ -288,22 +235,22 @@ test("the deletion of a link reports the kernel's refusal, unless the link is al
     )
   const others = [linkMessage(5, 'veth1'), linkMessage(6, 'veth2', 'up', 17)]
   during(...others)
-  await assert.rejects(remove(), { stderr: 'invalid argument' })
+  await assert.rejects(remove(), { message: 'cannot delete link veth1: invalid argument' })
   assert.equal(kernel.openSockets, 0)
   during(...others, linkMessage(5, 'veth1', 'up', 17))
-  assert.equal(await remove(), '')
+  await remove()
   await settle()
 })
 
 test('at most two links are deleted at once, so that other work still gets a thread', async (t) => {
-  const { run } = await direct(t)
+  aKernel(t)
   const waiting: (() => void)[] = []
   t.mock.method(
     NetlinkSocket.prototype,
     'requestInPool',
     () => new Promise((end) => waiting.push(() => end([]))),
   )
-  const deletions = ['a', 'b', 'c', 'd'].map((name) => run(`ip link delete dev ${name}`))
+  const deletions = ['a', 'b', 'c', 'd'].map((name) => hostKernel.deleteLink(undefined, name))
   for (let round = 0; round < 2; round++) {
     await settle()
     assert.equal(waiting.length, 2)
@@ -313,12 +260,11 @@ test('at most two links are deleted at once, so that other work still gets a thr
 })
 
 test('sysctls are written to their files, and a missing one does not stop the others', async (t) => {
-  const { root, run } = await direct(t)
+  const { root } = aKernel(t)
   const paths = ['/proc/sys/net/ipv4/ip_forward', '/proc/sys/net/ipv4/conf/a/rp_filter']
   for (const path of paths) root.write(path, '0')
-  await assert.rejects(run('sysctl -q -w net.missing=1 net.ipv4.ip_forward=1'), {
-    stderr: /^net\.missing: [^\n]*$/,
-  })
-  assert.equal(await run('nsenter --net=/run/netns/sk-a sysctl -q -w net.ipv4.conf.a.rp_filter=2'), '')
+  const settings = { 'net.missing': '1', 'net.ipv4.ip_forward': '1', 'net.ipv4.conf.a.rp_filter': '2' }
+  const operations = Object.entries(settings).map((pair): Operation => ({ verb: 'set', entry: sysctlEntry(...pair) }))
+  assert.deepEqual([...(await hostKernel.change('sk-a', operations)).keys()], operations.slice(0, 1))
   assert.deepEqual([paths.map(root.read), root.openFiles()], [['1', '2'], []])
 })

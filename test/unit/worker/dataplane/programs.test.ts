@@ -1,15 +1,12 @@
 import assert from 'node:assert/strict'
-import { createHook } from 'node:async_hooks'
-import { execFileSync } from 'node:child_process'
+import childProcess, { execFileSync } from 'node:child_process'
+import { EventEmitter } from 'node:events'
 import { closeSync, existsSync, mkdtempSync, openSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { setImmediate } from 'node:timers/promises'
 import { HostPrograms, ProgramError } from '../../../../src/worker/dataplane/apply/programs.js'
-import { Spawner } from '../../../../src/worker/dataplane/apply/spawn.js'
-import { loadLibc } from '../../../../src/worker/dataplane/netlink/libc.js'
-import { openFiles } from './fake-root.js'
+import { shareBuiltinMocks } from './builtin-mocks.js'
 
 test('a killed program causes no delay, even if its children keep running', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'skep-programs-'))
@@ -22,15 +19,11 @@ test('a killed program causes no delay, even if its children keep running', asyn
   rmSync(folder, { recursive: true })
 })
 
-test('programs run concurrently without forking this process', async () => {
-  const created = new Set<string>()
-  const hook = createHook({ init: (_, type) => void created.add(type) }).enable()
+test('programs run concurrently, with large inputs and outputs', async () => {
   const programs = new HostPrograms()
   const inputs = Array.from({ length: 12 }, (_, index) => `ä${index}`.repeat(index * 50_000))
   const outputs = await Promise.all(inputs.map((input) => programs.run('cat', [], input)))
-  hook.disable()
   assert.ok(outputs.every((output, index) => output === inputs[index]))
-  assert.ok(!created.has('PROCESSWRAP'))
 })
 
 test('an error has the exit code and stderr, or reports that the program is missing', async () => {
@@ -48,18 +41,9 @@ test('a program does not inherit the ignored SIGPIPE of Node.js', async () => {
   await assert.rejects(new HostPrograms().run('sh', ['-c', 'kill -PIPE $$']), /killed by SIGPIPE$/)
 })
 
-test('a program that hangs is killed', async () => {
-  const request = { program: 'sleep', args: ['60'], input: '', env: process.env, timeoutMs: 1 }
-  assert.equal((await new Spawner(await loadLibc()).run(request)).status, 'SIGKILL')
-})
 
-test("an error quotes a batch's failed lines, and only a program that cannot start is missing", async () => {
-  const script = 'printf "Command failed -:12\\nCommand failed -:99\\nnot found\\n" >&2; exit 1'
-  const batch = `${'good\n'.repeat(11)}bad\ngood\n`
-  await assert.rejects(new HostPrograms().run('sh', ['-c', script], batch), {
-    message: `sh -c ${script}: in "bad"\nCommand failed -:99\nnot found`,
-    isMissing: false,
-  })
+test('only a program that cannot start is missing', async () => {
+  await assert.rejects(new HostPrograms().run('sh', ['-c', 'echo not found >&2; exit 1']), { isMissing: false })
   await assert.rejects(new HostPrograms().run('/dev/null', []), { message: /EACCES$/, isMissing: false })
   assert.equal(new ProgramError('sh', 'exit code 1', 1, '\n').message, 'sh: exit code 1')
 })
@@ -69,28 +53,18 @@ test('a program gets the C locale and the system folders in its PATH', async () 
   assert.ok(output.startsWith(`C ${process.env['PATH']}:/usr/local/sbin:`), output)
 })
 
-test("a program's children cannot delay its result beyond the timeout, and no socket stays open", async () => {
-  const sockets = () => openFiles().filter((path) => path.startsWith('socket:'))
-  const before = sockets()
-  const spawner = new Spawner(await loadLibc())
-  const args = ['-c', '(sleep 20; echo late) &']
-  const request = { program: 'sh', args, input: '', env: process.env, timeoutMs: 50 }
-  assert.equal((await spawner.run(request)).stdout, '')
-  await assert.rejects(spawner.run({ ...request, env: {}, program: 'skep-missing' }), { code: 'ENOENT' })
-  assert.deepEqual(
-    sockets().filter((socket) => !before.includes(socket)),
-    [],
-  )
-})
 
 test('at most eight programs run at once', async (t) => {
   let [running, most] = [0, 0]
-  t.mock.method(Spawner.prototype, 'run', async () => {
+  t.mock.method(childProcess, 'execFile', (...[, , , done]: [string, string[], object, (error: null) => void]) => {
     most = Math.max(most, ++running)
-    await setImmediate()
-    running--
-    return { status: 0, stdout: '', stderr: '' }
+    setImmediate(() => {
+      running--
+      done(null)
+    })
+    return new EventEmitter()
   })
+  shareBuiltinMocks(t)
   const programs = new HostPrograms()
   for (let round = 0; round < 2; round++) {
     most = 0

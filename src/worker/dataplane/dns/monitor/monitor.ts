@@ -3,7 +3,6 @@ import { isIPv6 } from 'node:net'
 import { chunksOf } from '../../../../env/chunks.js'
 import type { Env } from '../../../../env/env.js'
 import { resolverAddress } from '../../addresses.js'
-import type { Libc } from '../../netlink/libc.js'
 import type { DnsChange } from '../change.js'
 import { Channel, type ChannelMessage } from '../channel.js'
 import type { DnsSandbox } from '../config.js'
@@ -29,11 +28,10 @@ export class DnsMonitor {
   readonly #unsettled = new Set<ServedSandbox>()
   #isStandingBy = false
 
-  constructor(env: Env, libc: Libc, server: ChildProcess) {
+  constructor(env: Env, server: ChildProcess) {
     this.#hostResolvers = new HostResolvers(env, '/etc/resolv.conf')
     this.#tools = {
       env,
-      libc,
       // The unchecked cast is safe, because the request's fields are only used to look up entries in our own lists.
       server: new Channel(server, ({ body }) => this.#dial(body as DialRequest)),
       mayChangeRules: () => !this.#isStandingBy,

@@ -1,6 +1,6 @@
 import { NLM_F_REQUEST, NLMSG_ERROR } from '../../netlink/constants.js'
-import { SystemCallError, type Libc } from '../../netlink/libc.js'
-import { encodeAttribute, encodeMessage, type NetlinkRequest } from '../../netlink/messages.js'
+import { SystemCallError } from '../../../../env/libc.js'
+import { encodeAttribute, encodeMessage, ipBytes, type NetlinkRequest } from '../../netlink/messages.js'
 import { NetlinkSocket } from '../../netlink/socket.js'
 
 /**
@@ -29,7 +29,6 @@ const data = (type: number, value: Buffer) => nested(type, encodeAttribute(1, va
 const expression = (name: string, ...attributes: Buffer[]) =>
   nested(1, encodeAttribute(1, name), nested(2, ...attributes))
 
-const addressBytes = (address: string) => Buffer.from(address.split('.').map(Number))
 const portBytes = (port: number) => Buffer.of(port >> 8, port & 0xff)
 
 const store = (register: number, value: Buffer) =>
@@ -47,8 +46,8 @@ const load = (header: 'ip' | 'transport', offset: number, length: number) =>
 
 /** Builders for rule statements, each named after its `nft` syntax. */
 export const statements = {
-  ipSaddrIsNot: (address: string): NftStatement => [load('ip', 12, 4), compare('!=', addressBytes(address))],
-  ipDaddr: (address: string): NftStatement => [load('ip', 16, 4), compare('==', addressBytes(address))],
+  ipSaddrIsNot: (address: string): NftStatement => [load('ip', 12, 4), compare('!=', ipBytes(address))],
+  ipDaddr: (address: string): NftStatement => [load('ip', 16, 4), compare('==', ipBytes(address))],
   dport: (transport: 'udp' | 'tcp', port: number): NftStatement => [
     // 16 is NFT_META_L4PROTO, the transport protocol.
     expression('meta', number(1, 1), number(2, 16)),
@@ -62,7 +61,7 @@ export const statements = {
     expression('ct', number(2, 17), encodeAttribute(3, Buffer.of(0)), number(4, 1)),
   ],
   dnatTo: (address: string, port: number): NftStatement => [
-    store(1, addressBytes(address)),
+    store(1, ipBytes(address)),
     store(2, portBytes(port)),
     // The attributes are the type NFT_NAT_DNAT, the family, and the registers that hold the address and the port.
     expression('nat', number(1, 1), number(2, familyIp), number(3, 1), number(5, 2)),
@@ -96,12 +95,12 @@ export const commands = {
  * Runs the commands in a network namespace, as one transaction.
  * @throws {SystemCallError} if the kernel refuses a command.
  */
-export function commitNftables(libc: Libc, namespace: string, batch: readonly NetlinkRequest[]): void {
+export function commitNftables(namespace: string, batch: readonly NetlinkRequest[]): void {
   const marker = (type: number) => ({ type, flags: 0, payload: Buffer.of(0, 0, 0, subsystem) })
   const messages = [marker(batchBegin), ...batch, marker(batchEnd)].map((request, sequence) =>
     encodeMessage({ ...request, flags: request.flags | NLM_F_REQUEST }, sequence),
   )
-  const socket = new NetlinkSocket(libc, { protocol: 'netfilter', namespace })
+  const socket = new NetlinkSocket({ protocol: 'netfilter', namespace })
   try {
     socket.send(Buffer.concat(messages))
     // The kernel responds only to commands that fail.

@@ -4,7 +4,6 @@ import type { Env } from '../../../../env/env.js'
 import { errorText } from '../../../../model/errors.js'
 import { resolverAddress } from '../../addresses.js'
 import { Coalescer } from '../../coalescer.js'
-import type { Libc } from '../../netlink/libc.js'
 import type { NetlinkRequest } from '../../netlink/messages.js'
 import type { Channel } from '../channel.js'
 import type { DnsSandbox } from '../config.js'
@@ -29,7 +28,6 @@ const appearWithinMs = 60_000
 
 export interface SandboxTools {
   readonly env: Env
-  readonly libc: Libc
   readonly server: Channel<DnsServerRequest, unknown>
   /** Returns false once this instance has been superseded, and must leave the containers' nftables rules alone. */
   readonly mayChangeRules: () => boolean
@@ -147,7 +145,6 @@ export class ServedSandbox {
   }
 
   #commit(batch: readonly NetlinkRequest[]): void {
-    const { libc, mayChangeRules } = this.#tools
-    if (mayChangeRules()) commitNftables(libc, this.path, batch)
+    if (this.#tools.mayChangeRules()) commitNftables(this.path, batch)
   }
 }

@@ -1,10 +1,10 @@
 import { createSocket, type Socket as UdpSocket } from 'node:dgram'
 import { once } from 'node:events'
-import { closeSync, openSync, statfsSync, statSync } from 'node:fs'
+import { openSync, statfsSync, statSync } from 'node:fs'
 import { createServer, isIPv6, Socket, type Server } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { SerialQueue } from '../../../../env/serial-queue.js'
-import { enterNetworkNamespace } from '../libc.js'
+import { libc } from '../../../../env/libc.js'
 
 /** Opens sockets in network namespaces. A socket stays in the namespace in which it was created. */
 
@@ -19,22 +19,13 @@ const visits = new SerialQueue()
 
 function inNamespace<T>(path: string, work: () => T | Promise<T>): Promise<T> {
   return visits.run(async () => {
-    enter(path)
+    libc.enterNamespace(path)
     try {
       return await work()
     } finally {
-      enter(hostNamespace)
+      libc.enterNamespace(hostNamespace)
     }
   })
-}
-
-function enter(path: string): void {
-  const fd = openSync(path, 'r')
-  try {
-    enterNetworkNamespace(fd)
-  } finally {
-    closeSync(fd)
-  }
 }
 
 /** Returns the inode of the namespace that is mounted at `path`, or undefined if there is none. */

@@ -11,6 +11,7 @@ import koffi from 'koffi'
 import { diffDns } from '../../../../../src/worker/dataplane/dns/change.js'
 import { Channel, closeSocket } from '../../../../../src/worker/dataplane/dns/channel.js'
 import { emptyDnsConfig, type DnsSandbox } from '../../../../../src/worker/dataplane/dns/config.js'
+import { DnsMonitor } from '../../../../../src/worker/dataplane/dns/monitor/monitor.js'
 import { HostResolvers } from '../../../../../src/worker/dataplane/dns/monitor/host-resolvers.js'
 import type {
   DialRequest,
@@ -18,7 +19,7 @@ import type {
   DnsServerRequest,
 } from '../../../../../src/worker/dataplane/dns/protocol.js'
 import { DnsServer } from '../../../../../src/worker/dataplane/dns/server/server.js'
-import { loadLibc } from '../../../../../src/worker/dataplane/netlink/libc.js'
+import { libc } from '../../../../../src/env/libc.js'
 import {
   attributeText,
   decodeAttributes,
@@ -34,13 +35,8 @@ import { shareBuiltinMocks } from '../builtin-mocks.js'
  * recorded, and nftables transactions reach no kernel.
  */
 const systemCalls: string[] = []
-const loading = mock.method(koffi, 'load', () => ({
-  func: (name: string) => () => void systemCalls.push(name),
-}))
-const { DnsMonitor } = await import('../../../../../src/worker/dataplane/dns/monitor/monitor.js')
-loading.mock.restore()
-
-const libc = await loadLibc()
+mock.method(libc, 'setns', () => systemCalls.push('setns'))
+mock.method(libc, 'inNamespace', (_: unknown, work: () => unknown) => work())
 
 const address = (text: string, internal = false) => ({
   address: text,
@@ -83,7 +79,7 @@ function aMonitor(t: TestContext) {
     closeSocket(socket)
     return { body: undefined }
   })
-  const monitor = new DnsMonitor(env, { ...libc, inNamespace: (_, work) => work() }, near)
+  const monitor = new DnsMonitor(env, near)
 
   const path = join(folder, 'ns')
   const sandbox = {
@@ -359,6 +355,9 @@ test("the server's program drops its privileges, serves the sockets that it gets
     t.mock.method(process as Required<typeof process>, name, (id: unknown) =>
       systemCalls.push(`${name} ${JSON.stringify(id)}`),
     )
+  t.mock.method(koffi, 'load', () => ({
+    func: (declaration: string) => () => systemCalls.push(/\w+(?=\()/.exec(declaration)?.[0] ?? ''),
+  }))
   systemCalls.length = 0
   await import('../../../../../src/worker/dataplane/dns/dns-server.js')
   assert.deepEqual(
@@ -373,7 +372,7 @@ test("the server's program drops its privileges, serves the sockets that it gets
     [{ type: 'listen', sandbox: 's' }, new Server(), ['listen']],
     [{ type: 'listen', sandbox: 's' }, new Socket(), []],
     [{ type: 'close', sandbox: 's' }, new Server(), ['close']],
-    [{ type: 'ping' }, undefined, ['int malloc_trim(size_t)']],
+    [{ type: 'ping' }, undefined, ['malloc_trim']],
   ] as const) {
     await channel.request(request, socket)
     assert.deepEqual(systemCalls.splice(0), expected)

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { silentLog } from '../../../../../src/env/log.js'
-import { ProgramError, type Programs } from '../../../../../src/worker/dataplane/apply/programs.js'
+import { ProgramError } from '../../../../../src/worker/dataplane/apply/programs.js'
 import { keyPairOf } from '../../../../../src/worker/dataplane/encryption/keys.js'
 import { periodMs, preferredSlot } from '../../../../../src/worker/dataplane/encryption/slots.js'
 import { Tunnel, type TunnelInput } from '../../../../../src/worker/dataplane/encryption/tunnel.js'
@@ -10,7 +10,7 @@ import type { NetworkTables } from '../../../../../src/model/data-path.js'
 import { peerChanges } from '../../../../../src/worker/dataplane/encryption/wireguard.js'
 import { endpoint, networkTable, networkTables } from '../../../../lib/network-tables.js'
 import { SimulatedEnv } from '../../../../lib/simulated-env.js'
-import { ScriptedPrograms } from '../scripted-programs.js'
+import { ScriptedKernel } from '../scripted-kernel.js'
 
 const hourMs = 3_600_000
 
@@ -21,11 +21,11 @@ interface FakeDevice {
 }
 
 /** Fakes `ip`, `wg` and `wireguard-go`, and keeps the state of their devices. */
-class FakeHost implements Programs {
+class FakeHost extends ScriptedKernel {
   readonly devices = new Map<string, FakeDevice>()
   readonly commands: string[] = []
 
-  run(program: string, args: readonly string[], input = ''): Promise<string> {
+  override run(program: string, args: readonly string[], input = ''): Promise<string> {
     const words = program === 'sh' ? ['wg', ...args.slice(3)] : [program, ...args]
     const line = words.join(' ')
     if (line === 'wg show all dump') return Promise.resolve(this.#dump())
@@ -85,7 +85,7 @@ const tablesWith = (...publicKeys: readonly string[]) => ({
   ]),
 })
 
-const open = (env: SimulatedEnv, programs: FakeHost) => Tunnel.open({ env, programs, kind: 'userspace' })
+const open = (env: SimulatedEnv, kernel: FakeHost) => Tunnel.open({ env, kernel, kind: 'userspace' })
 
 /** Returns the input of `Tunnel.update` for a node with an encrypted network. */
 const input = (tables?: NetworkTables): TunnelInput => {
@@ -184,7 +184,7 @@ test('a key that a peer depends on is not replaced', async () => {
 })
 
 test('a host without WireGuard reports what to install, and sends no unencrypted packets', async () => {
-  const tunnel = await Tunnel.open({ env: start(), programs: new FakeHost(), kind: undefined })
+  const tunnel = await Tunnel.open({ env: start(), kernel: new FakeHost(), kind: undefined })
   assert.equal(tunnel.publicKeys, undefined)
   assert.match(tunnel.problem ?? '', /install wireguard-tools/)
   await tunnel.update(input(tablesWith('a=', 'b=')))
@@ -198,7 +198,7 @@ test('the devices are removed with the last encrypted network', async () => {
   const tunnel = await open(start(), host)
   await tunnel.update(input())
   await tunnel.update({ tables: undefined, networks: new Map(), mtu: 1420 })
-  assert.deepEqual(host.commands.slice(-2), ['ip link del skwg0', 'ip link del skwg1'])
+  assert.deepEqual(host.commands.slice(-2), ['host: delete link skwg0', 'host: delete link skwg1'])
   assert.equal(tunnel.plan(emptyNamespace), emptyNamespace)
 })
 
@@ -231,14 +231,14 @@ test('a peer that wg refuses does not affect the others', async () => {
 })
 
 test('kernel devices are created once, follow the MTU, and get their key and port back', async () => {
-  const programs = new ScriptedPrograms()
-  const tunnel = await Tunnel.open({ env: start(), programs, kind: 'kernel' })
+  const kernel = new ScriptedKernel()
+  const tunnel = await Tunnel.open({ env: start(), kernel, kind: 'kernel' })
   await tunnel.update(input())
   assert.deepEqual(
-    programs.take(/^ip/),
+    kernel.take(/^host/),
     ['skwg0', 'skwg1'].flatMap((name) => [
-      `ip link add ${name} type wireguard`,
-      `ip link set ${name} mtu 1420 up`,
+      `host: add link ${name} type wireguard`,
+      `host: set MTU ${name} 1420`, `host: bring up ${name}`,
     ]),
   )
 
@@ -250,9 +250,9 @@ test('kernel devices are created once, follow the MTU, and get their key and por
   host.commands.length = 0
   await running.update({ ...input(), mtu: 1300 })
   assert.deepEqual(host.commands, [
-    'ip link set skwg0 mtu 1300 up',
+    'host: set MTU skwg0 1300', 'host: bring up skwg0',
     'wg set skwg0 listen-port 51820 private-key',
-    'ip link set skwg1 mtu 1300 up',
+    'host: set MTU skwg1 1300', 'host: bring up skwg1',
     'wg set skwg1 listen-port 51821 private-key',
   ])
 })
@@ -265,13 +265,13 @@ test('the next skepd removes the devices that remain, but not those of other pro
   assert.equal(tunnel.isNeeded, false)
   host.devices.delete('skwg0')
   for (let round = 0; round < 2; round++) await tunnel.update({ ...input(), networks: new Map() })
-  assert.deepEqual([host.commands, tunnel.refused, tunnel.problem], [['ip link del skwg1'], [], undefined])
+  assert.deepEqual([host.commands, tunnel.refused, tunnel.problem], [['host: delete link skwg0', 'host: delete link skwg1'], [], undefined])
 })
 
 test('a network that is not open needs the tunnel only if it is an encrypted ingress network', async () => {
-  const programs = new ScriptedPrograms()
-  const tunnel = await Tunnel.open({ env: start(), programs, kind: 'kernel' })
-  programs.take()
+  const kernel = new ScriptedKernel()
+  const tunnel = await Tunnel.open({ env: start(), kernel, kind: 'kernel' })
+  kernel.take()
   for (const [ingress, encrypted] of [
     [false, true],
     [true, false],
@@ -283,7 +283,7 @@ test('a network that is not open needs the tunnel only if it is an encrypted ing
     ])
     await tunnel.update({ tables: { ...tablesWith('a='), networks }, networks: new Map(), mtu: 1420 })
     const isNeeded = ingress && encrypted
-    assert.deepEqual([tunnel.isNeeded, programs.take(/PublicKey/).length], [isNeeded, isNeeded ? 1 : 0])
+    assert.deepEqual([tunnel.isNeeded, kernel.take(/PublicKey/).length], [isNeeded, isNeeded ? 1 : 0])
   }
   const { sysctls, addresses, routes } = tunnel.plan(emptyNamespace)
   assert.deepEqual(sysctls, { 'net.ipv4.conf.skwg0.rp_filter': '2', 'net.ipv4.conf.skwg1.rp_filter': '2' })
@@ -296,19 +296,19 @@ test('a network that is not open needs the tunnel only if it is an encrypted ing
 
 test('a device that refuses every change is a problem until it works again', async () => {
   const broken = new ProgramError('wg', '', 1, 'No such device')
-  const programs = new ScriptedPrograms({ addconf: broken })
-  const tunnel = await Tunnel.open({ env: start(), programs, kind: 'kernel' })
+  const kernel = new ScriptedKernel({ addconf: broken })
+  const tunnel = await Tunnel.open({ env: start(), kernel, kind: 'kernel' })
   await tunnel.update(input(tablesWith('a=', 'b=')))
   assert.match(tunnel.problem ?? '', /^cannot set up WireGuard: .*No such device/)
-  programs.outputs['addconf'] = ''
+  kernel.outputs['addconf'] = ''
   await tunnel.update(input(tablesWith('a=', 'b=')))
   assert.equal(tunnel.problem, undefined)
 
-  programs.outputs['show all'] = broken
-  const unusable = await Tunnel.open({ env: start(), programs, kind: 'kernel' })
-  programs.take()
+  kernel.outputs['show all'] = broken
+  const unusable = await Tunnel.open({ env: start(), kernel, kind: 'kernel' })
+  kernel.take()
   await unusable.update(input())
-  assert.deepEqual([unusable.publicKeys, programs.take()], [undefined, []])
+  assert.deepEqual([unusable.publicKeys, kernel.take()], [undefined, []])
 })
 
 test('a peer is set again if its allowed IPs differ, or if it is not connected at its other address', () => {

@@ -2,44 +2,23 @@ import assert from 'node:assert/strict'
 import { createSocket, Socket } from 'node:dgram'
 import { once } from 'node:events'
 import { test } from 'node:test'
-import { loadLibc, type Libc } from '../../../../../src/worker/dataplane/netlink/libc.js'
 import { NetlinkSocket } from '../../../../../src/worker/dataplane/netlink/socket.js'
 import { probeHost, ProbeResponder } from '../../../../../src/worker/dataplane/peers/host-probe.js'
 import { TransactionCounter } from '../../../../../src/worker/dataplane/watch/nft-events.js'
 import { SimulatedEnv } from '../../../../lib/simulated-env.js'
+import { FakeNetlink } from '../fake-netlink.js'
 import { ScriptedPrograms } from '../scripted-programs.js'
 
-test("without notifications, the rule for managers' probes is loaded every 30 s until it is removed", async () => {
-  const env = new SimulatedEnv()
-  const programs = new ScriptedPrograms({ 'dport 1 ': new Error('refused') })
-  const responder = new ProbeResponder(env, programs, undefined)
-  const ports = () => programs.take().map((script) => /dport (\d+)/.exec(script)?.[1])
-  for (const port of [1, 4789, 4789]) await responder.respondAs({ nodeId: 'n', port })
-  await env.advanceAsync(60_000)
-  assert.deepEqual(ports(), ['1', '4789', '4789', '4789'])
-  await responder.remove()
-  await env.advanceAsync(60_000)
-  assert.deepEqual(ports(), [undefined])
-  await responder.respondAs({ nodeId: 'n', port: 4789 })
-  await responder.close()
-  await env.advanceAsync(60_000)
-  assert.deepEqual(ports(), ['4789'])
-})
 
-test("with notifications, the rule is loaded again only after a failure or another program's change", async (t) => {
+test("the rule is loaded again only after a failure or another program's change", async (t) => {
   const env = new SimulatedEnv()
-  // The notifications of netfilter need privileges, so the socket subscribes to none.
-  const real = await loadLibc()
-  const libc = {
-    ...real,
-    bind: (...args: Parameters<Libc['bind']>) => (args[1] === 'setsockopt' ? () => 0 : real.bind(...args)),
-  }
+  void new FakeNetlink(t)
   const onReadable = t.mock.method(NetlinkSocket.prototype, 'onReadable', () => undefined)
   t.mock.getter(TransactionCounter.prototype, 'count', () => 1)
   let transactions = 0
   t.mock.method(TransactionCounter.prototype, 'take', () => transactions)
   const programs = new ScriptedPrograms({ nft: new Error('refused') })
-  const responder = new ProbeResponder(env, programs, libc)
+  const responder = new ProbeResponder(env, programs)
   const loadsAfter = async (count: number) => {
     transactions = count
     onReadable.mock.calls[0]?.arguments[0]?.()
@@ -63,7 +42,10 @@ test("a probe carries the bytes that its node's rule matches, and ends when it i
   await once(host, 'listening')
   const node = { nodeId: 'n', port: host.address().port }
   const programs = new ScriptedPrograms()
-  await new ProbeResponder(new SimulatedEnv(), programs, undefined).respondAs(node)
+  void new FakeNetlink(t)
+  const responder = new ProbeResponder(new SimulatedEnv(), programs)
+  await responder.respondAs(node)
+  await responder.close()
   const abort = new AbortController()
   const isUp = probeHost(node, '127.0.0.1', abort.signal)
   const [payload] = (await once(host, 'message')) as [Buffer]

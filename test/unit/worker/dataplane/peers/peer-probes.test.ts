@@ -5,8 +5,8 @@ import { test, type TestContext } from 'node:test'
 import { silentLog } from '../../../../../src/env/log.js'
 import { PeerProbes, type Probe } from '../../../../../src/worker/dataplane/peers/peer-probes.js'
 import type { NetworkTables } from '../../../../../src/model/data-path.js'
-import { loadLibc, SystemCallError, type Libc } from '../../../../../src/worker/dataplane/netlink/libc.js'
-import { probeWith } from '../../../../../src/worker/dataplane/peers/probe.js'
+import { libc, SystemCallError } from '../../../../../src/env/libc.js'
+import { probePeer } from '../../../../../src/worker/dataplane/peers/probe.js'
 import { endpoint, networkTable, networkTables } from '../../../../lib/network-tables.js'
 import { SimulatedEnv } from '../../../../lib/simulated-env.js'
 
@@ -130,13 +130,13 @@ test('every probe is closed, and no peer is skipped when they take turns', () =>
   assert.deepEqual([asked.size, open.size, env.nextDueMs()], [150, 0, undefined])
 })
 
-test("a probe through libc connects to the peer's port 9, and a reset counts as a response", async () => {
-  const libc: Libc = { ...(await loadLibc()), inNamespace: (_, work) => work() }
+test("a probe connects to the peer's port 9, and a reset counts as a response", (t) => {
+  t.mock.method(libc, 'inNamespace', (_: unknown, work: () => unknown) => work())
   const { EINPROGRESS, EALREADY, ECONNREFUSED, EHOSTUNREACH } = constants.errno
   for (const [outcome, expected] of [
     [0, 'responded'],
-    [-ECONNREFUSED, 'responded'],
-    [undefined, 'failed'],
+    [ECONNREFUSED, 'responded'],
+    [EHOSTUNREACH, 'failed'],
   ] as const) {
     const results = [-EINPROGRESS, -EALREADY, outcome]
     const opened: number[] = []
@@ -146,11 +146,13 @@ test("a probe through libc connects to the peer's port 9, and a reset counts as 
     }
     const connect = (_: unknown, address: unknown) => {
       assert.deepEqual(address, Buffer.from('02000009f000012c'.padEnd(32, '0'), 'hex'))
-      const result = results.shift()
-      if (result === undefined) throw new SystemCallError('connect', EHOSTUNREACH)
+      const result = results.shift() ?? assert.fail('too many calls')
+      if (result > 0) throw new SystemCallError('connect', result)
       return result
     }
-    const probe = probeWith({ ...libc, bind: (_, name) => (name === 'socket' ? socket : connect) })(300)
+    t.mock.method(libc, 'socket', socket)
+    t.mock.method(libc, 'connect', connect)
+    const probe = probePeer(300)
     assert.deepEqual(
       [probe.state(), probe.state(), probe.state(), opened.length],
       ['pending', expected, expected, 1],
@@ -160,9 +162,12 @@ test("a probe through libc connects to the peer's port 9, and a reset counts as 
   }
 })
 
-test('a probe that gets no socket fails, but other errors are thrown', async () => {
-  const libc: Libc = { ...(await loadLibc()), inNamespace: (_, work) => work() }
-  const failingWith = (error: Error) => probeWith({ ...libc, bind: () => () => assert.fail(error) })(2)
+test('a probe that gets no socket fails, but other errors are thrown', (t) => {
+  t.mock.method(libc, 'inNamespace', (_: unknown, work: () => unknown) => work())
+  const failingWith = (error: Error) => {
+    t.mock.method(libc, 'socket', () => assert.fail(error))
+    return probePeer(2)
+  }
   const probe = failingWith(new SystemCallError('socket', constants.errno.EMFILE))
   assert.equal(probe.state(), 'failed')
   probe.close()

@@ -1,27 +1,9 @@
-import { linkWords, protocol, routeKey, routeWords, ruleWords, vethWords } from '../apply/entries.js'
-import {
-  AF_BRIDGE,
-  AF_INET,
-  AF_INET6,
-  IFA,
-  IFF_UP,
-  ifinfomsgBytes,
-  IFLA,
-  IFLA_VXLAN,
-  NDA,
-  NUD,
-  RT_SCOPE,
-  RT_TABLE_MAIN,
-  RTA,
-  RTM_NEWLINK,
-} from '../netlink/constants.js'
 import { uplinkMac } from '../plan/uplink.js'
-import { attributeIp, attributeText, decodeAttributes, type NetlinkMessage } from '../netlink/messages.js'
+import { AF_BRIDGE, AF_INET, AF_INET6, FIB_RULE_INVERT, FR_ACT, FRA, IFA, IFF_UP, ifinfomsgBytes, IFLA, IFLA_VXLAN, NDA, NUD, RT_SCOPE, RT_TABLE_MAIN, RTA, RTM, RTN_UNICAST } from './constants.js'
+import { ownProtocol, type EntryOf, type Link } from './entries.js'
+import { attributeIp, attributeText, decodeAttributes, type NetlinkMessage } from './messages.js'
 
-/**
- * Decodes rtnetlink notifications (`man 7 rtnetlink`) into keys and values that can be compared with the network state
- * that skepd configured (`Entries`).
- */
+/** Decodes the notifications and listings of rtnetlink (`man 7 rtnetlink`). */
 
 /** The `RTNLGRP_…` multicast groups for links, neighbours, and IPv4 and IPv6 addresses, routes, rules and sysctls. */
 export const routeGroups = [1, 3, 5, 7, 8, 24, 9, 11, 19, 25]
@@ -35,20 +17,19 @@ export interface LinkEvent {
   readonly isUp: boolean
   /** True if the link is up and has a carrier. */
   readonly isRunning: boolean
-  readonly mtu: string
-  /** The link's settings as `ip link add` arguments (`linkWords`). Set only for the kinds that plans create. */
-  readonly words: string | undefined
+  readonly mtu: number
+  /** The entries of the link and its MTU. Empty unless plans create this kind of link. */
+  readonly entries: readonly EntryOf<'link' | 'MTU'>[]
 }
 
 export interface EntryEvent {
-  readonly kind: 'addresses' | 'routes' | 'neighbours' | 'forwarding' | 'rules4' | 'rules6'
-  readonly key: string
-  /** The entry's new value, or undefined if it was deleted. */
-  readonly value: string | undefined
-  /** Empty for rules, and for routes without a device. */
-  readonly device: string
+  readonly kind: 'entry'
+  readonly entry: EntryOf<'address' | 'route' | 'neighbour' | 'fdb entry' | 'rule'>
+  readonly isDeleted: boolean
   /** The creator of a route or rule: `own` if it has Skep's protocol number, `automatic` if the kernel added it. */
   readonly origin?: 'own' | 'automatic' | 'foreign'
+  /** True for a route that does not lead through one device, such as a blackhole. */
+  readonly isSpecial?: boolean
 }
 
 /** Reports that a sysctl has changed. `device` is a device's name, `all` or `default`. */
@@ -62,20 +43,30 @@ export type RouteEvent = LinkEvent | EntryEvent | SettingEvent
 type NameOf = (index: number) => string
 type Decoder = (payload: Buffer, isDeleted: boolean, nameOf: NameOf) => RouteEvent | undefined
 
-/** Decoders by `RTM_NEW…` message type. Each also handles the matching `RTM_DEL…`, whose type is one higher. */
+/** Decoders by `RTM_NEW…` message type. Each also handles the matching `RTM_DEL…`. */
 const decoders: Readonly<Record<number, Decoder>> = {
-  [RTM_NEWLINK]: linkOf,
-  20: addressOf,
-  24: routeOf,
-  28: neighbourOf,
-  32: ruleOf,
-  80: settingOf,
+  [RTM.LINK]: linkOf,
+  [RTM.ADDR]: addressOf,
+  [RTM.ROUTE]: routeOf,
+  [RTM.NEIGH]: neighbourOf,
+  [RTM.RULE]: ruleOf,
+  [RTM.NETCONF]: settingOf,
 }
 
-/** Decodes an rtnetlink notification. Returns undefined if it is irrelevant to the state that Skep manages. */
-export function routeEventOf({ type, payload }: NetlinkMessage, nameOf: NameOf): RouteEvent | undefined {
-  return decoders[type & ~1]?.(payload, type % 2 === 1, nameOf)
+/**
+ * Decodes an rtnetlink message. Returns undefined if it is irrelevant to the state that Skep manages.
+ * @param nameOf returns the name of the device with an interface index, if it is known.
+ */
+export function routeEventOf(
+  { type, payload }: NetlinkMessage,
+  nameOf: (index: number) => string | undefined,
+): RouteEvent | undefined {
+  return decoders[type & ~1]?.(payload, type % 2 === 1, (index) => nameOf(index) ?? '')
 }
+
+/** Decodes a message about a link. Returns undefined for all others. */
+export const linkEventOf = ({ type, payload }: NetlinkMessage): LinkEvent | undefined =>
+  (type & ~1) === RTM.LINK ? linkOf(payload, type % 2 === 1) : undefined
 
 const u32 = (value: Buffer | undefined) => value?.readUInt32LE(0) ?? 0
 const macOf = (value: Buffer | undefined) => value?.toString('hex').replace(/..(?!$)/g, '$&:') ?? ''
@@ -93,6 +84,8 @@ function linkOf(payload: Buffer, isDeleted: boolean): LinkEvent | undefined {
   if (payload[0] === AF_BRIDGE) return undefined
   const attributes = decodeAttributes(payload, ifinfomsgBytes)
   const name = attributeText(attributes.get(IFLA.IFNAME))
+  const mtu = u32(attributes.get(IFLA.MTU))
+  const link = settingsOf(name, attributes)
   return {
     kind: 'link',
     index: payload.readInt32LE(4),
@@ -101,28 +94,28 @@ function linkOf(payload: Buffer, isDeleted: boolean): LinkEvent | undefined {
     isDeleted,
     isUp: !isDeleted && (payload.readUInt32LE(8) & IFF_UP) !== 0,
     isRunning: (payload.readUInt32LE(8) & IFF_RUNNING) !== 0,
-    mtu: String(u32(attributes.get(IFLA.MTU))),
-    words: wordsOf(name, attributes),
+    mtu,
+    entries: link ? [{ kind: 'link', device: name, link }, { kind: 'MTU', device: name, mtu }] : [],
   }
 }
 
-function wordsOf(name: string, attributes: ReadonlyMap<number, Buffer>): string | undefined {
+function settingsOf(name: string, attributes: ReadonlyMap<number, Buffer>): Link | undefined {
   const info = nested(attributes.get(IFLA.LINKINFO))
   const kind = attributeText(info.get(IFLA.INFO_KIND))
-  if (kind === 'bridge') return linkWords({ kind, name })
-  if (macOf(attributes.get(IFLA.ADDRESS)) === uplinkMac) return vethWords(uplinkMac)
+  const mac = macOf(attributes.get(IFLA.ADDRESS))
+  if (kind === 'bridge') return { kind, name }
+  if (mac === uplinkMac) return { kind: 'veth', name, mac }
   if (kind !== 'vxlan') return undefined
   const data = nested(info.get(IFLA.INFO_DATA))
-  const words = linkWords({
+  return {
     kind,
     name,
-    mtu: 0,
-    mac: macOf(attributes.get(IFLA.ADDRESS)),
+    mac,
     vxlanId: u32(data.get(IFLA_VXLAN.ID)),
     port: data.get(IFLA_VXLAN.PORT)?.readUInt16BE(0) ?? 0,
     local: attributeIp(data.get(IFLA_VXLAN.LOCAL) ?? data.get(IFLA_VXLAN.LOCAL6)),
-  })
-  return data.get(IFLA_VXLAN.LEARNING)?.[0] === 0 ? words : `${words} learning`
+    isLearning: data.get(IFLA_VXLAN.LEARNING)?.[0] !== 0,
+  }
 }
 
 /** Decodes an address event. Its header `ifaddrmsg` holds family, prefix length, flags, scope and index. */
@@ -130,11 +123,13 @@ function addressOf(payload: Buffer, isDeleted: boolean, nameOf: NameOf): EntryEv
   if (familyOf(payload) === undefined || payload[3] === RT_SCOPE.LINK) return undefined
   const attributes = decodeAttributes(payload, 8)
   const device = nameOf(payload.readUInt32LE(4))
-  const key = `${attributeIp(attributes.get(IFA.LOCAL) ?? attributes.get(IFA.ADDRESS))}/${payload[1]} dev ${device}`
-  return { kind: 'addresses', key, value: isDeleted ? undefined : '', device }
+  const address = `${attributeIp(attributes.get(IFA.LOCAL) ?? attributes.get(IFA.ADDRESS))}/${payload[1]}`
+  return { kind: 'entry', entry: { kind: 'address', device, address }, isDeleted }
 }
 
 const RT_TABLE_LOCAL = 255
+/** Marks a cached route, which records a path MTU, for example. */
+const RTM_F_CLONED = 0x200
 /** The protocols of routes that the kernel adds itself: `RTPROT_KERNEL` and `RTPROT_RA`. */
 const automaticProtocols = [2, 9]
 
@@ -150,20 +145,20 @@ function routeOf(payload: Buffer, isDeleted: boolean, nameOf: NameOf): EntryEven
   const origin = originOf(payload.readUInt8(5))
   // Ignores the local and link-local routes that the kernel adds for every new device and address.
   const isByProduct = origin === 'automatic' && (table === RT_TABLE_LOCAL || destination === 'fe80::')
-  if (family === undefined || isByProduct) return undefined
-  const device = nameOf(u32(attributes.get(RTA.OIF)))
-  const prefix = destination === '' ? 'default' : `${destination}/${payload[1]}`
-  return {
-    kind: 'routes',
-    key: routeKey(prefix, family, table === RT_TABLE_MAIN ? 'main' : String(table)),
-    value: isDeleted ? undefined : routeWords(device, attributeIp(attributes.get(RTA.GATEWAY)) || undefined),
-    device,
-    origin,
-  }
+  if (family === undefined || isByProduct || payload.readUInt32LE(8) & RTM_F_CLONED) return undefined
+  const entry = {
+    kind: 'route',
+    device: nameOf(u32(attributes.get(RTA.OIF))),
+    destination: `${destination || (family === 4 ? '0.0.0.0' : '::')}/${payload[1]}`,
+    via: attributeIp(attributes.get(RTA.GATEWAY)) || undefined,
+    table: table === RT_TABLE_MAIN ? undefined : table,
+  } as const
+  const isSpecial = payload[7] !== RTN_UNICAST || !attributes.has(RTA.OIF)
+  return { kind: 'entry', entry, isDeleted, origin, isSpecial }
 }
 
 function originOf(number: number): NonNullable<EntryEvent['origin']> {
-  if (String(number) === protocol) return 'own'
+  if (number === ownProtocol) return 'own'
   return automaticProtocols.includes(number) ? 'automatic' : 'foreign'
 }
 
@@ -174,18 +169,13 @@ function neighbourOf(payload: Buffer, isDeleted: boolean, nameOf: NameOf): Entry
   if (destination === '') return undefined
   const device = nameOf(payload.readUInt32LE(4))
   const mac = macOf(attributes.get(NDA.LLADDR))
-  if (payload[0] === AF_BRIDGE) {
-    const value = isDeleted ? undefined : `dst ${destination}`
-    return { kind: 'forwarding', key: `${mac} dev ${device}`, value, device }
-  }
-  const isPermanent = !isDeleted && (payload.readUInt16LE(8) & NUD.PERMANENT) !== 0
-  const value = isPermanent ? `lladdr ${mac}` : undefined
-  return { kind: 'neighbours', key: `${destination} dev ${device}`, value, device }
+  if (payload[0] === AF_BRIDGE)
+    return { kind: 'entry', entry: { kind: 'fdb entry', device, mac, destination }, isDeleted }
+  // A neighbour that the kernel has learned is not Skep's, so Skep's counts as deleted.
+  const isLearned = (payload.readUInt16LE(8) & NUD.PERMANENT) === 0
+  const entry = { kind: 'neighbour', device, address: destination, mac } as const
+  return { kind: 'entry', entry, isDeleted: isDeleted || isLearned }
 }
-
-const FRA = { goto: 4, priority: 6, mark: 10, table: 15, mask: 16, protocol: 21 }
-const FR_ACT = { table: 1, goto: 2 }
-const FIB_RULE_INVERT = 2
 
 /** Decodes a routing rule event. Its header `fib_rule_hdr` holds family, six unused bytes, action and flags. */
 function ruleOf(payload: Buffer, isDeleted: boolean): EntryEvent | undefined {
@@ -193,16 +183,17 @@ function ruleOf(payload: Buffer, isDeleted: boolean): EntryEvent | undefined {
   if (family === undefined) return undefined
   const attributes = decodeAttributes(payload, 12)
   const number = (type: number) => u32(attributes.get(type))
-  const actions = { [FR_ACT.table]: `table ${number(FRA.table)}`, [FR_ACT.goto]: `goto ${number(FRA.goto)}` }
-  const action = actions[payload.readUInt8(7)] ?? 'nop'
-  const not = (payload.readUInt32LE(8) & FIB_RULE_INVERT) !== 0
-  return {
-    kind: `rules${family}`,
-    key: ruleWords(number(FRA.priority), number(FRA.mark), number(FRA.mask), not, action),
-    value: isDeleted ? undefined : '',
-    device: '',
-    origin: originOf(attributes.get(FRA.protocol)?.[0] ?? 0),
+  const actions = { [FR_ACT.TABLE]: { table: number(FRA.TABLE) }, [FR_ACT.GOTO]: { goto: number(FRA.GOTO) } }
+  const entry: EntryOf<'rule'> = {
+    kind: 'rule',
+    family,
+    priority: number(FRA.PRIORITY),
+    mark: number(FRA.MARK),
+    mask: number(FRA.MASK),
+    ...((payload.readUInt32LE(8) & FIB_RULE_INVERT) !== 0 && { not: true }),
+    action: actions[payload.readUInt8(7)] ?? 'nop',
   }
+  return { kind: 'entry', entry, isDeleted, origin: originOf(attributes.get(FRA.PROTOCOL)?.[0] ?? 0) }
 }
 
 const NETCONFA_IFINDEX = 1

@@ -1,0 +1,186 @@
+import { closeSync, openSync, readFileSync, write, writeSync } from 'node:fs'
+import { promisify } from 'node:util'
+import { chunksOf } from '../../../env/chunks.js'
+import { libc, SystemCallError } from '../../../env/libc.js'
+import { SerialQueue } from '../../../env/serial-queue.js'
+import { operationText, ownProtocol, sysctlEntry, type Link, type Operation } from '../netlink/entries.js'
+import type { NetlinkMessage } from '../netlink/messages.js'
+import { addLink, deleteLink, getLink, listEntries, listLinks, requestOf } from '../netlink/requests.js'
+import { linkEventOf, routeEventOf } from '../netlink/route-events.js'
+import { NetlinkSocket } from '../netlink/socket.js'
+import { KernelError, namespacePath, sysctlPath, type Kernel, type Listing } from './kernel.js'
+import { HostPrograms } from './programs.js'
+
+const RTNLGRP_LINK = 1
+/** Number of requests per batch. All their responses must fit into a socket's default receive buffer. */
+const requestsAtOnce = 32
+/** Sysctls that the kernel sets without taking a lock. Writing other ones may block the thread. */
+const lockFree = /\.(rp_filter|route_localnet|send_redirects|proxy_arp|proxy_delay|accept_dad)$/
+
+/**
+ * Reaches the kernel through netlink and `/proc/sys`. Netlink requests take one global lock, which the engine often
+ * holds for many milliseconds. So they run in libuv's thread pool, on at most three of its four threads.
+ */
+class HostKernel extends HostPrograms implements Kernel {
+  readonly #requests = new SerialQueue()
+  readonly #deletions = [new SerialQueue(), new SerialQueue()] as const
+  #deletionCount = 0
+
+  list(namespace: string | undefined, sysctls: readonly string[] = []): Promise<Listing> {
+    return this.#withSocket(namespace, 'read the network', async (socket) => {
+      const links = (await socket.dumpInPool(listLinks)).flatMap((message) => linkEventOf(message) ?? [])
+      const names = new Map(links.map(({ index, name }) => [index, name]))
+      const dumps: (readonly NetlinkMessage[])[] = []
+      for (const request of listEntries(namespace === undefined ? ownProtocol : 0))
+        dumps.push(await socket.dumpInPool(request))
+      const events = dumps.flat().map((message) => routeEventOf(message, (index) => names.get(index)))
+      return {
+        links,
+        entries: events.filter((event) => event?.kind === 'entry'),
+        sysctls: libc.inNamespace(pathOf(namespace), () => sysctls.flatMap(readSysctl)),
+      }
+    })
+  }
+
+  async change(namespace: string | undefined, operations: readonly Operation[]) {
+    const failures = new Map<Operation, KernelError>()
+    const fail = (operation: Operation, error: unknown) =>
+      failures.set(operation, new KernelError(operationText(operation), error))
+    const requests = operations.filter(({ entry }) => entry?.kind !== 'sysctl')
+    if (requests.length > 0)
+      await this.#withSocket(namespace, 'change the network', (socket) => sendAll(socket, requests, fail))
+    for (const operation of operations) {
+      if (operation.entry?.kind !== 'sysctl') continue
+      const { key, value } = operation.entry
+      await writeSysctl(namespace, key, value).catch((error: unknown) => fail(operation, error))
+    }
+    return failures
+  }
+
+  addLink(namespace: string | undefined, link: Link): Promise<void> {
+    // The request comes from the host's namespace, because a VXLAN device's UDP socket stays where it was requested.
+    return this.#withSocket(undefined, `add link ${link.name}`, async (socket) => {
+      const files: number[] = []
+      const fdOf = (name: string | undefined) => {
+        if (name === undefined) return undefined
+        files.push(openSync(namespacePath(name), 'r'))
+        return files.at(-1)
+      }
+      try {
+        const [result] = await socket.requestInPool([addLink(namespace, link, fdOf)])
+        if (result instanceof SystemCallError) throw result
+      } finally {
+        for (const fd of files) closeSync(fd)
+      }
+    })
+  }
+
+  async deleteLink(namespace: string | undefined, name: string): Promise<void> {
+    const queue = this.#deletions[this.#deletionCount++ % 2 === 0 ? 0 : 1]
+    try {
+      await new Promise<void>((resolve, reject) => {
+        queue.run(() => requestDeletion(namespace, name, resolve)).then(resolve, reject)
+      })
+    } catch (cause) {
+      const error = new KernelError(`delete link ${name}`, cause)
+      if (error.code !== 'ENODEV' && error.code !== 'ENOENT') throw error
+    }
+  }
+
+  /** @param action the words that follow "cannot" in the error. */
+  #withSocket<T>(namespace: string | undefined, action: string, work: (socket: NetlinkSocket) => Promise<T>) {
+    return this.#requests.run(async () => {
+      let socket: NetlinkSocket | undefined
+      try {
+        socket = open(namespace)
+        return await work(socket)
+      } catch (error) {
+        throw new KernelError(action, error)
+      } finally {
+        socket?.close()
+      }
+    })
+  }
+}
+
+/** This host's kernel. The whole process shares it, to limit the use of threads. */
+export const hostKernel: Kernel = new HostKernel()
+
+const pathOf = (namespace: string | undefined) => namespace && namespacePath(namespace)
+
+const open = (namespace: string | undefined, groups: readonly number[] = []) =>
+  new NetlinkSocket({ protocol: 'route', namespace: pathOf(namespace), groups })
+
+async function sendAll(
+  socket: NetlinkSocket,
+  operations: readonly Operation[],
+  fail: (operation: Operation, error: unknown) => void,
+): Promise<void> {
+  const indexes = await indexesOf(socket, new Set(operations.flatMap(({ entry }) => entry?.device ?? [])))
+  for (const chunk of chunksOf(operations, requestsAtOnce)) {
+    const sent = chunk.flatMap((operation) => {
+      try {
+        const device = operation.entry?.device
+        const index = device === undefined ? 0 : indexes.get(device)
+        if (index === undefined) throw new Error('no such device')
+        return { operation, request: requestOf(operation, index) }
+      } catch (error) {
+        fail(operation, error)
+        return []
+      }
+    })
+    const results = await socket.requestInPool(sent.map(({ request }) => request))
+    for (const [at, { operation }] of sent.entries())
+      if (results[at] instanceof SystemCallError) fail(operation, results[at])
+  }
+}
+
+/** Looks up interface indexes by name. Avoids `SIOCGIFINDEX`, which runs `modprobe` for a missing device. */
+async function indexesOf(socket: NetlinkSocket, devices: ReadonlySet<string>) {
+  const indexes = new Map<string, number>()
+  for (const names of chunksOf([...devices], requestsAtOnce)) {
+    for (const result of await socket.requestInPool(names.map(getLink))) {
+      const link = result instanceof SystemCallError ? undefined : result && linkEventOf(result)
+      if (link !== undefined) indexes.set(link.name, link.index)
+    }
+  }
+  return indexes
+}
+
+/** @param onGone is called when the kernel reports the deletion, which is long before it responds to the request. */
+async function requestDeletion(namespace: string | undefined, name: string, onGone: () => void) {
+  const events = open(namespace, [RTNLGRP_LINK])
+  let socket: NetlinkSocket | undefined
+  try {
+    events.onReadable(() => {
+      const links = events.receive().messages.map(linkEventOf)
+      if (links.some((link) => link?.name === name && link.isDeleted)) onGone()
+    })
+    socket = open(namespace)
+    const [result] = await socket.requestInPool([deleteLink(name)])
+    if (result instanceof SystemCallError) throw result
+  } finally {
+    events.close()
+    socket?.close()
+  }
+}
+
+/** Returns no entry if the sysctl's device has been deleted. */
+function readSysctl(key: string) {
+  try {
+    return [sysctlEntry(key, readFileSync(sysctlPath(key), 'utf8').trim())]
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return []
+    throw error
+  }
+}
+
+async function writeSysctl(namespace: string | undefined, key: string, value: string): Promise<void> {
+  const fd = libc.inNamespace(pathOf(namespace), () => openSync(sysctlPath(key), 'r+'))
+  try {
+    if (lockFree.test(key)) writeSync(fd, value)
+    else await promisify(write)(fd, value)
+  } finally {
+    closeSync(fd)
+  }
+}

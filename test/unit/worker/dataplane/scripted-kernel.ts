@@ -1,0 +1,60 @@
+import { KernelError, type Kernel, type Listing } from '../../../../src/worker/dataplane/apply/kernel.js'
+import { operationText, sysctlEntry, textOf, type Link, type Operation } from '../../../../src/worker/dataplane/netlink/entries.js'
+import type { EntryEvent, LinkEvent } from '../../../../src/worker/dataplane/netlink/route-events.js'
+import { ScriptedPrograms } from './scripted-programs.js'
+
+/**
+ * Records each operation like a command, such as `sk-a: set address 10.0.0.1/32 dev gw0`. An operation fails if its
+ * output is an error. No operation changes what `list` returns.
+ */
+export class ScriptedKernel extends ScriptedPrograms implements Kernel {
+  links: readonly LinkEvent[] = []
+  entries: readonly EntryEvent[] = []
+  readonly sysctls: Record<string, string> = {}
+
+  async list(namespace: string | undefined, keys: readonly string[] = []): Promise<Listing> {
+    await this.#record(namespace, 'list')
+    const sysctls = Object.entries(this.sysctls).filter(([key]) => keys.includes(key))
+    return { links: this.links, entries: this.entries, sysctls: sysctls.map((pair) => sysctlEntry(...pair)) }
+  }
+
+  async change(namespace: string | undefined, operations: readonly Operation[]) {
+    const failures = new Map<Operation, KernelError>()
+    for (const operation of operations)
+      await this.#record(namespace, operationText(operation)).catch((error: KernelError) => failures.set(operation, error))
+    return failures
+  }
+
+  addLink(namespace: string | undefined, link: Link): Promise<void> {
+    const { mtu, peer } = link.kind === 'veth' ? link : {}
+    const pair = peer === undefined ? '' : ` mtu ${mtu} peer ${Object.values(peer).join(' ')}`
+    return this.#record(namespace, `add ${textOf({ kind: 'link', device: link.name, link })}${pair}`)
+  }
+
+  deleteLink(namespace: string | undefined, name: string): Promise<void> {
+    return this.#record(namespace, `delete link ${name}`)
+  }
+
+  async #record(namespace: string | undefined, action: string): Promise<void> {
+    await this.run(`${namespace ?? 'host'}:`, [action]).catch((error: unknown) => {
+      throw new KernelError(action, error)
+    })
+  }
+}
+
+/** Returns a device as the kernel lists it. @param link its settings, if plans create this kind of link. */
+export const aDevice = (name: string, mac = '', link?: Link): LinkEvent => ({
+  kind: 'link',
+  index: 5,
+  name,
+  mac,
+  isDeleted: false,
+  isUp: true,
+  isRunning: true,
+  mtu: 1500,
+  entries: link ? [{ kind: 'link', device: name, link }, { kind: 'MTU', device: name, mtu: 1500 }] : [],
+})
+
+export const aBridge = (name: string): LinkEvent => aDevice(name, '', { kind: 'bridge', name })
+
+export const alreadyExists = Object.assign(new Error('file already exists'), { code: 'EEXIST' })
