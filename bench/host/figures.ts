@@ -14,16 +14,19 @@ interface Definition {
   readonly goal?: (swarm: number, run: number) => number
 }
 
+/** Skep must be ahead of Docker's swarm, and within 1.15 times plain `docker run`. */
+const nearEngine = (swarm: number, run: number) => Math.min(swarm, 1.15 * run)
+
 const definitions = {
-  first: { name: 'first task in a new network', unit: 'ms', goal: (swarm) => 0.5 * swarm },
+  first: { name: 'first task in a new network', unit: 'ms', goal: nearEngine },
   firstShare: { name: "  Skep's share of the CPU time", unit: '%', isSkepOnly: true },
-  scale: { name: 'scale from 1 to 31 replicas', unit: 'ms', goal: (swarm) => 0.7 * swarm },
+  scale: { name: 'scale from 1 to 31 replicas', unit: 'ms', goal: nearEngine },
   scaleShare: { name: "  Skep's share of the CPU time", unit: '%', isSkepOnly: true },
-  networks: { name: '30 networks with one service each', unit: 'ms', goal: (swarm) => 0.7 * swarm },
+  networks: { name: '30 networks with one service each', unit: 'ms', goal: nearEngine },
   networksShare: { name: "  Skep's share of the CPU time", unit: '%', isSkepOnly: true },
-  remove: { name: 'remove 31 replicas', unit: 'ms', goal: (swarm) => 0.6 * swarm },
-  update: { name: 'rolling update of 30 replicas', unit: 'ms', goal: (swarm) => swarm },
-  reboot: { name: 'reboot until 30 tasks serve', unit: 'ms', goal: (swarm) => swarm },
+  remove: { name: 'remove 31 replicas', unit: 'ms', goal: nearEngine },
+  update: { name: 'rolling update of 30 replicas', unit: 'ms', goal: nearEngine },
+  reboot: { name: 'reboot until 30 tasks serve', unit: 'ms', goal: nearEngine },
   idleCpu: { name: 'idle CPU, all processes', unit: '%', goal: (swarm) => swarm + 1 },
   idleStarts: { name: 'idle: new processes and threads', unit: '/min', goal: (_, run) => run + 30 },
   allMemory: { name: 'memory of all daemons', unit: 'MB' },
