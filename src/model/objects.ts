@@ -192,7 +192,10 @@ export interface TaskStatus {
   readonly ports?: readonly PortConfig[]
   /** False if the container is running but not yet accepting connections, otherwise absent. Not in the API. */
   readonly serving?: false
-  /** Set if the agent timed out waiting for the container to listen on a port, until it does. Not in the API. */
+  /**
+   * Set until the container listens on a port: at once if its image and spec name none, and otherwise after a timeout.
+   * Not in the API.
+   */
   readonly portless?: true
   /** The indexes of the `Mounts` that keep data on the node's disks. Set from STARTING on. Not in the API. */
   readonly localMounts?: readonly number[]

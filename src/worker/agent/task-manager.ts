@@ -259,13 +259,15 @@ export class TaskManager {
     const container = await this.#container()
     const ports = isRunning ? await this.#ports() : undefined
     const data = state > TaskState.Running ? await this.#data?.finish(this.#status) : undefined
+    const isWaiting = isRunning && this.#listening.isWaiting
     this.#record({
       state,
       message,
       ...data,
       ...(container === undefined ? {} : { container }),
       ...(ports === undefined ? {} : { ports }),
-      ...(isRunning && this.#listening.isWaiting ? { serving: false } : {}),
+      ...(isWaiting && { serving: false }),
+      ...(isWaiting && this.#controller?.namesNoPort?.() === true && { portless: true }),
     })
   }
 

@@ -141,6 +141,7 @@ export const containerShape = new Shape(
       Hostname: text,
       Tty: Type.Boolean(),
       Labels: labels,
+      ExposedPorts: names,
       /** The health check's times are in nanoseconds. */
       Healthcheck: orNull(
         Type.Object({

@@ -107,6 +107,8 @@ export interface Controller {
    * assumed to be listening.
    */
   listening?(signal: AbortSignal): Promise<void>
+  /** True if neither the image nor the spec names a port. Call it right after `start`. */
+  namesNoPort?(): boolean
   /**
    * True if the container is cut off from its overlay networks because it started before the node had set up overlay
    * networking. If this method is absent, the answer is false.

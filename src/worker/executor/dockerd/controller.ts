@@ -251,6 +251,10 @@ export class DockerController implements Controller {
       await untilListening(this.#host.env, sandbox, this.#task.endpoint?.ports ?? [], signal)
   }
 
+  namesNoPort(): boolean {
+    return this.#outcome !== undefined && Object.keys(this.#outcome.Config.ExposedPorts ?? {}).length === 0
+  }
+
   isIsolated(): boolean {
     return this.#host.networks.isIsolated(this.#task)
   }

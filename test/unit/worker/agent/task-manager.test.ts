@@ -246,6 +246,16 @@ test('after the timeout, a container counts as serving and as portless until it 
   await manager.close()
 })
 
+test('a container that names no port is portless at once, but serves only when it listens', async () => {
+  const { env, manager, reports } = setup({ listenMs: 700 }, inNetwork, undefined, { namesNoPort: () => true })
+  const last = () => [reports.at(-1)?.state, reports.at(-1)?.serving, reports.at(-1)?.portless]
+  await runFor(env, 500)
+  assert.deepEqual(last(), [TaskState.Running, false, true])
+  await runFor(env, 500)
+  assert.deepEqual(last(), [TaskState.Running, undefined, undefined])
+  await manager.close()
+})
+
 test('after a restart, the agent still notices that a portless container listens', async () => {
   const status: TaskStatus = { state: TaskState.Running, timestampMs: 5, message: 'started', portless: true }
   const ids = { taskId: 't', containerId: 'c', nodeId: 'n1' }
