@@ -1,6 +1,7 @@
 // Measures whether the unit tests notice changes: `npm run mutate [-- FOLDER...] [--lines N] [--seed N]`. Stryker makes
 // small changes, one at a time, to random lines of each folder of `src`, runs the folder's unit tests, and lists the
 // changes that no test noticed. Instead of a folder, `src/worker/agent/worker.ts:10-20` changes these lines.
+// `--tests` names other test files than the folder's, as patterns in `test` without `.test.ts`, separated by commas.
 import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -17,7 +18,11 @@ const defaultFolders = [
 ]
 const { values, positionals } = parseArgs({
   allowPositionals: true,
-  options: { lines: { type: 'string', default: '12' }, seed: { type: 'string', default: '1' } },
+  options: {
+    lines: { type: 'string', default: '12' },
+    seed: { type: 'string', default: '1' },
+    tests: { type: 'string' },
+  },
 })
 
 for (const target of positionals.length === 0 ? defaultFolders : positionals) {
@@ -34,13 +39,13 @@ for (const target of positionals.length === 0 ? defaultFolders : positionals) {
     testRunner: 'tap',
     plugins: ['@stryker-mutator/tap-runner'],
     tap: {
-      testFiles: [`dist/test/unit/${folder}/**/*.test.js`],
+      testFiles: (values.tests ?? `unit/${folder}/**/*`).split(',').map((name) => `dist/test/${name}.test.js`),
       nodeArgs: ['--test-reporter=tap', '-r', '{{hookFile}}', '{{testFile}}'],
     },
     buildCommand: 'node scripts/compile.mjs --tests',
     // The build does not check types, so Stryker need not parse every file to turn the checks off.
     disableTypeChecks: false,
-    ignorePatterns: ['dist', 'build'],
+    ignorePatterns: ['dist', 'dist-lab', 'build'],
     tempDirName: 'build/mutate',
     // Many tests wait for sockets or the disk, not for the processor.
     concurrency: 3,
