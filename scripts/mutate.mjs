@@ -39,13 +39,15 @@ for (const target of positionals.length === 0 ? defaultFolders : positionals) {
     testRunner: 'tap',
     plugins: ['@stryker-mutator/tap-runner'],
     tap: {
-      testFiles: (values.tests ?? `unit/${folder}/**/*`).split(',').map((name) => `dist/test/${name}.test.js`),
+      testFiles: (values.tests ?? `unit/${folder}/**/*`)
+        .split(',')
+        .map((name) => `dist/test/${name}.test.js`),
       nodeArgs: ['--test-reporter=tap', '-r', '{{hookFile}}', '{{testFile}}'],
     },
     buildCommand: 'node scripts/compile.mjs --tests',
     // The build does not check types, so Stryker need not parse every file to turn the checks off.
     disableTypeChecks: false,
-    ignorePatterns: ['dist', 'dist-lab', 'build'],
+    ignorePatterns: ['dist', 'build'],
     tempDirName: 'build/mutate',
     // Many tests wait for sockets or the disk, not for the processor.
     concurrency: 3,

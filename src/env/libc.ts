@@ -96,14 +96,3 @@ export const libc = {
     }
   },
 }
-
-const mallocTrim = cFunction('int', 'malloc_trim', 'size_t')
-
-/** Returns `malloc`'s free pages to the kernel. V8's compiler and bursts of work leave megabytes of them behind. */
-export function trimMalloc(): void {
-  try {
-    mallocTrim(0)
-  } catch {
-    // Only glibc has `malloc_trim`.
-  }
-}

@@ -137,4 +137,3 @@ test('a late response goes to the client that asked, not to the last one', async
   for (const echo of echoes) echo()
   assert.equal(String((await once(last, 'message'))[0]), 'last')
 })
-

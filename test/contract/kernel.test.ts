@@ -6,7 +6,7 @@ import { desiredEntries } from '../../src/worker/dataplane/apply/entries.js'
 import { hostKernel as kernel } from '../../src/worker/dataplane/apply/host-kernel.js'
 import { changeAll, readKernel } from '../../src/worker/dataplane/apply/kernel.js'
 import { createVeth } from '../../src/worker/dataplane/attach/veth.js'
-import { sysctlEntry, type Operation } from '../../src/worker/dataplane/netlink/entries.js'
+import { sysctlEntry, type KernelOperation } from '../../src/worker/dataplane/netlink/entries.js'
 import { emptyNamespace, type DesiredNamespace } from '../../src/worker/dataplane/plan/desired.js'
 import { needs } from '../lib/needs.js'
 import { enterOwnNetwork } from '../lib/own-network.js'
@@ -15,13 +15,20 @@ const skip = needs('netns')
 if (skip === false) enterOwnNetwork(import.meta.url)
 
 const sh = (script: string) => execFileSync('sh', ['-ec', script], { encoding: 'utf8' })
-const inside = (namespace: string, script: string) => sh(`nsenter --net=/run/netns/${namespace} sh -ec '${script}'`)
+const inside = (namespace: string, script: string) =>
+  sh(`nsenter --net=/run/netns/${namespace} sh -ec '${script}'`)
 
 /** Returns everything that `ip` shows about the namespace `n`, except values that differ on every run. */
 const shown = () =>
-  inside('n', 'ip -d addr; ip -d route show table all; ip neigh show nud permanent | sort; bridge fdb; ip -d rule; ip -d -6 rule; cat /proc/sys/net/ipv4/ip_forward')
+  inside(
+    'n',
+    'ip -d addr; ip -d route show table all; ip neigh show nud permanent | sort; bridge fdb; ip -d rule; ip -d -6 rule; cat /proc/sys/net/ipv4/ip_forward',
+  )
     .split('\n')
-    .filter((line) => !/fe80|ff00::|valid_lft|anycast| bridge forward_delay|^(?!02:53)\S+ dev \w+ .*permanent/.test(line))
+    .filter(
+      (line) =>
+        !/fe80|ff00::|valid_lft|anycast| bridge forward_delay|^(?!02:53)\S+ dev \w+ .*permanent/.test(line),
+    )
     .join('\n')
     .replace(/ether (?!02:53)\S+|^\d+:|state \w+|NO-CARRIER,|,LOWER_UP| linkdown/gm, '')
 
@@ -101,7 +108,7 @@ for (const local of ['10.200.0.2', 'fd77::2']) {
 
 test('each failed operation has its own error, and does not block the others', { skip }, async () => {
   sh('ip netns add faults')
-  const operations: Operation[] = [
+  const operations: KernelOperation[] = [
     { verb: 'delete', entry: { kind: 'route', device: 'lo', destination: '10.1.0.0/16' } },
     { verb: 'set', entry: { kind: 'address', device: 'none', address: '10.2.0.1/32' } },
     { verb: 'set', entry: { kind: 'neighbour', device: 'lo', address: 'x', mac } },
@@ -109,7 +116,10 @@ test('each failed operation has its own error, and does not block the others', {
     { verb: 'set', entry: { kind: 'address', device: 'lo', address: '10.3.0.1/32' } },
   ]
   const failures = await kernel.change('faults', operations)
-  assert.deepEqual(operations.map((one) => failures.has(one)), [true, true, true, true, false])
+  assert.deepEqual(
+    operations.map((one) => failures.has(one)),
+    [true, true, true, true, false],
+  )
   assert.match(sh('ip -n faults addr'), /10\.3\.0\.1/)
   await assert.rejects(kernel.list('missing'), { code: 'ENOENT' })
 })

@@ -100,9 +100,9 @@ suite('the open ports of a namespace', { skip: needs('netns') }, () => {
   test('include both IP families, but not those on the loopback device', async () => {
     const started = machine.spawn('server', process.execPath, ['-e', server])
     await eventually('the server to listen', () => started.log().includes('ready'))
-      const sockets = listeningSockets(`/proc/${machine.initPid}/ns/net`)
-      const ports = sockets.filter((socket) => !isOnLoopback(socket)).map(({ port }) => port)
-      assert.deepEqual(ports.sort(), ['tcp/443', 'tcp/80', 'udp/53'])
+    const sockets = listeningSockets(`/proc/${machine.initPid}/ns/net`)
+    const ports = sockets.filter((socket) => !isOnLoopback(socket)).map(({ port }) => port)
+    assert.deepEqual(ports.sort(), ['tcp/443', 'tcp/80', 'udp/53'])
   })
 
   test('are not awaited once the namespace is gone', async () => {

@@ -1,4 +1,5 @@
 import { readFile, rename, rm, writeFile } from 'node:fs/promises'
+import { systemFiles } from '../../env/system-files.js'
 import { Coalescer } from './coalescer.js'
 
 /**
@@ -21,7 +22,7 @@ export class BootFile<T> {
 
   /** Returns the file's content after the boot ID, or undefined if the file is missing or from an earlier boot. */
   async readText(): Promise<string | undefined> {
-    const content = await readIfPresent(this.#path)
+    const content = systemFiles.read(this.#path)
     const boot = await bootId()
     return content?.startsWith(boot) === true ? content.slice(boot.length + 1) : undefined
   }
@@ -48,12 +49,3 @@ export class BootFile<T> {
 
 let boot: string | undefined
 const bootId = async () => (boot ??= (await readFile('/proc/sys/kernel/random/boot_id', 'utf8')).trim())
-
-async function readIfPresent(path: string): Promise<string | undefined> {
-  try {
-    return await readFile(path, 'utf8')
-  } catch (error) {
-    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return undefined
-    throw error
-  }
-}

@@ -165,7 +165,7 @@ export class Parts {
   /** Removes the network namespaces that a previous skepd process left behind and that are no longer in use. */
   async removeOthers(): Promise<void> {
     const known = this.#names()
-    for (const name of await ourNamespaces()) {
+    for (const name of ourNamespaces()) {
       if (!known.has(name)) await new Namespace(name, this.#kernel, this.#env.log).remove()
     }
   }

@@ -1,21 +1,21 @@
-import { textOf, type Entry, type Link, type Operation } from '../netlink/entries.js'
+import { textOf, type NetworkEntry, type Link, type KernelOperation } from '../netlink/entries.js'
 import { filterEntries, type Entries } from './entries.js'
 
 /** The steps that take a network namespace from one state to another, in the order in which they run. */
 export interface Changes {
   /** Sets the sysctls that belong to no device. New devices inherit some of them. */
-  readonly prepare: readonly Operation[]
+  readonly prepare: readonly KernelOperation[]
   /** Names of the links to delete. A link whose settings differ is deleted and created again. */
   readonly deletedLinks: readonly string[]
   readonly newLinks: readonly Link[]
-  readonly add: readonly Operation[]
+  readonly add: readonly KernelOperation[]
   /** These run after the nftables rules are loaded. */
-  readonly remove: readonly Operation[]
+  readonly remove: readonly KernelOperation[]
 }
 
 /** The order in which entries are added. Each may need those before it. */
 const kinds = ['link', 'MTU', 'sysctl', 'address', 'neighbour', 'fdb entry', 'route', 'rule']
-const byKind = (a: Entry, b: Entry) => kinds.indexOf(a.kind) - kinds.indexOf(b.kind)
+const byKind = (a: NetworkEntry, b: NetworkEntry) => kinds.indexOf(a.kind) - kinds.indexOf(b.kind)
 
 export function changesBetween(before: Entries, desired: Entries): Changes {
   const deletedLinks = [...before].flatMap(([id, entry]) =>
@@ -24,15 +24,20 @@ export function changesBetween(before: Entries, desired: Entries): Changes {
   const { missing, changed, foreign } = compare(withoutDevices(before, new Set(deletedLinks)), desired)
   const needed = [...missing, ...changed].sort(byKind)
   const settings = needed.filter((entry) => entry.kind !== 'link')
-  const raised = missing.filter((one) => one.kind === 'link' || one.kind === 'address' || one.kind === 'route')
-  const isGlobal = ({ kind, device }: Entry) => kind === 'sysctl' && device === undefined
+  const raised = missing.filter(
+    (one) => one.kind === 'link' || one.kind === 'address' || one.kind === 'route',
+  )
+  const isGlobal = ({ kind, device }: NetworkEntry) => kind === 'sysctl' && device === undefined
   return {
     prepare: settings.filter(isGlobal).map((entry) => ({ verb: 'set', entry })),
     deletedLinks,
     newLinks: needed.filter((entry) => entry.kind === 'link').map(({ link }) => link),
     add: [
-      ...[...new Set(raised.map(({ device }) => device))].map((device): Operation => ({ verb: 'bring up', device })),
-      ...settings.filter((entry) => !isGlobal(entry)).map((entry): Operation => ({ verb: 'set', entry })),
+      ...[...new Set(raised.map(({ device }) => device))].map((device): KernelOperation => ({
+        verb: 'bring up',
+        device,
+      })),
+      ...settings.filter((entry) => !isGlobal(entry)).map((entry): KernelOperation => ({ verb: 'set', entry })),
     ],
     remove: foreign
       .filter((entry) => entry.kind !== 'link' && entry.kind !== 'MTU' && entry.kind !== 'sysctl')
@@ -44,7 +49,9 @@ export function changesBetween(before: Entries, desired: Entries): Changes {
 /** Returns only the changes that add or replace something. Links are deleted only if they must be recreated. */
 export const additionsOf = (changes: Changes): Changes => ({
   ...changes,
-  deletedLinks: changes.newLinks.map(({ name }) => name).filter((name) => changes.deletedLinks.includes(name)),
+  deletedLinks: changes.newLinks
+    .map(({ name }) => name)
+    .filter((name) => changes.deletedLinks.includes(name)),
   remove: [],
 })
 
@@ -61,18 +68,18 @@ export const withoutDevices = (entries: Entries, devices: ReadonlySet<string>): 
   devices.size === 0 ? entries : filterEntries(entries, ({ device }) => !device || !devices.has(device))
 
 /** Returns `[address]` for a /32 or /128 route in the main table, and `[]` for any other entry. */
-export function addressOfHostRoute(entry: Entry | undefined): readonly string[] {
+export function addressOfHostRoute(entry: NetworkEntry | undefined): readonly string[] {
   if (entry?.kind !== 'route' || entry.table !== undefined) return []
   return /^(.+)\/(32|128)$/.exec(entry.destination)?.slice(1, 2) ?? []
 }
 
 /** Whether two entries are equal, or both absent. */
-export const isSame = (a: Entry | undefined, b: Entry | undefined): boolean =>
+export const isSame = (a: NetworkEntry | undefined, b: NetworkEntry | undefined): boolean =>
   a === b || (a !== undefined && b !== undefined && textOf(a) === textOf(b))
 
 function compare(actual: Entries, desired: Entries) {
-  const missing: Entry[] = []
-  const changed: Entry[] = []
+  const missing: NetworkEntry[] = []
+  const changed: NetworkEntry[] = []
   for (const [id, entry] of desired) {
     if (!actual.has(id)) missing.push(entry)
     else if (!isSame(actual.get(id), entry)) changed.push(entry)

@@ -1,14 +1,14 @@
 import { SocketAddress } from 'node:net'
 import { hostPrefix, isIpv6 } from '../addresses.js'
-import { idOf, sysctlEntry, type Entry, type EntryOf } from '../netlink/entries.js'
+import { idOf, sysctlEntry, type NetworkEntry, type EntryOf } from '../netlink/entries.js'
 import { allEntries, type DesiredLink, type DesiredNamespace, type DesiredRoute } from '../plan/desired.js'
 
 /** The state of a network namespace, by `idOf`. The desired state and the kernel's state both have this form. */
-export type Entries = ReadonlyMap<string, Entry>
+export type Entries = ReadonlyMap<string, NetworkEntry>
 
-export const entriesOf = (list: readonly Entry[]): Entries => new Map(list.map((one) => [idOf(one), one]))
+export const entriesOf = (list: readonly NetworkEntry[]): Entries => new Map(list.map((one) => [idOf(one), one]))
 
-export const filterEntries = (entries: Entries, keep: (entry: Entry, id: string) => boolean): Entries =>
+export const filterEntries = (entries: Entries, keep: (entry: NetworkEntry, id: string) => boolean): Entries =>
   new Map([...entries].filter(([id, entry]) => keep(entry, id)))
 
 /** Returns the values of the sysctls, by key. */
@@ -20,21 +20,25 @@ export function desiredEntries(plan: DesiredNamespace): Entries {
   return entriesOf([
     ...plan.links.flatMap(linkEntries),
     ...Object.entries(sysctls).map(([key, value]) => sysctlEntry(key, value)),
-    ...addresses.map(({ device, address }): Entry => ({ kind: 'address', device, address: canonical(address) })),
+    ...addresses.map(({ device, address }): NetworkEntry => ({
+      kind: 'address',
+      device,
+      address: canonical(address),
+    })),
     ...routes.map(routeEntry),
-    ...neighbours.map(({ device, address, mac }): Entry => {
+    ...neighbours.map(({ device, address, mac }): NetworkEntry => {
       return { kind: 'neighbour', device, address: canonical(address), mac: mac.toLowerCase() }
     }),
-    ...forwarding.map(({ device, mac, destination }): Entry => {
+    ...forwarding.map(({ device, mac, destination }): NetworkEntry => {
       return { kind: 'fdb entry', device, mac: mac.toLowerCase(), destination: canonical(destination) }
     }),
-    ...rules.map((rule): Entry => ({ kind: 'rule', ...rule })),
+    ...rules.map((rule): NetworkEntry => ({ kind: 'rule', ...rule })),
   ])
 }
 
 const defaultMtu = 1500
 
-function linkEntries(desired: DesiredLink): readonly Entry[] {
+function linkEntries(desired: DesiredLink): readonly NetworkEntry[] {
   const link = desired.kind === 'vxlan' ? { ...desired, local: canonical(desired.local) } : desired
   return [
     { kind: 'link', device: link.name, link },

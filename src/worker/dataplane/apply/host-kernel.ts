@@ -3,7 +3,7 @@ import { promisify } from 'node:util'
 import { chunksOf } from '../../../env/chunks.js'
 import { libc, SystemCallError } from '../../../env/libc.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
-import { operationText, ownProtocol, sysctlEntry, type Link, type Operation } from '../netlink/entries.js'
+import { operationText, ownProtocol, sysctlEntry, type Link, type KernelOperation } from '../netlink/entries.js'
 import type { NetlinkMessage } from '../netlink/messages.js'
 import { addLink, deleteLink, getLink, listEntries, listLinks, requestOf } from '../netlink/requests.js'
 import { linkEventOf, routeEventOf } from '../netlink/route-events.js'
@@ -42,9 +42,9 @@ class HostKernel extends HostPrograms implements Kernel {
     })
   }
 
-  async change(namespace: string | undefined, operations: readonly Operation[]) {
-    const failures = new Map<Operation, KernelError>()
-    const fail = (operation: Operation, error: unknown) =>
+  async change(namespace: string | undefined, operations: readonly KernelOperation[]) {
+    const failures = new Map<KernelOperation, KernelError>()
+    const fail = (operation: KernelOperation, error: unknown) =>
       failures.set(operation, new KernelError(operationText(operation), error))
     const requests = operations.filter(({ entry }) => entry?.kind !== 'sysctl')
     if (requests.length > 0)
@@ -113,8 +113,8 @@ const open = (namespace: string | undefined, groups: readonly number[] = []) =>
 
 async function sendAll(
   socket: NetlinkSocket,
-  operations: readonly Operation[],
-  fail: (operation: Operation, error: unknown) => void,
+  operations: readonly KernelOperation[],
+  fail: (operation: KernelOperation, error: unknown) => void,
 ): Promise<void> {
   const indexes = await indexesOf(socket, new Set(operations.flatMap(({ entry }) => entry?.device ?? [])))
   for (const chunk of chunksOf(operations, requestsAtOnce)) {

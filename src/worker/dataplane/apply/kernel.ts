@@ -1,7 +1,7 @@
 import { resolve } from 'node:path'
 import { SystemCallError } from '../../../env/libc.js'
 import { errorText } from '../../../model/errors.js'
-import type { Entry, Link, Operation } from '../netlink/entries.js'
+import type { NetworkEntry, Link, KernelOperation } from '../netlink/entries.js'
 import type { EntryEvent, LinkEvent } from '../netlink/route-events.js'
 import { hostMac } from '../plan/uplink.js'
 import { entriesOf, type Entries } from './entries.js'
@@ -20,8 +20,8 @@ export interface Kernel extends Programs {
    */
   change(
     namespace: string | undefined,
-    operations: readonly Operation[],
-  ): Promise<ReadonlyMap<Operation, KernelError>>
+    operations: readonly KernelOperation[],
+  ): Promise<ReadonlyMap<KernelOperation, KernelError>>
   addLink(namespace: string | undefined, link: Link): Promise<void>
   /**
    * Resolves as soon as the link is gone, without waiting the 20 ms or more that the kernel needs to free it. Does
@@ -33,7 +33,7 @@ export interface Kernel extends Programs {
 export interface Listing {
   readonly links: readonly LinkEvent[]
   readonly entries: readonly EntryEvent[]
-  readonly sysctls: readonly Entry[]
+  readonly sysctls: readonly NetworkEntry[]
 }
 
 export class KernelError extends Error {
@@ -52,7 +52,7 @@ export class KernelError extends Error {
 export async function changeAll(
   kernel: Kernel,
   namespace: string | undefined,
-  operations: readonly Operation[],
+  operations: readonly KernelOperation[],
 ): Promise<void> {
   const [error] = (await kernel.change(namespace, operations)).values()
   if (error !== undefined) throw error
@@ -90,7 +90,10 @@ export async function readKernel(
     return isSpecial !== true && (origin === 'own' || (origin === 'foreign' && name !== undefined))
   }
   const present = entries.filter((event) => !event.isDeleted && isOurs(event)).map(({ entry }) => entry)
-  return { devices, entries: entriesOf([...ourLinks.flatMap((link) => link.entries), ...sysctls, ...present]) }
+  return {
+    devices,
+    entries: entriesOf([...ourLinks.flatMap((link) => link.entries), ...sysctls, ...present]),
+  }
 }
 
 export const namespacePath = (name: string): string => resolve('/run/netns', name)

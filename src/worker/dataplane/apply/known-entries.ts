@@ -1,4 +1,4 @@
-import type { Entry } from '../netlink/entries.js'
+import type { NetworkEntry } from '../netlink/entries.js'
 import type { DesiredEntries, DesiredNamespace } from '../plan/desired.js'
 import { changesBetween, isSame, withoutDevices, type Changes } from './compare.js'
 import { desiredEntries, filterEntries, type Entries } from './entries.js'
@@ -9,7 +9,7 @@ import { desiredEntries, filterEntries, type Entries } from './entries.js'
  * same object as last time.
  */
 export class KnownEntries {
-  readonly #entries: Map<string, Entry>
+  readonly #entries: Map<string, NetworkEntry>
   /** The desired state that was applied last. If undefined, the next one is compared in full. */
   #plan: DesiredNamespace | undefined
 

@@ -1,10 +1,8 @@
-import { fstatSync, statSync } from 'node:fs'
-import { open, rm, statfs, type FileHandle } from 'node:fs/promises'
+import { fstatSync } from 'node:fs'
+import { open, rm, type FileHandle } from 'node:fs/promises'
+import { namespaceAt } from '../namespace-at.js'
 import { namespacePath } from './kernel.js'
 import type { Programs } from './programs.js'
-
-/** The magic number of nsfs, the file system of namespace files. */
-const nsfs = 0x6e736673
 
 /**
  * A network namespace's file in `/run/netns`. skepd holds it open, so if someone deletes or replaces the file, the
@@ -21,28 +19,18 @@ export class NamespaceFile {
   }
 
   /** Whether the file exists, and still refers to the namespace that skepd holds open. */
-  async exists(): Promise<boolean> {
-    if (!(await this.#isMounted())) return false
-    const inode = statSync(namespacePath(this.#name), { throwIfNoEntry: false })?.ino
-    return this.#handle === undefined || inode === fstatSync(this.#handle.fd).ino
-  }
-
-  async #isMounted(): Promise<boolean> {
-    try {
-      return (await statfs(namespacePath(this.#name))).type === nsfs
-    } catch (error) {
-      if (isMissing(error)) return false
-      throw error
-    }
+  exists(): boolean {
+    const inode = namespaceAt(namespacePath(this.#name))
+    return inode !== undefined && (this.#handle === undefined || inode === fstatSync(this.#handle.fd).ino)
   }
 
   /** Creates the namespace, or restores its file if that was deleted or replaced. */
   async ensure(): Promise<'found' | 'created' | 'restored'> {
     const path = namespacePath(this.#name)
-    const missing = !(await this.exists())
+    const missing = !this.exists()
     if (missing) {
       // Another program may have given the name to a new namespace.
-      if (await this.#isMounted()) await this.#programs.run('ip', ['netns', 'del', this.#name])
+      if (namespaceAt(path) !== undefined) await this.#programs.run('ip', ['netns', 'del', this.#name])
       // If someone unmounted the namespace without deleting its file, the empty mount point is still there. Remove it.
       await rm(path, { force: true })
       if (this.#handle === undefined) {
@@ -64,7 +52,7 @@ export class NamespaceFile {
   /** Deletes the namespace's file. The kernel frees the namespace once no process or socket uses it. */
   async remove(): Promise<void> {
     await this.close()
-    if (await this.exists()) await this.#programs.run('ip', ['netns', 'del', this.#name])
+    if (this.exists()) await this.#programs.run('ip', ['netns', 'del', this.#name])
   }
 
   async close(): Promise<void> {
@@ -72,5 +60,3 @@ export class NamespaceFile {
     this.#handle = undefined
   }
 }
-
-const isMissing = (error: unknown) => error instanceof Error && 'code' in error && error.code === 'ENOENT'

@@ -1,19 +1,20 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Logger } from '../../../env/log.js'
 import { asError } from '../../../env/as-error.js'
-import { sysctlEntry, type Link, type Operation } from '../netlink/entries.js'
+import { sysctlEntry, type Link, type KernelOperation } from '../netlink/entries.js'
 import type { DesiredNamespace } from '../plan/desired.js'
-import {
-  additionsOf,
-  addressOfHostRoute,
-  differences,
-  withoutDevices,
-  type Changes,
-} from './compare.js'
+import { additionsOf, addressOfHostRoute, differences, withoutDevices, type Changes } from './compare.js'
 import { desiredEntries, sysctlsOf, type Entries } from './entries.js'
 import { prepareForwarding } from './forwarding.js'
 import { Iptables } from './iptables.js'
-import { changeAll, isTunnelDevice, KernelError, readKernel, type Kernel, type KernelState } from './kernel.js'
+import {
+  changeAll,
+  isTunnelDevice,
+  KernelError,
+  readKernel,
+  type Kernel,
+  type KernelState,
+} from './kernel.js'
 import { KnownEntries } from './known-entries.js'
 import { NamespaceFile } from './namespace-file.js'
 import { ProgramError } from './programs.js'
@@ -128,14 +129,18 @@ export class Namespace {
   /** @param settings values by key, such as `net.ipv4.ip_forward` → `1`. */
   setSysctls(settings: ReadonlyMap<string, string>): Promise<void> {
     const entries = [...settings].map(([key, value]) => sysctlEntry(key, value))
-    return changeAll(this.#kernel, this.#name, entries.map((entry) => ({ verb: 'set', entry })))
+    return changeAll(
+      this.#kernel,
+      this.#name,
+      entries.map((entry) => ({ verb: 'set', entry })),
+    )
   }
 
   async apply(desired: DesiredNamespace): Promise<void> {
     // Only `repair` updates iptables and prepares the host for forwarding.
     const isKnown = isDeepStrictEqual(this.#iptablesRules, desired.iptables)
     // Checks that the namespace's file still exists, because containers' interfaces are created through that name.
-    if (this.#known !== undefined && isKnown && (await this.#file?.exists()) !== false) {
+    if (this.#known !== undefined && isKnown && this.#file?.exists() !== false) {
       try {
         await this.#change(this.#known, desired)
         return
@@ -167,7 +172,9 @@ export class Namespace {
     // After a skepd restart, the previous NAT rules are unknown. Assume that any address with a host route may have
     // been a NAT target, and so may have conntrack entries.
     if (before === undefined) this.#stale.addTargets([...actual.values()].flatMap(addressOfHostRoute))
-    const used = [...planned.values()].flatMap(({ kind, device }) => (kind === 'sysctl' ? [] : (device ?? [])))
+    const used = [...planned.values()].flatMap(({ kind, device }) =>
+      kind === 'sysctl' ? [] : (device ?? []),
+    )
     const created = desired.links.map(({ name }) => name)
     this.#absent = new Set(used.filter((device) => !devices.has(device) && !created.includes(device)))
     if (ruleset.length > 0) this.doubtRules()
@@ -205,7 +212,7 @@ export class Namespace {
   /** Returns the differences that `repair` would fix, without changing anything. */
   async differences(desired: DesiredNamespace): Promise<readonly string[]> {
     if (desired.isIncomplete === true) return []
-    if ((await this.#file?.exists()) === false) return [`missing namespace ${this.#name}`]
+    if (this.#file?.exists() === false) return [`missing namespace ${this.#name}`]
     const entries = desiredEntries(desired)
     const [{ entries: actual }, ruleset, iptables] = await Promise.all([
       readKernel(this.#kernel, this.#name, [...sysctlsOf(entries).keys()]),
@@ -220,7 +227,7 @@ export class Namespace {
     this.#known = undefined
     this.#refusals = new Refusals()
     this.#udpFlows.doubt()
-    if ((await this.#file?.exists()) === false) {
+    if (this.#file?.exists() === false) {
       await this.#file?.remove()
       return
     }
@@ -262,11 +269,7 @@ export class Namespace {
     this.#known = undefined
     if (desired.isIncomplete === true) {
       const isLoaded = await this.#ruleset.exists()
-      await this.#execute(
-        additionsOf(changes),
-        isLoaded ? undefined : desired.nftables,
-        refusals,
-      )
+      await this.#execute(additionsOf(changes), isLoaded ? undefined : desired.nftables, refusals)
       return
     }
     this.#stale.addGone(changes.remove.flatMap(({ entry }) => addressOfHostRoute(entry)))
@@ -286,17 +289,13 @@ export class Namespace {
    * Runs all steps even if some fail, so that one bad entry does not block the others.
    * @param nftables undefined to leave the rules unchanged.
    */
-  async #execute(
-    changes: Changes,
-    nftables: string | undefined,
-    refusals?: Refusals,
-  ): Promise<void> {
+  async #execute(changes: Changes, nftables: string | undefined, refusals?: Refusals): Promise<void> {
     const errors: Error[] = []
     const step = (work: Promise<void>) =>
       work.catch((error: unknown) => {
         errors.push(asError(error))
       })
-    const change = async (operations: readonly Operation[]) => {
+    const change = async (operations: readonly KernelOperation[]) => {
       for (const [operation, error] of await this.#kernel.change(this.#name, operations))
         if (refusals?.accept(operation, error) !== true) errors.push(error)
     }

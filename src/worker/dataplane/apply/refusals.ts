@@ -1,5 +1,5 @@
 import { isIpv6 } from '../addresses.js'
-import { idOf, type Entry, type Operation } from '../netlink/entries.js'
+import { idOf, type NetworkEntry, type KernelOperation } from '../netlink/entries.js'
 import { filterEntries, type Entries } from './entries.js'
 import type { KernelError } from './kernel.js'
 import { firstError, ProgramError } from './programs.js'
@@ -30,7 +30,7 @@ export class Refusals {
   }
 
   /** Records a failed operation if it is optional: if it adds a single peer, or concerns IPv6. Returns whether it is. */
-  accept({ verb, entry }: Operation, { message }: KernelError): boolean {
+  accept({ verb, entry }: KernelOperation, { message }: KernelError): boolean {
     if (entry === undefined) return false
     if (entry.kind === 'fdb entry' && verb === 'set')
       this.#messages.set(idOf(entry), `no traffic goes to another node: ${message}`)
@@ -46,7 +46,7 @@ export class Refusals {
   }
 }
 
-function isOfIpv6(entry: Entry): boolean {
+function isOfIpv6(entry: NetworkEntry): boolean {
   if (entry.kind === 'sysctl') return entry.key.startsWith('net.ipv6.')
   if (entry.kind === 'rule') return entry.family === 6
   if (entry.kind === 'route') return isIpv6(entry.destination)

@@ -1,14 +1,12 @@
-import { readdir } from 'node:fs/promises'
+import { systemFiles } from '../../../env/system-files.js'
 import { SwarmError } from '../../../model/errors.js'
-import type { Entry } from '../netlink/entries.js'
+import type { NetworkEntry } from '../netlink/entries.js'
 import type { Kernel } from './kernel.js'
 
 /** Lists the namespaces that Skep has created, which it recognizes by their name prefix. */
-export async function ourNamespaces(): Promise<readonly string[]> {
-  return (await filesIn(netnsFolder)).filter((name) => name.startsWith('sk-'))
-}
+export const ourNamespaces = (): readonly string[] =>
+  systemFiles.list('/run/netns').filter((name) => name.startsWith('sk-'))
 
-const netnsFolder = '/run/netns'
 /** The folder where dockerd keeps the namespaces of containers and of swarm mode's networks. */
 const dockerFolder = '/run/docker/netns'
 
@@ -23,7 +21,7 @@ export async function freeVxlanId(
   vxlanId: number,
   inUse: ReadonlySet<string>,
 ): Promise<void> {
-  for (const name of await ourNamespaces()) {
+  for (const name of ourNamespaces()) {
     const device = await findDevice(kernel, name, vxlanId)
     if (device === undefined) continue
     if (inUse.has(name)) throw taken(vxlanId, `the network of namespace ${name}`)
@@ -34,7 +32,7 @@ export async function freeVxlanId(
   }
   const onHost = await findDevice(kernel, undefined, vxlanId)
   if (onHost !== undefined) throw taken(vxlanId, `device ${onHost} of the host`)
-  for (const name of await filesIn(dockerFolder)) {
+  for (const name of systemFiles.list(dockerFolder)) {
     const path = `${dockerFolder}/${name}`
     const device = await findDevice(kernel, path, vxlanId)
     if (device !== undefined) throw taken(vxlanId, `device ${device} of Docker's swarm mode, in ${path}`)
@@ -51,16 +49,7 @@ function taken(vxlanId: number, owner: string): SwarmError {
 
 async function findDevice(kernel: Kernel, namespace: string | undefined, vxlanId: number) {
   const { links } = await kernel.list(namespace)
-  const hasId = (entry: Entry) => entry.kind === 'link' && entry.link.kind === 'vxlan' && entry.link.vxlanId === vxlanId
+  const hasId = (entry: NetworkEntry) =>
+    entry.kind === 'link' && entry.link.kind === 'vxlan' && entry.link.vxlanId === vxlanId
   return links.find(({ entries }) => entries.some(hasId))?.name
-}
-
-/** Lists a folder, which may not exist. */
-export async function filesIn(folder: string): Promise<readonly string[]> {
-  try {
-    return await readdir(folder)
-  } catch (error) {
-    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return []
-    throw error
-  }
 }

@@ -6,8 +6,8 @@ import { isIpv6 } from '../addresses.js'
 import type { GatewaySettings } from '../gateway.js'
 import { changeAll, type Kernel } from '../apply/kernel.js'
 import { ProgramError } from '../apply/programs.js'
-import { filesIn } from '../apply/vxlan-owner.js'
-import type { Operation } from '../netlink/entries.js'
+import { ourNamespaces } from '../apply/vxlan-owner.js'
+import type { KernelOperation } from '../netlink/entries.js'
 import { namespaceOf, type DataPath } from '../interface.js'
 import { gatewayNetworkId, type LocalEndpoint } from '../local-endpoint.js'
 import { chooseHostPorts, type DesiredHostPort } from './host-ports.js'
@@ -27,10 +27,9 @@ export interface NamespaceSpec {
   readonly dnsServers?: readonly string[]
 }
 
-const folder = '/run/netns'
 const prefix = 'sk-t-'
 const nameOf = (taskId: string): string => `${prefix}${taskId}`
-export const namespacePath = (taskId: string): string => `${folder}/${nameOf(taskId)}`
+export const namespacePath = (taskId: string): string => `/run/netns/${nameOf(taskId)}`
 
 /** An interface of a namespace that is being built. */
 interface Interface {
@@ -62,7 +61,7 @@ export class NamedNamespaces {
   /** Creates a task's namespace, unless it already exists. */
   build(spec: NamespaceSpec): Promise<void> {
     return this.#changes.run(async () => {
-      const names = await this.taskIds()
+      const names = this.taskIds()
       const count = spec.networks.length + (hasGateway(spec) ? 1 : 0)
       if (names.includes(spec.taskId) && this.#endpointsOf(spec.taskId).length >= count) return
       await this.#remove(spec.taskId)
@@ -81,9 +80,10 @@ export class NamedNamespaces {
   }
 
   /** Returns the IDs of the tasks that have a namespace. */
-  async taskIds(): Promise<readonly string[]> {
-    const names = await filesIn(folder)
-    return names.filter((name) => name.startsWith(prefix)).map((name) => name.slice(prefix.length))
+  taskIds(): readonly string[] {
+    return ourNamespaces()
+      .filter((name) => name.startsWith(prefix))
+      .map((name) => name.slice(prefix.length))
   }
 
   async #build(spec: NamespaceSpec): Promise<void> {
@@ -189,10 +189,10 @@ function endpointOf(taskId: string, networkId: string, cidrs: readonly string[])
 }
 
 /** Returns the operations that configure an interface inside the namespace. */
-function configuration({ name: device, addresses, routes }: Interface): readonly Operation[] {
+function configuration({ name: device, addresses, routes }: Interface): readonly KernelOperation[] {
   return [
     { verb: 'bring up', device },
-    ...addresses.map((address): Operation => ({ verb: 'set', entry: { kind: 'address', device, address } })),
-    ...routes.map((route): Operation => ({ verb: 'set', entry: { kind: 'route', device, ...route } })),
+    ...addresses.map((address): KernelOperation => ({ verb: 'set', entry: { kind: 'address', device, address } })),
+    ...routes.map((route): KernelOperation => ({ verb: 'set', entry: { kind: 'route', device, ...route } })),
   ]
 }

@@ -1,8 +1,8 @@
 import { once } from 'node:events'
 import { chmod, mkdir, rm } from 'node:fs/promises'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
-import { connect } from 'node:net'
 import { dirname } from 'node:path'
+import { isListening } from '../../../env/detached.js'
 import { limitRequests } from '../../../env/http-limits.js'
 import { errorText, SwarmError } from '../../../model/errors.js'
 import { hostKernel } from '../apply/host-kernel.js'
@@ -38,13 +38,7 @@ export class NetworkPlugin {
 
   /** @throws {SwarmError} FailedPrecondition when another process serves the socket. */
   static async start(options: PluginOptions): Promise<NetworkPlugin> {
-    const {
-      env,
-      dataPath,
-      recordsPath,
-      socketPath = pluginSocketPath,
-      kernel = hostKernel,
-    } = options
+    const { env, dataPath, recordsPath, socketPath = pluginSocketPath, kernel = hostKernel } = options
     const records = await NetworkRecords.open(env, recordsPath)
     const driver = new NetworkDriver({ env, dataPath, records, kernel })
     const server = createServer((request, response) => {
@@ -61,7 +55,7 @@ export class NetworkPlugin {
     limitRequests(server)
     // At boot, skepd creates `/run/docker` before dockerd does, and dockerd keeps the mode that it finds.
     await mkdir(dirname(socketPath), { recursive: true, mode: 0o700 })
-    if (await isServed(socketPath)) {
+    if (await isListening(socketPath)) {
       throw new SwarmError(
         'FailedPrecondition',
         `another process serves ${socketPath}: stop it, or start skepd with --engine simulated`,
@@ -109,15 +103,4 @@ async function readCall(request: IncomingMessage): Promise<string> {
 function send(response: ServerResponse, body: object): void {
   response.setHeader('Content-Type', 'application/vnd.docker.plugins.v1.1+json')
   response.end(JSON.stringify(body))
-}
-
-function isServed(socketPath: string): Promise<boolean> {
-  return new Promise((resolve) => {
-    const socket = connect(socketPath)
-    socket.once('connect', () => {
-      socket.destroy()
-      resolve(true)
-    })
-    socket.once('error', () => resolve(false))
-  })
 }

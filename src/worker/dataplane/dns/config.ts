@@ -63,8 +63,11 @@ export const emptyDnsConfig: DnsConfig = { zones: [], sandboxes: [] }
  * previous zone is kept.
  */
 export function planDns(input: DnsInput, previous: DnsConfig): DnsConfig {
-  const sandboxes = [...groupBy(input.endpoints, ({ sandbox }) => sandbox)]
-    .map(([path, endpoints]) => sandboxOf(path, endpoints, input.networks))
+  const networkOf = ({ networkId }: LocalEndpoint) => input.networks.get(networkId) ?? []
+  const sandboxes = [...groupBy(input.endpoints, ({ sandbox }) => sandbox).values()]
+    .flatMap(([first, ...more]) =>
+      first ? sandboxOf(first, ...more, ...[first, ...more].flatMap(networkOf)) : [],
+    )
     .filter(({ networkIds, hasEngineResolver }) => networkIds.length > 0 || !hasEngineResolver)
   const started = new Set(sandboxes.map(({ taskId = '' }) => taskId).filter((id) => input.announced.has(id)))
   const zones = [...new Set(sandboxes.flatMap(({ networkIds }) => networkIds))].flatMap((id) => {
@@ -74,40 +77,23 @@ export function planDns(input: DnsInput, previous: DnsConfig): DnsConfig {
   return { zones, sandboxes }
 }
 
-/**
- * Cache of `DnsSandbox` objects, keyed by the container's first endpoint. `sources` holds the endpoints and networks
- * that the cached value was built from.
- */
-const knownSandboxes = new WeakMap<
-  object,
-  { readonly sources: readonly object[]; readonly sandbox: DnsSandbox }
->()
-
-function sandboxOf(
-  path: string,
-  endpoints: readonly LocalEndpoint[],
-  open: DnsInput['networks'],
-): DnsSandbox {
-  const networks = endpoints.flatMap(({ networkId }) => open.get(networkId) ?? []).sort(bySearchOrder)
-  const sources = [...endpoints, ...networks]
-  const [key = sources] = sources
-  const known = knownSandboxes.get(key)
-  const isSame =
-    known?.sources.length === sources.length && sources.every((one, at) => one === known.sources[at])
-  if (isSame) return known.sandbox
-  const sandbox = {
-    path,
-    taskId: endpoints.find(({ taskId }) => taskId !== undefined)?.taskId,
-    networkIds: networks.map(({ id }) => id),
-    links: endpoints.flatMap(({ links = [] }) => links.map((link) => link.toLowerCase())),
-    addresses: endpoints.flatMap(({ addresses }) => addresses),
-    hasEngineResolver: endpoints.every(({ hasEngineResolver }) => hasEngineResolver === true),
-    servers: endpoints.find(({ dnsServers }) => dnsServers !== undefined)?.dnsServers ?? [],
-    isInternal: networks.length > 0 && networks.every(({ internal }) => internal),
-  }
-  knownSandboxes.set(key, { sources, sandbox })
-  return sandbox
-}
+/** Builds a container's entry from its endpoints and their networks. The first endpoint is the cache's key. */
+const sandboxOf = memoize(
+  (first: LocalEndpoint, ...more: readonly (LocalEndpoint | DataPathNetwork)[]): DnsSandbox => {
+    const endpoints = [first, ...more.filter((one) => 'sandbox' in one)]
+    const networks = more.filter((one) => 'vxlanId' in one).sort(bySearchOrder)
+    return {
+      path: first.sandbox,
+      taskId: endpoints.find(({ taskId }) => taskId !== undefined)?.taskId,
+      networkIds: networks.map(({ id }) => id),
+      links: endpoints.flatMap(({ links = [] }) => links.map((link) => link.toLowerCase())),
+      addresses: endpoints.flatMap(({ addresses }) => addresses),
+      hasEngineResolver: endpoints.every(({ hasEngineResolver }) => hasEngineResolver === true),
+      servers: endpoints.find(({ dnsServers }) => dnsServers !== undefined)?.dnsServers ?? [],
+      isInternal: networks.length > 0 && networks.every(({ internal }) => internal),
+    }
+  },
+)
 
 /** Sorts networks as libnetwork's `Endpoint.Less` does: internal ones last, otherwise by name. */
 function bySearchOrder(a: DataPathNetwork, b: DataPathNetwork): number {

@@ -4,7 +4,6 @@ import { dirname } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { silentLog } from '../../../env/log.js'
 import { systemEnv } from '../../../env/system.js'
-import { trimMalloc } from '../../../env/libc.js'
 import { Channel } from './channel.js'
 import { DnsMonitor } from './monitor/monitor.js'
 import { nodeFlags, type MonitorRequest } from './protocol.js'
@@ -49,7 +48,6 @@ process.on('SIGTERM', () => {
 
 async function sweep(): Promise<void> {
   await monitor.reconcile()
-  trimMalloc()
   // Exit if there are no containers to serve and skepd is gone, because only skepd can add new ones.
   if (monitor.isIdle && !process.connected) process.exit(0)
   env.after(sweepEveryMs, () => void sweep())

@@ -6,7 +6,7 @@ import { becomeUser } from '../../../env/helper-users.js'
 import { silentLog } from '../../../env/log.js'
 import { systemEnv } from '../../../env/system.js'
 import { Channel } from './channel.js'
-import { cFunction, trimMalloc } from '../../../env/libc.js'
+import { cFunction } from '../../../env/libc.js'
 import type { DialRequest, DialResponse, DnsServerRequest } from './protocol.js'
 import { DnsServer } from './server/server.js'
 
@@ -23,7 +23,6 @@ const server = new DnsServer(systemEnv(silentLog), (request) => monitor.request(
 const monitor: Channel<DialRequest, DialResponse> = new Channel(process, async ({ body, socket }) => {
   const request = body as DnsServerRequest
   if (request.type === 'change') server.change(request.change)
-  if (request.type === 'ping') trimMalloc()
   if (request.type === 'close') server.close(request.sandbox)
   if (request.type === 'listen' && (socket instanceof UdpSocket || socket instanceof Server)) {
     server.listen(request.sandbox, socket)

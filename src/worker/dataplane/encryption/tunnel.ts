@@ -150,7 +150,10 @@ export class Tunnel {
         await this.#createDevice(name)
       }
       if (device === undefined || this.#mtu !== mtu) {
-        await changeAll(this.#kernel, undefined, [{ verb: 'set', entry: { kind: 'MTU', device: name, mtu } }, { verb: 'bring up', device: name }])
+        await changeAll(this.#kernel, undefined, [
+          { verb: 'set', entry: { kind: 'MTU', device: name, mtu } },
+          { verb: 'bring up', device: name },
+        ])
       }
       await this.#setKey(slot, device)
       // After a restart of skepd, keep the existing peers until the managers' network state arrives.

@@ -26,7 +26,7 @@ export type Link = { readonly name: string } & (
  * One piece of a network namespace's state. Plans, the kernel's listings and its notifications all become entries, with
  * addresses in the kernel's notation.
  */
-export type Entry =
+export type NetworkEntry =
   | { readonly kind: 'link'; readonly device: string; readonly link: Link }
   | { readonly kind: 'MTU'; readonly device: string; readonly mtu: number }
   | { readonly kind: 'sysctl'; readonly device?: string; readonly key: string; readonly value: string }
@@ -45,12 +45,12 @@ export type Entry =
     }
   | ({ readonly kind: 'rule'; readonly device?: undefined } & DesiredRule)
 
-export type EntryOf<Kind extends Entry['kind']> = Extract<Entry, { readonly kind: Kind }>
+export type EntryOf<Kind extends NetworkEntry['kind']> = Extract<NetworkEntry, { readonly kind: Kind }>
 
 /** A change in one namespace. `set` adds an entry, or replaces the one with the same ID. */
-export type Operation =
-  | { readonly verb: 'set'; readonly entry: Exclude<Entry, EntryOf<'link'>> }
-  | { readonly verb: 'delete'; readonly entry: Exclude<Entry, EntryOf<'link' | 'MTU' | 'sysctl'>> }
+export type KernelOperation =
+  | { readonly verb: 'set'; readonly entry: Exclude<NetworkEntry, EntryOf<'link'>> }
+  | { readonly verb: 'delete'; readonly entry: Exclude<NetworkEntry, EntryOf<'link' | 'MTU' | 'sysctl'>> }
   | { readonly verb: 'bring up'; readonly device: string; readonly entry?: undefined }
 
 /** The routing protocol number that marks Skep's routes and rules. List them with `ip route show proto 83`. */
@@ -63,15 +63,15 @@ export function sysctlEntry(key: string, value: string): EntryOf<'sysctl'> {
 }
 
 /** Returns what identifies an entry in its namespace, such as `route 10.0.2.12/32 table main`. */
-export const idOf = (entry: Entry): string => wordsOf(entry)[0]
+export const idOf = (entry: NetworkEntry): string => wordsOf(entry)[0]
 
 /** Describes an entry for people, in the words of `ip`. Equal entries have the same text. */
-export const textOf = (entry: Entry): string => wordsOf(entry).join(' ')
+export const textOf = (entry: NetworkEntry): string => wordsOf(entry).join(' ')
 
-export const operationText = (operation: Operation): string =>
+export const operationText = (operation: KernelOperation): string =>
   `${operation.verb} ${operation.entry === undefined ? operation.device : textOf(operation.entry)}`
 
-function wordsOf(entry: Entry): readonly [id: string, attributes?: string] {
+function wordsOf(entry: NetworkEntry): readonly [id: string, attributes?: string] {
   switch (entry.kind) {
     case 'link':
       return [`link ${entry.device}`, linkWords(entry.link)]
@@ -90,7 +90,7 @@ function wordsOf(entry: Entry): readonly [id: string, attributes?: string] {
       const hop = via === undefined ? `dev ${device}` : `via ${via} dev ${device} onlink`
       return [`route ${destination} table ${table}`, hop]
     }
-    case 'rule':
+    default:
       return [ruleWords(entry)]
   }
 }

@@ -19,7 +19,7 @@ import {
   RTM,
   RTN_UNICAST,
 } from './constants.js'
-import { ownProtocol, type EntryOf, type Link, type Operation } from './entries.js'
+import { ownProtocol, type EntryOf, type Link, type KernelOperation } from './entries.js'
 import { encodeAttribute as attribute, ipBytes, type NetlinkRequest } from './messages.js'
 
 /** Encodes rtnetlink requests (`man 7 rtnetlink`). Each function throws a `RangeError` if an address is malformed. */
@@ -34,7 +34,7 @@ const NTF_SELF = 2
  * Encodes any operation except one on a sysctl.
  * @param index the interface index of the entry's device.
  */
-export function requestOf(operation: Operation, index: number): NetlinkRequest {
+export function requestOf(operation: KernelOperation, index: number): NetlinkRequest {
   const { verb, entry } = operation
   const change = (type: number, parts: readonly Buffer[], flags = NLM_F_CREATE_REPLACE) => {
     const payload = Buffer.concat(parts)
@@ -53,7 +53,7 @@ export function requestOf(operation: Operation, index: number): NetlinkRequest {
       return change(RTM.NEIGH, neighbour(entry, index))
     case 'rule':
       return change(RTM.RULE, rule(entry), NLM_F_CREATE_EXCL)
-    case 'sysctl':
+    default:
       throw new TypeError('netlink cannot set a sysctl')
   }
 }

@@ -1,5 +1,24 @@
 import { uplinkMac } from '../plan/uplink.js'
-import { AF_BRIDGE, AF_INET, AF_INET6, FIB_RULE_INVERT, FR_ACT, FRA, IFA, IFF_UP, ifinfomsgBytes, IFLA, IFLA_VXLAN, NDA, NUD, RT_SCOPE, RT_TABLE_MAIN, RTA, RTM, RTN_UNICAST } from './constants.js'
+import {
+  AF_BRIDGE,
+  AF_INET,
+  AF_INET6,
+  FIB_RULE_INVERT,
+  FR_ACT,
+  FRA,
+  IFA,
+  IFF_UP,
+  ifinfomsgBytes,
+  IFLA,
+  IFLA_VXLAN,
+  NDA,
+  NUD,
+  RT_SCOPE,
+  RT_TABLE_MAIN,
+  RTA,
+  RTM,
+  RTN_UNICAST,
+} from './constants.js'
 import { ownProtocol, type EntryOf, type Link } from './entries.js'
 import { attributeIp, attributeText, decodeAttributes, type NetlinkMessage } from './messages.js'
 
@@ -95,7 +114,12 @@ function linkOf(payload: Buffer, isDeleted: boolean): LinkEvent | undefined {
     isUp: !isDeleted && (payload.readUInt32LE(8) & IFF_UP) !== 0,
     isRunning: (payload.readUInt32LE(8) & IFF_RUNNING) !== 0,
     mtu,
-    entries: link ? [{ kind: 'link', device: name, link }, { kind: 'MTU', device: name, mtu }] : [],
+    entries: link
+      ? [
+          { kind: 'link', device: name, link },
+          { kind: 'MTU', device: name, mtu },
+        ]
+      : [],
   }
 }
 

@@ -43,8 +43,8 @@ interface Holding {
 }
 
 /**
- * Retry timing for binding a port that skepd has just released. The port can stay busy for a moment if another thread
- * is spawning a child process, because the child holds copies of all sockets between `fork` and `exec`.
+ * Retry timing for binding a port that skepd has just released. The port can stay busy for a moment while a child
+ * process starts, because the child holds copies of all sockets between `fork` and `exec`.
  */
 const release = { waitMs: 1000, pauseMs: 5 }
 

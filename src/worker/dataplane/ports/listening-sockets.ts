@@ -10,8 +10,7 @@ export interface ListeningSocket {
 }
 
 /** Whether the socket is reachable only from inside its namespace, like that of the engine's DNS server. */
-export const isOnLoopback = ({ address }: ListeningSocket): boolean =>
-  /^(127\.|::1$)/.test(address)
+export const isOnLoopback = ({ address }: ListeningSocket): boolean => /^(127\.|::1$)/.test(address)
 
 /** IP protocol numbers, and the socket state to list: `TCP_LISTEN` (10), or `TCP_CLOSE` (7) for unconnected UDP. */
 const tcp = { name: 'tcp', number: 6, state: 10 }
@@ -46,8 +45,9 @@ export function listeningSockets(namespace: string, withUdp = true): readonly Li
           .request({ type: SOCK_DIAG_BY_FAMILY, flags: NLM_F_DUMP, payload: request })
           .map(({ payload }) => ({
             port: `${name}/${payload.readUInt16BE(4)}`,
-            address:
-              attributeIp(family === AF_INET ? payload.subarray(8, 12) : unmapped(payload.subarray(8, 24))),
+            address: attributeIp(
+              family === AF_INET ? payload.subarray(8, 12) : unmapped(payload.subarray(8, 24)),
+            ),
           }))
       }),
     )
@@ -60,4 +60,6 @@ const mappedPrefix = Buffer.from('00000000000000000000ffff', 'hex')
 
 /** Returns the IPv4 address in `::ffff:a.b.c.d`, and any other IPv6 address unchanged. */
 const unmapped = (address: Buffer) =>
-  address.subarray(0, mappedPrefix.length).equals(mappedPrefix) ? address.subarray(mappedPrefix.length) : address
+  address.subarray(0, mappedPrefix.length).equals(mappedPrefix)
+    ? address.subarray(mappedPrefix.length)
+    : address

@@ -216,7 +216,8 @@ export class DriftWatch implements PartObserver {
   }
 
   async #restoreSysctls(id: string, namespace: Namespace): Promise<readonly string[]> {
-    const changed = this.#watched.get(id)?.watch.changedSysctls(namespace.applied) ?? new Map<string, string>()
+    const changed =
+      this.#watched.get(id)?.watch.changedSysctls(namespace.applied) ?? new Map<string, string>()
     await namespace.setSysctls(changed)
     return [...changed].map(([key, value]) => `changed sysctl ${key} ${value}`)
   }

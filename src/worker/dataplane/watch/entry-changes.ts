@@ -1,6 +1,6 @@
 import { isSame } from '../apply/compare.js'
 import type { Entries } from '../apply/entries.js'
-import { idOf, type Entry } from '../netlink/entries.js'
+import { idOf, type NetworkEntry } from '../netlink/entries.js'
 import type { EntryEvent, LinkEvent } from '../netlink/route-events.js'
 
 /**
@@ -12,7 +12,7 @@ export class EntryChanges {
   readonly #isHost: boolean
   readonly #isOurs: (device: string) => boolean
   /** The latest state of each changed entry, by ID. `isDeleted` means that Skep's entry is no longer in the kernel. */
-  readonly #changes = new Map<string, { readonly entry: Entry; readonly isDeleted: boolean }>()
+  readonly #changes = new Map<string, { readonly entry: NetworkEntry; readonly isDeleted: boolean }>()
   /** Devices whose IPv4 routes the kernel may have dropped. It sends no notification for those. */
   readonly #flushed = new Set<string>()
 
@@ -58,7 +58,7 @@ export class EntryChanges {
     return undefined
   }
 
-  #set(entry: Entry, isDeleted: boolean): void {
+  #set(entry: NetworkEntry, isDeleted: boolean): void {
     this.#changes.set(idOf(entry), { entry, isDeleted })
   }
 

@@ -41,11 +41,7 @@ export class NamespaceWatch {
    * @param path the network namespace's file, or undefined for the host's namespace.
    * @param ownTransactions how many nftables transactions skepd has run on its own tables so far.
    */
-  constructor(
-    path: string | undefined,
-    ownTransactions: number,
-    onChange: (topic: ChangeTopic) => void,
-  ) {
+  constructor(path: string | undefined, ownTransactions: number, onChange: (topic: ChangeTopic) => void) {
     this.#path = path
     this.#inode = inodeOf(path)
     this.#hostDevices = path === undefined ? new Set() : undefined
@@ -177,8 +173,7 @@ export class NamespaceWatch {
       this.#entries.add(event)
       const { device } = event.entry
       const isOurs = device !== undefined && this.#hostDevices?.has(device)
-      if (this.#isHost && !isOurs && this.#routing.isChangedBy(event))
-        this.#onChange('routing')
+      if (this.#isHost && !isOurs && this.#routing.isChangedBy(event)) this.#onChange('routing')
     }
   }
 

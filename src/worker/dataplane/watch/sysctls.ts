@@ -24,7 +24,10 @@ export class Sysctls {
    * Finds the sysctls whose values differ from `applied`. Returns the expected values by key.
    * @param isChecked selects the keys to read.
    */
-  differences(applied: ReadonlyMap<string, string>, isChecked: (key: string) => boolean): ReadonlyMap<string, string> {
+  differences(
+    applied: ReadonlyMap<string, string>,
+    isChecked: (key: string) => boolean,
+  ): ReadonlyMap<string, string> {
     for (const key of this.#files.keys()) if (!applied.has(key)) this.#close(key)
     // Retry a failed read once, because the cached file descriptor becomes invalid when its device is recreated.
     const read = (key: string) => this.#read(key) ?? this.#read(key)
@@ -39,8 +42,7 @@ export class Sysctls {
   #read(key: string): string | undefined {
     try {
       const fd =
-        this.#files.get(key) ??
-        libc.inNamespace(this.#namespace, () => openSync(sysctlPath(key), 'r'))
+        this.#files.get(key) ?? libc.inNamespace(this.#namespace, () => openSync(sysctlPath(key), 'r'))
       this.#files.set(key, fd)
       return buffer.toString('latin1', 0, readSync(fd, buffer, 0, buffer.length, 0)).trim()
     } catch (error) {

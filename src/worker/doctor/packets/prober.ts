@@ -116,9 +116,7 @@ export class Prober {
 
   /** Returns the next hop of a namespace's default route: `0.0.0.0` if that names only an interface. */
   #defaultRoute(namespace: string | undefined): string | undefined {
-    const routes = libc.inNamespace(namespace, () =>
-      readFileSync('/proc/thread-self/net/route', 'utf8'),
-    )
+    const routes = libc.inNamespace(namespace, () => readFileSync('/proc/thread-self/net/route', 'utf8'))
     const [, hop] = /^\S+\t0{8}\t(\w{8})\t(?:\S+\t){4}0{8}\t/m.exec(routes) ?? []
     return hop && Buffer.from(hop, 'hex').reverse().join('.')
   }

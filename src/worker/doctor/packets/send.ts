@@ -80,8 +80,7 @@ export class PacketSender {
       libc.setsockopt(fd, level, option, Int32Array.of(value), 4)
     set(SOL_IP, IP_MTU_DISCOVER, IP_PMTUDISC_DO)
     set(SOL_SOCKET, SO_REUSEADDR, 1)
-    if (packet.protocol !== 'icmp')
-      libc.bind(fd, socketAddress('0.0.0.0', mark), 16)
+    if (packet.protocol !== 'icmp') libc.bind(fd, socketAddress('0.0.0.0', mark), 16)
     // A connected socket would not receive the router's error.
     if (packet.hops !== undefined) set(SOL_IP, IP_TTL, packet.hops)
     else if (packet.protocol !== 'tcp') libc.connect(fd, socketAddress(packet.address, packet.port), 16)
@@ -98,7 +97,8 @@ export class PacketSender {
   }
 
   #isAnswered(fd: number, packet: Packet, mark: number): boolean {
-    if (packet.protocol === 'tcp') return libc.connect(fd, socketAddress(packet.address, packet.port), 16) === 0
+    if (packet.protocol === 'tcp')
+      return libc.connect(fd, socketAddress(packet.address, packet.port), 16) === 0
     const received = Buffer.alloc(128)
     while (libc.recv(fd, received, received.length, 0) > 0) {
       if (packet.protocol === 'udp' || answers(received.subarray(ipHeaderBytes), mark)) return true

@@ -104,7 +104,7 @@ export class TaskNamespaces implements Attacher {
       const containers = await this.#api.listContainers()
       const running = containers.filter(({ State = '' }) => !finishedStates.has(State))
       const ofTasks = new Set(running.map(({ Labels }) => Labels?.[taskIdLabel]))
-      const unused = (await this.#namespaces.taskIds()).filter((id) => !ofTasks.has(id))
+      const unused = this.#namespaces.taskIds().filter((id) => !ofTasks.has(id))
       if (unused.length === 0) return
       const ofUsers = await this.#namespacesOf(
         containers.filter(({ Labels, State = '' }) => !Labels?.[taskIdLabel] && activeStates.has(State)),
@@ -129,7 +129,7 @@ export class TaskNamespaces implements Attacher {
 
   async clear(): Promise<void> {
     this.#planned.clear()
-    for (const id of await this.#namespaces.taskIds()) await this.#namespaces.remove(id)
+    for (const id of this.#namespaces.taskIds()) await this.#namespaces.remove(id)
     await this.#onNode.clear()
   }
 

@@ -29,9 +29,7 @@ export async function readStamp(folder: string): Promise<FolderStamp | undefined
 /** Resolves when the stamp is on disk. @throws {Error} without root, or if the file system refuses the attribute. */
 export async function writeStamp(folder: string, { id, atMs }: FolderStamp): Promise<void> {
   const value = Buffer.from(`${id} ${atMs}`)
-  const isSet =
-    process.platform === 'linux' &&
-    (await setxattr(folder, name, value, value.length, 0)) === 0
+  const isSet = process.platform === 'linux' && (await setxattr(folder, name, value, value.length, 0)) === 0
   if (!isSet) throw new Error(`cannot set the attribute ${name}`)
   await systemFiles.syncFolder(folder)
 }

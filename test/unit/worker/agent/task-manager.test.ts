@@ -247,7 +247,9 @@ test('after the timeout, a container counts as serving and as portless until it 
 })
 
 test('a container that names no port is portless at once, but serves only when it listens', async () => {
-  const { env, manager, reports } = setup({ listenMs: 700 }, inNetwork, undefined, { namesNoPort: () => true })
+  const { env, manager, reports } = setup({ listenMs: 700 }, inNetwork, undefined, {
+    namesNoPort: () => true,
+  })
   const last = () => [reports.at(-1)?.state, reports.at(-1)?.serving, reports.at(-1)?.portless]
   await runFor(env, 500)
   assert.deepEqual(last(), [TaskState.Running, false, true])

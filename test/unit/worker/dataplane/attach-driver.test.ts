@@ -334,11 +334,7 @@ describe('the network driver for Docker', () => {
     commands = []
     const joined = await driver('Join', { ...overlayEnd, SandboxKey: '/ns/2' })
     assert.deepEqual(Object.keys(joined), ['InterfaceName', 'StaticRoutes'])
-    assert.match(
-      commands.join('\n'),
-      /^\S+ delete link .*\n\S+ add link /,
-      'the old interface is replaced',
-    )
+    assert.match(commands.join('\n'), /^\S+ delete link .*\n\S+ add link /, 'the old interface is replaced')
   })
 
   it("puts a gateway endpoint into the gateway namespace, with nothing of another container's", async () => {

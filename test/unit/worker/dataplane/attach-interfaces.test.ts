@@ -83,7 +83,7 @@ test("a task's namespace has an interface for each network, and a gateway unless
     Object.assign(new NoDataPath('', ''), changes),
     kernel,
   )
-  t.mock.method(namespaces, 'taskIds', () => Promise.resolve(['a']))
+  t.mock.method(namespaces, 'taskIds', () => ['a'])
   const build = async (taskId: string, internal: boolean, isPublished = false) => {
     const networks = [
       { network: { ...dualStackNetwork, id: 'net', internal }, addresses: ['fd00:2::9/64', '10.0.2.9/24'] },
@@ -140,7 +140,9 @@ function tasks(t: TestContext) {
       ...fields,
     })
     root.write(`/run/netns/sk-t-${taskId}`)
-    return kernel.take().map((call) => call.replace(/\b(sk[go])\w{12}\b/, '$1').replace(`sk-t-${taskId}: `, ''))
+    return kernel
+      .take()
+      .map((call) => call.replace(/\b(sk[go])\w{12}\b/, '$1').replace(`sk-t-${taskId}: `, ''))
   }
   return { root, dataPath, kernel, namespaces, build }
 }
@@ -194,7 +196,7 @@ test("a task's host port is not one that another task has", async (t) => {
 
 test('a namespace is built again if its file or one of its endpoints is missing', async (t) => {
   const { root, dataPath, kernel, namespaces, build } = tasks(t)
-  assert.deepEqual(await namespaces.taskIds(), [])
+  assert.deepEqual(namespaces.taskIds(), [])
   const networks = [attachment('inner', true), attachment('outer', false)]
   const added = async () => (await build('a', { networks })).filter((line) => line.includes('add link'))
   const all = [
@@ -206,7 +208,7 @@ test('a namespace is built again if its file or one of its endpoints is missing'
   root.move('/run/netns/sk-t-a', '/run/netns/sk-web')
   assert.deepEqual(await added(), all)
   dataPath.attached.delete('a.gateway')
-  assert.deepEqual([await added(), await namespaces.taskIds()], [all, ['a']])
+  assert.deepEqual([await added(), namespaces.taskIds()], [all, ['a']])
 
   const closed = t.mock.method(dataPath, 'closeNetwork')
   await namespaces.remove('a')
@@ -222,7 +224,7 @@ test('a namespace is built again if its file or one of its endpoints is missing'
   await assert.rejects(namespaces.remove('a'), /busy/)
   root.remove('/run/netns')
   root.write('/run/netns')
-  await assert.rejects(namespaces.taskIds(), { code: 'ENOTDIR' })
+  assert.throws(() => namespaces.taskIds(), { code: 'ENOTDIR' })
 })
 
 test('a node that has used all gateway addresses says so', () => {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
-import files from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { systemFiles } from '../../../../src/env/system-files.js'
 import { silentLog } from '../../../../src/env/log.js'
 import type { DataPathNode, NetworkTable } from '../../../../src/model/data-path.js'
 import { SwarmError } from '../../../../src/model/errors.js'
@@ -29,7 +29,6 @@ import { DriftWatch } from '../../../../src/worker/dataplane/watch/drift-watch.j
 import { dualStackGateway, gatewaySettings } from '../../../lib/gateway.js'
 import { endpoint, networkTable, networkTables, service } from '../../../lib/network-tables.js'
 import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'
-import { shareBuiltinMocks } from './builtin-mocks.js'
 import { FakeNetlink } from './fake-netlink.js'
 import { fakeRoot } from './fake-root.js'
 import { aDevice, ScriptedKernel } from './scripted-kernel.js'
@@ -56,7 +55,7 @@ const local: LocalEndpoint = {
 /** A data path whose commands reach no kernel. Each namespace has the devices `sko1` and `skg1`. */
 async function aHost(t: TestContext, { hasDns = false, wireguard = false, ipv6 = false } = {}) {
   t.mock.method(NamespaceFile.prototype, 'ensure', () => Promise.resolve('found'))
-  t.mock.method(NamespaceFile.prototype, 'exists', () => Promise.resolve(true))
+  t.mock.method(NamespaceFile.prototype, 'exists', () => true)
   // This would look for the namespaces of the machine.
   t.mock.method(Parts.prototype, 'removeOthers', () => Promise.resolve())
   const env = new SimulatedEnv()
@@ -95,10 +94,7 @@ test('networks and endpoints reach the kernel, survive a restart, and end with t
   assert.deepEqual([dataPath.description, dataPath.mtu(network)], [{ addr: '' }, 8950])
   await assert.rejects(dataPath.attach(local), /network web is not open/)
   await dataPath.openNetwork(network)
-  assert.equal(
-    kernel.take(/^sk-web: add link vx0 .* id 4097 dstport 4789 local 192.0.2.1/).length,
-    1,
-  )
+  assert.equal(kernel.take(/^sk-web: add link vx0 .* id 4097 dstport 4789 local 192.0.2.1/).length, 1)
   await dataPath.attach(local)
   assert.match(kernel.take().join(), /set route 10.0.1.9\/32 table main dev sko1/)
   await dataPath.setTables(tables)
@@ -517,10 +513,9 @@ test('the log reports an unusable peer once, and a change that fails in the back
 })
 
 test('parts report their changes to the observer, and only namespaces without a part count as left behind', async (t) => {
-  t.mock.method(files, 'readdir', () => Promise.resolve(['sk-kept', 'sk-left', 'sk-closed']))
-  shareBuiltinMocks(t)
+  t.mock.method(systemFiles, 'list', () => ['sk-kept', 'sk-left', 'sk-closed'])
   t.mock.method(NamespaceFile.prototype, 'ensure', () => Promise.resolve('found'))
-  t.mock.method(NamespaceFile.prototype, 'exists', () => Promise.resolve(true))
+  t.mock.method(NamespaceFile.prototype, 'exists', () => true)
   const kernel = new ScriptedKernel()
   const events: string[] = []
   const observer = {

@@ -25,19 +25,23 @@ test('without notifications, each sweep compares the host, and the networks take
     compared.push(ids)
     return []
   }
-  const watch = new DriftWatch(env, { run: async () => '' }, {
-    parts: () => ({
-      repair,
-      apply: async () => [],
-      between: async () => undefined,
-      noteRepairs: () => [],
-      failures: new Map(),
-      refused: [],
-    }),
-    partIds: () => [...networks, 'host'],
-    refreshHost: async () => void hostLooks++,
-    tend: async () => undefined,
-  })
+  const watch = new DriftWatch(
+    env,
+    { run: async () => '' },
+    {
+      parts: () => ({
+        repair,
+        apply: async () => [],
+        between: async () => undefined,
+        noteRepairs: () => [],
+        failures: new Map(),
+        refused: [],
+      }),
+      partIds: () => [...networks, 'host'],
+      refreshHost: async () => void hostLooks++,
+      tend: async () => undefined,
+    },
+  )
   watch.start()
   await env.advanceAsync(11_000)
   const [first, rest] = [networks.slice(0, 20), networks.slice(20)]
@@ -279,8 +283,9 @@ test('the files of sysctls stay open only while they are in the plan', (t) => {
   const root = fakeRoot(t)
   for (const name of ['a', 'b']) root.write(`/proc/sys/net/${name}`, '1\n')
   const sysctls = new Sysctls(undefined)
-  const differences = (...keys: string[]) =>
-    [...sysctls.differences(new Map(keys.map((key) => [key, '1'])), () => true)]
+  const differences = (...keys: string[]) => [
+    ...sysctls.differences(new Map(keys.map((key) => [key, '1'])), () => true),
+  ]
   assert.deepEqual(differences('net.a', 'net.b', 'net.gone'), [['net.gone', '1']])
   root.move('/proc/sys/net/b', '/proc/sys/net/moved')
   assert.deepEqual([differences('net.b'), root.openFiles()], [[], ['/proc/sys/net/moved']])

@@ -145,8 +145,18 @@ export function messageOf(command: string, index = 5): NetlinkRequest {
  * Returns the message that describes a link. Type 17 reports its deletion.
  * @param state `up`, or the MTU of a link that is down.
  */
-export function linkMessage(index: number, device: string, state: 'up' | number = 'up', type = 16): NetlinkRequest {
-  const { payload } = requestOf(state === 'up' ? { verb: 'bring up', device } : { verb: 'set', entry: { kind: 'MTU', device, mtu: state } }, index)
+export function linkMessage(
+  index: number,
+  device: string,
+  state: 'up' | number = 'up',
+  type = 16,
+): NetlinkRequest {
+  const { payload } = requestOf(
+    state === 'up'
+      ? { verb: 'bring up', device }
+      : { verb: 'set', entry: { kind: 'MTU', device, mtu: state } },
+    index,
+  )
   payload.writeInt32LE(index, 4)
   return { type, flags: 0, payload }
 }

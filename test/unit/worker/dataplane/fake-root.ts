@@ -22,9 +22,9 @@ export function fakeRoot(t: TestContext) {
       t.after(() => Reflect.set(module, name, real))
     }
   }
-  redirect(fs, ['openSync', 'existsSync', 'readFileSync', 'statSync'])
-  redirect(promises, ['open', 'rm', 'readdir', 'access'])
-  const statfs = t.mock.method(promises, 'statfs', async (path: string) => ({
+  redirect(fs, ['openSync', 'existsSync', 'readFileSync', 'statSync', 'readdirSync'])
+  redirect(promises, ['open', 'rm', 'access'])
+  const statfs = t.mock.method(fs, 'statfsSync', (path: string) => ({
     type: fs.readFileSync(path, 'utf8') === 'namespace' ? 0x6e736673 : 0,
   }))
   syncBuiltinESMExports()

@@ -45,7 +45,6 @@ test('a forwarded UDP client keeps its source port until it has been idle for a 
   assert.match(await sourcePort(), /^\d+$/)
 })
 
-
 test("a container's reset reaches the forwarded TCP client", async (t) => {
   const container = createServer((socket) => socket.once('data', () => socket.resetAndDestroy()))
   await once(container.listen(0, host), 'listening')

@@ -119,7 +119,12 @@ test("the host's kernel state contains only Skep's entries, and a namespace's st
   const kernel = new ScriptedKernel()
   kernel.links = [aDevice('lo'), aBridge('br0'), aDevice('skwg0'), aDevice('skg1', hostMac)]
   kernel.sysctls['net.a'] = '1'
-  const rule = (priority: number, origin: 'own' | 'foreign'): EntryEvent => ({ kind: 'entry', isDeleted: false, origin, entry: { kind: 'rule', family: 4, priority, mark: 0, mask: 0, action: 'nop' } })
+  const rule = (priority: number, origin: 'own' | 'foreign'): EntryEvent => ({
+    kind: 'entry',
+    isDeleted: false,
+    origin,
+    entry: { kind: 'rule', family: 4, priority, mark: 0, mask: 0, action: 'nop' },
+  })
   const blackhole = messageOf('route replace 10.4.0.0/16 proto 83')
   blackhole.payload.writeUInt8(6, 7)
   const messages = [
@@ -134,9 +139,20 @@ test("the host's kernel state contains only Skep's entries, and a namespace's st
     .concat(rule(1, 'own'), rule(2, 'foreign'))
   const host = await readKernel(kernel, undefined, ['net.a'])
   assert.deepEqual([...host.devices], ['skwg0', 'skg1'])
-  assert.deepEqual([...host.entries.keys()], ['sysctl net.a', 'address 10.0.0.1/32 dev skg1', 'route 10.83.0.0/24 table main', 'IPv4 rule fwmark 0x0/0x0 pref 1 nop'])
+  assert.deepEqual(
+    [...host.entries.keys()],
+    [
+      'sysctl net.a',
+      'address 10.0.0.1/32 dev skg1',
+      'route 10.83.0.0/24 table main',
+      'IPv4 rule fwmark 0x0/0x0 pref 1 nop',
+    ],
+  )
   const own = await readKernel(kernel, 'sk-a', [])
-  assert.deepEqual([...own.entries.keys()].filter((id) => !host.entries.has(id)), ['link br0', 'MTU br0', 'address 10.0.0.1/32 dev br0', 'route 10.4.0.0/24 table main'])
+  assert.deepEqual(
+    [...own.entries.keys()].filter((id) => !host.entries.has(id)),
+    ['link br0', 'MTU br0', 'address 10.0.0.1/32 dev br0', 'route 10.4.0.0/24 table main'],
+  )
 })
 
 test("a UDP destination concerns only its family's flows, and addresses are read only if its port has flows", async () => {
@@ -160,7 +176,6 @@ test("a UDP destination concerns only its family's flows, and addresses are read
     'conntrack -D -f ipv6 -p udp --orig-dst fd00::1 --reply-src fd00::1 --orig-port-dst 53',
   ])
 })
-
 
 const own = (match: string, target = 'ACCEPT') => `${match} -m comment --comment skep -j ${target}`
 const accept = (match: string, family: 4 | 6 = 4) =>

@@ -65,7 +65,10 @@ test('an event has the entry of the request that caused it', () => {
     words(routeEventOf({ ...addLink(undefined, one, () => undefined), sequence: 0 }, () => ''))
   assert.equal(added({ kind: 'bridge', name: 'a' }), 'link a type bridge, MTU a 0')
   assert.equal(added({ kind: 'veth', name: 'a', mac }), '')
-  assert.equal(added({ kind: 'veth', name: 'a', mac: uplinkMac, mtu: 9 }), `link a address ${uplinkMac} type veth, MTU a 9`)
+  assert.equal(
+    added({ kind: 'veth', name: 'a', mac: uplinkMac, mtu: 9 }),
+    `link a address ${uplinkMac} type veth, MTU a 9`,
+  )
   for (const local of ['10.0.0.1', 'fd00::1'])
     assert.equal(
       added({ kind: 'vxlan', name: 'a', mac, vxlanId: 7, port: 4789, local }),
@@ -103,7 +106,10 @@ test('events that no plan can contain are ignored', () => {
     return routeEventOf({ ...message, sequence: 0 }, () => 'a')
   }
   const [bridgeFamily, otherFamily, linkScope] = [7, 128, 253]
-  assert.equal(routeEventOf({ type: 16, flags: 0, sequence: 0, payload: Buffer.of(bridgeFamily) }, () => 'a'), undefined)
+  assert.equal(
+    routeEventOf({ type: 16, flags: 0, sequence: 0, payload: Buffer.of(bridgeFamily) }, () => 'a'),
+    undefined,
+  )
   assert.equal(changed('addr replace 10.0.0.1/24 dev a', 0, otherFamily), undefined)
   assert.equal(changed('addr replace fe80::1/64 dev a', 3, linkScope), undefined)
   assert.equal(changed('route replace 10.0.0.0/24 table main dev a', 0, otherFamily), undefined)
@@ -203,12 +209,7 @@ test('events count as drift only if the kernel ends up different from what Skep 
     [undefined, true, 'addr del 10.0.0.1/32 dev skg2'],
     [undefined, true, 'route replace 242.0.0.2/32 table main dev skg1 proto 2'],
     ['route', true, 'route replace 242.0.0.3/32 table main dev skg2 proto 83', link({ isUp: false })],
-    [
-      'neighbour',
-      true,
-      `neigh replace 10.0.0.1 dev skg1 lladdr ${mac} nud permanent`,
-      link({ isUp: false }),
-    ],
+    ['neighbour', true, `neigh replace 10.0.0.1 dev skg1 lladdr ${mac} nud permanent`, link({ isUp: false })],
   ]
   for (const [expected, ...args] of cases) assert.equal(drift(...args), expected, JSON.stringify(args))
 })

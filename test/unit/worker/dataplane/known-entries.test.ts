@@ -70,7 +70,13 @@ test('between any two plans, the changes equal those of a full comparison', () =
 test('a container keeps its route when an earlier one with the same address is removed', () => {
   const known = knowing(plan([first]))
   known.advance(plan([first, successor]), none)
-  assert.doesNotMatch(known.advance(plan([successor]), none).remove.map(operationText).join(), /route/)
+  assert.doesNotMatch(
+    known
+      .advance(plan([successor]), none)
+      .remove.map(operationText)
+      .join(),
+    /route/,
+  )
   assert.deepEqual(known.entries, desiredEntries(plan([successor])))
 })
 
@@ -118,11 +124,11 @@ test('an entry whose value changes is replaced in place', () => {
 
 test('a device is brought up before it gets an address or a route, and so is a new link', () => {
   const raised = (desired: DesiredNamespace) =>
-    changesBetween(desiredEntries(plan([])), desiredEntries(desired)).add.flatMap((one) => (one.verb === 'bring up' ? one.device : []))
+    changesBetween(desiredEntries(plan([])), desiredEntries(desired)).add.flatMap((one) =>
+      one.verb === 'bring up' ? one.device : [],
+    )
   assert.deepEqual(raised(plan([{ routes: [routeTo('242.0.0.2', 'skg1')] }])), ['skg1'])
-  assert.deepEqual(raised(plan([{ addresses: [{ device: 'skg2', address: '::1/128' }] }])), [
-    'skg2',
-  ])
+  assert.deepEqual(raised(plan([{ addresses: [{ device: 'skg2', address: '::1/128' }] }])), ['skg2'])
   assert.deepEqual(raised(plan([], vxlan(2))), ['skmesh'])
 })
 
@@ -153,6 +159,14 @@ test('each kind of entry has a name in the differences', () => {
 })
 
 test('only a host route in the main table stands for a container', () => {
-  const routes = [routeTo('10.0.0.2', 'a'), routeTo('fd00::2', 'a'), { ...routeTo('10.0.0.3', 'a'), table: 9 }, { ...routeTo('10.0.0.0', 'a'), destination: '10.0.0.0/24' }]
-  assert.deepEqual([...desiredEntries(plan([{ routes }])).values()].flatMap(addressOfHostRoute), ['10.0.0.2', 'fd00::2'])
+  const routes = [
+    routeTo('10.0.0.2', 'a'),
+    routeTo('fd00::2', 'a'),
+    { ...routeTo('10.0.0.3', 'a'), table: 9 },
+    { ...routeTo('10.0.0.0', 'a'), destination: '10.0.0.0/24' },
+  ]
+  assert.deepEqual([...desiredEntries(plan([{ routes }])).values()].flatMap(addressOfHostRoute), [
+    '10.0.0.2',
+    'fd00::2',
+  ])
 })

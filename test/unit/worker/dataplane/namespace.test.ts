@@ -15,7 +15,8 @@ import { fakeRoot } from './fake-root.js'
 import { aBridge, aDevice, alreadyExists, ScriptedKernel } from './scripted-kernel.js'
 
 /** Returns a host with the device `skg1`. */
-const aHost = (outputs?: ScriptedKernel['outputs']) => Object.assign(new ScriptedKernel(outputs), { links: [aDevice('skg1', hostMac)] })
+const aHost = (outputs?: ScriptedKernel['outputs']) =>
+  Object.assign(new ScriptedKernel(outputs), { links: [aDevice('skg1', hostMac)] })
 
 const route = (last: number): DesiredRoute => ({
   destination: `242.0.0.${last}/32`,
@@ -147,11 +148,20 @@ const overlayEntries = [
   [`neighbour 240.0.0.2 dev vx0 lladdr ${mac}`],
   [`fdb entry ${mac} dev vx0 dst 10.77.0.2`],
   ['route ::/0 table 9 via fd00::2 dev vx0 onlink'],
-  ['IPv4 rule fwmark 0x1/0x3 pref 500 table 9', 'IPv4 rule fwmark 0x1/0x3 pref 500 nop', 'IPv6 rule not fwmark 0x1/0x3 pref 500 goto 600'],
+  [
+    'IPv4 rule fwmark 0x1/0x3 pref 500 table 9',
+    'IPv4 rule fwmark 0x1/0x3 pref 500 nop',
+    'IPv6 rule not fwmark 0x1/0x3 pref 500 goto 600',
+  ],
 ]
 
 const hostRoute = (address: string, device: string) =>
-  ({ kind: 'entry', origin: 'own', isDeleted: false, entry: { kind: 'route', destination: `${address}/32`, device } }) as const
+  ({
+    kind: 'entry',
+    origin: 'own',
+    isDeleted: false,
+    entry: { kind: 'route', destination: `${address}/32`, device },
+  }) as const
 
 /** Returns the namespace `sk-a`, which does not exist yet. Its programs create and mount the namespace's file. */
 function named(t: TestContext, log = silentLog) {
@@ -205,7 +215,13 @@ test('entries that leave the plan are deleted, and a deleted link takes its entr
   kernel.take()
   const bare = { ...emptyNamespace, nftables: overlay.nftables }
   await namespace.apply({ ...bare, links: overlay.links })
-  assert.deepEqual(kernel.take(), overlayEntries.toReversed().flat().map((entry) => `sk-a: delete ${entry}`))
+  assert.deepEqual(
+    kernel.take(),
+    overlayEntries
+      .toReversed()
+      .flat()
+      .map((entry) => `sk-a: delete ${entry}`),
+  )
   await namespace.apply({ ...overlay, rules: [] })
   kernel.take()
   await namespace.apply(bare)
@@ -266,7 +282,8 @@ test("the host loses only Skep's devices, table and iptables rules", async () =>
   kernel.links = ['eth0', 'docker_gwbridge', 'skwg', 'skwg12', 'myskwg'].map((name) => aDevice(name))
   await new Namespace(undefined, kernel, silentLog).remove()
   assert.deepEqual(kernel.take(/^(?![^]*(list|-S))/), [
-    'host: delete link skwg', 'host: delete link skwg12',
+    'host: delete link skwg',
+    'host: delete link skwg12',
     'nft -f -\ntable inet skep\ndelete table inet skep',
     'iptables-restore --noflush -w 10\n*filter\n-D FORWARD -i skg+ -m comment --comment skep -j ACCEPT\nCOMMIT',
   ])
@@ -327,8 +344,7 @@ test('a plan that gains IPv6 closes its forwarding first', async () => {
 test('a failure of iptables is reported, but does not block the other repairs', async () => {
   const plan = { ...desired([route(2)], 11), iptables: [] }
   const broken = failure("table `filter' is incompatible, use 'nft' tool")
-  const kernel = aHost({ 'iptables -w': broken,
-  })
+  const kernel = aHost({ 'iptables -w': broken })
   const namespace = new Namespace(undefined, kernel, silentLog)
   await assert.rejects(namespace.apply(plan), broken)
   await assert.rejects(namespace.apply(plan), broken)
@@ -404,7 +420,9 @@ test('a refused peer is logged once and is not drift, but any other missing peer
 function giveVxlans(kernel: ScriptedKernel, devices: Record<string, Record<string, number>>): void {
   const settings = { kind: 'vxlan', mac, port: 4789, local: '10.77.0.1' } as const
   kernel.list = async (namespace = 'host') => ({
-    links: Object.entries(devices[namespace] ?? {}).map(([name, vxlanId]) => aDevice(name, mac, { ...settings, name, vxlanId })),
+    links: Object.entries(devices[namespace] ?? {}).map(([name, vxlanId]) =>
+      aDevice(name, mac, { ...settings, name, vxlanId }),
+    ),
     entries: [],
     sysctls: [],
   })
@@ -424,9 +442,10 @@ test('a link whose VXLAN ID is taken is created again once the ID is free', asyn
   root.write('/run/netns/sk-old')
   giveVxlans(kernel, { 'sk-old': { vx0: 7 } })
   assert.deepEqual(await attempts(/already exists/), ['vx0', 'vx0'])
-  assert.deepEqual(await attempts(/already exists/, { ...overlay, links: [{ kind: 'bridge', name: 'gw0' }] }), [
-    'gw0',
-  ])
+  assert.deepEqual(
+    await attempts(/already exists/, { ...overlay, links: [{ kind: 'bridge', name: 'gw0' }] }),
+    ['gw0'],
+  )
   kernel.outputs['add link'] = failure('not supported')
   assert.deepEqual(await attempts(/not supported/), ['vx0'])
 })
@@ -434,7 +453,13 @@ test('a link whose VXLAN ID is taken is created again once the ID is free', asyn
 test("a VXLAN ID is freed only if it belongs to Skep's leftovers, and otherwise its owner is named", async (t) => {
   const root = fakeRoot(t)
   const kernel = new ScriptedKernel()
-  giveVxlans(kernel, { other: { vx0: 1 }, 'sk-old': { vx9: 11, vx0: 1 }, 'sk-used': { vx0: 2 }, '/run/docker/netns/1-abc': { vxlan0: 3 }, host: { flannel: 4 } })
+  giveVxlans(kernel, {
+    other: { vx0: 1 },
+    'sk-old': { vx9: 11, vx0: 1 },
+    'sk-used': { vx0: 2 },
+    '/run/docker/netns/1-abc': { vxlan0: 3 },
+    host: { flannel: 4 },
+  })
   const free = (id: number) => freeVxlanId(kernel, id, new Set(['sk-used']))
   await assert.rejects(free(4), /VXLAN id 4 is in use by device flannel of the host: remove it/)
   for (const name of ['netns/other', 'netns/sk-old', 'netns/sk-used', 'docker/netns/1-abc'])
@@ -443,10 +468,7 @@ test("a VXLAN ID is freed only if it belongs to Skep's leftovers, and otherwise 
   await assert.rejects(free(3), /by device vxlan0 of Docker's swarm mode, in \/run\/docker\/netns\/1-abc:/)
   await assert.rejects(free(5), /by a device in another network namespace:/)
   await free(1)
-  assert.deepEqual(kernel.take(/ del/), [
-    'sk-old: delete link vx0',
-    'ip netns del sk-old',
-  ])
+  assert.deepEqual(kernel.take(/ del/), ['sk-old: delete link vx0', 'ip netns del sk-old'])
   root.remove('/run/netns')
   root.write('/run/netns')
   await assert.rejects(free(1), { code: 'ENOTDIR' })

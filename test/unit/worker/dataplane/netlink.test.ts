@@ -3,7 +3,7 @@ import { readlinkSync } from 'node:fs'
 import { constants } from 'node:os'
 import { test, type TestContext } from 'node:test'
 import { hostKernel } from '../../../../src/worker/dataplane/apply/host-kernel.js'
-import { sysctlEntry, type Operation } from '../../../../src/worker/dataplane/netlink/entries.js'
+import { sysctlEntry, type KernelOperation } from '../../../../src/worker/dataplane/netlink/entries.js'
 import { addLink, requestOf } from '../../../../src/worker/dataplane/netlink/requests.js'
 import { cFunction, libc, SystemCallError } from '../../../../src/env/libc.js'
 import {
@@ -28,27 +28,67 @@ test('an operation becomes the header and attributes that rtnetlink defines', ()
   const [ip4, ip6] = ['0a000001', `fd${'00'.repeat(14)}01`]
   const [mac, lladdr] = ['02:53:00:00:00:01', '0a000200 025300000001 0000']
   const mainByDevice = '08000f00 fe000000 08000400 05000000'
-  const added = (link: Parameters<typeof addLink>[1], namespace?: string) => addLink(namespace, link, (one) => (one ? 9 : undefined))
+  const added = (link: Parameters<typeof addLink>[1], namespace?: string) =>
+    addLink(namespace, link, (one) => (one ? 9 : undefined))
   const rule = { kind: 'rule', priority: 5, mark: 1, mask: 3 } as const
   const match = '08000600 05000000 08000a00 01000000 08001000 03000000 05001500 53000000'
   const cases = [
     [linkMessage(0, 'a'), 16, 0, `${up} ${name}`],
     [linkMessage(0, 'a', 1400), 16, 0, `${down} ${name} ${mtu}`],
-    [added({ kind: 'bridge', name: 'a' }, 'n'), 16, 0x600, `${down} ${name} ${netns} 10001200 0b000100 6272696467650000`],
-    [added({ kind: 'veth', name: 'a', mtu: 1400, peer: { name: 'a', namespace: 'n' } }), 16, 0x600, `${up} ${name} ${mtu} 40001200 09000100 7665746800000000 30000200 2c000100 ${down} ${name} ${mtu} ${netns}`],
-    [added({ kind: 'vxlan', name: 'a', mac, vxlanId: 7, port: 4789, local: '10.0.0.1' }), 16, 0x600,
+    [
+      added({ kind: 'bridge', name: 'a' }, 'n'),
+      16,
+      0x600,
+      `${down} ${name} ${netns} 10001200 0b000100 6272696467650000`,
+    ],
+    [
+      added({ kind: 'veth', name: 'a', mtu: 1400, peer: { name: 'a', namespace: 'n' } }),
+      16,
+      0x600,
+      `${up} ${name} ${mtu} 40001200 09000100 7665746800000000 30000200 2c000100 ${down} ${name} ${mtu} ${netns}`,
+    ],
+    [
+      added({ kind: 'vxlan', name: 'a', mac, vxlanId: 7, port: 4789, local: '10.0.0.1' }),
+      16,
+      0x600,
       `${down} ${name} 0a000100 025300000001 0000 34001200 0a000100 76786c616e000000 24000200
-       08000100 07000000 08000400 ${ip4} 05000700 00000000 06000f00 12b50000`],
+       08000100 07000000 08000400 ${ip4} 05000700 00000000 06000f00 12b50000`,
+    ],
     [messageOf('addr del 10.0.0.1/24'), 21, 0, `02180000 05000000 08000200 ${ip4} 08000100 ${ip4}`],
     [messageOf('addr replace fd00::1/64'), 20, 0x500, `0a400200 05000000 14000200 ${ip6} 14000100 ${ip6}`],
-    [requestOf({ verb: 'set', entry: { kind: 'route', device: 'a', destination: '10.0.0.1/32' } }, 5), 24, 0x500, `02200000 0053fd01 00000000 08000100 ${ip4} ${mainByDevice}`],
-    [messageOf('route replace 0.0.0.0/0 via 10.0.0.1'), 24, 0x500, `02000000 00000001 04000000 08000100 00000000 ${mainByDevice} 08000500 ${ip4}`],
+    [
+      requestOf({ verb: 'set', entry: { kind: 'route', device: 'a', destination: '10.0.0.1/32' } }, 5),
+      24,
+      0x500,
+      `02200000 0053fd01 00000000 08000100 ${ip4} ${mainByDevice}`,
+    ],
+    [
+      messageOf('route replace 0.0.0.0/0 via 10.0.0.1'),
+      24,
+      0x500,
+      `02000000 00000001 04000000 08000100 00000000 ${mainByDevice} 08000500 ${ip4}`,
+    ],
     [messageOf('route del 10.0.0.1/32'), 25, 0, `02200000 0000ff01 00000000 08000100 ${ip4} ${mainByDevice}`],
     [messageOf('route del fd00::1/128'), 25, 0, `0a800000 00000001 00000000 14000100 ${ip6} ${mainByDevice}`],
-    [messageOf(`neigh del fd00::1 lladdr ${mac}`), 29, 0, `0a000000 05000000 80000000 14000100 ${ip6} ${lladdr}`],
+    [
+      messageOf(`neigh del fd00::1 lladdr ${mac}`),
+      29,
+      0,
+      `0a000000 05000000 80000000 14000100 ${ip6} ${lladdr}`,
+    ],
     [messageOf(`fdb del ${mac} dst 10.0.0.1`), 29, 0, `07000000 05000000 c0000200 08000100 ${ip4} ${lladdr}`],
-    [requestOf({ verb: 'set', entry: { ...rule, family: 4, action: { table: 7 } } }, 0), 32, 0x600, `02000000 00000001 00000000 ${match} 08000f00 07000000`],
-    [requestOf({ verb: 'delete', entry: { ...rule, family: 6, action: { goto: 7 }, not: true } }, 0), 33, 0, `0a000000 00000002 02000000 ${match} 08000400 07000000`],
+    [
+      requestOf({ verb: 'set', entry: { ...rule, family: 4, action: { table: 7 } } }, 0),
+      32,
+      0x600,
+      `02000000 00000001 00000000 ${match} 08000f00 07000000`,
+    ],
+    [
+      requestOf({ verb: 'delete', entry: { ...rule, family: 6, action: { goto: 7 }, not: true } }, 0),
+      33,
+      0,
+      `0a000000 00000002 02000000 ${match} 08000400 07000000`,
+    ],
   ] as const
   for (const [request, type, flags, hex] of cases)
     assert.deepEqual(request, { type, flags, payload: bytes(hex.replace('\n', '')) }, hex)
@@ -176,8 +216,11 @@ function aKernel(t: TestContext) {
 
 test('operations continue after a failure, and each error names its operation', async (t) => {
   const { kernel } = aKernel(t)
-  const address = (device: string, at: number): Operation => ({ verb: 'delete', entry: { kind: 'address', device, address: `10.0.0.${at}/32` } })
-  const operations: Operation[] = [
+  const address = (device: string, at: number): KernelOperation => ({
+    verb: 'delete',
+    entry: { kind: 'address', device, address: `10.0.0.${at}/32` },
+  })
+  const operations: KernelOperation[] = [
     address('b', 1),
     { verb: 'set', entry: { kind: 'neighbour', device: 'a', address: '10.0.0.2', mac: '02' } },
     ...Array.from({ length: 40 }, (_, at) => address('a', at)),
@@ -196,7 +239,10 @@ test('operations continue after a failure, and each error names its operation', 
   )
   assert.equal(kernel.requests.filter(({ type }) => type === 18).length, 2)
   await hostKernel.change(undefined, [])
-  assert.deepEqual([kernel.sockets.map(({ namespace }) => namespace), kernel.openSockets], [['/run/netns/sk-a'], 0])
+  assert.deepEqual(
+    [kernel.sockets.map(({ namespace }) => namespace), kernel.openSockets],
+    [['/run/netns/sk-a'], 0],
+  )
 })
 
 test("a link is requested from the host's namespace through a file, which is closed afterwards", async (t) => {
@@ -264,7 +310,10 @@ test('sysctls are written to their files, and a missing one does not stop the ot
   const paths = ['/proc/sys/net/ipv4/ip_forward', '/proc/sys/net/ipv4/conf/a/rp_filter']
   for (const path of paths) root.write(path, '0')
   const settings = { 'net.missing': '1', 'net.ipv4.ip_forward': '1', 'net.ipv4.conf.a.rp_filter': '2' }
-  const operations = Object.entries(settings).map((pair): Operation => ({ verb: 'set', entry: sysctlEntry(...pair) }))
+  const operations = Object.entries(settings).map((pair): KernelOperation => ({
+    verb: 'set',
+    entry: sysctlEntry(...pair),
+  }))
   assert.deepEqual([...(await hostKernel.change('sk-a', operations)).keys()], operations.slice(0, 1))
   assert.deepEqual([paths.map(root.read), root.openFiles()], [['1', '2'], []])
 })

@@ -41,9 +41,10 @@ test('a program does not inherit the ignored SIGPIPE of Node.js', async () => {
   await assert.rejects(new HostPrograms().run('sh', ['-c', 'kill -PIPE $$']), /killed by SIGPIPE$/)
 })
 
-
 test('only a program that cannot start is missing', async () => {
-  await assert.rejects(new HostPrograms().run('sh', ['-c', 'echo not found >&2; exit 1']), { isMissing: false })
+  await assert.rejects(new HostPrograms().run('sh', ['-c', 'echo not found >&2; exit 1']), {
+    isMissing: false,
+  })
   await assert.rejects(new HostPrograms().run('/dev/null', []), { message: /EACCES$/, isMissing: false })
   assert.equal(new ProgramError('sh', 'exit code 1', 1, '\n').message, 'sh: exit code 1')
 })
@@ -53,17 +54,20 @@ test('a program gets the C locale and the system folders in its PATH', async () 
   assert.ok(output.startsWith(`C ${process.env['PATH']}:/usr/local/sbin:`), output)
 })
 
-
 test('at most eight programs run at once', async (t) => {
   let [running, most] = [0, 0]
-  t.mock.method(childProcess, 'execFile', (...[, , , done]: [string, string[], object, (error: null) => void]) => {
-    most = Math.max(most, ++running)
-    setImmediate(() => {
-      running--
-      done(null)
-    })
-    return new EventEmitter()
-  })
+  t.mock.method(
+    childProcess,
+    'execFile',
+    (...[, , , done]: [string, string[], object, (error: null) => void]) => {
+      most = Math.max(most, ++running)
+      setImmediate(() => {
+        running--
+        done(null)
+      })
+      return new EventEmitter()
+    },
+  )
   shareBuiltinMocks(t)
   const programs = new HostPrograms()
   for (let round = 0; round < 2; round++) {

@@ -1,5 +1,11 @@
 import { KernelError, type Kernel, type Listing } from '../../../../src/worker/dataplane/apply/kernel.js'
-import { operationText, sysctlEntry, textOf, type Link, type Operation } from '../../../../src/worker/dataplane/netlink/entries.js'
+import {
+  operationText,
+  sysctlEntry,
+  textOf,
+  type Link,
+  type KernelOperation,
+} from '../../../../src/worker/dataplane/netlink/entries.js'
 import type { EntryEvent, LinkEvent } from '../../../../src/worker/dataplane/netlink/route-events.js'
 import { ScriptedPrograms } from './scripted-programs.js'
 
@@ -18,10 +24,12 @@ export class ScriptedKernel extends ScriptedPrograms implements Kernel {
     return { links: this.links, entries: this.entries, sysctls: sysctls.map((pair) => sysctlEntry(...pair)) }
   }
 
-  async change(namespace: string | undefined, operations: readonly Operation[]) {
-    const failures = new Map<Operation, KernelError>()
+  async change(namespace: string | undefined, operations: readonly KernelOperation[]) {
+    const failures = new Map<KernelOperation, KernelError>()
     for (const operation of operations)
-      await this.#record(namespace, operationText(operation)).catch((error: KernelError) => failures.set(operation, error))
+      await this.#record(namespace, operationText(operation)).catch((error: KernelError) =>
+        failures.set(operation, error),
+      )
     return failures
   }
 
@@ -52,7 +60,12 @@ export const aDevice = (name: string, mac = '', link?: Link): LinkEvent => ({
   isUp: true,
   isRunning: true,
   mtu: 1500,
-  entries: link ? [{ kind: 'link', device: name, link }, { kind: 'MTU', device: name, mtu: 1500 }] : [],
+  entries: link
+    ? [
+        { kind: 'link', device: name, link },
+        { kind: 'MTU', device: name, mtu: 1500 },
+      ]
+    : [],
 })
 
 export const aBridge = (name: string): LinkEvent => aDevice(name, '', { kind: 'bridge', name })

@@ -3,6 +3,7 @@ import type { AddressInfo } from 'node:net'
 import type { Env } from '../../../../env/env.js'
 import { errorText } from '../../../../model/errors.js'
 import { resolverAddress } from '../../addresses.js'
+import { namespaceAt } from '../../namespace-at.js'
 import { Coalescer } from '../../coalescer.js'
 import type { NetlinkRequest } from '../../netlink/messages.js'
 import type { Channel } from '../channel.js'
@@ -11,7 +12,7 @@ import type { DnsServerRequest } from '../protocol.js'
 import { awaitFile } from './await-file.js'
 import { commitNftables } from './nftables.js'
 import { redirectRules, removeRedirect } from './redirect.js'
-import { bindUdp, isLoopbackUp, listenTcp, namespaceAt } from './sockets.js'
+import { bindUdp, isLoopbackUp, listenTcp } from './sockets.js'
 
 /**
  * How often to poll while Docker sets up a container's network namespace. Before version 28, Docker does this after it

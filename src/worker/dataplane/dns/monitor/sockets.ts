@@ -1,6 +1,6 @@
 import { createSocket, type Socket as UdpSocket } from 'node:dgram'
 import { once } from 'node:events'
-import { openSync, statfsSync, statSync } from 'node:fs'
+import { openSync } from 'node:fs'
 import { createServer, isIPv6, Socket, type Server } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { SerialQueue } from '../../../../env/serial-queue.js'
@@ -8,7 +8,6 @@ import { libc } from '../../../../env/libc.js'
 
 /** Opens sockets in network namespaces. A socket stays in the namespace in which it was created. */
 
-const NSFS_MAGIC = 0x6e73_6673
 const connectTimeoutMs = 2000
 
 /** A path to the network namespace in which this process started. */
@@ -26,18 +25,6 @@ function inNamespace<T>(path: string, work: () => T | Promise<T>): Promise<T> {
       libc.enterNamespace(hostNamespace)
     }
   })
-}
-
-/** Returns the inode of the namespace that is mounted at `path`, or undefined if there is none. */
-export function namespaceAt(path: string): number | undefined {
-  try {
-    const stat = () => statSync(path, { throwIfNoEntry: false })
-    // The engine creates an empty file and then mounts the namespace on it, so check that the mount is really there.
-    return stat() && statfsSync(path).type === NSFS_MAGIC ? stat()?.ino : undefined
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
-    throw error
-  }
 }
 
 /** The IPv4 addresses of a namespace, except those on its loopback device. */

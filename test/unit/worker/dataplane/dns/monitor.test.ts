@@ -372,7 +372,7 @@ test("the server's program drops its privileges, serves the sockets that it gets
     [{ type: 'listen', sandbox: 's' }, new Server(), ['listen']],
     [{ type: 'listen', sandbox: 's' }, new Socket(), []],
     [{ type: 'close', sandbox: 's' }, new Server(), ['close']],
-    [{ type: 'ping' }, undefined, ['malloc_trim']],
+    [{ type: 'ping' }, undefined, []],
   ] as const) {
     await channel.request(request, socket)
     assert.deepEqual(systemCalls.splice(0), expected)

@@ -238,7 +238,8 @@ test('kernel devices are created once, follow the MTU, and get their key and por
     kernel.take(/^host/),
     ['skwg0', 'skwg1'].flatMap((name) => [
       `host: add link ${name} type wireguard`,
-      `host: set MTU ${name} 1420`, `host: bring up ${name}`,
+      `host: set MTU ${name} 1420`,
+      `host: bring up ${name}`,
     ]),
   )
 
@@ -250,9 +251,11 @@ test('kernel devices are created once, follow the MTU, and get their key and por
   host.commands.length = 0
   await running.update({ ...input(), mtu: 1300 })
   assert.deepEqual(host.commands, [
-    'host: set MTU skwg0 1300', 'host: bring up skwg0',
+    'host: set MTU skwg0 1300',
+    'host: bring up skwg0',
     'wg set skwg0 listen-port 51820 private-key',
-    'host: set MTU skwg1 1300', 'host: bring up skwg1',
+    'host: set MTU skwg1 1300',
+    'host: bring up skwg1',
     'wg set skwg1 listen-port 51821 private-key',
   ])
 })
@@ -265,7 +268,10 @@ test('the next skepd removes the devices that remain, but not those of other pro
   assert.equal(tunnel.isNeeded, false)
   host.devices.delete('skwg0')
   for (let round = 0; round < 2; round++) await tunnel.update({ ...input(), networks: new Map() })
-  assert.deepEqual([host.commands, tunnel.refused, tunnel.problem], [['host: delete link skwg0', 'host: delete link skwg1'], [], undefined])
+  assert.deepEqual(
+    [host.commands, tunnel.refused, tunnel.problem],
+    [['host: delete link skwg0', 'host: delete link skwg1'], [], undefined],
+  )
 })
 
 test('a network that is not open needs the tunnel only if it is an encrypted ingress network', async () => {

@@ -9,7 +9,6 @@ import { SimulatedEnv } from '../../../../lib/simulated-env.js'
 import { FakeNetlink } from '../fake-netlink.js'
 import { ScriptedPrograms } from '../scripted-programs.js'
 
-
 test("the rule is loaded again only after a failure or another program's change", async (t) => {
   const env = new SimulatedEnv()
   void new FakeNetlink(t)
