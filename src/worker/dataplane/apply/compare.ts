@@ -37,7 +37,9 @@ export function changesBetween(before: Entries, desired: Entries): Changes {
         verb: 'bring up',
         device,
       })),
-      ...settings.filter((entry) => !isGlobal(entry)).map((entry): KernelOperation => ({ verb: 'set', entry })),
+      ...settings
+        .filter((entry) => !isGlobal(entry))
+        .map((entry): KernelOperation => ({ verb: 'set', entry })),
     ],
     remove: foreign
       .filter((entry) => entry.kind !== 'link' && entry.kind !== 'MTU' && entry.kind !== 'sysctl')

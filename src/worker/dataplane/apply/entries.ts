@@ -6,10 +6,13 @@ import { allEntries, type DesiredLink, type DesiredNamespace, type DesiredRoute 
 /** The state of a network namespace, by `idOf`. The desired state and the kernel's state both have this form. */
 export type Entries = ReadonlyMap<string, NetworkEntry>
 
-export const entriesOf = (list: readonly NetworkEntry[]): Entries => new Map(list.map((one) => [idOf(one), one]))
+export const entriesOf = (list: readonly NetworkEntry[]): Entries =>
+  new Map(list.map((one) => [idOf(one), one]))
 
-export const filterEntries = (entries: Entries, keep: (entry: NetworkEntry, id: string) => boolean): Entries =>
-  new Map([...entries].filter(([id, entry]) => keep(entry, id)))
+export const filterEntries = (
+  entries: Entries,
+  keep: (entry: NetworkEntry, id: string) => boolean,
+): Entries => new Map([...entries].filter(([id, entry]) => keep(entry, id)))
 
 /** Returns the values of the sysctls, by key. */
 export const sysctlsOf = (entries: Entries): ReadonlyMap<string, string> =>

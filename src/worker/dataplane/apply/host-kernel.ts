@@ -3,7 +3,13 @@ import { promisify } from 'node:util'
 import { chunksOf } from '../../../env/chunks.js'
 import { libc, SystemCallError } from '../../../env/libc.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
-import { operationText, ownProtocol, sysctlEntry, type Link, type KernelOperation } from '../netlink/entries.js'
+import {
+  operationText,
+  ownProtocol,
+  sysctlEntry,
+  type Link,
+  type KernelOperation,
+} from '../netlink/entries.js'
 import type { NetlinkMessage } from '../netlink/messages.js'
 import { addLink, deleteLink, getLink, listEntries, listLinks, requestOf } from '../netlink/requests.js'
 import { linkEventOf, routeEventOf } from '../netlink/route-events.js'

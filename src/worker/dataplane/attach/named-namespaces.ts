@@ -192,7 +192,10 @@ function endpointOf(taskId: string, networkId: string, cidrs: readonly string[])
 function configuration({ name: device, addresses, routes }: Interface): readonly KernelOperation[] {
   return [
     { verb: 'bring up', device },
-    ...addresses.map((address): KernelOperation => ({ verb: 'set', entry: { kind: 'address', device, address } })),
+    ...addresses.map((address): KernelOperation => ({
+      verb: 'set',
+      entry: { kind: 'address', device, address },
+    })),
     ...routes.map((route): KernelOperation => ({ verb: 'set', entry: { kind: 'route', device, ...route } })),
   ]
 }

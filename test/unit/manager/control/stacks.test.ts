@@ -189,6 +189,30 @@ test('objects that a stack no longer has are removed only with prune', async () 
   )
 })
 
+test("prune leaves other stacks' objects, and a secret whose name the user chose", async () => {
+  const fixture = new StackFixture()
+  const Labels = { 'com.docker.stack.namespace': 'blog' }
+  const blog = stack({
+    networks: [{ Name: 'blog_default', Driver: 'overlay', Labels }],
+    configs: [{ Name: 'blog_conf', Labels, Data: data('one') }],
+    services: [{ Name: 'blog_web', Labels, TaskTemplate: { ContainerSpec: { Image: 'busybox' } } }],
+  })
+  await fixture.deploy(blog, { name: 'blog' })
+  const File = { Name: 'token', UID: '0', GID: '0', Mode: 292 }
+  const secrets = ['token', 'spare'].map((Name) => ({ Name, Labels: ours, Data: data('one') }))
+  const services = [service('web', { Secrets: [{ File, SecretName: 'token' }] })]
+  await fixture.deploy(stack({ secrets, services }))
+  const { view } = fixture.store
+  assert.deepEqual(actions(await fixture.deploy(stack({ services }), { prune: true })), [
+    'keep network shop_default',
+    'keep service shop_web',
+  ])
+  assert.deepEqual(
+    [view.services, view.configs, view.secrets].map((table) => table.list().length),
+    [2, 1, 2],
+  )
+})
+
 const waitsForDb: Dependency = {
   serviceName: 'shop_web',
   dependsOn: 'shop_db',
@@ -403,6 +427,7 @@ test('a network gets new labels or becomes attachable, and any other change is r
   await assert.rejects(fixture.deploy(withNetwork({ Internal: true })), {
     message: /^network shop_default cannot change \(internal: false -> true\): give it a new `name`/,
   })
+  await assert.rejects(fixture.deploy(withNetwork({ Ingress: true })), /\(ingress: false -> true\)/)
   for (const more of [{ Options: { encrypted: '' } }, { IPAM: { Config: [{ Subnet: '10.9.0.0/24' }] } }])
     await assert.rejects(fixture.deploy(withNetwork(more)), { code: 'FailedPrecondition' })
   const plan = await fixture.deploy(withNetwork({ IPAM: { Driver: 'default' }, Labels: { ...ours, a: 'b' } }))
