@@ -1,4 +1,4 @@
-import { allocatorLoop } from '../src/manager/allocator/index.js'
+import { allocatorLoop } from '../src/manager/allocator/allocator.js'
 import { Dispatcher } from '../src/manager/dispatcher/index.js'
 import { sleep, type Env } from '../src/env/env.js'
 import { orchestratorLoops } from '../src/manager/orchestrator-loops.js'

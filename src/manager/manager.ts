@@ -1,4 +1,4 @@
-import { allocatorLoop } from './allocator/index.js'
+import { allocatorLoop } from './allocator/allocator.js'
 import type { Certificate, NodeCredentials, NodeIdentity, NodeRole } from '../ca/index.js'
 import { createControl } from './control/index.js'
 import { Attachments } from './control/attachments.js'
@@ -34,8 +34,8 @@ import { acknowledgementLoop } from './problems/acknowledgement-loop.js'
 import { orchestratorLoops } from './orchestrator-loops.js'
 import { nodesWithOtherRoles, presentRole } from './members/present-role.js'
 import { resign } from './members/resign.js'
-import { RoleManager } from './members/role-manager.js'
-import { RootRotator, clusterTlsInfo, unconvergedNodes } from './ca/root-rotation.js'
+import { roleLoop } from './members/role-manager.js'
+import { rootRotationLoop, clusterTlsInfo, unconvergedNodes } from './ca/root-rotation.js'
 import type { TunnelRequest } from '../wire/calls/manager-calls.js'
 import type { CalleeOf } from '../wire/rpc/index.js'
 import { inspectThrough } from '../wire/calls/inspect-data.js'
@@ -87,8 +87,6 @@ export class Manager {
   /** Queues starting and stopping the leader's components, because leadership can change before either is done. */
   readonly #transitions = new SerialQueue()
   #loops: LoopRunner | undefined
-  #roleManager: RoleManager | undefined
-  #rootRotation: RootRotator | undefined
   #ready = false
   readonly #leader: LeaderAccess
   readonly #relay: LeaderRelay
@@ -381,11 +379,11 @@ export class Manager {
       ...this.#transferLoops,
       versionLoop,
       acknowledgementLoop((node) => this.managerStatus(node)),
+      roleLoop(this.members, this.#node.id),
+      rootRotationLoop,
     ])
     this.#loops.start()
     this.dispatcher.start(this.#formerLeaderId)
-    this.#roleManager = new RoleManager(this.#env, this.#store, this.members, this.#node.id)
-    this.#rootRotation = new RootRotator(this.#env, this.#store)
     this.#ready = true
     this.#env.log.info({ node: this.#node.id }, 'this manager leads the swarm')
   }
@@ -393,13 +391,9 @@ export class Manager {
   async #stopLeading(): Promise<void> {
     if (this.#loops === undefined) return
     const loops = this.#loops
-    const roleManager = this.#roleManager
-    const rootRotation = this.#rootRotation
     this.#loops = undefined
-    this.#roleManager = undefined
-    this.#rootRotation = undefined
     this.#ready = false
-    await Promise.all([loops.stop(), this.dispatcher.stop(), roleManager?.stop(), rootRotation?.stop()])
+    await Promise.all([loops.stop(), this.dispatcher.stop()])
   }
 }
 

@@ -1,24 +1,18 @@
 import { clusterOf } from '../model/cluster-of.js'
 import { appliesLog, clusterVersion, latestClusterVersion, nodeVersion } from '../model/cluster-version.js'
-import type { LoopFactory } from './loop/loop.js'
+import { wholeCluster, type LoopFactory } from './loop/loop.js'
 import type { Tx } from '../store/store.js'
 
 /** Raises the cluster version to the highest one that all managers support. */
-export const versionLoop: LoopFactory = (env, store) => {
-  let hasWork = true
+export const versionLoop: LoopFactory = ({ env, store, newQueue }) => {
+  const queue = newQueue()
   return {
     name: 'cluster version',
-    get hasWork() {
-      return hasWork
-    },
-    start: () => undefined,
-    stop: () => undefined,
-    onCommit({ changes }) {
-      if (clusterVersion(store.view) < latestClusterVersion)
-        hasWork ||= changes.some(({ table }) => table === 'nodes')
+    onChange({ table }) {
+      if (table === 'nodes' && clusterVersion(store.view) < latestClusterVersion) queue.add(wholeCluster)
     },
     async tick() {
-      hasWork = false
+      queue.take()
       const version = await store.update(raiseVersion)
       if (version !== undefined) env.log.info({ version }, 'raised the cluster version')
     },

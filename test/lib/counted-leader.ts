@@ -1,6 +1,6 @@
 import { epoch } from '../../src/model/data-format.js'
 import { Reporter } from '../../src/worker/agent/reporter.js'
-import { allocatorLoop } from '../../src/manager/allocator/index.js'
+import { allocatorLoop } from '../../src/manager/allocator/allocator.js'
 import { createControl, type Control } from '../../src/manager/control/index.js'
 import { Sealer, type SqlOp } from '../../src/env/db/index.js'
 import { Dispatcher } from '../../src/manager/dispatcher/index.js'

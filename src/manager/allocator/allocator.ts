@@ -1,5 +1,6 @@
 import type { Env } from '../../env/env.js'
 import { inSlices } from '../../env/turns.js'
+import type { WorkQueue } from '../../env/work-queue.js'
 import { clusterOf } from '../../model/cluster-of.js'
 import type { Network, Node, Service, Task } from '../../model/objects.js'
 import { heldPorts } from '../../model/held-ports.js'
@@ -8,9 +9,9 @@ import { isDead, isDesired } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import type { NewObject } from '../../store/action.js'
 import type { Change, TableChange } from '../../store/apply.js'
-import type { Loop, LoopFactory } from '../loop/loop.js'
-import type { Commit, Store, Tx, View } from '../../store/store.js'
-import { Work } from '../loop/work.js'
+import type { Loop, LoopContext, LoopFactory } from '../loop/loop.js'
+import type { Store, Tx, View } from '../../store/store.js'
+import type { Work } from '../loop/work.js'
 import { Allocation, AllocationError } from './allocation.js'
 import { WaitingList } from './waiting-list.js'
 
@@ -39,18 +40,13 @@ const kinds: readonly Kind[] = ['networks', 'services', 'tasks', 'nodes']
  * task to PENDING once it has all its addresses. See DESIGN.md.
  * Behaviour: moby/swarmkit manager/allocator.
  */
-export class Allocator implements Loop {
+class Allocator implements Loop {
   readonly name = 'allocator'
   readonly #env: Env
   readonly #store: Store
   #allocation = new Allocation()
   /** IDs of the objects to process, oldest change first. */
-  readonly #dirty: Readonly<Record<Kind, Set<string>>> = {
-    networks: new Set(),
-    services: new Set(),
-    tasks: new Set(),
-    nodes: new Set(),
-  }
+  readonly #dirty: Readonly<Record<Kind, WorkQueue>>
   readonly #waiting: Readonly<Record<Kind, WaitingList>> = {
     networks: new WaitingList(),
     services: new WaitingList(),
@@ -62,19 +58,21 @@ export class Allocator implements Loop {
   /** True after a failed write, when the in-memory allocation may differ from the store. */
   #mustRestart = false
 
-  constructor(env: Env, store: Store) {
+  constructor({ env, store, newQueue }: LoopContext) {
     this.#env = env
     this.#store = store
+    this.#dirty = { networks: newQueue(), services: newQueue(), tasks: newQueue(), nodes: newQueue() }
+    this.#reset(store.view)
   }
 
   /**
    * Resets the allocator and lists the stored objects. Loading their allocations is deferred to the first tick, because
    * doing it here would block the event loop with 100,000 tasks.
    */
-  start(view: View): void {
+  #reset(view: View): void {
     this.#allocation = new Allocation()
     for (const kind of kinds) {
-      this.#dirty[kind].clear()
+      this.#dirty[kind].take()
       this.#waiting[kind].takeAll()
     }
     this.#unread = {
@@ -111,39 +109,26 @@ export class Allocator implements Loop {
     this.#allocation.removeService(id)
   }
 
-  onCommit({ changes }: Commit): void {
-    for (const change of changes) this.#onChange(change)
-    this.#retryFreed()
-  }
-
-  get hasWork(): boolean {
-    return this.#mustRestart || this.#unread !== undefined || this.#nextKind() !== undefined
-  }
-
-  async tick(signal: AbortSignal): Promise<void> {
+  async tick(work: Work): Promise<void> {
     if (this.#mustRestart) {
       // Wait for all earlier writes to commit, by running an empty transaction. The allocator then sees the addresses
       // from those writes when it reloads its state.
       await this.#store.update(() => undefined)
-      this.start(this.#store.view)
+      this.#reset(this.#store.view)
       this.#mustRestart = false
     }
     try {
-      await this.#restoreAll(signal)
-      await this.#allocateAll(signal)
+      await this.#restoreAll(work.signal)
+      await this.#allocateAll(work)
     } catch (error) {
       this.#mustRestart = true
       throw error
     }
   }
 
-  stop(): void {
-    // The allocator has no timers to cancel.
-  }
-
   /**
    * Loads the existing allocations from the store into memory, before anything new is allocated. Objects can change in
-   * the meantime, so this reads the latest version of each one, and `onCommit` handles the changes as usual.
+   * the meantime, so this reads the latest version of each one, and `onChange` handles the changes as usual.
    */
   async #restoreAll(signal: AbortSignal): Promise<void> {
     if (this.#unread === undefined) return
@@ -182,7 +167,7 @@ export class Allocator implements Loop {
     if (!signal.aborted) this.#unread = undefined
   }
 
-  #onChange(change: Change): void {
+  onChange(change: Change): void {
     switch (change.table) {
       case 'networks':
         if (change.after !== undefined) this.#onNetwork(change.after)
@@ -216,6 +201,7 @@ export class Allocator implements Loop {
       default:
         change satisfies never
     }
+    this.#retryFreed()
   }
 
   #onNetwork(network: Network): void {
@@ -277,7 +263,7 @@ export class Allocator implements Loop {
 
   /** Marks all services as dirty. Adding or removing the ingress network affects every service that publishes ports. */
   #markServices(view: View): void {
-    for (const { id } of view.services.list()) this.#dirty.services.add(id)
+    this.#dirty.services.addAll(view.services.list())
   }
 
   #retry(kind: Kind): void {
@@ -285,8 +271,7 @@ export class Allocator implements Loop {
   }
 
   /** Allocates networks first, then services, then tasks, because each kind depends on the one before. */
-  async #allocateAll(signal: AbortSignal): Promise<void> {
-    const work = new Work(this.#store, signal)
+  async #allocateAll(work: Work): Promise<void> {
     await work.inBatches(
       () => this.#nextKind() !== undefined,
       () => this.#writeChunk(work),
@@ -491,7 +476,7 @@ function nextStatus({ spec, migrated }: NewObject<Task>) {
     : { state: TaskState.Running, message: 'started' }
 }
 
-export const allocatorLoop: LoopFactory = (env, store) => new Allocator(env, store)
+export const allocatorLoop: LoopFactory = (context) => new Allocator(context)
 
 /** Sorts networks so that ingress gets the first subnet. The others follow in order of creation. */
 function ingressFirst(view: View, ids: readonly string[]): readonly string[] {

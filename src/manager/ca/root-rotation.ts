@@ -2,11 +2,11 @@ import { isDeepStrictEqual } from 'node:util'
 import { memoize } from '../../env/memoize.js'
 import { createJoinToken, parseCertificate, tlsInfo } from '../../ca/index.js'
 import type { Env } from '../../env/env.js'
-import { SerialQueue } from '../../env/serial-queue.js'
+import type { WorkQueue } from '../../env/work-queue.js'
 import { clusterOf } from '../../model/cluster-of.js'
-import { errorText } from '../../model/errors.js'
 import type { Cluster, Node, RootCa } from '../../model/objects.js'
 import type { Change, Store, View } from '../../store/store.js'
+import { wholeCluster, type Loop, type LoopContext, type LoopFactory } from '../loop/loop.js'
 
 /** Number of nodes that renew their certificates at a time. Behaviour: moby/swarmkit ca/reconciler.go. */
 const nodesAtOnce = 30
@@ -20,34 +20,24 @@ const askAgainMs = 5000
  * renew them, a few at a time. Once all nodes have a certificate from the new root, it completes the rotation.
  * Behaviour: moby/swarmkit ca/reconciler.go, without its pauses.
  */
-export class RootRotator {
+class RootRotator implements Loop {
+  readonly name = 'root rotation'
   readonly #env: Env
   readonly #store: Store
-  readonly #unwatch: () => void
+  readonly #queue: WorkQueue
   readonly #askedAtMs = new Map<string, number>()
   /** Certificate of the issuer that the nodes were last asked to switch to. */
-  #desiredPem = ''
-  #cancelTimer: (() => void) | undefined
-  /** The monotonic time at which the nodes' certificates will next be checked. */
-  #dueAtMs = Infinity
-  readonly #passes = new SerialQueue()
+  #issuerPem: string | undefined
   #waitsFor = ''
-  #isStopped = false
 
-  constructor(env: Env, store: Store) {
+  constructor({ env, store, newQueue }: LoopContext) {
     this.#env = env
     this.#store = store
-    this.#unwatch = store.watch(({ changes }) => {
-      if (changes.some((change) => this.#concerns(change))) this.#schedule(settleMs)
-    })
-    this.#schedule(0)
+    this.#queue = newQueue()
   }
 
-  async stop(): Promise<void> {
-    this.#isStopped = true
-    this.#unwatch()
-    this.#cancelTimer?.()
-    await this.#passes.idle()
+  onChange(change: Change): void {
+    if (this.#concerns(change)) this.#queue.addAfter(wholeCluster, settleMs)
   }
 
   /**
@@ -60,29 +50,14 @@ export class RootRotator {
     return isRotating || change.before?.description !== change.after?.description
   }
 
-  #schedule(delayMs: number): void {
-    const atMs = this.#env.monotonicMs() + delayMs
-    if (this.#isStopped || this.#dueAtMs <= atMs) return
-    this.#cancelTimer?.()
-    this.#dueAtMs = atMs
-    this.#cancelTimer = this.#env.after(delayMs, () => {
-      this.#dueAtMs = Infinity
-      this.#passes
-        .run(() => this.#reconcile())
-        .catch((error: unknown) => {
-          this.#env.log.warn({ err: errorText(error) }, 'the rotation of the root CA failed; retrying')
-          this.#schedule(askAgainMs)
-        })
-    })
-  }
-
-  async #reconcile(): Promise<void> {
+  async tick(): Promise<void> {
+    this.#queue.take()
     const cluster = clusterOf(this.#store.view)
-    if (cluster === undefined || this.#isStopped) return
+    if (cluster === undefined) return
     const { rotation, certPem } = cluster.rootCa
-    const desiredPem = rotation?.certPem ?? certPem
-    if (desiredPem !== this.#desiredPem) this.#askedAtMs.clear()
-    this.#desiredPem = desiredPem
+    const issuerPem = rotation?.certPem ?? certPem
+    if (issuerPem !== this.#issuerPem) this.#askedAtMs.clear()
+    this.#issuerPem = issuerPem
     const others = unconvergedNodes(this.#store.view)
     if (rotation !== undefined && others.length === 0) {
       await this.#finish(cluster.id, cluster.rootCa)
@@ -105,7 +80,7 @@ export class RootRotator {
       const isDue = askedAtMs === undefined || (isRotating && nowMs - askedAtMs >= askAgainMs)
       return certificate?.status !== 'rotate' && isDue
     })
-    if (isRotating && idle.length < there.length) this.#schedule(askAgainMs)
+    if (isRotating && idle.length < there.length) this.#queue.addAfter(wholeCluster, askAgainMs)
     return idle.slice(0, Math.max(0, nodesAtOnce - underWay))
   }
 
@@ -150,7 +125,9 @@ export class RootRotator {
   }
 }
 
-/** Returns the nodes whose certificates are not from the cluster's desired issuer, sorted by ID. */
+export const rootRotationLoop: LoopFactory = (context) => new RootRotator(context)
+
+/** Returns the nodes whose certificates are not from the cluster's newest issuer, sorted by ID. */
 export function unconvergedNodes(view: Pick<View, 'clusters' | 'nodes'>): readonly Node[] {
   const cluster = clusterOf(view)
   if (cluster === undefined) return []

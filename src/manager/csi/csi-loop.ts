@@ -1,12 +1,12 @@
 import { withAnySignal } from '../../env/any-signal.js'
-import { backoffMs } from '../../env/backoff.js'
 import { withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
+import type { WorkQueue } from '../../env/work-queue.js'
 import { errorText, SwarmError } from '../../model/errors.js'
 import type { Volume } from '../../model/objects.js'
 import { publishStatusOn } from '../policy/cluster-volumes.js'
-import type { Loop, LoopFactory } from '../loop/loop.js'
-import type { Commit, Store, View } from '../../store/store.js'
+import type { Loop, LoopContext, LoopFactory } from '../loop/loop.js'
+import type { Change, Store } from '../../store/store.js'
 import { csiTimeoutMs } from '../../wire/calls/csi-calls.js'
 import { recordFailure, runStep, type CsiAccess, type RecordOutcome } from './run-step.js'
 import { stepKey, stepsOf, type CsiStep } from './steps.js'
@@ -15,120 +15,74 @@ import { stepKey, stepsOf, type CsiStep } from './steps.js'
 const takeOverMs = csiTimeoutMs + 5000
 /** How long a node that is removed while connected may need to stop its containers and unmount (`Agent.leave`). */
 const removalMs = 30_000
-const retryBackoff = { firstMs: 1000, maxMs: 30_000 }
-
-/** The state of a volume that still needs CSI calls. Times are monotonic. */
-interface Progress {
-  isRunning: boolean
-  readonly notBeforeMs: number
-  /**
-   * Retry state of the failed CSI calls, by `stepKey`. Each has its own backoff, so that a failing node does not hold
-   * up the calls for other nodes.
-   */
-  readonly retries: Map<string, { readonly failures: number; readonly atMs: number }>
-}
 
 /** Creates, attaches, releases and deletes cluster volumes, with one call at a time for each volume. See DESIGN.md. */
 class CsiLoop implements Loop {
   readonly name = 'cluster volumes'
-  hasWork = false
   readonly #env: Env
   readonly #store: Store
-  readonly #wake: () => void
   readonly #access: CsiAccess
-  /** The volumes that may need CSI calls, by volume ID. */
-  readonly #pending = new Map<string, Progress>()
+  /** IDs of the volumes that may need a CSI call. */
+  readonly #volumes: WorkQueue
   /**
-   * A node that is removed while it is still up may keep writing to its volumes for a short while. Maps its ID to the
-   * time when that period ends.
+   * Timers that hold up calls. The key is a volume that the old leader worked on, a removed node that may still write,
+   * or a failed step. Each step has its own backoff, so that a failing node does not hold up the calls for other nodes.
    */
-  readonly #leavingUntilMs = new Map<string, number>()
-  #cancelTimer: () => void = () => undefined
+  readonly #holds: WorkQueue
 
-  constructor(env: Env, store: Store, wake: () => void, access: CsiAccess) {
+  constructor({ env, store, newQueue }: LoopContext, access: CsiAccess) {
     this.#env = env
     this.#store = store
-    this.#wake = wake
     this.#access = access
-  }
-
-  start(view: View): void {
-    for (const volume of view.volumes.list()) {
-      if (stepsOf(volume).length > 0) this.#note(volume.id, this.#env.monotonicMs() + takeOverMs)
+    this.#volumes = newQueue()
+    this.#holds = newQueue()
+    for (const volume of store.view.volumes.list()) {
+      if (stepsOf(volume).length > 0) this.#holds.addAfter(volume.id, takeOverMs)
       // Only the former leader knew when a node was removed, so the wait for its containers starts again.
       for (const { nodeId } of volume.unconfirmed ?? volume.publishStatus ?? [])
-        if (view.nodes.get(nodeId) === undefined) this.#noteLeaving(nodeId)
+        if (store.view.nodes.get(nodeId) === undefined) this.#holds.addAfter(nodeId, removalMs)
     }
   }
 
-  onCommit({ changes }: Commit): void {
-    for (const change of changes) {
-      const { table, id } = change
-      if (table === 'nodes' && change.after === undefined && change.before?.status.state !== 'down')
-        this.#noteLeaving(id)
-      if (table === 'volumes') this.#note(id, 0)
+  onChange({ table, id, before, after }: Change): void {
+    if (table === 'nodes' && after === undefined && before?.status.state !== 'down')
+      this.#holds.addAfter(id, removalMs)
+    if (table === 'volumes') this.#volumes.add(id)
+  }
+
+  tick(): void {
+    const { volumes } = this.#store.view
+    if (this.#holds.take().length > 0) this.#volumes.addAll(volumes.list())
+    for (const volume of this.#volumes.take().flatMap((id) => volumes.get(id) ?? [])) {
+      const step = this.#nextStep(volume)
+      if (step !== undefined) this.#volumes.run(volume.id, (signal) => this.#run(volume, step, signal))
     }
   }
 
-  tick(signal: AbortSignal): Promise<void> {
-    this.hasWork = false
-    this.#cancelTimer()
-    let nextMs = Infinity
-    for (const [id, progress] of this.#pending)
-      if (!progress.isRunning) nextMs = Math.min(nextMs, this.#startDue(id, progress, signal))
-    if (nextMs < Infinity) this.#cancelTimer = this.#env.after(nextMs - this.#env.monotonicMs(), this.#wake)
-    return Promise.resolve()
+  /** Of the steps that nothing holds up, returns the one that has failed least often. */
+  #nextStep(volume: Volume): CsiStep | undefined {
+    const isHeld = (key: string | undefined) => key !== undefined && this.#holds.isWaiting(key)
+    const failures = (step: CsiStep) => this.#holds.failures(holdKey(volume, step))
+    return stepsOf(volume)
+      .filter((step) => ![volume.id, step.status?.nodeId, holdKey(volume, step)].some(isHeld))
+      .toSorted((a, b) => failures(a) - failures(b))[0]
   }
 
-  stop(): void {
-    this.#cancelTimer()
-  }
-
-  #note(id: string, notBeforeMs: number): void {
-    this.hasWork = true
-    if (!this.#pending.has(id)) this.#pending.set(id, { isRunning: false, notBeforeMs, retries: new Map() })
-  }
-
-  #noteLeaving(nodeId: string): void {
-    const nowMs = this.#env.monotonicMs()
-    for (const [id, untilMs] of this.#leavingUntilMs) if (untilMs <= nowMs) this.#leavingUntilMs.delete(id)
-    this.#leavingUntilMs.set(nodeId, nowMs + removalMs)
-  }
-
-  /** Starts the volume's next step if it is due. @returns when to try again, or Infinity if no timer is needed. */
-  #startDue(id: string, progress: Progress, signal: AbortSignal): number {
-    const volume = this.#store.view.volumes.get(id)
-    const dueMs = (step: CsiStep) =>
-      Math.max(
-        progress.retries.get(stepKey(step))?.atMs ?? progress.notBeforeMs,
-        this.#leavingUntilMs.get(step.status?.nodeId ?? '') ?? 0,
-      )
-    const [step] = volume === undefined ? [] : stepsOf(volume).toSorted((a, b) => dueMs(a) - dueMs(b))
-    if (volume === undefined || step === undefined) this.#pending.delete(id)
-    else if (dueMs(step) > this.#env.monotonicMs()) return dueMs(step)
-    else void this.#run(volume, step, progress, signal)
-    return Infinity
-  }
-
-  async #run(volume: Volume, step: CsiStep, progress: Progress, signal: AbortSignal): Promise<void> {
-    const [env, key] = [this.#env, stepKey(step)]
+  async #run(volume: Volume, step: CsiStep, signal: AbortSignal): Promise<void> {
+    const { log } = this.#env
     const fields = { volume: volume.spec.Name, step: step.call, node: step.status?.nodeId }
-    progress.isRunning = true
     try {
       await this.#record(volume, step, await this.#call(volume, step, signal), signal)
-      progress.retries.delete(key)
-      env.log.info(fields, 'cluster volume: step is done')
+      this.#holds.forget(holdKey(volume, step))
+      log.info(fields, 'cluster volume: step is done')
     } catch (error) {
       if (signal.aborted) return
-      const failures = (progress.retries.get(key)?.failures ?? 0) + 1
-      progress.retries.set(key, { failures, atMs: env.monotonicMs() + backoffMs(retryBackoff, failures) })
-      env.log.warn({ ...fields, err: errorText(error) }, 'cluster volume: step failed; retrying later')
+      this.#holds.retry(holdKey(volume, step))
+      log.warn({ ...fields, err: errorText(error) }, 'cluster volume: step failed; retrying later')
       // A failed write is ignored, because it means lost leadership and the next leader repeats the step.
       await Promise.allSettled([this.#record(volume, step, recordFailure(step, errorText(error)), signal)])
-    } finally {
-      progress.isRunning = false
-      this.#wake()
     }
+    this.#volumes.add(volume.id)
   }
 
   #call(volume: Volume, step: CsiStep, signal: AbortSignal): Promise<RecordOutcome> {
@@ -161,6 +115,8 @@ class CsiLoop implements Loop {
   }
 }
 
+const holdKey = ({ id }: Volume, step: CsiStep) => `${id} ${stepKey(step)}`
+
 export function csiLoop(access: CsiAccess): LoopFactory {
-  return (env, store, wake) => new CsiLoop(env, store, wake, access)
+  return (context) => new CsiLoop(context, access)
 }

@@ -1,8 +1,10 @@
-import { backoffMs } from '../../env/backoff.js'
+import { backoffMs, type Backoff } from '../../env/backoff.js'
 import type { Env } from '../../env/env.js'
+import { WorkQueue } from '../../env/work-queue.js'
 import { errorText } from '../../model/errors.js'
-import type { Commit, Store, View } from '../../store/store.js'
+import type { Change, Store } from '../../store/store.js'
 import type { Completer } from '../../store/transaction.js'
+import { Work } from './work.js'
 
 /**
  * A control loop on the leader: it watches the store, decides what to change, and writes the changes back. Loops are
@@ -12,23 +14,27 @@ import type { Completer } from '../../store/transaction.js'
 export interface Loop extends Completer {
   /** The name in log messages, such as `replicated orchestrator`. */
   readonly name: string
-  /** Rebuilds the loop's state from the store. Called once. `onCommit` then receives every later commit. */
-  start(view: View): void
-  /** Notes what the next tick must do because of this commit. Must not write to the store or block. */
-  onCommit(commit: Commit): void
-  /** Whether a tick would do anything now. Checked after each commit. If absent, every commit causes a tick. */
-  readonly hasWork?: boolean
+  /** Adds the keys that a committed change concerns to the loop's queues. Must not write to the store or block. */
+  onChange(change: Change): void
   /**
-   * Does all pending work. Called after `start`, after commits and after `wake`; calls never overlap. Must not write to
-   * the store once `signal` has aborted.
+   * Takes the ready keys and handles them. Called at the start, and whenever one of the loop's queues has a ready key.
+   * Calls never overlap, and a failed tick is repeated. Must not write to the store once `work.signal` has aborted.
    */
-  tick(signal: AbortSignal): Promise<void>
-  /** Cancels the loop's timers. */
-  stop(): void
+  tick(work: Work): Promise<void> | void
 }
 
-/** Creates a loop. The loop calls `wake` to request a `tick`, for example when one of its timers fires. */
-export type LoopFactory = (env: Env, store: Store, wake: () => void) => Loop
+export interface LoopContext {
+  readonly env: Env
+  readonly store: Store
+  /** Creates a queue whose ready keys cause a tick. Its timers and runs end with the leadership. */
+  readonly newQueue: (backoff?: Backoff) => WorkQueue
+}
+
+/** Creates a loop, which reads its first keys from `store.view`. `onChange` then receives every later change. */
+export type LoopFactory = (context: LoopContext) => Loop
+
+/** The only key of a loop that looks at the whole cluster in each tick. */
+export const wholeCluster = 'cluster'
 
 /** The delay before retrying a failed tick. It doubles with each consecutive failure. */
 const tickBackoff = { firstMs: 100, maxMs: 5000 }
@@ -43,14 +49,15 @@ const ticksAtOnce = 4
 
 /** Runs loops while this member leads. */
 export class LoopRunner {
-  readonly #runs: readonly LoopRun[]
+  readonly #start: () => readonly LoopRun[]
+  #runs: readonly LoopRun[] = []
 
   constructor(env: Env, store: Store, factories: readonly LoopFactory[]) {
-    this.#runs = factories.map((factory) => new LoopRun(env, store, factory))
+    this.#start = () => factories.map((factory) => new LoopRun(env, store, factory))
   }
 
   start(): void {
-    for (const run of this.#runs) run.start()
+    this.#runs = this.#start()
   }
 
   /** The status of each loop, for the daemon's state dump. */
@@ -68,12 +75,12 @@ class LoopRun {
   readonly #env: Env
   readonly #store: Store
   readonly #loop: Loop
+  readonly #queues: WorkQueue[] = []
   readonly #abort = new AbortController()
-  #unwatch: (() => void) | undefined
-  #removeCompleter: (() => void) | undefined
+  readonly #unwatch: () => void
+  readonly #removeCompleter: () => void
   #cancelTimer: (() => void) | undefined
   #running: Promise<void> | undefined
-  #desired = false
   #failures = 0
   /**
    * Rate-limits ticks like a leaky bucket. Each tick pushes this monotonic time forward by `tickPeriodMs`. Once it is
@@ -84,30 +91,35 @@ class LoopRun {
   constructor(env: Env, store: Store, factory: LoopFactory) {
     this.#env = env
     this.#store = store
-    this.#loop = factory(env, store, () => this.#wake())
-  }
-
-  get state() {
-    const [isRunning, isDesired] = [this.#running !== undefined, this.#desired]
-    return { loop: this.#loop.name, isRunning, isDesired, failures: this.#failures }
-  }
-
-  start(): void {
-    this.#loop.start(this.#store.view)
-    this.#unwatch = this.#store.watch((commit) => {
-      this.#loop.onCommit(commit)
-      if (this.#loop.hasWork !== false) this.#wake()
+    const newQueue = (backoff?: Backoff) => {
+      const queue = new WorkQueue(env, () => this.#wake(), backoff)
+      this.#queues.push(queue)
+      return queue
+    }
+    this.#loop = factory({ env, store, newQueue })
+    this.#unwatch = store.watch(({ changes }) => {
+      for (const change of changes) this.#loop.onChange(change)
     })
-    this.#removeCompleter = this.#store.addCompleter(this.#loop)
+    this.#removeCompleter = store.addCompleter(this.#loop)
     this.#wake()
   }
 
+  get state() {
+    const readyKeys = this.#queues.reduce((sum, { size }) => sum + size, 0)
+    return {
+      loop: this.#loop.name,
+      isRunning: this.#running !== undefined,
+      readyKeys,
+      failures: this.#failures,
+    }
+  }
+
   async stop(): Promise<void> {
-    this.#unwatch?.()
-    this.#removeCompleter?.()
+    this.#unwatch()
+    this.#removeCompleter()
     this.#cancelTimer?.()
     this.#abort.abort()
-    this.#loop.stop()
+    for (const queue of this.#queues) queue.stop()
     await this.#running
   }
 
@@ -116,29 +128,29 @@ class LoopRun {
    * could postpone the tick forever under load, or cut short the backoff after a failed tick.
    */
   #wake(delayMs = 0): void {
-    this.#desired = true
     if (this.#running !== undefined || this.#cancelTimer !== undefined || this.#abort.signal.aborted) return
     const pacedMs = this.#spentUntilMs - this.#env.monotonicMs() - (ticksAtOnce - 1) * tickPeriodMs
     this.#cancelTimer = this.#env.after(Math.max(delayMs, pacedMs, 0), () => {
+      this.#running = this.#tick().then(() => {
+        this.#running = undefined
+        if (this.#failures > 0) this.#wake(backoffMs(tickBackoff, this.#failures))
+        else if (this.#queues.some(({ size }) => size > 0)) this.#wake()
+      })
       this.#cancelTimer = undefined
-      this.#running = this.#run()
     })
   }
 
-  async #run(): Promise<void> {
-    this.#desired = false
+  async #tick(): Promise<void> {
     this.#spentUntilMs = Math.max(this.#spentUntilMs, this.#env.monotonicMs()) + tickPeriodMs
+    const work = new Work(this.#store, this.#abort.signal)
     try {
-      await this.#loop.tick(this.#abort.signal)
+      await this.#loop.tick(work)
+      await work.end()
       this.#failures = 0
     } catch (error) {
-      if (!this.#abort.signal.aborted) {
-        this.#failures++
-        this.#desired = true
-        this.#env.log.warn({ loop: this.#loop.name, err: errorText(error) }, 'control loop failed; retrying')
-      }
+      if (work.signal.aborted) return
+      this.#failures++
+      this.#env.log.warn({ loop: this.#loop.name, err: errorText(error) }, 'control loop failed; retrying')
     }
-    this.#running = undefined
-    if (this.#desired) this.#wake(this.#failures === 0 ? 0 : backoffMs(tickBackoff, this.#failures))
   }
 }

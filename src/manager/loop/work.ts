@@ -1,7 +1,12 @@
 import { asError } from '../../env/as-error.js'
+import { chunksOf } from '../../env/chunks.js'
 import { ownTurn } from '../../env/turns.js'
+import type { WorkQueue } from '../../env/work-queue.js'
 import type { Store } from '../../store/store.js'
 import type { Tx } from '../../store/transaction.js'
+
+/** A queue, or a plain set for keys that need not cause a tick. */
+type Keys = WorkQueue | Set<string>
 
 /** How many objects a loop may read or change before it yields to the event loop. */
 const costPerTurn = 100
@@ -18,8 +23,9 @@ const maxCommitLagMs = 5
  * The iteration ends when all of them are committed.
  */
 export class Work {
+  /** Aborts when leadership is lost. */
+  readonly signal: AbortSignal
   readonly #store: Store
-  readonly #signal: AbortSignal
   /** The transactions in flight, oldest first, each with the time at which it was proposed. */
   readonly #inFlight = new Map<Promise<void>, number>()
   #failure: Error | undefined
@@ -27,12 +33,12 @@ export class Work {
 
   constructor(store: Store, signal: AbortSignal) {
     this.#store = store
-    this.#signal = signal
+    this.signal = signal
   }
 
   /** False once leadership is lost or a transaction has failed. The loop must then start no more work. */
   get canContinue(): boolean {
-    return this.#failure === undefined && !this.#signal.aborted
+    return this.#failure === undefined && !this.signal.aborted
   }
 
   /**
@@ -68,11 +74,11 @@ export class Work {
 
   /**
    * Takes each ID out of `dirty`, in sorted order, and runs `fn` for it in a separate transaction. IDs that are added
-   * in the meantime stay in the set for the next call.
+   * in the meantime stay there for the next call.
    * @param fn returns how many objects it has read or changed.
    * @param failed collects the IDs whose transaction failed. By default, they go back into `dirty`.
    */
-  async updateEach(dirty: Set<string>, fn: (tx: Tx, id: string) => number, failed = dirty): Promise<void> {
+  async updateEach(dirty: Keys, fn: (tx: Tx, id: string) => number, failed = dirty): Promise<void> {
     for (const id of [...dirty].sort()) {
       if (!this.canContinue) return
       dirty.delete(id)
@@ -84,6 +90,23 @@ export class Work {
         () => failed.add(id),
       )
       await this.#pauseAfter(cost)
+    }
+  }
+
+  /** Like `updateEach`, but for cheap changes: `perTransaction` keys share a transaction, oldest first. */
+  async updateInChunks(
+    dirty: Keys,
+    perTransaction: number,
+    fn: (tx: Tx, key: string) => void,
+  ): Promise<void> {
+    for (const keys of chunksOf([...dirty], perTransaction)) {
+      if (!this.canContinue) return
+      for (const key of keys) dirty.delete(key)
+      this.update(
+        (tx) => keys.forEach((key) => fn(tx, key)),
+        () => keys.forEach((key) => dirty.add(key)),
+      )
+      await this.#pauseAfter(keys.length)
     }
   }
 

@@ -1,7 +1,10 @@
 import type { Env } from '../../env/env.js'
+import type { WorkQueue } from '../../env/work-queue.js'
 import { SwarmError, errorText } from '../../model/errors.js'
 import type { Node } from '../../model/objects.js'
 import type { Change, Store } from '../../store/store.js'
+import { wholeCluster, type Loop, type LoopContext, type LoopFactory } from '../loop/loop.js'
+import type { Work } from '../loop/work.js'
 import type { ManagerMembers } from './manager-members.js'
 
 /** Delay before retrying a role change that could not complete. */
@@ -12,81 +15,46 @@ const retryMs = 250
  * Raft itself once it has a manager certificate. A demoted node leaves Raft first, and only then becomes a worker.
  * Behaviour: moby/swarmkit manager/role_manager.go.
  */
-export class RoleManager {
+class RoleManager implements Loop {
+  readonly name = 'role manager'
   readonly #env: Env
   readonly #store: Store
   readonly #members: ManagerMembers
   readonly #nodeId: string
-  readonly #unwatch: () => void
-  #cancelTimer: () => void = () => undefined
-  #running: Promise<void> | undefined
-  #again = false
-  #isStopped = false
+  readonly #queue: WorkQueue
 
-  /** @param nodeId the ID of this leader's node. */
-  constructor(env: Env, store: Store, members: ManagerMembers, nodeId: string) {
+  constructor({ env, store, newQueue }: LoopContext, members: ManagerMembers, nodeId: string) {
     this.#env = env
     this.#store = store
     this.#members = members
     this.#nodeId = nodeId
-    this.#unwatch = store.watch(({ changes }) => {
-      if (changes.some(concernsRoles)) this.kick()
-    })
-    members.onJoined(() => this.kick())
-    this.kick()
+    this.#queue = newQueue()
+    members.onJoined(() => this.#queue.add(wholeCluster))
   }
 
-  /** Starts a reconciliation, or queues another one if one is running. */
-  kick(): void {
-    if (this.#isStopped) return
-    this.#cancelTimer()
-    if (this.#running !== undefined) {
-      this.#again = true
-      return
-    }
-    this.#running = this.#run()
+  onChange(change: Change): void {
+    if (concernsRoles(change)) this.#queue.add(wholeCluster)
   }
 
-  async stop(): Promise<void> {
-    this.#isStopped = true
-    this.#unwatch()
-    this.#cancelTimer()
-    await this.#running
-  }
-
-  async #run(): Promise<void> {
-    let isDone = false
-    do {
-      this.#again = false
-      isDone = await this.#reconcile()
-    } while (this.#again && !this.#isStopped)
-    this.#running = undefined
-    if (!isDone && !this.#isStopped) this.#cancelTimer = this.#env.after(retryMs, () => this.kick())
-  }
-
-  /** Runs one reconciliation pass. Returns false if a step failed and must be retried. */
-  async #reconcile(): Promise<boolean> {
-    let isDone = true
+  async tick(work: Work): Promise<void> {
+    this.#queue.forget(wholeCluster)
     for (const node of this.#store.view.nodes.list()) {
-      if (this.#isStopped || !this.#members.leads) return true
+      if (!work.canContinue || !this.#members.leads) return
       if (node.spec.Role === node.role) continue
       const step = node.spec.Role === 'manager' ? this.#promote(node) : this.#demote(node)
-      if (!(await this.#tried(`node ${node.id} could not change its role yet`, step))) isDone = false
+      await this.#orRetry(step, `node ${node.id} could not change its role yet`)
     }
     for (const member of this.#members.list()) {
-      if (this.#isStopped || !this.#members.leads) return true
-      const node = this.#store.view.nodes.get(member.nodeId)
-      const isGone = node === undefined && member.nodeId !== this.#nodeId
+      if (!work.canContinue || !this.#members.leads) return
+      const { nodeId, kind } = member
+      const node = this.#store.view.nodes.get(nodeId)
+      const isGone = node === undefined && nodeId !== this.#nodeId
       // A worker can be a Raft member if it was demoted while it was joining.
-      if (isGone || node?.role === 'worker') {
-        const step = this.#members.remove(member.nodeId)
-        if (!(await this.#tried(`${member.nodeId}, which is no manager, stays in raft`, step))) isDone = false
-      } else if (member.kind === 'learner') {
-        const step = this.#members.promote(member)
-        if (!(await this.#tried(`manager ${member.nodeId} has no vote yet`, step))) isDone = false
-      }
+      if (isGone || node?.role === 'worker')
+        await this.#orRetry(this.#members.remove(nodeId), `${nodeId}, which is no manager, stays in raft`)
+      else if (kind === 'learner')
+        await this.#orRetry(this.#members.promote(member), `manager ${nodeId} has no vote yet`)
     }
-    return isDone
   }
 
   async #promote(node: Node): Promise<void> {
@@ -111,18 +79,22 @@ export class RoleManager {
     })
   }
 
-  async #tried(what: string, step: Promise<void>): Promise<boolean> {
+  async #orRetry(step: Promise<void>, what: string): Promise<void> {
     try {
       await step
-      return true
     } catch (error) {
       const isExpected =
         error instanceof SwarmError && ['Unavailable', 'FailedPrecondition'].includes(error.code)
       if (isExpected) this.#env.log.debug({ err: errorText(error) }, what)
       else this.#env.log.warn({ err: errorText(error) }, what)
-      return false
+      this.#queue.addAfter(wholeCluster, retryMs)
     }
   }
+}
+
+/** @param nodeId the ID of this leader's node. */
+export function roleLoop(members: ManagerMembers, nodeId: string): LoopFactory {
+  return (context) => new RoleManager(context, members, nodeId)
 }
 
 /**

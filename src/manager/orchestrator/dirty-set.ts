@@ -1,40 +1,37 @@
+import type { WorkQueue } from '../../env/work-queue.js'
 import type { Node, Service, Task } from '../../model/objects.js'
 import { modeOf } from '../../model/service-mode.js'
 import { isDead, isLive, isMarkedForRemoval, isRunning, isServing } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import type { Change } from '../../store/apply.js'
 import { slotKey, type View } from '../../store/schema.js'
+import type { LoopContext } from '../loop/loop.js'
 import { canConnect, isDraining, isInvalidNode, isLostNode, mayChangeEligibility } from './node.js'
 import { placeKey, placeOf } from './slot.js'
 import { isPaused, isUpdating, statusTimeMs } from './spec.js'
 import type { Place } from './task.js'
 import type { Rollout } from './update/rollout.js'
 
-export interface SlotRef {
-  readonly serviceId: string
-  readonly place: Place
-}
-
 /** Collects the services, slots and rollouts that the service loop must reconcile after commits. */
 export class DirtySet {
   /** IDs of the services to reconcile as a whole, rather than slot by slot. */
-  readonly services = new Set<string>()
+  readonly services: WorkQueue
   /** Slots to reconcile, by `placeKey`. */
-  readonly slots = new Map<string, SlotRef>()
+  readonly slots: WorkQueue
   /** IDs of the services whose rollout should be checked, because it may be ready for its next step. */
-  readonly rollouts = new Set<string>()
+  readonly rollouts: WorkQueue
   readonly #view: View
   readonly #underWay: ReadonlyMap<string, Rollout>
   readonly #globalServices = new Set<string>()
   /** How long each task had been RUNNING when it ended, by task ID. Kept until the loop has handled the exit. */
   readonly #ranMs = new Map<string, number>()
 
-  /**
-   * @param view the committed state.
-   * @param underWay the rollouts (rolling updates, drains and task moves) in progress, by service ID.
-   */
-  constructor(view: View, underWay: ReadonlyMap<string, Rollout>) {
-    this.#view = view
+  /** @param underWay the rollouts (rolling updates, drains and task moves) in progress, by service ID. */
+  constructor({ store, newQueue }: LoopContext, underWay: ReadonlyMap<string, Rollout>) {
+    this.services = newQueue()
+    this.slots = newQueue()
+    this.rollouts = newQueue()
+    this.#view = store.view
     this.#underWay = underWay
   }
 
@@ -42,14 +39,8 @@ export class DirtySet {
     return this.services.size + this.slots.size + this.rollouts.size === 0
   }
 
-  markSlot(ref: SlotRef): void {
-    this.slots.set(placeKey(ref.serviceId, ref.place), ref)
-  }
-
-  takeSlot(key: string): SlotRef | undefined {
-    const ref = this.slots.get(key)
-    this.slots.delete(key)
-    return ref
+  markSlot(serviceId: string, place: Place): void {
+    this.slots.add(placeKey(serviceId, place))
   }
 
   /** Returns how long a task was RUNNING before it ended, or undefined if this leader did not see it run. */
@@ -162,7 +153,7 @@ export class DirtySet {
     if (!mayChangeEligibility(before, after)) return
     const resumed = before?.spec.Availability === 'pause' && after?.spec.Availability !== 'pause'
     for (const serviceId of this.#globalServices) {
-      this.markSlot({ serviceId, place: { nodeId: id } })
+      this.markSlot(serviceId, { nodeId: id })
       if (resumed) this.services.add(serviceId)
     }
   }
@@ -176,7 +167,7 @@ export class DirtySet {
   }
 
   #markSlotOf(task: Task): void {
-    if (task.serviceId !== undefined) this.markSlot({ serviceId: task.serviceId, place: placeOf(task) })
+    if (task.serviceId !== undefined) this.markSlot(task.serviceId, placeOf(task))
   }
 }
 

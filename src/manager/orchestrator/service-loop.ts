@@ -4,28 +4,27 @@ import { isJob, modeOf } from '../../model/service-mode.js'
 import { isDead, isLive, isMarkedForRemoval } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import { awaitedImage } from '../policy/local-images.js'
-import type { Loop, LoopFactory } from '../loop/loop.js'
+import type { Loop, LoopContext, LoopFactory } from '../loop/loop.js'
 import { keepRevision } from '../policy/revisions.js'
 import type { View } from '../../store/schema.js'
-import type { Commit, Store } from '../../store/store.js'
+import type { Change, Store } from '../../store/store.js'
 import type { Tx } from '../../store/transaction.js'
 import { hasDoneItsWork } from './completion.js'
 import { planGlobalSlot, type GlobalPlan } from './global/plan.js'
-import { DirtySet, type SlotRef } from './dirty-set.js'
+import { DirtySet } from './dirty-set.js'
 import { belongsOn, isInvalidNode } from './node.js'
 import { planReplicated } from './replicated/plan.js'
 import { replicatedView } from './replicated/view.js'
 import { isDue, planSlot, waitsToLeave, type SlotView } from './restart/plan-slot.js'
-import { fillingTasks, groupByNode, groupBySlot, blocksSuccessor, placeKey } from './slot.js'
+import { fillingTasks, groupByNode, groupBySlot, blocksSuccessor, parsePlaceKey, placeKey } from './slot.js'
 import { isRollingBack, isUpdating } from './spec.js'
 import { costPerTransaction, writeSteps, type OwnedStep, type PlanStep } from './steps.js'
 import type { Place } from './task.js'
-import { KeyedTimers } from './timers.js'
 import { enforceDeadline } from './update/deadline.js'
 import { afterUpdateFailure, isUpdateFailure } from './update/failure.js'
 import { Rollout, type RolloutView } from './update/rollout.js'
 import { TaskWriter, tasksPerTransaction } from './write.js'
-import { Work } from '../loop/work.js'
+import type { Work } from '../loop/work.js'
 
 /** Reconciling a slot takes about as long as reading this many tasks. */
 const costToReconcileSlot = 10
@@ -48,57 +47,39 @@ class ServiceLoop implements Loop {
   readonly name = 'service orchestrator'
   readonly #env: Env
   readonly #store: Store
-  readonly #wake: () => void
   readonly #fitsInsteadOf: PlacementCheck
-  readonly #timers: KeyedTimers
   readonly #rollouts = new Map<string, Rollout>()
   readonly #marks: DirtySet
   #slots: { readonly tasks: readonly Task[]; readonly bySlot: ReturnType<typeof groupBySlot> } | undefined
   /** The tasks that existed when this loop started, and that `#scanSome` has yet to check for a removed service. */
-  #unscanned: readonly Task[] = []
+  #unscanned: readonly Task[]
 
-  constructor(env: Env, store: Store, wake: () => void, fitsInsteadOf: PlacementCheck) {
-    this.#env = env
-    this.#store = store
-    this.#wake = wake
+  constructor(context: LoopContext, fitsInsteadOf: PlacementCheck) {
+    const { view } = context.store
+    this.#env = context.env
+    this.#store = context.store
     this.#fitsInsteadOf = fitsInsteadOf
-    this.#timers = new KeyedTimers(env, store.clock)
-    this.#marks = new DirtySet(store.view, this.#rollouts)
-  }
-
-  start(view: View): void {
+    this.#marks = new DirtySet(context, this.#rollouts)
     for (const service of view.services.list()) this.#marks.noteService(service.id, undefined, service)
     this.#unscanned = view.tasks.unsorted()
   }
 
-  stop(): void {
-    this.#timers.clearAll()
+  onChange(change: Change): void {
+    this.#marks.note(change)
   }
 
-  onCommit({ changes }: Commit): void {
-    for (const change of changes) this.#marks.note(change)
-  }
-
-  get hasWork(): boolean {
-    return this.#unscanned.length > 0 || !this.#marks.isEmpty
-  }
-
-  async tick(signal: AbortSignal): Promise<void> {
-    const work = new Work(this.#store, signal)
+  async tick(work: Work): Promise<void> {
+    const { services, slots, rollouts } = this.#marks
     await work.inBatches(
       () => this.#unscanned.length > 0,
       () => this.#scanSome(),
     )
     while (work.canContinue && !this.#marks.isEmpty) {
-      await this.#reconcileServices(work)
-      await this.#reconcileSlots(work)
-      await work.updateEach(
-        this.#marks.rollouts,
-        (tx, id) => this.#advanceRollout(tx, id),
-        this.#marks.services,
-      )
+      // Small services share a transaction, and a large one takes several.
+      await writeSteps(this.#env, work, this.#stepsOf([...services].sort()), services)
+      await writeSteps(this.#env, work, this.#slotSteps(), slots)
+      await work.updateEach(rollouts, (tx, id) => this.#advanceRollout(tx, id), services)
     }
-    await work.end()
   }
 
   /** Scans the next batch of tasks for those of removed services, which a previous leader may have left behind. */
@@ -111,14 +92,8 @@ class ServiceLoop implements Loop {
     return tasksPerSlice
   }
 
-  /** Reconciles all dirty services. Small services share a transaction, and a large one takes several. */
-  async #reconcileServices(work: Work): Promise<void> {
-    const steps = this.#stepsOf([...this.#marks.services].sort())
-    await writeSteps(this.#env, work, steps, (serviceId) => this.#marks.services.add(serviceId))
-  }
-
   /** Yields the steps that reconcile each service: first one that works out the changes, then those that make them. */
-  *#stepsOf(serviceIds: readonly string[]): Generator<OwnedStep<string>> {
+  *#stepsOf(serviceIds: readonly string[]): Generator<OwnedStep> {
     for (const serviceId of serviceIds) {
       let planned: readonly PlanStep[] = []
       const group = (tx: Tx) => void this.#slotsOf(tx.tasks.by('service', serviceId))
@@ -138,7 +113,7 @@ class ServiceLoop implements Loop {
     const tasks = tx.tasks.by('service', id)
     if (service === undefined) {
       this.#rollouts.delete(id)
-      this.#timers.clear(id)
+      this.#marks.rollouts.forget(id)
       const left = tasks.filter((task) => !isMarkedForRemoval(task))
       return left.map((task) => ({ cost: 1, run: (_, write) => write.raise([task.id], TaskState.Remove) }))
     }
@@ -180,11 +155,11 @@ class ServiceLoop implements Loop {
 
   #planGlobal(tx: Tx, service: Service, tasks: readonly Task[]): readonly PlanStep[] {
     const serviceId = service.id
-    for (const node of tx.nodes.list()) this.#marks.markSlot({ serviceId, place: { nodeId: node.id } })
+    for (const node of tx.nodes.list()) this.#marks.markSlot(serviceId, { nodeId: node.id })
     const places: Place[] = []
     for (const [nodeId, slotTasks] of groupByNode(tasks)) {
       const place = { nodeId }
-      this.#marks.markSlot({ serviceId, place })
+      this.#marks.markSlot(serviceId, place)
       if (belongsOn(service, tx.nodes.get(nodeId)) && fillingTasks(service, slotTasks).length > 0)
         places.push(place)
     }
@@ -236,7 +211,7 @@ class ServiceLoop implements Loop {
     for (const { place, tasks } of slots) {
       // Mark only replicated slots as dirty, because `#planGlobal` has already marked all slots of a global service.
       if ('slot' in place && needsAttention(fillingTasks(service, tasks), tx))
-        this.#marks.markSlot({ serviceId: service.id, place })
+        this.#marks.markSlot(service.id, place)
     }
     rollout.scan(this.#viewOf(tx, service), slots)
   }
@@ -246,32 +221,27 @@ class ServiceLoop implements Loop {
     return { service, nodeOf, nowMs: tx.clusterMs, wallMs: tx.nowMs }
   }
 
-  async #reconcileSlots(work: Work): Promise<void> {
-    await writeSteps(this.#env, work, this.#slotSteps(), (ref) => this.#marks.markSlot(ref))
-  }
-
   /** Yields one step per dirty slot, in the order in which commits marked them. */
-  *#slotSteps(): Generator<OwnedStep<SlotRef>> {
-    for (const key of Array.from(this.#marks.slots.keys())) {
-      const ref = this.#marks.takeSlot(key)
-      if (ref === undefined) continue
-      const run: PlanStep['run'] = (tx, write) => this.#reconcileSlot(tx, write, ref)
-      yield { owner: ref, step: { cost: costToReconcileSlot, run } }
+  *#slotSteps(): Generator<OwnedStep> {
+    for (const key of Array.from(this.#marks.slots)) {
+      this.#marks.slots.delete(key)
+      const run: PlanStep['run'] = (tx, write) => this.#reconcileSlot(tx, write, key)
+      yield { owner: key, step: { cost: costToReconcileSlot, run } }
     }
   }
 
-  #reconcileSlot(tx: Tx, write: TaskWriter, ref: SlotRef): void {
-    const key = placeKey(ref.serviceId, ref.place)
-    this.#timers.clear(key)
+  #reconcileSlot(tx: Tx, write: TaskWriter, key: string): void {
+    const { serviceId, place } = parsePlaceKey(key)
+    this.#marks.slots.forget(key)
     const tasks = tx.tasks.by('slot', key)
-    const found = tx.services.get(ref.serviceId)
+    const found = tx.services.get(serviceId)
     if (found === undefined) {
-      if (tasks.some((task) => !isMarkedForRemoval(task))) this.#marks.services.add(ref.serviceId)
+      if (tasks.some((task) => !isMarkedForRemoval(task))) this.#marks.services.add(serviceId)
       return
     }
     if (isJob(found.spec)) return
     const { service, failed } = this.#countFailures(tx, found, key, tasks)
-    const plan = this.#planSlot(ref.place, {
+    const plan = this.#planSlot(place, {
       ...this.#viewOf(tx, service),
       tasks,
       fitsInsteadOf: (task, old) => this.#fitsInsteadOf(tx, task, old),
@@ -283,16 +253,12 @@ class ServiceLoop implements Loop {
     write.raise(plan.promoteTaskIds, TaskState.Running)
     write.note(plan.stayingTaskIds, 'started')
     const create = plan.replacement ?? plan.create
-    if (create !== undefined) write.create(service, ref.place, create)
+    if (create !== undefined) write.create(service, place, create)
     for (const id of plan.shutdownTaskIds) this.#marks.forgetRun(id)
-    if (plan.inTheWay.length > 0) noteStopFirst(tx, service, ref.place)
-    if (plan.empty) this.#marks.services.add(ref.serviceId)
-    if (this.#rollouts.get(ref.serviceId)?.touch(key) === true) this.#marks.rollouts.add(ref.serviceId)
-    if (plan.recheckAtMs === undefined) return
-    this.#timers.set(key, plan.recheckAtMs, () => {
-      this.#marks.markSlot(ref)
-      this.#wake()
-    })
+    if (plan.inTheWay.length > 0) noteStopFirst(tx, service, place)
+    if (plan.empty) this.#marks.services.add(serviceId)
+    if (this.#rollouts.get(serviceId)?.touch(key) === true) this.#marks.rollouts.add(serviceId)
+    if (plan.recheckAtMs !== undefined) this.#marks.slots.addAfter(key, plan.recheckAtMs - tx.clusterMs)
   }
 
   #planSlot(place: Place, view: SlotView): GlobalPlan {
@@ -318,7 +284,7 @@ class ServiceLoop implements Loop {
 
   /** Performs the next step of a service's rollout, and returns the number of changes made to the store. */
   #advanceRollout(tx: Tx, id: string): number {
-    this.#timers.clear(id)
+    this.#marks.rollouts.forget(id)
     const rollout = this.#rollouts.get(id)
     const service = tx.services.get(id)
     if (rollout === undefined) return 0
@@ -339,25 +305,20 @@ class ServiceLoop implements Loop {
       if (create !== undefined) write.create(service, place, create)
       // There is no task to create, because the replacement already exists. Mark the slot for reconciliation, because
       // the replacement may have been waiting for the old task.
-      else this.#marks.markSlot({ serviceId: id, place })
+      else this.#marks.markSlot(id, place)
     }
     write.note(step.waitingTaskIds, waitsToLeave)
     if (step.updateStatus !== undefined) tx.update('services', id, { updateStatus: step.updateStatus })
     if (step.done) this.#rollouts.delete(id)
     if (step.more) this.#marks.rollouts.add(id)
     const recheckAtMs = Math.min(step.recheckAtMs ?? Infinity, enforceDeadline(tx, id, rollout))
-    if (recheckAtMs !== Infinity) {
-      this.#timers.set(id, recheckAtMs, () => {
-        this.#marks.rollouts.add(id)
-        this.#wake()
-      })
-    }
+    this.#marks.rollouts.addAfter(id, recheckAtMs - tx.clusterMs)
     return write.changes
   }
 }
 
 export function serviceLoop(fitsInsteadOf: PlacementCheck): LoopFactory {
-  return (env, store, wake) => new ServiceLoop(env, store, wake, fitsInsteadOf)
+  return (context) => new ServiceLoop(context, fitsInsteadOf)
 }
 
 /** Notes in the update status that a slot fell back from start-first to stop-first. */

@@ -11,9 +11,15 @@ import { canConnect, isDraining, isLostNode } from './node.js'
 import { shouldRestart } from './restart-policy.js'
 import type { Place } from './task.js'
 
-/** Returns the key of a slot in indexes and dirty sets. */
+/** Returns the key of a slot in indexes and work queues. */
 export function placeKey(serviceId: string, place: Place): string {
   return 'slot' in place ? `${serviceId}/slot/${place.slot}` : `${serviceId}/node/${place.nodeId}`
+}
+
+/** The inverse of `placeKey`. */
+export function parsePlaceKey(key: string): { readonly serviceId: string; readonly place: Place } {
+  const [serviceId = '', kind, name = ''] = key.split('/')
+  return { serviceId, place: kind === 'slot' ? { slot: Number(name) } : { nodeId: name } }
 }
 
 /** Returns a task's slot: its number for a replicated service, or its node for a global one. */

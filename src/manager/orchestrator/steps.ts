@@ -1,4 +1,5 @@
 import type { Env } from '../../env/env.js'
+import type { WorkQueue } from '../../env/work-queue.js'
 import type { Tx } from '../../store/transaction.js'
 import type { Work } from '../loop/work.js'
 import { TaskWriter } from './write.js'
@@ -16,25 +17,25 @@ export interface PlanStep {
   readonly run: (tx: Tx, write: TaskWriter) => void
 }
 
-export interface OwnedStep<Owner> {
-  /** The service or slot that the step belongs to. */
-  readonly owner: Owner
+export interface OwnedStep {
+  /** The key of the service or slot that the step belongs to. */
+  readonly owner: string
   readonly step: PlanStep
 }
 
 /**
  * Runs the steps in as few transactions as possible. The iterator is advanced only after the previous step has run.
- * @param retry called with each service or slot that has a step that was taken from the iterator but not committed.
+ * @param queue gets back each service or slot that has a step that was taken from the iterator but not committed.
  */
-export async function writeSteps<Owner>(
+export async function writeSteps(
   env: Env,
   work: Work,
-  steps: Iterator<OwnedStep<Owner>>,
-  retry: (owner: Owner) => void,
+  steps: Iterator<OwnedStep>,
+  queue: WorkQueue,
 ): Promise<void> {
   let next = steps.next()
   const writeBatch = () => {
-    const owners = new Set<Owner>()
+    const owners = new Set<string>()
     let cost = 0
     const write = (tx: Tx) => {
       const writer = new TaskWriter(env, tx)
@@ -46,10 +47,10 @@ export async function writeSteps<Owner>(
       }
     }
     work.update(write, () => {
-      for (const owner of owners) retry(owner)
+      for (const owner of owners) queue.add(owner)
     })
     return cost
   }
   await work.inBatches(() => next.done !== true, writeBatch)
-  if (next.done !== true) retry(next.value.owner)
+  if (next.done !== true) queue.add(next.value.owner)
 }

@@ -1,5 +1,5 @@
 import { clusterOf } from '../../model/cluster-of.js'
-import type { LoopFactory } from '../loop/loop.js'
+import { wholeCluster, type LoopFactory } from '../loop/loop.js'
 import type { Tx } from '../../store/store.js'
 import { findProblems } from './index.js'
 import type { ProblemFacts } from './problem.js'
@@ -9,21 +9,18 @@ const recheckMs = 1000
 
 /** Deletes an acknowledgement as soon as its problem has ended, so that it never hides a later occurrence. */
 export function acknowledgementLoop(managerStatus: ProblemFacts['managerStatus']): LoopFactory {
-  return (env, store, wake) => {
-    let cancelTimer: () => void = () => undefined
+  return ({ store, newQueue }) => {
+    const queue = newQueue()
     const hasAny = () => clusterOf(store.view)?.acknowledgements !== undefined
     return {
       name: 'acknowledgements',
-      get hasWork() {
-        return hasAny()
+      onChange() {
+        if (hasAny()) queue.add(wholeCluster)
       },
-      start: () => undefined,
-      onCommit: () => undefined,
-      stop: () => cancelTimer(),
       async tick() {
-        cancelTimer()
+        queue.forget(wholeCluster)
         if (!hasAny()) return
-        cancelTimer = env.after(recheckMs, wake)
+        queue.addAfter(wholeCluster, recheckMs)
         await store.update((tx) => dropEnded(tx, managerStatus))
       },
     }

@@ -1,6 +1,6 @@
 export { explainTask, obstaclesOn, type TaskExplanation } from './explain-task.js'
 export { fitsInsteadOf } from './fits-instead.js'
-export { Scheduler, schedulerLoop } from './scheduler.js'
+export { schedulerLoop } from './scheduler.js'
 export { reservedOn } from './reservations.js'
 export type { NodeVerdict } from './verdict.js'
 export { obstacleOf } from './rebalance/obstacle.js'

@@ -1,5 +1,6 @@
 import type { Env } from '../../env/env.js'
 import { inSlices } from '../../env/turns.js'
+import type { WorkQueue } from '../../env/work-queue.js'
 import { isExclusive, pluginOn, reclaimed } from '../../model/cluster-volumes.js'
 import { hasDataMounts } from '../../model/local-volumes.js'
 import { acceptsTasks } from '../../model/node-absence.js'
@@ -10,9 +11,9 @@ import type { NewObject } from '../../store/action.js'
 import type { Change } from '../../store/apply.js'
 import { publishStatusOn, setPublishStatus } from '../policy/cluster-volumes.js'
 import { holdOn } from '../policy/local-volumes.js'
-import type { Loop, LoopFactory } from '../loop/loop.js'
-import type { Commit, Store, Tx, View } from '../../store/store.js'
-import { Work } from '../loop/work.js'
+import { wholeCluster, type Loop, type LoopContext, type LoopFactory } from '../loop/loop.js'
+import type { Store, Tx } from '../../store/store.js'
+import type { Work } from '../loop/work.js'
 import { ClusterFacts } from './cluster-facts.js'
 import { expectedDataOn } from './local-data/choose.js'
 import { Planner, type Decision } from './planner.js'
@@ -21,11 +22,11 @@ import { Planner, type Decision } from './planner.js'
  * Assigns each pending task to a node, or records why no node fits. See DESIGN.md.
  * Behaviour: moby/swarmkit manager/scheduler/scheduler.go.
  */
-export class Scheduler implements Loop {
+class Scheduler implements Loop {
   readonly name = 'scheduler'
   readonly #env: Env
   readonly #store: Store
-  readonly #wake: () => void
+  readonly #queue: WorkQueue
   readonly #planner: Planner
   /**
    * IDs of the tasks whose scheduling result is being written to the store. The scheduler ignores changes to these
@@ -34,21 +35,17 @@ export class Scheduler implements Loop {
   readonly #inFlight = new Set<string>()
   /** The nodes and tasks that existed when the scheduler started. Undefined once `#readAll` has loaded them. */
   #unread: { readonly nodes: readonly Node[]; readonly tasks: readonly Task[] } | undefined
-  #cancelTimer: (() => void) | undefined
-
-  constructor(env: Env, store: Store, wake: () => void) {
-    this.#env = env
-    this.#store = store
-    this.#wake = wake
-    this.#planner = new Planner(new ClusterFacts(store.view))
-  }
 
   /**
    * Lists the existing nodes and tasks, but leaves loading them to the first `tick`, which does it in small batches.
    * Loading 100,000 of them here would block the event loop.
    */
-  start(view: View): void {
-    this.#unread = { nodes: view.nodes.unsorted(), tasks: view.tasks.unsorted() }
+  constructor({ env, store, newQueue }: LoopContext) {
+    this.#env = env
+    this.#store = store
+    this.#queue = newQueue()
+    this.#planner = new Planner(new ClusterFacts(store.view))
+    this.#unread = { nodes: store.view.nodes.unsorted(), tasks: store.view.tasks.unsorted() }
   }
 
   completeTask(tx: Tx, task: NewObject<Task>): NewObject<Task> {
@@ -70,18 +67,15 @@ export class Scheduler implements Loop {
     this.#planner.removeTask(id)
   }
 
-  onCommit({ changes }: Commit): void {
-    for (const change of changes) this.#onChange(change)
-  }
-
-  get hasWork(): boolean {
+  onChange(change: Change): void {
+    this.#learn(change)
     // Unfinished writes count as work: if one fails, its tasks must be scheduled again.
-    return this.#unread !== undefined || this.#inFlight.size > 0 || this.#planner.hasWork
+    if (this.#inFlight.size > 0 || this.#planner.hasWork) this.#queue.add(wholeCluster)
   }
 
-  async tick(signal: AbortSignal): Promise<void> {
-    await this.#readAll(signal)
-    const work = new Work(this.#store, signal)
+  async tick(work: Work): Promise<void> {
+    this.#queue.forget(wholeCluster)
+    await this.#readAll(work.signal)
     let hasMore = true
     const decide = () => {
       const decisions = this.#planner.step(this.#env.monotonicMs())
@@ -91,16 +85,12 @@ export class Scheduler implements Loop {
     }
     await work.inBatches(() => hasMore, decide)
     await work.end()
-    this.#armTimer()
-  }
-
-  stop(): void {
-    this.#cancelTimer?.()
+    this.#queue.addAfter(wholeCluster, (this.#planner.nextDueMs() ?? Infinity) - this.#env.monotonicMs())
   }
 
   /**
    * Loads the nodes and tasks that existed at startup into the scheduler's in-memory state. It is harmless if
-   * `onCommit` has already loaded some of them.
+   * `onChange` has already loaded some of them.
    */
   async #readAll(signal: AbortSignal): Promise<void> {
     if (this.#unread === undefined) return
@@ -115,7 +105,7 @@ export class Scheduler implements Loop {
     if (!signal.aborted) this.#unread = undefined
   }
 
-  #onChange(change: Change): void {
+  #learn(change: Change): void {
     switch (change.table) {
       case 'nodes':
         if (change.after === undefined) this.#planner.removeNode(change.id)
@@ -189,18 +179,9 @@ export class Scheduler implements Loop {
     }
     work.update(write, learn, learn)
   }
-
-  #armTimer(): void {
-    this.#cancelTimer?.()
-    const dueMs = this.#planner.nextDueMs()
-    this.#cancelTimer =
-      dueMs === undefined
-        ? undefined
-        : this.#env.after(Math.max(0, dueMs - this.#env.monotonicMs()), () => this.#wake())
-  }
 }
 
-export const schedulerLoop: LoopFactory = (env, store, wake) => new Scheduler(env, store, wake)
+export const schedulerLoop: LoopFactory = (context) => new Scheduler(context)
 
 /** Writes a decision, unless the task or its node has changed and the decision is out of date. */
 function applyDecision(tx: Tx, decision: Decision): void {

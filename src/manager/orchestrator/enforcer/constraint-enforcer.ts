@@ -1,11 +1,8 @@
 import type { Node } from '../../../model/objects.js'
 import { sameValue } from '../equal.js'
-import type { Loop, LoopFactory } from '../../loop/loop.js'
-import type { View } from '../../../store/schema.js'
-import type { Commit, Store } from '../../../store/store.js'
+import type { LoopFactory } from '../../loop/loop.js'
 import type { Tx } from '../../../store/transaction.js'
 import { mayChangeEligibility } from '../node.js'
-import { Work } from '../../loop/work.js'
 import { planEnforcement } from './plan.js'
 import { stopTask } from '../../policy/stop-task.js'
 
@@ -15,37 +12,15 @@ import { stopTask } from '../../policy/stop-task.js'
  * It sets the task's desired state to SHUTDOWN, and the slot gets a new task. swarmkit marks the task REJECTED instead,
  * so its resources count as free while the container is still using them.
  */
-class ConstraintEnforcer implements Loop {
-  readonly name = 'constraint enforcer'
-  readonly #store: Store
-  readonly #dirtyNodes = new Set<string>()
-
-  constructor(store: Store) {
-    this.#store = store
-  }
-
-  start(view: View): void {
-    for (const { id } of view.nodes.list()) this.#dirtyNodes.add(id)
-  }
-
-  stop(): void {
-    this.#dirtyNodes.clear()
-  }
-
-  onCommit({ changes }: Commit): void {
-    for (const change of changes) {
-      if (change.table === 'nodes' && mayMatter(change.before, change.after)) this.#dirtyNodes.add(change.id)
-    }
-  }
-
-  get hasWork(): boolean {
-    return this.#dirtyNodes.size > 0
-  }
-
-  async tick(signal: AbortSignal): Promise<void> {
-    const work = new Work(this.#store, signal)
-    await work.updateEach(this.#dirtyNodes, enforce)
-    await work.end()
+export const constraintEnforcer: LoopFactory = ({ store, newQueue }) => {
+  const nodes = newQueue()
+  nodes.addAll(store.view.nodes.list())
+  return {
+    name: 'constraint enforcer',
+    onChange({ table, id, before, after }) {
+      if (table === 'nodes' && mayMatter(before, after)) nodes.add(id)
+    },
+    tick: (work) => work.updateEach(nodes, enforce),
   }
 }
 
@@ -65,5 +40,3 @@ function enforce(tx: Tx, nodeId: string): number {
   }
   return tasks.length
 }
-
-export const constraintEnforcer: LoopFactory = (_env, store) => new ConstraintEnforcer(store)

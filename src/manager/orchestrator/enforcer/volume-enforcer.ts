@@ -1,11 +1,8 @@
 import { released } from '../../../model/cluster-volumes.js'
 import type { Task, Volume, VolumePublishStatus } from '../../../model/objects.js'
 import { isActiveTask, isDead } from '../../../model/task-predicates.js'
-import type { Loop, LoopFactory } from '../../loop/loop.js'
-import type { View } from '../../../store/schema.js'
-import type { Commit, Store } from '../../../store/store.js'
+import type { LoopFactory } from '../../loop/loop.js'
 import type { Tx } from '../../../store/transaction.js'
-import { Work } from '../../loop/work.js'
 import { stopTask } from '../../policy/stop-task.js'
 
 /**
@@ -13,55 +10,30 @@ import { stopTask } from '../../policy/stop-task.js'
  * them. `manager/csi` then calls the plugin.
  * Behaviour: moby/swarmkit manager/orchestrator/volumeenforcer, manager/scheduler/scheduler.go.
  */
-class VolumeEnforcer implements Loop {
-  readonly name = 'volume enforcer'
-  readonly #store: Store
-  readonly #dirty = new Set<string>()
-
-  constructor(store: Store) {
-    this.#store = store
-  }
-
-  start(view: View): void {
-    for (const { id } of view.volumes.list()) this.#dirty.add(id)
-  }
-
-  stop(): void {
-    this.#dirty.clear()
-  }
-
-  onCommit({ changes }: Commit): void {
-    for (const change of changes) {
-      if (change.table === 'volumes') this.#dirty.add(change.id)
-      if (change.table !== 'tasks' || change.before?.volumes === undefined) continue
-      if (change.after !== undefined && !isDead(change.after)) continue
-      for (const { id } of change.before.volumes) this.#dirty.add(id)
-    }
-  }
-
-  get hasWork(): boolean {
-    return this.#dirty.size > 0
-  }
-
-  async tick(signal: AbortSignal): Promise<void> {
-    const work = new Work(this.#store, signal)
-    await work.updateEach(this.#dirty, (tx, id) => {
-      enforce(tx, id)
-      return tx.tasks.countBy('volume', id)
-    })
-    await work.end()
+export const volumeEnforcer: LoopFactory = ({ store, newQueue }) => {
+  const volumes = newQueue()
+  volumes.addAll(store.view.volumes.list())
+  return {
+    name: 'volume enforcer',
+    onChange({ table, id, before, after }) {
+      if (table === 'volumes') volumes.add(id)
+      if (table === 'tasks' && (after === undefined || isDead(after))) volumes.addAll(before?.volumes ?? [])
+    },
+    tick: (work) => work.updateEach(volumes, enforce),
   }
 }
 
-function enforce(tx: Tx, volumeId: string): void {
+/** @returns the number of tasks checked. */
+function enforce(tx: Tx, volumeId: string): number {
   const volume = tx.volumes.get(volumeId)
-  if (volume === undefined) return
+  if (volume === undefined) return 0
   const tasks = tx.tasks.by('volume', volumeId)
   for (const id of tasksToStop(volume, tasks)) {
     stopTask(tx, id, 'volume enforcer', 'attached to volume which is being drained')
   }
-  const publishStatus = stillDesired(volume, tasks)
+  const publishStatus = withUnusedReleased(volume, tasks)
   if (publishStatus !== undefined) tx.update('volumes', volumeId, { publishStatus })
+  return tasks.length
 }
 
 /** Returns the IDs of the tasks that must stop because their volume is being drained. */
@@ -74,7 +46,7 @@ export function tasksToStop({ spec }: Volume, tasks: readonly Task[]): readonly 
  * Returns the volume's `publishStatus`, with the nodes that no longer use the volume marked for release. Returns
  * undefined if nothing changes.
  */
-export function stillDesired(
+export function withUnusedReleased(
   { publishStatus = [] }: Volume,
   tasks: readonly Task[],
 ): readonly VolumePublishStatus[] | undefined {
@@ -82,5 +54,3 @@ export function stillDesired(
   const next = publishStatus.map((status) => (users.has(status.nodeId) ? status : released(status)))
   return next.every((one, at) => one === publishStatus[at]) ? undefined : next
 }
-
-export const volumeEnforcer: LoopFactory = (_env, store) => new VolumeEnforcer(store)

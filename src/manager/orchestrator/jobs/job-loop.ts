@@ -1,16 +1,15 @@
 import type { Env } from '../../../env/env.js'
+import type { WorkQueue } from '../../../env/work-queue.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
 import { isJob, modeOf } from '../../../model/service-mode.js'
 import { isDead, isDesired } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
-import type { Loop, LoopFactory } from '../../loop/loop.js'
-import type { View } from '../../../store/schema.js'
-import type { Commit, Store } from '../../../store/store.js'
+import type { Loop, LoopContext, LoopFactory } from '../../loop/loop.js'
+import type { Change, Store } from '../../../store/store.js'
 import type { Tx } from '../../../store/transaction.js'
 import { isInvalidNode, isLostNode, mayChangeEligibility } from '../node.js'
 import { historyLimit, limitFor } from '../reaper/plan.js'
-import { KeyedTimers } from '../timers.js'
-import { Work } from '../../loop/work.js'
+import type { Work } from '../../loop/work.js'
 import { TaskWriter } from '../write.js'
 import { finishRun, followSchedule } from './cron.js'
 import { planJob } from './plan.js'
@@ -20,48 +19,30 @@ class JobLoop implements Loop {
   readonly name = 'job orchestrator'
   readonly #env: Env
   readonly #store: Store
-  readonly #wake: () => void
-  readonly #timers: KeyedTimers
   readonly #jobs = new Set<string>()
   readonly #globalJobs = new Set<string>()
-  readonly #dirty = new Set<string>()
+  readonly #dirty: WorkQueue
   /** When this manager became the leader, as measured by `ClusterClock`. */
-  #leadsSinceMs = 0
+  readonly #leadsSinceMs: number
 
-  constructor(env: Env, store: Store, wake: () => void) {
+  constructor({ env, store, newQueue }: LoopContext) {
     this.#env = env
     this.#store = store
-    this.#wake = wake
-    this.#timers = new KeyedTimers(env, store.clock)
+    this.#dirty = newQueue()
+    this.#leadsSinceMs = store.clock.nowMs()
+    for (const service of store.view.services.list()) this.#noteService(undefined, service)
   }
 
-  start(view: View): void {
-    this.#leadsSinceMs = this.#store.clock.nowMs()
-    for (const service of view.services.list()) this.#noteService(undefined, service)
+  onChange({ table, id, before, after }: Change): void {
+    if (table === 'services') this.#noteService(before, after)
+    else if (table === 'tasks') this.#noteTask(before, after)
+    else if (table === 'nodes') this.#noteNode(id, before, after)
   }
 
-  stop(): void {
-    this.#timers.clearAll()
-  }
-
-  onCommit({ changes }: Commit): void {
-    for (const change of changes) {
-      if (change.table === 'services') this.#noteService(change.before, change.after)
-      else if (change.table === 'tasks') this.#noteTask(change.before, change.after)
-      else if (change.table === 'nodes') this.#noteNode(change.id, change.before, change.after)
-    }
-  }
-
-  get hasWork(): boolean {
-    return this.#dirty.size > 0
-  }
-
-  async tick(signal: AbortSignal): Promise<void> {
-    const work = new Work(this.#store, signal)
+  async tick(work: Work): Promise<void> {
     while (work.canContinue && this.#dirty.size > 0) {
       await work.updateEach(this.#dirty, (tx, id) => this.#reconcile(tx, id))
     }
-    await work.end()
   }
 
   #noteService(before: Service | undefined, after: Service | undefined): void {
@@ -69,8 +50,7 @@ class JobLoop implements Loop {
       if (before === undefined) return
       this.#jobs.delete(before.id)
       this.#globalJobs.delete(before.id)
-      this.#dirty.delete(before.id)
-      this.#timers.clear(before.id)
+      this.#dirty.forget(before.id)
       return
     }
     if (!isJob(after.spec)) return
@@ -110,7 +90,7 @@ class JobLoop implements Loop {
 
   /** Reconciles one job. @returns a rough measure of the effort: the number of store objects read and written. */
   #reconcile(tx: Tx, id: string): number {
-    this.#timers.clear(id)
+    this.#dirty.forget(id)
     const service = tx.services.get(id)
     if (service === undefined) return 0
     const tasks = tx.tasks.by('service', id)
@@ -152,15 +132,9 @@ class JobLoop implements Loop {
     }
     if (plan.isFinished) finishRun(tx, view)
     const scheduleAtMs = followSchedule(tx, tx.services.get(id) ?? service, this.#leadsSinceMs, this.#env.log)
-    const recheckAtMs = Math.min(plan.recheckAtMs ?? Infinity, scheduleAtMs)
-    if (recheckAtMs !== Infinity) {
-      this.#timers.set(id, recheckAtMs, () => {
-        this.#dirty.add(id)
-        this.#wake()
-      })
-    }
+    this.#dirty.addAfter(id, Math.min(plan.recheckAtMs ?? Infinity, scheduleAtMs) - tx.clusterMs)
     return tasks.length + nodes.length + write.changes
   }
 }
 
-export const jobLoop: LoopFactory = (env, store, wake) => new JobLoop(env, store, wake)
+export const jobLoop: LoopFactory = (context) => new JobLoop(context)

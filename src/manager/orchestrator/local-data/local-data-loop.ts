@@ -1,10 +1,11 @@
+import type { WorkQueue } from '../../../env/work-queue.js'
 import { dataMountsOf, hasDataMounts } from '../../../model/local-volumes.js'
 import type { Task } from '../../../model/objects.js'
 import { isDesired, mayRun } from '../../../model/task-predicates.js'
 import { copyOn, holdOn, tasksUsing } from '../../policy/local-volumes.js'
-import type { Loop, LoopFactory } from '../../loop/loop.js'
-import type { Change, Commit, Store, Tx, View } from '../../../store/store.js'
-import { Work } from '../../loop/work.js'
+import type { Loop, LoopContext, LoopFactory } from '../../loop/loop.js'
+import type { Change, Store, Tx } from '../../../store/store.js'
+import type { Work } from '../../loop/work.js'
 import { stopTask } from '../../policy/stop-task.js'
 import { isLostNode } from '../node.js'
 import { isUnused, recordTask, surplusRecords } from './records.js'
@@ -16,60 +17,33 @@ const tasksPerBatch = 10
 class LocalDataLoop implements Loop {
   readonly name = 'local data'
   readonly #store: Store
-  /** Tasks to process, by ID. Keeps the task itself, because the task reaper may delete it from the store first. */
-  readonly #dirty = new Map<string, Task>()
+  /** IDs of the tasks to record. */
+  readonly #dirty: WorkQueue
+  /** The queued tasks themselves, because the task reaper may delete one from the store before it is recorded. */
+  readonly #tasks = new Map<string, Task>()
   /** IDs of the volume records that may no longer be used by any task. */
-  readonly #released = new Set<string>()
+  readonly #released: WorkQueue
 
-  constructor(store: Store) {
+  constructor({ store, newQueue }: LoopContext) {
     this.#store = store
+    this.#dirty = newQueue()
+    this.#released = newQueue()
+    this.#mark(store.view.tasks.unsorted())
   }
 
-  start(view: View): void {
-    this.#mark(view.tasks.unsorted())
-  }
-
-  stop(): void {
-    this.#dirty.clear()
-  }
-
-  onCommit({ changes }: Commit): void {
-    for (const change of changes) this.#onChange(change)
-  }
-
-  get hasWork(): boolean {
-    return this.#dirty.size + this.#released.size > 0
-  }
-
-  async tick(signal: AbortSignal): Promise<void> {
-    const work = new Work(this.#store, signal)
-    await work.inBatches(
-      () => this.#dirty.size > 0,
-      () => this.#writeBatch(work),
-    )
+  async tick(work: Work): Promise<void> {
+    await work.updateInChunks(this.#dirty, tasksPerBatch, (tx, id) => {
+      const task = tx.tasks.get(id) ?? this.#tasks.get(id)
+      if (task === undefined) return
+      recordTask(tx, task)
+      stopIfHeld(tx, task)
+    })
     await work.end()
-    if (this.#released.size > 0) await this.#prune(signal)
+    for (const id of this.#tasks.keys()) if (!this.#dirty.has(id)) this.#tasks.delete(id)
+    if (this.#released.size > 0) await this.#prune(work)
   }
 
-  /** Records the local volumes of the next batch of changed tasks. Returns the size of the batch. */
-  #writeBatch(work: Work): number {
-    const batch: Task[] = []
-    for (const task of this.#dirty.values()) {
-      this.#dirty.delete(task.id)
-      if (batch.push(task) === tasksPerBatch) break
-    }
-    const write = (tx: Tx) => {
-      for (const known of batch) {
-        const task = tx.tasks.get(known.id) ?? known
-        recordTask(tx, task)
-        stopIfHeld(tx, task)
-      }
-    }
-    work.update(write, () => this.#mark(batch))
-    return batch.length
-  }
-
-  #onChange({ table, id, before, after }: Change): void {
+  onChange({ table, id, before, after }: Change): void {
     const { view } = this.#store
     switch (table) {
       case 'tasks':
@@ -83,7 +57,7 @@ class LocalDataLoop implements Loop {
         if (before !== undefined && before.spec !== after?.spec) this.#mark(view.tasks.by('service', id))
         break
       case 'clusters':
-        if (before?.spec !== after?.spec) this.start(view)
+        if (before?.spec !== after?.spec) this.#mark(view.tasks.unsorted())
         break
       case 'localVolumes':
         if (after?.hold !== undefined) this.#mark(tasksUsing(view, after, after.nodeId))
@@ -94,7 +68,9 @@ class LocalDataLoop implements Loop {
 
   #mark(tasks: readonly Task[]): void {
     for (const task of tasks) {
-      if (task.nodeId !== undefined && hasDataMounts(task)) this.#dirty.set(task.id, task)
+      if (task.nodeId === undefined || !hasDataMounts(task)) continue
+      this.#tasks.set(task.id, task)
+      this.#dirty.add(task.id)
     }
   }
 
@@ -110,8 +86,7 @@ class LocalDataLoop implements Loop {
    * Deletes the oldest records of unused volumes if there are too many. To order them, it makes an empty update to
    * each record when its volume becomes unused, so the lowest versions belong to the volumes unused the longest.
    */
-  async #prune(signal: AbortSignal): Promise<void> {
-    const work = new Work(this.#store, signal)
+  async #prune(work: Work): Promise<void> {
     const ifUnused = (write: (tx: Tx, id: string) => void) => (tx: Tx, id: string) => {
       const copy = tx.localVolumes.get(id)
       if (copy !== undefined && isUnused(tx, copy)) write(tx, id)
@@ -127,7 +102,6 @@ class LocalDataLoop implements Loop {
       surplus,
       ifUnused((tx, id) => tx.remove('localVolumes', id)),
     )
-    await work.end()
   }
 }
 
@@ -137,4 +111,4 @@ function stopIfHeld(tx: Tx, task: Task): void {
   if (hold !== undefined) stopTask(tx, task.id, 'volume enforcer', hold)
 }
 
-export const localDataLoop: LoopFactory = (_env, store) => new LocalDataLoop(store)
+export const localDataLoop: LoopFactory = (context) => new LocalDataLoop(context)

@@ -8,7 +8,7 @@ import { newestTask } from '../slot.js'
 import { restartRules, statusTimeMs } from '../spec.js'
 
 /** Default number of tasks kept per slot, including the current one. */
-export const defaultHistoryLimit = 5
+const defaultHistoryLimit = 5
 
 /** Returns the number of tasks that the cluster keeps per slot. A negative value keeps all. */
 export function historyLimit(view: Pick<View, 'clusters'>): number {

@@ -1,16 +1,17 @@
 import { isDeepStrictEqual } from 'node:util'
 import { inTime } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
+import type { WorkQueue } from '../../../env/work-queue.js'
 import { nodeMatches, tryParseConstraints } from '../../../model/constraint.js'
 import { stampOf } from '../../../model/data-check.js'
 import { hasDataMounts, volumeKey, type VolumeName } from '../../../model/local-volumes.js'
 import type { Task } from '../../../model/objects.js'
 import { awaitsScheduling } from '../../../model/task-predicates.js'
 import { copiesOf, ensureCopy, isUnknown } from '../../policy/local-volumes.js'
-import type { Loop, LoopFactory } from '../../loop/loop.js'
+import type { Loop, LoopContext, LoopFactory } from '../../loop/loop.js'
 import { stickinessOf } from '../../policy/stickiness.js'
-import type { Commit, Store, Tx, View } from '../../../store/store.js'
-import { Work } from '../../loop/work.js'
+import type { Change, Store, Tx, View } from '../../../store/store.js'
+import type { Work } from '../../loop/work.js'
 import type { InspectData } from '../../../wire/calls/inspect-data.js'
 import { homesOf } from '../data-homes.js'
 import { askNodes, findingOf, type Answer, type Question } from './search.js'
@@ -18,6 +19,8 @@ import { askNodes, findingOf, type Answer, type Question } from './search.js'
 /** How often the leader asks again while a node is silent, or while several nodes have a copy. */
 const repeatMs = 5000
 const silentPatienceMs = 1000
+/** The keys of the loop's queue: search for the tasks without an answer, or also for those that have one. */
+const [newTasks, allTasks] = ['new', 'all']
 
 /**
  * Asks the nodes for the volumes and paths of pending tasks that the store knows nothing about. It records the copies
@@ -25,48 +28,36 @@ const silentPatienceMs = 1000
  */
 class SearchLoop implements Loop {
   readonly name = 'data search'
-  hasWork = false
   readonly #env: Env
   readonly #store: Store
-  readonly #wake: () => void
+  readonly #queue: WorkQueue
   readonly #inspect: InspectData
   /** The IDs of the pending tasks that have data mounts. */
   readonly #pending = new Set<string>()
   /** The IDs of the nodes that did not answer their last question. */
   readonly #silent = new Set<string>()
-  /** Whether the next tick also searches for the tasks that already have an answer. */
-  #repeats = true
-  #cancelTimer: (() => void) | undefined
 
-  constructor(env: Env, store: Store, wake: () => void, inspect: InspectData) {
+  constructor({ env, store, newQueue }: LoopContext, inspect: InspectData) {
     this.#env = env
     this.#store = store
-    this.#wake = wake
     this.#inspect = inspect
+    this.#queue = newQueue()
+    this.#queue.add(allTasks)
+    for (const task of store.view.tasks.unsorted()) this.#note(task.id, task)
   }
 
-  start(view: View): void {
-    for (const task of view.tasks.unsorted()) this.#note(task.id, task)
+  onChange({ table, id, before, after }: Change): void {
+    if (table === 'tasks') this.#note(id, after)
+    else if (table === 'nodes' && before?.status.state !== after?.status.state) {
+      this.#silent.delete(id)
+      if (this.#pending.size > 0) this.#queue.add(allTasks)
+    } else if (this.#pending.size > 0 && ['services', 'localVolumes', 'clusters'].includes(table))
+      this.#queue.add(newTasks)
   }
 
-  stop(): void {
-    this.#cancelTimer?.()
-  }
-
-  onCommit({ changes }: Commit): void {
-    for (const { table, id, before, after } of changes) {
-      if (table === 'nodes' && before?.status.state !== after?.status.state) this.#silent.delete(id)
-      if (table === 'tasks') this.#note(id, after)
-      else if (this.#pending.size === 0) continue
-      else if (table === 'nodes' && before?.status.state !== after?.status.state) this.#repeat()
-      else this.hasWork ||= table === 'services' || table === 'localVolumes' || table === 'clusters'
-    }
-  }
-
-  async tick(signal: AbortSignal): Promise<void> {
+  async tick(work: Work): Promise<void> {
     const { view } = this.#store
-    const repeats = this.#repeats
-    this.hasWork = this.#repeats = false
+    const repeats = this.#queue.take().includes(allTasks)
     const searches = new Map(
       [...this.#pending]
         .flatMap((id) => view.tasks.get(id) ?? [])
@@ -77,12 +68,11 @@ class SearchLoop implements Loop {
     if (searches.size === 0) return
     const questions = [...searches.values()].flat()
     const answers = await askNodes((node, volumes) => this.#ask(node, volumes), questions)
-    if (signal.aborted) return
+    if (!work.canContinue) return
     const findings = new Map(Array.from(answers, ([key, given]) => [key, findingOf(given)]))
     if ([...findings.values()].some(({ holders, unsearched }) => holders.length > 1 || unsearched.length > 0))
-      this.#repeatLater()
+      this.#queue.addAfter(allTasks, repeatMs)
 
-    const work = new Work(this.#store, signal)
     const volumes = new Map(questions.map(({ volume }) => [volumeKey(volume), volume]))
     await work.updateEach(new Set(volumes.keys()), (tx, key) => {
       const volume = volumes.get(key)
@@ -100,7 +90,6 @@ class SearchLoop implements Loop {
         tx.update('tasks', id, { unsearchedNodes })
       return 1
     })
-    await work.end()
   }
 
   /** A node that was silent last time gets little patience, so that it does not delay the searches of other tasks. */
@@ -113,23 +102,11 @@ class SearchLoop implements Loop {
     return this.#silent.has(node.id) ? inTime(this.#env, silentPatienceMs, answer) : answer
   }
 
-  #repeatLater(): void {
-    this.#cancelTimer?.()
-    this.#cancelTimer = this.#env.after(repeatMs, () => {
-      this.#repeat()
-      this.#wake()
-    })
-  }
-
   #note(id: string, task: Task | undefined): void {
     if (task !== undefined && awaitsScheduling(task) && hasDataMounts(task)) {
       this.#pending.add(id)
-      this.hasWork ||= task.unsearchedNodes === undefined
+      if (task.unsearchedNodes === undefined) this.#queue.add(newTasks)
     } else this.#pending.delete(id)
-  }
-
-  #repeat(): void {
-    this.hasWork = this.#repeats = true
   }
 }
 
@@ -162,5 +139,5 @@ function recordAnswers(tx: Tx, volume: VolumeName, answers: readonly Answer[]): 
 }
 
 export function dataSearchLoop(inspect: InspectData): LoopFactory {
-  return (env, store, wake) => new SearchLoop(env, store, wake, inspect)
+  return (context) => new SearchLoop(context, inspect)
 }

@@ -1,14 +1,16 @@
 import type { Env } from '../../../env/env.js'
 import { inSlices } from '../../../env/turns.js'
+import type { WorkQueue } from '../../../env/work-queue.js'
 import { clusterOf } from '../../../model/cluster-of.js'
 import { acceptsTasks } from '../../../model/node-absence.js'
 import { madeAtMs, type Node, type Service, type Task } from '../../../model/objects.js'
 import { placementOf } from '../../../model/placement.js'
 import { isDead, isLive, runsAsDesired } from '../../../model/task-predicates.js'
 import type { Change } from '../../../store/apply.js'
-import type { Loop, LoopFactory } from '../../loop/loop.js'
+import { wholeCluster, type Loop, type LoopContext, type LoopFactory } from '../../loop/loop.js'
+import type { Work } from '../../loop/work.js'
 import { slotKey } from '../../../store/schema.js'
-import type { Commit, Store, Tx, View } from '../../../store/store.js'
+import type { Store, Tx, View } from '../../../store/store.js'
 import { ClusterFacts } from '../cluster-facts.js'
 import { NodeSet } from '../node-set.js'
 import { obstacleOf } from './obstacle.js'
@@ -39,9 +41,10 @@ class Rebalancer implements Loop {
   readonly name = 'rebalancer'
   readonly #env: Env
   readonly #store: Store
-  readonly #wake: () => void
-  /** When to check each service next, in monotonic ms, by service ID. */
-  readonly #due = new Map<string, number>()
+  /** IDs of the services to check. */
+  readonly #due: WorkQueue
+  /** Ready when a move may have ended, failed or timed out. */
+  readonly #followUp: WorkQueue
   /** IDs of the services with `skep.rebalance=auto`. Saves scanning all services whenever a node joins. */
   readonly #automatic = new Set<string>()
   /** The service ID of each task that is being moved, by task ID. */
@@ -50,37 +53,25 @@ class Rebalancer implements Loop {
   readonly #resting = new Map<string, number>()
   /** Set when a move begins. It may make other moves worthwhile, so `#automatic` is rechecked once all moves end. */
   #hasMoved = false
-  #unread: readonly Task[] = []
-  #cancelTimer: (() => void) | undefined
-  #dirty = true
+  #unread: readonly Task[]
 
-  constructor(env: Env, store: Store, wake: () => void) {
+  constructor({ env, store, newQueue }: LoopContext) {
     this.#env = env
     this.#store = store
-    this.#wake = wake
-  }
-
-  start(view: View): void {
-    this.#unread = view.tasks.unsorted()
-    for (const service of view.services.list()) {
+    this.#due = newQueue()
+    this.#followUp = newQueue()
+    this.#unread = store.view.tasks.unsorted()
+    for (const service of store.view.services.list()) {
       this.#noteMode(service)
       if (service.rebalanceRequestedMs !== undefined) this.#mark(service.id, 0)
     }
     this.#markAutomatic()
   }
 
-  onCommit({ changes }: Commit): void {
-    for (const change of changes) this.#note(change)
-  }
-
-  get hasWork(): boolean {
-    return this.#dirty
-  }
-
-  async tick(signal: AbortSignal): Promise<void> {
-    this.#dirty = false
+  async tick({ signal }: Work): Promise<void> {
     await inSlices(this.#env, this.#unread, (task) => this.#noteMove(task), signal)
     if (signal.aborted) return
+    this.#followUp.forget(wholeCluster)
     this.#unread = []
     try {
       await this.#followMoves()
@@ -89,18 +80,13 @@ class Rebalancer implements Loop {
       // The services that we were checking are no longer queued in `#due`. Requeue every service that needs
       // rebalancing, so that the error does not make us forget one.
       for (const service of this.#store.view.services.list()) {
-        if (this.#isDesired(service)) this.#mark(service.id, retryMs)
+        if (this.#needsRebalancing(service)) this.#mark(service.id, retryMs)
       }
       throw error
     }
-    this.#armTimer()
   }
 
-  stop(): void {
-    this.#cancelTimer?.()
-  }
-
-  #note(change: Change): void {
+  onChange(change: Change): void {
     if (change.table === 'nodes' && isBetterNow(change.before, change.after)) this.#markAutomatic()
     else if (change.table === 'clusters' && change.before?.spec !== change.after?.spec) {
       for (const service of this.#store.view.services.list()) this.#noteMode(service)
@@ -109,7 +95,7 @@ class Rebalancer implements Loop {
     if (change.table === 'services') this.#noteService(change.id, change.before, change.after)
     else if (change.table === 'tasks') {
       if (change.after !== undefined) this.#noteMove(change.after)
-      if (this.#concernsMove(change.id, change.after)) this.#dirty = true
+      if (this.#concernsMove(change.id, change.after)) this.#followUp.add(wholeCluster)
     }
   }
 
@@ -117,7 +103,7 @@ class Rebalancer implements Loop {
     if (after !== undefined) this.#noteMode(after)
     if (after === undefined) {
       this.#automatic.delete(id)
-      this.#due.delete(id)
+      this.#due.forget(id)
       this.#resting.delete(id)
     } else if (after.rebalanceRequestedMs !== undefined && before?.rebalanceRequestedMs === undefined) {
       this.#resting.delete(id)
@@ -131,7 +117,7 @@ class Rebalancer implements Loop {
     if (moveTo === undefined || serviceId === undefined || this.#moving.has(id)) return
     this.#moving.set(id, serviceId)
     this.#hasMoved = true
-    this.#dirty = true
+    this.#followUp.add(wholeCluster)
   }
 
   /** Whether the task, or another task of its service, is being moved. */
@@ -148,7 +134,7 @@ class Rebalancer implements Loop {
     else this.#automatic.delete(id)
   }
 
-  #isDesired({ id, rebalanceRequestedMs }: Service): boolean {
+  #needsRebalancing({ id, rebalanceRequestedMs }: Service): boolean {
     return rebalanceRequestedMs !== undefined || this.#automatic.has(id)
   }
 
@@ -156,9 +142,11 @@ class Rebalancer implements Loop {
     for (const id of this.#automatic) this.#mark(id, settleMs)
   }
 
+  /** Checks the service after `delayMs`, and no earlier. */
   #mark(serviceId: string, delayMs: number): void {
-    this.#due.set(serviceId, this.#env.monotonicMs() + delayMs)
-    this.#dirty = true
+    this.#due.forget(serviceId)
+    if (delayMs === 0) this.#due.add(serviceId)
+    else this.#due.addAfter(serviceId, delayMs)
   }
 
   /** Checks the moves in progress, and abandons those that failed or timed out. */
@@ -174,8 +162,9 @@ class Rebalancer implements Loop {
         this.#mark(serviceId, 0)
         continue
       }
-      const isLate = this.#store.clock.nowMs() - task.moveTo.sinceMs >= moveTimeoutMs
-      if (isLate || hasMoveFailed(task, task.moveTo, view)) failed.push(taskId)
+      const leftMs = task.moveTo.sinceMs + moveTimeoutMs - this.#store.clock.nowMs()
+      if (leftMs <= 0 || hasMoveFailed(task, task.moveTo, view)) failed.push(taskId)
+      else this.#followUp.addAfter(wholeCluster, leftMs)
     }
     if (failed.length === 0) return
     await this.#store.update((tx) => {
@@ -201,20 +190,19 @@ class Rebalancer implements Loop {
   }
 
   async #beginMoves(signal: AbortSignal): Promise<void> {
-    const nowMs = this.#env.monotonicMs()
     const { view } = this.#store
     const facts = new ClusterFacts(view)
     const busy = new Set(this.#moving.values())
     const ready: Service[] = []
     const done: string[] = []
-    for (const id of this.#takeDue(nowMs)) {
+    for (const id of this.#due.take()) {
       const service = view.services.get(id)
       // A service that is already moving a task can be skipped, because it is requeued when that move ends.
-      if (service === undefined || !this.#isDesired(service) || busy.has(id)) continue
-      const recheckAtMs = this.#obstructedUntilMs(service, facts)
-      if (recheckAtMs === undefined) ready.push(service)
-      else if (recheckAtMs === Infinity) done.push(id)
-      else this.#due.set(id, recheckAtMs)
+      if (service === undefined || !this.#needsRebalancing(service) || busy.has(id)) continue
+      const waitMs = this.#obstructedForMs(service, facts)
+      if (waitMs === undefined) ready.push(service)
+      else if (waitMs === Infinity) done.push(id)
+      else this.#mark(id, waitMs)
     }
     const moves = await this.#planMoves(ready, facts, done, signal)
     if (this.#hasMoved && moves.length + this.#moving.size === 0) {
@@ -228,27 +216,19 @@ class Rebalancer implements Loop {
     })
   }
 
-  /** Removes and returns the services that are due, most overdue first. */
-  #takeDue(nowMs: number): readonly string[] {
-    const due = [...this.#due].filter(([, dueMs]) => dueMs <= nowMs)
-    for (const [id] of due) this.#due.delete(id)
-    return due.sort(([a, x], [b, y]) => x - y || (a < b ? -1 : 1)).map(([id]) => id)
-  }
-
   /**
    * Checks whether something prevents the service from being rebalanced now.
-   * @returns undefined if not. Otherwise, when to try again (monotonic ms), or Infinity to give up.
+   * @returns undefined if not. Otherwise, how long to wait before trying again, or Infinity to give up.
    */
-  #obstructedUntilMs(service: Service, facts: ClusterFacts): number | undefined {
-    const nowMs = this.#env.monotonicMs()
-    const restsUntilMs = this.#resting.get(service.id) ?? 0
-    if (restsUntilMs > nowMs) return restsUntilMs
+  #obstructedForMs(service: Service, facts: ClusterFacts): number | undefined {
+    const restMs = (this.#resting.get(service.id) ?? 0) - this.#env.monotonicMs()
+    if (restMs > 0) return restMs
     const obstacle = obstacleOf(service, this.#store.view.tasks.by('service', service.id), facts)
     if (obstacle === undefined) return undefined
     const askedMs = service.rebalanceRequestedMs
     const isForgotten = askedMs !== undefined && this.#store.clock.nowMs() - askedMs >= requestTimeoutMs
     if (!obstacle.passes || (isForgotten && !this.#automatic.has(service.id))) return Infinity
-    return nowMs + retryMs
+    return retryMs
   }
 
   /** Plans at most one move per service, up to `maxMovesAtOnce`. Adds the services that need no more moves to `done`. */
@@ -260,7 +240,6 @@ class Rebalancer implements Loop {
   ): Promise<readonly Move[]> {
     if (services.length === 0) return []
     const room = maxMovesAtOnce - this.#moving.size
-    const retryAtMs = this.#env.monotonicMs() + retryMs
     const nodes = room > 0 ? await nodesAsTheyWillBe(this.#env, this.#store.view, signal) : new NodeSet()
     const nowMs = this.#store.clock.nowMs()
     const moves: Move[] = []
@@ -272,36 +251,16 @@ class Rebalancer implements Loop {
       if (move !== undefined) moves.push(move)
       // Check the service again later, even if we just planned a move: `begin` discards the move if the task or the
       // target node changes in the meantime.
-      if (move !== undefined || moves.length >= room) this.#due.set(service.id, retryAtMs)
-      else if (!isAsked && !planner.hasSettled(tasks)) this.#due.set(service.id, retryAtMs)
+      if (move !== undefined || moves.length >= room) this.#mark(service.id, retryMs)
+      else if (!isAsked && !planner.hasSettled(tasks)) this.#mark(service.id, retryMs)
       else done.push(service.id)
     }
     await inSlices(this.#env, services, check, signal)
     return moves
   }
-
-  #armTimer(): void {
-    this.#cancelTimer?.()
-    const nowMs = this.#env.monotonicMs()
-    const dueMs = Math.min(
-      ...this.#due.values(),
-      ...Array.from(this.#moving.keys(), (id) => nowMs + this.#remainingMs(id)),
-    )
-    if (dueMs === Infinity) return
-    this.#cancelTimer = this.#env.after(Math.max(0, dueMs - nowMs), () => {
-      this.#dirty = true
-      this.#wake()
-    })
-  }
-
-  /** Returns how much time this task has left to move to its new node before the attempt times out. */
-  #remainingMs(taskId: string): number {
-    const sinceMs = this.#store.view.tasks.get(taskId)?.moveTo?.sinceMs ?? 0
-    return Math.max(0, Math.min(moveTimeoutMs, sinceMs + moveTimeoutMs - this.#store.clock.nowMs()))
-  }
 }
 
-export const rebalancerLoop: LoopFactory = (env, store, wake) => new Rebalancer(env, store, wake)
+export const rebalancerLoop: LoopFactory = (context) => new Rebalancer(context)
 
 /** Builds the scheduler's view of the nodes, leaving out the tasks that are being moved off them. */
 export async function nodesAsTheyWillBe(env: Env, view: View, signal: AbortSignal): Promise<NodeSet> {

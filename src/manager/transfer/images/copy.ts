@@ -24,26 +24,19 @@ export class ImageCopy {
   /** Monotonic time. */
   readonly startedAtMs: number
   readonly #context: ImageContext
-  readonly #abort = new AbortController()
+  readonly #signal: AbortSignal
   #holder: Node | undefined
 
-  constructor(context: ImageContext, desired: DesiredCopy) {
+  constructor(context: ImageContext, desired: DesiredCopy, signal: AbortSignal) {
     this.#context = context
+    this.#signal = signal
     this.desired = desired
     this.startedAtMs = context.env.monotonicMs()
-  }
-
-  get isAborted(): boolean {
-    return this.#abort.signal.aborted
   }
 
   /** IDs of the nodes involved in this transfer: the target, and the current holder if there is one. */
   get nodeIds(): readonly string[] {
     return [this.desired.nodeId, ...(this.#holder === undefined ? [] : [this.#holder.id])]
-  }
-
-  abort(): void {
-    this.#abort.abort()
   }
 
   /** Copies the image, and records that the node has it. @throws {Error} with the reasons why the holders failed. */
@@ -68,7 +61,7 @@ export class ImageCopy {
         await this.#setProgress({ doneBytes: 0, totalBytes: 0 })
         if (await this.#copy(image)) return
       } catch (error) {
-        this.#abort.signal.throwIfAborted()
+        this.#signal.throwIfAborted()
         reasons.unshift(errorText(error))
       }
     }
@@ -80,7 +73,7 @@ export class ImageCopy {
   async #copy({ manifest }: LocalImage): Promise<boolean> {
     const { env, store, calleeOf } = this.#context
     const { image, nodeId, into } = this.desired
-    const { signal } = this.#abort
+    const signal = this.#signal
     const holder = this.#holder?.id
     const request = { image, into, ...(manifest && { manifest }), ...(holder && { holder }) }
     let progress = { doneBytes: 0, atMs: env.monotonicMs() }
@@ -114,7 +107,7 @@ export class ImageCopy {
 
   async #setProgress(progress: CopyProgress): Promise<void> {
     const { image, nodeId } = this.desired
-    this.#abort.signal.throwIfAborted()
+    this.#signal.throwIfAborted()
     await this.#context.store.update((tx) => {
       const copies = tx.localImages.get(image)?.copies
       if (copies !== undefined && !isDeepStrictEqual(copies[nodeId], progress))

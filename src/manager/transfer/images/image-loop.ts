@@ -1,10 +1,10 @@
-import { backoffMs } from '../../../env/backoff.js'
+import type { WorkQueue } from '../../../env/work-queue.js'
 import { errorText } from '../../../model/errors.js'
 import { localDigestOfTask, usesLocalImage } from '../../../model/local-images.js'
 import { TaskState } from '../../../model/task-state.js'
 import { acceptsImageCalls, awaitedDigest, setPresence } from '../../policy/local-images.js'
-import type { Loop, LoopFactory } from '../../loop/loop.js'
-import type { Commit, Tx } from '../../../store/store.js'
+import { wholeCluster, type Loop, type LoopContext, type LoopFactory } from '../../loop/loop.js'
+import type { Change, Tx } from '../../../store/store.js'
 import { endCopy, ImageCopy, type ImageContext } from './copy.js'
 import { imageUse, desiredCopies, type DesiredCopy, type ImageUse } from './plan.js'
 import { Sweeper } from './sweeper.js'
@@ -34,81 +34,54 @@ const failuresUntilRejection = 3
 const confirmedForMs = 5000
 const tickEveryMs = 1000
 
-/** The result of the last attempt to copy one image to one node. */
-interface Outcome {
-  /** Number of consecutive failures. 0 after a success. */
-  readonly failures: number
-  /** The earliest monotonic time for the next attempt. */
-  readonly nextAtMs: number
-}
-
 /** Copies local images to the nodes that need them. The transfers are slow, so they run in the background. */
 class ImageLoop implements Loop {
   readonly name = 'local images'
-  hasWork = false
   readonly #context: ImageContext
-  readonly #wake: () => void
   readonly #sweeper: Sweeper
+  /** The copies, by `keyOf`. A copy waits for a timer after a failure, and also after a success. */
+  readonly #queue: WorkQueue
   readonly #copies = new Set<ImageCopy>()
-  /** By `keyOf`. */
-  readonly #outcomes = new Map<string, Outcome>()
   #use: ImageUse | undefined
-  #cancelTimer: () => void = () => undefined
 
-  constructor(context: ImageContext, wake: () => void) {
+  constructor(context: ImageContext, newQueue: LoopContext['newQueue']) {
     this.#context = context
-    this.#wake = wake
-    this.#sweeper = new Sweeper(context, wake)
+    this.#queue = newQueue(copyBackoff)
+    this.#sweeper = new Sweeper(context, newQueue())
   }
 
-  start(): void {
-    this.hasWork = true
-  }
-
-  onCommit({ changes }: Commit): void {
-    const hasImages = this.#context.store.view.localImages.size > 0
-    for (const change of changes) {
-      if (mayChangeUse(change)) this.#use = undefined
-      if (!hasImages) continue
-      const task = change.table === 'tasks' ? change.after : undefined
-      this.hasWork ||=
-        change.table !== 'tasks' || (task !== undefined && localDigestOfTask(task) !== undefined)
-    }
+  onChange(change: Change): void {
+    if (mayChangeUse(change)) this.#use = undefined
+    if (this.#context.store.view.localImages.size === 0) return
+    if (
+      change.table !== 'tasks' ||
+      (change.after !== undefined && localDigestOfTask(change.after) !== undefined)
+    )
+      this.#queue.add(wholeCluster)
   }
 
   async tick(): Promise<void> {
-    this.hasWork = false
-    this.#cancelTimer()
-    const { env, store } = this.#context
-    const { view } = store
-    for (const copy of this.#copies.values()) {
+    const { view } = this.#context.store
+    this.#queue.take()
+    for (const copy of this.#copies) {
       // Aborts transfers to or from an unavailable node, without waiting for their timeouts.
       const nodes = copy.nodeIds.map((id) => view.nodes.get(id))
-      if (nodes.some((node) => node === undefined || !acceptsImageCalls(node))) copy.abort()
+      if (nodes.some((node) => node === undefined || !acceptsImageCalls(node)))
+        this.#queue.forget(keyOf(copy.desired))
     }
-    if (view.localImages.size === 0) return
-    this.#cancelTimer = env.after(tickEveryMs, this.#wake)
     const use = (this.#use ??= imageUse(view))
-    this.#startCopies(use)
     this.#sweeper.startDue(use)
+    if (view.localImages.size === 0) return
+    this.#queue.addAfter(wholeCluster, tickEveryMs)
+    this.#startCopies(use)
     await this.#dropRecords(use)
-  }
-
-  stop(): void {
-    this.#cancelTimer()
-    this.#sweeper.stop()
-    for (const copy of this.#copies.values()) copy.abort()
   }
 
   #startCopies(use: ImageUse): void {
     const { env, store } = this.#context
     const nowMs = env.monotonicMs()
-    // Drop the results of old attempts. Keep them well past their retry time, so that the backoff is not reset early.
-    for (const [key, { nextAtMs }] of this.#outcomes)
-      if (nowMs > nextAtMs + 10 * copyBackoff.maxMs) this.#outcomes.delete(key)
-    const failuresOf = (copy: DesiredCopy) => this.#outcomes.get(keyOf(copy))?.failures ?? 0
-    let room =
-      maxStarting - [...this.#copies].filter(({ startedAtMs }) => nowMs - startedAtMs < startMs).length
+    const failuresOf = (copy: DesiredCopy) => this.#queue.failures(keyOf(copy))
+    let room = maxStarting - this.#queue.startedWithin(startMs)
     const toHolders = [...this.#copies].filter(({ desired }) => desired.into === 'store')
     const slow = new Set(
       toHolders.flatMap(({ desired, startedAtMs }) => (nowMs - startedAtMs > slowMs ? desired.nodeId : [])),
@@ -117,14 +90,15 @@ class ImageLoop implements Loop {
       if (room <= 0) return
       const newHolders = toHolders.filter((copy) => copy.desired.image === desired.image)
       if (desired.into === 'store' && newHolders.length >= maxNewHolders) continue
-      if (nowMs < (this.#outcomes.get(keyOf(desired))?.nextAtMs ?? 0)) continue
+      const key = keyOf(desired)
+      if (this.#queue.isWaiting(key) || this.#queue.isRunning(key)) continue
       const running = this.#copiesTo(desired.nodeId)
       // A copy for a holder leaves the second place to a task.
       const limit =
         desired.into === 'store' && running.some(({ into }) => into === 'store') ? 1 : maxCopiesPerNode
       if (running.length >= limit || running.some(({ image }) => image === desired.image)) continue
       room--
-      void this.#copy(desired)
+      this.#queue.run(key, (signal) => this.#copy(desired, signal))
     }
   }
 
@@ -132,20 +106,18 @@ class ImageLoop implements Loop {
     return [...this.#copies].flatMap(({ desired }) => (desired.nodeId === nodeId ? desired : []))
   }
 
-  async #copy(desired: DesiredCopy): Promise<void> {
+  async #copy(desired: DesiredCopy, signal: AbortSignal): Promise<void> {
     const { env, store } = this.#context
     const { image, nodeId, into } = desired
     const key = keyOf(desired)
-    const copy = new ImageCopy(this.#context, desired)
+    const copy = new ImageCopy(this.#context, desired, signal)
     this.#copies.add(copy)
     try {
       await copy.run()
-      this.#outcomes.set(key, { failures: 0, nextAtMs: env.monotonicMs() + confirmedForMs })
+      this.#queue.addAfter(key, confirmedForMs)
     } catch (error) {
-      if (copy.isAborted) return
-      const failures = (this.#outcomes.get(key)?.failures ?? 0) + 1
-      const delayMs = backoffMs(copyBackoff, failures)
-      this.#outcomes.set(key, { failures, nextAtMs: env.monotonicMs() + delayMs })
+      if (signal.aborted) return
+      const failures = this.#queue.failures(key) + 1
       const reason = errorText(error)
       env.log.warn({ image, node: nodeId, err: reason }, 'cannot copy an image; retrying later')
       // A failed write is ignored, because it means lost leadership and the next leader retries the copy.
@@ -155,9 +127,10 @@ class ImageLoop implements Loop {
           if (into === 'engine' && failures >= failuresUntilRejection) rejectTasks(tx, image, nodeId, reason)
         }),
       ])
+      throw error
     } finally {
       this.#copies.delete(copy)
-      this.#wake()
+      this.#queue.add(wholeCluster)
     }
   }
 
@@ -189,7 +162,7 @@ class ImageLoop implements Loop {
 }
 
 /** Whether a change may alter the set of images in use. Recomputing that set reads all services and revisions. */
-function mayChangeUse(change: Commit['changes'][number]): boolean {
+function mayChangeUse(change: Change): boolean {
   if (change.table !== 'services' && change.table !== 'revisions') return change.table === 'deployments'
   return [change.before, change.after].some(
     (object) =>
@@ -221,5 +194,5 @@ function rejectTasks(tx: Tx, digest: string, nodeId: string, reason: string): vo
 }
 
 export function imageLoop(calleeOf: ImageContext['calleeOf']): LoopFactory {
-  return (env, store, wake) => new ImageLoop({ env, store, calleeOf }, wake)
+  return ({ env, store, newQueue }) => new ImageLoop({ env, store, calleeOf }, newQueue)
 }

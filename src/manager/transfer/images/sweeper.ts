@@ -1,3 +1,4 @@
+import type { WorkQueue } from '../../../env/work-queue.js'
 import { errorText } from '../../../model/errors.js'
 import type { LocalImage, Node } from '../../../model/objects.js'
 import { acceptsImageCalls, setPresence } from '../../policy/local-images.js'
@@ -14,17 +15,14 @@ const maxSweeps = 4
 /** Periodically sends nodes the list of images in use, and records which images they still have. */
 export class Sweeper {
   readonly #context: ImageContext
-  readonly #wake: () => void
-  readonly #stopped = new AbortController()
-  /** Monotonic time at which each running sweep began, by node ID. */
-  readonly #running = new Map<string, number>()
+  /** Runs the sweeps, by node ID. A key is ready when its sweep has ended, so that the next node gets its turn. */
+  readonly #queue: WorkQueue
   /** Monotonic time of each node's last sweep, by node ID. */
   readonly #sweptAtMs = new Map<string, number>()
 
-  /** @param wake called each time a node's image cleanup finishes or fails. */
-  constructor(context: ImageContext, wake: () => void) {
+  constructor(context: ImageContext, queue: WorkQueue) {
     this.#context = context
-    this.#wake = wake
+    this.#queue = queue
   }
 
   /**
@@ -34,13 +32,15 @@ export class Sweeper {
   startDue(use: ImageUse): void {
     const { env, store } = this.#context
     const images = store.view.localImages.unsorted()
+    this.#queue.take()
+    if (images.length === 0) return
     const nodesOf = ({ holders, cachedOn }: LocalImage) => [...holders, ...cachedOn]
     const involved = new Set(images.flatMap(nodesOf))
     const urgent = new Set(
       images.filter(({ id }) => !use.digests.has(id) || use.idle.has(id)).flatMap(nodesOf),
     )
     const nowMs = env.monotonicMs()
-    let room = maxSweeps - [...this.#running.values()].filter((atMs) => nowMs - atMs < soonMs).length
+    let room = maxSweeps - this.#queue.startedWithin(soonMs)
     for (const node of store.view.nodes.unsorted()) {
       const { id, role } = node
       if (!acceptsImageCalls(node) || (!involved.has(id) && role !== 'manager')) {
@@ -48,27 +48,21 @@ export class Sweeper {
         continue
       }
       const dueMs = (this.#sweptAtMs.get(id) ?? -Infinity) + (urgent.has(id) ? soonMs : sweepEveryMs)
-      if (nowMs < dueMs || this.#running.has(id) || room-- <= 0) continue
-      this.#running.set(id, nowMs)
-      void this.#sweep(node, use)
-        .catch((error: unknown) => env.log.debug({ node: id, err: errorText(error) }, 'image sweep failed'))
-        .finally(() => {
-          this.#running.delete(id)
-          this.#sweptAtMs.set(id, env.monotonicMs())
-          this.#wake()
-        })
+      if (nowMs < dueMs || this.#queue.isRunning(id) || room-- <= 0) continue
+      this.#queue.run(id, async (signal) => {
+        await this.#sweep(node, use, signal).catch((error: unknown) =>
+          env.log.debug({ node: id, err: errorText(error) }, 'image sweep failed'),
+        )
+        this.#sweptAtMs.set(id, env.monotonicMs())
+        this.#queue.add(id)
+      })
     }
   }
 
-  stop(): void {
-    this.#stopped.abort()
-  }
-
-  async #sweep(node: Node, use: ImageUse): Promise<void> {
+  async #sweep(node: Node, use: ImageUse, signal: AbortSignal): Promise<void> {
     const { id: nodeId, role } = node
     const { digests, recent } = use
     const { store, calleeOf } = this.#context
-    const { signal } = this.#stopped
     const before = store.view.localImages.unsorted()
     // For an image without a holder, an engine has the only copy.
     const unheld = before.flatMap(({ id, holders }) => (digests.has(id) && holders.length === 0 ? id : []))

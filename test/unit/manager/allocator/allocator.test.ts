@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Allocation } from '../../../../src/manager/allocator/allocation.js'
-import { Allocator, allocatorLoop } from '../../../../src/manager/allocator/allocator.js'
+import { allocatorLoop } from '../../../../src/manager/allocator/allocator.js'
 import { silentLog } from '../../../../src/env/log.js'
 import { vxlanIdsOption, type Service, type Task } from '../../../../src/model/objects.js'
 import type { NetworkSpec, ServiceSpec } from '../../../../src/model/spec/index.js'
@@ -11,6 +11,7 @@ import { emptyTables } from '../../../../src/store/schema.js'
 import type { Store, Tx } from '../../../../src/store/store.js'
 import { aNetwork, aNode, aService, aTask, newObject } from '../../../lib/builders.js'
 import { memoryStore } from '../../../lib/memory-log.js'
+import { manualLoop } from '../../../lib/manual-loop.js'
 import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'
 
 const created = { state: TaskState.New, timestampMs: 0, message: 'created' } as const
@@ -182,9 +183,8 @@ test('networks get their subnets in the order of their creation', async () => {
     await store.update((tx) => createNetwork(tx, id, { Ingress: id === 'b' }))
     await env.advanceAsync(1)
   }
-  const loop = allocatorLoop(env, store, () => undefined)
-  loop.start(store.view)
-  await loop.tick(new AbortController().signal)
+  const loop = manualLoop(allocatorLoop, env, store)
+  await loop.tick()
   const subnets = store.view.networks.list().map(({ id, ipam }) => `${id} ${ipam?.configs[0]?.subnet}`)
   assert.deepEqual(subnets, ['a 10.0.2.0/24', 'b 10.0.0.0/24', 'c 10.0.1.0/24'])
 })
@@ -236,8 +236,7 @@ test('objects that are removed before the allocator sees them get nothing', asyn
     tx.create('nodes', newObject(aNode({ id: 'n' })))
     createTask(tx, 't', 's')
   })
-  const loop = allocatorLoop(env, store, () => undefined)
-  loop.start(store.view)
+  const loop = manualLoop(allocatorLoop, env, store)
   log.held = true
   const removed = store.update((tx) => {
     tx.remove('tasks', 't')
@@ -245,7 +244,7 @@ test('objects that are removed before the allocator sees them get nothing', asyn
     tx.remove('networks', 'net')
     tx.remove('nodes', 'n')
   })
-  const ticked = loop.tick(new AbortController().signal)
+  const ticked = loop.tick()
   await settle()
   log.held = false
   log.commit()
@@ -575,13 +574,10 @@ test('if the store records one port for two services, the second gets another po
 test('an object that was allocated at creation leaves no work for the loop', async () => {
   const env = new SimulatedEnv()
   const { store } = memoryStore(env)
-  const loop = allocatorLoop(env, store, () => undefined)
-  loop.start(store.view)
-  store.watch((commit) => loop.onCommit(commit))
-  store.addCompleter(loop)
+  const loop = manualLoop(allocatorLoop, env, store)
+  store.addCompleter(loop.completer)
   await loop.tick(AbortSignal.abort())
-  assert.equal(loop.hasWork, true, 'it has not read everything')
-  await loop.tick(new AbortController().signal)
+  await loop.tick()
   await store.update((tx) => createService(tx, 's', {}))
   assert.notEqual(store.view.services.get('s')?.endpoint, undefined)
   await store.update((tx) => createTask(tx, 't', 's'))
@@ -595,17 +591,15 @@ test('an object that was allocated at creation leaves no work for the loop', asy
 test('a node without a free index gets the index of the next removed node', async () => {
   const env = new SimulatedEnv()
   const { store } = memoryStore(env)
-  const allocator = new Allocator(env, store)
-  allocator.start(store.view)
-  store.watch((commit) => allocator.onCommit(commit))
-  store.addCompleter(allocator)
-  const tick = () => allocator.tick(new AbortController().signal)
+  const allocator = manualLoop(allocatorLoop, env, store)
+  store.addCompleter(allocator.completer)
+  const tick = () => allocator.tick()
   const create = (id: string) => store.update((tx) => void tx.create('nodes', newObject(aNode({ id }))))
   const index = (id: string) => store.view.nodes.get(id)?.index
   const node = aNode({ id: 'n' })
   await tick()
   await store.update((tx) => {
-    for (let at = 1; at < 65535; at++) allocator.completeNode(tx, { ...node, id: `n${at}` })
+    for (let at = 1; at < 65535; at++) allocator.completer.completeNode?.(tx, { ...node, id: `n${at}` })
   })
   const failing = store.update((tx) => {
     tx.create('nodes', newObject(aNode({ id: 'failing' })))
@@ -666,9 +660,8 @@ test('a new service and its tasks get all they need in the entry that creates th
 test('only a lack of resources makes a new object wait; other errors reach the caller', async () => {
   const env = new SimulatedEnv()
   const { store } = memoryStore(env)
-  const allocator = new Allocator(env, store)
-  allocator.start(store.view)
-  await allocator.tick(new AbortController().signal)
+  const allocator = manualLoop(allocatorLoop, env, store)
+  await allocator.tick()
   const broken = {
     get Ports(): never {
       throw new TypeError('broken')
@@ -676,7 +669,7 @@ test('only a lack of resources makes a new object wait; other errors reach the c
   }
   const service = aService({ id: 's', spec: { EndpointSpec: broken } })
   await assert.rejects(
-    store.update((tx) => void allocator.completeService(tx, service)),
+    store.update((tx) => void allocator.completer.completeService?.(tx, service)),
     /broken/,
   )
 })

@@ -19,22 +19,23 @@ function setUp(
   const calls: string[] = []
   let wakeUp: () => void = () => undefined
   const runner = new LoopRunner(env, store, [
-    (_env, _store, wake): Loop => {
-      wakeUp = wake
+    ({ newQueue }): Loop => {
+      const queue = newQueue()
+      wakeUp = () => queue.add('key')
       let ticks = 0
+      calls.push(`start ${store.view.services.size}`)
       return {
         name: 'noting loop',
-        start: (view) => void calls.push(`start ${view.services.size}`),
-        onCommit: ({ index }) => void calls.push(`commit ${index}`),
-        get hasWork() {
-          return hasWork()
+        onChange({ id, after }) {
+          calls.push(`commit ${after?.version}`)
+          if (hasWork()) queue.add(id)
         },
-        tick: async (signal) => {
+        tick: async ({ signal }) => {
+          queue.take()
           calls.push('tick')
           await onTick(++ticks, signal)
         },
         completeNode: (_tx, node) => ({ ...node, witness: true }),
-        stop: () => void calls.push('stop'),
       }
     },
   ])
@@ -155,28 +156,28 @@ test('stop aborts the running tick and waits for it, and no tick follows', async
   await create('a')
   wake()
   await env.advanceAsync(60_000)
-  assert.deepEqual(calls, ['start 0', 'tick', 'stop'])
+  assert.deepEqual(calls, ['start 0', 'tick'])
 })
 
 test('the state dump and the log show what a loop is doing, and how often it has failed', async () => {
   let fail: (error: Error) => void = () => undefined
-  const { env, runner, warnings } = setUp(() => new Promise((_, reject) => (fail = reject)))
-  const state = (isRunning: boolean, isDesired: boolean, failures: number) => [
-    { loop: 'noting loop', isRunning, isDesired, failures },
+  const { env, runner, warnings, wake } = setUp(() => new Promise((_, reject) => (fail = reject)))
+  const state = (isRunning: boolean, readyKeys: number, failures: number) => [
+    { loop: 'noting loop', isRunning, readyKeys, failures },
   ]
-  assert.deepEqual(runner.state, state(false, false, 0))
   runner.start()
   await env.advanceAsync(0)
-  assert.deepEqual(runner.state, state(true, false, 0))
+  assert.deepEqual(runner.state, state(true, 0, 0))
+  wake()
   fail(new Error('not now'))
   await settle()
-  assert.deepEqual(runner.state, state(false, true, 1))
+  assert.deepEqual(runner.state, state(false, 1, 1))
 
   await env.advanceAsync(100)
   const stopped = runner.stop()
   fail(new Error('aborted'))
   await stopped
-  assert.deepEqual(runner.state, state(false, false, 1), 'an aborted tick is no failure')
+  assert.deepEqual(runner.state, state(false, 0, 1), 'an aborted tick is no failure')
   assert.deepEqual(warnings, [{ loop: 'noting loop', err: 'not now' }])
 })
 
@@ -186,7 +187,7 @@ test('a loop can be stopped before its start, or before its first tick', async (
   runner.start()
   await runner.stop()
   await env.advanceAsync(60_000)
-  assert.deepEqual(calls, ['start 0', 'stop'])
+  assert.deepEqual(calls, ['start 0'])
 })
 
 test('a loop completes new objects until it stops', async () => {

@@ -3,7 +3,8 @@ import { test, type TestContext } from 'node:test'
 import { noLeaderText, repeatable } from '../../../../src/manager/leader-access.js'
 import { ManagerMembers } from '../../../../src/manager/members/manager-members.js'
 import { resign } from '../../../../src/manager/members/resign.js'
-import { RoleManager } from '../../../../src/manager/members/role-manager.js'
+import { LoopRunner } from '../../../../src/manager/loop/loop.js'
+import { roleLoop } from '../../../../src/manager/members/role-manager.js'
 import { clusterError, SwarmError } from '../../../../src/model/errors.js'
 import { aNode, newObject } from '../../../lib/builders.js'
 import { instantStore } from '../../../lib/instant-store.js'
@@ -22,7 +23,8 @@ async function newLeader(t: TestContext, active: boolean) {
       tx.create('nodes', newObject(aNode({ id, role: 'manager', spec: { Role: 'manager' } })))
   })
   const members = new ManagerMembers(raft, store)
-  const roles = new RoleManager(env, store, members, 'n1')
+  const roles = new LoopRunner(env, store, [roleLoop(members, 'n1')])
+  roles.start()
   t.after(() => roles.stop())
   return {
     env,

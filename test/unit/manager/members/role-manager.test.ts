@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { ManagerMembers } from '../../../../src/manager/members/manager-members.js'
-import { RoleManager } from '../../../../src/manager/members/role-manager.js'
+import { LoopRunner } from '../../../../src/manager/loop/loop.js'
+import { roleLoop } from '../../../../src/manager/members/role-manager.js'
 import type { Role } from '../../../../src/model/objects.js'
 import { instantStore } from '../../../lib/instant-store.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
@@ -28,7 +29,8 @@ async function newRoles(
       })
     }
   })
-  const roles = new RoleManager(env, store, new ManagerMembers(raft, store), 'n1')
+  const roles = new LoopRunner(env, store, [roleLoop(new ManagerMembers(raft, store), 'n1')])
+  roles.start()
   t.after(() => roles.stop())
   await env.advanceAsync(100)
   const roleOf = (id: string) => store.view.nodes.get(id)?.role

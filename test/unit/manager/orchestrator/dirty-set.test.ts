@@ -7,6 +7,7 @@ import type { Patch } from '../../../../src/store/action.js'
 import type { Tx } from '../../../../src/store/store.js'
 import { newObject } from '../../../lib/builders.js'
 import { memoryStore } from '../../../lib/memory-log.js'
+import { manualContext } from '../../../lib/manual-loop.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
 import { aNode, aService, aTask } from './builders.js'
 
@@ -22,7 +23,7 @@ const second = aTask(web, { id: 'second', slot: 2, state: Starting })
 /** Applies the changes, and returns the services and slots that the last one marks as dirty. */
 async function marksAfter(...changes: readonly ((tx: Tx) => void)[]): Promise<readonly string[]> {
   const { store } = memoryStore(new SimulatedEnv())
-  const marks = new DirtySet(store.view, new Map())
+  const marks = new DirtySet(manualContext(store.env, store), new Map())
   store.watch((commit) => {
     for (const change of commit.changes) marks.note(change)
   })
@@ -34,12 +35,12 @@ async function marksAfter(...changes: readonly ((tx: Tx) => void)[]): Promise<re
     for (const task of [first, second, onNode]) tx.create('tasks', newObject(task))
   })
   for (const change of changes) {
-    marks.services.clear()
-    marks.slots.clear()
+    marks.services.take()
+    marks.slots.take()
     await store.update(change)
   }
   assert.equal(marks.isEmpty, marks.services.size + marks.slots.size === 0)
-  return [...marks.services, ...marks.slots.keys()].sort()
+  return [...marks.services, ...marks.slots].sort()
 }
 
 test('a service is marked when its spec, update status or dependencies change', async () => {
@@ -132,7 +133,7 @@ test('services with isolated tasks are marked when their node joins the data pat
 
 test('the run time of an ended task is measured from its RUNNING report to its last report', async () => {
   const { store } = memoryStore(new SimulatedEnv())
-  const marks = new DirtySet(store.view, new Map())
+  const marks = new DirtySet(manualContext(store.env, store), new Map())
   const at = (state: TaskState, timestampMs: number, appliedAtMs: number) => ({
     ...first,
     status: { state, timestampMs, appliedAtMs, message: '' },

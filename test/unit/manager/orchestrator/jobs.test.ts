@@ -7,6 +7,7 @@ import { planJob } from '../../../../src/manager/orchestrator/jobs/plan.js'
 import type { Tx } from '../../../../src/store/store.js'
 import { newObject } from '../../../lib/builders.js'
 import { memoryStore } from '../../../lib/memory-log.js'
+import { manualLoop } from '../../../lib/manual-loop.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
 import { Harness, ms } from '../../../sim/orchestrator/harness.js'
 import { aNode, aService, aTask, inOrder } from './builders.js'
@@ -229,13 +230,11 @@ test('5.10 a new leader continues a job', async () => {
 test('a job is checked again when one of its tasks ends or is removed, not for each status', async () => {
   const env = new SimulatedEnv()
   const { store } = memoryStore(env)
-  const loop = jobLoop(env, store, () => undefined)
   const Mode = { ReplicatedJob: { MaxConcurrent: 2, TotalCompletions: 2 } }
   await store.update((tx) => {
     tx.create('services', newObject(aService({ Mode }, { jobStatus: firstRun })))
   })
-  loop.start(store.view)
-  store.watch((commit) => loop.onCommit(commit))
+  const loop = manualLoop(jobLoop, env, store)
   const { signal } = new AbortController()
   const tasks = () => store.view.tasks.list()
   const change = async (fn: (tx: Tx) => void) => {

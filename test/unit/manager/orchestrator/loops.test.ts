@@ -7,6 +7,7 @@ import { LoopRunner } from '../../../../src/manager/loop/loop.js'
 import type { Tx, View } from '../../../../src/store/store.js'
 import { newObject } from '../../../lib/builders.js'
 import { memoryStore } from '../../../lib/memory-log.js'
+import { manualLoop } from '../../../lib/manual-loop.js'
 import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'
 import { aNode, aService, aTask } from './builders.js'
 
@@ -144,9 +145,7 @@ test('an idle cluster causes no work, whatever its nodes report', async () => {
   })
   const { signal } = new AbortController()
   for (const factory of orchestratorLoops) {
-    const loop = factory(env, store, () => undefined)
-    loop.start(store.view)
-    const unwatch = store.watch((commit) => loop.onCommit(commit))
+    const loop = manualLoop(factory, env, store)
     await loop.tick(signal)
     assert.equal(loop.hasWork, false, loop.name)
     const message = `seen by ${loop.name}`
@@ -157,7 +156,6 @@ test('an idle cluster causes no work, whatever its nodes report', async () => {
     })
     assert.equal(loop.hasWork, false, loop.name)
     loop.stop()
-    unwatch()
   }
   assert.equal(env.nextDueMs(), undefined, 'no timer is left')
 })
@@ -167,9 +165,7 @@ test('nothing is written after leadership is lost, even with pending work', asyn
     const env = new SimulatedEnv()
     const { store } = memoryStore(env)
     await store.update(fill)
-    const loop = factory(env, store, () => undefined)
-    loop.start(store.view)
-    store.watch((commit) => loop.onCommit(commit))
+    const loop = manualLoop(factory, env, store)
     for (const { change } of Object.values(cases)) await store.update(change)
     const { appliedIndex } = store
     await loop.tick(AbortSignal.abort())

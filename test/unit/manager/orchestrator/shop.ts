@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { allocatorLoop } from '../../../../src/manager/allocator/index.js'
+import { allocatorLoop } from '../../../../src/manager/allocator/allocator.js'
 import { createControl } from '../../../../src/manager/control/index.js'
 import { orchestratorLoops } from '../../../../src/manager/orchestrator-loops.js'
 import type { Dependency } from '../../../../src/model/dependencies.js'

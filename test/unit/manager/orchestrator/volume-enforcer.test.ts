@@ -3,13 +3,14 @@ import { test } from 'node:test'
 import type { Volume } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import {
-  stillDesired,
+  withUnusedReleased,
   tasksToStop,
   volumeEnforcer,
 } from '../../../../src/manager/orchestrator/enforcer/volume-enforcer.js'
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
 import { aTask, newObject } from '../../../lib/builders.js'
 import { memoryStore } from '../../../lib/memory-log.js'
+import { manualLoop } from '../../../lib/manual-loop.js'
 import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'
 
 const running = { state: TaskState.Running, timestampMs: 0, message: 'started' }
@@ -49,13 +50,13 @@ test('9.17 a volume is unpublished from a node when no task uses it there', () =
     publishStatus: [status('n1', 'published'), status('n2', 'published'), status('n3', 'pending-publish')],
   })
   const tasks = [user('a', 'n1'), user('b', 'n2', TaskState.Failed)]
-  assert.deepEqual(stillDesired(volume, tasks), [
+  assert.deepEqual(withUnusedReleased(volume, tasks), [
     status('n1', 'published'),
     { ...status('n2', 'published'), state: 'pending-node-unpublish' },
     { ...status('n3', 'pending-publish'), state: 'pending-controller-unpublish' },
   ])
-  const settled = { ...volume, publishStatus: stillDesired(volume, tasks) ?? [] }
-  assert.equal(stillDesired(settled, tasks), undefined)
+  const settled = { ...volume, publishStatus: withUnusedReleased(volume, tasks) ?? [] }
+  assert.equal(withUnusedReleased(settled, tasks), undefined)
 })
 
 test('8.10, 9.17 the loop stops the tasks with a lasting reason, and frees the volume once they have stopped', async () => {
@@ -95,13 +96,11 @@ test('8.10, 9.17 the loop stops the tasks with a lasting reason, and frees the v
 test('changes that affect no volume are ignored', async () => {
   const env = new SimulatedEnv()
   const { store } = memoryStore(env)
-  const loop = volumeEnforcer(env, store, () => undefined)
-  loop.start(store.view)
-  store.watch((commit) => loop.onCommit(commit))
+  const loop = manualLoop(volumeEnforcer, env, store)
   await store.update((tx) => tx.create('tasks', newObject(aTask({ id: 'without' }))))
   assert.equal(loop.hasWork, false)
   await store.update((tx) => tx.create('volumes', newObject(aVolume())))
   assert.equal(loop.hasWork, true)
-  await loop.tick(new AbortController().signal)
+  await loop.tick()
   assert.equal(loop.hasWork, false)
 })

@@ -1,0 +1,155 @@
+import { backoffMs, type Backoff } from './backoff.js'
+import type { Env } from './env.js'
+
+type Clock = Pick<Env, 'after' | 'monotonicMs'>
+
+const defaultBackoff: Backoff = { firstMs: 1000, maxMs: 30_000 }
+/** A key's failures no longer count once it has not failed for this many times its longest backoff. */
+const backoffsRemembered = 10
+
+/**
+ * The keys, usually IDs, that a controller must look at. A key is ready at most once, however often it is added. It
+ * can also wait for a timer, or run in the background. The model is the workqueue of Kubernetes' client-go.
+ *
+ * Iteration yields the ready keys, oldest first.
+ */
+export class WorkQueue implements Iterable<string> {
+  readonly #env: Clock
+  readonly #onReady: () => void
+  readonly #backoff: Backoff
+  readonly #ready = new Set<string>()
+  readonly #timers = new Map<string, { readonly atMs: number; readonly cancel: () => void }>()
+  /** In the order of the last failure. */
+  readonly #failures = new Map<string, { readonly count: number; readonly atMs: number }>()
+  readonly #runs = new Map<
+    string,
+    { readonly abort: AbortController; readonly atMs: number; again: boolean }
+  >()
+  #isStopped = false
+
+  /** @param onReady called when a key is added or its timer fires. It must not take the key at once. */
+  constructor(env: Clock, onReady: () => void, backoff = defaultBackoff) {
+    this.#env = env
+    this.#onReady = onReady
+    this.#backoff = backoff
+  }
+
+  /** The number of ready keys. */
+  get size(): number {
+    return this.#ready.size
+  }
+
+  [Symbol.iterator](): Iterator<string> {
+    return this.#ready.values()
+  }
+
+  has(key: string): boolean {
+    return this.#ready.has(key)
+  }
+
+  /** Makes the key ready. A running key becomes ready when its run ends. */
+  add(key: string): void {
+    const run = this.#runs.get(key)
+    if (run !== undefined) run.again = true
+    else if (!this.#isStopped) {
+      this.#ready.add(key)
+      this.#onReady()
+    }
+  }
+
+  addAll(objects: Iterable<{ readonly id: string }>): void {
+    for (const { id } of objects) this.add(id)
+  }
+
+  /** Adds the key after `delayMs`, unless it has an earlier timer. Infinity sets no timer. */
+  addAfter(key: string, delayMs: number): void {
+    const atMs = this.#env.monotonicMs() + delayMs
+    const timer = this.#timers.get(key)
+    if (this.#isStopped || atMs >= (timer?.atMs ?? Infinity)) return
+    timer?.cancel()
+    const cancel = this.#env.after(Math.max(0, delayMs), () => {
+      this.#timers.delete(key)
+      this.add(key)
+    })
+    this.#timers.set(key, { atMs, cancel })
+  }
+
+  /** Whether the key has a timer. */
+  isWaiting(key: string): boolean {
+    return this.#timers.has(key)
+  }
+
+  /** Counts a failure, and adds the key after a delay that doubles with each failure. */
+  retry(key: string): void {
+    const nowMs = this.#env.monotonicMs()
+    for (const [old, { atMs }] of this.#failures) {
+      if (nowMs - atMs < backoffsRemembered * this.#backoff.maxMs) break
+      this.#failures.delete(old)
+    }
+    const count = this.failures(key) + 1
+    this.#failures.delete(key)
+    this.#failures.set(key, { count, atMs: nowMs })
+    this.addAfter(key, backoffMs(this.#backoff, count))
+  }
+
+  /** How often the key has failed in a row. */
+  failures(key: string): number {
+    return this.#failures.get(key)?.count ?? 0
+  }
+
+  /** Takes one ready key out of the queue. Its timer stays. @returns whether it was ready. */
+  delete(key: string): boolean {
+    return this.#ready.delete(key)
+  }
+
+  /** Takes the oldest ready keys out of the queue. */
+  take(limit = Infinity): string[] {
+    const keys: string[] = []
+    for (const key of this.#ready) {
+      if (keys.length === limit) break
+      keys.push(key)
+      this.#ready.delete(key)
+    }
+    return keys
+  }
+
+  /** Removes all traces of the key: it is no longer ready, its timer and failures are gone, and its run aborts. */
+  forget(key: string): void {
+    const run = this.#runs.get(key)
+    this.#timers.get(key)?.cancel()
+    for (const keys of [this.#ready, this.#timers, this.#failures, this.#runs]) keys.delete(key)
+    run?.abort.abort()
+  }
+
+  /**
+   * Starts `work` in the background, for a key that is not running. If it fails, the key is retried, so `work` only has
+   * to log why. The outcome of an aborted run is ignored.
+   */
+  run(key: string, work: (signal: AbortSignal) => Promise<void>): void {
+    const run = { abort: new AbortController(), atMs: this.#env.monotonicMs(), again: false }
+    this.#runs.set(key, run)
+    void Promise.allSettled([work(run.abort.signal)]).then(([{ status }]) => {
+      if (run.abort.signal.aborted) return
+      this.#runs.delete(key)
+      if (status === 'rejected') this.retry(key)
+      else this.#failures.delete(key)
+      if (run.again) this.add(key)
+    })
+  }
+
+  isRunning(key: string): boolean {
+    return this.#runs.has(key)
+  }
+
+  /** Counts the runs that began in the last `periodMs`, and have not ended. */
+  startedWithin(periodMs: number): number {
+    const nowMs = this.#env.monotonicMs()
+    return [...this.#runs.values()].filter(({ atMs }) => nowMs - atMs < periodMs).length
+  }
+
+  /** Cancels all timers and aborts all runs. Afterwards, the queue accepts no keys. */
+  stop(): void {
+    this.#isStopped = true
+    for (const key of [...this.#ready, ...this.#timers.keys(), ...this.#runs.keys()]) this.forget(key)
+  }
+}

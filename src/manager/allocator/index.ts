@@ -1,1 +1,0 @@
-export { Allocator, allocatorLoop } from './allocator.js'
