@@ -231,6 +231,40 @@ test('a task waits for a node that cannot be asked, until it answers or the user
   }
 })
 
+test('a ready node that did not answer is asked again', async () => {
+  const world = await World.create()
+  world.disks.set('node003 data', files).set('node001 /nfs', { ...files, isLocal: false })
+  world.muteNodes.add('node003')
+  const db = await world.deploy('db', { sources: ['data', '/nfs'] })
+  assert.match(world.reason(db), /^volume data may exist on node003/)
+  world.muteNodes.clear()
+  await world.run(10_000)
+  assert.equal(world.where(db), 'node003')
+})
+
+test('a search that has found the only copy is not repeated while the task waits for that node', async () => {
+  const world = await World.create()
+  world.disks.set('node002 data', files)
+  await world.deploy('db', { task: { Resources: { Reservations: { MemoryBytes: 2 ** 40 } } } })
+  assert.equal(world.questions, 3)
+})
+
+test('a task that waits for the node with its data names the task that has its port', async () => {
+  const EndpointSpec = { Ports: [{ TargetPort: 80, PublishedPort: 80, PublishMode: 'host' }] }
+  const { world, db, home } = await database({ EndpointSpec })
+  await world.scale(db, 0)
+  await world.deploy('proxy', { sources: [], task: on(home), EndpointSpec })
+  await world.scale(db, 1)
+  assert.match(world.reason(db), /proxy\.1/)
+})
+
+test("new replicas do not avoid the node with another service's copy", async () => {
+  const world = await World.create()
+  await world.deploy('other')
+  const web = await world.deploy('web', { replicas: 3 })
+  assert.deepEqual(world.where(web).split(',').toSorted(), othersThan())
+})
+
 test('a dead node delays neither a bind mount, nor a service that cannot run there', async () => {
   const world = await World.create()
   world.disks.set('node002 data', files)

@@ -27,21 +27,21 @@ export interface Options extends Partial<ServiceSpec> {
 /** Three nodes, with the real scheduler. Each action lets the cluster settle. */
 export class World extends Harness {
   /** What the nodes answer to a search, by `NODE SOURCE`. Everything else does not exist. */
-  disks = new Map<string, DataFacts>()
+  readonly disks = new Map<string, DataFacts>()
+  /** The nodes that are ready, but do not answer a search. */
+  readonly muteNodes = new Set<string>()
+  /** How often a search has asked a node. */
+  questions = 0
   #images = 1
 
   static async create(seed = 1): Promise<World> {
-    const disks = new Map<string, DataFacts>()
-    const search = dataSearchLoop(({ id, status }, names) =>
-      Promise.resolve(
-        status.state === 'ready'
-          ? names.map(({ source }) => disks.get(`${id} ${source}`) ?? missing)
-          : undefined,
-      ),
-    )
+    const search = dataSearchLoop(async ({ id, status }, names) => {
+      world.questions++
+      if (status.state !== 'ready' || world.muteNodes.has(id)) return undefined
+      return names.map(({ source }) => world.disks.get(`${id} ${source}`) ?? missing)
+    })
     const loops = [...orchestratorLoops, allocatorLoop, schedulerLoop, search]
-    const world = new World({ seed, placement: false, loops })
-    world.disks = disks
+    const world: World = new World({ seed, placement: false, loops })
     await world.cluster()
     for (const id of await world.addNodes(3))
       await world.updateNode(id, { description: { Hostname: id, Resources: { MemoryBytes: 8 * 2 ** 30 } } })

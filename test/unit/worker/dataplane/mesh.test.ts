@@ -12,7 +12,7 @@ import type {
   DataPathNode,
   DataPathService,
 } from '../../../../src/model/data-path.js'
-import { ipv4Gateway } from '../../../lib/gateway.js'
+import { dualStackGateway, ipv4Gateway } from '../../../lib/gateway.js'
 
 const ingress: DataPathNetwork = {
   id: 'ingress',
@@ -261,4 +261,29 @@ test('containers reach the outside before managers have sent tables', () => {
     ['default', '172.18.0.3/32'],
   )
   assert.match(rulesOf(input, new Map()), /masquerade/)
+})
+
+test('a host without a gateway network gets only the rules between nodes', () => {
+  const input = inputOf({ nodes: [node(1)], tasks: [] })
+  const plan = planHost({ ...input, gateway: undefined, ports: [], held: new Map() })
+  assert.deepEqual([plan.sysctls, plan.addresses, plan.routes], [{}, [], []])
+  assert.match(plan.nftables, /chain sk_guard-/)
+  assert.match(JSON.stringify(plan.iptables), /skwg/)
+})
+
+test("with IPv6, the host forwards it, and a container's link gets only the IPv6 router address", () => {
+  const endpoint = gatewayEndpoint('task2')
+  const cluster = inputOf({ nodes: [node(1)], tasks: [], gatewayEndpoints: [endpoint] })
+  const input = { ...cluster, gateway: dualStackGateway }
+  assert.equal(planHost({ ...input, ports: [], held: new Map() }).sysctls['net.ipv6.conf.all.forwarding'], '1')
+  const { addresses, neighbours } = allEntries(planMesh(input))
+  const { device, mac } = endpoint
+  assert.deepEqual(addresses.filter((one) => one.device !== 'uplink' && one.device !== 'skmesh'), [{ device, address: 'fd18::2/128' }])
+  assert.deepEqual(neighbours.filter((one) => one.device !== 'uplink'), [{ device, address: '172.18.0.3', mac }])
+})
+
+test('a task gets an IPv6 route in the mesh only if its node has IPv6', () => {
+  const input = inputOf({ nodes: [node(1), node(2), node(3, { ipv6: true })], tasks: [task(2, 2), task(3, 3)] })
+  const { targets = [] } = planMesh({ ...input, gateway: dualStackGateway })
+  assert.deepEqual(targets.map((address) => address.includes(':')), [false, false, true])
 })
