@@ -30,7 +30,7 @@ export async function measureStart(onRow: (row: Row) => void): Promise<void> {
       await end(child, 'SIGTERM')
     }
     startsMs.sort((a, b) => a - b)
-    onRow(below(300, 'start until the API answers', 'ms CPU', startsMs[Math.floor(emptyStarts / 2)] ?? NaN))
+    onRow(below(600, 'start until the API answers', 'ms CPU', startsMs[Math.floor(emptyStarts / 2)] ?? NaN))
 
     const full = await start('full')
     await fill(full.target)

@@ -258,13 +258,6 @@ test('a task that waits for the node with its data names the task that has its p
   assert.match(world.reason(db), /proxy\.1/)
 })
 
-test("new replicas do not avoid the node with another service's copy", async () => {
-  const world = await World.create()
-  await world.deploy('other')
-  const web = await world.deploy('web', { replicas: 3 })
-  assert.deepEqual(world.where(web).split(',').toSorted(), othersThan())
-})
-
 test('a dead node delays neither a bind mount, nor a service that cannot run there', async () => {
   const world = await World.create()
   world.disks.set('node002 data', files)

@@ -275,15 +275,30 @@ test("with IPv6, the host forwards it, and a container's link gets only the IPv6
   const endpoint = gatewayEndpoint('task2')
   const cluster = inputOf({ nodes: [node(1)], tasks: [], gatewayEndpoints: [endpoint] })
   const input = { ...cluster, gateway: dualStackGateway }
-  assert.equal(planHost({ ...input, ports: [], held: new Map() }).sysctls['net.ipv6.conf.all.forwarding'], '1')
+  assert.equal(
+    planHost({ ...input, ports: [], held: new Map() }).sysctls['net.ipv6.conf.all.forwarding'],
+    '1',
+  )
   const { addresses, neighbours } = allEntries(planMesh(input))
   const { device, mac } = endpoint
-  assert.deepEqual(addresses.filter((one) => one.device !== 'uplink' && one.device !== 'skmesh'), [{ device, address: 'fd18::2/128' }])
-  assert.deepEqual(neighbours.filter((one) => one.device !== 'uplink'), [{ device, address: '172.18.0.3', mac }])
+  assert.deepEqual(
+    addresses.filter((one) => one.device !== 'uplink' && one.device !== 'skmesh'),
+    [{ device, address: 'fd18::2/128' }],
+  )
+  assert.deepEqual(
+    neighbours.filter((one) => one.device !== 'uplink'),
+    [{ device, address: '172.18.0.3', mac }],
+  )
 })
 
 test('a task gets an IPv6 route in the mesh only if its node has IPv6', () => {
-  const input = inputOf({ nodes: [node(1), node(2), node(3, { ipv6: true })], tasks: [task(2, 2), task(3, 3)] })
+  const input = inputOf({
+    nodes: [node(1), node(2), node(3, { ipv6: true })],
+    tasks: [task(2, 2), task(3, 3)],
+  })
   const { targets = [] } = planMesh({ ...input, gateway: dualStackGateway })
-  assert.deepEqual(targets.map((address) => address.includes(':')), [false, false, true])
+  assert.deepEqual(
+    targets.map((address) => address.includes(':')),
+    [false, false, true],
+  )
 })
