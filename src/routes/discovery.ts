@@ -166,7 +166,7 @@ function sendSelected(response: ServerResponse, discovered: Discovered, name: st
     return list(response, networks, (network) => Buffer.from(JSON.stringify(toSummary(network))))
   }
   const filters = parseFilters(query, ['id', 'name', 'service', 'node', 'desired-state', 'label'])
-  const tasks = selectTasks(view, filters, ({ serviceId = '' }) => view.services.get(serviceId)?.spec.Labels)
+  const tasks = selectTasks(view, filters, ({ serviceId }) => view.services.get(serviceId)?.spec.Labels)
   return list(response, tasks, (task) => encodeTask(task, (id) => view.networks.get(id)))
 }
 

@@ -180,7 +180,7 @@ export class DrainPlanner {
       .map((mount) => `${volumeKey(mount)} is on ${nameOf(this.#node)}`)
     if (
       task.slot === 0 &&
-      this.#view.services.get(task.serviceId ?? '')?.spec.Mode?.ReplicatedJob === undefined
+      this.#view.services.get(task.serviceId)?.spec.Mode?.ReplicatedJob === undefined
     )
       return forecast('stop', ['its service is global', ...reported].join(', '))
     const { nodes, localData } = await explainTask(this.#env, this.#view, task, this.#signal, this.#assumed)

@@ -219,7 +219,7 @@ function nextTask(
 ): Task {
   const [service] = view.services.by('name', name.toLowerCase())
   const running = view.tasks
-    .by('service', service?.id ?? '')
+    .by('service', service?.id)
     .find(({ desiredState }) => desiredState === TaskState.Running)
   const fresh = {
     id: '',

@@ -59,8 +59,8 @@ export function selectTasks(
   const states = desiredStates(filters)
   const runtimes = filters.has('runtime') ? filters.get('runtime') : ['container']
   const isUpToDate = (task: Task) => {
-    const service = view.services.get(task.serviceId ?? '')
-    return service !== undefined && !isTaskDirty(service, task, view.nodes.get(task.nodeId ?? ''))
+    const service = view.services.get(task.serviceId)
+    return service !== undefined && !isTaskDirty(service, task, view.nodes.get(task.nodeId))
   }
   const selected = candidates(view, serviceIds, nodeIds).filter(
     (task) =>
@@ -78,7 +78,7 @@ export function selectTasks(
 function candidates(view: View, serviceIds: readonly string[], nodeIds: readonly string[]): readonly Task[] {
   if (serviceIds.length > 0) {
     const tasks = union(serviceIds.map((id) => view.tasks.by('service', id)))
-    return nodeIds.length === 0 ? tasks : tasks.filter(({ nodeId = '' }) => nodeIds.includes(nodeId))
+    return nodeIds.length === 0 ? tasks : tasks.filter(({ nodeId }) => nodeId !== undefined && nodeIds.includes(nodeId))
   }
   if (nodeIds.length > 0) return union(nodeIds.map((id) => view.tasks.by('node', id)))
   return view.tasks.list()

@@ -31,7 +31,7 @@ export function evaluate(tables: TableSet, index: number, action: Action): Chang
     case 'create':
       return created(tables, action.table, { version: index, ...action.object })
     case 'create-sharing': {
-      const service = tables.services.get(action.object.serviceId ?? '')
+      const service = tables.services.get(action.object.serviceId)
       if (service === undefined)
         throw clusterError('NotFound', `service ${action.object.serviceId} not found`)
       if (action.table === 'revisions') {

@@ -82,7 +82,7 @@ export async function* decodeSnapshot(content: AsyncIterable<Uint8Array>): Async
   let end: number | undefined
   for await (const text of splitLines(content)) {
     const line = JSON.parse(text) as Line
-    if (end !== undefined) throw new Error('the snapshot goes on behind its end')
+    if (end !== undefined) throw new Error('the snapshot has data after its end')
     if ('format' in line) {
       if (line.format !== format)
         throw new UnsupportedStateError(`snapshots of another format (${line.format})`)

@@ -2,7 +2,8 @@ import type { Meta } from '../model/objects.js'
 
 /** Read access to one table. The returned objects and lists are shared, so never modify them. */
 export interface ReadTable<T extends Meta, I extends string = string> {
-  get(id: string): T | undefined
+  /** An absent ID, such as the node of an unassigned task, finds nothing. The same holds for the key of `by`. */
+  get(id: string | undefined): T | undefined
   /** All objects, sorted by ID. */
   list(): readonly T[]
   /** All objects in any order. Faster than `list` for a single scan, because it does not sort. */
@@ -11,7 +12,7 @@ export interface ReadTable<T extends Meta, I extends string = string> {
   /** Objects whose ID starts with `prefix`, sorted by ID. */
   byIdPrefix(prefix: string): readonly T[]
   /** Looks up `key` in a secondary index, and returns the matching objects sorted by ID. */
-  by(index: I, key: string): readonly T[]
+  by(index: I, key: string | undefined): readonly T[]
   /** Counts the objects under `key` of an index, without building a list. */
   countBy(index: I, key: string): number
 }
@@ -189,8 +190,8 @@ export class Table<T extends Meta, I extends string> implements ReadTable<T, I> 
     return this.#rows.size
   }
 
-  get(id: string): T | undefined {
-    return this.#rows.get(id)?.object
+  get(id: string | undefined): T | undefined {
+    return id === undefined ? undefined : this.#rows.get(id)?.object
   }
 
   list(): readonly T[] {
@@ -209,8 +210,8 @@ export class Table<T extends Meta, I extends string> implements ReadTable<T, I> 
     return list.slice(first, end)
   }
 
-  by(index: I, key: string): readonly T[] {
-    return this.#indexes.get(index)?.entries.get(key)?.list() ?? []
+  by(index: I, key: string | undefined): readonly T[] {
+    return key === undefined ? [] : (this.#indexes.get(index)?.entries.get(key)?.list() ?? [])
   }
 
   countBy(index: I, key: string): number {

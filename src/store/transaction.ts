@@ -188,7 +188,7 @@ export class Draft implements Tx {
     }
     if (table !== 'tasks') return undefined
     const { spec, ...rest } = object as NewObject<Task>
-    const shared = this.#head.services.get(rest.serviceId ?? '')?.spec.TaskTemplate
+    const shared = this.#head.services.get(rest.serviceId)?.spec.TaskTemplate
     return shared === spec ? { op: 'create-sharing', table, object: rest } : undefined
   }
 }

@@ -13,12 +13,12 @@ export class FakeLog {
   /** `tail` counts both streams, as in dockerd. */
   async *read(options: LogOptions, signal: AbortSignal): AsyncGenerator<readonly LogMessage[], void> {
     const sinceNs = BigInt(Math.floor(options.sinceMs ?? 0)) * 1_000_000n
-    const isDesired = ({ stream, timestampNs }: LogMessage) => options[stream] && timestampNs >= sinceNs
+    const isSelected = ({ stream, timestampNs }: LogMessage) => options[stream] && timestampNs >= sinceNs
     let at = Math.max(0, this.messages.length - (options.tail ?? Infinity))
     while (!signal.aborted) {
-      const desired = this.messages.slice(at).filter(isDesired)
+      const selected = this.messages.slice(at).filter(isSelected)
       at = this.messages.length
-      if (desired.length > 0) yield desired
+      if (selected.length > 0) yield selected
       else if (!options.follow) return
       else await this.#change(signal)
     }

@@ -9,7 +9,7 @@ import type { NodeVolumeList } from '../../routes/schema/local-volumes.js'
 import { isPlain } from '../../worker/transfer/index.js'
 import { DaemonError, type DaemonClient } from '../../client/daemon-client.js'
 
-type Desired = NonNullable<Mount['VolumeOptions']>
+type Declaration = NonNullable<Mount['VolumeOptions']>
 type Texts = Readonly<Record<string, string>>
 
 /** A volume as it exists on one node. We know its options and labels only on the manager that the CLI is talking to. */
@@ -32,27 +32,27 @@ export interface VolumeCopy {
 export async function checkExistingVolumes(
   api: Pick<DaemonClient, 'json'>,
   { model, positions }: Pick<Project, 'model' | 'positions'>,
-  specs: { readonly desired: readonly ServiceSpec[]; readonly deployed: readonly ServiceSpec[] },
+  specs: { readonly declared: readonly ServiceSpec[]; readonly deployed: readonly ServiceSpec[] },
   nodeId: string,
 ): Promise<readonly string[]> {
   const warnings = []
   let found: Awaited<ReturnType<typeof findCopies>> | undefined
   for (const [key, { name }] of Object.entries(model.volumes)) {
-    const [desired] = declarationsOf(specs.desired, name)
-    if (desired === undefined) continue
+    const [declared] = declarationsOf(specs.declared, name)
+    if (declared === undefined) continue
     const mounted = declarationsOf(specs.deployed, name)
     if (mounted.length > 0) {
-      if (!mounted.some(({ Labels }) => isDeepStrictEqual(Labels, desired.Labels)))
+      if (!mounted.some(({ Labels }) => isDeepStrictEqual(Labels, declared.Labels)))
         warnings.push(`volume ${name} keeps its labels on the nodes that have it. ${fixHint(name)}`)
       continue
     }
     // Listing the swarm's volumes makes every node compute their sizes, so do it only if the stack has a new volume.
     found ??= await findCopies(api, nodeId)
-    if (desired.DriverConfig !== undefined && found.unasked.length > 0)
+    if (declared.DriverConfig !== undefined && found.unasked.length > 0)
       warnings.push(`volume ${name} may exist with other driver_opts: ${found.unasked.join('; ')}`)
     const own = found.copies.filter((copy) => copy.name === name)
     const hosts = (verdict: Verdict) =>
-      own.flatMap((copy) => (compareVolume(desired, copy) === verdict ? copy.hostname : [])).join(', ')
+      own.flatMap((copy) => (compareVolume(declared, copy) === verdict ? copy.hostname : [])).join(', ')
     if (hosts('conflict') !== '') {
       // The error message leaves out the options, because they may contain a password.
       const text = `volume ${name} exists on ${hosts('conflict')} with another driver or other driver_opts. To use it as it is, set external: true. ${fixHint(name)}`
@@ -79,27 +79,27 @@ function fixHint(name: string): string {
 type Verdict = 'conflict' | 'driver and driver_opts' | 'labels' | 'same'
 
 /** Checks whether an existing volume matches the one that a mount would create. */
-export function compareVolume({ DriverConfig: config, Labels = {} }: Desired, copy: VolumeCopy): Verdict {
+export function compareVolume({ DriverConfig: config, Labels = {} }: Declaration, copy: VolumeCopy): Verdict {
   const { [stackLabel]: stack, ...labels } = Labels
-  const desired = { Driver: driverName(config?.Name), Options: config?.Options ?? {} }
-  const isSame = hasSameSettings(desired, copy)
+  const declared = { Driver: driverName(config?.Name), Options: config?.Options ?? {} }
+  const isSame = hasSameSettings(declared, copy)
   if (isSame === undefined) return 'driver and driver_opts'
   // As in Compose, a mismatch is just a warning if the file declares no settings and the volume may be someone else's.
   if (!isSame)
-    return isPlain(desired) && copy.labels?.[stackLabel] !== stack ? 'driver and driver_opts' : 'conflict'
+    return isPlain(declared) && copy.labels?.[stackLabel] !== stack ? 'driver and driver_opts' : 'conflict'
   return Object.entries(labels).every(([name, value]) => copy.labels?.[name] === value) ? 'same' : 'labels'
 }
 
-/** Whether an existing volume has the desired driver and options. Returns undefined if its options are unknown. */
-function hasSameSettings(desired: { Driver: string; Options: Texts }, copy: VolumeCopy): boolean | undefined {
-  if (driverName(copy.driver) !== desired.Driver) return false
-  if (copy.isPlain && Object.keys(desired.Options).length === 0) return true
-  if (copy.options === undefined) return copy.isPlain && !isPlain(desired) ? false : undefined
+/** Whether an existing volume has the declared driver and options. Returns undefined if its options are unknown. */
+function hasSameSettings(declared: { Driver: string; Options: Texts }, copy: VolumeCopy): boolean | undefined {
+  if (driverName(copy.driver) !== declared.Driver) return false
+  if (copy.isPlain && Object.keys(declared.Options).length === 0) return true
+  if (copy.options === undefined) return copy.isPlain && !isPlain(declared) ? false : undefined
   // Podman adds options of its own, with upper-case names. Leave those out of the comparison.
-  const options = Object.entries(copy.options).filter(([key]) => key in desired.Options || /[a-z]/.test(key))
-  if (isDeepStrictEqual(Object.fromEntries(options), { ...desired.Options })) return true
+  const options = Object.entries(copy.options).filter(([key]) => key in declared.Options || /[a-z]/.test(key))
+  if (isDeepStrictEqual(Object.fromEntries(options), { ...declared.Options })) return true
   // An engine may not know the options of a plugin volume that another node created, so empty means unknown.
-  return desired.Driver === 'local' || options.length > 0 ? false : undefined
+  return declared.Driver === 'local' || options.length > 0 ? false : undefined
 }
 
 function driverName(name: string | undefined): string {
@@ -107,7 +107,7 @@ function driverName(name: string | undefined): string {
 }
 
 /** Returns the `VolumeOptions` of every mount of this volume. External volumes have no stack label and are skipped. */
-function declarationsOf(services: readonly ServiceSpec[], name: string): readonly Desired[] {
+function declarationsOf(services: readonly ServiceSpec[], name: string): readonly Declaration[] {
   return services
     .flatMap(mountsOf)
     .flatMap(({ Source, VolumeOptions: options }) =>

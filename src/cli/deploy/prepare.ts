@@ -63,7 +63,7 @@ export async function withPreparedStack<T>(
   const { leaveData = [] } = options
   if (options.prune) checkPrune(project, deployedSpecs)
   const { Swarm: swarm } = (await api.json('GET', '/info')) as { readonly Swarm: { readonly NodeID: string } }
-  const specs = { desired: converted.services, deployed: deployedSpecs }
+  const specs = { declared: converted.services, deployed: deployedSpecs }
   for (const text of await checkExistingVolumes(api, project, specs, swarm.NodeID)) console.error(`! ${text}`)
   const facts = bindFacts(api, known, leaveData)
   const located = [...deployed, ...(await servicesWithFoundData(converted.services, swarm.NodeID, facts))]

@@ -146,8 +146,8 @@ export class Allocation {
     const taken: Held[] = []
     try {
       const networks = taskNetworks(view, task, service, this.#ingressId).map(({ networkId, aliases }) => {
-        const desired = task.networks.find((network) => network.networkId === networkId)?.addresses
-        const addresses = this.#networks.nextAddresses(networkId, desired)
+        const requested = task.networks.find((network) => network.networkId === networkId)?.addresses
+        const addresses = this.#networks.nextAddresses(networkId, requested)
         taken.push(...addresses.map((address) => ({ networkId, address })))
         return { networkId, addresses, aliases }
       })

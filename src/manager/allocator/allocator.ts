@@ -92,7 +92,7 @@ class Allocator implements Loop {
   }
 
   completeTask(tx: Tx, task: NewObject<Task>): NewObject<Task> {
-    const service = tx.services.get(task.serviceId ?? '')
+    const service = tx.services.get(task.serviceId)
     if (!needsGrant(task) || service === undefined || !this.#canAllocate('tasks')) return task
     if (!this.#isAllocated(service)) return task
     return tryComplete(task, () => ({ ...task, ...this.#grant(tx, task, service) }))
@@ -385,7 +385,7 @@ class Allocator implements Loop {
 
   #allocateTask(tx: Tx, task: Task | undefined): void {
     if (task === undefined || !needsGrant(task)) return
-    const service = tx.services.get(task.serviceId ?? '')
+    const service = tx.services.get(task.serviceId)
     // The orchestrator removes the tasks of a deleted service.
     if (task.serviceId !== undefined && service === undefined) return
     const reason = service && this.#waiting.services.reasonOf(service.id)
@@ -428,7 +428,7 @@ class Allocator implements Loop {
   /** Adds an object to the waiting list. For a task, also writes the reason to its status, where users see it. */
   #wait(tx: Tx, kind: Kind, id: string, error: AllocationError): void {
     // If the cause is a network that could not be allocated, report that network's own reason.
-    const reason = this.#waiting.networks.reasonOf(error.causeId ?? '') ?? error.message
+    const reason = (error.causeId && this.#waiting.networks.reasonOf(error.causeId)) ?? error.message
     const isFirst = this.#waiting[kind].size === 0
     this.#waiting[kind].add(id, reason, error.causeId === undefined ? [] : [error.causeId])
     // Retry the tasks that wait for this service, so that their status shows why it could not be allocated.

@@ -98,7 +98,7 @@ function withNames(view: View, spec: ServiceSpec): ServiceSpec {
   const { TaskTemplate: task = {} } = spec
   const named = (task.Networks ?? []).map((network) => ({
     ...network,
-    Target: view.networks.get(network.Target ?? '')?.spec.Name ?? network.Target ?? '',
+    Target: view.networks.get(network.Target)?.spec.Name ?? network.Target ?? '',
   }))
   return {
     ...spec,

@@ -475,8 +475,8 @@ class Term implements SessionHost {
     session?.close(CloseCode.NodeRemoved, `node ${nodeId} was removed from swarm`)
   }
 
-  #pushTask(taskId: string, nodeId = ''): void {
-    const session = this.#sessions.get(nodeId)
+  #pushTask(taskId: string, nodeId: string | undefined): void {
+    const session = nodeId === undefined ? undefined : this.#sessions.get(nodeId)
     if (session?.touch(taskId) === true) this.#queue.push(session)
   }
 

@@ -163,7 +163,7 @@ export class DirtySet {
   }
 
   #sharesSlot(task: Task): boolean {
-    return this.#view.tasks.by('slot', slotKey(task) ?? '').length > 1
+    return this.#view.tasks.by('slot', slotKey(task)).length > 1
   }
 
   #markSlotOf(task: Task): void {

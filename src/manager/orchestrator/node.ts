@@ -3,6 +3,9 @@ import { isOnDataPath } from '../../model/data-path.js'
 import type { Node, Service } from '../../model/objects.js'
 import { sameValue } from './equal.js'
 
+/** Looks up a node. Returns undefined for a removed node, and for a task that has none. */
+export type NodeOf = (id: string | undefined) => Node | undefined
+
 /** Whether tasks must leave the node because it is removed, down or drained. A paused node keeps its tasks. */
 export function isInvalidNode(node: Node | undefined): boolean {
   return isLostNode(node) || node?.spec.Availability === 'drain'

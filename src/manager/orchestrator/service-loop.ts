@@ -12,7 +12,7 @@ import type { Tx } from '../../store/transaction.js'
 import { hasDoneItsWork } from './completion.js'
 import { planGlobalSlot, type GlobalPlan } from './global/plan.js'
 import { DirtySet } from './dirty-set.js'
-import { belongsOn, isInvalidNode } from './node.js'
+import { belongsOn, isInvalidNode, type NodeOf } from './node.js'
 import { planReplicated } from './replicated/plan.js'
 import { replicatedView } from './replicated/view.js'
 import { isDue, planSlot, waitsToLeave, type SlotView } from './restart/plan-slot.js'
@@ -217,7 +217,7 @@ class ServiceLoop implements Loop {
   }
 
   #viewOf(tx: Tx, service: Service) {
-    const nodeOf = (id: string) => tx.nodes.get(id)
+    const nodeOf: NodeOf = (id) => tx.nodes.get(id)
     return { service, nodeOf, nowMs: tx.clusterMs, wallMs: tx.nowMs }
   }
 

@@ -1,5 +1,5 @@
 import { groupBy } from '../../env/group-by.js'
-import { madeAtMs, type Node, type Service, type Task } from '../../model/objects.js'
+import { madeAtMs, type Service, type Task } from '../../model/objects.js'
 import {
   endedByItself,
   isDesired,
@@ -7,7 +7,7 @@ import {
   isStopping,
   runsAsDesired,
 } from '../../model/task-predicates.js'
-import { canConnect, isDraining, isLostNode } from './node.js'
+import { canConnect, isDraining, isLostNode, type NodeOf } from './node.js'
 import { shouldRestart } from './restart-policy.js'
 import type { Place } from './task.js'
 
@@ -71,7 +71,7 @@ function isHeld(service: Service, last: Task): boolean {
 }
 
 /** Whether the next task in the slot must wait for this one: it is stopping, and its node can still report its end. */
-export function blocksSuccessor(task: Task, nodeOf: (id: string) => Node | undefined): boolean {
+export function blocksSuccessor(task: Task, nodeOf: NodeOf): boolean {
   return isStopping(task) && task.nodeId !== undefined && !isLostNode(nodeOf(task.nodeId))
 }
 
@@ -79,7 +79,7 @@ export function blocksSuccessor(task: Task, nodeOf: (id: string) => Node | undef
  * Whether a running task is due to be replaced, on another node or on the same one. It keeps running until the rollout
  * reaches its slot. False for a task that is not running yet, which can be stopped without downtime.
  */
-export function isLeaving(task: Task, nodeOf: (id: string) => Node | undefined): boolean {
+export function isLeaving(task: Task, nodeOf: NodeOf): boolean {
   const isMoving = task.moveTo !== undefined && runsAsDesired(task)
   return isMoving || isDrained(task, nodeOf) || isReconnecting(task, nodeOf)
 }
@@ -88,11 +88,11 @@ export function isLeaving(task: Task, nodeOf: (id: string) => Node | undefined):
  * Whether the task must be restarted to join its overlay networks. This happens if it started while its node could not
  * set up overlay networks, and the node now can.
  */
-export function isReconnecting(task: Task, nodeOf: (id: string) => Node | undefined): boolean {
-  return task.status.isolated === true && runsAsDesired(task) && canConnect(nodeOf(task.nodeId ?? ''))
+export function isReconnecting(task: Task, nodeOf: NodeOf): boolean {
+  return task.status.isolated === true && runsAsDesired(task) && canConnect(nodeOf(task.nodeId))
 }
 
 /** Whether the task is running on a node that is being drained. */
-export function isDrained(task: Task, nodeOf: (id: string) => Node | undefined): boolean {
+export function isDrained(task: Task, nodeOf: NodeOf): boolean {
   return runsAsDesired(task) && task.nodeId !== undefined && isDraining(nodeOf(task.nodeId))
 }

@@ -62,7 +62,7 @@ export interface AwaitedImage {
  * task first needs no such wait. If no node can supply the image, all old tasks keep running.
  */
 export function awaitedImage(view: View, { id, spec, updateStatus }: Service): AwaitedImage | undefined {
-  const image = view.localImages.get(localDigestOf(spec) ?? '')
+  const image = view.localImages.get(localDigestOf(spec))
   if (image === undefined) return undefined
   const isLost = holdersOf(view, image).every(({ status }) => status.state === 'down')
   const config = updateStatus?.state.startsWith('rollback') === true ? spec.RollbackConfig : spec.UpdateConfig
@@ -76,7 +76,7 @@ export function awaitedImage(view: View, { id, spec, updateStatus }: Service): A
   const isOld = (task: Task) => runsAsDesired(task) && localDigestOfTask(task) !== image.id
   const nodes = view.tasks
     .by('service', id)
-    .flatMap((task) => (isOld(task) ? (view.nodes.get(task.nodeId ?? '') ?? []) : []))
+    .flatMap((task) => (isOld(task) ? (view.nodes.get(task.nodeId) ?? []) : []))
     // Include `unknown` nodes, because after a leader election, ready nodes have that state until they reconnect.
     .filter(({ status }) => status.state === 'ready' || status.state === 'unknown')
     .filter((node) => !cached.has(node.id) && (isLost || staysEligible(node)))
@@ -90,7 +90,7 @@ const namedNodes = 3
  * Covers the nodes that an update waits for, and those whose new task waits.
  */
 export function imageWaitText(view: View, service: Service): string | undefined {
-  const image = view.localImages.get(localDigestOf(service.spec) ?? '')
+  const image = view.localImages.get(localDigestOf(service.spec))
   if (image === undefined) return undefined
   const preparing = view.tasks
     .by('service', service.id)

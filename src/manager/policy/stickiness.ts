@@ -19,7 +19,7 @@ import type { View } from '../../store/schema.js'
 
 /** Returns how strictly a task is tied to its data's node, based on the current service and swarm labels. */
 export function stickinessOf(view: View, task: Task): Stickiness {
-  const spec = view.services.get(task.serviceId ?? '')?.spec
+  const spec = view.services.get(task.serviceId)?.spec
   if (task.slot === 0 && spec?.Mode?.ReplicatedJob === undefined) return 'off'
   return stickinessOfService(view, spec ?? { Labels: task.serviceAnnotations.labels }, dataMountsOf(task))
 }

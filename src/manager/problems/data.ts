@@ -141,7 +141,7 @@ export function dataFaultAdvice(view: View, task: Task): readonly Advice[] {
 }
 
 function faultyCopy(view: View, task: Task): Copy | undefined {
-  const node = view.nodes.get(task.nodeId ?? '')
+  const node = view.nodes.get(task.nodeId)
   const mount =
     task.status.dataFault && dataMountsOf(task).find(({ index }) => index === task.status.dataFault?.index)
   return node && mount && { ...mount, nodeId: node.id, hostname: node.description?.Hostname || node.id }

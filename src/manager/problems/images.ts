@@ -51,7 +51,7 @@ export function missingImage(view: View, { id, spec }: Service): readonly Proble
 export function imageWarnings(view: View, { spec, previousSpec }: Service): readonly Warning[] {
   const { Name: name = '' } = spec
   const [digest, previous] = [localDigestOf(spec), localDigestOf(previousSpec)]
-  const image = view.localImages.get(digest ?? '')
+  const image = view.localImages.get(digest)
   const risk = image && riskOf(view, image)
   const cannotRollBack =
     previous !== undefined &&

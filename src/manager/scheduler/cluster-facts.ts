@@ -35,7 +35,7 @@ export class ClusterFacts {
   }
 
   service(serviceId: string | undefined): Service | undefined {
-    return serviceId === undefined ? undefined : this.view.services.get(serviceId)
+    return this.view.services.get(serviceId)
   }
 
   /** The ranking strategy for services that set none. Undefined means Swarm's ranking. */

@@ -49,7 +49,7 @@ export interface Home {
 /** Returns which nodes hold a task's data, with one entry for each volume or bind mount that stores data. */
 export function homesOf(view: View, task: Task): readonly Home[] {
   const hasOneCopy = wantsOneCopy(
-    view.services.get(task.serviceId ?? '')?.spec.Labels ?? task.serviceAnnotations.labels,
+    view.services.get(task.serviceId)?.spec.Labels ?? task.serviceAnnotations.labels,
   )
   return dataMountsOf(task).map((mount) => {
     const key = volumeKey(mount)
@@ -193,7 +193,7 @@ export interface VolumeGroup {
  */
 export function volumeGroupOf(view: View, task: Task): VolumeGroup {
   const isMember = ({ spec }: Service) => wantsOneCopy(spec.Labels)
-  const first = view.services.get(task.serviceId ?? '')
+  const first = view.services.get(task.serviceId)
   const members = new Set(first !== undefined && isMember(first) ? [first] : [])
   const keys = new Set<string>()
   // Iterating a Set also visits the members added during the loop, so this finds the whole group.

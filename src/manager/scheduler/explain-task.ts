@@ -39,7 +39,7 @@ export async function explainTask(
   assumed: readonly Task[] = [],
 ): Promise<TaskExplanation> {
   const task = withCurrentPlacement(view, stored)
-  const service = view.services.get(task.serviceId ?? '')
+  const service = view.services.get(task.serviceId)
   const nodes = new NodeSet()
   await inSlices(env, view.nodes.list(), (node) => nodes.setNode(node), signal)
   const facts = new ClusterFacts(view)
@@ -105,7 +105,7 @@ export async function obstaclesOn(
  * task, but the new placement decides where it could move.
  */
 function withCurrentPlacement(view: View, task: Task): Task {
-  const template = view.services.get(task.serviceId ?? '')?.spec.TaskTemplate
+  const template = view.services.get(task.serviceId)?.spec.TaskTemplate
   if (template === undefined || !isRunning(task)) return task
   return { ...task, spec: { ...task.spec, Placement: template.Placement ?? {} } }
 }
@@ -122,10 +122,10 @@ function byName(a: NodeVerdict, b: NodeVerdict): number {
 
 function summaryOf(task: Task, view: View, nowMs: number): string {
   const { status, desiredState, nodeId } = task
-  const node = view.nodes.get(nodeId ?? '')
+  const node = view.nodes.get(nodeId)
   const where = nodeId === undefined ? '' : ` on ${node?.description?.Hostname || nodeId}`
   const why = status.err ?? ''
-  const { waitsFor, specVersion } = view.services.get(task.serviceId ?? '') ?? {}
+  const { waitsFor, specVersion } = view.services.get(task.serviceId) ?? {}
   if (status.state === TaskState.New) return `waits for its addresses and ports${why && `: ${why}`}`
   if (status.state === TaskState.Pending) {
     if (!isDesired(task)) return 'is not to run any more'
@@ -154,7 +154,7 @@ function startOf(task: Task, view: View, nowMs: number): string {
 /** Returns the task's predecessor in the same slot or, for a global service, on the same node. */
 function taskBefore({ id, serviceId, slot, nodeId }: Task, view: View): Task | undefined {
   return view.tasks
-    .by('service', serviceId ?? '')
+    .by('service', serviceId)
     .filter((other) => other.id !== id && other.slot === slot && (slot !== 0 || other.nodeId === nodeId))
     .reduce<Task | undefined>(
       (newest, other) => (newest === undefined || madeAtMs(other) > madeAtMs(newest) ? other : newest),

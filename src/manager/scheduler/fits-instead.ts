@@ -29,7 +29,8 @@ function fitsWithVolumeOf(view: View, task: Task, old: Task): boolean {
 }
 
 function fitsOnNodeOf(view: View, task: Task, old: Task): boolean {
-  const { nodeId = '' } = old
+  const { nodeId } = old
+  if (nodeId === undefined) return false
   if (!hasDataMounts(task)) return fitsWithout(view, task, nodeId, [old])
   // Stopping `old` does not help if the task's data is on another node, or if the task will fit anyway once the tasks
   // that are already stopping have exited.
@@ -69,7 +70,7 @@ function fitTest(view: View, task: Task, others: readonly Task[]): (nodeId: stri
   for (const node of [
     view.nodes.list().find(isOnDataPath),
     view.nodes.list().find(isRealNode),
-    ...partners.map((partner) => view.nodes.get(partner.nodeId ?? '')),
+    ...partners.map((partner) => view.nodes.get(partner.nodeId)),
   ]) {
     if (node !== undefined) nodes.setNode(node)
   }

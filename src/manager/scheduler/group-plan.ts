@@ -43,7 +43,7 @@ export class GroupPlan {
       if (state !== undefined) failing.set(state, count)
     }
     const { serviceId } = requirements
-    const activeOf = (state: NodeInfo) => (serviceId === undefined ? 0 : state.activeOf(serviceId))
+    const activeOf = (state: NodeInfo) => state.activeOf(serviceId)
     this.#view = { requirements, activeOf, failures: failing, seed }
     this.#growTree(classes.get(requirements))
     this.#version = nodes.version

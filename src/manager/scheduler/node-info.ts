@@ -69,7 +69,7 @@ export interface ResourceUse extends Reserved {
 /** Information about the rest of the cluster that the scheduler's filters need to evaluate a node. */
 export interface Neighbours {
   /** Returns the number of active tasks of a service on each node that has any. */
-  activeByNode(serviceId: string): ReadonlyMap<NodeInfo, number>
+  activeByNode(serviceId: string | undefined): ReadonlyMap<NodeInfo, number>
   /** Whether at least one node in the cluster supports overlay networks. */
   readonly isDataPathInUse: boolean
   /** Whether at least one node in the cluster is not simulated. */
@@ -123,7 +123,7 @@ export class NodeInfo {
     return this.#neighbours.hasRealNodes
   }
 
-  activeOf(serviceId: string): number {
+  activeOf(serviceId: string | undefined): number {
     return this.#neighbours.activeByNode(serviceId).get(this) ?? 0
   }
 
@@ -135,7 +135,7 @@ export class NodeInfo {
   /** Whether tasks of one of the services are meant to run here. */
   hasAnyOf(services: ReadonlySet<string>): boolean {
     if (services.size > this.#loads.length)
-      return this.#loads.some(({ active, serviceId = '' }) => active && services.has(serviceId))
+      return this.#loads.some(({ active, serviceId }) => active && serviceId !== undefined && services.has(serviceId))
     for (const id of services) if (this.activeOf(id) > 0) return true
     return false
   }

@@ -282,7 +282,8 @@ export class Planner {
     return decisions.length === 0 ? undefined : decisions
   }
 
-  #confirm(entry: Preassigned, nodeId = entry.task.nodeId ?? ''): Decision | undefined {
+  #confirm(entry: Preassigned, nodeId = entry.task.nodeId): Decision | undefined {
+    if (nodeId === undefined) return undefined
     const { task } = entry
     const requirements = requirementsOf(task, this.#facts)
     for (const { services } of requirements.affinity) this.nodes.watchServices(services)

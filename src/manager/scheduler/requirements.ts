@@ -146,10 +146,10 @@ function fullHomesOf(
 
 /** Returns the nodes that have a task's local image, and still run a task of its service with another image. */
 export function preparedNodesOf(task: Task, { view }: ClusterFacts): ReadonlySet<string> | undefined {
-  const image = view.localImages.get(localDigestOfTask(task) ?? '')
+  const image = view.localImages.get(localDigestOfTask(task))
   if (image === undefined || task.nodeId !== undefined) return undefined
   const former = view.tasks
-    .by('service', task.serviceId ?? '')
+    .by('service', task.serviceId)
     .filter((other) => isRunning(other) && localDigestOfTask(other) !== image.id)
   const nodeIds = new Set(former.map(({ nodeId }) => nodeId))
   return nodeIds.size === 0 ? undefined : new Set(image.cachedOn.filter((id) => nodeIds.has(id)))

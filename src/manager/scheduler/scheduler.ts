@@ -50,7 +50,7 @@ class Scheduler implements Loop {
 
   completeTask(tx: Tx, task: NewObject<Task>): NewObject<Task> {
     if (!awaitsScheduling(task) || this.#unread !== undefined) return task
-    const { waitsFor } = tx.services.get(task.serviceId ?? '') ?? {}
+    const { waitsFor } = tx.services.get(task.serviceId) ?? {}
     if (waitsFor !== undefined) return { ...task, status: { ...task.status, err: waitsFor } }
     const decision = this.#planner.decideAtOnce({ version: 0, ...task }, this.#env.monotonicMs())
     if (decision?.kind === 'explain') return { ...task, status: { ...task.status, err: decision.reason } }
@@ -150,7 +150,7 @@ class Scheduler implements Loop {
       this.#planner.removeTask(taskId)
       return
     }
-    const service = awaitsScheduling(task) ? this.#store.view.services.get(task.serviceId ?? '') : undefined
+    const service = awaitsScheduling(task) ? this.#store.view.services.get(task.serviceId) : undefined
     if (service?.waitsFor === undefined) this.#planner.setTask(task)
     else this.#planner.holdTask(task, service.waitsFor)
   }

@@ -44,7 +44,7 @@ export function verdictOf(
     memoryBytes: useOf(state.memoryBytes),
     genericResources: genericUse(state),
     activeTasks: state.active,
-    activeTasksOfService: requirements.serviceId === undefined ? 0 : state.activeOf(requirements.serviceId),
+    activeTasksOfService: state.activeOf(requirements.serviceId),
   }
 }
 

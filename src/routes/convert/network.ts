@@ -109,8 +109,8 @@ function requestedIpam({
 }
 
 /** Combines the subnets that the allocator assigned with the IPAM settings that exist only in the spec. */
-function toIpam({ spec: { IPAM: desired = {} }, ipam }: Network) {
-  const { Driver = '', Options, Config: asked = [] } = desired
+function toIpam({ spec: { IPAM: requested = {} }, ipam }: Network) {
+  const { Driver = '', Options, Config: asked = [] } = requested
   // Either the allocator has not processed the network yet, or each node allocates it locally.
   if (ipam === undefined) {
     return { Driver, Options: nullIfEmpty(Options), Config: asked.length === 0 ? null : asked }

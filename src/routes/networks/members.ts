@@ -96,7 +96,7 @@ function servicesOf(view: View, network: Network, tasks: readonly Task[]): Reado
 }
 
 function taskInfo(view: View, task: Task, network: Network) {
-  const node = view.nodes.get(task.nodeId ?? '')
+  const node = view.nodes.get(task.nodeId)
   return {
     Name: containerNameOf(task),
     EndpointID: '',

@@ -1,4 +1,5 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
+import type { NodeOf } from '../../manager/orchestrator/node.js'
 import { isOlderThan } from '../../model/api-version.js'
 import type { Node, Service, Task } from '../../model/objects.js'
 import { isGlobal, modeOf } from '../../model/service-mode.js'
@@ -79,7 +80,7 @@ function byName(a: Service, b: Service): number {
  * Behaviour: moby/swarmkit manager/controlapi/service.go, ListServiceStatuses.
  */
 function statusOf(service: Service, tasks: readonly Task[], view: View): ServiceStatus {
-  const nodeOf = (id: string) => view.nodes.get(id)
+  const nodeOf: NodeOf = (id) => view.nodes.get(id)
   const mode = service.spec.Mode ?? {}
   const iteration = service.jobStatus?.iteration
   let running = 0

@@ -29,7 +29,7 @@ export function taskRows(view: View, node: Node, report: UsageReport | undefined
   const uses = new Map(report?.tasks.map((use) => [use.id, use]))
   return view.tasks.by('node', node.id).flatMap((task) => {
     const { id, serviceId, slot, spec } = task
-    const service = view.services.get(serviceId ?? '')
+    const service = view.services.get(serviceId)
     const use = uses.get(id)
     // Check the desired state too, because a task on an unreachable node stays RUNNING after it was told to shut down.
     const shouldRun = isRunning(task) && isDesired(task)

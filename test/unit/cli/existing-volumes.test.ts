@@ -11,7 +11,7 @@ const plain = { driver: 'local', isPlain: true }
 const mounted = { driver: 'local', isPlain: false }
 const unsure = 'driver and driver_opts'
 
-const cases: Readonly<Record<string, readonly [desired: object, VolumeCopy, string]>> = {
+const cases: Readonly<Record<string, readonly [declared: object, VolumeCopy, string]>> = {
   'a plain volume': [{}, plain, 'same'],
   'a plain volume that Skep has moved to Podman': [
     {},
@@ -40,8 +40,8 @@ const cases: Readonly<Record<string, readonly [desired: object, VolumeCopy, stri
   'labels on another node': [labelled, plain, 'labels'],
 }
 
-for (const [name, [desired, copy, verdict]] of Object.entries(cases)) {
+for (const [name, [declared, copy, verdict]] of Object.entries(cases)) {
   test(`an existing volume is judged correctly: ${name}`, () => {
-    assert.equal(compareVolume({ Labels: ours, ...desired }, copy), verdict)
+    assert.equal(compareVolume({ Labels: ours, ...declared }, copy), verdict)
   })
 }

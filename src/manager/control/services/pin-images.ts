@@ -64,7 +64,7 @@ async function pinAll(
   for (const spec of sent) {
     const reference = spec.TaskTemplate?.ContainerSpec?.Image ?? ''
     const [name = '', digest] = reference.split('@')
-    const known = finder.view.localImages.get(digest ?? '')
+    const known = finder.view.localImages.get(digest)
     if (!usesLocalImage(spec.Labels)) {
       const [existing] = finder.view.services.by('name', (spec.Name ?? '').toLowerCase())
       // If the update removes `skep.image=local`, drop the pinned digest too, because no registry knows that digest.

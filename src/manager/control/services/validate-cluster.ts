@@ -58,7 +58,7 @@ export function checkPortConflicts(view: View, spec: ServiceSpec, ownId?: string
   const others = new Map(
     [...modes.keys()].flatMap((key) => view.services.by('publishedPort', key)).map((one) => [one.id, one]),
   )
-  others.delete(ownId ?? '')
+  if (ownId !== undefined) others.delete(ownId)
   for (const service of [...others.values()].sort((a, b) => (a.id < b.id ? -1 : 1))) {
     for (const port of [...published(service.spec.EndpointSpec?.Ports), ...published(heldPorts(service))]) {
       const newModes = modes.get(portKey(port))

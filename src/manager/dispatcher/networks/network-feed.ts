@@ -128,7 +128,7 @@ export class NetworkFeed {
     const waitsFor = new Set<string>()
     for (const { id, serviceId } of tasks) {
       // If the service has been removed, so has its load balancer, and there is no need to wait for any node.
-      if (this.#view.services.get(serviceId ?? '') === undefined) continue
+      if (this.#view.services.get(serviceId) === undefined) continue
       for (const nodeId of this.#index.nodesThatKnow(id)) if (this.#isUp(nodeId)) waitsFor.add(nodeId)
     }
     this.#beginDrain(tasks, waitsFor)
@@ -146,7 +146,7 @@ export class NetworkFeed {
 
   #beginDrain(tasks: readonly Task[], waitsFor: ReadonlySet<string>): void {
     const draining = tasks.map(({ id, serviceId }) => {
-      const service = this.#view.services.get(serviceId ?? '')
+      const service = this.#view.services.get(serviceId)
       return { id, delayMs: service === undefined ? 0 : networkLabelsOf(service.spec.Labels).drainDelayMs }
     })
     this.#drains.begin(this.#index.revision, draining, waitsFor)

@@ -186,7 +186,7 @@ export class NetworkIndex {
     const before = this.#networksOf.get(id) ?? []
     const now = task === undefined || !mayRun(task) ? [] : task.networks.map(({ networkId }) => networkId)
     if (before.length === 0 && now.length === 0) return
-    const node = this.#view.nodes.get(task?.nodeId ?? '')
+    const node = this.#view.nodes.get(task?.nodeId)
     let hasServed = false
     for (const networkId of new Set([...before, ...now])) {
       const table = this.#tables.get(networkId)

@@ -7,7 +7,7 @@ import { TaskState } from '../../../model/task-state.js'
 import type { Loop, LoopContext, LoopFactory } from '../../loop/loop.js'
 import type { Change, Store } from '../../../store/store.js'
 import type { Tx } from '../../../store/transaction.js'
-import { isInvalidNode, isLostNode, mayChangeEligibility } from '../node.js'
+import { isInvalidNode, isLostNode, mayChangeEligibility, type NodeOf } from '../node.js'
 import { historyLimit, limitFor } from '../reaper/plan.js'
 import type { Work } from '../../loop/work.js'
 import { TaskWriter } from '../write.js'
@@ -85,7 +85,7 @@ class JobLoop implements Loop {
   }
 
   #isInvalid({ nodeId }: Task): boolean {
-    return isInvalidNode(this.#store.view.nodes.get(nodeId ?? ''))
+    return isInvalidNode(this.#store.view.nodes.get(nodeId))
   }
 
   /** Reconciles one job. @returns a rough measure of the effort: the number of store objects read and written. */
@@ -94,7 +94,7 @@ class JobLoop implements Loop {
     const service = tx.services.get(id)
     if (service === undefined) return 0
     const tasks = tx.tasks.by('service', id)
-    const nodeOf = (nodeId: string) => tx.nodes.get(nodeId)
+    const nodeOf: NodeOf = (nodeId) => tx.nodes.get(nodeId)
     const nodes = this.#globalJobs.has(id) ? tx.nodes.list() : []
     const view = {
       service,

@@ -13,7 +13,7 @@ import {
 } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import { isTaskDirty } from '../dirty.js'
-import { isInvalidNode } from '../node.js'
+import { isInvalidNode, type NodeOf } from '../node.js'
 import { isDue, promotionDelayMs } from '../restart/plan-slot.js'
 import { movedRestart, nextRestart, shouldRestart } from '../restart-policy.js'
 import { groupByNode, groupBySlot, blocksSuccessor, newestTask } from '../slot.js'
@@ -25,7 +25,7 @@ export interface JobView {
   /** All tasks of the job, including those of earlier iterations. */
   readonly tasks: readonly Task[]
   readonly nodes: readonly Node[]
-  readonly nodeOf: (id: string) => Node | undefined
+  readonly nodeOf: NodeOf
   readonly nowMs: number
   /** Number of tasks to keep per slot. A negative value keeps all. */
   readonly historyLimit: number
@@ -124,9 +124,9 @@ function planReplicatedJob(view: JobView, tasks: readonly Task[], jobIteration: 
   const running = count('running')
   const open = total - count('complete') - count('given up') - running
   const replacements = [...slots].flatMap(([slot, outcome]) => replacementOf(outcome, { slot }))
-  const desired = Math.min(maxConcurrent - running, open)
+  const toCreate = Math.min(maxConcurrent - running, open)
   const create: JobPlan['create'][number][] = []
-  for (let slot = 0; create.length < desired; slot++) {
+  for (let slot = 0; create.length < toCreate; slot++) {
     const state = slots.get(slot)?.state ?? 'empty'
     if (state === 'empty') {
       create.push({ place: { slot }, options: { desiredState: TaskState.Complete, jobIteration } })

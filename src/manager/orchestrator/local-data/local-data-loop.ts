@@ -75,9 +75,9 @@ class LocalDataLoop implements Loop {
   }
 
   #release(task: Task | undefined): void {
-    if (task?.volumesRecorded !== true) return
+    if (task?.volumesRecorded !== true || task.nodeId === undefined) return
     for (const mount of dataMountsOf(task)) {
-      const copy = copyOn(this.#store.view, mount, task.nodeId ?? '')
+      const copy = copyOn(this.#store.view, mount, task.nodeId)
       if (copy !== undefined) this.#released.add(copy.id)
     }
   }
@@ -106,8 +106,8 @@ class LocalDataLoop implements Loop {
 }
 
 function stopIfHeld(tx: Tx, task: Task): void {
-  if (!mayRun(task) || !isDesired(task)) return
-  const hold = holdOn(tx, task, task.nodeId ?? '')
+  if (!mayRun(task) || !isDesired(task) || task.nodeId === undefined) return
+  const hold = holdOn(tx, task, task.nodeId)
   if (hold !== undefined) stopTask(tx, task.id, 'volume enforcer', hold)
 }
 

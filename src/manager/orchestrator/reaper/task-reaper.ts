@@ -99,7 +99,7 @@ class TaskReaper implements Loop {
   #tidySlot(tx: Tx, key: string): void {
     this.#waitingSlots.delete(key)
     const tasks = tx.tasks.by('slot', key)
-    const service = tx.services.get(tasks[0]?.serviceId ?? '')
+    const service = tx.services.get(tasks[0]?.serviceId)
     if (service === undefined || isJob(service.spec)) return
     const { removeTaskIds, waits } = planHistory(service, tasks, this.#limit)
     for (const id of removeTaskIds) tx.remove('tasks', id)

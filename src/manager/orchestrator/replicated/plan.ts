@@ -1,6 +1,7 @@
 import type { Node, Service, Task } from '../../../model/objects.js'
 import { spreadDescriptors, spreadValue, type Strategy } from '../../../model/placement.js'
 import { isMarkedForRemoval, runsAsDesired } from '../../../model/task-predicates.js'
+import type { NodeOf } from '../node.js'
 import { fillingTasks } from '../slot.js'
 import { replicasOf } from '../spec.js'
 
@@ -23,7 +24,7 @@ export interface ReplicatedPlan {
 
 /** The inputs for choosing which replicas to remove when scaling down. */
 export interface ReplicatedView {
-  readonly nodeOf: (id: string) => Node | undefined
+  readonly nodeOf: NodeOf
   readonly strategy: Strategy | undefined
   /**
    * Whether the replicas keep data on their nodes. If so, scaling down keeps the lowest slot numbers, which are the
@@ -92,7 +93,7 @@ function inOrderOfKeeping(
   if (hasLocalData === true) return slots.toSorted((a, b) => a.slot - b.slot)
   const placed = slots.map((slot) => {
     const nodeId = slot.filling.length === 1 ? slot.filling[0]?.nodeId : undefined
-    return { slot, nodeId, node: nodeId === undefined ? undefined : nodeOf(nodeId) }
+    return { slot, nodeId, node: nodeOf(nodeId) }
   })
   const onNode = countByNode(placed)
   const packs = strategy === 'binpack'

@@ -2,7 +2,7 @@ import { nanosPerMs } from '../../../model/duration.js'
 import { madeAtMs, type Node, type Service, type Task } from '../../../model/objects.js'
 import { endedByItself, isDead, isLive, isServing } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
-import { isInvalidNode } from '../node.js'
+import { isInvalidNode, type NodeOf } from '../node.js'
 import { fillingTasks, isDrained, isLeaving, isReconnecting, blocksSuccessor, newestTask } from '../slot.js'
 import { isPaused, isUpdating } from '../spec.js'
 import type { NewTaskOptions } from '../task.js'
@@ -13,7 +13,7 @@ import { movedRestart, nextRestart, shouldRestart } from '../restart-policy.js'
 export interface SlotView {
   readonly service: Service
   readonly tasks: readonly Task[]
-  readonly nodeOf: (id: string) => Node | undefined
+  readonly nodeOf: NodeOf
   readonly fitsInsteadOf: FitsInsteadOf
   readonly nowMs: number
   /** Returns how long a task was RUNNING before it ended, or undefined if that is unknown. */
@@ -130,7 +130,7 @@ function tasksInTheWay(left: readonly Task[], view: SlotView): readonly Task[] {
 }
 
 function isDirtyTask(task: Task, { service, nodeOf }: SlotView): boolean {
-  return isTaskDirty(service, task, task.nodeId === undefined ? undefined : nodeOf(task.nodeId))
+  return isTaskDirty(service, task, nodeOf(task.nodeId))
 }
 
 function replacementFor(
@@ -169,7 +169,7 @@ export function promotionDelayMs(
   const waits = tasks
     .filter((other) => blocksSuccessor(other, nodeOf))
     .map((other) =>
-      remainingMs(stopBeginsMs(task, nodeOf(other.nodeId ?? ''), nowMs) + stopTimeoutMs(other), nowMs),
+      remainingMs(stopBeginsMs(task, nodeOf(other.nodeId), nowMs) + stopTimeoutMs(other), nowMs),
     )
   return Math.max(remainingMs(task.notBeforeMs, nowMs), ...waits)
 }

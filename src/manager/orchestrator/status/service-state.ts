@@ -76,7 +76,7 @@ export function serviceState(view: View, service: Service, nowMs: number): Servi
   const tasks = view.tasks.by('service', service.id)
   const nodes = view.nodes.list()
   const facts = slotFacts(view, service, nowMs)
-  const image = view.localImages.get(localDigestOf(service.spec) ?? '')
+  const image = view.localImages.get(localDigestOf(service.spec))
   const last = known.get(tasks)
   // Always recompute a `failing` state, because it is the only one that can change merely because time has passed.
   const isCurrent =

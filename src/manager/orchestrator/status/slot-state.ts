@@ -13,6 +13,7 @@ import {
 import { TaskState, taskStateName } from '../../../model/task-state.js'
 import type { View } from '../../../store/schema.js'
 import { mustComplete } from '../completion.js'
+import type { NodeOf } from '../node.js'
 import { isUnstable } from '../restart-policy.js'
 import { fillingTasks, newestTask } from '../slot.js'
 import { isTaskDirty } from '../dirty.js'
@@ -33,7 +34,7 @@ export interface SlotState {
 
 export interface SlotFacts {
   readonly service: Service
-  readonly nodeOf: (id: string) => Node | undefined
+  readonly nodeOf: NodeOf
   /** True if the service is meant to end (see `mustComplete`). */
   readonly mustComplete: boolean
   /** The current cluster time. */
@@ -71,7 +72,7 @@ export function slotState(tasks: readonly Task[], facts: SlotFacts): SlotState |
 
 /** Whether the task is known to be running. The last status from a node that is down does not count. */
 export function isSeenRunning(task: Task, nodeOf: SlotFacts['nodeOf']): boolean {
-  return isRunning(task) && !isOutOfService(nodeOf(task.nodeId ?? ''))
+  return isRunning(task) && !isOutOfService(nodeOf(task.nodeId))
 }
 
 /**
@@ -86,7 +87,7 @@ function lastFailure(tasks: readonly Task[], task: Task): Task | undefined {
 
 /** Whether the task is outdated and must be replaced. A global service's tasks on paused nodes are not updated. */
 function mustBeReplaced(task: Task, { service, nodeOf }: SlotFacts): boolean {
-  const node = nodeOf(task.nodeId ?? '')
+  const node = nodeOf(task.nodeId)
   const isLeft = modeOf(service.spec) === 'global' && node?.spec.Availability === 'pause'
   return !isLeft && isTaskDirty(service, task, node)
 }
@@ -95,7 +96,7 @@ function mustBeReplaced(task: Task, { service, nodeOf }: SlotFacts): boolean {
 export function waitingReason(task: Task, { nodeOf }: Pick<SlotFacts, 'nodeOf'>): string {
   const { state, message, err = '' } = task.status
   if (err !== '') return `${nameOf(task)}: ${err}`
-  const node = nodeOf(task.nodeId ?? '')
+  const node = nodeOf(task.nodeId)
   if (node?.status.state === 'down' || node?.status.state === 'disconnected')
     return `${nameOf(task)}: node ${hostnameOf(node)} is ${node.status.state}`
   const place = node === undefined ? '' : ` on ${hostnameOf(node)}`
@@ -106,7 +107,7 @@ export function waitingReason(task: Task, { nodeOf }: Pick<SlotFacts, 'nodeOf'>)
 
 /** Describes how a task ended, such as `web.1 failed on node-2: task: non-zero exit (1)`. */
 export function endText(failed: Task, { nodeOf }: Pick<SlotFacts, 'nodeOf'>): string {
-  const node = nodeOf(failed.nodeId ?? '')
+  const node = nodeOf(failed.nodeId)
   const place = node === undefined ? '' : ` on ${hostnameOf(node)}`
   const { state, err = '', message } = failed.status
   return `${nameOf(failed)} ${taskStateName(state)}${place}: ${err === '' ? message : err}`
@@ -120,7 +121,7 @@ function failureReason(failed: Task, current: Task, facts: SlotFacts): string {
 }
 
 function exitReason(task: Task, { nodeOf }: SlotFacts): string {
-  const node = nodeOf(task.nodeId ?? '')
+  const node = nodeOf(task.nodeId)
   const place = node === undefined ? '' : ` on ${hostnameOf(node)}`
   return `${nameOf(task)} exited with code 0${place} and is not restarted: start it with 'skep deploy', or make it a job if it is meant to end`
 }

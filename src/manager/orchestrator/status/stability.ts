@@ -45,7 +45,7 @@ function slotStability(tasks: readonly Task[], facts: SlotFacts): Stability | un
   if (task === undefined) return slot.state === 'waiting' ? 'starting' : 'given-up'
   if (isSeenRunning(task, facts.nodeOf)) {
     // If the node is not connected, the task may have ended unnoticed, so it cannot count as stable.
-    if (facts.nodeOf(task.nodeId ?? '')?.status.state !== 'ready') return 'monitoring'
+    if (facts.nodeOf(task.nodeId)?.status.state !== 'ready') return 'monitoring'
     const neededMs = monitorPeriodMs(facts.service.spec.UpdateConfig) + failedRunMs(tasks, task, facts.nowMs)
     return facts.nowMs - statusTimeMs(task) >= neededMs ? 'stable' : 'monitoring'
   }

@@ -286,7 +286,7 @@ export class Rollout {
     if (lackImage === undefined || this.#skipsImageWait) return []
     const isHeld = ({ place }: RolloutSlot) =>
       tasksOf(placeKey(service.id, place)).some(
-        (task) => runsAsDesired(task) && lackImage.has(task.nodeId ?? ''),
+        (task) => runsAsDesired(task) && task.nodeId !== undefined && lackImage.has(task.nodeId),
       )
     const held = this.#queue.filter(isHeld)
     this.#queue = this.#queue.filter((slot) => !isHeld(slot))

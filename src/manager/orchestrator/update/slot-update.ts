@@ -1,6 +1,7 @@
-import { madeAtMs, type Node, type Service, type Task } from '../../../model/objects.js'
+import { madeAtMs, type Service, type Task } from '../../../model/objects.js'
 import { isDead, isLive, isServing, servesAsDesired } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
+import type { NodeOf } from '../node.js'
 import { movedRestart } from '../restart-policy.js'
 import { fillingTasks, isDrained, isLeaving, isReconnecting, blocksSuccessor } from '../slot.js'
 import { isPaused, isUpdating, statusTimeMs, updateRules } from '../spec.js'
@@ -15,7 +16,7 @@ export interface RolloutSlot {
 
 export interface SlotContext {
   readonly service: Service
-  readonly nodeOf: (id: string) => Node | undefined
+  readonly nodeOf: NodeOf
 }
 
 interface TimedContext extends SlotContext {
@@ -35,7 +36,7 @@ export type SlotProgress =
   | { readonly kind: 'settling'; readonly untilMs: number }
 
 function isDirty(task: Task, { service, nodeOf }: SlotContext): boolean {
-  return isTaskDirty(service, task, task.nodeId === undefined ? undefined : nodeOf(task.nodeId))
+  return isTaskDirty(service, task, nodeOf(task.nodeId))
 }
 
 /**
@@ -104,7 +105,7 @@ export function firstFailureMs({ tasks }: RolloutSlot, { service }: SlotContext)
 /** Whether the task is stopping or has stopped, and its node's availability is still `drain`. */
 function isStoppedByDrain(task: Task, nodeOf: SlotContext['nodeOf']): boolean {
   const stopped = blocksSuccessor(task, nodeOf) || task.status.state === TaskState.Shutdown
-  return stopped && nodeOf(task.nodeId ?? '')?.spec.Availability === 'drain'
+  return stopped && nodeOf(task.nodeId)?.spec.Availability === 'drain'
 }
 
 /** Returns the progress of a slot's update or move. */

@@ -124,15 +124,15 @@ function awaitSearch(view: View, task: Task, homes: readonly Home[]): Choice | u
 
 /** Waits while a twin of the task's service (see `twinsOf`) writes to the data that the task would get. */
 function awaitTwins(task: Task, homes: readonly Home[], { view, placed }: ChoiceContext): Choice | undefined {
-  const spec = view.services.get(task.serviceId ?? '')?.spec ?? {}
+  const spec = view.services.get(task.serviceId)?.spec ?? {}
   for (const home of homes) {
     const { volume, key } = home
     const nodes = requiredCopies(home).map(({ nodeId }) => nodeId)
     // A task that has no copy to go to is a twin's successor only if its constraints allow the twin's node.
     const constraints = tryParseConstraints(task.spec.Placement?.Constraints) ?? []
-    const isInReach = ({ nodeId = '' }: Task) => {
+    const isInReach = ({ nodeId }: Task) => {
       const node = view.nodes.get(nodeId)
-      return nodes.length > 0 ? nodes.includes(nodeId) : node !== undefined && nodeMatches(constraints, node)
+      return nodes.length > 0 ? nodes.some((id) => id === nodeId) : node !== undefined && nodeMatches(constraints, node)
     }
     const twin = twinsOf(view, spec, volume).find(({ id }) =>
       placed(key).some((other) => other.serviceId === id && mayRun(other) && isInReach(other)),
@@ -152,7 +152,7 @@ function chooseRequired(task: Task, homes: readonly Home[], context: ChoiceConte
   const [apart] = missingOn(homes, first.nodeId)
   if (apart !== undefined) return wait(apartText(view, first, apart))
   const hostnames = new Map(complete.map((copy) => [copy.nodeId, hostnameOfCopy(view, copy)]))
-  const spec = view.services.get(task.serviceId ?? '')?.spec ?? {}
+  const spec = view.services.get(task.serviceId)?.spec ?? {}
   if (complete.every(({ isFound }) => isFound) && hostnames.size > copiesNeededBy(spec))
     return wait(ambiguousText(first, [...hostnames.values()]))
   return (
@@ -294,7 +294,7 @@ function tryCopy(task: Task, copy: LocalVolume, context: ChoiceContext): Choice 
   const present = (key: string) => placed(key).filter((other) => other.nodeId === nodeId && mayRun(other))
   // Also wait for tasks of removed services that use the volume: this may be the same service under a new name.
   const removed = present(volumeKey(copy)).filter(
-    ({ serviceId = '' }) => view.services.get(serviceId) === undefined,
+    ({ serviceId }) => view.services.get(serviceId) === undefined,
   )
   const predecessors = [...present(userOf(task)), ...removed]
   const waitFor = (other: Task) => wait(`${location}, where ${taskName(other)} must stop first`)

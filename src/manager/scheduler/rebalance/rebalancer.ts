@@ -185,8 +185,7 @@ class Rebalancer implements Loop {
     const task = tx.tasks.get(taskId)
     if (task?.moveTo === undefined) return
     tx.update('tasks', taskId, { moveTo: undefined })
-    if (tx.services.get(task.serviceId ?? '')?.rebalanceRequestedMs !== undefined)
-      tx.update('services', task.serviceId ?? '', { rebalanceRequestedMs: undefined })
+    if (task.serviceId !== undefined) endRequest(tx, task.serviceId)
   }
 
   async #beginMoves(signal: AbortSignal): Promise<void> {
@@ -283,7 +282,7 @@ function isBetterNow(before: Node | undefined, after: Node | undefined): boolean
 /** Whether the replacement task on the target node has ended. */
 function hasMoveFailed(task: Task, { nodeId, sinceMs }: NonNullable<Task['moveTo']>, view: View): boolean {
   return view.tasks
-    .by('slot', slotKey(task) ?? '')
+    .by('slot', slotKey(task))
     .some((other) => other.nodeId === nodeId && madeAtMs(other) >= sinceMs && isDead(other))
 }
 

@@ -74,8 +74,9 @@ export function desiredCopies(
   const forTasks = services
     .flatMap(({ id }) => view.tasks.by('service', id))
     .flatMap((task): DesiredCopy[] => {
-      const [image, nodeId = ''] = [awaitedDigest(task), task.nodeId]
-      return image === undefined ? [] : [{ image, nodeId, into: 'engine' }]
+      const image = awaitedDigest(task)
+      const { nodeId } = task
+      return image === undefined || nodeId === undefined ? [] : [{ image, nodeId, into: 'engine' }]
     })
   const forUpdates = services
     .flatMap((service) => awaitedImage(view, service) ?? [])

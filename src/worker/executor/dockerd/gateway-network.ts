@@ -260,14 +260,14 @@ const listening = 0x10000
  * the sockets of the reader's namespace.
  */
 export async function listensHere(socketPath: string): Promise<boolean> {
-  const desired = await realpath(socketPath)
+  const realPath = await realpath(socketPath)
   // The columns are: Num RefCount Protocol Flags Type St Inode Path.
   const lines = (await readFile('/proc/thread-self/net/unix', 'utf8'))
     .split('\n')
     .map((line) => line.split(/\s+/))
   for (const [, , , flags = '', , , , path = ''] of lines) {
     if ((parseInt(flags, 16) & listening) === 0 || !path.startsWith('/')) continue
-    if (path === desired || (await realpath(path).catch(() => path)) === desired) return true
+    if (path === realPath || (await realpath(path).catch(() => path)) === realPath) return true
   }
   return false
 }

@@ -30,7 +30,7 @@ function kept(
       aNode(node, { spec: { Availability: 'active', Labels: labels }, ...more }),
     ]),
   )
-  const plan = planReplicated(service, groupBySlot(tasks), { nodeOf: (id) => nodes.get(id), strategy })
+  const plan = planReplicated(service, groupBySlot(tasks), { nodeOf: (id = '') => nodes.get(id), strategy })
   return plan.slots.map(({ slot }) => slot)
 }
 
@@ -83,7 +83,7 @@ test('3.5 within its branch, a task without a node is removed first, then one th
     aTask(service, { slot: 2, nodeId: 'n1' }),
     aTask(service, { slot: 3, nodeId: 'n2' }),
   ]
-  const view = { nodeOf: (id: string) => aNode(id), strategy: undefined }
+  const view = { nodeOf: (id?: string) => (id === undefined ? undefined : aNode(id)), strategy: undefined }
   assert.deepEqual(
     planReplicated(service, groupBySlot(tasks), view).slots.map(({ slot }) => slot),
     [2, 3],

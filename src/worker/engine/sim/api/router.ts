@@ -113,8 +113,8 @@ export async function handleRequest(
   path: string,
   request: Omit<SimRequest, 'params' | 'method'>,
 ): Promise<SimResponse> {
-  for (const { method: desired, pattern, handle } of routes) {
-    const match = desired === method || new RegExp(`^${desired}$`).test(method) ? pattern.exec(path) : null
+  for (const { method: methods, pattern, handle } of routes) {
+    const match = methods === method || new RegExp(`^${methods}$`).test(method) ? pattern.exec(path) : null
     if (match === null) continue
     try {
       const params = Object.fromEntries(
