@@ -114,17 +114,10 @@ function reason(socket: TLSSocket): string {
 }
 
 /** Caches the parsed peer certificate, because it is requested several times per connection. */
-const leaves = new WeakMap<TLSSocket, Certificate>()
-
-function shownLeaf(socket: TLSSocket): Certificate | undefined {
-  const known = leaves.get(socket)
-  if (known !== undefined) return known
+const shownLeaf = memoize((socket: TLSSocket): Certificate | undefined => {
   const shown = socket.getPeerX509Certificate()
-  if (shown === undefined) return undefined
-  const leaf = parseCertificateDer(shown.raw)
-  leaves.set(socket, leaf)
-  return leaf
-}
+  return shown && parseCertificateDer(shown.raw)
+})
 
 /**
  * Returns the peer's certificate chain, leaf first. Node.js appends the root if it knows it, and lists that root as its

@@ -1,10 +1,10 @@
 import { join } from 'node:path'
 import Type from 'typebox'
-import Value from 'typebox/value'
 import { replaceFile } from '../env/io.js'
 import { systemFiles } from '../env/system-files.js'
 import { latestClusterVersion } from '../model/cluster-version.js'
 import { epoch, formatProblem } from '../model/data-format.js'
+import { Shape } from '../model/shape.js'
 import { OptionError } from './options.js'
 
 const FormatSchema = Type.Object({
@@ -14,6 +14,7 @@ const FormatSchema = Type.Object({
   /** Version of the skepd that wrote this file. */
   release: Type.Optional(Type.String()),
 })
+const markShape = new Shape(FormatSchema)
 
 /**
  * Checks that this skepd can read the data root, and records its cluster version in `format.json`.
@@ -23,7 +24,9 @@ const FormatSchema = Type.Object({
 export async function claimDataFormat(dataRoot: string, version: string): Promise<void> {
   const path = join(dataRoot, 'format.json')
   const text = systemFiles.read(path)
-  const found = text === undefined ? undefined : parseMark(path, text)
+  const found = markShape.parse(text)
+  if (text !== undefined && found === undefined)
+    throw new OptionError(`${path} is damaged: delete it if the skepd that ran here last was not newer than this one`)
   if (found?.format === epoch && found.clusterVersion === latestClusterVersion) return
   const problem = found && formatProblem(found.format, found.clusterVersion)
   if (problem !== undefined) {
@@ -33,16 +36,4 @@ export async function claimDataFormat(dataRoot: string, version: string): Promis
   }
   const mark = { format: epoch, clusterVersion: latestClusterVersion, release: version }
   await replaceFile(systemFiles, path, `${JSON.stringify(mark)}\n`, 0o600)
-}
-
-function parseMark(path: string, text: string) {
-  try {
-    const mark: unknown = JSON.parse(text)
-    if (Value.Check(FormatSchema, mark)) return mark
-  } catch {
-    // Ignore the parse error: the code below reports the file as damaged.
-  }
-  throw new OptionError(
-    `${path} is damaged: delete it if the skepd that ran here last was not newer than this one`,
-  )
 }

@@ -1,11 +1,11 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import Type from 'typebox'
-import Value from 'typebox/value'
 import { isSystemService } from '../env/detached.js'
 import { replaceFile } from '../env/io.js'
 import { systemFiles } from '../env/system-files.js'
 import { dockerSocket, isDockerSocket, movedDockerSocket } from '../model/docker-socket.js'
+import { Shape } from '../model/shape.js'
 import {
   DockerEngine,
   KnownEngineSchema,
@@ -22,6 +22,7 @@ const EngineOfTasksSchema = Type.Union([
   KnownEngineSchema,
   Type.Object({ kind: Type.Literal(simulated.kind) }),
 ])
+const engineShape = new Shape(EngineOfTasksSchema)
 type EngineOfTasks = KnownEngine | typeof simulated
 
 const pathIn = (dataRoot: string): string => join(dataRoot, 'host-engine.json')
@@ -33,15 +34,10 @@ const pathIn = (dataRoot: string): string => join(dataRoot, 'host-engine.json')
 export async function readEngineOfTasks(env: Env, dataRoot: string): Promise<EngineOfTasks | undefined> {
   const path = pathIn(dataRoot)
   const text = systemFiles.read(path)
-  if (text === undefined) return undefined
-  try {
-    const known: unknown = JSON.parse(text)
-    if (Value.Check(EngineOfTasksSchema, known)) return known
-  } catch {
-    // Invalid JSON: fall through to the warning below.
-  }
-  env.log.warn({ path }, "ignoring this file: it does not say which engine runs this node's tasks")
-  return undefined
+  const known = engineShape.parse(text)
+  if (text !== undefined && known === undefined)
+    env.log.warn({ path }, "ignoring this file: it does not say which engine runs this node's tasks")
+  return known
 }
 
 /** Records in the data root which engine runs this node's tasks. */

@@ -17,6 +17,19 @@ export class Shape<S extends TSchema = TSchema> {
     return this.#compiled().Check(value)
   }
 
+  /**
+   * Parses JSON from an untrusted source. Returns undefined if it is absent, malformed or invalid. The parser's error is
+   * discarded, because it could quote a secret.
+   */
+  parse(json: string | undefined): Static<S> | undefined {
+    try {
+      const value: unknown = json === undefined ? undefined : JSON.parse(json)
+      return this.validate(value) ? value : undefined
+    } catch {
+      return undefined
+    }
+  }
+
   /** Describes the first validation error as `: PATH REASON`, to append to a message. Empty if the value is valid. */
   errors(value: unknown): string {
     const [error] = this.#compiled().Errors(value)

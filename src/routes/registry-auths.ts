@@ -1,9 +1,10 @@
 import { Type } from 'typebox'
-import { Value } from 'typebox/value'
+import { Shape } from '../model/shape.js'
 import { registryAuthHeader } from '../worker/executor/registry/credentials.js'
 import { SwarmError } from '../model/errors.js'
 
 const LoginsSchema = Type.Record(Type.String(), Type.Object({}))
+const loginsShape = new Shape(LoginsSchema)
 
 /**
  * Parses the `X-Registry-Config` header into one `X-Registry-Auth` value per registry.
@@ -11,18 +12,11 @@ const LoginsSchema = Type.Record(Type.String(), Type.Object({}))
  */
 export function registryAuths(header: string | string[] = ''): Readonly<Record<string, string>> {
   if (header.length === 0) return {}
-  try {
-    const logins: unknown = JSON.parse(Buffer.from(String(header), 'base64url').toString())
-    if (Value.Check(LoginsSchema, logins)) {
-      return Object.fromEntries(
-        Object.entries(logins).map(([registry, login]) => [registry, registryAuthHeader(login)]),
-      )
-    }
-  } catch {
-    // Discard the parser's error, because its message could quote the credentials.
-  }
-  throw new SwarmError(
-    'InvalidArgument',
-    'invalid X-Registry-Config header: must be a JSON object with one object per registry, in URL-safe base64',
-  )
+  const logins = loginsShape.parse(Buffer.from(String(header), 'base64url').toString())
+  if (logins === undefined)
+    throw new SwarmError(
+      'InvalidArgument',
+      'invalid X-Registry-Config header: must be a JSON object with one object per registry, in URL-safe base64',
+    )
+  return Object.fromEntries(Object.entries(logins).map(([registry, login]) => [registry, registryAuthHeader(login)]))
 }

@@ -1,3 +1,4 @@
+import { memoize } from '../../env/memoize.js'
 import { nodeMatches, tryParseConstraints } from '../../model/constraint.js'
 import { labelsReplaceTasks } from '../../model/labels/index.js'
 import type { Node, Service, Task } from '../../model/objects.js'
@@ -33,7 +34,7 @@ export function isTaskDirty(service: DirtyService, task: DirtyTask, node: Node |
   if (labelsReplaceTasks(task.serviceAnnotations.labels, service.spec.Labels)) return true
   const desired: TaskSpec = service.spec.TaskTemplate ?? {}
   if (task.spec === desired) return authDiffers(service, task)
-  if (sameButPlacement(desired, task.spec)) {
+  if (sameButPlacement(task.spec, desired)) {
     if (authDiffers(service, task)) return true
     return !sameValue(desired.Placement, task.spec.Placement) && !mayStay(task.spec, desired, node)
   }
@@ -49,18 +50,9 @@ function authDiffers(service: DirtyService, task: DirtyTask): boolean {
 }
 
 /** Caches comparisons, because every task of a service compares the same two spec objects. */
-const compared = new WeakMap<TaskSpec, WeakMap<TaskSpec, boolean>>()
-
-function sameButPlacement(a: TaskSpec, b: TaskSpec): boolean {
-  let results = compared.get(a)
-  if (results === undefined) compared.set(a, (results = new WeakMap()))
-  let same = results.get(b)
-  if (same === undefined) {
-    same = sameValue({ ...a, Placement: undefined }, { ...b, Placement: undefined })
-    results.set(b, same)
-  }
-  return same
-}
+const sameButPlacement = memoize((old: TaskSpec, current: TaskSpec) =>
+  sameValue({ ...old, Placement: undefined }, { ...current, Placement: undefined }),
+)
 
 /** Whether the node meets the new placement of a task that it has. */
 function mayStay(before: TaskSpec, { Placement: placement }: TaskSpec, node: Node | undefined): boolean {

@@ -1,4 +1,4 @@
-import Type, { type TSchema } from 'typebox'
+import Type from 'typebox'
 import { linksOption, macOption } from '../../worker/dataplane/attach/index.js'
 import { EndpointSchema, PortBindingsSchema } from '../../worker/engine/responses.js'
 import type { EndpointSettings } from '../../worker/engine/types.js'
@@ -41,11 +41,11 @@ export type EndpointRequest = Spec<typeof endpointRequest.schema>
 export type ContainerRequest = Spec<typeof containerRequest.schema>
 
 export const endpointRequestOf = ({ DriverOpts }: EndpointSettings): EndpointRequest | undefined =>
-  parse(endpointRequest, DriverOpts?.[requestOption])
+  endpointRequest.parse(DriverOpts?.[requestOption])
 
 export const containerRequestOf = (
   labels: Readonly<Record<string, string>> | null | undefined,
-): ContainerRequest | undefined => parse(containerRequest, labels?.[requestLabel])
+): ContainerRequest | undefined => containerRequest.parse(labels?.[requestLabel])
 
 /** Keeps only the endpoint fields that users set. Clients that copy inspect output also send IDs and addresses. */
 export function chosenSettings(endpoint: EndpointSettings): EndpointSettings {
@@ -88,17 +88,3 @@ export function engineEndpoint(request: EndpointRequest, planned: EndpointSettin
  */
 export const localEndpoint = (request: EndpointRequest): EndpointSettings =>
   engineEndpoint(request, { Aliases: [] })
-
-/**
- * Parses and validates JSON from a label or driver option. Returns undefined if it is invalid, because users can put
- * any text there.
- */
-function parse<S extends TSchema>(shape: Shape<S>, json: string | undefined): Spec<S> | undefined {
-  if (json === undefined) return undefined
-  try {
-    const value: unknown = JSON.parse(json)
-    return shape.validate(value) ? value : undefined
-  } catch {
-    return undefined
-  }
-}

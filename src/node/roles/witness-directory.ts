@@ -1,8 +1,7 @@
 import { join } from 'node:path'
 import Type, { type Static } from 'typebox'
-import Value from 'typebox/value'
 import { replaceFile, type Files } from '../../env/io.js'
-import { errorText } from '../../model/errors.js'
+import { Shape } from '../../model/shape.js'
 import type { WholeFile } from '../../raft/index.js'
 
 const StateSchema = Type.Object({
@@ -11,6 +10,7 @@ const StateSchema = Type.Object({
   /** The last known list of managers. */
   managers: Type.Array(Type.Object({ nodeId: Type.String(), addr: Type.String() })),
 })
+const stateShape = new Shape(StateSchema)
 
 /** The addresses and the list of managers that a witness keeps on disk. */
 export type WitnessState = Readonly<Static<typeof StateSchema>>
@@ -52,12 +52,8 @@ export class WitnessDirectory {
   readState(): WitnessState | undefined {
     const text = this.#files.read(this.#statePath)
     if (text === undefined) return undefined
-    try {
-      const state: unknown = JSON.parse(text)
-      if (Value.Check(StateSchema, state)) return state
-    } catch (error) {
-      throw new Error(`cannot read ${this.#statePath}: ${errorText(error)}`, { cause: error })
-    }
+    const state = stateShape.parse(text)
+    if (state !== undefined) return state
     throw new Error(`cannot read ${this.#statePath}: it is not a witness's state`)
   }
 

@@ -11,27 +11,14 @@ import { encodeAttachedNetwork } from './network.js'
 /** Finds a network by ID. The JSON of a task embeds a copy of each of its networks. */
 export type FindNetwork = (id: string) => Network | undefined
 
-interface Encoded {
-  readonly buffer: Buffer
-  /** The task's networks at the time it was encoded. If any of them has changed since, the cached `buffer` is stale. */
-  readonly networks: readonly (Network | undefined)[]
-}
-
-const encodings = new WeakMap<Task, Encoded>()
-
 /** Encodes a task as Docker's JSON. Shape: moby api/types/swarm/task.go. */
 export function encodeTask(task: Task, findNetwork: FindNetwork): Buffer {
-  const known = encodings.get(task)
-  const isFresh = known?.networks.every((network, at) => {
-    const id = task.networks[at]?.networkId
-    return id !== undefined && findNetwork(id) === network
-  })
-  if (known !== undefined && isFresh === true) return known.buffer
-  const networks = task.networks.map(({ networkId }) => findNetwork(networkId))
-  const buffer = Buffer.from(encode(task, networks))
-  encodings.set(task, { buffer, networks })
-  return buffer
+  return encodeOnce(task, ...task.networks.map(({ networkId }) => findNetwork(networkId)))
 }
+
+const encodeOnce = memoize((task: Task, ...networks: readonly (Network | undefined)[]) =>
+  Buffer.from(encode(task, networks)),
+)
 
 function encode(task: Task, networks: readonly (Network | undefined)[]): string {
   const start = { ...head(task), Labels: {} }

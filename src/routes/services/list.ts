@@ -1,4 +1,5 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
+import { memoize } from '../../env/memoize.js'
 import type { NodeOf } from '../../manager/orchestrator/node.js'
 import { isOlderThan } from '../../model/api-version.js'
 import type { Node, Service, Task } from '../../model/objects.js'
@@ -36,23 +37,13 @@ export async function listServices(
   return sendList(reply, services, (service) => encodeWithStatus(service, view))
 }
 
-interface Encoding {
-  readonly service: Service
-  readonly nodes: readonly Node[]
-  readonly buffer: Buffer
-}
-
 /** Caches each service's JSON, keyed by its task list, which stays the same array until one of the tasks changes. */
-const encodings = new WeakMap<readonly Task[], Encoding>()
+const encodeOnce = memoize((tasks: readonly Task[], service: Service, view: View, _nodes: readonly Node[]) =>
+  encodeServiceWithStatus(service, statusOf(service, tasks, view)),
+)
 
 function encodeWithStatus(service: Service, view: View): Buffer {
-  const tasks = view.tasks.by('service', service.id)
-  const nodes = view.nodes.list()
-  const known = encodings.get(tasks)
-  if (known?.service === service && known.nodes === nodes) return known.buffer
-  const buffer = encodeServiceWithStatus(service, statusOf(service, tasks, view))
-  encodings.set(tasks, { service, nodes, buffer })
-  return buffer
+  return encodeOnce(view.tasks.by('service', service.id), service, view, view.nodes.list())
 }
 
 export function selectServices(services: readonly Service[], filters: Filters): readonly Service[] {

@@ -1,3 +1,4 @@
+import { backoffMs } from '../../env/backoff.js'
 import { sleep, type Env } from '../../env/env.js'
 import { packageVersion } from '../../env/package-version.js'
 import { latestClusterVersion } from '../../model/cluster-version.js'
@@ -30,8 +31,7 @@ const dialGraceMs = 200
  * The delay before a reconnect is uniformly random in [0, backoff).
  * Behaviour: moby/swarmkit agent/session.go.
  */
-const initialBackoffMs = 100
-const maxBackoffMs = 8000
+const reconnectBackoff = { firstMs: 100, maxMs: 8000 }
 
 export interface SessionListener {
   /** Called with the manager's view of this node and the cluster, and again on each change. */
@@ -158,7 +158,8 @@ export class SessionClient {
 
   async #run(): Promise<void> {
     const { signal } = this.#stopping
-    let backoffMs = 0
+    let backoff = reconnectBackoff
+    let failures = 0
     while (!signal.aborted) {
       try {
         const { wasOpen, code, reason } = await this.#session()
@@ -170,15 +171,18 @@ export class SessionClient {
         this.#connectTimeoutMs = wasOpen
           ? responseTimeoutMs
           : Math.min(2 * this.#connectTimeoutMs, maxTimeoutMs)
-        if (wasOpen) backoffMs = Math.max(0, (this.#reconnectSpreadMs - initialBackoffMs) / 2)
+        if (wasOpen) {
+ backoff = { ...backoff, firstMs: Math.max(reconnectBackoff.firstMs, this.#reconnectSpreadMs) }
+ failures = 0
+ }
         this.#env.log.info({ code, reason }, 'the session with the manager ended')
       } catch (error) {
         if (signal.aborted) return
         this.#connectTimeoutMs = Math.min(2 * this.#connectTimeoutMs, maxTimeoutMs)
         this.#env.log.info({ err: errorText(error) }, 'no session with a manager')
       }
-      backoffMs = Math.min(initialBackoffMs + 2 * backoffMs, maxBackoffMs)
-      await sleep(this.#env, this.#env.randomInt(Math.ceil(backoffMs)), signal).catch(() => undefined)
+      const limitMs = Math.ceil(backoffMs(backoff, ++failures))
+      await sleep(this.#env, this.#env.randomInt(limitMs), signal).catch(() => undefined)
     }
   }
 

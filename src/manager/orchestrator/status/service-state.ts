@@ -1,6 +1,7 @@
+import { memoize } from '../../../env/memoize.js'
 import type { CronStatus } from '../../../model/cron.js'
 import { localDigestOf } from '../../../model/local-images.js'
-import type { LocalImage, Node, Service, Task } from '../../../model/objects.js'
+import type { Service, Task } from '../../../model/objects.js'
 import { isGlobal, isJob, modeOf } from '../../../model/service-mode.js'
 import { isActiveTask, isDesired, isRunning } from '../../../model/task-predicates.js'
 import { imageWaitText } from '../../policy/local-images.js'
@@ -54,18 +55,10 @@ export function isSettled({ state }: Pick<ServiceState, 'state'>): boolean {
   return state === 'converged' || state === 'complete' || state === 'scheduled' || state === 'stopped'
 }
 
-interface Known {
-  readonly service: Service
-  readonly nodes: readonly Node[]
-  readonly image: LocalImage | undefined
-  readonly mustComplete: boolean
-  readonly state: ServiceState
-}
-
 /**
  * Caches each service's state. The key is its task array, which the store replaces whenever one of the tasks changes.
  */
-const known = new WeakMap<readonly Task[], Known>()
+const cacheOf = memoize((_tasks: readonly Task[], ..._inputs: readonly unknown[]): { state?: ServiceState } => ({}))
 
 /**
  * Computes a service's state from the tasks that should be running. Older tasks only help to explain a delay.
@@ -74,21 +67,12 @@ const known = new WeakMap<readonly Task[], Known>()
  */
 export function serviceState(view: View, service: Service, nowMs: number): ServiceState {
   const tasks = view.tasks.by('service', service.id)
-  const nodes = view.nodes.list()
   const facts = slotFacts(view, service, nowMs)
   const image = view.localImages.get(localDigestOf(service.spec))
-  const last = known.get(tasks)
+  const cache = cacheOf(tasks, service, view.nodes.list(), image, facts.mustComplete)
   // Always recompute a `failing` state, because it is the only one that can change merely because time has passed.
-  const isCurrent =
-    last?.service === service &&
-    last.nodes === nodes &&
-    last.image === image &&
-    last.mustComplete === facts.mustComplete &&
-    last.state.state !== 'failing'
-  if (isCurrent) return last.state
-  const state = determine(view, facts)
-  known.set(tasks, { service, nodes, image, mustComplete: facts.mustComplete, state })
-  return state
+  if (cache.state === undefined || cache.state.state === 'failing') cache.state = determine(view, facts)
+  return cache.state
 }
 
 function determine(view: View, facts: SlotFacts): ServiceState {

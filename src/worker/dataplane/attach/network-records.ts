@@ -1,10 +1,12 @@
-import { mkdir, readFile, rename, writeFile } from 'node:fs/promises'
+import { readFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import Type, { type Static } from 'typebox'
-import Value from 'typebox/value'
+import Type from 'typebox'
 import type { Env } from '../../../env/env.js'
+import { replaceFile } from '../../../env/io.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
+import { systemFiles } from '../../../env/system-files.js'
 import type { DataPathNetwork } from '../../../model/data-path.js'
+import { Shape } from '../../../model/shape.js'
 
 const DataPathNetworkSchema = Type.Object({
   id: Type.String({ minLength: 1 }),
@@ -29,6 +31,7 @@ const PurposeSchema = Type.Union([
   }),
   Type.Object({ kind: Type.Literal('gateway') }),
 ])
+const purposeShape = new Shape(PurposeSchema)
 export type NetworkPurpose =
   | {
       readonly kind: 'overlay'
@@ -39,6 +42,7 @@ export type NetworkPurpose =
   | { readonly kind: 'gateway' }
 
 const RecordsSchema = Type.Record(Type.String(), PurposeSchema)
+const recordsShape = new Shape(RecordsSchema)
 
 const purposeOption = 'skep'
 
@@ -50,7 +54,7 @@ export const driverOptions = (purpose: NetworkPurpose): Readonly<Record<string, 
 /** Parses the result of `driverOptions`. Returns undefined for a network that skepd did not create. */
 export function purposeOf(options: Readonly<Record<string, unknown>>): NetworkPurpose | undefined {
   const text = options[purposeOption]
-  return typeof text === 'string' ? parse(PurposeSchema, text) : undefined
+  return typeof text === 'string' ? purposeShape.parse(text) : undefined
 }
 
 /**
@@ -72,7 +76,7 @@ export class NetworkRecords {
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return '{}'
       throw error
     })
-    const records = parse(RecordsSchema, text)
+    const records = recordsShape.parse(text)
     if (records === undefined) {
       env.log.error({ path }, 'cannot read the list of the engine’s networks; containers cannot join them')
     }
@@ -101,20 +105,9 @@ export class NetworkRecords {
 
   #save(): Promise<void> {
     return this.#saves.run(async () => {
-      await mkdir(dirname(this.#path), { recursive: true, mode: 0o700 })
-      const temporary = `${this.#path}.new`
+      systemFiles.makeFolder(dirname(this.#path))
       const text = JSON.stringify(Object.fromEntries(this.#records), undefined, 2)
-      await writeFile(temporary, text, { mode: 0o600, flush: true })
-      await rename(temporary, this.#path)
+      await replaceFile(systemFiles, this.#path, text, 0o600)
     })
-  }
-}
-
-function parse<T extends Type.TSchema>(schema: T, text: string): Static<T> | undefined {
-  try {
-    const value: unknown = JSON.parse(text)
-    return Value.Check(schema, value) ? value : undefined
-  } catch {
-    return undefined
   }
 }

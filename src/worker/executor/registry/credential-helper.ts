@@ -1,9 +1,9 @@
 import { execFile } from 'node:child_process'
 import { homedir } from 'node:os'
 import Type from 'typebox'
-import Value from 'typebox/value'
 import { withDeadline } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
+import { Shape } from '../../../model/shape.js'
 import type { RegistryLogin } from './credentials.js'
 
 /** The timeout is long, because the credential helpers of cloud providers make network requests. */
@@ -11,6 +11,7 @@ const timeoutMs = 30_000
 const maxReasonLength = 200
 
 const ResponseSchema = Type.Object({ Username: Type.String(), Secret: Type.String() })
+const responseShape = new Shape(ResponseSchema)
 
 /**
  * Gets registry credentials from a Docker credential helper.
@@ -28,7 +29,7 @@ export async function askCredentialHelper(
   const program = `docker-credential-${name}`
   const output = await withDeadline(env, timeoutMs, (signal) => run(program, server, signal))
   if (output === undefined) return undefined
-  const response = parse(output)
+  const response = responseShape.parse(output)
   if (response === undefined) throw new Error(`${program} answers with something else than credentials`)
   const { Username: username, Secret: secret } = response
   return username === '<token>' ? { identitytoken: secret } : { username, password: secret }
@@ -57,14 +58,4 @@ function run(program: string, input: string, signal: AbortSignal): Promise<strin
 function reasonIn(output: string): string | undefined {
   const [line = ''] = output.trim().split('\n')
   return line === '' || output.includes('{') ? undefined : line.slice(0, maxReasonLength)
-}
-
-function parse(output: string): { readonly Username: string; readonly Secret: string } | undefined {
-  try {
-    const response: unknown = JSON.parse(output)
-    return Value.Check(ResponseSchema, response) ? response : undefined
-  } catch {
-    // Discard the parser's error, because its message could quote the credentials.
-    return undefined
-  }
 }

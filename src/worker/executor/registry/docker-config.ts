@@ -1,8 +1,8 @@
 import { readFile } from 'node:fs/promises'
 import Type, { type Static } from 'typebox'
-import Value from 'typebox/value'
 import type { Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
+import { Shape } from '../../../model/shape.js'
 import { askCredentialHelper } from './credential-helper.js'
 import type { RegistryCredentials, RegistryLogin } from './credentials.js'
 
@@ -17,6 +17,7 @@ const ConfigSchema = Type.Object({
   credsStore: Type.Optional(Type.String()),
   credHelpers: Type.Optional(Type.Record(Type.String(), Type.String())),
 })
+const configShape = new Shape(ConfigSchema)
 type DockerConfig = Static<typeof ConfigSchema>
 
 /**
@@ -66,19 +67,9 @@ export class DockerConfigCredentials implements RegistryCredentials {
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return {}
       throw new Error(`the logins of this node cannot be read: ${errorText(error)}`, { cause: error })
     }
-    const config = parse(text)
+    const config = configShape.parse(text)
     if (config === undefined) throw new Error(`${this.#path} is no configuration of Docker's CLI`)
     return config
-  }
-}
-
-function parse(text: string): DockerConfig | undefined {
-  try {
-    const config: unknown = JSON.parse(text)
-    return Value.Check(ConfigSchema, config) ? config : undefined
-  } catch {
-    // Discard the parser's error, because its message could quote the credentials.
-    return undefined
   }
 }
 

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { Type, type Static, type TSchema } from 'typebox'
+import { Type, type Static } from 'typebox'
 import { DigestSchema } from '../../../model/local-images.js'
 import { Shape } from '../../../model/shape.js'
 
@@ -51,7 +51,7 @@ export function blobsOf({ config, layers }: ImageManifest): readonly Descriptor[
 
 /** Returns undefined unless `bytes` are an image manifest. */
 export function parseManifest(bytes: Buffer): ManifestFile | undefined {
-  const manifest = parse(manifestShape, bytes)
+  const manifest = manifestShape.parse(bytes.toString())
   return manifest && { config: manifest.config, layers: manifest.layers, digest: digestOf(bytes), bytes }
 }
 
@@ -64,7 +64,7 @@ export function pushedImage(
   pushed: readonly Buffer[],
   { architecture, variant }: { readonly architecture: string; readonly variant: string | undefined },
 ): ImageManifest {
-  const entries = pushed.flatMap((bytes) => parse(indexShape, bytes)?.manifests ?? [])
+  const entries = pushed.flatMap((bytes) => indexShape.parse(bytes.toString())?.manifests ?? [])
   const fits = (digest: string) =>
     entries.some(
       ({ platform, ...entry }) =>
@@ -120,13 +120,4 @@ export function measureLayer({ mediaType, size }: Descriptor, lastFourBytes: Buf
 /** Returns the room that an engine needs for a blob: it stores the download, and then unpacks it. */
 export function engineBytesOf({ size, annotations }: Descriptor): number {
   return size + (Number(annotations?.[unpackedSize]) || 0)
-}
-
-function parse<S extends TSchema>(shape: Shape<S>, bytes: Buffer): Static<S> | undefined {
-  try {
-    const value: unknown = JSON.parse(bytes.toString())
-    return shape.validate(value) ? value : undefined
-  } catch {
-    return undefined
-  }
 }
