@@ -1,5 +1,5 @@
 import type { KeyObject } from 'node:crypto'
-import { SwarmError } from '../model/errors.js'
+import { badRequest } from '../model/errors.js'
 import { formatTime } from '../model/time.js'
 import { parseCertificates, type Certificate } from './certificate.js'
 import { parsePrivateKey, publicKeyDer } from './keys.js'
@@ -32,14 +32,14 @@ export function checkImportedRoot(
   for (const certificate of certificates) {
     if (certificate.signatureAlgorithm === undefined) {
       const { signatureAlgorithmOid: dotted } = certificate
-      throw invalid(`unsupported signature algorithm: ${refusedAlgorithms[dotted] ?? dotted}`)
+      throw badRequest(`unsupported signature algorithm: ${refusedAlgorithms[dotted] ?? dotted}`)
     }
     checkDates(nowMs, certificate)
   }
   const [certificate] = certificates
   checkKeyParameters(certificate.publicKey)
   if (keyPem !== undefined && !publicKeyDer(parseKey(keyPem)).equals(certificate.publicKeyDer)) {
-    throw invalid('certificate key mismatch')
+    throw badRequest('certificate key mismatch')
   }
   return certificates
 }
@@ -48,7 +48,7 @@ function checkDates(nowMs: number, { notBeforeMs, notAfterMs }: Certificate): vo
   if (notBeforeMs <= nowMs && nowMs <= notAfterMs) return
   const [word, limitMs] = nowMs < notBeforeMs ? ['before', notBeforeMs] : ['after', notAfterMs]
   const times = `current time ${formatTime(nowMs)} is ${word} ${formatTime(limitMs)}`
-  throw invalid(
+  throw badRequest(
     `error while validating Root CA Certificate: x509: certificate has expired or is not yet valid: ${times}`,
   )
 }
@@ -60,7 +60,7 @@ function parseRoot(certPem: string): readonly [Certificate, ...Certificate[]] {
     if (!certificates.every(({ publicKey }) => publicKey.type === 'public')) throw new Error('no public key')
     return certificates
   } catch (error) {
-    throw invalid('invalid root certificates: {"code":1003,"message":"Failed to parse certificate"}', error)
+    throw badRequest('invalid root certificates: {"code":1003,"message":"Failed to parse certificate"}', error)
   }
 }
 
@@ -72,21 +72,17 @@ function parseKey(keyPem: string): KeyObject {
     const reason = isPem
       ? '{"code":2003,"message":"Failed to parse private key"}'
       : '{"code":2002,"message":"Failed to decode private key"}'
-    throw invalid(`malformed private key: ${reason}`, error)
+    throw badRequest(`malformed private key: ${reason}`, error)
   }
 }
 
 function checkKeyParameters({ asymmetricKeyType, asymmetricKeyDetails }: KeyObject): void {
   const { modulusLength = 0, namedCurve = '' } = asymmetricKeyDetails ?? {}
   if (asymmetricKeyType === 'rsa') {
-    if (modulusLength < 2048) throw invalid('unsupported RSA key parameters')
+    if (modulusLength < 2048) throw badRequest('unsupported RSA key parameters')
   } else if (asymmetricKeyType === 'ec') {
-    if (!acceptedCurves.includes(namedCurve)) throw invalid('unsupported ECDSA key parameters')
+    if (!acceptedCurves.includes(namedCurve)) throw badRequest('unsupported ECDSA key parameters')
   } else {
-    throw invalid('unknown or unsupported certificate public key algorithm')
+    throw badRequest('unknown or unsupported certificate public key algorithm')
   }
-}
-
-function invalid(text: string, cause?: unknown): SwarmError {
-  return new SwarmError('InvalidArgument', text, { cause })
 }

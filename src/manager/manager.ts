@@ -15,7 +15,7 @@ import type { EventLog } from './events/event-log.js'
 import { clusterOf } from '../model/cluster-of.js'
 import { SwarmError, errorText } from '../model/errors.js'
 import type { LogBatch, LogOptions, LogRequest, LogSelector } from '../model/logs.js'
-import type { Cluster, Node } from '../model/objects.js'
+import { hostnameOf, type Cluster, type Node } from '../model/objects.js'
 import { NoLeaderError, type RaftDriver } from '../raft/index.js'
 import { dataSearchLoop, obstaclesOn, rebalancerLoop, schedulerLoop } from './scheduler/index.js'
 import { LoopRunner, type LoopFactory } from './loop/loop.js'
@@ -242,7 +242,7 @@ export class Manager {
     if (cluster?.rootCa.rotation === undefined) return []
     const down = unconvergedNodes(this.view).filter(({ status }) => status.state !== 'ready')
     if (down.length === 0) return []
-    const names = down.map(({ id, description }) => description?.Hostname ?? id).join(', ')
+    const names = down.map(hostnameOf).join(', ')
     return [
       `WARNING: the rotation of the root CA waits for nodes that are down: ${names}. It goes on when they are back or removed.`,
     ]

@@ -35,6 +35,16 @@ export function clusterError(code: ErrorCode, description: string, options?: Err
   return new SwarmError(code, `rpc error: code = ${code} desc = ${description}`, options)
 }
 
+/** Creates the error for a bad request. */
+export function badRequest(message: string, cause?: unknown): SwarmError {
+  return new SwarmError('InvalidArgument', message, cause === undefined ? undefined : { cause })
+}
+
+/** Creates the error for a bad spec. It has the prefix of `clusterError`, because in Docker, swarmkit finds it. */
+export function badSpec(description: string): SwarmError {
+  return clusterError('InvalidArgument', description)
+}
+
 /** Returns the message of any thrown value. */
 export function errorText(error: unknown): string {
   return error instanceof Error ? error.message : String(error)

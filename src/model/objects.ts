@@ -617,3 +617,8 @@ export function taskName(task: Pick<Task, 'id' | 'slot' | 'nodeId' | 'serviceAnn
   const slotOrNode = task.slot === 0 ? (task.nodeId ?? '') : String(task.slot)
   return `${task.serviceAnnotations.name}.${slotOrNode}.${task.id}`
 }
+
+/** Returns the name under which users know a node. A node that has not described itself yet has only its ID. */
+export function hostnameOf({ id, description }: Pick<Node, 'id' | 'description'>): string {
+  return description?.Hostname || id
+}

@@ -1,7 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import type { Finding } from '../worker/doctor/index.js'
 import { errorText, SwarmError } from '../model/errors.js'
-import type { Node } from '../model/objects.js'
+import { hostnameOf, type Node } from '../model/objects.js'
 import { doctorCall } from '../wire/calls/doctor-call.js'
 import type { SwarmBackend } from './backend.js'
 import type { Plain, RouteContext } from './context.js'
@@ -45,14 +45,12 @@ function otherNodes(swarm: SwarmBackend, ownId: string): readonly Node[] {
   return manager.view.nodes
     .list()
     .filter(({ id }) => id !== ownId)
-    .toSorted((a, b) => (nameOf(a) < nameOf(b) ? -1 : 1))
+    .toSorted((a, b) => (hostnameOf(a) < hostnameOf(b) ? -1 : 1))
 }
-
-const nameOf = ({ id, description }: Node): string => description?.Hostname ?? id
 
 /** Runs the checks on another node. Never rejects: if the node does not respond, that is reported as a failed check. */
 async function examineRemote(swarm: SwarmBackend, node: Node): Promise<ExaminedNode> {
-  const hostname = nameOf(node)
+  const hostname = hostnameOf(node)
   try {
     const findings = await swarm.calleeOf(node.id).call(doctorCall, null, { purpose: 'skep doctor' })
     return { nodeId: node.id, hostname, findings }

@@ -3,7 +3,7 @@ import { checkMove, mayMount, specOfUser } from '../manager/control/volume-moves
 import { explainTask, obstaclesOn } from '../manager/scheduler/index.js'
 import { SwarmError } from '../model/errors.js'
 import { dataMountsOf, isCurrent, isTemplate, userOf, volumeKey } from '../model/local-volumes.js'
-import { taskName, type LocalVolume, type Node, type Task } from '../model/objects.js'
+import { hostnameOf, taskName, type LocalVolume, type Node, type Task } from '../model/objects.js'
 import { isActiveTask, isLive } from '../model/task-predicates.js'
 import { TaskState } from '../model/task-state.js'
 import { copyOn, tasksUsing } from '../manager/policy/local-volumes.js'
@@ -20,8 +20,6 @@ type Forecast = DrainPlan['tasks'][number]
 const maxTargets = 3
 /** How many nodes' reasons an obstacle quotes. */
 const maxReasons = 3
-
-const nameOf = ({ id, description }: Node) => description?.Hostname || id
 
 /** Predicts what a drain does to the tasks and the data of a node. It reads only the store, and changes nothing. */
 export class DrainPlanner {
@@ -70,7 +68,7 @@ export class DrainPlanner {
   async #planMove(copy: LocalVolume): Promise<Move | string> {
     const view = this.#view
     if (copy.type === 'bind' || isTemplate(copy)) {
-      return `Skep moves only volumes with a fixed name. Scale the service to 0, copy the files to another node, run 'skep volume use ${copy.source} NODE --from ${nameOf(this.#node)}', and scale it up again. For a stack of 'skep deploy', deploy it again instead`
+      return `Skep moves only volumes with a fixed name. Scale the service to 0, copy the files to another node, run 'skep volume use ${copy.source} NODE --from ${hostnameOf(this.#node)}', and scale it up again. For a stack of 'skep deploy', deploy it again instead`
     }
     const running = activeMoveOf(view, copy.source)
     if (running?.from.nodeId === this.#node.id)
@@ -112,14 +110,14 @@ export class DrainPlanner {
         ).length,
       }))
       .sort(
-        (a, b) => a.copies - b.copies || a.tasks - b.tasks || nameOf(a.node).localeCompare(nameOf(b.node)),
+        (a, b) => a.copies - b.copies || a.tasks - b.tasks || hostnameOf(a.node).localeCompare(hostnameOf(b.node)),
       )
       .map(({ node }) => node)
   }
 
   /** @throws {SwarmError} FailedPrecondition unless all users of the volumes can run on `node` with all their data. */
   async #checkTarget(volumes: readonly string[], node: Node): Promise<Target> {
-    const [view, hostname] = [this.#view, nameOf(node)]
+    const [view, hostname] = [this.#view, hostnameOf(node)]
     const refusal = (text: string) => new SwarmError('FailedPrecondition', text)
     let replace = false
     for (const volume of volumes.map(namedVolume)) {
@@ -177,7 +175,7 @@ export class DrainPlanner {
     // The swarm has no records for tasks that do not follow their data, but their node reports it.
     const reported = dataMountsOf(task)
       .filter(({ index }) => task.status.localMounts?.includes(index))
-      .map((mount) => `${volumeKey(mount)} is on ${nameOf(this.#node)}`)
+      .map((mount) => `${volumeKey(mount)} is on ${hostnameOf(this.#node)}`)
     if (
       task.slot === 0 &&
       this.#view.services.get(task.serviceId)?.spec.Mode?.ReplicatedJob === undefined

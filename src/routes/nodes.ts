@@ -1,4 +1,5 @@
 import type { FastifyInstance } from 'fastify'
+import { byText } from '../env/order.js'
 import { findNode } from '../manager/control/lookup.js'
 import type { Node } from '../model/objects.js'
 import type { NodeSpec } from '../model/spec/index.js'
@@ -62,11 +63,5 @@ export function selectNodes(nodes: readonly Node[], filters: Filters): readonly 
       filters.allowsLabels('node.label', spec.Labels)
     )
   })
-  return filters.has('name') ? selected.sort(byHostname) : selected
-}
-
-function byHostname(a: Node, b: Node): number {
-  const left = a.description?.Hostname ?? ''
-  const right = b.description?.Hostname ?? ''
-  return left < right ? -1 : Number(left > right)
+  return filters.has('name') ? selected.sort(byText(({ description }) => description?.Hostname)) : selected
 }

@@ -3,6 +3,7 @@ import { fileIdentity } from '../env/file-identity.js'
 import { inTurns } from '../env/in-turns.js'
 import { mayHaveData, type DataFacts } from '../model/data-check.js'
 import { parseVolumeName } from '../model/local-volumes.js'
+import { hostnameOf } from '../model/objects.js'
 import type { Plain, RouteContext } from './context.js'
 import { lines } from './http/query.js'
 import { sendJson } from './http/response.js'
@@ -26,7 +27,7 @@ export function pathRoutes(app: FastifyInstance, context: RouteContext): void {
     const nodes = view.nodes.list().filter(({ witness }) => witness !== true)
     const names = lines(query, 'paths')
     const asked = inTurns(nodes, nodesAtOnce, async (node) => {
-      const named = { nodeId: node.id, hostname: node.description?.Hostname || node.id }
+      const named = { nodeId: node.id, hostname: hostnameOf(node) }
       const facts = await inspectorOf(context)(node, names.map(parseVolumeName))
       if (facts === undefined) return named
       const where = (test: (data: DataFacts) => boolean) =>

@@ -1,4 +1,5 @@
 import type { FastifyInstance } from 'fastify'
+import { byText } from '../env/order.js'
 import { findConfig, findSecret } from '../manager/control/lookup.js'
 import { isOlderThan } from '../model/api-version.js'
 import { SwarmError } from '../model/errors.js'
@@ -130,11 +131,5 @@ function selectByName<T extends Secret | Config>(objects: readonly T[], filters:
       prefixes.some((prefix) => name.toLowerCase().startsWith(prefix))
     return isSelected && filters.allowsLabels('label', spec.Labels)
   })
-  return filters.has('name') || filters.has('names') ? selected.sort(byName) : selected
-}
-
-function byName(a: Secret | Config, b: Secret | Config): number {
-  const left = a.spec.Name ?? ''
-  const right = b.spec.Name ?? ''
-  return left < right ? -1 : Number(left > right)
+  return filters.has('name') || filters.has('names') ? selected.sort(byText(({ spec }) => spec.Name)) : selected
 }

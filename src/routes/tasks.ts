@@ -1,4 +1,5 @@
 import type { FastifyInstance } from 'fastify'
+import { byText } from '../env/order.js'
 import { findNode, findService, findTask } from '../manager/control/lookup.js'
 import { SwarmError } from '../model/errors.js'
 import { taskName, type Task } from '../model/objects.js'
@@ -71,7 +72,7 @@ export function selectTasks(
       filters.allowsLabels('label', labelsOf(task)) &&
       (!filters.has('_up-to-date') || isUpToDate(task)),
   )
-  return filters.has('name') ? selected.sort(byName) : selected
+  return filters.has('name') ? selected.sort(byText(taskName)) : selected
 }
 
 /** Looks up tasks by service or node. Prefers the service index, as a service usually has fewer tasks than a node. */
@@ -101,10 +102,4 @@ function desiredStates(filters: Filters): readonly number[] {
     // Docker's `allocated` state does not exist in Skep. It maps to -1, which matches no task.
     return parseTaskState(name) ?? -1
   })
-}
-
-function byName(a: Task, b: Task): number {
-  const left = taskName(a)
-  const right = taskName(b)
-  return left < right ? -1 : Number(left > right)
 }

@@ -22,7 +22,7 @@ import { requireManagerVersion } from '../../model/cluster-version.js'
 import { nanosPerMs } from '../../model/duration.js'
 import { clusterOf } from '../../model/cluster-of.js'
 import { SwarmError, clusterError, errorText } from '../../model/errors.js'
-import type { Cluster, Role } from '../../model/objects.js'
+import { hostnameOf, type Cluster, type Role } from '../../model/objects.js'
 import {
   allowSimulatedCommand,
   allowsSimulatedNodes,
@@ -239,7 +239,7 @@ function checkWitness(view: Pick<View, 'nodes'>, role: Role): void {
   }
   const other = view.nodes.list().find(({ witness }) => witness === true)
   if (other !== undefined) {
-    const name = other.description?.Hostname ?? other.id
+    const name = hostnameOf(other)
     throw clusterError(
       'FailedPrecondition',
       `this swarm has a witness, ${name}: stop it and remove it with \`docker node rm ${other.id}\` first`,

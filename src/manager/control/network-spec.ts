@@ -1,5 +1,5 @@
 import { mtuOption } from '../../model/data-path-network.js'
-import { SwarmError, clusterError } from '../../model/errors.js'
+import { badSpec, clusterError, SwarmError } from '../../model/errors.js'
 import { formatIpSubnet, parseIpSubnet } from '../../model/ip.js'
 import { checkServiceOrNetworkName } from '../../model/names.js'
 import { predefinedNetworkLabel, vxlanIdsOption } from '../../model/objects.js'
@@ -34,7 +34,7 @@ export function normaliseNetworkSpec(sent: NetworkSpec): NetworkSpec {
 export function validateNetworkSpec(spec: NetworkSpec, isPlugin: boolean): void {
   checkIpamConfigs(spec.IPAM?.Config ?? [])
   if ((spec.Name ?? '').trim() === '') throw new SwarmError('InvalidArgument', 'invalid name: name is empty')
-  if (spec.Ingress === true && spec.Attachable === true) throw invalid('ingress network cannot be attachable')
+  if (spec.Ingress === true && spec.Attachable === true) throw badSpec('ingress network cannot be attachable')
   checkServiceOrNetworkName(spec.Name)
   if (Object.hasOwn(spec.Labels ?? {}, predefinedNetworkLabel)) {
     throw clusterError(
@@ -50,14 +50,10 @@ export function validateNetworkSpec(spec: NetworkSpec, isPlugin: boolean): void 
   }
   const ipamDriver = ipam?.Driver ?? ''
   if (ipamDriver !== '' && ipamDriver !== 'default') {
-    throw invalid(`error during lookup of plugin ${ipamDriver}`)
+    throw badSpec(`error during lookup of plugin ${ipamDriver}`)
   }
   validateConfigReference(spec)
   if (driver === 'overlay') validateOverlay(spec)
-}
-
-function invalid(description: string): SwarmError {
-  return clusterError('InvalidArgument', description)
 }
 
 /**
@@ -66,18 +62,18 @@ function invalid(description: string): SwarmError {
  */
 function validateConfigReference({ Driver, ConfigOnly, ConfigFrom, IPAM, Options }: NetworkSpec): void {
   if (ConfigOnly === true) {
-    throw invalid(
+    throw badSpec(
       'a configuration-only network belongs to one host: create it on each node, without --scope swarm and without the overlay driver',
     )
   }
   if ((ConfigFrom?.Network ?? '') === '') return
   if (Driver === 'overlay') {
-    throw invalid(
+    throw badSpec(
       'an overlay network cannot take its configuration from a network of the host: give its options here',
     )
   }
   if ((IPAM?.Config ?? []).length > 0 || Object.keys(Options ?? {}).length > 0) {
-    throw invalid(
+    throw badSpec(
       'user supplied configurations are not supported if the network depends on a configuration network',
     )
   }
@@ -85,23 +81,23 @@ function validateConfigReference({ Driver, ConfigOnly, ConfigFrom, IPAM, Options
 
 function validateOverlay({ EnableIPv4, IPAM, Options }: NetworkSpec): void {
   if (EnableIPv4 === false) {
-    throw invalid('overlay networks always have IPv4: leave out --ipv4=false, and add --ipv6 to have both')
+    throw badSpec('overlay networks always have IPv4: leave out --ipv4=false, and add --ipv6 to have both')
   }
   for (const { Subnet = '' } of IPAM?.Config ?? []) {
     const subnet = parseIpSubnet(Subnet)
     // `0.0.0.0/24` asks for any subnet of that size.
     const reserved = subnet === undefined || subnet.base === 0n ? undefined : reservedSubnetIn(subnet)
     if (reserved !== undefined) {
-      throw invalid(
+      throw badSpec(
         `ipam configuration: subnet ${Subnet} overlaps with ${formatIpSubnet(reserved)}, which the swarm itself uses between its nodes: choose another subnet`,
       )
     }
   }
   const mtu = Options?.[mtuOption]
   if (mtu !== undefined && !(/^\d+$/.test(mtu) && Number(mtu) >= minMtu && Number(mtu) <= maxMtu))
-    throw invalid(`option ${mtuOption}: ${JSON.stringify(mtu)} is no MTU from ${minMtu} to ${maxMtu}`)
+    throw badSpec(`option ${mtuOption}: ${JSON.stringify(mtu)} is no MTU from ${minMtu} to ${maxMtu}`)
   for (const id of (Options?.[vxlanIdsOption] || undefined)?.split(',') ?? []) {
     if (!/^\d+$/.test(id) || Number(id) < 1 || Number(id) > lastVxlanId)
-      throw invalid(`option ${vxlanIdsOption}: ${JSON.stringify(id)} is no VXLAN id from 1 to ${lastVxlanId}`)
+      throw badSpec(`option ${vxlanIdsOption}: ${JSON.stringify(id)} is no VXLAN id from 1 to ${lastVxlanId}`)
   }
 }

@@ -2,7 +2,7 @@ import { parseCertificate } from '../../ca/index.js'
 import { clusterOf } from '../../model/cluster-of.js'
 import { nodeVersion, requireManagerVersion } from '../../model/cluster-version.js'
 import { SwarmError, clusterError } from '../../model/errors.js'
-import type { Cluster, Node } from '../../model/objects.js'
+import { hostnameOf, type Cluster, type Node } from '../../model/objects.js'
 import { canonical, NodeSpecSchema, type NodeSpec } from '../../model/spec/index.js'
 import { isDead } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
@@ -101,7 +101,7 @@ function removalRefused(): SwarmError {
  */
 function checkPromotion(tx: Tx, node: Node): void {
   if (node.description === undefined) return
-  requireManagerVersion(tx, `node ${node.description.Hostname ?? node.id}`, nodeVersion(node))
+  requireManagerVersion(tx, `node ${hostnameOf(node)}`, nodeVersion(node))
 }
 
 function checkDemotion(tx: Tx, members: RaftMembers, node: Node): void {

@@ -9,7 +9,7 @@ import {
   type Certificate,
 } from '../../ca/index.js'
 import type { Env } from '../../env/env.js'
-import { SwarmError, clusterError, errorText } from '../../model/errors.js'
+import { badSpec, clusterError, errorText, SwarmError } from '../../model/errors.js'
 import type { RootCa } from '../../model/objects.js'
 import type { CAConfig } from '../../model/spec/index.js'
 import type { ControlContext } from './context.js'
@@ -51,7 +51,7 @@ export async function nextRootCa(context: ControlContext, rootCa: RootCa, sent: 
   const keyPem = sent.SigningCAKey === '' ? undefined : sent.SigningCAKey
   const lastForcedRotation = sent.ForceRotate ?? 0
   if (keyPem !== undefined && certPem === '') {
-    throw invalid(keyAloneText)
+    throw badSpec(keyAloneText)
   }
   const requireExternalCa = (root: string, word: string) =>
     checkExternalCa(context, externalCaUrls(sent, current, root), root, word)
@@ -81,11 +81,11 @@ export async function nextRootCa(context: ControlContext, rootCa: RootCa, sent: 
   const present = parseCertificate(current)
   // If two roots share a key, a signature does not show which of them issued a certificate.
   if (present.publicKeyDer.equals(nextRoot.publicKeyDer)) {
-    throw invalid('Cannot update to a cert with an identical key')
+    throw badSpec('Cannot update to a cert with an identical key')
   }
   // OpenSSL confuses two roots with the same subject, unless the current one has a subject key identifier.
   if (present.subjectKeyId === undefined && present.subjectDer.equals(nextRoot.subjectDer)) {
-    throw invalid(
+    throw badSpec(
       'the desired CA certificate has the subject of the current one, which has no subject key identifier: choose another subject',
     )
   }
@@ -105,9 +105,9 @@ export function firstRoot(env: Env, sent: CAConfig): { readonly certPem: string;
   const certPem = normalizePem(sent.SigningCACert ?? '')
   const { SigningCAKey: keyPem = '' } = sent
   if (certPem === '' && keyPem === '') return createRootCa(env)
-  if (certPem === '') throw invalid(keyAloneText)
+  if (certPem === '') throw badSpec(keyAloneText)
   if (keyPem === '') {
-    throw invalid(
+    throw badSpec(
       'a new swarm needs the key of its root CA: leave the certificate out, and move to the external CA with `docker swarm ca --rotate` later',
     )
   }
@@ -123,8 +123,8 @@ function checkNextRoot(env: Env, certPem: string, keyPem: string | undefined): C
   const nowMs = env.nowMs()
   try {
     const [certificate, ...others] = checkImportedRoot(nowMs, certPem, keyPem)
-    if (others.length > 0) throw invalid('the desired CA certificate cannot contain multiple certificates')
-    if (certificate.notAfterMs < nowMs + leastRootExpiryMs) throw invalid('CA certificate expires too soon')
+    if (others.length > 0) throw badSpec('the desired CA certificate cannot contain multiple certificates')
+    if (certificate.notAfterMs < nowMs + leastRootExpiryMs) throw badSpec('CA certificate expires too soon')
     return certificate
   } catch (error) {
     if (!(error instanceof SwarmError) || error.message.startsWith('rpc error')) throw error
@@ -140,7 +140,7 @@ async function checkExternalCa(
 ): Promise<void> {
   const isReachable = urls.length > 0 && (await externalCa(context, urls, root)?.isReachable())
   if (isReachable === true) return
-  throw invalid(
+  throw badSpec(
     `there must be at least one valid, reachable external CA corresponding to the ${word} CA certificate`,
   )
 }
@@ -157,7 +157,7 @@ async function crossSigned(
 ): Promise<string> {
   const current = normalizePem(rootCa.certPem)
   if (parseCertificate(current).maxPathLength === 0) {
-    throw invalid(
+    throw badSpec(
       'the current CA certificate has the path length 0, so it cannot sign the next one: only a new swarm can have another root',
     )
   }
@@ -166,7 +166,7 @@ async function crossSigned(
     return orFail(context, () => crossSign(createSigner(certPem, keyPem), parseCertificate(next.certPem)))
   }
   if (next.keyPem === undefined) {
-    throw invalid('rotating from one external CA to a different external CA is not supported')
+    throw badSpec('rotating from one external CA to a different external CA is not supported')
   }
   const nextSigner = createSigner(next.certPem, next.keyPem)
   const external = externalCa(context, externalCaUrls(sent, current, current), current)
@@ -196,8 +196,4 @@ function externalCa(
   root: string,
 ): ExternalCa | undefined {
   return credentials && new ExternalCa(env, { urls, credentials: credentials(), roots: [root] })
-}
-
-function invalid(text: string): SwarmError {
-  return clusterError('InvalidArgument', text)
 }

@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
+import { byText } from '../../env/order.js'
 import type { Deployment } from '../../model/objects.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stack.js'
@@ -7,10 +8,6 @@ import type { Tx, View } from '../../store/store.js'
 
 /** Number of deployments kept per stack. */
 const deploymentLimit = 10
-
-interface Named {
-  readonly spec: { readonly Name?: string }
-}
 
 type Content = Pick<Deployment, 'networks' | 'services' | 'dependencies'>
 
@@ -53,11 +50,7 @@ function servicesOf(view: Pick<View, 'services'>, stack: string) {
   return view.services
     .list()
     .filter((service) => stackOf(service) === stack)
-    .sort(byName)
-}
-
-function byName(a: Named, b: Named): number {
-  return (a.spec.Name ?? '') < (b.spec.Name ?? '') ? -1 : 1
+    .sort(byText(({ spec }) => spec.Name))
 }
 
 function changedState(view: View, stack: string, setAtMs: number): StackState | undefined {
@@ -83,7 +76,7 @@ function contentOf(view: View, stack: string): Content {
     networks: view.networks
       .list()
       .filter((network) => stackOf(network) === stack)
-      .sort(byName)
+      .sort(byText(({ spec }) => spec.Name))
       .map(({ spec }) => spec),
     services: services.map(({ spec }) => withNames(view, spec)),
     dependencies: services.flatMap(({ dependsOn = [] }) => dependsOn),

@@ -11,7 +11,7 @@ import {
   volumeKey,
   type VolumeName,
 } from '../../model/local-volumes.js'
-import type { LocalVolume, Node, Service, VolumeMove } from '../../model/objects.js'
+import { hostnameOf, type LocalVolume, type Node, type Service, type VolumeMove } from '../../model/objects.js'
 import { placementOf } from '../../model/placement.js'
 import { hasEnded, volumeNamePattern } from '../../model/volume-move.js'
 import { copiesOf, copyOn, tasksUsing } from '../policy/local-volumes.js'
@@ -27,7 +27,6 @@ import { findNode } from './lookup.js'
 const keptMoves = 50
 
 const refusal = (message: string) => new SwarmError('FailedPrecondition', message)
-const nameOf = ({ id, description }: Node) => description?.Hostname || id
 const isActive = ({ spec }: Node) => (spec.Availability ?? 'active') === 'active'
 
 export function moveVolume(
@@ -49,14 +48,14 @@ export function moveVolume(
     }
     mustNotBeMoving(tx, name)
     const source = chosen ?? nodeOfOnlyCopy(tx, name)
-    if (source.id === target.id) throw refusal(`volume ${name} is already on ${nameOf(target)}`)
+    if (source.id === target.id) throw refusal(`volume ${name} is already on ${hostnameOf(target)}`)
     const volumes = checkMove(tx, name, source, target)
     removeOldMoves(tx)
     const { id } = tx.create('volumeMoves', {
       id: newId(env),
       volumes,
-      from: { nodeId: source.id, hostname: nameOf(source) },
-      to: { nodeId: target.id, hostname: nameOf(target) },
+      from: { nodeId: source.id, hostname: hostnameOf(source) },
+      to: { nodeId: target.id, hostname: hostnameOf(target) },
       replace,
       state: 'checking',
       totalBytes: 0,
@@ -147,13 +146,13 @@ function nodeOfOnlyCopy(view: View, name: string): Node {
 
 function checkNodes(source: Node, target: Node): void {
   for (const node of [source, target]) {
-    if (node.witness === true) throw refusal(`node ${nameOf(node)} is a witness, which has no volumes`)
+    if (node.witness === true) throw refusal(`node ${hostnameOf(node)} is a witness, which has no volumes`)
     if (node.status.state !== 'ready') {
-      throw refusal(`node ${nameOf(node)} is ${node.status.state}: a move needs both nodes`)
+      throw refusal(`node ${hostnameOf(node)} is ${node.status.state}: a move needs both nodes`)
     }
   }
   if (isActive(target)) return
-  const name = nameOf(target)
+  const name = hostnameOf(target)
   throw refusal(`node ${name} takes no tasks: run \`docker node update --availability active ${name}\` first`)
 }
 
@@ -167,7 +166,7 @@ function withCompanions(view: View, name: string, source: Node, target: Node): r
         if (copy.nodeId !== source.id || !mayMount(view, user, copy)) continue
         if (copy.type === 'bind' || isTemplate(copy)) {
           throw refusal(
-            `${user} also uses ${volumeKey(copy)}, which Skep cannot move: scale the service to 0, copy the files to ${nameOf(target)}, and run 'skep volume use ${copy.source} ${nameOf(target)} --from ${copy.hostname}'`,
+            `${user} also uses ${volumeKey(copy)}, which Skep cannot move: scale the service to 0, copy the files to ${hostnameOf(target)}, and run 'skep volume use ${copy.source} ${hostnameOf(target)} --from ${copy.hostname}'`,
           )
         }
         names.add(copy.source)
@@ -215,7 +214,7 @@ function mustNotMergeReplicas(view: View, name: string, source: Node, target: No
   )
   if (resident === undefined) return
   throw refusal(
-    `${resident} has its own data in volume ${name} on ${nameOf(target)}: choose another node. If that data is no longer needed, run 'skep volume forget ${name} --node ${nameOf(target)}'`,
+    `${resident} has its own data in volume ${name} on ${hostnameOf(target)}: choose another node. If that data is no longer needed, run 'skep volume forget ${name} --node ${hostnameOf(target)}'`,
   )
 }
 
@@ -244,7 +243,7 @@ function obstacleOf(view: View, { spec }: Service, target: Node): string | undef
   const unmet = spec.TaskTemplate?.Placement?.Constraints?.find(
     (constraint) => !nodeMatches(tryParseConstraints([constraint]) ?? [], target),
   )
-  return unmet && `${nameOf(target)} does not meet its constraint ${unmet}. Remove the constraint first`
+  return unmet && `${hostnameOf(target)} does not meet its constraint ${unmet}. Remove the constraint first`
 }
 
 function removeOldMoves(tx: Tx): void {

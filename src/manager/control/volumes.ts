@@ -1,5 +1,5 @@
 import { newId } from '../../env/id.js'
-import { clusterError, SwarmError, hasCode } from '../../model/errors.js'
+import { badRequest, clusterError, hasCode } from '../../model/errors.js'
 import type { Volume } from '../../model/objects.js'
 import { canonical, ClusterVolumeSpecSchema, type ClusterVolumeSpec } from '../../model/spec/index.js'
 import type { Tx } from '../../store/store.js'
@@ -66,26 +66,22 @@ function checkValues({
 }: Volume['spec']): void {
   // In a mount, `group:x` would refer to a volume group. In a URL, `.` and `..` segments would be normalised away.
   if (Name.startsWith('group:') || Name.split('/').some((part) => ['.', '..'].includes(part)))
-    throw invalid(`invalid name "${Name}": use a name such as pgdata, without "group:", "." or ".."`)
+    throw badRequest(`invalid name "${Name}": use a name such as pgdata, without "group:", "." or ".."`)
   checkWord('scope', mode.Scope, ['single', 'multi'])
   checkWord('sharing', mode.Sharing, ['none', 'readonly', 'onewriter', 'all'])
   checkWord('availability', Availability, availabilities)
   if (Driver.Name === '' || Driver.Name === 'local')
-    throw invalid('a cluster volume needs a CSI plugin as its driver, such as --driver ceph')
+    throw badRequest('a cluster volume needs a CSI plugin as its driver, such as --driver ceph')
   const { RequiredBytes: least = 0, LimitBytes: most = 0 } = CapacityRange ?? {}
   if (least < 0 || most < 0 || (most > 0 && most < least))
-    throw invalid(
+    throw badRequest(
       `invalid capacity of ${least} to ${most} bytes: use a range such as --required-bytes 1G --limit-bytes 2G`,
     )
 }
 
 function checkWord(name: string, value: string | undefined, words: readonly string[]): void {
   if (words.includes(value ?? '')) return
-  throw invalid(`invalid ${name} "${value}": must be ${words.slice(0, -1).join(', ')} or ${words.at(-1)}`)
-}
-
-function invalid(text: string): SwarmError {
-  return new SwarmError('InvalidArgument', text)
+  throw badRequest(`invalid ${name} "${value}": must be ${words.slice(0, -1).join(', ')} or ${words.at(-1)}`)
 }
 
 /** Resolves each `Secret`, which may be a name or an ID, to the secret's ID. @throws {SwarmError} NotFound. */

@@ -1,6 +1,5 @@
 import { isFreelyShared, pluginOn, type CsiVolume } from '../../model/cluster-volumes.js'
-import type { Volume, VolumePublishStatus } from '../../model/objects.js'
-import { hostnameOf } from './local-images.js'
+import { hostnameOf, type Volume, type VolumePublishStatus } from '../../model/objects.js'
 import type { View } from '../../store/schema.js'
 import type { Tx } from '../../store/transaction.js'
 

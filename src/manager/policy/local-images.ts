@@ -1,6 +1,6 @@
 import { nodeMatches, tryParseConstraints } from '../../model/constraint.js'
 import { localDigestOf, localDigestOfTask, type FoundImage } from '../../model/local-images.js'
-import type { LocalImage, Node, Service, Task } from '../../model/objects.js'
+import { hostnameOf, type LocalImage, type Node, type Service, type Task } from '../../model/objects.js'
 import { hasPlatform } from '../../model/platform.js'
 import { progressText } from '../../model/pull-progress.js'
 import { isDesired, runsAsDesired } from '../../model/task-predicates.js'
@@ -118,8 +118,4 @@ export function awaitedDigest(task: Task): string | undefined {
   const { state } = task.status
   const isPreparing = state >= TaskState.Assigned && state <= TaskState.Preparing
   return isPreparing && isDesired(task) ? localDigestOfTask(task) : undefined
-}
-
-export function hostnameOf({ id, description }: Node): string {
-  return description?.Hostname ?? id
 }

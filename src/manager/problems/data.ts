@@ -7,7 +7,7 @@ import {
   userOf,
   volumeKey,
 } from '../../model/local-volumes.js'
-import type { LocalVolume, Service, Task, VolumeMove } from '../../model/objects.js'
+import { hostnameOf, type LocalVolume, type Service, type Task, type VolumeMove } from '../../model/objects.js'
 import { isRunning } from '../../model/task-predicates.js'
 import { hasEnded } from '../../model/volume-move.js'
 import { doubtAbout } from '../policy/cluster-volumes.js'
@@ -144,7 +144,7 @@ function faultyCopy(view: View, task: Task): Copy | undefined {
   const node = view.nodes.get(task.nodeId)
   const mount =
     task.status.dataFault && dataMountsOf(task).find(({ index }) => index === task.status.dataFault?.index)
-  return node && mount && { ...mount, nodeId: node.id, hostname: node.description?.Hostname || node.id }
+  return node && mount && { ...mount, nodeId: node.id, hostname: hostnameOf(node) }
 }
 
 /** The way back to the data of a removed node. A host that joins again is a new node with the old hostname. */

@@ -1,8 +1,8 @@
 import { localDigestOf, minHolders } from '../../model/local-images.js'
-import type { LocalImage, Node, Service } from '../../model/objects.js'
+import { hostnameOf, type LocalImage, type Node, type Service } from '../../model/objects.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stack.js'
-import { copyText, hostnameOf, isDrained, storesImages } from '../policy/local-images.js'
+import { copyText, isDrained, storesImages } from '../policy/local-images.js'
 import type { View } from '../../store/schema.js'
 import { problemId, shell, type Problem, type Warning } from './problem.js'
 

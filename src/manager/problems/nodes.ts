@@ -1,13 +1,12 @@
 import { pressureText, type DiskPressure } from '../../model/disk.js'
 import { joinedNetworks } from '../../model/joined-networks.js'
-import type { Node } from '../../model/objects.js'
+import { hostnameOf, type Node } from '../../model/objects.js'
 import {
   allowSimulatedCommand,
   allowsSimulatedNodes,
   isRealNode,
   isSimulatedNode,
 } from '../../model/simulated-nodes.js'
-import { hostnameOf } from '../policy/local-images.js'
 import type { View } from '../../store/schema.js'
 import { nodeArgument, problemId, shell, type Advice, type Problem, type ProblemFacts } from './problem.js'
 

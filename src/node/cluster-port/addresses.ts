@@ -1,6 +1,6 @@
 import { isIP } from 'node:net'
 import type { NetworkInterface } from '../../env/io.js'
-import { SwarmError } from '../../model/errors.js'
+import { badRequest, SwarmError } from '../../model/errors.js'
 
 /**
  * Chooses the addresses that a node listens on and advertises, from the user's flags and the machine's interfaces.
@@ -79,9 +79,9 @@ export function parseHostPort(text: string, defaultPort: number): HostPort | und
 
 function resolveListen(text: string, interfaces: readonly NetworkInterface[]): HostPort {
   const parsed = parseHostPort(text, defaultClusterPort)
-  if (parsed === undefined || parsed.host === '') throw invalid(listenHint)
+  if (parsed === undefined || parsed.host === '') throw badRequest(listenHint)
   const host = interfaceAddress(parsed.host, interfaces) ?? parsed.host
-  if (isIP(host) === 0) throw invalid(listenHint)
+  if (isIP(host) === 0) throw badRequest(listenHint)
   return { host, port: parsed.port }
 }
 
@@ -93,10 +93,10 @@ function resolveAdvertise(
 ): HostPort {
   if (requested !== '') {
     const parsed = parseHostPort(requested, listen.port)
-    if (parsed === undefined || parsed.host === '') throw invalid(advertiseHint)
+    if (parsed === undefined || parsed.host === '') throw badRequest(advertiseHint)
     const host = interfaceAddress(parsed.host, interfaces) ?? parsed.host
     const isAddress = isIP(host) !== 0 && !isWildcard(host)
-    if (!isAddress && !names.has(host)) throw invalid(advertiseHint)
+    if (!isAddress && !names.has(host)) throw badRequest(advertiseHint)
     return { host, port: parsed.port }
   }
   return { host: isWildcard(listen.host) ? detectAddress(interfaces) : listen.host, port: listen.port }
@@ -111,7 +111,7 @@ function resolveAdvertise(
 export function dataPathAddress(text: string, interfaces: readonly NetworkInterface[]): string {
   if (text === '') return ''
   const host = interfaceAddress(text, interfaces) ?? text
-  if (isIP(host) === 0 || isWildcard(host)) throw invalid(dataPathHint)
+  if (isIP(host) === 0 || isWildcard(host)) throw badRequest(dataPathHint)
   return host
 }
 
@@ -125,7 +125,7 @@ function localAddress(
   try {
     return detectAddress(interfaces)
   } catch {
-    throw invalid(
+    throw badRequest(
       "must specify a listening address because the address to advertise is not recognized as a system address, and a system's IP address to use could not be uniquely identified",
     )
   }
@@ -191,13 +191,13 @@ function interfaceAddress(name: string, interfaces: readonly NetworkInterface[])
   for (const version of [4, 6]) {
     const usable = found.addresses.filter((address) => isIP(address) === version && !isLinkLocal(address))
     if (usable.length > 1) {
-      throw invalid(
+      throw badRequest(
         `interface ${name} has more than one IPv${version} address (${usable[0]} and ${usable[1]})`,
       )
     }
     if (usable[0] !== undefined) return usable[0]
   }
-  throw invalid(`interface ${name} has no usable IPv4 or IPv6 address`)
+  throw badRequest(`interface ${name} has no usable IPv4 or IPv6 address`)
 }
 
 /** Detects the address to advertise. Prefers physical interfaces and IPv4, and throws if that is ambiguous. */
@@ -219,12 +219,12 @@ function detectAddress(interfaces: readonly NetworkInterface[]): string {
         first.name === second.name
           ? `on interface ${first.name} (${first.address} and ${second.address})`
           : `on different interfaces (${first.address} on ${first.name} and ${second.address} on ${second.name})`
-      throw invalid(
+      throw badRequest(
         `could not choose an IP address to advertise since this system has multiple addresses ${where}`,
       )
     }
   }
-  throw invalid("could not find the system's IP address")
+  throw badRequest("could not find the system's IP address")
 }
 
 function isWildcard(host: string): boolean {
@@ -233,8 +233,4 @@ function isWildcard(host: string): boolean {
 
 function isLinkLocal(address: string): boolean {
   return address.startsWith('169.254.') || /^fe[89ab]/i.test(address)
-}
-
-function invalid(text: string): SwarmError {
-  return new SwarmError('InvalidArgument', text)
 }

@@ -1,5 +1,5 @@
 import { normaliseSwarmSpec, validateSwarmSpec } from '../../manager/control/swarm.js'
-import { SwarmError, errorText } from '../../model/errors.js'
+import { badRequest, errorText, SwarmError } from '../../model/errors.js'
 import {
   defaultAddressPools,
   defaultDataPathPort,
@@ -96,8 +96,4 @@ function dataPathPort(port: number): number {
     throw new SwarmError('Unknown', `Datapath port number is not in valid range (1024-49151) : ${port}`)
   }
   return port
-}
-
-function badRequest(text: string): SwarmError {
-  return new SwarmError('InvalidArgument', text)
 }

@@ -1,5 +1,5 @@
 import type { NetworkInterface } from '../../env/io.js'
-import { SwarmError } from '../../model/errors.js'
+import { badRequest, SwarmError } from '../../model/errors.js'
 import type { SwarmJoinRequest } from '../../model/spec/index.js'
 import {
   defaultClusterPort,
@@ -95,10 +95,6 @@ function withLoopback(interfaces: readonly NetworkInterface[]): readonly Network
   return interfaces.some(({ addresses }) => addresses.includes('127.0.0.1'))
     ? interfaces
     : [...interfaces, loopback]
-}
-
-function badRequest(text: string): SwarmError {
-  return new SwarmError('InvalidArgument', text)
 }
 
 /** Parses a node's availability. @throws {SwarmError} Unknown if it is invalid, to match dockerd's status 500. */

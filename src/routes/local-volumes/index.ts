@@ -4,7 +4,7 @@ import { findMove, onlyCopy } from '../../manager/control/volume-moves.js'
 import { secondOf, stampOf } from '../../model/data-check.js'
 import { SwarmError } from '../../model/errors.js'
 import { parseVolumeName, userOf, volumeKey, type VolumeName } from '../../model/local-volumes.js'
-import type { Node, Stamp } from '../../model/objects.js'
+import { hostnameOf, type Node, type Stamp } from '../../model/objects.js'
 import { TaskState } from '../../model/task-state.js'
 import { volumeNamePattern } from '../../model/volume-move.js'
 import { copiesOf } from '../../manager/policy/local-volumes.js'
@@ -39,7 +39,7 @@ export function localVolumeRoutes(app: FastifyInstance, context: RouteContext): 
     })
     const lastUsedMs = stamp.atMs || oldSinceMs
     return sendJson(reply, {
-      node: { nodeId: node.id, hostname: node.description?.Hostname ?? node.id },
+      node: { nodeId: node.id, hostname: hostnameOf(node) },
       ...(lastUsedMs !== undefined && { lastUsedAt: secondOf(lastUsedMs) }),
       former,
     })
@@ -91,7 +91,7 @@ function findReadyNode(view: View, ref: string): Node {
 /** Asks a node for its copy. @throws {SwarmError} Unavailable if it does not answer; NotFound if it has no copy. */
 async function stampOn(context: RouteContext, node: Node, volume: VolumeName): Promise<Stamp> {
   const [facts] = (await inspectorOf(context)(node, [volume])) ?? []
-  const subject = `${volumeKey(volume)} on ${node.description?.Hostname ?? node.id}`
+  const subject = `${volumeKey(volume)} on ${hostnameOf(node)}`
   if (facts === undefined)
     throw new SwarmError(
       'Unavailable',

@@ -1,7 +1,7 @@
 import { errorText } from '../../model/errors.js'
 import { secondOf } from '../../model/data-check.js'
 import { isCurrent, isTemplate, userOf, type VolumeName } from '../../model/local-volumes.js'
-import type { LocalVolume, Node } from '../../model/objects.js'
+import { hostnameOf, type LocalVolume, type Node } from '../../model/objects.js'
 import { copyOn, isUnknown, tasksUsing } from '../../manager/policy/local-volumes.js'
 import type { View } from '../../store/schema.js'
 import { activeMoveOf, namedVolume } from '../../manager/policy/volume-moves.js'
@@ -65,7 +65,7 @@ export async function listVolumes(context: RouteContext, view: View): Promise<No
 }
 
 async function askNode({ backend }: RouteContext, node: Node): Promise<NodeReport> {
-  const hostname = node.description?.Hostname || node.id
+  const hostname = hostnameOf(node)
   const report = { nodeId: node.id, hostname, volumes: [] }
   if (node.status.state !== 'ready') return { ...report, warning: `${hostname} is ${node.status.state}` }
   try {

@@ -13,7 +13,7 @@ import {
   type DataMount,
   type VolumeName,
 } from '../../model/local-volumes.js'
-import type { Node } from '../../model/objects.js'
+import { hostnameOf, type Node } from '../../model/objects.js'
 import { placementOf } from '../../model/placement.js'
 import { isJob } from '../../model/service-mode.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
@@ -161,8 +161,4 @@ function writers(volume: VolumeName, users: readonly Use[], answers: readonly An
 
 function isRequired(view: View, { spec }: Use): boolean {
   return stickinessOfService(view, spec) === 'require'
-}
-
-function hostnameOf({ id, description }: Node): string {
-  return description?.Hostname || id
 }

@@ -1,5 +1,6 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { memoize } from '../../env/memoize.js'
+import { byText } from '../../env/order.js'
 import type { NodeOf } from '../../manager/orchestrator/node.js'
 import { isOlderThan } from '../../model/api-version.js'
 import type { Node, Service, Task } from '../../model/objects.js'
@@ -56,13 +57,7 @@ export function selectServices(services: readonly Service[], filters: Filters): 
       runtimes.includes(spec.TaskTemplate?.Runtime ?? 'container') &&
       filters.allowsLabels('label', spec.Labels),
   )
-  return filters.has('name') ? selected.sort(byName) : selected
-}
-
-function byName(a: Service, b: Service): number {
-  const left = a.spec.Name ?? ''
-  const right = b.spec.Name ?? ''
-  return left < right ? -1 : Number(left > right)
+  return filters.has('name') ? selected.sort(byText(({ spec }) => spec.Name)) : selected
 }
 
 /**

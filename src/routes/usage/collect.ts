@@ -1,12 +1,12 @@
 import { groupBy } from '../../env/group-by.js'
 import { errorText } from '../../model/errors.js'
-import type { Node } from '../../model/objects.js'
+import { hostnameOf, type Node } from '../../model/objects.js'
 import type { View } from '../../store/schema.js'
 import { sumOfSeries, usageCall, usageStepMs, type UsageReport } from '../../wire/calls/usage-call.js'
 import type { SwarmBackend } from '../backend.js'
 import { inTurns } from '../../env/in-turns.js'
 import type { Usage } from '../schema/usage.js'
-import { hostnameOf, nodeRow, serviceRow, taskRows } from './rows.js'
+import { nodeRow, serviceRow, taskRows } from './rows.js'
 
 /** How many nodes to query at once. More concurrent TLS handshakes would delay each other until they time out. */
 const nodesAtOnce = 32

@@ -1,13 +1,11 @@
 import { reservedOn } from '../../manager/scheduler/index.js'
-import type { Node } from '../../model/objects.js'
+import { hostnameOf, type Node } from '../../model/objects.js'
 import { isDead, isDesired, isRunning } from '../../model/task-predicates.js'
 import type { View } from '../../store/schema.js'
 import type { UsageReport } from '../../wire/calls/usage-call.js'
 import type { ResourceUsage, Usage } from '../schema/usage.js'
 
 type TaskRow = Usage['tasks'][number]
-
-export const hostnameOf = ({ id, description }: Node): string => description?.Hostname || id
 
 export function nodeRow(view: View, node: Node, report: UsageReport | undefined): Usage['nodes'][number] {
   const { NanoCPUs, MemoryBytes } = node.description?.Resources ?? {}

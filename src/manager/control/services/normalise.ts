@@ -1,4 +1,4 @@
-import { SwarmError } from '../../../model/errors.js'
+import { badRequest, SwarmError } from '../../../model/errors.js'
 import {
   canonical,
   mountPropagations,
@@ -41,30 +41,26 @@ export function normaliseServiceSpec(spec: ServiceSpec): ServiceSpec {
   return canonical(ServiceSpecSchema, normal)
 }
 
-function invalid(message: string): SwarmError {
-  return new SwarmError('InvalidArgument', message)
-}
-
 function normaliseRuntime(task: TaskSpec, mode: ServiceMode | undefined): TaskSpec {
   switch (task.Runtime ?? '') {
     case '':
     case 'container':
-      if (task.ContainerSpec === undefined) throw invalid('mismatched Runtime and *Spec fields')
+      if (task.ContainerSpec === undefined) throw badRequest('mismatched Runtime and *Spec fields')
       checkSwap(task)
       return { Runtime: 'container', ContainerSpec: normaliseContainerSpec(task.ContainerSpec) }
     case 'plugin':
-      if (task.PluginSpec === undefined) throw invalid('mismatched Runtime and *Spec fields')
-      if (mode?.Replicated !== undefined) throw invalid('plugins must not use replicated mode')
+      if (task.PluginSpec === undefined) throw badRequest('mismatched Runtime and *Spec fields')
+      if (mode?.Replicated !== undefined) throw badRequest('plugins must not use replicated mode')
       // Docker supports plugin services only in experimental mode, which Skep does not have.
       throw new SwarmError('Unknown', 'runtime type "plugin" only supported in experimental')
     default:
-      throw invalid('unsupported runtime')
+      throw badRequest('unsupported runtime')
   }
 }
 
 function checkSwap({ Resources: resources }: TaskSpec): void {
   if ((resources?.SwapBytes ?? 0) !== 0 && (resources?.Limits?.MemoryBytes ?? 0) === 0) {
-    throw invalid('memory swap provided, but no memory-limit was set')
+    throw badRequest('memory swap provided, but no memory-limit was set')
   }
 }
 
@@ -72,10 +68,10 @@ function normaliseContainerSpec(spec: ContainerSpec): ContainerSpec {
   checkCredentialSpec(spec)
   for (const config of spec.Configs ?? []) {
     if (config.File === undefined && config.Runtime === undefined) {
-      throw invalid('invalid Config: either File or Runtime should be set')
+      throw badRequest('invalid Config: either File or Runtime should be set')
     }
     if (config.File !== undefined && config.Runtime !== undefined) {
-      throw invalid('invalid Config: cannot specify both File and Runtime')
+      throw badRequest('invalid Config: cannot specify both File and Runtime')
     }
   }
   const isolation = spec.Isolation?.toLowerCase() ?? ''
@@ -94,28 +90,28 @@ function checkCredentialSpec(spec: ContainerSpec): void {
     .map((kind) => `"${kind.toLowerCase()}"`)
   const [first, second, third] = given
   if (first === undefined) {
-    throw invalid(
+    throw badRequest(
       'invalid CredentialSpec: must either provide "file", "registry", or "config" for credential spec',
     )
   }
   if (third !== undefined) {
-    throw invalid(
+    throw badRequest(
       `invalid CredentialSpec: cannot specify both ${first}, ${second}, and ${third} credential specs`,
     )
   }
   if (second !== undefined) {
-    throw invalid(`invalid CredentialSpec: cannot specify both ${first} and ${second} credential specs`)
+    throw badRequest(`invalid CredentialSpec: cannot specify both ${first} and ${second} credential specs`)
   }
 }
 
 function normaliseMount(mount: Mount): Mount {
   const type = mount.Type?.toLowerCase() ?? ''
   if (type !== '' && !(mountTypes as readonly string[]).includes(type)) {
-    throw invalid(`invalid MountType: ${JSON.stringify(mount.Type)}`)
+    throw badRequest(`invalid MountType: ${JSON.stringify(mount.Type)}`)
   }
   const propagation = mount.BindOptions?.Propagation ?? ''
   if (propagation !== '' && !(mountPropagations as readonly string[]).includes(propagation.toLowerCase())) {
-    throw invalid(`invalid MountPropagation: ${JSON.stringify(propagation)}`)
+    throw badRequest(`invalid MountPropagation: ${JSON.stringify(propagation)}`)
   }
   // Docker drops `Consistency`, which only ever applied to macOS.
   const { BindOptions: _options, Consistency: _consistency, ...rest } = mount
@@ -139,7 +135,7 @@ function normaliseBindOptions({
 function normaliseRestartPolicy(policy: RestartPolicy): RestartPolicy {
   const condition = policy.Condition ?? ''
   if (!['', 'none', 'on-failure', 'any'].includes(condition)) {
-    throw invalid(`invalid RestartCondition: ${JSON.stringify(condition)}`)
+    throw badRequest(`invalid RestartCondition: ${JSON.stringify(condition)}`)
   }
   return { ...policy, Condition: condition === '' ? 'any' : condition }
 }
@@ -154,10 +150,10 @@ function normaliseUpdateConfig(config: UpdateConfig): UpdateConfig {
   const action = config.FailureAction ?? ''
   const order = config.Order ?? ''
   if (!['', 'pause', 'continue', 'rollback'].includes(action)) {
-    throw invalid(`unrecognized update failure action ${action}`)
+    throw badRequest(`unrecognized update failure action ${action}`)
   }
   if (!['', 'stop-first', 'start-first'].includes(order)) {
-    throw invalid(`unrecognized update order ${order}`)
+    throw badRequest(`unrecognized update order ${order}`)
   }
   return {
     ...config,
@@ -168,7 +164,7 @@ function normaliseUpdateConfig(config: UpdateConfig): UpdateConfig {
 
 function normaliseEndpointSpec(spec: EndpointSpec): EndpointSpec {
   const mode = spec.Mode ?? ''
-  if (!['', 'vip', 'dnsrr'].includes(mode)) throw invalid(`invalid resolution mode: ${JSON.stringify(mode)}`)
+  if (!['', 'vip', 'dnsrr'].includes(mode)) throw badRequest(`invalid resolution mode: ${JSON.stringify(mode)}`)
   return {
     Mode: mode === '' ? 'vip' : mode,
     ...(spec.Ports !== undefined && { Ports: spec.Ports.map(normalisePort) }),
@@ -189,7 +185,7 @@ function normalisePort(port: PortConfig): PortConfig {
 function normaliseMode(mode: ServiceMode): ServiceMode {
   const { Replicated: replicated, ReplicatedJob: job } = mode
   const given = [replicated, mode.Global, job, mode.GlobalJob].filter((one) => one !== undefined)
-  if (given.length > 1) throw invalid('must specify only one service mode')
+  if (given.length > 1) throw badRequest('must specify only one service mode')
   if (mode.Global !== undefined) return { Global: {} }
   if (mode.GlobalJob !== undefined) return { GlobalJob: {} }
   if (job === undefined) return { Replicated: { Replicas: replicated?.Replicas ?? 1 } }

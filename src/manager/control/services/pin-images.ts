@@ -8,9 +8,9 @@ import {
   usesLocalImage,
   type FoundImage,
 } from '../../../model/local-images.js'
-import type { LocalImage } from '../../../model/objects.js'
+import { hostnameOf, type LocalImage } from '../../../model/objects.js'
 import type { Platform, ServiceSpec } from '../../../model/spec/index.js'
-import { holdersOf, hostnameOf } from '../../policy/local-images.js'
+import { holdersOf } from '../../policy/local-images.js'
 import type { View } from '../../../store/store.js'
 import type { FindOptions, ImageSource } from '../../../wire/calls/image-calls.js'
 import type { Control } from '../interface.js'

@@ -1,4 +1,4 @@
-import { clusterError, errorText, type SwarmError } from '../../../model/errors.js'
+import { badSpec, clusterError, errorText } from '../../../model/errors.js'
 import { parseImageReference } from '../../../model/image-reference.js'
 import type { ContainerSpec, HealthConfig } from '../../../model/spec/index.js'
 import { dummyTemplateContext, expandContainerSpec } from '../../../model/template.js'
@@ -17,10 +17,6 @@ export function validateContainer(spec: ContainerSpec): void {
   validateHealthCheck(container.Healthcheck ?? {})
 }
 
-function invalid(description: string): SwarmError {
-  return clusterError('InvalidArgument', description)
-}
-
 function expand(spec: ContainerSpec): ContainerSpec {
   try {
     return expandContainerSpec(spec, dummyTemplateContext)
@@ -30,24 +26,24 @@ function expand(spec: ContainerSpec): ContainerSpec {
 }
 
 function validateImage(image: string): void {
-  if (image === '') throw invalid('ContainerSpec: image reference must be provided')
+  if (image === '') throw badSpec('ContainerSpec: image reference must be provided')
   if (parseImageReference(image) === undefined) {
-    throw invalid(`ContainerSpec: ${JSON.stringify(image)} is not a valid repository/tag`)
+    throw badSpec(`ContainerSpec: ${JSON.stringify(image)} is not a valid repository/tag`)
   }
 }
 
 function validateMounts({ Mounts: mounts = [] }: ContainerSpec): void {
   const seen = new Set<string>()
   for (const { Target: target = '' } of mounts) {
-    if (seen.has(target)) throw invalid(`ContainerSpec: duplicate mount point: ${target}`)
+    if (seen.has(target)) throw badSpec(`ContainerSpec: duplicate mount point: ${target}`)
     seen.add(target)
   }
   for (const { Type, Source, Target, VolumeOptions } of mounts) {
     if (Type !== 'cluster') continue
     if (!Source)
-      throw invalid(`ContainerSpec: cluster mount ${Target} needs a source, such as pgdata or group:logs`)
+      throw badSpec(`ContainerSpec: cluster mount ${Target} needs a source, such as pgdata or group:logs`)
     if (VolumeOptions?.Subpath)
-      throw invalid(`ContainerSpec: cluster mount ${Target} cannot have a subpath: mount the whole volume`)
+      throw badSpec(`ContainerSpec: cluster mount ${Target} cannot have a subpath: mount the whole volume`)
   }
 }
 
@@ -55,8 +51,8 @@ function validateHealthCheck(check: HealthConfig): void {
   for (const name of ['Interval', 'Timeout', 'StartPeriod', 'StartInterval'] as const) {
     const nanos = check[name] ?? 0
     if (nanos !== 0 && nanos < msInNanos) {
-      throw invalid(`ContainerSpec: ${name} in HealthConfig cannot be less than 1ms`)
+      throw badSpec(`ContainerSpec: ${name} in HealthConfig cannot be less than 1ms`)
     }
   }
-  if ((check.Retries ?? 0) < 0) throw invalid('ContainerSpec: Retries in HealthConfig cannot be negative')
+  if ((check.Retries ?? 0) < 0) throw badSpec('ContainerSpec: Retries in HealthConfig cannot be negative')
 }

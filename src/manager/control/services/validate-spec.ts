@@ -1,6 +1,6 @@
 import { checkDiscovery } from '../../../model/discovery.js'
 import { cronLabel, cronRulesOf } from '../../../model/cron.js'
-import { clusterError, SwarmError } from '../../../model/errors.js'
+import { badSpec, SwarmError } from '../../../model/errors.js'
 import { checkServiceOrNetworkName } from '../../../model/names.js'
 import { isJob } from '../../../model/service-mode.js'
 import { checkLabels } from '../../../model/labels/index.js'
@@ -25,7 +25,7 @@ export function validateServiceSpec(spec: ServiceSpec): void {
   checkServiceOrNetworkName(spec.Name)
   validateTaskSpec(task)
   validateMode(spec)
-  if (isJob(spec) && spec.UpdateConfig !== undefined) throw invalid('Jobs may not have an update config')
+  if (isJob(spec) && spec.UpdateConfig !== undefined) throw badSpec('Jobs may not have an update config')
   validateUpdateConfig('update', spec.UpdateConfig)
   // swarmkit accepts an invalid rollback config, and fails only when a rollback needs it.
   validateUpdateConfig('rollback', spec.RollbackConfig)
@@ -47,47 +47,43 @@ function validateCron(spec: ServiceSpec): void {
     )
 }
 
-function invalid(description: string): SwarmError {
-  return clusterError('InvalidArgument', description)
-}
-
 /** Rejects negative replica and job counts. The HTTP API rules them out, but other callers can pass any number. */
 function validateMode({ Mode: mode }: ServiceSpec): void {
-  if ((mode?.Replicated?.Replicas ?? 0) < 0) throw invalid('Number of replicas must be non-negative')
+  if ((mode?.Replicated?.Replicas ?? 0) < 0) throw badSpec('Number of replicas must be non-negative')
   if ((mode?.ReplicatedJob?.MaxConcurrent ?? 0) < 0) {
-    throw invalid('Maximum concurrent jobs must not be negative')
+    throw badSpec('Maximum concurrent jobs must not be negative')
   }
   if ((mode?.ReplicatedJob?.TotalCompletions ?? 0) < 0) {
-    throw invalid('Total completed jobs must not be negative')
+    throw badSpec('Total completed jobs must not be negative')
   }
 }
 
 function validateUpdateConfig(kind: 'update' | 'rollback', config: UpdateConfig | undefined): void {
-  if ((config?.Delay ?? 0) < 0) throw invalid(`TaskSpec: ${kind}-delay cannot be negative`)
-  if ((config?.Monitor ?? 0) < 0) throw invalid(`TaskSpec: ${kind}-monitor cannot be negative`)
+  if ((config?.Delay ?? 0) < 0) throw badSpec(`TaskSpec: ${kind}-delay cannot be negative`)
+  if ((config?.Monitor ?? 0) < 0) throw badSpec(`TaskSpec: ${kind}-monitor cannot be negative`)
   const ratio = config?.MaxFailureRatio ?? 0
   if (ratio < 0 || ratio > 1) {
-    throw invalid(`TaskSpec: ${kind}-maxfailureratio cannot be less than 0 or bigger than 1`)
+    throw badSpec(`TaskSpec: ${kind}-maxfailureratio cannot be less than 0 or bigger than 1`)
   }
 }
 
 function validateEndpointSpec({ EndpointSpec: endpoint }: ServiceSpec): void {
   const seen = new Set<string>()
   if (Buffer.byteLength(JSON.stringify(endpoint ?? {})) > maxEndpointBytes) {
-    throw invalid(`EndpointSpec: ${endpoint?.Ports?.length ?? 0} ports are too many for one service`)
+    throw badSpec(`EndpointSpec: ${endpoint?.Ports?.length ?? 0} ports are too many for one service`)
   }
   for (const port of endpoint?.Ports ?? []) {
     // The routing mesh balances over a virtual IP, which `dnsrr` services do not have.
     if (endpoint?.Mode === 'dnsrr' && port.PublishMode === 'ingress') {
-      throw invalid("EndpointSpec: port published with ingress mode can't be used with dnsrr mode")
+      throw badSpec("EndpointSpec: port published with ingress mode can't be used with dnsrr mode")
     }
     for (const number of [port.TargetPort ?? 0, port.PublishedPort ?? 0]) {
       if (number > lastPort)
-        throw invalid(`EndpointSpec: invalid port ${number}: the last one is ${lastPort}`)
+        throw badSpec(`EndpointSpec: invalid port ${number}: the last one is ${lastPort}`)
     }
     if ((port.PublishedPort ?? 0) === 0) continue
     const key = `${port.PublishedPort}/${port.Protocol}`
-    if (seen.has(key)) throw invalid('EndpointSpec: duplicate published ports provided')
+    if (seen.has(key)) throw badSpec('EndpointSpec: duplicate published ports provided')
     seen.add(key)
   }
 }

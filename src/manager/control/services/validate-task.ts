@@ -1,5 +1,5 @@
 import { parseConstraints } from '../../../model/constraint.js'
-import { clusterError, type SwarmError } from '../../../model/errors.js'
+import { badSpec } from '../../../model/errors.js'
 import type { Resources, TaskSpec } from '../../../model/spec/index.js'
 import { validateContainer } from './validate-container.js'
 import { validateConfigReferences, validateSecretReferences } from './validate-references.js'
@@ -18,26 +18,22 @@ export function validateTaskSpec(task: TaskSpec): void {
   validateRestartPolicy(task)
   parseConstraints(task.Placement?.Constraints ?? [])
   const container = task.ContainerSpec
-  if (container === undefined) throw invalid('TaskSpec: missing runtime')
+  if (container === undefined) throw badSpec('TaskSpec: missing runtime')
   validateSecretReferences(container)
   validateConfigReferences(container)
   validateContainer(container)
 }
 
-function invalid(description: string): SwarmError {
-  return clusterError('InvalidArgument', description)
-}
-
 function validateResources(resources: Resources | undefined): void {
   const cpus = resources?.NanoCPUs ?? 0
   if (cpus !== 0 && cpus < leastNanoCpus) {
-    throw invalid(
+    throw badSpec(
       `invalid cpu value ${goFloat(cpus / 1e9)}: Must be at least ${goFloat(leastNanoCpus / 1e9)}`,
     )
   }
   const memory = resources?.MemoryBytes ?? 0
   if (memory !== 0 && memory < leastMemoryBytes) {
-    throw invalid(`invalid memory value ${memory}: Must be at least 4MiB`)
+    throw badSpec(`invalid memory value ${memory}: Must be at least 4MiB`)
   }
   // Reject only generic resources that could never be scheduled. swarmkit has a stricter check but discards its error,
   // so clients expect named resources to be accepted. A named resource counts as one unit of its kind.
@@ -46,14 +42,14 @@ function validateResources(resources: Resources | undefined): void {
     const kind = named?.Kind ?? discrete?.Kind ?? ''
     const isOne = (named === undefined) !== (discrete === undefined)
     if (!isOne || kind === '' || (discrete?.Value ?? 0) < 0) {
-      throw invalid(`invalid argument for resource ${kind}`)
+      throw badSpec(`invalid argument for resource ${kind}`)
     }
   }
 }
 
 function validateRestartPolicy({ RestartPolicy: policy }: TaskSpec): void {
-  if ((policy?.Delay ?? 0) < 0) throw invalid('TaskSpec: restart-delay cannot be negative')
-  if ((policy?.Window ?? 0) < 0) throw invalid('TaskSpec: restart-window cannot be negative')
+  if ((policy?.Delay ?? 0) < 0) throw badSpec('TaskSpec: restart-delay cannot be negative')
+  if ((policy?.Window ?? 0) < 0) throw badSpec('TaskSpec: restart-window cannot be negative')
 }
 
 /** Formats a number like Go's `%g`: `1e-09`, `0.0005`. */

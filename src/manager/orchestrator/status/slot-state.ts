@@ -1,5 +1,5 @@
 import { isOutOfService } from '../../../model/node-absence.js'
-import type { Node, Service, Task } from '../../../model/objects.js'
+import { hostnameOf, type Service, type Task } from '../../../model/objects.js'
 import { modeOf } from '../../../model/service-mode.js'
 import {
   endedByItself,
@@ -128,8 +128,4 @@ function exitReason(task: Task, { nodeOf }: SlotFacts): string {
 
 function nameOf({ serviceAnnotations, slot, nodeId }: Task): string {
   return `${serviceAnnotations.name}.${slot === 0 ? (nodeId ?? slot) : slot}`
-}
-
-function hostnameOf({ id, description }: Node): string {
-  return description?.Hostname ?? id
 }

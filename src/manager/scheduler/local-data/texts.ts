@@ -1,6 +1,6 @@
 import { secondOf } from '../../../model/data-check.js'
 import { volumeKey, type VolumeName } from '../../../model/local-volumes.js'
-import type { LocalVolume, Node, Service } from '../../../model/objects.js'
+import { hostnameOf, type LocalVolume, type Node, type Service } from '../../../model/objects.js'
 import { copyOn } from '../../policy/local-volumes.js'
 import type { View } from '../../../store/schema.js'
 import { hostnameOfCopy } from '../../policy/stickiness.js'
@@ -56,7 +56,7 @@ export function ambiguousText(volume: VolumeName, hostnames: readonly string[]):
 
 /** Explains that nodes which may have a volume did not answer. */
 export function unsearchedText(volume: VolumeName, nodes: readonly Node[]): string {
-  const names = nodes.map(({ id, description }) => description?.Hostname || id).toSorted()
+  const names = nodes.map(hostnameOf).toSorted()
   return `${volumeKey(volume)} may exist on ${names.join(', ')}, which Skep cannot ask: bring the node back, or run 'skep volume forget ${volume.source}' if it has no such data`
 }
 

@@ -1,4 +1,4 @@
-import { taskName, type Service, type Task } from '../../../model/objects.js'
+import { hostnameOf, taskName, type Service, type Task } from '../../../model/objects.js'
 import { runsAsDesired } from '../../../model/task-predicates.js'
 import type { ClusterFacts } from '../cluster-facts.js'
 import { hasRoom, suits } from '../filters/index.js'
@@ -260,7 +260,7 @@ function count(tasks: number): string {
 }
 
 function nameOf({ node }: NodeInfo): string {
-  return node.description?.Hostname || node.id
+  return hostnameOf(node)
 }
 
 function moveOf(service: Service, task: Task, from: NodeInfo, to: NodeInfo, reason: string): Move {

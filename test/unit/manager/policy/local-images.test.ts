@@ -1,14 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Node, Task } from '../../../../src/model/objects.js'
+import { hostnameOf, type Node, type Task } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/task-state.js'
-import {
-  acceptsImageCalls,
-  hostnameOf,
-  imageWaitText,
-  recordImages,
-  setPresence,
-} from '../../../../src/manager/policy/local-images.js'
+import { acceptsImageCalls, imageWaitText, recordImages, setPresence } from '../../../../src/manager/policy/local-images.js'
 import { aNode, aService, aTask, newObject } from '../../../lib/builders.js'
 import { instantStore } from '../../../lib/instant-store.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
