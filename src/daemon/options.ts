@@ -100,7 +100,7 @@ export function parseConfigFile(path: string, text: string): RawOptions {
   const options: Record<string, unknown> = {}
   const engine: Record<string, unknown> = {}
   for (const [key, value] of Object.entries(json)) {
-    const spec = optionSpecs.find(({ flag, configKey }) => flag === key || configKey === key)
+    const spec = optionSpecs.find(({ flag, configKey }: OptionSpec) => flag === key || configKey === key)
     const refused = refusedFlags.find(({ flag, configKey }) => flag === key || configKey === key)
     if (refused !== undefined) throw fail(`"${key}" is not supported: ${refused.why}`)
     // dockerd judges its own settings, because each release adds some.

@@ -41,7 +41,6 @@ export const engineMetrics: Collector = (gauge) => {
     const [info, version] = await Promise.all([ask(engine, '/info'), ask(engine, '/version')])
     const text = (value: unknown) => (typeof value === 'string' ? value : '')
     const number = (value: unknown) => (typeof value === 'number' ? value : 0)
-    engineInfo.reset()
     engineInfo.set(
       {
         version: text(info['ServerVersion']),

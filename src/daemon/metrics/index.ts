@@ -1,17 +1,12 @@
-import { Registry } from 'prom-client'
+import { Counter, Gauge, Registry } from 'prom-client'
 import type { Env } from '../../env/env.js'
 import type { Measure } from '../../env/measure.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import type { Backend } from '../../routes/backend.js'
-import { countersOf, gaugesOf } from './collector.js'
-import { cronMetrics } from './cron.js'
-import { diskMetrics } from './disk.js'
 import { durationHistograms } from './durations.js'
 import { engineMetrics } from './engine.js'
-import { mergePages } from './merge.js'
-import { problemMetrics } from './problems.js'
 import { serviceSeries } from './service-series.js'
-import { nodeMetrics, skepMetrics, subnetMetrics } from './skep.js'
+import { cronMetrics, diskMetrics, nodeMetrics, problemMetrics, skepMetrics, subnetMetrics } from './skep.js'
 import { swarmMetrics } from './swarm.js'
 import { usageMetrics } from './usage.js'
 
@@ -19,15 +14,16 @@ import { usageMetrics } from './usage.js'
 export class Metrics {
   readonly measure: Measure
   readonly contentType: string
-  readonly #registry = new Registry()
+  readonly #histograms = new Registry()
+  readonly #gauges = new Registry()
   readonly #collects
   /** Scrapes run one at a time, because they share the gauges. */
   readonly #scrapes = new SerialQueue()
 
   constructor() {
-    this.contentType = this.#registry.contentType
-    this.measure = durationHistograms(this.#registry)
-    const newGauge = gaugesOf(this.#registry)
+    this.contentType = this.#gauges.contentType
+    this.measure = durationHistograms(this.#histograms)
+    const registers = [this.#gauges]
     const collectors = [
       swarmMetrics,
       engineMetrics,
@@ -39,7 +35,12 @@ export class Metrics {
       usageMetrics,
       diskMetrics,
     ]
-    this.#collects = collectors.map((collector) => collector(newGauge, countersOf(this.#registry)))
+    this.#collects = collectors.map((collector) => 
+      collector(
+        (name, help, labelNames = []) => new Gauge({ name, help, labelNames, registers }),
+        (name, help, labelNames = []) => new Counter({ name, help, labelNames, registers }),
+      ),
+    )
   }
 
   /** Returns all metrics in the Prometheus text format, merged with the engine's own (`enginePage`). */
@@ -47,10 +48,30 @@ export class Metrics {
     return this.#scrapes.run(async () => {
       // This comes first, because it computes the services' states in slices. The problems then find them cached.
       const ofServices = await serviceSeries(env, backend.swarm.localManager())
+      this.#gauges.resetMetrics()
       for (const collect of this.#collects) await collect(env, backend)
-      const page = (await this.#registry.metrics()) + ofServices
+      const page = (await Registry.merge([this.#histograms, this.#gauges]).metrics()) + ofServices
       const ofEngine = await enginePage?.()
       return ofEngine === undefined ? page : mergePages(page, ofEngine)
     })
   }
+}
+
+/** Merges two pages in the Prometheus text format. If both contain the same metric, the first page wins. */
+export function mergePages(first: string, second: string): string {
+  const known = new Set(familiesOf(first).map(nameOf))
+  const more = familiesOf(second).filter((family) => !known.has(nameOf(family)))
+  return [first.trimEnd(), ...more].join('\n') + '\n'
+}
+
+/** Splits a page into metric families (help, type and samples). Each family starts with a `# HELP` line. */
+function familiesOf(page: string): readonly string[] {
+  return page
+    .split(/^(?=# HELP )/m)
+    .map((family) => family.trimEnd())
+    .filter((family) => family !== '')
+}
+
+function nameOf(family: string): string | undefined {
+  return family.split(' ', 3)[2]
 }

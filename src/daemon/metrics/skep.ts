@@ -1,14 +1,16 @@
 import { addressUseOf } from '../../manager/allocator/address-use.js'
 import { inSlices } from '../../env/turns.js'
+import { findProblems } from '../../manager/problems/index.js'
+import { problemKinds, type Problem } from '../../manager/problems/problem.js'
 import { clusterOf } from '../../model/cluster-of.js'
+import { nextRunMs } from '../../model/cron.js'
 import type { Node } from '../../model/objects.js'
 import { reservedOn } from '../../manager/scheduler/index.js'
+import { stackOf } from '../../model/stack.js'
 import { countManagers, managersIn } from '../../routes/manager-count.js'
-import type { Collector } from './collector.js'
+import { problemFacts } from '../../routes/status.js'
+import { nanosPerCpu, ofNode, type Collector } from './collector.js'
 
-const never = new AbortController().signal
-const nanosPerCpu = 1e9
-const ofNode = ['node_id', 'hostname'] as const
 
 /** Metrics that Docker lacks, meant for alerts on problems that affect users. Every manager reports them. */
 export const skepMetrics: Collector = (gauge) => {
@@ -37,7 +39,6 @@ export const skepMetrics: Collector = (gauge) => {
     spare.set(manager === undefined ? 0 : countManagers(manager).spare)
     const cluster = manager && clusterOf(manager.view)
     backup.set((cluster?.lastBackupMs ?? cluster?.createdAtMs ?? 0) / 1000)
-    lag.reset()
     for (const { node, status } of manager === undefined ? [] : managersIn(manager)) {
       if (status.lag !== undefined) lag.set(labelsOf(node), status.lag)
     }
@@ -56,13 +57,9 @@ export const nodeMetrics: Collector = (gauge) => {
   )
 
   return async (env, { swarm }) => {
-    for (const each of [cpus, reservedCpus, memory, reservedMemory]) each.reset()
     const view = swarm.localManager()?.view
     if (view === undefined) return
-    await inSlices(
-      env,
-      view.nodes.list(),
-      (node) => {
+    await inSlices(env, view.nodes.list(), (node) => {
         const labels = labelsOf(node)
         const { NanoCPUs = 0, MemoryBytes = 0 } = node.description?.Resources ?? {}
         const reserved = reservedOn(view, node.id)
@@ -70,9 +67,7 @@ export const nodeMetrics: Collector = (gauge) => {
         reservedCpus.set(labels, reserved.nanoCpus / nanosPerCpu)
         memory.set(labels, MemoryBytes)
         reservedMemory.set(labels, reserved.memoryBytes)
-      },
-      never,
-    )
+      })
   }
 }
 
@@ -87,24 +82,85 @@ export const subnetMetrics: Collector = (gauge) => {
   const free = gauge('skep_network_free_addresses', 'Addresses of an overlay network that are left', ofSubnet)
 
   return async (env, { swarm }) => {
-    for (const each of [used, free]) each.reset()
     const view = swarm.localManager()?.view
     if (view === undefined) return
-    await inSlices(
-      env,
-      view.networks.list(),
-      (network) => {
+    await inSlices(env, view.networks.list(), (network) => {
         for (const { subnet, inUse, available } of addressUseOf(view, network)) {
           const labels = { network: network.spec.Name ?? '', subnet }
           used.set(labels, inUse)
           free.set(labels, available)
         }
-      },
-      never,
-    )
+      })
   }
 }
 
 function labelsOf({ id, description }: Node) {
   return { node_id: id, hostname: description?.Hostname ?? '' }
+}
+
+const ofService = ['service', 'stack'] as const
+
+/** The last result and the next run of each cron job. Every manager reports them. */
+export const cronMetrics: Collector = (gauge) => {
+  const next = gauge(
+    'skep_cron_next_run_timestamp_seconds',
+    'When a cron job runs next, as Unix time',
+    ofService,
+  )
+  const last = gauge(
+    'skep_cron_last_run_timestamp_seconds',
+    'When the last run of a cron job ended, as Unix time, with its result: succeeded, failed, timed-out or replaced',
+    [...ofService, 'result'],
+  )
+  const success = gauge(
+    'skep_cron_last_success_timestamp_seconds',
+    'When a cron job last succeeded, as Unix time; before the first success, when it was created',
+    ofService,
+  )
+
+  return (env, { swarm }) => {
+    for (const service of swarm.localManager()?.view.services.list() ?? []) {
+      if (service.cron === undefined) continue
+      const { handled, lastRun, lastSuccessMs = service.createdAtMs } = service.cron
+      const labels = { service: service.spec.Name ?? '', stack: stackOf(service) ?? '' }
+      next.set(labels, nextRunMs(handled, env.nowMs()) / 1000)
+      success.set(labels, lastSuccessMs / 1000)
+      if (lastRun !== undefined) last.set({ ...labels, result: lastRun.result }, lastRun.endedAtMs / 1000)
+    }
+  }
+}
+
+/** The effects of a full disk. Each node reports its own, so they are there even if no manager runs. */
+export const diskMetrics: Collector = (gauge) => {
+  const pressure = gauge('skep_node_disk_pressure', '1 while a disk of this node is short of room', ofNode)
+  const paused = gauge(
+    'skep_manager_disk_full',
+    '1 while this manager does not vote, because its disk is full',
+    ofNode,
+  )
+
+  return (_env, { swarm, daemon }) => {
+    if (swarm.disk === undefined) return
+    const labels = { node_id: swarm.status().nodeId, hostname: daemon.hostname }
+    pressure.set(labels, Number(swarm.disk.pressure !== undefined))
+    paused.set(labels, Number(swarm.isPaused === true))
+  }
+}
+
+/** The problems of `skep status`. Every manager reports them. */
+export const problemMetrics: Collector = (gauge) => {
+  const open = gauge('skep_problems', 'Problems that make skep status fail', ['kind'])
+  const accepted = gauge('skep_acknowledged_problems', 'Problems that last, but were acknowledged', ['kind'])
+
+  return (_env, { swarm }) => {
+    const manager = swarm.localManager()
+    if (manager === undefined) return
+    const hasLeader = managersIn(manager).some(({ status }) => status.leader)
+    const problems = findProblems(problemFacts(manager, hasLeader))
+    for (const kind of problemKinds) {
+      const count = (list: readonly Problem[]) => list.filter((problem) => problem.kind === kind).length
+      open.set({ kind }, count(problems.open))
+      accepted.set({ kind }, count(problems.acknowledged))
+    }
+  }
 }

@@ -6,7 +6,6 @@ import { TaskState, taskStateName } from '../../model/task-state.js'
 import type { Collector } from './collector.js'
 
 const nodeStates: readonly NodeState[] = ['unknown', 'down', 'ready', 'disconnected']
-const never = new AbortController().signal
 /**
  * How many tasks to count before checking whether it is time to yield. Checking after every task would be wasteful,
  * because reading the clock is slower than counting a task.
@@ -34,7 +33,6 @@ export const swarmMetrics: Collector = (gauge) => {
     const { nodeId } = swarm.status()
     const manager = swarm.localManager()
     const own = manager?.view.nodes.get(nodeId)
-    info.reset()
     const cluster = manager && clusterOf(manager.view)
     if (nodeId !== '') info.set({ swarm_id: cluster?.id ?? '', node_id: nodeId }, 1)
     isManager.set(manager === undefined ? 0 : 1)
@@ -50,7 +48,7 @@ export const swarmMetrics: Collector = (gauge) => {
     const countTasks = (some: readonly Task[]) => {
       for (const { status } of some) taskCounts.set(status.state, (taskCounts.get(status.state) ?? 0) + 1)
     }
-    await inSlices(env, chunksOf(manager?.view.tasks.unsorted() ?? [], tasksAtOnce), countTasks, never)
+    await inSlices(env, chunksOf(manager?.view.tasks.unsorted() ?? [], tasksAtOnce), countTasks)
     for (const [state, count] of taskCounts) tasks.set({ state: taskStateName(state) }, count)
 
     for (const { table, size } of tables) size.set(manager?.view[table].size ?? 0)

@@ -1,9 +1,7 @@
 import { errorText } from '../../model/errors.js'
 import { stackLabel } from '../../model/stack.js'
-import type { Collector } from './collector.js'
+import { nanosPerCpu, ofNode, type Collector } from './collector.js'
 
-const nanosPerCpu = 1e9
-const ofNode = ['node_id', 'hostname'] as const
 const ofTask = [...ofNode, 'service', 'stack', 'slot', 'task_id'] as const
 
 /** Resource usage of this node and its tasks. Each node reports only its own, so a scrape calls no other nodes. */
@@ -36,7 +34,6 @@ export const usageMetrics: Collector = (gauge, counter) => {
   }
 
   return async (env, { swarm, daemon }) => {
-    for (const each of [...Object.values(node), ...Object.values(task)]) each.reset()
     const { usage } = swarm
     const sample = await usage?.sample().catch((error: unknown) => {
       env.log.debug({ err: errorText(error) }, 'the metrics lack the use of CPU and memory')
