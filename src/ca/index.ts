@@ -1,50 +1,13 @@
-export {
-  isSelfSigned,
-  isSignedBy,
-  issuerOf,
-  parseCertificate,
-  parseCertificateDer,
-  parseCertificates,
-  tlsInfo,
-  type Certificate,
-} from './certificate.js'
-export { ChainError, verifyChain, type ChainFault, type ChainOptions } from './chain.js'
+export { issuerOf, parseCertificate, parseCertificates, tlsInfo, type Certificate } from './certificate.js'
+export { verifyChain } from './chain.js'
 export { createCsr, parseCsr } from './csr.js'
-export { ExternalCa, type ExternalCaOptions } from './external-ca.js'
-export {
-  caName,
-  certificateIdentity,
-  managerOu,
-  witnessOu,
-  workerOu,
-  type NodeIdentity,
-  type NodeRole,
-} from './identity.js'
+export { ExternalCa } from './external-ca.js'
+export { certificateIdentity, type NodeIdentity, type NodeRole } from './identity.js'
 export { checkImportedRoot } from './imported-root.js'
-export {
-  createRootCa,
-  createSigner,
-  crossSign,
-  defaultNodeExpiryMs,
-  issueNodeCertificate,
-  rootExpiryMs,
-  type NodeCertificateRequest,
-  type Signer,
-} from './issue.js'
-export {
-  checkRootDigest,
-  createJoinToken,
-  joinTokenRole,
-  parseJoinToken,
-  type JoinToken,
-} from './join-token.js'
+export { createRootCa, createSigner, crossSign, defaultNodeExpiryMs, issueNodeCertificate, type Signer } from './issue.js'
+export { checkRootDigest, createJoinToken, joinTokenRole, parseJoinToken } from './join-token.js'
 export { formatKeyFile, parseKeyFile, type DataKey } from './key-file.js'
-export {
-  KeyReadWriter,
-  type LoadOutcome,
-  type NodeCredentials,
-  type UnlockKeyChange,
-} from './key-read-writer.js'
+export { KeyReadWriter, type LoadOutcome, type NodeCredentials } from './key-read-writer.js'
 export { generateKey, parsePrivateKey, privateKeyPem, publicKeyDer } from './keys.js'
 export { normalizePem } from './pem.js'
 export { renewalDelayMs } from './renewal.js'

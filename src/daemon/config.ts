@@ -8,7 +8,6 @@ import { OptionError, mergeOptions, parseConfigFile, type RawOptions } from './o
 import { defaultsOf, type Defaults, type Machine } from './program.js'
 import type { BrowserRules } from '../routes/http/browsers.js'
 import type { UiMode } from '../routes/ui/index.js'
-import { findGroup } from './groups.js'
 import { spawnConfig, type SpawnConfig } from './spawn-settings.js'
 
 /** The daemon's validated settings, with defaults filled in. */
@@ -287,4 +286,21 @@ function oneOf<T extends string>(flag: string, value: string, allowed: readonly 
   if (found === undefined)
     throw new OptionError(`invalid ${flag} "${value}": must be one of ${allowed.join(', ')}`)
   return found
+}
+
+/**
+ * Resolves a group name or numeric ID to a group ID. Reads only `/etc/group`, not network directories such as LDAP.
+ * Behaviour: moby daemon/listeners/group_unix.go.
+ */
+function findGroup(name: string, path = '/etc/group'): number | undefined {
+  let text = ''
+  try {
+    text = readFileSync(path, 'utf8')
+  } catch {
+    // A container may have no /etc/group. Numeric IDs still work there.
+  }
+  const entries = text.split('\n').map((line) => line.split(':'))
+  const entry = entries.find(([groupName]) => groupName === name)
+  if (entry !== undefined) return Number(entry[2])
+  return /^\d+$/.test(name) ? Number(name) : undefined
 }

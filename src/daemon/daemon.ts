@@ -41,8 +41,7 @@ import { serveMetrics } from './metrics-server.js'
 import { OptionError } from './options.js'
 import type { Program } from './program.js'
 import { StateDump } from './state-dump.js'
-import { stopScope } from './stop-scope.js'
-import { notifySystemd } from './systemd.js'
+import { notifySystemd, stopScope } from './systemd.js'
 
 /** Runs shutdown steps in reverse order of registration. If a step fails, the remaining steps still run. */
 class Cleanup {
@@ -376,4 +375,3 @@ function nextSignal(): Promise<NodeJS.Signals> {
   })
 }
 
-export { OptionError }

@@ -1,5 +1,7 @@
 import { execFile } from 'node:child_process'
 import type { Env } from '../env/env.js'
+import type { StopScope } from '../model/node-absence.js'
+import type { SpawnedEngine } from '../worker/engine/index.js'
 
 /**
  * Notifies systemd that the daemon is ready or stopping, as units of `Type=notify` (such as dockerd's) require. Runs
@@ -24,4 +26,12 @@ export function isSystemStopping(): Promise<boolean> {
       resolve(state.trim() === 'stopping'),
     )
   })
+}
+
+/** Returns what stops along with skepd: the whole host, the engine and its containers, or no containers at all. */
+export async function stopScope(
+  spawned: Pick<SpawnedEngine, 'hasLiveRestore'> | undefined,
+): Promise<StopScope> {
+  if (await isSystemStopping()) return 'host'
+  return spawned === undefined || spawned.hasLiveRestore() ? 'daemon' : 'engine'
 }

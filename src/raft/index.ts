@@ -1,28 +1,8 @@
-export {
-  MembershipError,
-  NotLeaderError,
-  type Entry,
-  type Member,
-  type MemberId,
-  type MemberKind,
-  type RaftMembership,
-  type Message,
-  type MessageOf,
-  type SnapshotMetadata,
-} from './core/index.js'
-export { defaultLogEntriesForSlowFollowers, type RaftDriverOptions } from './driver-options.js'
+export { MembershipError, NotLeaderError, type Entry, type Member, type MemberId, type RaftMembership, type Message, type MessageOf, type SnapshotMetadata } from './core/index.js'
+export { type RaftDriverOptions } from './driver-options.js'
 export { RaftDriver } from './driver.js'
-export {
-  noTransport,
-  type MemberStatus,
-  type RaftStatus,
-  type Leadership,
-  type StagedState,
-  type StateMachine,
-  type Transport,
-} from './interfaces.js'
+export { type MemberStatus, type RaftStatus, type StagedState, type StateMachine, type Transport } from './interfaces.js'
 export type { RaftBatch, LogState, LogStorage } from './log/log-storage.js'
-export { MemoryLog } from './log/memory-log.js'
 export { formNewCluster } from './log/new-cluster.js'
 export { raftLogChain, raftLogSchema, SqliteLog } from './log/sqlite-log.js'
 export { WitnessLog, type WholeFile } from './log/witness-log.js'

@@ -24,13 +24,6 @@ export interface Transport {
   updateMembers(membership: RaftMembership): void
 }
 
-/** A transport that sends nothing, for a single-member cluster. */
-export const noTransport: Transport = {
-  send: () => undefined,
-  sendSnapshot: () => Promise.reject(new Error('this member has no transport')),
-  updateMembers: () => undefined,
-}
-
 /** The state machine. The same entries in the same order give the same state on every member. */
 export interface StateMachine {
   /**

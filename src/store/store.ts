@@ -1,7 +1,7 @@
 import type { Env } from '../env/env.js'
 import { SwarmError, clusterError } from '../model/errors.js'
 import { tableNames, type TableName, type Tables } from '../model/objects.js'
-import { decodeActions, encodeActions, type Action } from './action.js'
+import { decodeActions, encodeActions } from './action.js'
 import { evaluate, put, type Change } from './apply.js'
 import { ClusterClock } from './cluster-clock.js'
 import type { Proposer } from './proposer.js'
@@ -220,4 +220,4 @@ export class Store {
   }
 }
 
-export type { Action, Change, Tx, View }
+export type { Change, Tx, View }

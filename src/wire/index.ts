@@ -1,4 +1,4 @@
-export { cutText, maxAgentMessageBytes, maxLogMessageBytes, maxManagerMessageBytes, plain } from './bounds.js'
+export { cutText, maxAgentMessageBytes, maxLogMessageBytes, maxManagerMessageBytes } from './bounds.js'
 export {
   asksForLogs,
   checkDescription,
@@ -7,7 +7,7 @@ export {
   encodeMessage,
 } from './codec.js'
 export { CloseCode, closeReason, type Connection } from './connection.js'
-export { checkJsonWeight, jsonWeight, maxJsonWeight } from './json-weight.js'
+export { jsonWeight, maxJsonWeight } from './json-weight.js'
 export {
   decodeAgentLogFrame,
   decodeLogFrame,
@@ -17,22 +17,7 @@ export {
   logFrameHeader,
   type LogFrame,
 } from './log-frame.js'
-export {
-  logMessageBytes,
-  maxImageNames,
-  maxLogErrors,
-  maxStatusTextLength,
-  maxUpdatesPerReport,
-  type AgentMessage,
-  type AssignmentChange,
-  type AssignmentsMessage,
-  type FileAssignment,
-  type LogSubscribeMessage,
-  type ManagerMessage,
-  type SessionMessage,
-  type SessionNode,
-  type TunnelMessage,
-} from './messages.js'
+export { logMessageBytes, maxImageNames, maxLogErrors, maxStatusTextLength, maxUpdatesPerReport, type AgentMessage, type AssignmentChange, type AssignmentsMessage, type FileAssignment, type LogSubscribeMessage, type ManagerMessage, type SessionMessage, type TunnelMessage } from './messages.js'
 export {
   maxDataPathTextLength,
   maxDataPathWarnings,

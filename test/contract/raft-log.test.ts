@@ -5,15 +5,8 @@ import { join } from 'node:path'
 import { describe, test, type TestContext } from 'node:test'
 import { DatabaseThread } from '../../src/env/db/database-thread.js'
 import { readManifest, Sealer } from '../../src/env/db/index.js'
-import {
-  MemoryLog,
-  raftLogSchema,
-  SqliteLog,
-  type Entry,
-  type LogStorage,
-  type SnapshotMetadata,
-  WitnessLog,
-} from '../../src/raft/index.js'
+import { raftLogSchema, SqliteLog, WitnessLog, type Entry, type LogStorage, type SnapshotMetadata } from '../../src/raft/index.js'
+import { MemoryLog } from '../lib/memory-raft.js'
 
 /** Storage for a Raft log. `reopen` returns the log as a restarted process would find it. */
 interface Disk {

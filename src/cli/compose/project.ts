@@ -1,7 +1,7 @@
 import { posix } from 'node:path'
 import { completeModel } from './complete.js'
 import { parseDocuments } from './document.js'
-import { lookupIn, type Environment } from './env-file.js'
+import { lookupIn, parseEnvFile, parseRawEnvFile, type Environment } from './env-file.js'
 import { interpolate } from './interpolate.js'
 import { loadFiles } from './load.js'
 import { projectEnvironment, type ProjectSource } from './locate.js'
@@ -9,7 +9,6 @@ import type { ComposeModel, ServiceModel } from './model.js'
 import { located, type Positions } from './positions.js'
 import { checkReferences, withoutUnused } from './references.js'
 import { textOf } from './tree.js'
-import { readServiceFiles } from './service-files.js'
 
 export interface Project {
   readonly model: ComposeModel
@@ -84,4 +83,35 @@ function projectName(text: string): string {
 /** Whether the selected profiles enable the service. A service without profiles is always enabled. */
 function hasProfile({ profiles = [] }: ServiceModel, chosen: readonly string[]): boolean {
   return profiles.length === 0 || chosen.includes('*') || profiles.some((profile) => chosen.includes(profile))
+}
+
+/**
+ * Loads a service's `env_file` and `label_file`. The service's own `environment` and `labels` take precedence.
+ * @param read returns the text of a file, or undefined if it does not exist.
+ * @throws {Error} if a required file is missing.
+ */
+function readServiceFiles(
+  service: ServiceModel,
+  environment: Environment,
+  read: (path: string) => string | undefined,
+): ServiceModel {
+  const { env_file: envFiles = [], label_file: labelFiles = [], ...others } = service
+  const { environment: own = {}, labels: ownLabels = {} } = service
+  const existing = (path: string): string => {
+    const text = read(path)
+    if (text === undefined) throw new Error(`cannot find ${path}`)
+    return text
+  }
+  const [ofProject, ofService] = [lookupIn(environment), lookupIn(own)]
+  const lookup = (name: string) => ofProject(name) ?? ofService(name)
+  const variables = envFiles.reduce<Environment>((earlier, { path, format, required }) => {
+    if (!required && read(path) === undefined) return earlier
+    const parse = format === 'raw' ? parseRawEnvFile : parseEnvFile
+    return parse(existing(path), lookup, earlier)
+  }, {})
+  const labels = labelFiles.reduce<Environment>(
+    (earlier, path) => parseEnvFile(existing(path), () => undefined, earlier),
+    {},
+  )
+  return { ...others, environment: { ...variables, ...own }, labels: { ...labels, ...ownLabels } }
 }

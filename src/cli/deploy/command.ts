@@ -1,10 +1,12 @@
 import { Command } from 'commander'
-import { isOn } from '../compose/locate.js'
+import type { Environment } from '../compose/env-file.js'
+import { isOn, locateProject } from '../compose/locate.js'
 import { DaemonClient } from '../../client/daemon-client.js'
+import { loadProject, type Project } from '../compose/project.js'
 import { formatOption, hostOption, leaveDataOption, repeated } from '../flags.js'
 import { applyStack, defaultTimeout } from './apply.js'
+import { readIfThere } from './files.js'
 import { withPreparedStack } from './prepare.js'
-import { readProject } from './read-project.js'
 import { withPosition } from './refusals.js'
 
 export const deployCommand = new Command('deploy')
@@ -53,3 +55,33 @@ Exits with 0 if every service has converged, with 2 if one failed or was rolled 
       throw withPosition(error, project)
     }
   })
+
+/** The flags of `skep deploy` that select the Compose files. */
+interface Source {
+  readonly composeFile?: readonly string[] | undefined
+  readonly envFile?: readonly string[] | undefined
+  readonly projectDirectory?: string | undefined
+  readonly profile?: readonly string[] | undefined
+}
+
+/**
+ * Loads the Compose files, and prints their warnings.
+ * @param name the stack's name. Defaults to the project's name.
+ * @throws {ComposeError} with the file, line and key of the mistake.
+ */
+function readProject(name: string | undefined, source: Source): Project {
+  const project = loadProject({
+    ...locateProject({
+      workingDirectory: process.cwd(),
+      files: source.composeFile ?? [],
+      envFiles: source.envFile ?? [],
+      directory: source.projectDirectory,
+      environment: { ...process.env } as Environment,
+      readFile: readIfThere,
+    }),
+    ...(name !== undefined && { name }),
+    profiles: source.profile ?? [],
+  })
+  for (const warning of project.warnings) console.error(`! ${warning}`)
+  return project
+}

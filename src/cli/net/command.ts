@@ -1,7 +1,7 @@
 import { Argument, Command } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
 import { formatOption, hostOption } from '../flags.js'
-import { diffText, type NetworkDiffResponse } from './text.js'
+import { table } from '../table.js'
 
 export const netCommand = new Command('net')
   .summary("Compare this node's kernel with what the swarm's networks need")
@@ -20,3 +20,25 @@ The daemon repairs differences by itself within seconds. Exits with 1 if it find
     console.log(format === 'json' ? JSON.stringify(diff, undefined, 2) : diffText(diff))
     if (diff.problem !== '' || diff.differences.length > 0) process.exitCode = 1
   })
+
+/** The response of `/skep/v1/network/diff`. */
+interface NetworkDiffResponse {
+  readonly problem: string
+  readonly warnings: readonly string[]
+  readonly repaired: number
+  readonly differences: readonly { readonly network: string; readonly what: string }[]
+}
+
+/** Formats the differences as a table, with the daemon's warnings. */
+export function diffText({ problem, warnings, repaired, differences }: NetworkDiffResponse): string {
+  if (problem !== '') return `Overlay networks do not work on this node: ${problem}`
+  const found =
+    differences.length === 0
+      ? ['No differences.']
+      : table([['NETWORK', 'DIFFERENCE'], ...differences.map(({ network, what }) => [network, what])])
+  return [
+    ...warnings.map((warning) => `Warning: ${warning}`),
+    ...found,
+    `Repaired since the daemon started: ${repaired}`,
+  ].join('\n')
+}

@@ -7,7 +7,6 @@ import { errorText } from '../../model/errors.js'
 import type { HostPort } from '../../node/cluster-port/addresses.js'
 import { parseChaosLine, type Chaos, type ChaosStep } from './chaos.js'
 import { Fleet } from './fleet.js'
-import { seededRandomInt } from './seeded.js'
 import type { SimNodeShape } from './sim-node.js'
 
 export interface SimOptions {
@@ -140,5 +139,19 @@ function eventLine(event: SimEvent): string {
       return `${event.nodes} nodes left in ${(event.durationMs / 1000).toFixed(1)} s. To remove them from the list of nodes:\n  docker node rm $(docker node ls -q --filter name=sim-)`
     default:
       return event satisfies never
+  }
+}
+
+/**
+ * Returns a generator of uniform integers in [0, bound) that repeats for the same seed. It uses mulberry32, whose 32
+ * bits of state are enough to choose nodes.
+ */
+export function seededRandomInt(seed: number): (bound: number) => number {
+  let state = seed >>> 0
+  return (bound) => {
+    state = (state + 0x6d2b79f5) >>> 0
+    let mixed = Math.imul(state ^ (state >>> 15), state | 1)
+    mixed ^= mixed + Math.imul(mixed ^ (mixed >>> 7), mixed | 61)
+    return Math.floor((((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32) * bound)
   }
 }

@@ -2,7 +2,6 @@ import type { Problem, Warning } from '../../manager/problems/problem.js'
 import type { CronState } from '../../routes/schema/cron.js'
 import { changeText, timeText, type FieldChange } from '../change-text.js'
 import { table } from '../table.js'
-import { cronLines } from './cron.js'
 
 /** The response of `/skep/v1/status`. */
 export interface SwarmState {
@@ -92,4 +91,21 @@ function lastChangeText({
   const [first, ...more] = (changes ?? []).map((change) => changeText(change))
   const what = first === undefined ? '' : `: ${first}${more.length === 0 ? '' : ` and ${more.length} more`}`
   return `${verbs[cause] ?? 'updated'} ${timeText(setAt)}, revision ${revision}${what}`
+}
+
+/** Formats a table of the services that are cron jobs, preceded by a blank line. Returns no lines if there are none. */
+function cronLines(
+  services: readonly { readonly serviceName: string; readonly cron?: CronState }[],
+): readonly string[] {
+  const rows = services.flatMap(({ serviceName, cron }) =>
+    cron
+      ? [[serviceName, `${cron.schedule} (${cron.timezone})`, timeText(cron.nextRunAt), runsText(cron)]]
+      : [],
+  )
+  return rows.length === 0 ? [] : ['', ...table([['CRON JOB', 'SCHEDULE', 'NEXT RUN', 'LAST RUN'], ...rows])]
+}
+
+function runsText({ run, lastRun }: CronState): string {
+  const last = lastRun === undefined ? 'none' : `${lastRun.result} ${timeText(lastRun.endedAt)}`
+  return run === undefined ? last : `${last}; in progress since ${timeText(run.startedAt)}`
 }

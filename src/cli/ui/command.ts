@@ -1,6 +1,10 @@
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { Command } from 'commander'
 import { limitRequests } from '../../env/http-limits.js'
 import { systemFiles } from '../../env/system-files.js'
@@ -11,7 +15,6 @@ import { formatOption, hostOption, wholeNumber } from '../flags.js'
 import { DashboardFiles } from './dashboard-files.js'
 import { BrowserProxy, newSecret } from './browser-proxy.js'
 import { forwarder } from './forward.js'
-import { openBrowser } from './open-browser.js'
 
 const notFound = 404
 const address = '127.0.0.1'
@@ -70,4 +73,26 @@ async function mustHaveDashboard(host: string | undefined): Promise<void> {
       cause: error,
     })
   }
+}
+
+const openers: Partial<Record<NodeJS.Platform, readonly [string, ...string[]]>> = {
+  darwin: ['open'],
+  win32: ['cmd', '/c', 'start', ''],
+}
+
+/**
+ * Tries to open `url` in a browser. If no browser starts, the user can open the printed address by hand.
+ * Command lines are visible to all users, so the browser gets the path of a private file that redirects to `url`.
+ * @returns a function that deletes the file.
+ */
+function openBrowser(url: string): () => void {
+  const folder = mkdtempSync(join(tmpdir(), 'skep-ui-'))
+  const file = join(folder, 'dashboard.html')
+  const page = `<!doctype html><title>Skep</title><meta http-equiv="refresh" content="0; url=${url}">\n`
+  writeFileSync(file, page, { mode: 0o600 })
+  const [program, ...args] = openers[process.platform] ?? ['xdg-open']
+  const child = spawn(program, [...args, file], { stdio: 'ignore', detached: true })
+  child.once('error', () => undefined)
+  child.unref()
+  return () => rmSync(folder, { recursive: true, force: true })
 }

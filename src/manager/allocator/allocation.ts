@@ -13,7 +13,7 @@ import { TaskState } from '../../model/task-state.js'
 import type { NewObject } from '../../store/action.js'
 import type { View } from '../../store/store.js'
 import { defaultPoolsOf } from './default-pools.js'
-import { AllocationError, isNodeLocal, NetworkSpaces, type NetworkPatch } from './network-space.js'
+import { AllocationError, NetworkSpaces, type NetworkPatch } from './network-space.js'
 import { NumberSpace } from './number-space.js'
 import { isIngress, PortSpace } from './port-space.js'
 
@@ -282,4 +282,4 @@ function sameEndpoint(a: Endpoint, b: Endpoint): boolean {
   )
 }
 
-export { AllocationError, isNodeLocal }
+export { AllocationError }

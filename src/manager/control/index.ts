@@ -1,4 +1,4 @@
-export type { ControlContext, RaftMembers } from './context.js'
+export type { ControlContext } from './context.js'
 export { createControl } from './control.js'
 export type { Control } from './interface.js'
-export { findConfig, findNetwork, findNode, findSecret, findService, findTask, findVolume } from './lookup.js'
+export { findNode, findSecret, findService, findTask } from './lookup.js'

@@ -1,3 +1,4 @@
+import { Budget } from '../../env/budget.js'
 import type { Env } from '../../env/env.js'
 import { newId } from '../../env/id.js'
 import { SwarmError, errorText } from '../../model/errors.js'
@@ -16,7 +17,6 @@ import {
 import { AssignmentSet } from './assignment-set.js'
 import type { NetworkFeed } from './networks/network-feed.js'
 import type { NetworkSet } from './networks/network-set.js'
-import { Throttle } from './throttle.js'
 
 /** An agent that sends no `hello` within this time after connecting is disconnected. */
 export const helloTimeoutMs = 5000
@@ -199,5 +199,34 @@ export class Session {
     this.imageQueries.cancel()
     this.#resyncs.cancel()
     this.#host.onClosed(this)
+  }
+}
+
+/** Limits a node's expensive requests to one per second, after a short burst. A new request replaces a waiting one. */
+class Throttle {
+  readonly #env: Env
+  readonly #budget: Budget
+  #cancel: (() => void) | undefined
+
+  constructor(env: Env) {
+    this.#env = env
+    this.#budget = new Budget(env, { perSecond: 1, burst: 3 })
+  }
+
+  /** Runs `work` as soon as the rate limit allows. Cancels any earlier work that is still waiting. */
+  run(work: () => void): void {
+    this.cancel()
+    const { waitMs } = this.#budget
+    if (waitMs > 0) {
+      this.#cancel = this.#env.after(waitMs, () => this.run(work))
+      return
+    }
+    this.#budget.spend(1)
+    work()
+  }
+
+  cancel(): void {
+    this.#cancel?.()
+    this.#cancel = undefined
   }
 }

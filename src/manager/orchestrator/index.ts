@@ -20,9 +20,8 @@ export function createOrchestratorLoops(fitsInsteadOf: PlacementCheck): readonly
   ]
 }
 
-export { isPaused, replicasOf } from './spec.js'
+export { isPaused } from './spec.js'
 export { effectOfSpec, planRetry, runsStably } from './deployment.js'
 export { isTaskDirty } from './dirty.js'
-export { isSeenRunning } from './status/slot-state.js'
-export { isSettled, serviceState, serviceStateNames, type ServiceState } from './status/service-state.js'
-export { stabilityNames, stabilityOf } from './status/stability.js'
+export { isSettled, serviceState, type ServiceState } from './status/service-state.js'
+export { stabilityOf } from './status/stability.js'

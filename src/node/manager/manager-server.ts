@@ -1,18 +1,20 @@
 import type { KeyReadWriter, NodeIdentity } from '../../ca/index.js'
 import type { IoEnv } from '../../env/io.js'
+import { dataPathAddress, type HostProbe } from '../../manager/dispatcher/index.js'
 import { Manager, noLeaderText } from '../../manager/manager.js'
+import { isOnDataPath } from '../../model/data-path.js'
 import { clusterError, errorText } from '../../model/errors.js'
 import type { Recovery } from '../../manager/bootstrap.js'
 import { hostnameOf, type Cluster } from '../../model/objects.js'
-import type { Store } from '../../store/store.js'
+import type { Store, View } from '../../store/store.js'
 import type { ImageSource } from '../../wire/calls/image-calls.js'
 import { reachabilityCall, tunnelCall, writeCall } from '../../wire/calls/manager-calls.js'
 import type { CalleeOf } from '../../wire/rpc/index.js'
+import { probeHost } from '../../worker/dataplane/peers/host-probe.js'
 import type { HostPort } from '../cluster-port/addresses.js'
 import { bind } from '../cluster-port/bind.js'
 import { ClusterServer } from '../cluster-port/cluster-server.js'
 import type { Bootstrap } from '../setup/bootstrap.js'
-import { hostProbeOf } from '../host/host-probes.js'
 import { LeaderCalls } from './leader-calls.js'
 import { managerCalls } from './manager-calls.js'
 import { managerSockets } from './manager-sockets.js'
@@ -226,4 +228,17 @@ function followUnlockKey(env: IoEnv, store: Store, keys: KeyReadWriter): void {
 function ownAddress({ host, port }: HostPort): HostPort {
   if (host === '0.0.0.0') return { host: '127.0.0.1', port }
   return host === '::' ? { host: '::1', port } : { host, port }
+}
+
+/**
+ * Returns a function that checks whether a node's host is still up. Returns undefined unless the node has real overlay
+ * networking, because the kernel rules that answer the probe are installed as part of it.
+ */
+export function hostProbeOf(view: View, nodeId: string): HostProbe | undefined {
+  const node = view.nodes.get(nodeId)
+  if (node === undefined || !isOnDataPath(node) || node.dataPath?.simulated === true) return undefined
+  const addr = dataPathAddress(node)
+  const port = view.clusters.list()[0]?.dataPathPort
+  if (addr === undefined || port === undefined) return undefined
+  return (signal) => probeHost({ nodeId, port }, addr, signal)
 }

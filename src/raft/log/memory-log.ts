@@ -1,38 +1,5 @@
 import type { Entry, SnapshotMetadata } from '../core/index.js'
-import { emptyLogState, type RaftBatch, type LogState, type LogStorage } from './log-storage.js'
-
-/** A log that is kept only in memory. For tests and simulations. */
-export class MemoryLog implements LogStorage {
-  #state: LogState
-
-  constructor(state: LogState = emptyLogState) {
-    this.#state = state
-  }
-
-  /** The state that `load()` would return. It is never changed in place. */
-  get state(): LogState {
-    return this.#state
-  }
-
-  load(): Promise<LogState> {
-    return Promise.resolve(this.#state)
-  }
-
-  save(batch: RaftBatch): Promise<void> {
-    this.#state = applyBatch(this.#state, batch)
-    return Promise.resolve()
-  }
-
-  stageSnapshot(snapshot: SnapshotMetadata | undefined): Promise<void> {
-    this.#state = { ...this.#state, staged: snapshot }
-    return Promise.resolve()
-  }
-
-  compact(snapshot: SnapshotMetadata): Promise<void> {
-    this.#state = compactState(this.#state, snapshot)
-    return Promise.resolve()
-  }
-}
+import { type RaftBatch, type LogState } from './log-storage.js'
 
 export function applyBatch(state: LogState, batch: RaftBatch): LogState {
   const { hardState } = batch

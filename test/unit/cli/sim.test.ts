@@ -8,7 +8,7 @@ import {
   type NodePresence,
 } from '../../../src/cli/sim/chaos.js'
 import { simCommand } from '../../../src/cli/sim/command.js'
-import { seededRandomInt } from '../../../src/cli/sim/seeded.js'
+import { seededRandomInt } from '../../../src/cli/sim/run.js'
 
 const names = ['sim-1', 'sim-2', 'sim-3', 'sim-4', 'sim-5']
 

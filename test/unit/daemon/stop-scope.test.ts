@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { stopScope } from '../../../src/daemon/stop-scope.js'
+import { stopScope } from '../../../src/daemon/systemd.js'
 
 test('a daemon knows whether its containers or its host stop with it', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'skep-path-'))

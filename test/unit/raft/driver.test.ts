@@ -1,18 +1,7 @@
 import assert from 'node:assert/strict'
 import { mock, test } from 'node:test'
-import {
-  MemoryLog,
-  NoLeaderError,
-  noTransport,
-  NotLeaderError,
-  RaftDriver,
-  type RaftBatch,
-  type LogStorage,
-  type RaftDriverOptions,
-  type SnapshotMetadata,
-  type StateMachine,
-  type Transport,
-} from '../../../src/raft/index.js'
+import { NoLeaderError, NotLeaderError, RaftDriver, type LogStorage, type RaftBatch, type RaftDriverOptions, type SnapshotMetadata, type StateMachine, type Transport } from '../../../src/raft/index.js'
+import { MemoryLog, noTransport } from '../../lib/memory-raft.js'
 import { settle, SimulatedEnv } from '../../lib/simulated-env.js'
 
 class ListMachine implements StateMachine {

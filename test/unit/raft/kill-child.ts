@@ -4,7 +4,8 @@ import { DatabaseThread } from '../../../src/env/db/database-thread.js'
 import { Sealer } from '../../../src/env/db/index.js'
 import { silentLog } from '../../../src/env/log.js'
 import { systemEnv } from '../../../src/env/system.js'
-import { noTransport, RaftDriver, raftLogSchema, SqliteLog } from '../../../src/raft/index.js'
+import { RaftDriver, raftLogSchema, SqliteLog } from '../../../src/raft/index.js'
+import { noTransport } from '../../lib/memory-raft.js'
 
 const [path = '', round = ''] = process.argv.slice(2)
 const db = await DatabaseThread.open(path, { schema: raftLogSchema })

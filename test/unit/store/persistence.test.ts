@@ -20,7 +20,6 @@ import {
   objectSchema,
   type Companion,
 } from '../../../src/store/persistence.js'
-import { stateHash } from '../../../src/store/state-hash.js'
 import type { Store, Tx } from '../../../src/store/store.js'
 import { chunksOf } from '../../../src/env/chunks.js'
 import { aService, aTask, newObject } from '../../lib/builders.js'
@@ -28,6 +27,7 @@ import { eventually } from '../../lib/eventually.js'
 import { memoryStore, type MemoryLog } from '../../lib/memory-log.js'
 import { seededRandom, SimulatedEnv } from '../../lib/simulated-env.js'
 import { realEnv } from '../../lib/real-env.js'
+import { stateHash } from '../../lib/state-hash.js'
 
 const dataKey = new Uint8Array(32).fill(7)
 const sealer = Sealer.of(dataKey)

@@ -4,12 +4,12 @@ import type { Service } from '../../../src/model/objects.js'
 import { tableNames } from '../../../src/model/objects.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { decodeActions, encodeActions } from '../../../src/store/action.js'
-import { stateHash } from '../../../src/store/state-hash.js'
 import { lostLeadershipText, Store, type Commit, type Tx } from '../../../src/store/store.js'
 import { aCluster, aNode, aService, aTask, newObject } from '../../lib/builders.js'
 import { inventFeature } from '../../lib/invented-feature.js'
 import { memoryStore } from '../../lib/memory-log.js'
 import { seededRandom, settle, SimulatedEnv, withWallClock } from '../../lib/simulated-env.js'
+import { stateHash } from '../../lib/state-hash.js'
 
 function open() {
   const env = new SimulatedEnv()

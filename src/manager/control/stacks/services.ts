@@ -8,9 +8,10 @@ import type { Service } from '../../../model/objects.js'
 import { isJob, modeOf } from '../../../model/service-mode.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
+import { hasCompleted } from '../../../model/task-predicates.js'
 import { currentRevision } from '../../policy/revisions.js'
 import type { Tx } from '../../../store/store.js'
-import { effectOfSpec } from '../../orchestrator/index.js'
+import { effectOfSpec, runsStably } from '../../orchestrator/index.js'
 import type { ControlContext } from '../context.js'
 import type { Control, StackChange, StackSpec } from '../interface.js'
 import { findService } from '../lookup.js'
@@ -19,7 +20,6 @@ import { normaliseServiceSpec } from '../services/normalise.js'
 import { changeService } from '../services/update.js'
 import { checkPortConflicts } from '../services/validate-cluster.js'
 import { validateServiceSpec } from '../services/validate-spec.js'
-import { keepsCompleting, withDefaultRestart } from './default-restart.js'
 import { keepOrder } from './keep-order.js'
 import { nameConflict } from './ownership.js'
 import { retrySlots } from './retry.js'
@@ -231,4 +231,21 @@ function asBefore(spec: ServiceSpec, { spec: before }: Service): ServiceSpec {
       ContainerSpec: { ...container, ...(keepsDigest && { Image: former }) },
     },
   }
+}
+
+/**
+ * Defaults a service's restart policy to `on-failure`, a compromise between Compose (never) and Swarm (always): a
+ * one-shot service does not loop, and a server survives a crash or a reboot. A service that publishes a port is assumed
+ * to be a server, and keeps Swarm's default.
+ */
+function withDefaultRestart(spec: ServiceSpec): ServiceSpec {
+  const { TaskTemplate: task = {}, EndpointSpec: endpoint } = spec
+  if (task.RestartPolicy !== undefined || isJob(spec) || (endpoint?.Ports ?? []).length > 0) return spec
+  return { ...spec, TaskTemplate: { ...task, RestartPolicy: { Condition: 'on-failure' } } }
+}
+
+/** Whether the service behaves like a one-shot service in a restart loop: a task has completed, and none stays up. */
+function keepsCompleting(tx: Tx, service: Service): boolean {
+  const tasks = tx.tasks.by('service', service.id)
+  return tasks.some(hasCompleted) && !tasks.some((task) => runsStably(service, task, tx.clusterMs))
 }

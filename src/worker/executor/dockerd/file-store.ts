@@ -1,15 +1,14 @@
-import { mkdir, readdir, rename, rm } from 'node:fs/promises'
+import { chmod, lchown, mkdir, readdir, rename, rm, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { HostIds } from '../../engine/docker/facts.js'
 import type { Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
-import { unpackFiles, withMountPoints } from '../../../model/shipped-files.js'
+import { unpackFiles, withMountPoints, type ShippedEntry } from '../../../model/shipped-files.js'
 import type { FileMount } from '../container-config.js'
 import { TaskError } from '../interface.js'
 import type { PlannedFile } from '../secret-files.js'
 import type { MountPoints } from './mount-points.js'
 import type { PrivateTmpfs } from './private-tmpfs.js'
-import { writeTree } from './write-tree.js'
 
 type Tmpfs = Pick<PrivateTmpfs, 'path' | 'mount' | 'isMounted'>
 
@@ -86,5 +85,27 @@ export class FileStore {
       `the engine cannot see the tmpfs with the task's secrets and configs. Run skepd in the engine's mount namespace, or bind-mount its data root at the same path with "rshared": ${refusal.message}`,
       { cause: refusal },
     )
+  }
+}
+
+/**
+ * Writes `entries` to `target`, as a single file or a directory tree.
+ * @param root the host UID and GID that the container's root user maps to. Each entry's owner is offset by these.
+ */
+async function writeTree(
+  target: string,
+  entries: readonly ShippedEntry[],
+  root: HostIds,
+): Promise<void> {
+  for (const entry of entries) {
+    const { kind, mode, data } = entry
+    const path = join(target, entry.path)
+    if (kind === 'folder') await mkdir(path, { mode: 0o700 })
+    else if (kind === 'link') await symlink(data, path)
+    else await writeFile(path, data, { mode: 0o600, flag: 'wx' })
+    const [uid, gid] = [root.uid + entry.uid, root.gid + entry.gid]
+    if (uid !== process.getuid?.() || gid !== process.getgid?.()) await lchown(path, uid, gid)
+    // Folders stay writable for their owner, so that a non-root daemon can fill and remove them.
+    if (kind !== 'link') await chmod(path, kind === 'folder' ? mode | 0o700 : mode)
   }
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { csiLoop } from '../../../../src/manager/csi/csi-loop.js'
-import { volumeAssignment } from '../../../../src/manager/dispatcher/volume-assignment.js'
+import { volumeAssignment } from '../../../../src/manager/dispatcher/assignment-set.js'
 import { reclaimed, released } from '../../../../src/model/cluster-volumes.js'
 import type { Volume, VolumePublishStatus } from '../../../../src/model/objects.js'
 import type { Patch } from '../../../../src/store/action.js'

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
-import { tableNames } from '../model/objects.js'
-import type { View } from './schema.js'
+import { tableNames } from '../../src/model/objects.js'
+import type { View } from '../../src/store/schema.js'
 
 /** Hashes all objects. Members at the same log index have the same hash, unless one of them has diverged. */
 export function stateHash(view: View): string {
