@@ -60,7 +60,10 @@ function parseRoot(certPem: string): readonly [Certificate, ...Certificate[]] {
     if (!certificates.every(({ publicKey }) => publicKey.type === 'public')) throw new Error('no public key')
     return certificates
   } catch (error) {
-    throw badRequest('invalid root certificates: {"code":1003,"message":"Failed to parse certificate"}', error)
+    throw badRequest(
+      'invalid root certificates: {"code":1003,"message":"Failed to parse certificate"}',
+      error,
+    )
   }
 }
 

@@ -4,7 +4,14 @@ export { createCsr, parseCsr } from './csr.js'
 export { ExternalCa } from './external-ca.js'
 export { certificateIdentity, type NodeIdentity, type NodeRole } from './identity.js'
 export { checkImportedRoot } from './imported-root.js'
-export { createRootCa, createSigner, crossSign, defaultNodeExpiryMs, issueNodeCertificate, type Signer } from './issue.js'
+export {
+  createRootCa,
+  createSigner,
+  crossSign,
+  defaultNodeExpiryMs,
+  issueNodeCertificate,
+  type Signer,
+} from './issue.js'
 export { checkRootDigest, createJoinToken, joinTokenRole, parseJoinToken } from './join-token.js'
 export { formatKeyFile, parseKeyFile, type DataKey } from './key-file.js'
 export { KeyReadWriter, type LoadOutcome, type NodeCredentials } from './key-read-writer.js'

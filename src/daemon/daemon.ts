@@ -374,4 +374,3 @@ function nextSignal(): Promise<NodeJS.Signals> {
     }
   })
 }
-

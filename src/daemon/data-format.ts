@@ -26,7 +26,9 @@ export async function claimDataFormat(dataRoot: string, version: string): Promis
   const text = systemFiles.read(path)
   const found = markShape.parse(text)
   if (text !== undefined && found === undefined)
-    throw new OptionError(`${path} is damaged: delete it if the skepd that ran here last was not newer than this one`)
+    throw new OptionError(
+      `${path} is damaged: delete it if the skepd that ran here last was not newer than this one`,
+    )
   if (found?.format === epoch && found.clusterVersion === latestClusterVersion) return
   const problem = found && formatProblem(found.format, found.clusterVersion)
   if (problem !== undefined) {

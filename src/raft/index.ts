@@ -1,7 +1,23 @@
-export { MembershipError, NotLeaderError, type Entry, type Member, type MemberId, type RaftMembership, type Message, type MessageOf, type SnapshotMetadata } from './core/index.js'
+export {
+  MembershipError,
+  NotLeaderError,
+  type Entry,
+  type Member,
+  type MemberId,
+  type RaftMembership,
+  type Message,
+  type MessageOf,
+  type SnapshotMetadata,
+} from './core/index.js'
 export { type RaftDriverOptions } from './driver-options.js'
 export { RaftDriver } from './driver.js'
-export { type MemberStatus, type RaftStatus, type StagedState, type StateMachine, type Transport } from './interfaces.js'
+export {
+  type MemberStatus,
+  type RaftStatus,
+  type StagedState,
+  type StateMachine,
+  type Transport,
+} from './interfaces.js'
 export type { RaftBatch, LogState, LogStorage } from './log/log-storage.js'
 export { formNewCluster } from './log/new-cluster.js'
 export { raftLogChain, raftLogSchema, SqliteLog } from './log/sqlite-log.js'

@@ -110,7 +110,8 @@ export class DrainPlanner {
         ).length,
       }))
       .sort(
-        (a, b) => a.copies - b.copies || a.tasks - b.tasks || hostnameOf(a.node).localeCompare(hostnameOf(b.node)),
+        (a, b) =>
+          a.copies - b.copies || a.tasks - b.tasks || hostnameOf(a.node).localeCompare(hostnameOf(b.node)),
       )
       .map(({ node }) => node)
   }
@@ -176,10 +177,7 @@ export class DrainPlanner {
     const reported = dataMountsOf(task)
       .filter(({ index }) => task.status.localMounts?.includes(index))
       .map((mount) => `${volumeKey(mount)} is on ${hostnameOf(this.#node)}`)
-    if (
-      task.slot === 0 &&
-      this.#view.services.get(task.serviceId)?.spec.Mode?.ReplicatedJob === undefined
-    )
+    if (task.slot === 0 && this.#view.services.get(task.serviceId)?.spec.Mode?.ReplicatedJob === undefined)
       return forecast('stop', ['its service is global', ...reported].join(', '))
     const { nodes, localData } = await explainTask(this.#env, this.#view, task, this.#signal, this.#assumed)
     const data = (localData.length > 0 ? localData : reported).join(', ')

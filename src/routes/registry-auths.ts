@@ -18,5 +18,7 @@ export function registryAuths(header: string | string[] = ''): Readonly<Record<s
       'InvalidArgument',
       'invalid X-Registry-Config header: must be a JSON object with one object per registry, in URL-safe base64',
     )
-  return Object.fromEntries(Object.entries(logins).map(([registry, login]) => [registry, registryAuthHeader(login)]))
+  return Object.fromEntries(
+    Object.entries(logins).map(([registry, login]) => [registry, registryAuthHeader(login)]),
+  )
 }

@@ -131,5 +131,7 @@ function selectByName<T extends Secret | Config>(objects: readonly T[], filters:
       prefixes.some((prefix) => name.toLowerCase().startsWith(prefix))
     return isSelected && filters.allowsLabels('label', spec.Labels)
   })
-  return filters.has('name') || filters.has('names') ? selected.sort(byText(({ spec }) => spec.Name)) : selected
+  return filters.has('name') || filters.has('names')
+    ? selected.sort(byText(({ spec }) => spec.Name))
+    : selected
 }

@@ -79,7 +79,9 @@ export function selectTasks(
 function candidates(view: View, serviceIds: readonly string[], nodeIds: readonly string[]): readonly Task[] {
   if (serviceIds.length > 0) {
     const tasks = union(serviceIds.map((id) => view.tasks.by('service', id)))
-    return nodeIds.length === 0 ? tasks : tasks.filter(({ nodeId }) => nodeId !== undefined && nodeIds.includes(nodeId))
+    return nodeIds.length === 0
+      ? tasks
+      : tasks.filter(({ nodeId }) => nodeId !== undefined && nodeIds.includes(nodeId))
   }
   if (nodeIds.length > 0) return union(nodeIds.map((id) => view.tasks.by('node', id)))
   return view.tasks.list()

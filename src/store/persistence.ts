@@ -1,3 +1,4 @@
+import { abortable } from '../env/abortable.js'
 import { reseal, sealedManifests, type SealedColumn, type Sealer, type SqlOp } from '../env/db/index.js'
 import type { Env } from '../env/env.js'
 import { groupBy } from '../env/group-by.js'
@@ -109,7 +110,7 @@ export class ObjectPersistence {
 
   /** Writes the remaining changes and stops. Discards a staged snapshot. */
   async stop(): Promise<void> {
-    this.#stop.abort()
+    this.#stop.abort(new Error('this manager is stopping'))
     this.#unwatch()
     this.#discardStaged?.()
     await this.flush()
@@ -320,13 +321,8 @@ function* putAll(segments: FlushSegments, changes: Iterable<ChangedObjects>): Ge
 /** Yields the items of `content`, and throws as soon as `signal` aborts, even while it waits for an item. */
 async function* until<T>(signal: AbortSignal, content: AsyncIterable<T>): AsyncGenerator<T> {
   const iterator = content[Symbol.asyncIterator]()
-  const aborted = new Promise<never>((_, reject) => {
-    const onAbort = () => reject(new Error('this manager is stopping'))
-    if (signal.aborted) onAbort()
-    else signal.addEventListener('abort', onAbort, { once: true })
-  })
   for (;;) {
-    const result = await Promise.race([iterator.next(), aborted])
+    const result = await abortable(signal, iterator.next())
     if (result.done === true) return
     yield result.value
   }

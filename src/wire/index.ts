@@ -17,7 +17,21 @@ export {
   logFrameHeader,
   type LogFrame,
 } from './log-frame.js'
-export { logMessageBytes, maxImageNames, maxLogErrors, maxStatusTextLength, maxUpdatesPerReport, type AgentMessage, type AssignmentChange, type AssignmentsMessage, type FileAssignment, type LogSubscribeMessage, type ManagerMessage, type SessionMessage, type TunnelMessage } from './messages.js'
+export {
+  logMessageBytes,
+  maxImageNames,
+  maxLogErrors,
+  maxStatusTextLength,
+  maxUpdatesPerReport,
+  type AgentMessage,
+  type AssignmentChange,
+  type AssignmentsMessage,
+  type FileAssignment,
+  type LogSubscribeMessage,
+  type ManagerMessage,
+  type SessionMessage,
+  type TunnelMessage,
+} from './messages.js'
 export {
   maxDataPathTextLength,
   maxDataPathWarnings,

@@ -5,7 +5,14 @@ import { join } from 'node:path'
 import { describe, test, type TestContext } from 'node:test'
 import { DatabaseThread } from '../../src/env/db/database-thread.js'
 import { readManifest, Sealer } from '../../src/env/db/index.js'
-import { raftLogSchema, SqliteLog, WitnessLog, type Entry, type LogStorage, type SnapshotMetadata } from '../../src/raft/index.js'
+import {
+  raftLogSchema,
+  SqliteLog,
+  WitnessLog,
+  type Entry,
+  type LogStorage,
+  type SnapshotMetadata,
+} from '../../src/raft/index.js'
 import { MemoryLog } from '../lib/memory-raft.js'
 
 /** Storage for a Raft log. `reopen` returns the log as a restarted process would find it. */

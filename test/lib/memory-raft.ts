@@ -1,6 +1,11 @@
 import type { SnapshotMetadata } from '../../src/raft/core/index.js'
 import type { Transport } from '../../src/raft/index.js'
-import { emptyLogState, type LogState, type LogStorage, type RaftBatch } from '../../src/raft/log/log-storage.js'
+import {
+  emptyLogState,
+  type LogState,
+  type LogStorage,
+  type RaftBatch,
+} from '../../src/raft/log/log-storage.js'
 import { applyBatch, compactState } from '../../src/raft/log/memory-log.js'
 
 /** A log that is kept only in memory. For tests and simulations. */

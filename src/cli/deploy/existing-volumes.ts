@@ -91,7 +91,10 @@ export function compareVolume({ DriverConfig: config, Labels = {} }: Declaration
 }
 
 /** Whether an existing volume has the declared driver and options. Returns undefined if its options are unknown. */
-function hasSameSettings(declared: { Driver: string; Options: Texts }, copy: VolumeCopy): boolean | undefined {
+function hasSameSettings(
+  declared: { Driver: string; Options: Texts },
+  copy: VolumeCopy,
+): boolean | undefined {
   if (driverName(copy.driver) !== declared.Driver) return false
   if (copy.isPlain && Object.keys(declared.Options).length === 0) return true
   if (copy.options === undefined) return copy.isPlain && !isPlain(declared) ? false : undefined

@@ -1,10 +1,9 @@
 import { createInterface } from 'node:readline'
-import { pino } from 'pino'
 import { sleep, type Env } from '../../env/env.js'
-import { systemEnv } from '../../env/system.js'
-import { withSystemIo } from '../../env/system-io.js'
+import { reportingEvery } from '../../env/reporting.js'
 import { errorText } from '../../model/errors.js'
 import type { HostPort } from '../../node/cluster-port/addresses.js'
+import { runInForeground } from '../foreground.js'
 import { parseChaosLine, type Chaos, type ChaosStep } from './chaos.js'
 import { Fleet } from './fleet.js'
 import type { SimNodeShape } from './sim-node.js'
@@ -35,11 +34,8 @@ const progressEveryMs = 1000
 
 /** Runs the simulated workers until a signal arrives, and then makes them leave the swarm. */
 export async function runSim(options: SimOptions): Promise<void> {
-  const log = pino({ level: options.debug ? 'debug' : 'warn', base: null }, pino.destination(2))
-  const randomInt = seededRandomInt(options.seed)
-  const env = withSystemIo(systemEnv(log))
-  const fleet = new Fleet(env, { ...options, randomInt })
-  const stopping = stopOnSignals()
+  const { env, stopping, stopped } = runInForeground(options.debug)
+  const fleet = new Fleet(env, { ...options, randomInt: seededRandomInt(options.seed) })
   const report = (event: SimEvent) =>
     console.log(options.format === 'json' ? JSON.stringify(event) : eventLine(event))
   try {
@@ -54,7 +50,7 @@ export async function runSim(options: SimOptions): Promise<void> {
       const atMs = Math.round(env.monotonicMs() - startMs)
       report({ event: 'chaos', atMs, action: step.action, nodes })
     }
-    await stopping.promise
+    await stopped
   } catch (error) {
     if (!stopping.signal.aborted) {
       // Nodes that have already joined must leave, or the swarm would keep them as dead nodes.
@@ -100,33 +96,10 @@ async function joinAll(
 ): Promise<void> {
   const startMs = env.monotonicMs()
   let joined = 0
-  let cancelProgress: () => void = () => undefined
-  const showProgress = () => {
-    process.stderr.write(`${joined} of ${nodes} nodes have joined\n`)
-    cancelProgress = env.after(progressEveryMs, showProgress)
-  }
-  cancelProgress = env.after(progressEveryMs, showProgress)
-  try {
-    await fleet.join(signal, () => joined++)
-  } finally {
-    cancelProgress()
-  }
+  const showProgress = () => process.stderr.write(`${joined} of ${nodes} nodes have joined\n`)
+  const joining = fleet.join(signal, () => joined++)
+  await reportingEvery(env, progressEveryMs, showProgress, joining)
   report({ event: 'joined', nodes, durationMs: Math.round(env.monotonicMs() - startMs) })
-}
-
-/** The first SIGINT or SIGTERM starts a clean shutdown. A second one exits at once. */
-function stopOnSignals(): { readonly signal: AbortSignal; readonly promise: Promise<void> } {
-  const controller = new AbortController()
-  const promise = new Promise<void>((resolve) => {
-    controller.signal.addEventListener('abort', () => resolve(), { once: true })
-  })
-  const onSignal = () => {
-    if (controller.signal.aborted) process.exit(1)
-    controller.abort(new Error('a signal ends this'))
-  }
-  process.on('SIGINT', onSignal)
-  process.on('SIGTERM', onSignal)
-  return { signal: controller.signal, promise }
 }
 
 function eventLine(event: SimEvent): string {

@@ -1,10 +1,8 @@
 import { arch, platform } from 'node:os'
-import { pino } from 'pino'
-import { systemEnv } from '../../env/system.js'
-import { withSystemIo } from '../../env/system-io.js'
 import { WitnessRole } from '../../node/roles/witness.js'
 import { admit, type AdmissionOptions } from '../../node/roles/witness-admission.js'
 import { WitnessDirectory } from '../../node/roles/witness-directory.js'
+import { bySignal, runInForeground } from '../foreground.js'
 
 interface WitnessOptions extends AdmissionOptions {
   readonly dataRoot: string
@@ -28,16 +26,7 @@ interface WitnessEvent {
  * @throws {Error} if the witness cannot join or cannot continue.
  */
 export async function runWitness(options: WitnessOptions): Promise<void> {
-  const env = withSystemIo(
-    systemEnv(pino({ level: options.debug ? 'debug' : 'warn', base: null }, pino.destination(2))),
-  )
-  const stopping = new AbortController()
-  const ended = new Promise<Error>((resolve) => {
-    stopping.signal.addEventListener('abort', () => resolve(stopping.signal.reason as Error), {
-      once: true,
-    })
-  })
-  stopOnSignals(stopping)
+  const { env, stopping, stopped } = runInForeground(options.debug)
   const directory = new WitnessDirectory(env.files, options.dataRoot)
   const membership = await admit(env, directory, options, stopping.signal)
   const { nodeId } = membership
@@ -56,22 +45,10 @@ export async function runWitness(options: WitnessOptions): Promise<void> {
   })
   await witness.start()
   report('started', membership.state.listenAddr)
-  const reason = await ended
+  const reason = await stopped
   await witness.stop()
   if (reason !== bySignal) throw reason
   report('stopped', membership.state.advertiseAddr)
-}
-
-const bySignal = new Error('a signal ends this')
-
-/** The first SIGINT or SIGTERM starts a clean shutdown. A second one exits at once. */
-function stopOnSignals(stopping: AbortController): void {
-  const onSignal = () => {
-    if (stopping.signal.aborted) process.exit(1)
-    stopping.abort(bySignal)
-  }
-  process.on('SIGINT', onSignal)
-  process.on('SIGTERM', onSignal)
 }
 
 function eventLine({ event, nodeId, addr, memoryBytes }: WitnessEvent): string {

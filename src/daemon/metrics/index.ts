@@ -35,7 +35,7 @@ export class Metrics {
       usageMetrics,
       diskMetrics,
     ]
-    this.#collects = collectors.map((collector) => 
+    this.#collects = collectors.map((collector) =>
       collector(
         (name, help, labelNames = []) => new Gauge({ name, help, labelNames, registers }),
         (name, help, labelNames = []) => new Counter({ name, help, labelNames, registers }),

@@ -4,7 +4,6 @@ import { stackOf } from '../../model/stack.js'
 import { serviceState } from '../../manager/orchestrator/index.js'
 import type { ManagerBackend } from '../../routes/backend.js'
 
-
 /**
  * Returns the per-service metrics in the Prometheus text format. It formats them by hand, because prom-client doubles
  * the cost of a scrape when there are thousands of series.
@@ -19,13 +18,13 @@ export async function serviceSeries(
   const desired: string[] = []
   const nowMs = manager?.clock.nowMs() ?? 0
   await inSlices(env, manager?.view.services.list() ?? [], (service) => {
-      if (manager === undefined) return
-      const labels = `service="${escaped(service.spec.Name)}",stack="${escaped(stackOf(service))}"`
-      const current = serviceState(manager.view, service, nowMs)
-      states.push(`skep_service_state{${labels},state="${current.state}"} 1`)
-      running.push(`skep_service_running_tasks{${labels}} ${current.running}`)
-      desired.push(`skep_service_desired_tasks{${labels}} ${current.desired}`)
-    })
+    if (manager === undefined) return
+    const labels = `service="${escaped(service.spec.Name)}",stack="${escaped(stackOf(service))}"`
+    const current = serviceState(manager.view, service, nowMs)
+    states.push(`skep_service_state{${labels},state="${current.state}"} 1`)
+    running.push(`skep_service_running_tasks{${labels}} ${current.running}`)
+    desired.push(`skep_service_desired_tasks{${labels}} ${current.desired}`)
+  })
   return [
     '# HELP skep_service_state The state of each service, always 1: converged, complete, scheduled, stopped, updating, pending, rolled-back, paused, exited or failing',
     '# TYPE skep_service_state gauge',

@@ -11,7 +11,6 @@ import { countManagers, managersIn } from '../../routes/manager-count.js'
 import { problemFacts } from '../../routes/status.js'
 import { nanosPerCpu, ofNode, type Collector } from './collector.js'
 
-
 /** Metrics that Docker lacks, meant for alerts on problems that affect users. Every manager reports them. */
 export const skepMetrics: Collector = (gauge) => {
   const expiry = gauge(
@@ -60,14 +59,14 @@ export const nodeMetrics: Collector = (gauge) => {
     const view = swarm.localManager()?.view
     if (view === undefined) return
     await inSlices(env, view.nodes.list(), (node) => {
-        const labels = labelsOf(node)
-        const { NanoCPUs = 0, MemoryBytes = 0 } = node.description?.Resources ?? {}
-        const reserved = reservedOn(view, node.id)
-        cpus.set(labels, NanoCPUs / nanosPerCpu)
-        reservedCpus.set(labels, reserved.nanoCpus / nanosPerCpu)
-        memory.set(labels, MemoryBytes)
-        reservedMemory.set(labels, reserved.memoryBytes)
-      })
+      const labels = labelsOf(node)
+      const { NanoCPUs = 0, MemoryBytes = 0 } = node.description?.Resources ?? {}
+      const reserved = reservedOn(view, node.id)
+      cpus.set(labels, NanoCPUs / nanosPerCpu)
+      reservedCpus.set(labels, reserved.nanoCpus / nanosPerCpu)
+      memory.set(labels, MemoryBytes)
+      reservedMemory.set(labels, reserved.memoryBytes)
+    })
   }
 }
 
@@ -85,12 +84,12 @@ export const subnetMetrics: Collector = (gauge) => {
     const view = swarm.localManager()?.view
     if (view === undefined) return
     await inSlices(env, view.networks.list(), (network) => {
-        for (const { subnet, inUse, available } of addressUseOf(view, network)) {
-          const labels = { network: network.spec.Name ?? '', subnet }
-          used.set(labels, inUse)
-          free.set(labels, available)
-        }
-      })
+      for (const { subnet, inUse, available } of addressUseOf(view, network)) {
+        const labels = { network: network.spec.Name ?? '', subnet }
+        used.set(labels, inUse)
+        free.set(labels, available)
+      }
+    })
   }
 }
 

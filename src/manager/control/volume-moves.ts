@@ -11,13 +11,18 @@ import {
   volumeKey,
   type VolumeName,
 } from '../../model/local-volumes.js'
-import { hostnameOf, type LocalVolume, type Node, type Service, type VolumeMove } from '../../model/objects.js'
+import {
+  hostnameOf,
+  type LocalVolume,
+  type Node,
+  type Service,
+  type VolumeMove,
+} from '../../model/objects.js'
 import { placementOf } from '../../model/placement.js'
 import { hasEnded, volumeNamePattern } from '../../model/volume-move.js'
+import type { Tx, View } from '../../store/store.js'
 import { copiesOf, copyOn, tasksUsing } from '../policy/local-volumes.js'
-import type { View } from '../../store/schema.js'
 import { stickinessOfService } from '../policy/stickiness.js'
-import type { Tx } from '../../store/transaction.js'
 import { abandonMove, activeMoveOf, namedVolume } from '../policy/volume-moves.js'
 import type { ControlContext } from './context.js'
 import type { Control } from './interface.js'

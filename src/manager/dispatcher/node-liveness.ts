@@ -339,16 +339,12 @@ export class NodeLiveness {
   #release(): void {
     for (const { id, status } of this.#view.nodes.list()) {
       if (status.tasksHeldUntilMs === undefined) continue
-      this.#writer
-        .write((tx) => {
-          const node = tx.nodes.get(id)
-          if (node?.status.tasksHeldUntilMs === undefined) return
-          const { tasksHeldUntilMs: _over, tasksHeldUntilUnixMs: _shown, ...rest } = node.status
-          tx.update('nodes', id, { status: rest })
-        })
-        .catch((error: unknown) => {
-          this.#env.log.warn({ node: id, err: errorText(error) }, 'could not release the tasks of the node')
-        })
+      this.#writer.writeOrWarn({ node: id }, 'could not release the tasks of the node', (tx) => {
+        const node = tx.nodes.get(id)
+        if (node?.status.tasksHeldUntilMs === undefined) return
+        const { tasksHeldUntilMs: _over, tasksHeldUntilUnixMs: _shown, ...rest } = node.status
+        tx.update('nodes', id, { status: rest })
+      })
     }
   }
 

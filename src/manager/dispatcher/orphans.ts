@@ -1,5 +1,4 @@
 import type { Env } from '../../env/env.js'
-import { errorText } from '../../model/errors.js'
 import { restartWaitMs } from '../../model/node-absence.js'
 import type { Node } from '../../model/objects.js'
 import { mayRun } from '../../model/task-predicates.js'
@@ -49,33 +48,25 @@ export class Orphans {
   }
 
   #endRestart(nodeId: string): void {
-    this.#writer
-      .write((tx) => {
-        const node = tx.nodes.get(nodeId)
-        if (node?.status.isRestarting !== true) return
-        const { isRestarting: _over, ...status } = node.status
-        tx.update('nodes', nodeId, { status })
-      })
-      .catch((error: unknown) => {
-        this.#env.log.warn({ node: nodeId, err: errorText(error) }, 'could not end the wait for the node')
-      })
+    this.#writer.writeOrWarn({ node: nodeId }, 'could not end the wait for the node', (tx) => {
+      const node = tx.nodes.get(nodeId)
+      if (node?.status.isRestarting !== true) return
+      const { isRestarting: _over, ...status } = node.status
+      tx.update('nodes', nodeId, { status })
+    })
   }
 
   #orphan(nodeId: string): void {
     for (const { id, status } of this.#store.view.tasks.by('node', nodeId)) {
       if (!mayRun({ status })) continue
-      this.#writer
-        .write((tx) => {
-          const task = tx.tasks.get(id)
-          if (task === undefined || !mayRun(task) || !this.#timers.has(nodeId)) return
-          const message = 'Task belonged to a node that was down for 24 hours'
-          tx.update('tasks', id, {
-            status: { ...task.status, state: TaskState.Orphaned, timestampMs: tx.nowMs, message },
-          })
+      this.#writer.writeOrWarn({ task: id }, 'could not orphan the task', (tx) => {
+        const task = tx.tasks.get(id)
+        if (task === undefined || !mayRun(task) || !this.#timers.has(nodeId)) return
+        const message = 'Task belonged to a node that was down for 24 hours'
+        tx.update('tasks', id, {
+          status: { ...task.status, state: TaskState.Orphaned, timestampMs: tx.nowMs, message },
         })
-        .catch((error: unknown) => {
-          this.#env.log.warn({ task: id, err: errorText(error) }, 'could not orphan the task')
-        })
+      })
     }
   }
 }

@@ -2,8 +2,7 @@ import { asError } from '../../env/as-error.js'
 import { chunksOf } from '../../env/chunks.js'
 import { ownTurn } from '../../env/turns.js'
 import type { WorkQueue } from '../../env/work-queue.js'
-import type { Store } from '../../store/store.js'
-import type { Tx } from '../../store/transaction.js'
+import type { Store, Tx } from '../../store/store.js'
 
 /** A queue, or a plain set for keys that need not cause a tick. */
 type Keys = WorkQueue | Set<string>

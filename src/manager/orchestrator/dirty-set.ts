@@ -3,8 +3,8 @@ import type { Node, Service, Task } from '../../model/objects.js'
 import { modeOf } from '../../model/service-mode.js'
 import { isDead, isLive, isMarkedForRemoval, isRunning, isServing } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
-import type { Change } from '../../store/apply.js'
 import { slotKey, type View } from '../../store/schema.js'
+import type { Change } from '../../store/store.js'
 import type { LoopContext } from '../loop/loop.js'
 import { canConnect, isDraining, isInvalidNode, isLostNode, mayChangeEligibility } from './node.js'
 import { placeKey, placeOf } from './slot.js'
@@ -56,19 +56,10 @@ export class DirtySet {
     this.#ranMs.delete(taskId)
   }
 
-  note(change: Change): void {
-    switch (change.table) {
-      case 'services':
-        this.noteService(change.id, change.before, change.after)
-        return
-      case 'tasks':
-        this.#noteTask(change.before, change.after)
-        return
-      case 'nodes':
-        this.#noteNode(change.id, change.before, change.after)
-        return
-      default:
-    }
+  note({ table, id, before, after }: Change): void {
+    if (table === 'services') this.noteService(id, before, after)
+    else if (table === 'tasks') this.#noteTask(before, after)
+    else if (table === 'nodes') this.#noteNode(id, before, after)
   }
 
   noteService(id: string, before: Service | undefined, after: Service | undefined): void {

@@ -1,3 +1,4 @@
+import { chunksOf } from '../../env/chunks.js'
 import type { Env } from '../../env/env.js'
 import type { Service, Task } from '../../model/objects.js'
 import { isJob, modeOf } from '../../model/service-mode.js'
@@ -6,9 +7,7 @@ import { TaskState } from '../../model/task-state.js'
 import { awaitedImage } from '../policy/local-images.js'
 import type { Loop, LoopContext, LoopFactory } from '../loop/loop.js'
 import { keepRevision } from '../policy/revisions.js'
-import type { View } from '../../store/schema.js'
-import type { Change, Store } from '../../store/store.js'
-import type { Tx } from '../../store/transaction.js'
+import type { Change, Store, Tx, View } from '../../store/store.js'
 import { hasDoneItsWork } from './completion.js'
 import { planGlobalSlot, type GlobalPlan } from './global/plan.js'
 import { DirtySet } from './dirty-set.js'
@@ -185,15 +184,13 @@ class ServiceLoop implements Loop {
       const service = tx.services.get(id)
       return service !== undefined && rollout.matches(service) ? service : undefined
     }
-    const steps: PlanStep[] = []
-    for (let at = 0; at < places.length; at += slotsPerStep) {
-      const some = places.slice(at, at + slotsPerStep)
-      const run = (tx: Tx) => {
+    const steps = chunksOf(places, slotsPerStep).map((some) => ({
+      cost: some.length * costPerSlot,
+      run: (tx: Tx) => {
         const service = current(tx)
         if (service !== undefined) this.#scanSlots(tx, service, rollout, some)
-      }
-      steps.push({ cost: some.length * costPerSlot, run })
-    }
+      },
+    }))
     const conclude = (tx: Tx) => {
       const service = current(tx)
       if (service === undefined) return

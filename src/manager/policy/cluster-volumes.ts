@@ -1,7 +1,6 @@
 import { isFreelyShared, pluginOn, type CsiVolume } from '../../model/cluster-volumes.js'
 import { hostnameOf, type Volume, type VolumePublishStatus } from '../../model/objects.js'
-import type { View } from '../../store/schema.js'
-import type { Tx } from '../../store/transaction.js'
+import type { Tx, View } from '../../store/store.js'
 
 export function csiVolumeOf(view: View, { id, spec, info }: Volume): CsiVolume {
   const secrets = (spec.Secrets ?? []).map(({ Key = '', Secret = '' }): [string, string] => [

@@ -5,8 +5,7 @@ import { hasPlatform } from '../../model/platform.js'
 import { progressText } from '../../model/pull-progress.js'
 import { isDesired, runsAsDesired } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
-import type { View } from '../../store/schema.js'
-import type { Tx } from '../../store/transaction.js'
+import type { Tx, View } from '../../store/store.js'
 
 /** The lists of a `LocalImage` that name the nodes that have it. */
 export type ImagePlace = 'holders' | 'cachedOn'

@@ -2,8 +2,7 @@ import { createHash } from 'node:crypto'
 import { dataMountsOf, volumeKey, type VolumeName } from '../../model/local-volumes.js'
 import type { LocalVolume, Task } from '../../model/objects.js'
 import { mayRun } from '../../model/task-predicates.js'
-import type { View } from '../../store/schema.js'
-import type { Tx } from '../../store/transaction.js'
+import type { Tx, View } from '../../store/store.js'
 
 /** Returns a local volume's records, one for each node that has a copy of the volume. */
 export function copiesOf(view: Pick<View, 'localVolumes'>, volume: VolumeName): readonly LocalVolume[] {

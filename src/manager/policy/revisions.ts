@@ -1,6 +1,5 @@
 import type { Revision, RevisionCause, Service } from '../../model/objects.js'
-import type { View } from '../../store/schema.js'
-import type { Tx } from '../../store/transaction.js'
+import type { Tx, View } from '../../store/store.js'
 
 /** How many previous specs are kept per service. */
 export const revisionLimit = 10

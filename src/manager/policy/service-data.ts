@@ -16,11 +16,10 @@ import {
 } from '../../model/service-data.js'
 import type { Mount, ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel, stackOf } from '../../model/stack.js'
+import type { Tx, View } from '../../store/store.js'
 import { copiesOf } from './local-volumes.js'
 import { revisionsOf } from './revisions.js'
-import type { View } from '../../store/schema.js'
 import { hasStarted, hostnameOfCopy, stickinessOfService } from './stickiness.js'
-import type { Tx } from '../../store/transaction.js'
 
 /** The store remembers this many removed services. It forgets the oldest first. */
 export const maxRemovedServices = 1000

@@ -1,9 +1,8 @@
 import type { VolumeName } from '../../model/local-volumes.js'
 import type { VolumeMove } from '../../model/objects.js'
 import { hasEnded } from '../../model/volume-move.js'
+import type { Tx, View } from '../../store/store.js'
 import { copyOn, ensureCopy, retireCopy } from './local-volumes.js'
-import type { View } from '../../store/schema.js'
-import type { Tx } from '../../store/transaction.js'
 
 /** Updates the `localVolumes` records at each step of moving volumes from one node to another. */
 

@@ -7,7 +7,13 @@ import {
   userOf,
   volumeKey,
 } from '../../model/local-volumes.js'
-import { hostnameOf, type LocalVolume, type Service, type Task, type VolumeMove } from '../../model/objects.js'
+import {
+  hostnameOf,
+  type LocalVolume,
+  type Service,
+  type Task,
+  type VolumeMove,
+} from '../../model/objects.js'
 import { isRunning } from '../../model/task-predicates.js'
 import { hasEnded } from '../../model/volume-move.js'
 import { doubtAbout } from '../policy/cluster-volumes.js'

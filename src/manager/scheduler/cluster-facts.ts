@@ -2,8 +2,7 @@ import { clusterOf } from '../../model/cluster-of.js'
 import type { AffinityTerm, ServiceSelector } from '../../model/labels/affinity.js'
 import type { Network, Service } from '../../model/objects.js'
 import { hasPlacementLabels, placementOf, selects, type Strategy } from '../../model/placement.js'
-import type { Change } from '../../store/apply.js'
-import type { View } from '../../store/schema.js'
+import type { Change, View } from '../../store/store.js'
 import { VolumeSet } from './volume-set.js'
 
 interface Selection {

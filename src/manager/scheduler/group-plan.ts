@@ -1,3 +1,4 @@
+import { groupBy } from '../../env/group-by.js'
 import type { Task, TaskVolume } from '../../model/objects.js'
 import type { GenericResource } from '../../model/spec/index.js'
 import { claimGenerics } from './generic-resources.js'
@@ -69,7 +70,10 @@ export class GroupPlan {
   #growTree(nodeClass: NodeClass): void {
     const { requirements, failures } = this.#view
     const active = () => this.#nodes.activeByNode(requirements.serviceId)
-    const others = byLeaf(nodeClass, () => [...active().keys(), ...failures.keys()])
+    // Most rankings never need these nodes, so they are grouped on demand.
+    let byLeaf: ReadonlyMap<Leaf | undefined, readonly NodeInfo[]> | undefined
+    const others = () =>
+      (byLeaf ??= groupBy([...active().keys(), ...failures.keys()], (state) => nodeClass.leafOf(state)))
     for (const leaf of nodeClass.leaves()) {
       const ranking = rankingOf(leaf, this.#view, () => others().get(leaf) ?? [])
       branchAt(this.#root, leaf.path, 0).leaf = { place: (count) => this.#placeOnLeaf(ranking, count) }
@@ -96,23 +100,3 @@ export class GroupPlan {
 }
 
 const noVolumes: readonly TaskVolume[] = []
-
-/**
- * Returns a memoized function that groups the nodes by `Leaf`. Nodes share a leaf if they have the same values for all
- * labels in the service's spread preferences.
- */
-function byLeaf(nodeClass: NodeClass, states: () => readonly NodeInfo[]) {
-  let sorted: Map<Leaf, NodeInfo[]> | undefined
-  return (): ReadonlyMap<Leaf, readonly NodeInfo[]> => {
-    if (sorted !== undefined) return sorted
-    sorted = new Map()
-    for (const state of states()) {
-      const leaf = nodeClass.leafOf(state)
-      if (leaf === undefined) continue
-      const inLeaf = sorted.get(leaf)
-      if (inLeaf === undefined) sorted.set(leaf, [state])
-      else inLeaf.push(state)
-    }
-    return sorted
-  }
-}

@@ -135,7 +135,9 @@ export class NodeInfo {
   /** Whether tasks of one of the services are meant to run here. */
   hasAnyOf(services: ReadonlySet<string>): boolean {
     if (services.size > this.#loads.length)
-      return this.#loads.some(({ active, serviceId }) => active && serviceId !== undefined && services.has(serviceId))
+      return this.#loads.some(
+        ({ active, serviceId }) => active && serviceId !== undefined && services.has(serviceId),
+      )
     for (const id of services) if (this.activeOf(id) > 0) return true
     return false
   }

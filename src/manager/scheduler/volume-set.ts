@@ -1,5 +1,12 @@
 import { isExclusive, isReleasing, pluginOn } from '../../model/cluster-volumes.js'
-import { hostnameOf, type Node, type Task, type TaskVolume, type Volume, type VolumePublishStatus } from '../../model/objects.js'
+import {
+  hostnameOf,
+  type Node,
+  type Task,
+  type TaskVolume,
+  type Volume,
+  type VolumePublishStatus,
+} from '../../model/objects.js'
 import type { Topology } from '../../model/spec/index.js'
 import { isDead } from '../../model/task-predicates.js'
 import { doubtAbout } from '../policy/cluster-volumes.js'

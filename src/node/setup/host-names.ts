@@ -1,3 +1,4 @@
+import { inTime } from '../../env/deadline.js'
 import type { IoEnv } from '../../env/io.js'
 import { errorText } from '../../model/errors.js'
 import { formatHostPort, nameIn, resolveAddresses, type HostNames } from '../cluster-port/addresses.js'
@@ -35,14 +36,8 @@ export async function lookUpNames(env: IoEnv, texts: readonly string[]): Promise
 }
 
 function lookUp(env: IoEnv, name: string): Promise<string | undefined> {
-  return new Promise((resolve) => {
-    const cancel = env.after(lookupTimeoutMs, () => resolve(undefined))
-    env.network
-      .lookUp(name)
-      .then(resolve, (error: unknown) => {
-        env.log.debug({ err: errorText(error), name }, 'DNS does not resolve this name')
-        resolve(undefined)
-      })
-      .finally(cancel)
+  return inTime(env, lookupTimeoutMs, env.network.lookUp(name)).catch((error: unknown) => {
+    env.log.debug({ err: errorText(error), name }, 'DNS does not resolve this name')
+    return undefined
   })
 }

@@ -172,9 +172,9 @@ export class SessionClient {
           ? responseTimeoutMs
           : Math.min(2 * this.#connectTimeoutMs, maxTimeoutMs)
         if (wasOpen) {
- backoff = { ...backoff, firstMs: Math.max(reconnectBackoff.firstMs, this.#reconnectSpreadMs) }
- failures = 0
- }
+          backoff = { ...backoff, firstMs: Math.max(reconnectBackoff.firstMs, this.#reconnectSpreadMs) }
+          failures = 0
+        }
         this.#env.log.info({ code, reason }, 'the session with the manager ended')
       } catch (error) {
         if (signal.aborted) return

@@ -1,6 +1,16 @@
 import assert from 'node:assert/strict'
 import { mock, test } from 'node:test'
-import { NoLeaderError, NotLeaderError, RaftDriver, type LogStorage, type RaftBatch, type RaftDriverOptions, type SnapshotMetadata, type StateMachine, type Transport } from '../../../src/raft/index.js'
+import {
+  NoLeaderError,
+  NotLeaderError,
+  RaftDriver,
+  type LogStorage,
+  type RaftBatch,
+  type RaftDriverOptions,
+  type SnapshotMetadata,
+  type StateMachine,
+  type Transport,
+} from '../../../src/raft/index.js'
 import { MemoryLog, noTransport } from '../../lib/memory-raft.js'
 import { settle, SimulatedEnv } from '../../lib/simulated-env.js'
 

@@ -164,7 +164,8 @@ function normaliseUpdateConfig(config: UpdateConfig): UpdateConfig {
 
 function normaliseEndpointSpec(spec: EndpointSpec): EndpointSpec {
   const mode = spec.Mode ?? ''
-  if (!['', 'vip', 'dnsrr'].includes(mode)) throw badRequest(`invalid resolution mode: ${JSON.stringify(mode)}`)
+  if (!['', 'vip', 'dnsrr'].includes(mode))
+    throw badRequest(`invalid resolution mode: ${JSON.stringify(mode)}`)
   return {
     Mode: mode === '' ? 'vip' : mode,
     ...(spec.Ports !== undefined && { Ports: spec.Ports.map(normalisePort) }),

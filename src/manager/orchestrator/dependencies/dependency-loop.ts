@@ -1,7 +1,6 @@
 import { waitingText } from '../../../model/dependencies.js'
+import type { Tx, View } from '../../../store/store.js'
 import { wholeCluster, type LoopFactory } from '../../loop/loop.js'
-import type { View } from '../../../store/schema.js'
-import type { Tx } from '../../../store/transaction.js'
 import { unmetDependencies } from './unmet.js'
 
 /**

@@ -7,8 +7,8 @@ import {
   type VolumeName,
 } from '../../../model/local-volumes.js'
 import type { LocalVolume, Task } from '../../../model/objects.js'
+import type { Tx, View } from '../../../store/store.js'
 import { copyOn, ensureCopy, recordStamps } from '../../policy/local-volumes.js'
-import type { View } from '../../../store/schema.js'
 import {
   copyUsedBy,
   hasStarted,
@@ -18,7 +18,6 @@ import {
   stickinessOf,
   inheritsData,
 } from '../../policy/stickiness.js'
-import type { Tx } from '../../../store/transaction.js'
 import { isLostNode } from '../node.js'
 import { newestTask, placeKey } from '../slot.js'
 

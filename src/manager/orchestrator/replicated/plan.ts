@@ -1,3 +1,4 @@
+import { groupBy } from '../../../env/group-by.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
 import { spreadDescriptors, spreadValue, type Strategy } from '../../../model/placement.js'
 import { isMarkedForRemoval, runsAsDesired } from '../../../model/task-predicates.js'
@@ -132,14 +133,8 @@ function inTurns(
 ): readonly PlacedSlot[] {
   const [level, ...deeper] = levels
   if (level === undefined) return slots
-  const branches = new Map<string, PlacedSlot[]>()
-  for (const slot of slots) {
-    const branch = branches.get(level(slot))
-    if (branch === undefined) branches.set(level(slot), [slot])
-    else branch.push(slot)
-  }
   const turns = new Map<PlacedSlot, number>()
-  for (const branch of branches.values()) {
+  for (const branch of groupBy(slots, level).values()) {
     for (const [turn, slot] of inTurns(branch, deeper).entries()) turns.set(slot, turn)
   }
   return slots.toSorted((a, b) => (turns.get(a) ?? 0) - (turns.get(b) ?? 0))

@@ -58,7 +58,9 @@ export function isSettled({ state }: Pick<ServiceState, 'state'>): boolean {
 /**
  * Caches each service's state. The key is its task array, which the store replaces whenever one of the tasks changes.
  */
-const cacheOf = memoize((_tasks: readonly Task[], ..._inputs: readonly unknown[]): { state?: ServiceState } => ({}))
+const cacheOf = memoize(
+  (_tasks: readonly Task[], ..._inputs: readonly unknown[]): { state?: ServiceState } => ({}),
+)
 
 /**
  * Computes a service's state from the tasks that should be running. Older tasks only help to explain a delay.

@@ -132,7 +132,9 @@ function awaitTwins(task: Task, homes: readonly Home[], { view, placed }: Choice
     const constraints = tryParseConstraints(task.spec.Placement?.Constraints) ?? []
     const isInReach = ({ nodeId }: Task) => {
       const node = view.nodes.get(nodeId)
-      return nodes.length > 0 ? nodes.some((id) => id === nodeId) : node !== undefined && nodeMatches(constraints, node)
+      return nodes.length > 0
+        ? nodes.some((id) => id === nodeId)
+        : node !== undefined && nodeMatches(constraints, node)
     }
     const twin = twinsOf(view, spec, volume).find(({ id }) =>
       placed(key).some((other) => other.serviceId === id && mayRun(other) && isInReach(other)),

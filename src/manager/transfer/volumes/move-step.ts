@@ -9,8 +9,7 @@ import { TaskState } from '../../../model/task-state.js'
 import { hasEnded } from '../../../model/volume-move.js'
 import type { Spec } from '../../../model/spec/index.js'
 import { copyOn, tasksUsing } from '../../policy/local-volumes.js'
-import type { Store, View } from '../../../store/store.js'
-import type { Tx } from '../../../store/transaction.js'
+import type { Store, Tx, View } from '../../../store/store.js'
 import {
   abandonMove,
   completeMove,

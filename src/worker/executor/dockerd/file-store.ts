@@ -92,11 +92,7 @@ export class FileStore {
  * Writes `entries` to `target`, as a single file or a directory tree.
  * @param root the host UID and GID that the container's root user maps to. Each entry's owner is offset by these.
  */
-async function writeTree(
-  target: string,
-  entries: readonly ShippedEntry[],
-  root: HostIds,
-): Promise<void> {
+async function writeTree(target: string, entries: readonly ShippedEntry[], root: HostIds): Promise<void> {
   for (const entry of entries) {
     const { kind, mode, data } = entry
     const path = join(target, entry.path)

@@ -2,7 +2,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { hostnameOf, type Node, type Task } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/task-state.js'
-import { acceptsImageCalls, imageWaitText, recordImages, setPresence } from '../../../../src/manager/policy/local-images.js'
+import {
+  acceptsImageCalls,
+  imageWaitText,
+  recordImages,
+  setPresence,
+} from '../../../../src/manager/policy/local-images.js'
 import { aNode, aService, aTask, newObject } from '../../../lib/builders.js'
 import { instantStore } from '../../../lib/instant-store.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'

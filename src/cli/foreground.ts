@@ -1,0 +1,27 @@
+import { pino } from 'pino'
+import type { IoEnv } from '../env/io.js'
+import { withSystemIo } from '../env/system-io.js'
+import { systemEnv } from '../env/system.js'
+
+/** The reason of `stopping` after a signal. */
+export const bySignal = new Error('a signal ends this')
+
+/**
+ * Prepares a command that runs nodes until it is stopped. The first SIGINT or SIGTERM aborts `stopping`, to start a
+ * clean shutdown. A second one exits at once.
+ * @returns also `stopped`, which resolves with the reason of `stopping`.
+ */
+export function runInForeground(debug: boolean) {
+  const log = pino({ level: debug ? 'debug' : 'warn', base: null }, pino.destination(2))
+  const env: IoEnv = withSystemIo(systemEnv(log))
+  const stopping = new AbortController()
+  const stopped = new Promise<Error>((resolve) => {
+    stopping.signal.addEventListener('abort', () => resolve(stopping.signal.reason as Error))
+  })
+  const onSignal = () => {
+    if (stopping.signal.aborted) process.exit(1)
+    stopping.abort(bySignal)
+  }
+  process.on('SIGINT', onSignal).on('SIGTERM', onSignal)
+  return { env, stopping, stopped }
+}
