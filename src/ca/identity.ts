@@ -7,8 +7,8 @@ export type { NodeIdentity, NodeRole }
 
 /** The OU of a manager's certificate. Nodes also use it as the TLS server name when they call a manager. */
 export const managerOu = 'swarm-manager'
-export const workerOu = 'swarm-worker'
-export const witnessOu = 'swarm-witness'
+const workerOu = 'swarm-worker'
+const witnessOu = 'swarm-witness'
 /** The root CA's common name. A joining node also uses it as the TLS server name. */
 export const caName = 'swarm-ca'
 

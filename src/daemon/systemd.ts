@@ -19,7 +19,7 @@ export function notifySystemd(env: Env, what: '--ready' | '--stopping'): Promise
 }
 
 /** True if systemd is shutting down or rebooting the host. False on hosts without systemd. */
-export function isSystemStopping(): Promise<boolean> {
+function isSystemStopping(): Promise<boolean> {
   return new Promise((resolve) => {
     // Ignore the exit code, because it is non-zero for every state except `running`.
     execFile('systemctl', ['is-system-running'], { timeout: 3000 }, (_error, state) =>

@@ -1,9 +1,9 @@
 import { dirname, join } from 'node:path'
 import Type, { type Static } from 'typebox'
+import Value from 'typebox/value'
 import { KeyReadWriter } from '../../ca/index.js'
 import { replaceFile, type Files } from '../../env/io.js'
 import { SwarmError } from '../../model/errors.js'
-import { Shape } from '../../model/shape.js'
 import { damagedFiles, missingFile } from './damage.js'
 
 /** Schema of `swarm/node-state.json`. The node's ID, role and cluster are in its certificate instead. */
@@ -27,7 +27,6 @@ const NodeStateSchema = Type.Object({
     ),
   ),
 })
-const stateShape = new Shape(NodeStateSchema)
 
 export type SavedNodeState = Readonly<Static<typeof NodeStateSchema>>
 
@@ -123,8 +122,12 @@ export class SwarmDirectory {
     const path = this.#statePath
     const text = this.#files.read(path)
     if (text === undefined) return undefined
-    const state = stateShape.parse(text)
-    if (state !== undefined) return state
+    try {
+      const state: unknown = JSON.parse(text)
+      if (Value.Check(NodeStateSchema, state)) return state
+    } catch (error) {
+      throw damagedFiles(path, error)
+    }
     throw damagedFiles(path, new Error("it is not a node's state"))
   }
 

@@ -1,7 +1,8 @@
 import { join } from 'node:path'
 import Type, { type Static } from 'typebox'
+import Value from 'typebox/value'
 import { replaceFile, type Files } from '../../env/io.js'
-import { Shape } from '../../model/shape.js'
+import { errorText } from '../../model/errors.js'
 import type { WholeFile } from '../../raft/index.js'
 
 const StateSchema = Type.Object({
@@ -10,7 +11,6 @@ const StateSchema = Type.Object({
   /** The last known list of managers. */
   managers: Type.Array(Type.Object({ nodeId: Type.String(), addr: Type.String() })),
 })
-const stateShape = new Shape(StateSchema)
 
 /** The addresses and the list of managers that a witness keeps on disk. */
 export type WitnessState = Readonly<Static<typeof StateSchema>>
@@ -52,8 +52,12 @@ export class WitnessDirectory {
   readState(): WitnessState | undefined {
     const text = this.#files.read(this.#statePath)
     if (text === undefined) return undefined
-    const state = stateShape.parse(text)
-    if (state !== undefined) return state
+    try {
+      const state: unknown = JSON.parse(text)
+      if (Value.Check(StateSchema, state)) return state
+    } catch (error) {
+      throw new Error(`cannot read ${this.#statePath}: ${errorText(error)}`, { cause: error })
+    }
     throw new Error(`cannot read ${this.#statePath}: it is not a witness's state`)
   }
 

@@ -60,9 +60,9 @@ test('reconnect delays grow up to 8 s, and reset after a session', async () => {
     dialledMs.splice(0).flatMap((ms, index, all) => (index === 0 ? [] : ms - (all[index - 1] ?? 0)))
   await node.start()
   await node.run(30_000)
-  assert.deepEqual(waits(), [99, 299, 699, 1499, 3099, 6299, 7999, 7999])
+  assert.deepEqual(waits(), [99, 199, 399, 799, 1599, 3199, 6399, 7999, 7999])
   for (const [reconnectSpreadMs, expected] of [
-    [undefined, [99, 299, 699]],
+    [undefined, [99, 199, 399]],
     [4000, [3999, 7999, 7999]],
   ] as const) {
     const next = new FakeManager()
