@@ -43,9 +43,12 @@ test(
 
     await t.test('macvlan, with a configuration that each node has', async () => {
       await docker.ok('network create --config-only --subnet 192.168.70.0/24 -o parent=eth0 lan-here')
-      await docker.ok('network create -d macvlan --scope swarm --config-from lan-here lan')
+      await docker.ok('network create -d macvlan --scope swarm --internal --config-from lan-here lan')
       const place = await placeIn('lan')
       assert.match(place.IPAddress, /^192\.168\.70\./)
+      const engine = new DockerCli(dockerd.host)
+      t.after(() => engine.dispose())
+      assert.equal(await engine.ok('network ls --filter driver=macvlan --format {{.Name}},{{.Internal}}'), 'lan,true\n')
       await docker.ok('network create -d macvlan --scope swarm --config-from nosuch lost')
       await docker.ok('service create -d --no-resolve-image --name lost --network lost busybox sleep 1000')
       await eventually('the reason', async () =>

@@ -97,7 +97,7 @@ export function engineNetwork(
 /**
  * Like `engineNetwork`, for a node-local network. It copies the settings instead of using `ConfigFrom`, because engines
  * reject labels together with `ConfigFrom`.
- * @param config the engine's config-only network to copy the settings from.
+ * @param config the settings of its config-only network, which cannot be internal.
  */
 export function nodeLocalNetwork(
   { id, spec, driverState }: AssignedNetwork['network'],
@@ -108,7 +108,7 @@ export function nodeLocalNetwork(
     Name: name,
     CheckDuplicate: true,
     Driver: driverState?.name ?? spec.Driver ?? '',
-    Internal: config?.Internal ?? spec.Internal ?? false,
+    Internal: spec.Internal ?? false,
     EnableIPv6: config?.EnableIPv6 ?? spec.EnableIPv6 ?? false,
     IPAM: { Driver: 'default', Config: config?.IPAM?.Config ?? spec.IPAM?.Config ?? [] },
     Options: config?.Options ?? spec.Options ?? {},

@@ -204,6 +204,12 @@ export class EngineApi {
     await this.#done({ method: 'POST', path: '/networks/create', body }, signal)
   }
 
+  /** Creates a network that takes all its settings from the config-only network `config`. */
+  async createNetworkFrom(config: string, Name: string, Driver: string, signal: AbortSignal): Promise<void> {
+    const body = { Name, Driver, ConfigFrom: { Network: config } }
+    await this.#done({ method: 'POST', path: '/networks/create', body }, signal)
+  }
+
   /** @throws {SwarmError} PermissionDenied if a running container is connected to the network. */
   async removeNetwork(id: string): Promise<void> {
     await this.#done({ method: 'DELETE', path: `/networks/${id}` })

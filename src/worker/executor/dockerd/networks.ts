@@ -23,6 +23,7 @@ import {
 } from '../task-networks.js'
 import type { EngineApi } from './api.js'
 import type { Attacher } from './attacher.js'
+import { readConfiguration } from './config-only.js'
 import { activeStates, finishedStates, hasHealthCheck } from './container-states.js'
 import { GatewayNetwork } from './gateway-network.js'
 import { doOverlap, subnetsOfHost, type SubnetHolder } from './host-subnets.js'
@@ -354,10 +355,10 @@ export class EngineNetworks implements Attacher {
     }
     this.#checkSubnets(network, driver, all)
     const ownName = namesake === undefined ? name : `${name}.${network.id}`
-    const body = isNodeLocal(attachment)
-      ? nodeLocalNetwork(network, configurationOf(network, all), ownName)
-      : engineNetwork(network, driver, ownName)
     try {
+      const body = isNodeLocal(attachment)
+        ? nodeLocalNetwork(network, await readConfiguration(this.#api, network, all, signal), ownName)
+        : engineNetwork(network, driver, ownName)
       await this.#api.createNetwork(body, signal)
     } catch (error) {
       if (signal.aborted || hasCode(error, 'Unavailable')) throw error
@@ -365,7 +366,7 @@ export class EngineNetworks implements Attacher {
         cause: error,
       })
     }
-    return body.Name
+    return ownName
   }
 
   /**
@@ -468,20 +469,6 @@ const carriedNetworks = (task: AssignedTask): readonly AssignedNetwork[] => [
   ...overlayNetworks(task),
   ...task.networks.filter(isNodeLocal),
 ]
-
-/** Finds the config-only network that `ConfigFrom` names. @throws {TaskError} if this node does not have it. */
-function configurationOf(
-  { spec }: AssignedNetwork['network'],
-  all: readonly NetworkSummary[],
-): NetworkSummary | undefined {
-  const { Network: name = '' } = spec.ConfigFrom ?? {}
-  if (name === '') return undefined
-  const found = all.find(({ Name, ConfigOnly }) => Name === name && ConfigOnly === true)
-  if (found !== undefined) return found
-  throw new TaskError(
-    `cannot create network ${spec.Name ?? ''} on this node: create its configuration network ${name} there first (docker network create --config-only)`,
-  )
-}
 
 function driverOf({ Driver, IPAM }: NetworkSummary): OverlayDriver {
   if (Driver !== dataPathDriver.name) return bridgeDriver
