@@ -1,5 +1,5 @@
 import { formatIp, parseIp } from '../../../model/ip.js'
-import { AF_INET } from './constants.js'
+import { AF_INET, AF_INET6 } from './constants.js'
 
 /** Encodes and decodes netlink messages (`man 7 netlink`). Assumes little-endian, as on all supported processors. */
 
@@ -95,7 +95,9 @@ export function ipBytes(text: string): Buffer {
   return Buffer.from(address.value.toString(16).padStart(address.family === 4 ? 8 : 32, '0'), 'hex')
 }
 
-/** Returns a `struct sockaddr_in`. */
-export function socketAddress(ipv4: string, port = 0): Buffer {
-  return Buffer.concat([Buffer.of(AF_INET, 0, port >> 8, port & 0xff), ipBytes(ipv4)], 16)
+/** Returns a `struct sockaddr_in6`, or a `struct sockaddr_in` that is padded to the same 28 bytes. */
+export function socketAddress(address: string, port = 0): Buffer {
+  const ip = ipBytes(address)
+  const [family, flowBytes] = ip.length === 4 ? [AF_INET, 0] : [AF_INET6, 4]
+  return Buffer.concat([Buffer.of(family, 0, port >> 8, port & 0xff), Buffer.alloc(flowBytes), ip], 28)
 }

@@ -111,6 +111,6 @@ function headerOf(attributes: ReadonlyMap<number, Buffer>, mark: number): Header
     protocol,
     port,
     bytes: isIpv4 ? ip.readUInt16BE(2) : 40 + ip.readUInt16BE(4),
-    isReply: protocol === 'icmp' ? transport.readUInt8(0) !== 8 : port === mark,
+    isReply: protocol === 'icmp' ? transport.readUInt8(0) !== (isIpv4 ? 8 : 128) : port === mark,
   }
 }

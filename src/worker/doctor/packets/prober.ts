@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import type { Env } from '../../../env/env.js'
 import { inTurns } from '../../../env/in-turns.js'
 import { errorText } from '../../../model/errors.js'
@@ -16,8 +16,8 @@ const maxTraces = 8
 const probesAtOnce = 100
 /** How much smaller than full size the pings get. From 1500 bytes, this gives the usual MTUs down to 1280. */
 const reductions = [8, 20, 40, 50, 60, 80, 100, 120, 150, 220]
-/** An address that is reserved for documentation, so it follows the default route. */
-const outsideAddress = '192.0.2.1'
+/** Addresses that are reserved for documentation, so they follow the default route. */
+const [outsideAddress, outsideAddress6] = ['192.0.2.1', '2001:db8::1']
 
 /** Sends probes, and finds out where on this host the lost ones end. */
 export class Prober {
@@ -51,8 +51,12 @@ export class Prober {
         target: gateway,
         packets: [{ ...ping, address: gateway, bytes: 'full' }],
       })
-    const packets = [{ ...ping, address: outsideAddress, hops: 2 }] as const
-    return [...probes, { goal: 'outside', target: 'the first router', packets }]
+    const wayOut = (target: string, address: string) =>
+      probes.push({ goal: 'outside', target, packets: [{ ...ping, address, hops: 2 }] })
+    wayOut('the first router', outsideAddress)
+    if (this.#hasIpv6Route(namespace) && this.#hasIpv6Route(undefined))
+      wayOut('the first IPv6 router', outsideAddress6)
+    return probes
   }
 
   /**
@@ -119,5 +123,12 @@ export class Prober {
     const routes = libc.inNamespace(namespace, () => readFileSync('/proc/thread-self/net/route', 'utf8'))
     const [, hop] = /^\S+\t0{8}\t(\w{8})\t(?:\S+\t){4}0{8}\t/m.exec(routes) ?? []
     return hop && Buffer.from(hop, 'hex').reverse().join('.')
+  }
+
+  /** Whether a namespace has an IPv6 default route. The kernel lists a rejecting one on `lo`. */
+  #hasIpv6Route(namespace: string | undefined): boolean {
+    const path = '/proc/thread-self/net/ipv6_route'
+    const routes = libc.inNamespace(namespace, () => (existsSync(path) ? readFileSync(path, 'utf8') : ''))
+    return /^0{32} 00 .*(?<! lo)$/m.test(routes)
   }
 }

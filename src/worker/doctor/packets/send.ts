@@ -1,10 +1,11 @@
 import { closeSync } from 'node:fs'
 import { sleep, type Env } from '../../../env/env.js'
-import { AF_INET } from '../../dataplane/netlink/constants.js'
-import { socketAddress } from '../../dataplane/netlink/messages.js'
 import { libc, SystemCallError } from '../../../env/libc.js'
+import { isIpv6 } from '../../dataplane/addresses.js'
+import { AF_INET, AF_INET6 } from '../../dataplane/netlink/constants.js'
+import { socketAddress } from '../../dataplane/netlink/messages.js'
 
-/** An IPv4 packet that asks for an answer: a ping, the start of a TCP connection, or a datagram. */
+/** A packet that asks for an answer: a ping, the start of a TCP connection, or a datagram. */
 export interface Packet {
   /** The path of the network namespace that sends it. Absent for the host's. */
   readonly namespace?: string | undefined
@@ -27,11 +28,25 @@ export interface PacketAnswer {
 export const smallBytes = 64
 
 const NONBLOCK_CLOEXEC = 0x800 | 0x8_0000
-const sockets = { tcp: [1, 0], udp: [2, 0], icmp: [3, 1] } as const
-const [SOL_IP, IP_TTL, IP_MTU_DISCOVER, IP_MTU, IP_PMTUDISC_DO] = [0, 2, 10, 14, 2]
-const [SOL_SOCKET, SO_REUSEADDR] = [1, 2]
-const icmp = { echoReply: 0, echo: 8, timeExceeded: 11 }
-const ipHeaderBytes = 20
+const socketTypes = { tcp: 1, udp: 2, icmp: 3 }
+const [SOL_SOCKET, SO_REUSEADDR, IP_PMTUDISC_DO] = [1, 2, 2]
+const ipv4 = {
+  domain: AF_INET,
+  any: '0.0.0.0',
+  headerBytes: 20,
+  options: { level: 0, hops: 2, discoverMtu: 10, mtu: 14 },
+  icmp: { protocol: 1, echo: 8, echoReply: 0, timeExceeded: 11 },
+}
+const ipv6: typeof ipv4 = {
+  domain: AF_INET6,
+  any: '::',
+  headerBytes: 40,
+  options: { level: 41, hops: 16, discoverMtu: 23, mtu: 24 },
+  icmp: { protocol: 58, echo: 128, echoReply: 129, timeExceeded: 3 },
+}
+const familyOf = ({ address }: Packet) => (isIpv6(address) ? ipv6 : ipv4)
+/** The size of what `socketAddress` returns. */
+const addressBytes = 28
 const pollMs = 25
 /** The packet is sent again after this many polls. */
 const resendPolls = 16
@@ -50,9 +65,10 @@ export class PacketSender {
    * @throws if the namespace is gone.
    */
   async send(packet: Packet, mark: number, waitMs: number): Promise<PacketAnswer> {
-    const [type, protocol] = sockets[packet.protocol]
+    const { domain, icmp } = familyOf(packet)
+    const type = socketTypes[packet.protocol] | NONBLOCK_CLOEXEC
     const fd = libc.inNamespace(packet.namespace, () =>
-      libc.socket(AF_INET, type | NONBLOCK_CLOEXEC, protocol),
+      libc.socket(domain, type, packet.protocol === 'icmp' ? icmp.protocol : 0),
     )
     let bytes = 0
     try {
@@ -60,10 +76,10 @@ export class PacketSender {
       for (let poll = 0; poll <= waitMs / pollMs; poll++) {
         if (poll > 0) await sleep(this.#env, pollMs)
         // The size falls when a router reports a smaller MTU.
-        const size = packet.bytes === 'full' ? this.#mtu(fd) : (packet.bytes ?? smallBytes)
+        const size = packet.bytes === 'full' ? this.#mtu(fd, packet) : (packet.bytes ?? smallBytes)
         const isDue = poll % resendPolls === 0 || size !== bytes
         bytes = size
-        if (isDue && packet.protocol !== 'tcp') this.#transmit(fd, packet, ping(mark, bytes))
+        if (isDue && packet.protocol !== 'tcp') this.#transmit(fd, packet, ping(packet, mark, bytes))
         if (this.#isAnswered(fd, packet, mark)) return { outcome: 'answered', bytes }
       }
       return { outcome: 'lost', bytes }
@@ -78,45 +94,51 @@ export class PacketSender {
   #prepare(fd: number, packet: Packet, mark: number): void {
     const set = (level: number, option: number, value: number) =>
       libc.setsockopt(fd, level, option, Int32Array.of(value), 4)
-    set(SOL_IP, IP_MTU_DISCOVER, IP_PMTUDISC_DO)
+    const { any, options } = familyOf(packet)
+    set(options.level, options.discoverMtu, IP_PMTUDISC_DO)
     set(SOL_SOCKET, SO_REUSEADDR, 1)
-    if (packet.protocol !== 'icmp') libc.bind(fd, socketAddress('0.0.0.0', mark), 16)
+    if (packet.protocol !== 'icmp')
+      libc.bind(fd, socketAddress(any, mark), addressBytes)
     // A connected socket would not receive the router's error.
-    if (packet.hops !== undefined) set(SOL_IP, IP_TTL, packet.hops)
-    else if (packet.protocol !== 'tcp') libc.connect(fd, socketAddress(packet.address, packet.port), 16)
+    if (packet.hops !== undefined) set(options.level, options.hops, packet.hops)
+    else if (packet.protocol !== 'tcp') libc.connect(fd, socketAddress(packet.address, packet.port), addressBytes)
   }
 
-  #mtu(fd: number): number {
+  #mtu(fd: number, packet: Packet): number {
+    const { level, mtu } = familyOf(packet).options
     const value = new Int32Array(1)
-    libc.getsockopt(fd, SOL_IP, IP_MTU, value, Int32Array.of(4))
+    libc.getsockopt(fd, level, mtu, value, Int32Array.of(4))
     return value[0] ?? 0
   }
 
   #transmit(fd: number, packet: Packet, payload: Buffer): void {
-    libc.sendto(fd, payload, payload.length, 0, socketAddress(packet.address, packet.port), 16)
+    libc.sendto(fd, payload, payload.length, 0, socketAddress(packet.address, packet.port), addressBytes)
   }
 
   #isAnswered(fd: number, packet: Packet, mark: number): boolean {
-    if (packet.protocol === 'tcp')
-      return libc.connect(fd, socketAddress(packet.address, packet.port), 16) === 0
+    if (packet.protocol === 'tcp') return libc.connect(fd, socketAddress(packet.address, packet.port), addressBytes) === 0
     const received = Buffer.alloc(128)
     while (libc.recv(fd, received, received.length, 0) > 0) {
-      if (packet.protocol === 'udp' || answers(received.subarray(ipHeaderBytes), mark)) return true
+      if (packet.protocol === 'udp' || answers(received, packet, mark)) return true
     }
     return false
   }
 }
 
-/** Whether an ICMP message is the reply to a ping, or says that the ping has expired. */
-function answers(message: Buffer, mark: number): boolean {
-  const quoted = message.subarray(8 + ipHeaderBytes)
+/** Whether a packet from a raw socket is the reply to a ping, or says that the ping has expired. */
+function answers(received: Buffer, packet: Packet, mark: number): boolean {
+  const { headerBytes, icmp } = familyOf(packet)
+  // Only IPv4 sockets receive the IP header.
+  const message = isIpv6(packet.address) ? received : received.subarray(headerBytes)
+  const quoted = message.subarray(8 + headerBytes)
   if (message[0] === icmp.timeExceeded) return quoted.readUInt16BE(4) === mark
   return message[0] === icmp.echoReply && message.readUInt16BE(4) === mark
 }
 
-/** Returns an ICMP echo request that makes an IP packet of `bytes`. */
-function ping(mark: number, bytes: number): Buffer {
-  const message = Buffer.alloc(bytes - ipHeaderBytes)
+/** Returns an echo request that makes an IP packet of `bytes`. For IPv6, the kernel replaces the checksum. */
+function ping(packet: Packet, mark: number, bytes: number): Buffer {
+  const { headerBytes, icmp } = familyOf(packet)
+  const message = Buffer.alloc(bytes - headerBytes)
   message[0] = icmp.echo
   message.writeUInt16BE(mark, 4)
   const sum = (icmp.echo << 8) + mark

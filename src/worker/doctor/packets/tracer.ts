@@ -88,6 +88,8 @@ function traceTable({ table, mark, tunnelPorts }: TraceOptions): string {
   const matches = [
     `icmp type { echo-request, echo-reply } ${at(4)}`,
     `icmp type time-exceeded ${at(8 + 20 + 4)}`,
+    `icmpv6 type echo-request ${at(4)}`,
+    `icmpv6 type time-exceeded ${at(8 + 40 + 4)}`,
     ...[0, 2].map((offset) => `meta l4proto { tcp, udp } ${at(offset)}`),
     ...[0, 2, 4].map((offset) => `${vxlan} ${at(inner + offset)}`),
     ...tunnelPorts.map((port) => `udp dport ${port} limit rate 50/second`),
