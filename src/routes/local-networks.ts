@@ -10,7 +10,7 @@ import type { LocalNetwork } from './find-network.js'
 
 /**
  * Lists the engine's networks, including those that implement cluster networks. Returns an empty list if the engine is
- * unavailable, so that callers can still show the cluster's networks.
+ * unavailable, so that callers can still show the cluster's networks. Those of Skep's driver come last.
  * @param query a query string, including its leading `?`.
  */
 export async function localNetworks(
@@ -20,7 +20,8 @@ export async function localNetworks(
 ): Promise<readonly LocalNetwork[]> {
   try {
     const networks = contentOf(await engine.ask(`/networks${query}`)) as readonly NetworkInspect[] | null
-    return (networks ?? []).map(asCurrent).map(asSeen)
+    const rank = ({ Driver }: NetworkInspect) => Number(Driver === driverName)
+    return (networks ?? []).toSorted((a, b) => rank(a) - rank(b)).map(asCurrent).map(asSeen)
   } catch (error) {
     env.log.warn({ err: errorText(error) }, "could not list the engine's networks")
     return []

@@ -62,6 +62,7 @@ const NetworkSchema = Type.Object({
   Driver: text,
   Labels: labels,
   Internal: flag,
+  Attachable: flag,
   EnableIPv6: flag,
   /** True for a `--config-only` network, which only serves as a template for other networks. */
   ConfigOnly: flag,

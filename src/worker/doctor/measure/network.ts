@@ -26,6 +26,7 @@ export async function portHolder(
 interface Route {
   readonly dst: string
   readonly dev?: string
+  readonly flags?: readonly string[]
 }
 
 /** Matches the names of Skep's own network devices. */
@@ -50,6 +51,8 @@ export async function findClashes(
   const routes = responses
     .flatMap((text) => (text.trim() === '' ? [] : (JSON.parse(text) as readonly Route[])))
     .filter(({ dst, dev = '' }) => dst !== 'default' && !ownDevice.test(dev))
+    // Nothing is behind an empty bridge, such as a former fallback network.
+    .filter(({ dev = '', flags }) => !(dev.startsWith('br-') && flags?.includes('linkdown')))
   return networks.flatMap(({ name, device, subnets }) =>
     subnets.flatMap(({ subnet }) =>
       routes

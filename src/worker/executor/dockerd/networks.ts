@@ -419,13 +419,19 @@ export class EngineNetworks implements Attacher {
     }
     this.#hasStrays = false
     const idOf = ({ Labels }: NetworkSummary) => Labels?.[swarmNetworkIdLabel] ?? ''
-    const onDataPath = new Set(networks.filter(({ Driver }) => Driver === dataPathDriver.name).map(idOf))
+    const onDataPath = new Map(
+      networks.filter(({ Driver }) => Driver === dataPathDriver.name).map((one) => [idOf(one), one.Name]),
+    )
     for (const network of networks) {
-      // True if this is a local bridge that the node used while it lacked overlay support, and the real overlay network
-      // has since been created. New tasks use the overlay, so only existing containers still need the bridge.
-      const isSucceeded = network.Driver !== dataPathDriver.name && onDataPath.has(idOf(network))
-      if ((this.#planned.isUsed(idOf(network)) && !isSucceeded) || this.#seen.isUsed(network.Name)) continue
-      if (standalone.has(network.Name)) this.#hasStrays = true
+      // A fallback bridge has a successor once the node has gained overlay support. New containers use the successor.
+      const successor = network.Driver === dataPathDriver.name ? undefined : onDataPath.get(idOf(network))
+      // But Docker starts a standalone container only while some network has the name that the user gave it. So an
+      // attachable bridge stays as long as its successor.
+      const isReplaced = successor !== undefined && network.Attachable !== true
+      const names = isReplaced || successor === undefined ? [network.Name] : [network.Name, successor]
+      if (this.#planned.isUsed(idOf(network)) && !isReplaced) continue
+      if (names.some((name) => this.#seen.isUsed(name))) continue
+      if (names.some((name) => standalone.has(name))) this.#hasStrays = true
       else await (this.#removal = this.#remove(network))
     }
   }

@@ -468,6 +468,23 @@ describe('networks of the swarm on an engine', () => {
     assert.deepEqual(Object.keys((await api.inspectContainer(id)).NetworkSettings.Networks ?? {}), ['web'])
   })
 
+  it('keep the name of an attachable fallback bridge as long as its successor', async (t) => {
+    const carriers = (id: string, Attachable: boolean) =>
+      [[id, 'bridge'], [`${id}.new`, 'skep']].map(([Name = '', Driver = '']) => ({ Id: Name, Name, Driver, Attachable, Labels: { 'skep.network.id': id } }))
+    t.mock.method(api, 'listNetworks', () => Promise.resolve([...carriers('open', true), ...carriers('closed', false)]))
+    const removals = t.mock.method(api, 'removeNetwork', () => Promise.resolve())
+    const removedWhile = async (State: string) => {
+      const NetworkSettings = { Networks: { 'open.new': {}, 'closed.new': {} } }
+      const task = { Id: 'c', State, Labels: { [taskIdLabel]: 't' }, NetworkSettings }
+      t.mock.method(api, 'listContainers', () => Promise.resolve([task]))
+      removals.mock.resetCalls()
+      await networks.tidy()
+      return removals.mock.calls.flatMap((call) => call.arguments)
+    }
+    assert.deepEqual(await removedWhile('running'), ['closed'])
+    assert.deepEqual(await removedWhile('exited'), ['open', 'open.new', 'closed', 'closed.new'])
+  })
+
   it('are removed when no container or task needs them, also those of an earlier daemon', async () => {
     const task = taskIn(['web', 60, 2], ['back', 61, 2])
     await networks.plan(task, never)
