@@ -80,7 +80,7 @@ export class PacketSender {
         const isDue = poll % resendPolls === 0 || size !== bytes
         bytes = size
         if (isDue && packet.protocol !== 'tcp') this.#transmit(fd, packet, ping(packet, mark, bytes))
-        if (this.#isAnswered(fd, packet, mark)) return { outcome: 'answered', bytes }
+        if (this.#isAnswered(fd, packet, mark, bytes)) return { outcome: 'answered', bytes }
       }
       return { outcome: 'lost', bytes }
     } catch (error) {
@@ -115,33 +115,36 @@ export class PacketSender {
     libc.sendto(fd, payload, payload.length, 0, socketAddress(packet.address, packet.port), addressBytes)
   }
 
-  #isAnswered(fd: number, packet: Packet, mark: number): boolean {
+  #isAnswered(fd: number, packet: Packet, mark: number, bytes: number): boolean {
     if (packet.protocol === 'tcp') return libc.connect(fd, socketAddress(packet.address, packet.port), addressBytes) === 0
     const received = Buffer.alloc(128)
     while (libc.recv(fd, received, received.length, 0) > 0) {
-      if (packet.protocol === 'udp' || answers(received, packet, mark)) return true
+      if (packet.protocol === 'udp' || answers(received, packet, mark, bytes)) return true
     }
     return false
   }
 }
 
 /** Whether a packet from a raw socket is the reply to a ping, or says that the ping has expired. */
-function answers(received: Buffer, packet: Packet, mark: number): boolean {
+function answers(received: Buffer, packet: Packet, mark: number, bytes: number): boolean {
   const { headerBytes, icmp } = familyOf(packet)
   // Only IPv4 sockets receive the IP header.
   const message = isIpv6(packet.address) ? received : received.subarray(headerBytes)
   const quoted = message.subarray(8 + headerBytes)
   if (message[0] === icmp.timeExceeded) return quoted.readUInt16BE(4) === mark
-  return message[0] === icmp.echoReply && message.readUInt16BE(4) === mark
+  // Pings of several sizes run at once, and their random marks can be equal.
+  return message[0] === icmp.echoReply && message.readUInt16BE(4) === mark && message.readUInt16BE(6) === bytes
 }
 
-/** Returns an echo request that makes an IP packet of `bytes`. For IPv6, the kernel replaces the checksum. */
+/** Returns an echo request that makes an IP packet of `bytes`, which is also its sequence number. */
 function ping(packet: Packet, mark: number, bytes: number): Buffer {
   const { headerBytes, icmp } = familyOf(packet)
   const message = Buffer.alloc(bytes - headerBytes)
   message[0] = icmp.echo
   message.writeUInt16BE(mark, 4)
-  const sum = (icmp.echo << 8) + mark
+  message.writeUInt16BE(bytes, 6)
+  const sum = (icmp.echo << 8) + mark + bytes
+  // For IPv6, the kernel replaces this checksum.
   message.writeUInt16BE(~((sum & 0xffff) + (sum >> 16)) & 0xffff, 2)
   return message
 }
