@@ -97,9 +97,9 @@ export function union(local: readonly LocalNetwork[], view: View | undefined): r
     const engineId = carriers.get(network.id)
     return { network: toNetworkInspect(network), owner: 'swarm', ...(engineId !== undefined && { engineId }) }
   })
-  const others = local.filter(({ network, engineId }) => carriers.get(network.Id) === engineId).map(
-    (found) => ({ ...found, owner: found.network.Scope === 'swarm' ? 'swarm' : 'engine' }) as const,
-  )
+  const others = local
+    .filter(({ network, engineId }) => carriers.get(network.Id) === engineId)
+    .map((found) => ({ ...found, owner: found.network.Scope === 'swarm' ? 'swarm' : 'engine' }) as const)
   return [...shared, ...others.filter(({ owner }) => owner === 'engine' || view === undefined)]
 }
 

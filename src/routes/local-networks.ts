@@ -21,7 +21,10 @@ export async function localNetworks(
   try {
     const networks = contentOf(await engine.ask(`/networks${query}`)) as readonly NetworkInspect[] | null
     const rank = ({ Driver }: NetworkInspect) => Number(Driver === driverName)
-    return (networks ?? []).toSorted((a, b) => rank(a) - rank(b)).map(asCurrent).map(asSeen)
+    return (networks ?? [])
+      .toSorted((a, b) => rank(a) - rank(b))
+      .map(asCurrent)
+      .map(asSeen)
   } catch (error) {
     env.log.warn({ err: errorText(error) }, "could not list the engine's networks")
     return []

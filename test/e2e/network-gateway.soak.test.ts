@@ -21,13 +21,20 @@ async function start(t: TestContext, engine: EngineKind, prepare?: (host: Host) 
     await hosts.stop()
   })
   // The doctor's packets expire only at a router that has a route for them.
-  hosts.outside.run('sysctl net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 net.ipv4.icmp_ratemask=0 net.ipv6.icmp.ratelimit=0')
+  hosts.outside.run(
+    'sysctl net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 net.ipv4.icmp_ratemask=0 net.ipv6.icmp.ratelimit=0',
+  )
   for (const family of [4, 6]) hosts.outside.run(`ip -${family} route add default dev br0`)
   const host = hosts.host(1)
   await host.startEngine()
   await prepare?.(host)
   const engines = [`unix://${host.socketPath}`]
-  const cluster = await TestCluster.start(1, [], { sites: [host], engines, port: 2377, detectAddresses: true })
+  const cluster = await TestCluster.start(1, [], {
+    sites: [host],
+    engines,
+    port: 2377,
+    detectAddresses: true,
+  })
   clusters.push(cluster)
   await cluster.init()
   const node = cluster.node(1)
@@ -50,7 +57,11 @@ async function start(t: TestContext, engine: EngineKind, prepare?: (host: Host) 
     async doctor(name: string) {
       const { stdout } = await skep(node, ['doctor', '--format', 'json'])
       const findings = (JSON.parse(stdout) as Examination).nodes.flatMap((one) => one.findings)
-      return findings.flatMap(({ check, result, measured, fix }) => (check === name ? `${result}: ${measured}${fix ? `. ${fix}` : ''}` : [])).join('\n')
+      return findings
+        .flatMap(({ check, result, measured, fix }) =>
+          check === name ? `${result}: ${measured}${fix ? `. ${fix}` : ''}` : [],
+        )
+        .join('\n')
     },
   }
 }

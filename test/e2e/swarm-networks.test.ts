@@ -48,7 +48,10 @@ test(
       assert.match(place.IPAddress, /^192\.168\.70\./)
       const engine = new DockerCli(dockerd.host)
       t.after(() => engine.dispose())
-      assert.equal(await engine.ok('network ls --filter driver=macvlan --format {{.Name}},{{.Internal}}'), 'lan,true\n')
+      assert.equal(
+        await engine.ok('network ls --filter driver=macvlan --format {{.Name}},{{.Internal}}'),
+        'lan,true\n',
+      )
       await docker.ok('network create -d macvlan --scope swarm --config-from nosuch lost')
       await docker.ok('service create -d --no-resolve-image --name lost --network lost busybox sleep 1000')
       await eventually('the reason', async () =>

@@ -149,8 +149,10 @@ export class HostsBed {
     }
     // Docker's routing mesh needs IPVS. This container stands in for it: the host sends it the same packets.
     const ports = meshPorts.map(([published]) => published)
-    const flags = ports.map((port) => `-p ${port}:${port} -p ${port}:${port}/udp`)
+    const flags = ports.map((port) => `-p 0.0.0.0:${port}:${port} -p 0.0.0.0:${port}:${port}/udp`)
     await runEcho(manager, `run -d --network docker_gwbridge ${flags.join(' ')}`, ports)
+    // IPv6 clients reach only the sockets with which dockerd reserves the ports.
+    await serve(this.hosts.host(1), ports, ['::'], 'hold')
   }
 
   /** Waits until a service's task listens on a host. */
@@ -214,8 +216,13 @@ async function runEcho(docker: DockerCli, command: string, ports: readonly numbe
   if (code !== 0) throw new Error(stderr)
 }
 
-async function serve(at: Host | Machine, ports: readonly number[], addresses: readonly string[]) {
-  const server = at.spawn('echo', 'perl', ['-e', echo, 'serve', addresses.join(), ...ports.map(String)])
+async function serve(
+  at: Host | Machine,
+  ports: readonly number[],
+  addresses: readonly string[],
+  mode = 'serve',
+) {
+  const server = at.spawn('echo', 'perl', ['-e', echo, mode, addresses.join(), ...ports.map(String)])
   await eventually('the server to listen', () => !server.running || server.log().includes('ready'))
   server.assertRunning()
 }

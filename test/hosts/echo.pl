@@ -1,10 +1,12 @@
 # A server and its client. The server answers with the client's address. Over TCP, it then echoes what it receives.
 #   serve ADDRESS,... PORT...                      listens for TCP and UDP
+#   hold ADDRESS,... PORT...                       listens, and never answers
 #   ask 'PROTOCOL SOURCE ADDRESS PORT BYTES'...    asks all at once, and prints `INDEX RESULT` for each. SOURCE may be `-`
 use strict;
 use Socket qw(:all);
 $| = 1;
 $SIG{PIPE} = 'IGNORE';
+my $mode = shift;
 my $timeout = $ENV{ECHO_TIMEOUT} // 3;
 
 sub address_of { (getnameinfo($_[0], NI_NUMERICHOST, NIx_NOSERV))[1] }
@@ -22,6 +24,7 @@ sub serve {
   bind($socket, $at->{addr}) or die "bind: $!";
   listen($socket, 64);
   return if fork;
+  sleep if $mode eq 'hold';
   $SIG{CHLD} = 'IGNORE';
   while ($at->{socktype} == SOCK_DGRAM) {
     my $client = recv($socket, my $data, 1500, 0) or next;
@@ -52,7 +55,7 @@ sub ask {
   'seen as ' . (split /\n/, $received)[0] . "\n";
 }
 
-if (shift eq 'serve') {
+if ($mode ne 'ask') {
   my @addresses = split /,/, shift;
   for my $port (@ARGV) {
     for my $address (@addresses) { serve(resolve($address, $port, $_)) for SOCK_STREAM, SOCK_DGRAM }

@@ -12,7 +12,18 @@ import { chosenProfiles, recorded, skip } from './recording.js'
 const deliberate = (name: ProfileName) => ({
   'task → host port of its host': `seen as 172.${name === 'mtu-1400' ? 30 : 18}.0.x`,
   'task → mesh port of its host': 'answered',
+  ...Object.fromEntries(meshOverIpv6(name).map((probe) => [probe, 'answered'])),
 })
+
+/** The routing mesh answers over IPv6 where the firewall opens the port, or where it lets a port in host mode answer. */
+function meshOverIpv6(name: ProfileName): readonly string[] {
+  const docker = recorded(name)
+  const opensPort80 = ['ufw', 'ufw-docker', 'firewalld', 'nftables'].includes(name)
+  const isOpen = (probe: string) =>
+    (opensPort80 && / 80:81(, large)?$/.test(probe)) ||
+    docker[probe.replace(/mesh port [\d:]+/, 'host port 9081:81')]?.startsWith('seen as')
+  return Object.keys(docker).filter((probe) => probe.includes('IPv6 → mesh') && isOpen(probe))
+}
 
 for (const name of chosenProfiles(isSoak)) {
   suite(`hosts: ${name}`, { skip }, () => {
@@ -63,7 +74,12 @@ for (const name of chosenProfiles(isSoak)) {
         (await probesOfDoctor()).filter(({ result }) => result === 'fail'),
         [],
       )
-      if (isSoak) await eventually('the status to succeed', async () => (await status()).code === 0)
+      if (isSoak)
+        await eventually('the status to succeed', async () => {
+          const { code, stdout } = await status()
+          assert.equal(code, 0, stdout)
+          return true
+        })
     })
   })
 }

@@ -97,11 +97,11 @@ export class PacketSender {
     const { any, options } = familyOf(packet)
     set(options.level, options.discoverMtu, IP_PMTUDISC_DO)
     set(SOL_SOCKET, SO_REUSEADDR, 1)
-    if (packet.protocol !== 'icmp')
-      libc.bind(fd, socketAddress(any, mark), addressBytes)
+    if (packet.protocol !== 'icmp') libc.bind(fd, socketAddress(any, mark), addressBytes)
     // A connected socket would not receive the router's error.
     if (packet.hops !== undefined) set(options.level, options.hops, packet.hops)
-    else if (packet.protocol !== 'tcp') libc.connect(fd, socketAddress(packet.address, packet.port), addressBytes)
+    else if (packet.protocol !== 'tcp')
+      libc.connect(fd, socketAddress(packet.address, packet.port), addressBytes)
   }
 
   #mtu(fd: number, packet: Packet): number {
@@ -116,7 +116,8 @@ export class PacketSender {
   }
 
   #isAnswered(fd: number, packet: Packet, mark: number, bytes: number): boolean {
-    if (packet.protocol === 'tcp') return libc.connect(fd, socketAddress(packet.address, packet.port), addressBytes) === 0
+    if (packet.protocol === 'tcp')
+      return libc.connect(fd, socketAddress(packet.address, packet.port), addressBytes) === 0
     const received = Buffer.alloc(128)
     while (libc.recv(fd, received, received.length, 0) > 0) {
       if (packet.protocol === 'udp' || answers(received, packet, mark, bytes)) return true
@@ -133,7 +134,9 @@ function answers(received: Buffer, packet: Packet, mark: number, bytes: number):
   const quoted = message.subarray(8 + headerBytes)
   if (message[0] === icmp.timeExceeded) return quoted.readUInt16BE(4) === mark
   // Pings of several sizes run at once, and their random marks can be equal.
-  return message[0] === icmp.echoReply && message.readUInt16BE(4) === mark && message.readUInt16BE(6) === bytes
+  return (
+    message[0] === icmp.echoReply && message.readUInt16BE(4) === mark && message.readUInt16BE(6) === bytes
+  )
 }
 
 /** Returns an echo request that makes an IP packet of `bytes`, which is also its sequence number. */

@@ -470,8 +470,19 @@ describe('networks of the swarm on an engine', () => {
 
   it('keep the name of an attachable fallback bridge as long as its successor', async (t) => {
     const carriers = (id: string, Attachable: boolean) =>
-      [[id, 'bridge'], [`${id}.new`, 'skep']].map(([Name = '', Driver = '']) => ({ Id: Name, Name, Driver, Attachable, Labels: { 'skep.network.id': id } }))
-    t.mock.method(api, 'listNetworks', () => Promise.resolve([...carriers('open', true), ...carriers('closed', false)]))
+      [
+        [id, 'bridge'],
+        [`${id}.new`, 'skep'],
+      ].map(([Name = '', Driver = '']) => ({
+        Id: Name,
+        Name,
+        Driver,
+        Attachable,
+        Labels: { 'skep.network.id': id },
+      }))
+    t.mock.method(api, 'listNetworks', () =>
+      Promise.resolve([...carriers('open', true), ...carriers('closed', false)]),
+    )
     const removals = t.mock.method(api, 'removeNetwork', () => Promise.resolve())
     const removedWhile = async (State: string) => {
       const NetworkSettings = { Networks: { 'open.new': {}, 'closed.new': {} } }
