@@ -49,12 +49,12 @@ async function start(t: TestContext, engine: EngineKind, prepare?: (host: Host) 
     isPublished,
     status: () => skep(node, ['status']),
     /** Returns the ID of the task's container. */
-    async deploy() {
+    deploy: async () => {
       await docker.ok('service create -q -d --name web --network app -p 8080:80 whoami')
       return eventually('a task', task)
     },
     /** Returns the doctor's findings of one check, each as `RESULT: MEASURED. FIX`. */
-    async doctor(name: string) {
+    doctor: async (name: string) => {
       const { stdout } = await skep(node, ['doctor', '--format', 'json'])
       const findings = (JSON.parse(stdout) as Examination).nodes.flatMap((one) => one.findings)
       return findings
