@@ -13,22 +13,24 @@ interface WitnessEvent {
 
 /** A real `skep witness` process with its own data root. */
 export class WitnessProcess {
-  readonly dataRoot = mkdtempSync(join(tmpdir(), 'skep-witness-'))
+  readonly dataRoot: string
   readonly #args: readonly string[]
   #process: DaemonProcess
 
-  private constructor(args: readonly string[]) {
+  private constructor(args: readonly string[], parent: string) {
+    this.dataRoot = mkdtempSync(join(parent, 'skep-witness-'))
     this.#args = args
     this.#process = this.#spawn(args)
   }
 
-  /** Starts a witness that joins the swarm, and waits until it has a session with a manager. */
+  /** Starts a witness that joins the swarm, and waits until it has a session with a manager. @param parent of its data root. */
   static async join(
     address: string,
     { token, manager }: { readonly token: string; readonly manager: string },
+    parent = tmpdir(),
   ): Promise<WitnessProcess> {
     const args = ['--listen-addr', address, '--advertise-addr', address, '--hostname', 'nas']
-    const witness = new WitnessProcess([...args, '--join-token', token, '--manager', manager])
+    const witness = new WitnessProcess([...args, '--join-token', token, '--manager', manager], parent)
     try {
       await witness.hasSession()
       return witness

@@ -1,6 +1,6 @@
 import { DatabaseError } from '../../env/db/index.js'
 import type { IoEnv } from '../../env/io.js'
-import { isFull, pressureOn, pressureText } from '../../model/disk.js'
+import { isFull, pressureOn, pressureText, type DiskPressure } from '../../model/disk.js'
 
 const pollMs = 2000
 
@@ -13,24 +13,28 @@ export function isFullDiskError(env: IoEnv, path: string, error: unknown): boole
     : isFullDiskError(env, path, error.cause)
 }
 
-/** Tracks whether a manager has paused for a full disk, and watches for room. */
+/** Tracks whether a manager or a witness has paused for a full disk, and watches for room. */
 export class FullDiskPause {
   readonly #env: IoEnv
   readonly #path: string
   readonly #onRoom: () => void
-  #reason = ''
+  #cause = ''
   #cancelPoll: () => void = () => undefined
 
-  /** @param path a folder on the manager's disk. */
+  /** @param path a folder on the voter's disk. */
   constructor(env: IoEnv, path: string, onRoom: () => void) {
     this.#env = env
     this.#path = path
     this.#onRoom = onRoom
   }
 
-  /** The text for users, with the way out. Empty unless the manager has paused. */
-  get reason(): string {
-    return this.#reason
+  /** Names the full disk. Empty unless the voter has paused. */
+  get cause(): string {
+    return this.#cause
+  }
+
+  get pressure(): DiskPressure | undefined {
+    return pressureOn([{ ...this.#env.files.space(this.#path), path: this.#path }])
   }
 
   get isDiskFull(): boolean {
@@ -43,15 +47,14 @@ export class FullDiskPause {
 
   begin(): void {
     this.end()
-    const pressure = pressureOn([{ ...this.#env.files.space(this.#path), path: this.#path }])
-    const cause = pressure?.level === 'full' ? pressureText(pressure) : `the disk of ${this.#path} was full`
-    this.#reason = `This manager has stopped voting, because ${cause}. It returns by itself when there is room. "docker service rm", "skep prune" and the commands for containers and images still work.`
-    this.#env.log.error({ reason: cause }, 'this manager stops voting until its disk has room')
+    const { pressure } = this
+    this.#cause = pressure?.level === 'full' ? pressureText(pressure) : `the disk of ${this.#path} was full`
+    this.#env.log.error({ reason: this.#cause }, 'this node stops voting until its disk has room')
     this.#poll()
   }
 
   end(): void {
-    this.#reason = ''
+    this.#cause = ''
     this.#cancelPoll()
   }
 

@@ -81,7 +81,9 @@ export class ManagerRole {
 
   /** Says why the manager has paused, if its disk is full. Otherwise it is empty. */
   get pauseReason(): string {
-    return this.#pause.reason
+    const { cause } = this.#pause
+    if (cause === '') return ''
+    return `This manager has stopped voting, because ${cause}. It returns by itself when there is room. "docker service rm", "skep prune" and the commands for containers and images still work.`
   }
 
   /**
@@ -103,9 +105,9 @@ export class ManagerRole {
    */
   async resumeForRemoval(): Promise<boolean> {
     // On a full disk, a pause may be waiting in the queue.
-    if (this.#pause.reason === '' && !this.#pause.isDiskFull) return false
+    if (this.#pause.cause === '' && !this.#pause.isDiskFull) return false
     return this.#changes.run(async () => {
-      if (this.#pause.reason === '' || this.#membership.stopping.aborted) return false
+      if (this.#pause.cause === '' || this.#membership.stopping.aborted) return false
       await this.#startOrPause(reserveShares.removal)
       const server = this.#server
       this.#cancelRemoval = this.#env.after(removalMs, () => {
@@ -157,11 +159,11 @@ export class ManagerRole {
   async #followCertificate(): Promise<void> {
     if (this.#membership.identity.role === 'worker') return this.#becomeWorker()
     if (this.#isEvicted) await this.#forgetMember()
-    if (this.#pause.reason === '') await this.#keepStarting()
+    if (this.#pause.cause === '') await this.#keepStarting()
   }
 
   async #resume(): Promise<void> {
-    if (this.#pause.reason === '') return
+    if (this.#pause.cause === '') return
     this.#env.log.info({}, 'the disk has room again; this manager returns')
     await this.#keepStarting()
   }

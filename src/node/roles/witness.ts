@@ -2,6 +2,7 @@ import type { NodeIdentity } from '../../ca/index.js'
 import { asError } from '../../env/as-error.js'
 import type { IoEnv } from '../../env/io.js'
 import { SerialQueue } from '../../env/serial-queue.js'
+import type { NodeFacts } from '../../model/node-facts.js'
 import type { NodeDescription } from '../../model/spec/index.js'
 import { PeerClose } from '../../raft/transport/index.js'
 import { probeCall } from '../../wire/calls/manager-calls.js'
@@ -13,6 +14,7 @@ import { peerConnection } from '../cluster-port/peer-socket.js'
 import type { Membership } from '../membership/membership.js'
 import { raftPath } from '../replica/raft-dial.js'
 import { joinRaft } from '../replica/raft-membership.js'
+import { FullDiskPause } from './full-disk.js'
 import type { WitnessDirectory, WitnessState } from './witness-directory.js'
 import { WitnessMember } from './witness-member.js'
 
@@ -21,7 +23,7 @@ export interface WitnessRoleOptions {
   readonly description: Pick<NodeDescription, 'Hostname' | 'Platform'>
   /** Called each time the witness establishes a session with a manager, including after a reconnect. */
   readonly onSession: () => void
-  /** Called when the witness can no longer vote, because it was removed or a disk write failed. */
+  /** Called when the witness can no longer vote, because it was removed or its disk has failed. */
   readonly onEnded: (error: Error) => void
 }
 
@@ -37,6 +39,7 @@ export class WitnessRole {
   readonly #session: SessionClient
   /** Makes sure that joining Raft and rejoining it after a removal never overlap. */
   readonly #changes = new SerialQueue()
+  readonly #pause: FullDiskPause
   #member: WitnessMember | undefined
   #isAnnouncing = false
 
@@ -44,12 +47,13 @@ export class WitnessRole {
     this.#env = env
     this.#membership = membership
     this.#options = options
+    this.#pause = new FullDiskPause(env, options.directory.path, () => this.#change(() => this.#resume()))
     const { keys, managers, nodeId, identity } = membership
     const raft: SocketRoute = {
       roles: ['manager'],
       acceptsExpired: true,
       accept: (socket, peer) => {
-        if (this.#member === undefined) socket.close(PeerClose.NotReady, 'the witness is starting')
+        if (this.#member === undefined) socket.close(PeerClose.NotReady, 'the witness does not vote yet')
         else this.#member.accept(peerConnection(socket), peer)
       },
     }
@@ -58,14 +62,7 @@ export class WitnessRole {
       calls: [handle(probeCall, () => ({ nodeId }))],
       roleOf: (peer) => (this.#isManager(peer) ? peer.role : undefined),
     })
-    const facts = () => ({
-      description: membership.describe({
-        ...options.description,
-        Resources: {},
-        Engine: { EngineVersion: 'witness' },
-      }),
-    })
-    this.#session = new SessionClient(env, (timeoutMs) => managers.dialSession(timeoutMs), facts(), {
+    this.#session = new SessionClient(env, (timeoutMs) => managers.dialSession(timeoutMs), this.#facts(), {
       onSession: (session) => {
         const before = managers.remotes.managers
         membership.onSession(session)
@@ -87,7 +84,7 @@ export class WitnessRole {
     membership.listen({
       onCredentials: () => {
         this.#server.setCredentials(keys.credentials)
-        this.#session.describe(facts())
+        this.#session.describe(this.#facts())
       },
     })
   }
@@ -111,6 +108,7 @@ export class WitnessRole {
     await this.#membership.stop()
     await this.#session.stop()
     await this.#changes.idle()
+    this.#pause.end()
     await this.#member?.stop()
     await this.#server.close()
   }
@@ -122,7 +120,7 @@ export class WitnessRole {
       nodeId: this.#membership.nodeId,
       addr: () => this.#membership.state.advertiseAddr,
       onRemoved: () => this.#onEvicted(member),
-      onFatal: this.#options.onEnded,
+      onFatal: (error) => this.#change(() => Promise.reject(error)),
     })
     this.#member = member
     this.#announce()
@@ -168,7 +166,39 @@ export class WitnessRole {
   }
 
   #change(change: () => Promise<void>): void {
-    this.#changes.run(change).catch((error: unknown) => this.#options.onEnded(asError(error)))
+    this.#changes
+      .run(() => change().catch((error: unknown) => this.#pauseFor(error)))
+      .catch((error: unknown) => this.#options.onEnded(asError(error)))
+  }
+
+  /** Stops voting until the disk has room. The session stays, and reports the cause. @throws any other `error`. */
+  async #pauseFor(error: unknown): Promise<void> {
+    if (!this.#pause.explains(error)) throw error
+    const member = this.#member
+    this.#member = undefined
+    await member?.stop()
+    this.#pause.begin()
+    this.#session.describe(this.#facts())
+  }
+
+  async #resume(): Promise<void> {
+    if (this.#membership.stopping.aborted) return
+    this.#pause.end()
+    this.#session.describe(this.#facts())
+    await this.#startMember()
+  }
+
+  #facts(): NodeFacts {
+    const { description } = this.#options
+    const diskPressure = this.#pause.cause === '' ? undefined : this.#pause.pressure
+    return {
+      description: this.#membership.describe({
+        ...description,
+        Resources: {},
+        Engine: { EngineVersion: 'witness' },
+      }),
+      ...(diskPressure && { diskPressure }),
+    }
   }
 
   /**
