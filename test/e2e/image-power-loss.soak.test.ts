@@ -56,7 +56,11 @@ for (const [store, options] of Object.entries(imageStores)) {
     test('of the receiver, just after its task has started', () =>
       survives(async (name) => {
         await lab.runs(receiver, name, name)
-        await lab.losePower(receiver)
+        await lab.losePower(receiver, async () => {
+          // A control: Podman cannot list its containers until the agent has removed the damaged one.
+          const { text } = await lab.hosts.host(receiver).request('GET', '/containers/json?all=1')
+          assert.equal(text.includes('getting graph driver info'), store === 'podman', text)
+        })
       }))
 
     test('of the builder, just after the request', () => survives(() => lab.losePower(builder)))
@@ -73,6 +77,24 @@ for (const [store, options] of Object.entries(imageStores)) {
           await setTimeout(random() * 400)
           await lab.losePower(receiver)
         })
+    })
+
+    test('control: the same power loss destroys an image that the engine has loaded without a flush', async () => {
+      const [from, host] = [lab.hosts.host(builder), lab.hosts.host(receiver)]
+      const names = ['flushed', 'unflushed']
+      for (const [at, name] of names.entries())
+        await lab.build(builder, name, name, { large: `head -c ${1_000_000 + at} /dev/urandom` })
+      const load = (name: string) =>
+        `docker -H unix://${from.socketPath} save ${name} | docker -H unix://${host.socketPath} load`
+      await host.exec('sh', '-euc', `${load('flushed')}; sync; ${load('unflushed')}`)
+      await lab.losePower(receiver, async () => {
+        for (const name of names) {
+          const { stdout, stderr } = await host.docker.run(
+            `run --pull never --network host ${name} md5sum -c /sum`.split(' '),
+          )
+          assert.equal(stdout.includes('OK'), name === 'flushed', `${name}: ${stdout}${stderr}`)
+        }
+      })
     })
   })
 }

@@ -20,6 +20,9 @@ export const imageStores = {
 interface LabHost extends HostOptions {
   /** Gives the engine and skepd an ext4 file system of this size. A power loss then drops what is not flushed. */
   readonly diskMb?: number
+  readonly inodes?: number
+  /** Overrides the role that the other nodes get. */
+  readonly role?: 'manager' | 'worker'
 }
 
 /** A swarm on real engines, without a registry. Node 1 is a manager. */
@@ -40,10 +43,10 @@ export class ImageLab {
     try {
       const dataRoots = []
       for (const host of hosts.all) {
-        const { diskMb, engine } = options[host.number - 1] ?? {}
+        const { diskMb, inodes = 0, engine } = options[host.number - 1] ?? {}
         const folder = engineFolder(host, engine)
         if (diskMb !== undefined) {
-          await shell(`mkdir ${folder} && mkfs.ext4 -q -m0 ${host.dir}/disk ${diskMb}M`)
+          await shell(`mkdir ${folder} && mkfs.ext4 -q -m0 -N ${inodes} ${host.dir}/disk ${diskMb}M`)
           await host.exec('mount', '-o', 'loop', `${host.dir}/disk`, folder)
         }
         dataRoots.push(diskMb === undefined ? undefined : join(folder, 'skep'))
@@ -54,7 +57,7 @@ export class ImageLab {
       const engines = hosts.all.map(({ socketPath }) => `unix://${socketPath}`)
       const cluster = await TestCluster.start(options.length, [], { sites: hosts.all, engines, dataRoots })
       await cluster.init(1)
-      for (const { number } of hosts.all.slice(1)) await cluster.join(number, role)
+      for (const { number } of hosts.all.slice(1)) await cluster.join(number, options[number - 1]?.role ?? role)
       return new ImageLab(hosts, cluster, options)
     } catch (error) {
       await hosts.stop()
@@ -131,8 +134,11 @@ export class ImageLab {
     return `perl -e '${script}' ${this.#diskFolder(node)}`
   }
 
-  /** Cuts the power of a host with its own disk, and starts it again. */
-  async losePower(node: number): Promise<void> {
+  /**
+   * Cuts the power of a host with its own disk, and starts it again.
+   * @param beforeSkepd runs when the engine is back, and skepd is not.
+   */
+  async losePower(node: number, beforeSkepd?: () => Promise<void>): Promise<void> {
     const host = this.hosts.host(node)
     await host.exec('sh', '-c', `! ls ${this.#diskFolder(node)} >/dev/null || ${this.stopDiskCommand(node)}`)
     await host.reboot()
@@ -143,13 +149,7 @@ export class ImageLab {
     )
     await host.exec('mount', '-o', 'loop', `${host.dir}/disk`, this.#diskFolder(node))
     await host.startEngine()
-    // Podman does not flush a new container either, and cannot list any container while one is damaged.
-    await eventually('the list of containers', async () => {
-      const { status, text } = await host.request('GET', '/containers/json?all=1')
-      const [, id] = /getting graph driver info \W+(\w+)/.exec(text) ?? []
-      if (id !== undefined) await host.request('DELETE', `/containers/${id}?force=1`)
-      return status === 200
-    })
+    await beforeSkepd?.()
     await this.cluster.node(node).skepd.restart('SIGKILL')
   }
 

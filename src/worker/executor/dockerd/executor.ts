@@ -24,6 +24,7 @@ import { KernelMeter } from './kernel-meter.js'
 import { LogLimits } from './log-limits.js'
 import { EngineNetworks } from './networks.js'
 import { Owner, ownerLabel } from './owner.js'
+import { removeDamagedContainers } from './podman.js'
 import { PrivateTmpfs } from './private-tmpfs.js'
 import { PullRecords } from './pull-records.js'
 import { TaskNamespaces } from './task-namespaces.js'
@@ -159,6 +160,7 @@ export class DockerExecutor implements Executor {
 
   async removeFormerTasks(nodeId: string | undefined, signal: AbortSignal): Promise<number> {
     const { api, env, owner } = this.#host
+    if (api.engine.kind === 'podman') await removeDamagedContainers(env, api, `${ownerLabel}=${owner.label}`)
     const former = (await api.listContainers(ownerLabel)).filter(
       ({ Labels, Names }) =>
         owner.isResponsibleFor(Labels?.[ownerLabel]) &&
