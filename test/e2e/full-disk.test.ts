@@ -2,36 +2,45 @@ import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { TestBrowser } from '../lib/browser.js'
 import { TestCluster, type ClusterNode } from '../lib/cluster.js'
 import { eventually } from '../lib/eventually.js'
+import { request } from '../lib/http-client.js'
+import { ImageLab } from '../lib/image-lab.js'
 import { needs } from '../lib/needs.js'
 import { skep } from '../lib/skep-cli.js'
 import { fillDisk, SmallDisk } from '../lib/small-disk.js'
+import { startUi } from '../lib/ui-process.js'
+import { WitnessProcess } from '../lib/witness-process.js'
 import { isSoak } from '../sim/seeds.js'
 
 const skip = needs('netns', 'cli')
 const pausedText = /This manager has stopped voting, because the disk of \S+ (is|was) full/
 
-/** Starts managers, and then workers, each with its data on a small disk. */
-async function startSwarm(t: TestContext, managers: number, workers = 0): Promise<TestCluster> {
-  const disks = Array.from({ length: managers + workers }, () => new SmallDisk(48))
-  const cluster = await TestCluster.start(disks.length, [], { dataRoots: disks.map(({ path }) => path) })
+/** Starts the only manager of a swarm, with a simulated engine, and its data on a small disk. */
+async function startManager(t: TestContext): Promise<ClusterNode> {
+  const disk = new SmallDisk(48)
+  const cluster = await TestCluster.start(1, ['--metrics-addr', '127.0.0.1:0'], { dataRoots: [disk.path] })
   t.after(async () => {
     await cluster.stop()
-    for (const disk of disks) disk.remove()
+    disk.remove()
   })
   await cluster.init()
-  for (let number = 2; number <= disks.length; number++)
-    await cluster.join(number, number <= managers ? 'manager' : 'worker')
-  for (const node of cluster.nodes) await hasReserve(node)
-  return cluster
+  await hasReserve(disk.path)
+  return cluster.node(1)
 }
 
-const hasReserve = ({ name, skepd }: ClusterNode) =>
-  eventually(
-    `the reserve of ${name}`,
-    () => readdirSync(join(skepd.dataRoot, 'swarm/reserve')).length === 128,
+const hasReserve = (dataRoot: string) =>
+  eventually(`the reserve in ${dataRoot}`, () => readdirSync(join(dataRoot, 'swarm/reserve')).length === 128)
+
+/** Returns the values of `skep_node_disk_pressure` and `skep_manager_disk_full`. */
+async function diskMetrics({ skepd }: ClusterNode): Promise<readonly string[]> {
+  const port = Number(/serving metrics.*port\D+(\d+)/.exec(skepd.log())?.[1])
+  const { text } = await request({ host: '127.0.0.1', port }, 'GET', '/metrics')
+  return ['skep_node_disk_pressure', 'skep_manager_disk_full'].map(
+    (name) => new RegExp(`^${name}\\{.*hostname="node-1"\\} (\\d)$`, 'm').exec(text)?.[1] ?? 'absent',
   )
+}
 
 const hasPaused = async ({ docker }: ClusterNode) =>
   pausedText.test(await docker.ok('info --format {{.Swarm.Error}}'))
@@ -54,7 +63,8 @@ async function writeUntilPaused(
 
 async function assertEngineAnswers({ docker }: ClusterNode): Promise<void> {
   await docker.ok('ps')
-  await docker.ok('system prune -f')
+  // dockerd cannot prune its build cache without room, so `system prune` fails there with or without Skep.
+  for (const what of ['container', 'image', 'volume']) await docker.ok(`${what} prune -f`)
 }
 
 async function statusSays(node: ClusterNode, text: RegExp): Promise<void> {
@@ -75,15 +85,17 @@ async function assertRecovers(node: ClusterNode, acknowledged: readonly string[]
 }
 
 test('a single manager with a full disk says so, can remove a service, and returns', { skip }, async (t) => {
-  const node = (await startSwarm(t, 1)).node(1)
+  const node = await startManager(t)
   const { docker, skepd } = node
   for (const name of ['one', 'two', 'three']) await docker.ok(`service create -d --name ${name} nginx`)
+  assert.deepEqual(await diskMetrics(node), ['0', '0'])
   const makeRoom = fillDisk(skepd.dataRoot)
   await docker.ok('service rm one')
   await statusSays(
     node,
     /node node-1 gets no new tasks, because the disk of \S+ is full: less than 983 KiB of 48 MiB/,
   )
+  assert.deepEqual(await diskMetrics(node), ['1', '0'])
 
   const acknowledged = await writeUntilPaused(node, node, 'config')
   assert.ok(acknowledged.length > 0)
@@ -91,6 +103,7 @@ test('a single manager with a full disk says so, can remove a service, and retur
   fillDisk(skepd.dataRoot)
   await assertEngineAnswers(node)
   await statusSays(node, pausedText)
+  assert.deepEqual(await diskMetrics(node), ['1', '1'])
   assert.match(
     (await skep(node, ['doctor'])).stdout,
     /fail +vote +this manager does not vote until its disk has room/,
@@ -102,11 +115,12 @@ test('a single manager with a full disk says so, can remove a service, and retur
   makeRoom()
   await assertRecovers(node, acknowledged)
   assert.equal(await docker.ok('service ls --format {{.Name}}'), 'three\n')
-  await hasReserve(node)
+  assert.deepEqual(await diskMetrics(node), ['0', '0'])
+  await hasReserve(skepd.dataRoot)
 })
 
 test('a single manager without free inodes keeps working, also after a restart', { skip }, async (t) => {
-  const node = (await startSwarm(t, 1)).node(1)
+  const node = await startManager(t)
   await node.docker.ok('service create -d --name web nginx')
   await node.skepd.kill('SIGTERM')
   const makeRoom = fillDisk(node.skepd.dataRoot, 'inodes')
@@ -120,22 +134,76 @@ test('a single manager without free inodes keeps working, also after a restart',
   await assertRecovers(node, ['kept'])
 })
 
+test('the dashboard names a full disk until it has room', { skip: skip || needs('chromium') }, async (t) => {
+  const { skepd } = await startManager(t)
+  const { ui, url } = await startUi(skepd.host)
+  t.after(() => ui.signal('SIGKILL'))
+  const browser = await TestBrowser.start()
+  t.after(() => browser.stop())
+  const { page } = browser
+  await page.goto(url)
+  await page.locator('main', { hasText: 'Capacity' }).waitFor()
+  const makeRoom = fillDisk(skepd.dataRoot)
+  const problem = page.getByRole('listitem').filter({ hasText: /node-1 gets no new tasks, because .* is full/ })
+  await problem.getByText('skep prune --dry-run --node node-1').waitFor()
+  await page.getByRole('link', { name: 'Nodes' }).click()
+  await page.getByRole('row', { name: /node-1.*short of room/ }).waitFor()
+  makeRoom()
+  await page.getByRole('row', { name: /node-1.*ready/ }).waitFor()
+  assert.deepEqual(browser.errors, [])
+})
+
+test('a witness with a full disk stops voting, says why, and returns', { skip }, async (t) => {
+  const disk = new SmallDisk(48)
+  const cluster = await TestCluster.start(2)
+  t.after(() => cluster.stop())
+  await cluster.init()
+  await cluster.join(2, 'manager')
+  const node = cluster.node(1)
+  const joining = { token: await cluster.token('manager'), manager: node.clusterAddr }
+  const witness = await WitnessProcess.join(`127.0.0.3:${cluster.port}`, joining, disk.path)
+  t.after(() => witness.dispose().then(() => disk.remove()))
+  await eventually('its vote', async () => (await cluster.list()).includes('nas ready drain reachable'))
+  const makeRoom = fillDisk(disk.path)
+  await node.docker.ok('config create first -', 'content')
+  await statusSays(node, /manager nas has stopped voting, because the disk of \S+ is full/)
+  makeRoom()
+  await assertRecovers(node, ['first'])
+  await cluster.node(2).skepd.kill()
+  await node.docker.ok('config create needs-its-vote -', 'content')
+})
+
 for (const resource of isSoak ? (['bytes', 'inodes'] as const) : []) {
-  test(`the leader, a follower and a worker run out of ${resource}, and recover`, { skip }, async (t) => {
-    const cluster = await startSwarm(t, 3, 1)
-    const worker = cluster.node(4)
-    const db =
-      '--name db --constraint node.role==worker --mount source=data,target=/data -l skep.sticky=require'
-    await cluster.node(1).docker.ok(`service create -d ${db} nginx`)
-    await eventually('db to run', async () => (await worker.docker.ok('ps')).includes('db.1'))
+  const name = `the leader, a follower and a worker run out of ${resource} with their engines, and recover`
+  test(name, { skip: skip || needs('engine', 'nftables') }, async (t) => {
+    const host = { engine: 'docker', diskMb: 150, inodes: 4000 } as const
+    const lab = await ImageLab.start([host, host, host, { ...host, role: 'worker' }])
+    t.after(() => lab.stop())
+    const { cluster } = lab
+    const [full, other, worker] = [cluster.node(1), cluster.node(2), cluster.node(4)]
+    const dataRootOf = (node: ClusterNode) =>
+      lab.hosts.host(cluster.nodes.indexOf(node) + 1).path(node.skepd.dataRoot)
+    const fill = (node: ClusterNode) => fillDisk(dataRootOf(node), resource)
+    const flags = '-d --no-resolve-image --stop-signal KILL --network host --constraint node.role==worker'
+    const runs = (service: string) =>
+      eventually(`${service} to run`, async () => (await worker.docker.ok('ps')).includes(`${service}.1`))
+    await other.docker.ok(`service create ${flags} --name web busybox sleep 9999`)
+    await runs('web')
     const acknowledged: string[] = []
     // Node 1 leads at first. When it fills up again, it follows.
     for (const role of ['leader', 'follower']) {
-      const [full, other] = [cluster.node(1), cluster.node(2)]
-      const repairs = [full, worker].map(({ skepd }) => fillDisk(skepd.dataRoot, resource))
+      for (const node of cluster.nodes) await hasReserve(dataRootOf(node))
+      if (role === 'follower' && (await cluster.list(2)).includes('node-1 ready active leader')) {
+        await full.skepd.kill()
+        await other.docker.ok('config create election -', 'content')
+        await full.skepd.restart()
+        await assertRecovers(full, acknowledged)
+      }
+      assert.equal((await cluster.list(2)).includes('node-1 ready active leader'), role === 'leader')
+      const repairs = [full, worker].map(fill)
       if (resource === 'bytes') {
         acknowledged.push(...(await writeUntilPaused(other, full, role)))
-        fillDisk(full.skepd.dataRoot)
+        fill(full)
         await statusSays(other, /manager node-1 has stopped voting, because the disk of \S+ is full/)
       } else {
         // The open database needs no new inode.
@@ -146,24 +214,17 @@ for (const resource of isSoak ? (['bytes', 'inodes'] as const) : []) {
       acknowledged.push(role)
       for (const node of [full, worker]) {
         await assertEngineAnswers(node)
-        assert.equal((await skep(node, ['prune', '--node', node.name])).code, 0)
+        const { code, stderr } = await skep(node, ['prune', '--node', node.name])
+        assert.equal(code, 0, stderr)
       }
-      await other.docker.ok(`service create -d --name ${role} --constraint node.role==worker nginx`)
-      // A task whose data is on the full node still starts there.
-      const before = await other.docker.ok('service ps -q db')
-      await other.docker.ok('service update -d --force db')
-      await eventually('the new task to run', async () => {
-        const [id = '', state] = (
-          await other.docker.ok('service ps --format {{.ID}}/{{.CurrentState}} db')
-        ).split(/[/ ]/)
-        return !before.includes(id) && state === 'Running'
-      })
+      await runs('web')
+      await other.docker.ok(`service create ${flags} --name ${role} busybox sleep 9999`)
       await eventually('the task to wait', async () =>
-        (await other.docker.ok(`service ps --no-trunc ${role}`)).includes('disk almost full on 1 node'),
+        /disk almost full on 1 node/.test(await other.docker.ok(`service ps --no-trunc ${role}`)),
       )
       for (const repair of repairs) repair()
       await assertRecovers(full, acknowledged)
-      for (const node of cluster.nodes) await hasReserve(node)
+      await runs(role)
     }
     for (const { skepd } of cluster.nodes) assert.ok(skepd.running)
   })

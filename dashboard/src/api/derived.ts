@@ -20,6 +20,12 @@ export const services = computed(() =>
 /** The names of the services that have an open problem. */
 export const troubled = computed(() => new Set(swarm.value?.problems.flatMap(({ services }) => services)))
 
+/** The IDs of the nodes that take no new tasks, because a disk is short of room. */
+export const shortOfRoom = computed(() => {
+  const { problems = [], acknowledged = [] } = swarm.value ?? {}
+  return new Set([...problems, ...acknowledged].flatMap(({ kind, nodeId }) => (kind === 'disk-pressure' ? nodeId : [])))
+})
+
 export const stateOf = computed(
   () =>
     new Map((swarm.value?.services ?? []).map((state): [string, ServiceState] => [state.serviceId, state])),

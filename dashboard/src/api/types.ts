@@ -140,6 +140,7 @@ export interface Problem {
   readonly text: string
   readonly advice: readonly { readonly text: string; readonly command?: string }[]
   readonly services: readonly string[]
+  readonly nodeId?: string
   /** Set if a user has accepted the problem. */
   readonly acknowledgedAt?: string
 }

@@ -103,16 +103,18 @@ function diskProblem(
   hasPaused: boolean,
 ): Problem {
   const name = hostnameOf(node)
+  const prune = {
+    text: 'See what takes the room, and what Skep can remove.',
+    command: shell`skep prune --dry-run --node ${nodeArgument(view, node.id, name)}`,
+  }
   const effect = hasPaused ? `manager ${name} has stopped voting` : `node ${name} gets no new tasks`
   return {
     id: problemId('disk', node.id, pressure.level, pressure.path, Number(hasPaused)),
     kind: 'disk-pressure',
+    nodeId: node.id,
     text: `${effect}, because ${pressureText(pressure)}`,
     advice: [
-      {
-        text: 'See what takes the room, and what Skep can remove.',
-        command: shell`skep prune --dry-run --node ${nodeArgument(view, node.id, name)}`,
-      },
+      ...(node.witness === true ? [] : [prune]),
       { text: `Enlarge the disk, or delete files on ${name}. The node recovers by itself.` },
     ],
     services: [],

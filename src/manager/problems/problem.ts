@@ -39,6 +39,8 @@ export interface Problem {
   readonly advice: readonly Advice[]
   /** The names of the affected services. They may no longer exist. */
   readonly services: readonly string[]
+  /** The node whose disk is short of room. */
+  readonly nodeId?: string
 }
 
 /** A risk that breaks nothing yet. The status shows it, and does not fail. */

@@ -115,6 +115,7 @@ const problemFields = {
   text: text('The problem in one sentence.'),
   advice: list(AdviceSchema, 'The ways out. The first one keeps the data.'),
   services: list(text('Name of a service.'), 'The affected services. They may no longer exist.'),
+  nodeId: optional(text('For `disk-pressure`, the ID of the node.')),
 }
 
 const ProblemSchema = responseStruct('Problem', problemFields, 'Something that needs attention.')
