@@ -459,7 +459,7 @@ export type MoveEnd = Pick<LocalVolume, 'nodeId' | 'hostname'>
  */
 export interface LocalImage extends Meta {
   readonly platform: Platform
-  /** The digest of its manifest. Absent if the engine could not hand it to skepd. It then has no holders. */
+  /** The digest of its manifest. Absent only in a dry run, which stores nothing. */
   readonly manifest?: string
   /** The IDs of the nodes that keep its blobs in Skep's own data. */
   readonly holders: readonly string[]
@@ -469,6 +469,8 @@ export interface LocalImage extends Meta {
   readonly copies: Readonly<Record<string, CopyProgress>>
   /** The error of the last failed attempt to copy the image to each node, by node ID. */
   readonly failures: Readonly<Record<string, string>>
+  /** Set if `skep prune` has deleted a copy. The image then gets new holders only while a recent spec has it. */
+  readonly wasPruned?: true
 }
 
 /** The bytes of a copy. The total grows while the engine requests further layers. */

@@ -2,6 +2,7 @@ import { Type, type Static, type TSchema } from 'typebox'
 import type { AssignedTask } from '../model/assigned-task.js'
 import type { DiskPressure } from '../model/disk.js'
 import type { StopScope } from '../model/node-absence.js'
+import { DigestSchema } from '../model/local-images.js'
 import type { Node, TaskStatus } from '../model/objects.js'
 import { NodeDescriptionSchema, PortConfigSchema, type NodeDescription } from '../model/spec/index.js'
 import { TaskState } from '../model/task-state.js'
@@ -266,11 +267,16 @@ export const agentMessageSchemas = {
     type: Type.Literal('stopping'),
     scope: Type.Unsafe<StopScope>({ enum: ['daemon', 'engine', 'host'] }),
   }),
-  /** Asks which images the node must keep. The names are in the form of `imageKey`. */
+  /** Asks which images the node must keep. A name is in the form of `imageKey`, or a stored image's digest. */
   'images-query': Type.Object({
     type: Type.Literal('images-query'),
     query: WholeNumber,
     names: Type.Array(Type.String({ maxLength: 512 }), { maxItems: maxImageNames }),
+  }),
+  /** `skep prune` has deleted these stored images. If the message is lost, the next sweep reveals that too. */
+  'images-pruned': Type.Object({
+    type: Type.Literal('images-pruned'),
+    digests: Type.Array(DigestSchema, { maxItems: maxImageNames }),
   }),
   /** This node has no more log messages for the subscription. */
   'log-end': Type.Object({

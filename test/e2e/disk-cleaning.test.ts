@@ -196,7 +196,7 @@ for (const { name, skip, ...options } of isSoak ? engines : engines.slice(0, 1))
       const dry = await skep(node, ['prune', '--dry-run'])
       assert.match(
         dry.stdout,
-        /^node-1 +\d+ % +[1-9]\d* +0 +[\d.]+ MiB +volumes .*, build cache .*\n\nNODE +WOULD REMOVE\n/m,
+        /^node-1 +\d+ % +0 B +[1-9]\d* +0 +[\d.]+ MiB +volumes .*, build cache .*\n\nNODE +WOULD REMOVE\n/m,
       )
       assert.match(dry.stdout, /^node-1 +127.0.0.1:5000\/other@sha256:\w{12}$/m)
       assert.ok(await has(unused))

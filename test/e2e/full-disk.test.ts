@@ -144,7 +144,9 @@ test('the dashboard names a full disk until it has room', { skip: skip || needs(
   await page.goto(url)
   await page.locator('main', { hasText: 'Capacity' }).waitFor()
   const makeRoom = fillDisk(skepd.dataRoot)
-  const problem = page.getByRole('listitem').filter({ hasText: /node-1 gets no new tasks, because .* is full/ })
+  const problem = page
+    .getByRole('listitem')
+    .filter({ hasText: /node-1 gets no new tasks, because .* is full/ })
   await problem.getByText('skep prune --dry-run --node node-1').waitFor()
   await page.getByRole('link', { name: 'Nodes' }).click()
   await page.getByRole('row', { name: /node-1.*short of room/ }).waitFor()

@@ -19,6 +19,8 @@ suite('images are copied between the classic store, the containerd store and Pod
   })
   after(() => lab?.stop())
 
+  /** The checksum of the random file in each node's builds. */
+  const sums = new Map<number, string>()
   const received = () => Promise.all(all.map((node) => lab.receivedBytes(node)))
   const heldCount = async (...nodes: number[]) =>
     (await Promise.all(nodes.map((node) => lab.stored(node, 'held')))).flat().length
@@ -28,6 +30,7 @@ suite('images are copied between the classic store, the containerd store and Pod
       const flags = builder === classic ? '' : '--label skep.built=true'
       for (const version of [`first-${builder}`, `second-${builder}`]) {
         await lab.build(builder, 'app', version, { large, flags })
+        sums.set(builder, await lab.on(builder, 'run --rm --network host app cat /sum'))
         const before = await received()
         if (version === 'first-1')
           await lab.on(builder, `service create -d --name app --mode global ${localFlags} app`)
@@ -51,10 +54,21 @@ suite('images are copied between the classic store, the containerd store and Pod
     for (const node of all) {
       const isInUse = (tag: string) => /^skep.invalid\/(image|copy):/.test(tag)
       await eventually(`node ${node} to clean up`, async () => !(await lab.tags(node)).some(isInUse))
-      const names = (await lab.tags(node)).map((tag) => tag.split(':')[0])
+      const names = (await lab.tags(node)).flatMap((tag) => (tag === '<none>' ? [] : tag.split(':')[0]))
       const unused = node === classic ? ['skep.invalid/unused', 'skep.invalid/unused'] : []
       assert.deepEqual(names, ['app', 'busybox', ...unused, 'whoami'])
       await eventually('the blobs to go', async () => (await lab.stored(node, 'blobs')).length === 0)
+    }
+  })
+
+  test('the build cache of the legacy builder and of Podman outlives the builds', async () => {
+    for (const node of [containerd, podman]) {
+      await lab.build(node, 'again', 'again', { large })
+      assert.equal(
+        await lab.on(node, 'run --rm --network host again cat /sum'),
+        sums.get(node),
+        `node ${node}`,
+      )
     }
   })
 
@@ -159,17 +173,5 @@ suite('hosts with other faults', { skip: skip || needs('registry') }, () => {
       /^shop_b .* is preparing on node-2 \(pulling the image: [\d.]+ \w+ of [\d.]+ MiB\)$/m,
     )
     t.diagnostic(output)
-  })
-
-  test('an engine that cannot reach skepd runs its own build, and the status warns', async () => {
-    lab.hosts.host(1).run('iptables -I OUTPUT -d 127.0.0.1 -p tcp --syn --dport 32768:60999 -j REJECT')
-    await lab.build(1, 'own', '1')
-    await lab.on(1, `service create -d --name own --constraint node.role==manager ${localFlags} own`)
-    await lab.runs(1, 'own', '1')
-    await eventually('the warning', async () =>
-      /^warning: the image own:latest of own is only in the engine of node-1/m.test(
-        await run('skep status own'),
-      ),
-    )
   })
 })

@@ -57,7 +57,8 @@ export class ImageLab {
       const engines = hosts.all.map(({ socketPath }) => `unix://${socketPath}`)
       const cluster = await TestCluster.start(options.length, [], { sites: hosts.all, engines, dataRoots })
       await cluster.init(1)
-      for (const { number } of hosts.all.slice(1)) await cluster.join(number, options[number - 1]?.role ?? role)
+      for (const { number } of hosts.all.slice(1))
+        await cluster.join(number, options[number - 1]?.role ?? role)
       return new ImageLab(hosts, cluster, options)
     } catch (error) {
       await hosts.stop()

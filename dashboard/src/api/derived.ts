@@ -23,7 +23,9 @@ export const troubled = computed(() => new Set(swarm.value?.problems.flatMap(({ 
 /** The IDs of the nodes that take no new tasks, because a disk is short of room. */
 export const shortOfRoom = computed(() => {
   const { problems = [], acknowledged = [] } = swarm.value ?? {}
-  return new Set([...problems, ...acknowledged].flatMap(({ kind, nodeId }) => (kind === 'disk-pressure' ? nodeId : [])))
+  return new Set(
+    [...problems, ...acknowledged].flatMap(({ kind, nodeId }) => (kind === 'disk-pressure' ? nodeId : [])),
+  )
 })
 
 export const stateOf = computed(

@@ -66,12 +66,14 @@ export class Builder {
         if (!this.#formerIds.has(tag)) this.#formerIds.set(tag, (await this.#images.find(tag))?.Id)
       console.error(`Building ${image} for ${service}`)
       const own = [...tags.map((tag) => `--tag=${tag}`), `--label=${builtImageLabel}=true`]
-      const { status } = spawnSync('docker', ['build', ...own, ...call.args], {
+      const { status, error } = spawnSync('docker', ['build', ...own, ...call.args], {
         cwd: call.directory,
         env: { ...this.#environment, ...call.variables },
         input: call.input,
         stdio: ['pipe', process.stderr, process.stderr],
       })
+      if (error !== undefined && 'code' in error && error.code === 'ENOENT')
+        this.#fail(build, 'needs the docker CLI on this machine: install it')
       if (status !== 0) this.#fail(build, 'docker build failed, so nothing was deployed')
     }
   }
@@ -89,13 +91,10 @@ export class Builder {
   }
 
   #checkTools(builds: readonly ImageBuild[]): void {
-    const works = (...args: string[]) =>
-      spawnSync('docker', args, { env: this.#environment, stdio: 'ignore' }).status === 0
-    const [first] = builds
-    if (first !== undefined && !works('--version'))
-      this.#fail(first, 'needs the docker CLI on this machine: install it')
+    const hasBuildx = () =>
+      spawnSync('docker', ['buildx', 'version'], { env: this.#environment, stdio: 'ignore' }).status === 0
     const modern = builds.find(({ buildxKey }) => buildxKey !== undefined)
-    if (modern?.buildxKey !== undefined && !works('buildx', 'version'))
+    if (modern?.buildxKey !== undefined && !hasBuildx())
       this.#fail(modern, "needs Docker's plugin buildx on this machine: install it", modern.buildxKey)
   }
 

@@ -5,11 +5,11 @@ import { formatOption, hostOption, nonEmpty } from '../flags.js'
 import { pruneText } from './text.js'
 
 export const pruneCommand = new Command('prune')
-  .summary('Remove the images that Skep pulled and no service needs')
+  .summary('Remove the images that Skep pulled or stored and no service needs')
   .description(
-    `Removes old images now, as a node does by itself when its disk is 80 % full. The current and the previous image of
-each service stay, and so do volumes, your own images and containers, and the build cache. On a manager it prunes all
-nodes, and on a worker only that one.`,
+    `Removes old images now, and the stored builds of older revisions. To go back to such a revision, you must build it
+again. The current and the previous images of each service and stack stay, and so do volumes, your own images and
+containers, and the build cache. On a manager it prunes all nodes, and on a worker only that one.`,
   )
   .option('--dry-run', 'Remove nothing, and list what would be removed')
   .option('--node <NODE>', 'Prune only this node', nonEmpty)

@@ -31,7 +31,7 @@ import { PushQueue } from './push-queue.js'
 import { RateLimit } from './rate-limit.js'
 import { RelayLink } from './relay/relay-link.js'
 import { SessionRelay } from './relay/session-relay.js'
-import { neededImages } from './needed-images.js'
+import { neededImages, recordPruned } from './needed-images.js'
 import { SessionFacts, affectsSession } from './session-facts.js'
 import { Session, type SessionHost } from './session.js'
 import { StoreWriter } from './store-writer.js'
@@ -289,6 +289,12 @@ class Term implements SessionHost {
         session.imageQueries.run(() => {
           const names = neededImages(this.#store.view, message.names)
           session.send({ type: 'images-needed', query: message.query, names })
+        })
+        break
+      case 'images-pruned':
+        session.pruneReports.run(() => {
+          const write = this.#store.update((tx) => recordPruned(tx, session.nodeId, message.digests))
+          this.#logged(session, 'report of a prune', write)
         })
         break
       case 'status':

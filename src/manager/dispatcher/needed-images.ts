@@ -1,21 +1,28 @@
 import { imageKey } from '../../model/image-reference.js'
-import type { ServiceSpec } from '../../model/spec/index.js'
-import { revisionsOf } from '../policy/revisions.js'
-import type { View } from '../../store/store.js'
-
-const imageOf = (spec: ServiceSpec | undefined) => spec?.TaskTemplate?.ContainerSpec?.Image
+import { localDigestOf } from '../../model/local-images.js'
+import type { Tx, View } from '../../store/store.js'
+import { setPresence } from '../policy/local-images.js'
+import { recentSpecs } from '../policy/revisions.js'
 
 /**
  * Returns those of `names` that a service runs or would roll back to. A node learns of no image that it does not name.
- * @param names in the form of `imageKey`.
+ * @param names in the form of `imageKey`, or the digests of stored images.
  */
 export function neededImages(view: View, names: readonly string[]): string[] {
-  const needed = new Set<string>()
-  for (const { id, spec, previousSpec } of view.services.unsorted()) {
-    // Scaling replaces the previous spec, but users still expect the last version to be there.
-    const former = revisionsOf(view, id).findLast((revision) => imageOf(revision.spec) !== imageOf(spec))
-    for (const image of [spec, previousSpec, former?.spec].map(imageOf))
-      if (image !== undefined) needed.add(imageKey(image))
-  }
+  const needed = new Set(
+    recentSpecs(view).flatMap((spec) => [
+      imageKey(spec.TaskTemplate?.ContainerSpec?.Image ?? ''),
+      localDigestOf(spec),
+    ]),
+  )
   return names.filter((name) => needed.has(name))
+}
+
+/** Records that a holder has deleted images for `skep prune`. */
+export function recordPruned(tx: Tx, nodeId: string, digests: readonly string[]): void {
+  for (const digest of digests) {
+    if (tx.localImages.get(digest)?.holders.includes(nodeId) !== true) continue
+    setPresence(tx, digest, 'holders', nodeId, false)
+    tx.update('localImages', digest, { wasPruned: true })
+  }
 }

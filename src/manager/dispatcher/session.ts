@@ -49,6 +49,7 @@ export class Session {
   readonly descriptions: Throttle
   /** Rate-limits the questions about images: each reads all services. */
   readonly imageQueries: Throttle
+  readonly pruneReports: Throttle
   readonly #resyncs: Throttle
   readonly #env: Env
   readonly #connection: Connection
@@ -78,6 +79,7 @@ export class Session {
     this.#host = host
     this.descriptions = new Throttle(env)
     this.imageQueries = new Throttle(env)
+    this.pruneReports = new Throttle(env)
     this.#resyncs = new Throttle(env)
     this.#assignments = new AssignmentSet(view, peer.nodeId, (task) => host.networks.holds(task))
     this.#tables = host.networks.newSet(peer.nodeId)
@@ -197,6 +199,7 @@ export class Session {
     this.#cancelSlow?.()
     this.descriptions.cancel()
     this.imageQueries.cancel()
+    this.pruneReports.cancel()
     this.#resyncs.cancel()
     this.#host.onClosed(this)
   }

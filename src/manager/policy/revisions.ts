@@ -1,4 +1,6 @@
+import { groupBy } from '../../env/group-by.js'
 import type { Revision, RevisionCause, Service } from '../../model/objects.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
 import type { Tx, View } from '../../store/store.js'
 
 /** How many previous specs are kept per service. */
@@ -7,6 +9,20 @@ export const revisionLimit = 10
 /** Returns the previous specs of a service, oldest first. */
 export function revisionsOf(view: Pick<View, 'revisions'>, serviceId: string): readonly Revision[] {
   return view.revisions.by('service', serviceId).toSorted((a, b) => a.number - b.number)
+}
+
+/** Returns the specs that services have, and those that one rollback of a service or of a stack would restore. */
+export function recentSpecs(view: View): readonly ServiceSpec[] {
+  const imageOf = (spec: ServiceSpec) => spec.TaskTemplate?.ContainerSpec?.Image
+  const ofServices = view.services.unsorted().flatMap(({ id, spec, previousSpec }) => {
+    // Scaling replaces the previous spec, but users still expect the last version to be there.
+    const former = revisionsOf(view, id).findLast((revision) => imageOf(revision.spec) !== imageOf(spec))
+    return [spec, previousSpec ?? [], former?.spec ?? []].flat()
+  })
+  const ofStacks = [...groupBy(view.deployments.unsorted(), ({ stack }) => stack).values()]
+    .flatMap((deployments) => deployments.toSorted((a, b) => a.number - b.number).slice(-2))
+    .flatMap(({ services }) => services)
+  return [...ofServices, ...ofStacks]
 }
 
 /** Returns the revision number of the service's current spec, and when it took effect (Unix ms). */

@@ -2,7 +2,7 @@ import { localDigestOf, minHolders } from '../../model/local-images.js'
 import { hostnameOf, type LocalImage, type Node, type Service } from '../../model/objects.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stack.js'
-import { copyText, isDrained, storesImages } from '../policy/local-images.js'
+import { copyText, holdersOf, isDrained, storesImages } from '../policy/local-images.js'
 import type { View } from '../../store/schema.js'
 import { problemId, shell, type Problem, type Warning } from './problem.js'
 
@@ -10,12 +10,12 @@ import { problemId, shell, type Problem, type Warning } from './problem.js'
 export function missingImage(view: View, { id, spec }: Service): readonly Problem[] {
   const digest = localDigestOf(spec)
   if (digest === undefined) return []
-  const keepers = keepersOf(view, view.localImages.get(digest))
-  if (keepers.some(isLive)) return []
+  const holders = holdersOf(view, view.localImages.get(digest))
+  if (holders.some(isLive)) return []
   const { Name: name = '' } = spec
   const image = imageNameOf(spec)
   const stack = stackOf({ spec })
-  const down = keepers.map(hostnameOf).sort().join(' or ')
+  const down = holders.map(hostnameOf).sort().join(' or ')
   const load = {
     text: `Build or load ${image} on a manager, and update the service there.`,
     command: shell`docker service update --detach --image ${image} ${name}`,
@@ -56,7 +56,7 @@ export function imageWarnings(view: View, { spec, previousSpec }: Service): read
   const cannotRollBack =
     previous !== undefined &&
     previous !== digest &&
-    !keepersOf(view, view.localImages.get(previous)).some(isLive)
+    !holdersOf(view, view.localImages.get(previous)).some(isLive)
   return [
     ...(risk === undefined ? [] : [`the image ${imageNameOf(spec)} of ${name} ${risk}`]),
     ...(cannotRollBack ? [`${name} cannot be rolled back: no live node has its previous image`] : []),
@@ -64,11 +64,9 @@ export function imageWarnings(view: View, { spec, previousSpec }: Service): read
 }
 
 function riskOf(view: View, image: LocalImage): string | undefined {
-  const live = keepersOf(view, image).filter(isLive)
+  const live = holdersOf(view, image).filter(isLive)
   const [only] = live
   if (only === undefined) return undefined
-  if (image.manifest === undefined)
-    return `is only in the engine of ${hostnameOf(only)}, which cannot reach skepd on 127.0.0.1: a prune deletes it, and other nodes cannot get it`
   const isLeaving = live.length >= minHolders && live.every(isDrained)
   if (live.length >= minHolders && !isLeaving) return undefined
   const others = view.nodes
@@ -82,12 +80,6 @@ function riskOf(view: View, image: LocalImage): string | undefined {
   })
   if (isLeaving) return `is only on drained nodes: ${live.map(hostnameOf).sort().join(', ')}${attempt}`
   return `has only one copy, on ${hostnameOf(only)}${attempt}`
-}
-
-/** Returns the nodes that an image depends on. An engine counts only if the image never reached Skep's own data. */
-function keepersOf(view: View, image: LocalImage | undefined): readonly Node[] {
-  const ids = image?.manifest === undefined ? image?.cachedOn : image.holders
-  return ids?.flatMap((id) => view.nodes.get(id) ?? []) ?? []
 }
 
 const isLive = ({ status }: Node) => status.state !== 'down'

@@ -3,7 +3,7 @@ import Type, { type Static } from 'typebox'
 import Value from 'typebox/value'
 import { formatProblem } from '../../model/data-format.js'
 import { SwarmError, errorText } from '../../model/errors.js'
-import { readTar, tarEnd, tarHeader, tarPadding } from './tar.js'
+import { readTar, tarEnd, tarHeader, tarPadding } from '../../env/tar.js'
 
 /**
  * A backup is a tar archive of a manager's `DATA_ROOT/swarm`. It starts with a manifest, and ends with the SHA-256 of

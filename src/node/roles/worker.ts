@@ -14,7 +14,10 @@ import type { Membership } from '../membership/membership.js'
 
 type WorkerRoleOptions = Pick<Host, 'hostname' | 'executor' | 'engine' | 'examine' | 'csiPlugins'> &
   Pick<AgentOptions, 'network' | 'openStorage' | 'onRemoved'> &
-  Partial<Pick<AgentOptions, 'dial' | 'ownDisk'>> & { readonly imageFolder: string }
+  Partial<Pick<AgentOptions, 'dial'>> & {
+    readonly imageFolder: string
+    readonly ownDisk?: Omit<NonNullable<AgentOptions['ownDisk']>, 'stored'>
+  }
 
 /** Runs the node's tasks, and lets managers reach its engine. Managers have this role too. */
 export class WorkerRole {
@@ -36,6 +39,7 @@ export class WorkerRole {
       return (await manager.open(fetchBlobCall, request, { signal })).output
     })
     this.#inspector = new DataInspector(env, options.engine, membership.nodeId)
+    const { ownDisk, ...agentOptions } = options
     this.agent = new Agent(env, {
       nodeId: membership.nodeId,
       inspector: this.#inspector,
@@ -43,7 +47,8 @@ export class WorkerRole {
       describe: (description) => membership.describe(description),
       onSession: (session) => membership.onSession(session),
       onTunnel: (message) => void this.#openTunnel(message),
-      ...options,
+      ...(ownDisk && { ownDisk: { ...ownDisk, stored: this.images } }),
+      ...agentOptions,
     })
     membership.listen({ onCredentials: () => this.agent.redescribe() })
   }

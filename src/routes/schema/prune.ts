@@ -19,6 +19,11 @@ const PrunedNodeSchema = responseStruct(
       int64('Use of the disk with the images before the request: of bytes or of inodes.'),
     ),
     images: list(text('A name of an image, or its ID.'), 'The images that were removed, or would be.'),
+    builds: list(
+      text("The digest of an image's config."),
+      "The built images that were deleted from Skep's own data, or would be.",
+    ),
+    storedBytes: int64("Size of all built images in Skep's own data before the request."),
     containers: int64('Number of containers of ended tasks. They go only from a node that is short of room.'),
     freedBytes: optional(
       int64('The room that became free. For a dry run, an estimate that leaves out shared layers.'),
@@ -41,9 +46,9 @@ export type PruneResult = Spec<typeof PruneResultSchema>
 export const pruneOperation = operation({
   tag: 'Skep',
   id: 'Prune',
-  summary: 'Remove the pulled images that no service needs',
+  summary: 'Remove the images that no service needs',
   description:
-    'Removes only images that Skep pulled itself. The current and the previous image of each service stay. A manager prunes all nodes, and any other node only itself.',
+    'Removes only images that Skep pulled or stored itself. The current and the previous images of each service and stack stay. A manager prunes all nodes, and any other node only itself.',
   query: {
     node: text('Only this node. An ID or a name.'),
     dryRun: Type.Boolean({ description: 'Remove nothing, and say what would be removed.' }),

@@ -12,8 +12,8 @@ const Digests = Type.Array(Digest)
 const CopyRequestSchema = Type.Object({
   image: Digest,
   manifest: Type.Optional(Digest),
-  /** `store` makes the node a holder. */
-  into: Type.Enum(['engine', 'store']),
+  /** `store` makes the node a holder. With `both`, it stores the blobs as they pass to its engine. */
+  into: Type.Enum(['engine', 'store', 'both']),
   /** The source of the blobs. Without it, the node uses only what it has, or replies `missing`. */
   holder: Type.Optional(NodeId),
 })

@@ -1,4 +1,5 @@
 import { Type } from 'typebox'
+import { DigestSchema } from '../../model/local-images.js'
 import type { Spec } from '../../model/spec/index.js'
 import { defineNodeCall, kilobytes, megabytes } from '../rpc/index.js'
 
@@ -9,6 +10,10 @@ const PruneReportSchema = Type.Object({
   usedPercent: Type.Optional(Type.Integer({ minimum: 0, maximum: 100 })),
   /** A name of each image. */
   images: Type.Array(Type.String({ maxLength: 512 })),
+  /** The built images that go from Skep's own data. */
+  builds: Type.Array(DigestSchema),
+  /** The size of all built images in Skep's own data, before the removal. */
+  storedBytes: Amount,
   containers: Amount,
   /** Measured after a removal. For a dry run, the size of the layers that each image has alone. */
   freedBytes: Type.Optional(Amount),
@@ -18,7 +23,7 @@ const PruneReportSchema = Type.Object({
 })
 export type PruneReport = Spec<typeof PruneReportSchema>
 
-/** Asks a node to remove the images that it has pulled and no service needs. It is safe to retry. */
+/** Asks a node to remove the images that it has pulled or stored and no service needs. It is safe to retry. */
 export const pruneCall = defineNodeCall({
   name: 'prune',
   request: Type.Object({ dryRun: Type.Boolean() }),

@@ -47,7 +47,10 @@ export interface EngineRequest {
   /** The API version of the client on whose behalf Skep calls. Default: the version that Skep itself uses. */
   readonly apiVersion?: string
   readonly headers?: Readonly<Record<string, string>>
+  /** Sent as JSON. */
   readonly body?: unknown
+  /** Streamed in place of `body`. If it throws, the request fails with that error. */
+  readonly upload?: AsyncIterable<Buffer>
 }
 
 export interface EngineStreamResponse {

@@ -13,6 +13,7 @@ import { scheduleJob } from './cron.js'
 import { normaliseServiceSpec } from './normalise.js'
 import { resolveNetworks } from './resolve-networks.js'
 import { checkIngressPresent, checkNoIngressAttachment, checkPortConflicts } from './validate-cluster.js'
+import { checkImageExists } from './validate-image.js'
 import { checkReferencesExist } from './validate-references.js'
 import { validateServiceSpec } from './validate-spec.js'
 
@@ -56,6 +57,7 @@ export function addService(
   checkPorts(tx, spec)
   checkIngressPresent(tx, spec)
   checkReferencesExist(tx, spec)
+  checkImageExists(tx, spec)
   mustAllowOptions(tx, spec)
   checkNameIsFree(tx, spec)
   tx.create('services', {

@@ -89,7 +89,7 @@ async function pinAll(
 /** Stores an image that has lost its holders again, if this manager's engine still has it. */
 async function takeBack({ view, nodeId, images }: ImageFinder, known: LocalImage): Promise<FoundImage[]> {
   const isHeld = holdersOf(view, known).some(({ status }) => status.state !== 'down')
-  if (isHeld || known.manifest === undefined) return []
+  if (isHeld) return []
   for (const reference of [localImageTag(known.id), known.id]) {
     const image = await images.find(reference, { use: 'deploy' }).catch((error: unknown) => {
       // A stopped engine or a full disk must not block the update. The status goes on reporting the image.

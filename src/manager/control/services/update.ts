@@ -18,6 +18,7 @@ import { scheduleJob } from './cron.js'
 import { normaliseServiceSpec } from './normalise.js'
 import { resolveNetworks } from './resolve-networks.js'
 import { checkIngressPresent, checkNoIngressAttachment, checkPortConflicts } from './validate-cluster.js'
+import { checkImageExists } from './validate-image.js'
 import { checkReferencesExist } from './validate-references.js'
 import { validateServiceSpec } from './validate-spec.js'
 
@@ -101,6 +102,7 @@ export async function rollbackService({ store }: ControlContext, args: RollbackA
 
 /** Applies a new spec to a service, and saves the old spec as a revision. */
 function replace(tx: Tx, service: Service, patch: Patch<Service>, cause: RevisionCause): void {
+  checkImageExists(tx, patch.spec ?? service.spec, service.spec)
   if (!isDeepStrictEqual(patch.spec, service.spec)) keepRevision(tx, service, cause)
   const job = scheduleJob(patch.spec ?? service.spec, tx.nowMs, service) ?? nextIteration(tx, service)
   tx.update('services', service.id, { ...patch, ...job })

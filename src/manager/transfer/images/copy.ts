@@ -18,7 +18,7 @@ export interface ImageContext {
 const stallTimeoutMs = 10 * 60_000
 const minProgressBytes = 2 ** 20
 
-/** One attempt to copy an image to a node. It tries what the node has, and then each holder once. */
+/** One attempt to copy an image to a node. It tries what the node may have, and then each holder once. */
 export class ImageCopy {
   readonly desired: DesiredCopy
   /** Monotonic time. */
@@ -44,8 +44,10 @@ export class ImageCopy {
     const { store, env } = this.#context
     const image = store.view.localImages.get(this.desired.image)
     if (image === undefined) throw new Error(lostText)
-    if (await this.#copy(image)) return
-    const holders = holdersOf(store.view, image).filter(({ id }) => id !== this.desired.nodeId)
+    const { nodeId } = this.desired
+    const holders = holdersOf(store.view, image).filter(({ id }) => id !== nodeId)
+    const mayHave = [...image.holders, ...image.cachedOn, ...Object.keys(image.copies)].includes(nodeId)
+    if ((mayHave || !holders.some(acceptsImageCalls)) && (await this.#copy(image))) return
     const reasons = holders
       .filter((node) => !acceptsImageCalls(node))
       .map((node) => `${hostnameOf(node)} has the image, but is ${node.status.state}`)
@@ -65,8 +67,7 @@ export class ImageCopy {
         reasons.unshift(errorText(error))
       }
     }
-    const noHolder = image.manifest === undefined ? engineOnlyText : lostText
-    throw new Error([...new Set(reasons)].slice(0, 3).join('; ') || noHolder)
+    throw new Error([...new Set(reasons)].slice(0, 3).join('; ') || lostText)
   }
 
   /** @returns false if the node needs a holder. */
@@ -84,7 +85,10 @@ export class ImageCopy {
         signal.throwIfAborted()
         await store.update((tx) => {
           if (tx.localImages.get(image)?.manifest !== manifest) return
-          setPresence(tx, image, into === 'store' ? 'holders' : 'cachedOn', nodeId, state === 'done')
+          // After `both`, `missing` does not say whether the engine has the image.
+          if (into === 'engine' || (into === 'both' && state === 'done'))
+            setPresence(tx, image, 'cachedOn', nodeId, state === 'done')
+          if (into !== 'engine') setPresence(tx, image, 'holders', nodeId, state === 'done')
           if (state === 'done') endCopy(tx, image, nodeId, undefined)
         })
         if (bytes.doneBytes > 0) {
@@ -117,7 +121,6 @@ export class ImageCopy {
 }
 
 const lostText = 'no node holds the image: build it and deploy again'
-const engineOnlyText = 'the engine that built the image cannot reach skepd on 127.0.0.1: use a registry'
 
 /** Records that a copy to a node no longer runs, and why it failed, if it did. */
 export function endCopy(tx: Tx, digest: string, nodeId: string, failure: string | undefined): void {

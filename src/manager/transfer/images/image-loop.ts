@@ -21,6 +21,8 @@ const startMs = 5000
 const slowMs = 60_000
 /** One more node may overtake a slow holder. Without a limit, a large image would spread to every node. */
 const maxNewHolders = 2
+/** A new service's tasks appear just after its image. A copy for a holder that is this young yields to one for both. */
+const replaceWithinMs = 1000
 const copyBackoff = { firstMs: 2000, maxMs: 60_000 }
 /**
  * Tasks that wait for an image are rejected after this many failed attempts to copy it. The retries give nodes time to
@@ -82,16 +84,19 @@ class ImageLoop implements Loop {
     const nowMs = env.monotonicMs()
     const failuresOf = (copy: DesiredCopy) => this.#queue.failures(keyOf(copy))
     let room = maxStarting - this.#queue.startedWithin(startMs)
-    const toHolders = [...this.#copies].filter(({ desired }) => desired.into === 'store')
+    const toHolders = [...this.#copies].filter(({ desired }) => desired.into !== 'engine')
     const slow = new Set(
       toHolders.flatMap(({ desired, startedAtMs }) => (nowMs - startedAtMs > slowMs ? desired.nodeId : [])),
     )
     for (const desired of desiredCopies(store.view, use, failuresOf, slow)) {
       if (room <= 0) return
       const newHolders = toHolders.filter((copy) => copy.desired.image === desired.image)
-      if (desired.into === 'store' && newHolders.length >= maxNewHolders) continue
+      if (desired.into !== 'engine' && newHolders.length >= maxNewHolders) continue
       const key = keyOf(desired)
       if (this.#queue.isWaiting(key) || this.#queue.isRunning(key)) continue
+      const begun = newHolders.find((copy) => copy.desired.nodeId === desired.nodeId)
+      if (desired.into === 'both' && begun !== undefined && nowMs - begun.startedAtMs < replaceWithinMs)
+        this.#queue.forget(keyOf(begun.desired))
       const running = this.#copiesTo(desired.nodeId)
       // A copy for a holder leaves the second place to a task.
       const limit =

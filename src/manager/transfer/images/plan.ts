@@ -10,6 +10,7 @@ import {
   holdersOf,
   isDrained,
 } from '../../policy/local-images.js'
+import { recentSpecs } from '../../policy/revisions.js'
 import type { View } from '../../../store/store.js'
 import type { CopyRequest } from '../../../wire/calls/image-calls.js'
 
@@ -17,7 +18,7 @@ import type { CopyRequest } from '../../../wire/calls/image-calls.js'
 export interface ImageUse {
   /** The images that holders keep. */
   readonly digests: ReadonlySet<string>
-  /** The images of current and previous specs, which engines keep too. */
+  /** The images of `recentSpecs`, which engines keep too. */
   readonly recent: ReadonlySet<string>
   /** The current images of jobs and of services without replicas. No failing task would reveal their loss. */
   readonly idle: ReadonlySet<string>
@@ -29,11 +30,11 @@ export interface DesiredCopy extends Pick<CopyRequest, 'image' | 'into'> {
 }
 
 export function imageUse(view: View): ImageUse {
-  const recent = view.services.unsorted().flatMap(({ id, spec, previousSpec }) => [
+  const current = view.services.unsorted().flatMap(({ id, spec, previousSpec }) => [
     { serviceId: id, spec },
     { serviceId: id, spec: previousSpec },
   ])
-  const specs = [...recent, ...view.revisions.unsorted()].filter(
+  const specs = [...current, ...view.revisions.unsorted()].filter(
     ({ spec }) => localDigestOf(spec) !== undefined,
   )
   const deployed = view.deployments.unsorted().flatMap(({ services }) => services)
@@ -44,7 +45,7 @@ export function imageUse(view: View): ImageUse {
   return {
     idle: new Set(idle.flatMap(({ spec }) => localDigestOf(spec) ?? [])),
     digests: new Set(all.flatMap((spec) => localDigestOf(spec) ?? [])),
-    recent: new Set(recent.flatMap(({ spec }) => localDigestOf(spec) ?? [])),
+    recent: new Set(recentSpecs(view).flatMap((spec) => localDigestOf(spec) ?? [])),
     serviceIds: new Set(specs.map(({ serviceId }) => serviceId)),
   }
 }
@@ -91,6 +92,7 @@ export function desiredCopies(
     // A drained node may be about to leave, so its copy counts only if no other node can take one.
     const staying = holders.filter((node) => !isDrained(node))
     if (image === undefined || staying.length >= minHolders || !holders.some(acceptsImageCalls)) return []
+    if (image.wasPruned === true && !use.recent.has(digest)) return []
     const candidates = nodes.filter(
       (node) =>
         (holders.length < minHolders || !isDrained(node)) && imagesToHold(view, use, node).has(digest),
@@ -99,10 +101,11 @@ export function desiredCopies(
     const holder = chooseHolder(view, image, candidates, slow, (nodeId) => failuresOf(copyTo(nodeId)))
     return holder === undefined ? [] : [copyTo(holder.id)]
   })
-  // A new holder that also runs the image stores it first. Its engine then needs no second transfer.
+  // A new holder that also runs the image gets it once for both. If that fails, the two copies run apart.
   const isNeeded = (copy: DesiredCopy) =>
     urgent.some(({ image, nodeId }) => image === copy.image && nodeId === copy.nodeId)
-  return [...spare.filter(isNeeded), ...urgent, ...spare]
+  const both = spare.filter(isNeeded).map((copy): DesiredCopy => ({ ...copy, into: 'both' }))
+  return [...both, ...urgent, ...spare]
 }
 
 /**

@@ -154,6 +154,8 @@ export const skepExamples: Examples = {
         {
           ...node1,
           images: ['docker.io/library/nginx:1.26'],
+          builds: [],
+          storedBytes: 0,
           containers: 0,
           freedBytes: 47_185_920,
         },

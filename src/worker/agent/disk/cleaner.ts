@@ -7,6 +7,7 @@ import { errorText, SwarmError } from '../../../model/errors.js'
 import { maxImageNames } from '../../../wire/index.js'
 import type { PruneReport } from '../../../wire/calls/prune-call.js'
 import type { EngineDisk, EngineSizes, PulledImage } from '../../executor/engine-disk.js'
+import type { NodeImages } from '../../transfer/index.js'
 import type { SessionClient } from '../session-client.js'
 import {
   cleaningSteps,
@@ -27,6 +28,7 @@ const pullsPollMs = 100
 
 export interface CleanerHost {
   readonly engine: EngineDisk
+  readonly stored: Pick<NodeImages, 'prune'>
   readonly session: () => Pick<SessionClient, 'send'> | undefined
   readonly tasks: () => readonly LocalTask[]
   /** Measures the disk with the engine's images. Undefined if it is not on this host. */
@@ -85,9 +87,13 @@ export class Cleaner {
     return { done, warnings, isInterrupted: false }
   }
 
-  /** Removes all that may go, or only lists it. @throws like `clean`. */
+  /** Removes all that may go, including stored builds, or only lists it. @throws like `clean`. */
   async prune(dryRun: boolean): Promise<PruneReport> {
-    const { measure } = this.#host
+    const { measure, stored, session } = this.#host
+    const disk = measure()
+    const { builds, storedBytes, ...own } = await stored.prune((digests) => this.#unneeded(digests), dryRun)
+    for (const digests of chunksOf(dryRun ? [] : builds, maxImageNames))
+      session()?.send({ type: 'images-pruned', digests: [...digests] })
     const sizes = await this.#sizes()
     if (!dryRun) await this.#awaitPulls()
     const before = measure()
@@ -100,10 +106,12 @@ export class Cleaner {
       ? sizes && images.reduce((sum, { id }) => sum + (sizes.imageBytes.get(id) ?? 0), 0)
       : before && after && (done.length === 0 ? 0 : Math.max(0, after.freeBytes - before.freeBytes))
     return {
-      ...(before && { usedPercent: Math.round(usedPercent(before)) }),
+      ...(disk && { usedPercent: Math.round(usedPercent(disk)) }),
       images: images.map(nameOf),
+      builds,
+      storedBytes,
       containers: done.length - images.length,
-      ...(freedBytes !== undefined && { freedBytes }),
+      ...(freedBytes !== undefined && { freedBytes: freedBytes + own.freedBytes }),
       ...(sizes && { kept: { volumeBytes: sizes.volumeBytes, buildCacheBytes: sizes.buildCacheBytes } }),
       warnings: [...warnings, ...(isInterrupted ? ['some images stay, because a pull is running'] : [])],
     }
@@ -130,11 +138,16 @@ export class Cleaner {
     const idle = (await engine.pulledImages()).filter(
       (image) => image.containers.every((id) => containers.includes(id)) && !isAssigned(image, tasks()),
     )
+    const unneeded = new Set(await this.#unneeded(idle.flatMap(keysOf)))
+    const removable = idle.filter((image) => keysOf(image).every((name) => unneeded.has(name)))
+    return cleaningSteps(removable, containers)
+  }
+
+  async #unneeded(names: readonly string[]): Promise<readonly string[]> {
     const needed = new Set<string>()
-    for (const names of chunksOf(idle.flatMap(keysOf), maxImageNames))
-      for (const name of await this.#ask(names)) needed.add(name)
-    const unneeded = idle.filter((image) => !keysOf(image).some((name) => needed.has(name)))
-    return cleaningSteps(unneeded, containers)
+    for (const chunk of chunksOf(names, maxImageNames))
+      for (const name of await this.#ask(chunk)) needed.add(name)
+    return names.filter((name) => !needed.has(name))
   }
 
   /** Asks the leader which of the images a service needs. It repeats the question, because sessions drop messages. */

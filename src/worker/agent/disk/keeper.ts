@@ -25,6 +25,7 @@ const cleanedShare = 7 / 8
 /** This node's access to the disk with Skep's own data. */
 export interface OwnDisk extends Pick<IoEnv, 'files' | 'refillReserve'> {
   readonly dataRoot: string
+  readonly stored: CleanerHost['stored']
 }
 
 export interface DiskKeeperHost extends Pick<CleanerHost, 'session' | 'tasks'> {
@@ -58,6 +59,7 @@ export class DiskKeeper {
       new Cleaner(env, {
         ...host,
         engine: host.engine,
+        stored: host.own.stored,
         measure: () => this.#imageDisk(),
         isUnderPressure: () => this.#pressure !== undefined,
         stopped: this.#stopped.signal,
@@ -110,7 +112,7 @@ export class DiskKeeper {
   }
 
   /**
-   * Removes all images that Skep has pulled and no service needs, however much room there is.
+   * Removes all images that Skep has pulled or stored and no service needs, however much room there is.
    * @throws {SwarmError} Unavailable if the engine or the managers do not respond.
    */
   prune(dryRun: boolean): Promise<PruneReport> {
@@ -118,7 +120,7 @@ export class DiskKeeper {
       this.#notePressure()
       const report = await this.#cleaner?.prune(dryRun)
       this.#notePressure()
-      return report ?? { images: [], containers: 0, freedBytes: 0, warnings: [] }
+      return report ?? { images: [], builds: [], storedBytes: 0, containers: 0, freedBytes: 0, warnings: [] }
     })
   }
 

@@ -1,4 +1,5 @@
 import { request as httpRequest, type ClientRequest, type IncomingMessage } from 'node:http'
+import { Readable } from 'node:stream'
 import type { EngineRequest } from '../interface.js'
 import { DialerAgent, unixDialer, type EngineDialer } from './dialer.js'
 
@@ -62,7 +63,15 @@ export class EngineConnection {
         incoming.on('error', () => undefined)
         resolve({ status: incoming.statusCode ?? 0, headers: incoming.headers, body: incoming })
       })
-      outgoing.end(body)
+      if (request.upload === undefined) outgoing.end(body)
+      else {
+        const upload = Readable.from(request.upload, { objectMode: false })
+        upload.once('error', (error) => {
+          reject(error)
+          outgoing.destroy()
+        })
+        upload.pipe(outgoing.once('close', () => upload.destroy()))
+      }
     })
   }
 }

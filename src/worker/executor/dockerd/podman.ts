@@ -26,7 +26,7 @@ export function forPodman(body: ContainerCreateBody): ContainerCreateBody {
  * @throws {SwarmError} the engine's other errors.
  */
 export async function removeDamagedContainers(env: Env, api: EngineApi, label: string): Promise<void> {
-  for (const removed = new Set<string>(); ; ) {
+  for (const removed = new Set<string>(); ;) {
     try {
       await api.listContainers(label)
       return

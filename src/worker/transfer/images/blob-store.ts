@@ -12,7 +12,9 @@ import { blobsOf, parseManifest, type BlobId, type ManifestFile } from './manife
 export type Chunks = AsyncIterable<Buffer> | Iterable<Buffer>
 export type ImageEnv = Env & Pick<IoEnv, 'files'>
 
-const batchBytes = 512 * 1024
+const batchBytes = 256 * 1024
+/** A blob that was hashed this recently still comes from memory, so hashing it again would not test the disk. */
+const trustedForMs = 60_000
 
 /**
  * The images that this node holds for the swarm. `blobs/HEX` has each layer, config and manifest under its SHA-256.
@@ -24,6 +26,8 @@ export class BlobStore {
   readonly #blobs: string
   readonly #held: string
   readonly #collections = new SerialQueue()
+  /** The monotonic time at which each blob was last hashed, by digest. */
+  readonly #hashedAtMs = new Map<string, number>()
   #additions = 0
 
   /** @param folder is created with the first image. */
@@ -62,8 +66,19 @@ export class BlobStore {
     return this.#env.files.size(this.#pathOf(digest))
   }
 
-  /** Streams a blob. If it turns out to be damaged, deletes it, so that the leader has the image copied again. */
-  async *read(digest: string): AsyncGenerator<Buffer> {
+  /** Returns the size of the images' blobs. A shared blob counts once. */
+  bytesOf(images: readonly string[]): number {
+    return [...this.#blobsOf(images)].reduce((sum, digest) => sum + (this.sizeOf(digest) ?? 0), 0)
+  }
+
+  /** Streams a blob. The reader must verify it. */
+  read(digest: string): AsyncIterable<Buffer> {
+    const ageMs = this.#env.monotonicMs() - (this.#hashedAtMs.get(digest) ?? -Infinity)
+    return ageMs < trustedForMs ? this.#env.files.stream(this.#pathOf(digest)) : this.#readHashing(digest)
+  }
+
+  /** Deletes a blob that turns out to be damaged, so that the leader has the image copied again. */
+  async *#readHashing(digest: string): AsyncGenerator<Buffer> {
     const hash = createHash('sha256')
     // The last chunk waits for the verdict. A reader that has all bytes may hang up before it.
     let last: Buffer | undefined
@@ -76,6 +91,7 @@ export class BlobStore {
       await this.#env.files.remove(this.#pathOf(digest))
       throw new SwarmError('FailedPrecondition', `${this.#pathOf(digest)} was damaged, and is now deleted`)
     }
+    this.#hashedAtMs.set(digest, this.#env.monotonicMs())
     if (last !== undefined) yield last
   }
 
@@ -126,6 +142,7 @@ export class BlobStore {
     await files.write(temporary, inBatches(content, note), 0o600)
     const digest = `sha256:${hash.digest('hex')}`
     await files.rename(temporary, this.#pathOf(digest))
+    this.#hashedAtMs.set(digest, this.#env.monotonicMs())
     return { digest, size }
   }
 
@@ -140,13 +157,16 @@ export class BlobStore {
     return this.#collections.run(async () => {
       if (this.#additions > 0) return
       const { files } = this.#env
-      const manifests = this.list().flatMap((image) => this.manifestOf(image) ?? [])
-      const used = new Set(
-        manifests.flatMap((one) => [one, ...blobsOf(one)]).map(({ digest }) => hexOf(digest)),
-      )
+      const used = this.#blobsOf(this.list())
+      for (const digest of this.#hashedAtMs.keys()) if (!used.has(digest)) this.#hashedAtMs.delete(digest)
       for (const name of files.list(this.#blobs))
-        if (!used.has(name)) await files.remove(join(this.#blobs, name))
+        if (!used.has(`sha256:${name}`)) await files.remove(join(this.#blobs, name))
     })
+  }
+
+  #blobsOf(images: readonly string[]): ReadonlySet<string> {
+    const manifests = images.flatMap((image) => this.manifestOf(image) ?? [])
+    return new Set(manifests.flatMap((one) => [one, ...blobsOf(one)]).map(({ digest }) => digest))
   }
 
   #pathOf(digest: string): string {
@@ -159,7 +179,8 @@ async function* inBatches(chunks: Chunks, onBatch: (batch: Buffer) => void): Asy
   let waiting: Buffer[] = []
   let size = 0
   const take = () => {
-    const batch = Buffer.concat(waiting)
+    const [only] = waiting
+    const batch = only?.length === size ? only : Buffer.concat(waiting)
     waiting = []
     size = 0
     onBatch(batch)

@@ -1,3 +1,5 @@
+import { once } from 'node:events'
+import { PassThrough } from 'node:stream'
 import { inTime } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import { SwarmError } from '../../../model/errors.js'
@@ -22,13 +24,15 @@ export interface CopyContext {
 /** A copy ends if no leader has asked about it for this long. That is enough for an election. */
 const abandonedMs = 30_000
 
-/** Copies one image into this node's engine or blob store. It fetches only the blobs that are missing there. */
+/** Copies one image into this node's engine, its blob store, or both. It fetches only the blobs that are missing there. */
 export class CopyJob {
   readonly request: CopyRequest
   readonly #context: CopyContext
   readonly #abort = new AbortController()
   readonly #result: Promise<'done' | 'missing'>
   readonly #onAbandoned: () => void
+  /** The writes of the blobs that pass to the engine. They never reject. */
+  readonly #writes: Promise<unknown>[] = []
   #cancelTimer: () => void = () => undefined
   #doneBytes = 0
   #totalBytes = 0
@@ -59,27 +63,56 @@ export class CopyJob {
     const { image, into, holder } = this.request
     const found = blobs.find(image)
     const held = found?.digest === this.request.manifest ? found : undefined
-    if (into === 'engine' ? await cache.has(image) : held !== undefined) return 'done'
+    const lacksInEngine = into !== 'store' && !(await cache.has(image))
+    const lacksInStore = into !== 'engine' && held === undefined
+    if (!lacksInEngine && !lacksInStore) return 'done'
     if (held === undefined && holder === undefined) return 'missing'
     const manifest = held ?? (await this.#fetchManifest())
-    if (into === 'store') await blobs.add(() => this.#store(manifest))
-    else await cache.load({ manifest, read: (blob) => this.#read(blob) }, this.#abort.signal)
+    if (lacksInStore) await blobs.add(() => this.#store(manifest, lacksInEngine))
+    else await this.#load(manifest, false)
     return 'done'
   }
 
-  async #store(manifest: ManifestFile): Promise<ManifestFile> {
+  async #store(manifest: ManifestFile, alsoLoads: boolean): Promise<ManifestFile> {
     const { blobs } = this.#context
-    const missing = blobsOf(manifest).filter((blob) => !blobs.has(blob))
-    this.#totalBytes = missing.reduce((sum, { size }) => sum + size, 0)
-    blobs.requireRoom(this.#totalBytes)
-    for (const blob of missing) await blobs.put(this.#counted(await this.#fetch(blob)))
+    const missing = () => blobsOf(manifest).filter((blob) => !blobs.has(blob))
+    const missingBytes = () => missing().reduce((sum, { size }) => sum + size, 0)
+    blobs.requireRoom(missingBytes())
+    try {
+      if (alsoLoads) await this.#load(manifest, true)
+    } finally {
+      await Promise.all(this.#writes)
+    }
+    this.#totalBytes += missingBytes()
+    for (const blob of missing()) await blobs.put(this.#counted(await this.#fetch(blob)))
     return manifest
   }
 
-  async #read(blob: BlobId): Promise<Chunks> {
-    const { blobs } = this.#context
-    this.#totalBytes += blob.size
-    return this.#counted(blobs.has(blob) ? blobs.read(blob.digest) : await this.#fetch(blob))
+  #load(manifest: ManifestFile, alsoStores: boolean): Promise<void> {
+    const { blobs, cache } = this.#context
+    const read = async (blob: BlobId) => {
+      this.#totalBytes += blob.size
+      if (blobs.has(blob)) return this.#counted(blobs.read(blob.digest))
+      const chunks = this.#counted(await this.#fetch(blob))
+      return alsoStores ? this.#storing(chunks) : chunks
+    }
+    return cache.load({ manifest, read, alsoStores }, this.#abort.signal)
+  }
+
+  /** Passes chunks on, and stores them as a blob. The slower side sets the pace. */
+  async *#storing(chunks: Chunks): AsyncGenerator<Buffer> {
+    const copy = new PassThrough({ objectMode: true, highWaterMark: 2 })
+    const stored = this.#context.blobs.put(copy)
+    this.#writes.push(Promise.allSettled([stored]))
+    try {
+      for await (const chunk of chunks) {
+        if (!copy.write(chunk)) await Promise.race([stored, once(copy, 'drain')])
+        yield chunk
+      }
+      copy.end()
+    } finally {
+      if (!copy.writableEnded) copy.destroy()
+    }
   }
 
   async #fetchManifest(): Promise<ManifestFile> {

@@ -10,6 +10,11 @@ import { engineBytesOf, type Descriptor } from './manifest.js'
 import type { PullSource } from './registry.js'
 import { planRemoval, taggedDigest, type Removal } from './removal.js'
 
+interface LoadSource extends PullSource {
+  /** Whether the blobs also go into the blob store, which is often on the same disk. */
+  readonly alsoStores: boolean
+}
+
 /**
  * The swarm's images in this node's engine. Tasks wait for Skep's tag, and an image gets it only after its layers are
  * flushed.
@@ -50,7 +55,7 @@ export class EngineCache {
   }
 
   /** Has the engine pull an image. @throws {SwarmError} if a layer that it lacks would use the disk's reserve. */
-  async load(source: PullSource, signal: AbortSignal): Promise<void> {
+  async load(source: LoadSource, signal: AbortSignal): Promise<void> {
     const { config, layers } = source.manifest
     const suspects = (this.#suspects ??= new Set(this.#env.files.list(this.#markers)))
     const suspected = () => layers.map(({ digest }) => hexOf(digest)).filter((hex) => suspects.has(hex))
@@ -85,7 +90,7 @@ export class EngineCache {
   }
 
   /** No API deletes a layer. But an engine deletes it with its last image, so this pulls the image and drops it. */
-  async #repair(source: PullSource, layers: readonly string[], signal: AbortSignal): Promise<void> {
+  async #repair(source: LoadSource, layers: readonly string[], signal: AbortSignal): Promise<void> {
     if (layers.length === 0) return
     this.#env.log.warn({ layers }, 'a pull was interrupted; replacing its layers')
     await this.#link.removeLeftovers()
@@ -99,7 +104,7 @@ export class EngineCache {
   }
 
   async #pull(
-    source: PullSource,
+    source: LoadSource,
     signal: AbortSignal,
     use: (reference: string) => Promise<void>,
   ): Promise<void> {
@@ -107,33 +112,40 @@ export class EngineCache {
     const path = await this.#link.folder()
     const space = path === undefined ? undefined : files.space(path)
     const requested = new Map<string, number>()
+    const unflushed = new Set<string>()
     const read = async (blob: Descriptor) => {
       const hex = hexOf(blob.digest)
       if (!requested.has(hex)) {
-        requested.set(hex, engineBytesOf(blob))
-        this.#claimedBytes += engineBytesOf(blob)
+        const bytes = engineBytesOf(blob) + (source.alsoStores ? blob.size : 0)
+        requested.set(hex, bytes)
+        this.#claimedBytes += bytes
       }
       if (path !== undefined && space !== undefined) requireRoom(space, this.#claimedBytes, path)
       if (blob.digest !== source.manifest.config.digest) {
+        unflushed.add(hex)
         await files.write(join(this.#markers, hex), '', 0o600)
         await files.syncFolder(this.#markers)
       }
       return source.read(blob)
     }
     files.makeFolder(this.#markers)
-    let isFlushed = false
+    const flush = async () => {
+      await this.#link.flush()
+      for (const hex of unflushed) {
+        if (this.#suspects?.has(hex) !== true) await files.remove(join(this.#markers, hex))
+        unflushed.delete(hex)
+      }
+    }
     try {
       await this.#link.pull({ manifest: source.manifest, read }, signal, async (reference) => {
-        await this.#link.flush()
-        isFlushed = true
+        // The markers go before the image gets its tag, because nothing looks at them afterwards.
+        await flush()
         await use(reference)
       })
     } finally {
       for (const bytes of requested.values()) this.#claimedBytes -= bytes
       // The engine may keep the layers of a failed pull too.
-      if (!isFlushed && requested.size > 0) await this.#link.flush()
-      for (const hex of requested.keys())
-        if (this.#suspects?.has(hex) !== true) await files.remove(join(this.#markers, hex))
+      if (unflushed.size > 0) await flush()
     }
   }
 

@@ -1,11 +1,15 @@
 import { text } from 'node:stream/consumers'
 import { Type, type TSchema } from 'typebox'
+import type { Env } from '../../../env/env.js'
 import { readLines } from '../../engine/docker/multiplexed.js'
 import { infoShape, readProgress, readResponse, type EngineInfo } from '../../engine/responses.js'
 import type { EngineRequest, HostEngine } from '../../engine/index.js'
 import { SwarmError } from '../../../model/errors.js'
 import { Shape } from '../../../model/shape.js'
 import type { Platform } from '../../../model/spec/index.js'
+
+/** `/info` is slow, because dockerd runs programs to answer it. Its folders and store change only with a restart. */
+const infoKeptMs = 60_000
 
 const orNull = <S extends TSchema>(schema: S) => Type.Optional(Type.Union([schema, Type.Null()]))
 
@@ -30,6 +34,7 @@ const imagesShape = new Shape(
   ),
 )
 const containersShape = new Shape(Type.Array(Type.Object({ ImageID: Type.String() })))
+const podmanRemovalShape = new Shape(Type.Object({ Errors: orNull(Type.Array(Type.String())) }))
 
 export interface ImageDetails {
   /** The image ID, in the form `sha256:…`. */
@@ -63,9 +68,12 @@ interface Repository {
  * refuses the request.
  */
 export class EngineImages {
+  readonly #env: Env
   readonly #engine: Pick<HostEngine, 'call' | 'stream' | 'kind'>
+  #info: { readonly value: EngineInfo; readonly atMs: number } | undefined
 
-  constructor(engine: Pick<HostEngine, 'call' | 'stream' | 'kind'>) {
+  constructor(env: Env, engine: Pick<HostEngine, 'call' | 'stream' | 'kind'>) {
+    this.#env = env
     this.#engine = engine
   }
 
@@ -103,8 +111,11 @@ export class EngineImages {
     }))
   }
 
-  info(): Promise<EngineInfo> {
-    return this.#get(infoShape, '/info')
+  async info(): Promise<EngineInfo> {
+    const atMs = this.#env.monotonicMs()
+    if (this.#info === undefined || atMs - this.#info.atMs > infoKeptMs)
+      this.#info = { value: await this.#get(infoShape, '/info'), atMs }
+    return this.#info.value
   }
 
   /** False for Docker's containerd store, which uses the digest of the manifest or index instead. */
@@ -120,9 +131,20 @@ export class EngineImages {
     await this.#call({ method: 'POST', path })
   }
 
-  /** Removes a tag, and the image too if that was its last tag. Never forces the removal. */
+  /**
+   * Removes a tag, and the image too if that was its last tag. Never forces the removal. Untagged parents stay, because
+   * they are the cache of Podman and of Docker's legacy builder.
+   */
   async remove(reference: string): Promise<void> {
-    await this.#call({ method: 'DELETE', path: `/images/${reference}` })
+    if (this.#engine.kind !== 'podman') {
+      await this.#call({ method: 'DELETE', path: `/images/${reference}?noprune=1` })
+      return
+    }
+    // Podman 4.3 ignores `noprune` in Docker's call. Its own call reports a refusal with status 200.
+    const path = `/libpod/images/remove?${query({ images: reference, noprune: 'true' })}`
+    const body = await this.#call({ method: 'DELETE', path })
+    const { Errors } = readResponse(podmanRemovalShape, `DELETE ${path}`, body)
+    if (Errors?.[0] !== undefined) throw refusal({ method: 'DELETE', path }, Errors[0])
   }
 
   /** Docker accepts plain HTTP on loopback by itself. Podman needs `tlsVerify`. */
@@ -139,6 +161,16 @@ export class EngineImages {
     return this.#transfer(path, login, signal)
   }
 
+  /** Streams an image as the archive of `docker save`. */
+  save(id: string, signal: AbortSignal): Promise<AsyncIterable<Buffer>> {
+    return this.#open({ method: 'GET', path: `/images/${id}/get` }, signal)
+  }
+
+  load(upload: AsyncIterable<Buffer>, signal: AbortSignal): Promise<void> {
+    const headers = { 'Content-Type': 'application/x-tar' }
+    return this.#follow({ method: 'POST', path: '/images/load?quiet=1', headers, upload }, signal)
+  }
+
   /**
    * The containerd store keeps the layers of an interrupted pull for hours, or until the next prune. This prune matches
    * no image.
@@ -149,19 +181,27 @@ export class EngineImages {
     await this.#call({ method: 'POST', path: `/images/prune?${query({ filters })}` })
   }
 
-  async #transfer(path: string, login: Repository['login'], signal: AbortSignal): Promise<void> {
+  #transfer(path: string, login: Repository['login'], signal: AbortSignal): Promise<void> {
     const auth = Buffer.from(JSON.stringify(login))
       .toString('base64')
       .replaceAll('+', '-')
       .replaceAll('/', '_')
-    const request = { method: 'POST', path, headers: { 'X-Registry-Auth': auth } } as const
-    const { status, body } = await this.#engine.stream(request, signal)
-    if (status >= 300) throw refusal(request, await text(body))
-    for await (const line of readLines(body)) {
+    return this.#follow({ method: 'POST', path, headers: { 'X-Registry-Auth': auth } }, signal)
+  }
+
+  /** Reads a stream of progress to its end. */
+  async #follow(request: EngineRequest, signal: AbortSignal): Promise<void> {
+    for await (const line of readLines(await this.#open(request, signal))) {
       if (!line.includes('"error')) continue
-      const { error } = readProgress(`POST ${path}`, line.toString())
+      const { error } = readProgress(`POST ${request.path}`, line.toString())
       if (error !== undefined) throw new SwarmError('Unknown', error)
     }
+  }
+
+  async #open(request: EngineRequest, signal: AbortSignal): Promise<AsyncIterable<Buffer>> {
+    const { status, body } = await this.#engine.stream(request, signal)
+    if (status >= 300) throw refusal(request, await text(body))
+    return body
   }
 
   async #get<S extends TSchema>(shape: Shape<S>, path: string) {

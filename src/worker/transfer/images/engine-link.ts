@@ -1,11 +1,13 @@
 import { execFile } from 'node:child_process'
+import { Readable } from 'node:stream'
 import { promisify } from 'node:util'
 import { withAnySignal } from '../../../env/any-signal.js'
 import { errorText, isTransient } from '../../../model/errors.js'
-import { localImageTag } from '../../../model/local-images.js'
+import { hexOf, localImageTag } from '../../../model/local-images.js'
 import { engineFolders } from '../../engine/folders.js'
 import type { ImageEnv } from './blob-store.js'
 import type { EngineImages, ImageDetails } from './engine-images.js'
+import { archiveOf, storeArchive } from './image-archive.js'
 import {
   LoopbackRegistry,
   repository,
@@ -16,11 +18,11 @@ import {
 
 /** Moves images between skepd and its engine. */
 export interface EngineLink {
-  /** @throws {NoContact} or the error of `target` or of the engine. */
+  /** @throws the error of `target` or of the engine. */
   push(image: ImageDetails, target: PushTarget, signal: AbortSignal): Promise<void>
   /**
    * Pulls an image, and calls `use` with a reference to it. Afterwards, the image stays only if it has a tag.
-   * @throws {NoContact} or the error of `source`, of `use` or of the engine.
+   * @throws the error of `source`, of `use` or of the engine.
    */
   pull(source: PullSource, signal: AbortSignal, use: (reference: string) => Promise<void>): Promise<void>
   /** Removes the references that a crash during a push or pull has left in the engine. */
@@ -31,12 +33,10 @@ export interface EngineLink {
   flush(): Promise<void>
 }
 
-/** The engine has not reached the registry. It probably has its own network, as in Docker Desktop or rootless Docker. */
-export class NoContact extends Error {
-  override readonly name = 'NoContact'
-}
-
-/** Moves images through a registry on loopback, so that the engine itself skips known layers and verifies the rest. */
+/**
+ * Moves images through a registry on loopback, so that the engine itself skips known layers and verifies the rest. An
+ * engine with its own network, as in Docker Desktop or rootless Docker, saves and loads whole images instead.
+ */
 export class RegistryLink implements EngineLink {
   readonly #env: ImageEnv
   readonly #images: EngineImages
@@ -54,20 +54,36 @@ export class RegistryLink implements EngineLink {
     // Engines delete an image when its last tag is removed.
     if (!hasTag) await this.#images.tag(id, localImageTag(id, 'unused'))
     const tag = this.#env.randomBytes(8).toString('hex')
-    await this.#transfer(target, `:${tag}`, signal, async (session, until) => {
+    const isPushed = await this.#viaRegistry(target, `:${tag}`, signal, async (session, until) => {
       await this.#images.tag(id, `${session.name}:${tag}`)
       await this.#images.push(session, tag, until)
       await this.#release(`${session.name}:${tag}`)
     })
+    if (isPushed) return
+    const archive = Readable.from(await this.#images.save(id, signal))
+    await storeArchive(archive, target).finally(() => archive.destroy())
   }
 
-  pull(source: PullSource, signal: AbortSignal, use: (reference: string) => Promise<void>): Promise<void> {
+  async pull(
+    source: PullSource,
+    signal: AbortSignal,
+    use: (reference: string) => Promise<void>,
+  ): Promise<void> {
     const { digest } = source.manifest
-    return this.#transfer(source, `@${digest}`, signal, async (session, until) => {
-      await this.#images.pull(session, digest, until)
-      await use(`${session.name}@${digest}`)
+    const useOnce = async (reference: string) => {
+      await use(reference)
       // Unlike after a failure, this must work: a repair relies on it.
-      await this.#images.remove(`${session.name}@${digest}`)
+      await this.#images.remove(reference)
+    }
+    const isPulled = await this.#viaRegistry(source, `@${digest}`, signal, async (session, until) => {
+      await this.#images.pull(session, digest, until)
+      await useOnce(`${session.name}@${digest}`)
+    })
+    if (isPulled) return
+    const [name, suffix] = [`127.0.0.1:0/${repository}`, `:${hexOf(digest)}`]
+    await this.#withReference(name, suffix, async () => {
+      await this.#images.load(archiveOf(source, name + suffix), signal)
+      await useOnce(name + suffix)
     })
   }
 
@@ -92,25 +108,39 @@ export class RegistryLink implements EngineLink {
     await (folder === undefined ? sync() : sync('-f', folder).catch(() => sync()))
   }
 
-  #transfer(
+  /** @returns false if the engine has not reached the registry. */
+  #viaRegistry(
     peer: PullSource | PushTarget,
     suffix: string,
     signal: AbortSignal,
     work: (session: RegistrySession, signal: AbortSignal) => Promise<void>,
-  ): Promise<void> {
+  ): Promise<boolean> {
     return this.#registry.serve(peer, async (session) => {
-      this.#inUse.push(suffix)
       try {
-        await withAnySignal([signal, session.failed], (until) => work(session, until))
+        await this.#withReference(session.name, suffix, () =>
+          withAnySignal([signal, session.failed], (until) => work(session, until)),
+        )
+        return true
       } catch (error) {
-        await this.#release(`${session.name}${suffix}`)
         session.failed.throwIfAborted()
         if (session.wasReached || signal.aborted || isTransient(error)) throw error
-        throw new NoContact(`the engine does not reach skepd on 127.0.0.1: ${errorText(error)}`)
-      } finally {
-        this.#inUse.splice(this.#inUse.indexOf(suffix), 1)
+        this.#env.log.info({ err: errorText(error) }, 'the engine cannot reach 127.0.0.1; using an archive')
+        return false
       }
     })
+  }
+
+  /** Keeps a temporary reference from `removeLeftovers` while `work` runs, and removes it if that fails. */
+  async #withReference(name: string, suffix: string, work: () => Promise<void>): Promise<void> {
+    this.#inUse.push(suffix)
+    try {
+      await work()
+    } catch (error) {
+      await this.#release(name + suffix)
+      throw error
+    } finally {
+      this.#inUse.splice(this.#inUse.indexOf(suffix), 1)
+    }
   }
 
   /** After a failed pull, the reference does not exist. In other cases, `removeLeftovers` tries again. */

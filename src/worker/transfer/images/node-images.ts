@@ -13,7 +13,7 @@ import { BlobStore, type Chunks, type ImageEnv } from './blob-store.js'
 import { CopyJob, type CopyContext, type FetchBlob } from './copy-job.js'
 import { EngineCache } from './engine-cache.js'
 import { EngineImages, type ImageDetails } from './engine-images.js'
-import { NoContact, RegistryLink, type EngineLink } from './engine-link.js'
+import { RegistryLink, type EngineLink } from './engine-link.js'
 import { blobsOf, measureLayer, pushedImage, writeManifest, type ImageManifest } from './manifest.js'
 import type { PushTarget } from './registry.js'
 import { SimulatedLink } from './simulated-link.js'
@@ -48,7 +48,7 @@ export class NodeImages implements ImageSource {
   /** @param folder for the blobs and other files. It is created on first use. */
   constructor(env: ImageEnv, engine: HostEngine, folder: string, fetch: FetchBlob) {
     this.#env = env
-    this.#images = new EngineImages(engine)
+    this.#images = new EngineImages(env, engine)
     this.#link =
       engine instanceof SimulatedEngine
         ? new SimulatedLink(engine.world)
@@ -92,10 +92,10 @@ export class NodeImages implements ImageSource {
       held ?? this.#store(image, onProgress),
       isAdopted || this.#link.flush(),
     ])
-    const digest = manifest?.config.digest ?? id
+    const digest = manifest.config.digest
     this.#keep(digest, 'deploy')
     if (!isAdopted) await cache.adopt(id, digest)
-    return { digest, platform, ...(manifest !== undefined && { manifest: manifest.digest }) }
+    return { digest, platform, manifest: manifest.digest }
   }
 
   readBlob(image: string, blob: string): AsyncIterable<Buffer> {
@@ -107,13 +107,27 @@ export class NodeImages implements ImageSource {
     throw new SwarmError('NotFound', 'it no longer holds the image')
   }
 
+  /**
+   * Deletes the stored images that no recent spec has, or only lists them.
+   * @param unneededOf returns those of the digests that may go.
+   */
+  async prune(unneededOf: (digests: readonly string[]) => Promise<readonly string[]>, dryRun: boolean) {
+    const { blobs } = this.#context
+    const unneeded = await unneededOf(this.#settled())
+    const builds = this.#settled().filter((image) => unneeded.includes(image))
+    const storedBytes = blobs.bytesOf(blobs.list())
+    const keptBytes = blobs.bytesOf(blobs.list().filter((image) => !builds.includes(image)))
+    if (!dryRun) await blobs.remove(builds)
+    return { builds, storedBytes, freedBytes: storedBytes - keptBytes }
+  }
+
   /** Ends all transfers. */
   stop(): void {
     this.#stopped.abort(new SwarmError('Unavailable', 'this node is stopping'))
     for (const job of this.#jobs.values()) job.stop()
   }
 
-  /** Has the engine push an image into the blob store. Returns undefined if the engine cannot reach skepd. */
+  /** Has the engine push an image into the blob store. */
   async #store(image: ImageDetails, onProgress: FindOptions['onProgress']) {
     const { blobs } = this.#context
     async function* counted(chunks: Chunks): AsyncGenerator<Buffer> {
@@ -132,7 +146,7 @@ export class NodeImages implements ImageSource {
       this.#keep(manifest.config.digest, 'deploy')
       return manifest
     }
-    return blobs.add(fill).catch((error: unknown) => this.#ignoreNoContact(image, error))
+    return blobs.add(fill)
   }
 
   /** Learns the config's digest from a push to a registry that claims to have every blob. */
@@ -140,8 +154,8 @@ export class NodeImages implements ImageSource {
     const manifest = await this.#push(image, {
       sizeOf: () => 0,
       put: () => Promise.reject(new Error('the engine sent a blob that the registry has')),
-    }).catch((error: unknown) => this.#ignoreNoContact(image, error))
-    return manifest?.config.digest ?? image.id
+    })
+    return manifest.config.digest
   }
 
   async #push(image: ImageDetails, target: Omit<PushTarget, 'addManifest'>): Promise<ImageManifest> {
@@ -154,12 +168,6 @@ export class NodeImages implements ImageSource {
     const manifest = pushedImage(pushed, image)
     this.#configDigests.set(image.id, manifest.config.digest)
     return manifest
-  }
-
-  #ignoreNoContact({ id }: ImageDetails, error: unknown): undefined {
-    if (!(error instanceof NoContact)) throw error
-    this.#env.log.warn({ image: id, err: error.message }, 'the image stays only in the engine')
-    return undefined
   }
 
   async #copy(request: CopyRequest): Promise<CopyState> {
@@ -189,11 +197,7 @@ export class NodeImages implements ImageSource {
 
   async #sweep(used: ReadonlySet<string>, wanted: ReadonlySet<string>) {
     const { blobs, cache } = this.#context
-    const nowMs = this.#env.monotonicMs()
-    if (this.#stores.running === 0 && nowMs >= this.#stores.lastEndMs + graceMs.deploy)
-      for (const [digest, untilMs] of this.#keptUntilMs)
-        if (nowMs >= untilMs) this.#keptUntilMs.delete(digest)
-    await blobs.remove(blobs.list().filter((image) => !used.has(image) && !this.#keptUntilMs.has(image)))
+    await blobs.remove(this.#settled().filter((image) => !used.has(image)))
     // The blobs do not depend on the engine, so report them while it is down.
     const cached = await cache
       .sweep((digest) => wanted.has(digest) || this.#keptUntilMs.has(digest))
@@ -204,6 +208,15 @@ export class NodeImages implements ImageSource {
       if (cached?.includes(digest) === false && !this.#keptUntilMs.has(digest)) this.#configDigests.delete(id)
     const held = blobs.list().flatMap((image) => blobs.find(image)?.digest ?? [])
     return { held, ...(cached !== undefined && { cached }) }
+  }
+
+  /** Ends the grace periods that are over, and returns the stored images that have none. */
+  #settled(): readonly string[] {
+    const nowMs = this.#env.monotonicMs()
+    if (this.#stores.running === 0 && nowMs >= this.#stores.lastEndMs + graceMs.deploy)
+      for (const [digest, untilMs] of this.#keptUntilMs)
+        if (nowMs >= untilMs) this.#keptUntilMs.delete(digest)
+    return this.#context.blobs.list().filter((image) => !this.#keptUntilMs.has(image))
   }
 
   #keep(digest: string, use: keyof typeof graceMs): void {

@@ -7,8 +7,9 @@ import { aService, newObject } from '../../../lib/builders.js'
 import { instantStore } from '../../../lib/instant-store.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
 
+const specOf = (Image: string) => ({ Name: 'web', TaskTemplate: { ContainerSpec: { Image } } })
+
 test('a service needs its image, and the one before it even after it was scaled', async () => {
-  const specOf = (Image: string) => ({ Name: 'web', TaskTemplate: { ContainerSpec: { Image } } })
   const digest = `sha256:${'a'.repeat(64)}`
   const store = instantStore(new SimulatedEnv())
   await store.update((tx) => tx.create('services', newObject(aService({ id: 'web', spec: specOf('app:1') }))))
@@ -21,4 +22,16 @@ test('a service needs its image, and the one before it even after it was scaled'
   }
   const names = ['app:1', 'app:2', `docker.io/library/app@${digest}`, 'other'].map(imageKey)
   assert.deepEqual(neededImages(store.view, names), names.slice(1, 3))
+})
+
+test('a stack needs the images of its last two deployments, even of a service that it has dropped', async () => {
+  const store = instantStore(new SimulatedEnv())
+  const names = ['first:1', 'dropped:1', 'last:1'].map(imageKey)
+  await store.update((tx) => {
+    for (const [number, image] of names.entries()) {
+      const content = { networks: [], services: [specOf(image)], dependencies: [] }
+      tx.create('deployments', { id: `shop.${number}`, stack: 'shop', number, setAtMs: 0, ...content })
+    }
+  })
+  assert.deepEqual(neededImages(store.view, names), names.slice(1))
 })

@@ -4,6 +4,7 @@ import { test, type TestContext } from 'node:test'
 import { sleep } from '../../../../src/env/env.js'
 import { createControl } from '../../../../src/manager/control/index.js'
 import { pinningControl } from '../../../../src/manager/control/services/pin-images.js'
+import { neededImages, recordPruned } from '../../../../src/manager/dispatcher/needed-images.js'
 import { SimulatedEngine, SimWorld } from '../../../../src/worker/engine/index.js'
 import { hexOf, localDigestOf, localImageTag } from '../../../../src/model/local-images.js'
 import type { NodeState } from '../../../../src/model/objects.js'
@@ -65,7 +66,14 @@ async function setUp(t: TestContext) {
         ? trickling
         : silent
   const fetchAs = (caller: string, ...[request, signal]: Parameters<FetchBlob>): ReturnType<FetchBlob> =>
-    serveBlob({ view: store.view, calleeOf, images: nodes.a.images }, { own: 'a', caller }, request, signal)
+    signal.aborted
+      ? Promise.reject(new Error('the call has ended'))
+      : serveBlob(
+          { view: store.view, calleeOf, images: nodes.a.images },
+          { own: 'a', caller },
+          request,
+          signal,
+        )
   const leader = new LoopRunner(env, store, [imageLoop(calleeOf)])
   t.after(() => leader.stop())
   await store.update((tx) => {
@@ -245,6 +253,29 @@ test('only the engine of a task gets the image, and the next one while the task 
   assert.deepEqual([nodes.b.stored.list(), nodes.c.files.list('images/blobs')], [[], []])
 })
 
+test('a new holder gets an image once for its store and its engine, even if its task comes late', async (t) => {
+  const { env, store, nodes, build, deploy, digest, heldBy, cachedOn, addTask } = await setUp(t)
+  await store.update((tx) => tx.remove('nodes', 'c'))
+  const read = nodes.a.images.readBlob.bind(nodes.a.images)
+  const sent: string[] = []
+  t.mock.method(nodes.a.images, 'readBlob', async function* (image: string, blob: string) {
+    await sleep(env, 500)
+    sent.push(blob)
+    yield* read(image, blob)
+  })
+  const localReads = t.mock.method(nodes.b.files, 'stream')
+  await build('first')
+  await deploy()
+  await eventually('the copy for the holder', async () => {
+    await env.advanceAsync(0)
+    return store.view.localImages.get(digest())?.copies['b']
+  })
+  await addTask('waiting', 'b', TaskState.Preparing)
+  await cachedOn(digest(), 'ab')
+  await heldBy(digest(), 'ab')
+  assert.deepEqual([sent.filter((blob) => blob === digest()).length, localReads.mock.callCount()], [1, 0])
+})
+
 test('a node gets blobs only during its own copy, and only those of that image', async (t) => {
   const { store, build, deploy, digest, heldBy, fetchAs } = await setUp(t)
   await build('secret')
@@ -335,10 +366,11 @@ test('a holder cannot substitute other content', async (t) => {
 })
 
 test('a holder notices a damaged blob when it reads it, and gets it again', async (t) => {
-  const { nodes, build, deploy, digest, heldBy, cachedOn, addTask, until } = await setUp(t)
+  const { nodes, build, deploy, digest, heldBy, cachedOn, addTask, until, pass } = await setUp(t)
   await build('first')
   await deploy()
   await heldBy(digest(), 'ab')
+  await pass(60_000)
   const intact = nodes.b.files.read(blobPath(digest())) ?? ''
   await nodes.b.files.write(blobPath(digest()), intact.toUpperCase(), 0o600)
   await addTask('t1', 'b', TaskState.Preparing)
@@ -451,4 +483,47 @@ test('a holder that is short of room gives up the images of older revisions', as
   const isOnB = (image: string) => nodes.b.files.size(blobPath(image)) !== undefined
   assert.deepEqual(digests.map(isOnB), [false, true, true])
   await heldBy(digests[0] ?? '', 'a')
+})
+
+test('a prune frees the images of older revisions for good, and a rollback to them is refused', async (t) => {
+  const { store, control, nodes, build, deploy, spec, digest, heldBy, pass, setState } = await setUp(t)
+  const specs: ServiceSpec[] = []
+  for (const source of ['first', 'second', 'third']) {
+    await build(source)
+    await deploy()
+    await heldBy(digest(), 'ab')
+    specs.push(spec())
+  }
+  const [first = {}] = specs
+  const oldest = localDigestOf(first) ?? ''
+  await pass(150_000)
+  const unneededOf = (all: readonly string[]) =>
+    Promise.resolve(all.filter((one) => neededImages(store.view, [one]).length === 0))
+  const listed = await nodes.a.images.prune(unneededOf, true)
+  assert.deepEqual(listed.builds, [oldest])
+  assert.ok(listed.freedBytes > 0 && listed.freedBytes < listed.storedBytes / 2)
+  for (const [id, left] of [
+    ['a', 'b'],
+    ['b', ''],
+  ] as const) {
+    assert.deepEqual(await nodes[id].images.prune(unneededOf, false), listed)
+    await store.update((tx) => recordPruned(tx, id, listed.builds))
+    await pass(20_000)
+    await heldBy(oldest, left)
+  }
+
+  const lost = {
+    code: 'FailedPrecondition',
+    message: /^service web needs .*, which no node has any longer: build/,
+  }
+  await assert.rejects(control.rollbackService({ id: 'web', revision: 1 }), lost)
+  await assert.rejects(deploy(first), lost)
+  for (const id of ['a', 'b']) await setState(id, 'down')
+  const { version } = store.view.services.list()[0] ?? assert.fail()
+  const update = { id: 'web', version, spec: spec(), registryAuthFrom: 'spec' } as const
+  await assert.rejects(
+    control.updateService({ ...update, rollback: 'previous' }),
+    /bring a or b back, or build/,
+  )
+  await control.updateService({ ...update, rollback: 'none' })
 })

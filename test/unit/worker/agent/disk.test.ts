@@ -28,6 +28,9 @@ class FakeNode implements EngineDisk {
   tasks: readonly LocalTask[] = []
   /** Undefined while there is no leader. */
   needed: readonly string[] | undefined = []
+  /** The digests of the stored builds, which take 1 GiB each. */
+  builds: readonly string[] = []
+  readonly reportedPruned: string[] = []
   reports = 0
   onRemoval: () => void = () => undefined
 
@@ -45,14 +48,15 @@ class FakeNode implements EngineDisk {
       totalInodes: 0,
     })
     this.keeper = new DiskKeeper(this.env, {
-      own: { files: { ...systemFiles, space }, dataRoot: '/skep' },
+      own: { files: { ...systemFiles, space }, dataRoot: '/skep', stored: this },
       engine: this,
       tasks: () => this.tasks,
       onPressure: () => this.reports++,
       session: () => ({
         send: (message) => {
           if (message.type === 'images-query' && this.needed !== undefined)
-            this.keeper.onNeeded(message.query, this.needed.map(imageKey))
+            this.keeper.onNeeded(message.query, [...this.needed, ...this.needed.map(imageKey)])
+          if (message.type === 'images-pruned') this.reportedPruned.push(...message.digests)
         },
       }),
     })
@@ -63,6 +67,11 @@ class FakeNode implements EngineDisk {
     this.keeper.check()
     await this.env.advanceAsync(ms)
     return this.removed
+  }
+
+  async prune(unneededOf: (digests: readonly string[]) => Promise<readonly string[]>) {
+    const builds = [...(await unneededOf(this.builds))]
+    return { builds, storedBytes: this.builds.length * GiB, freedBytes: builds.length * GiB }
   }
 
   pulledImages = () => Promise.resolve(this.images)
@@ -140,13 +149,17 @@ test('the containers of ended tasks go only under pressure, and the last one sta
 test('a dry run removes nothing, and a prune reports what the engine refuses', async () => {
   const node = new FakeNode(50, { a: [], stuck: [] })
   const kept = { volumeBytes: 1, buildCacheBytes: 2 }
-  const report = { usedPercent: 50, images: ['a', 'stuck'].map(imageKey), containers: 0, kept }
-  assert.deepEqual(await node.keeper.prune(true), { ...report, freedBytes: 8 * GiB, warnings: [] })
-  assert.deepEqual(node.removed, [])
+  node.builds = ['old', 'current']
+  node.needed = ['current']
+  const stored = { builds: ['old'], storedBytes: 2 * GiB }
+  const report = { usedPercent: 50, images: ['a', 'stuck'].map(imageKey), containers: 0, kept, ...stored }
+  assert.deepEqual(await node.keeper.prune(true), { ...report, freedBytes: 9 * GiB, warnings: [] })
+  assert.deepEqual([node.removed, node.reportedPruned], [[], []])
   assert.deepEqual(await node.keeper.prune(false), {
     ...report,
     images: [imageKey('a')],
-    freedBytes: 4 * GiB,
+    freedBytes: 5 * GiB,
     warnings: ['could not remove the image docker.io/library/stuck:latest: it has child images'],
   })
+  assert.deepEqual(node.reportedPruned, ['old'])
 })

@@ -35,12 +35,12 @@ function setUp(tags: readonly string[], isBuilt: boolean, digests: readonly stri
       image.tags = [...new Set([...image.tags, `${query.get('repo')}:${query.get('tag')}`])]
       return {}
     }
-    assert.equal(query.size, 0, 'a removal must not be forced')
+    assert.equal(String(query), 'noprune=1', 'a removal must keep the build cache, and must not be forced')
     image.tags = image.tags.filter((tag) => pathname !== `/images/${tag}`)
     image.exists = image.tags.length > 0
     return []
   }
-  const images = new EngineImages({
+  const images = new EngineImages(env, {
     kind: 'docker',
     call: ({ method, path }) => {
       const body = Buffer.from(JSON.stringify(respond(method, new URL(path, 'http://engine'))))
