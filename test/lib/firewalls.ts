@@ -32,6 +32,8 @@ export async function installFirewalls(host: Host): Promise<void> {
 /** Installs and starts firewalld, with a system bus at the usual path. Start the engine afterwards. */
 export async function startFirewalld(host: Host): Promise<void> {
   await installFirewalls(host)
+  // This firewalld crashes if a newer `nft` than its own has written rules, so the host gets the machine's `nft` back.
+  await host.exec('sh', '-euc', 'nft=$(command -v nft); if mountpoint -q $nft; then umount $nft; fi')
   await host.exec('/usr/local/sbin/dbus-daemon', '--system', '--fork', '--nopidfile')
   const daemon = host.spawn('firewalld', '/usr/local/sbin/firewalld', ['--nofork', '--nopid'])
   await eventually('firewalld to run', async () => {
