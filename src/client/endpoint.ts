@@ -1,26 +1,13 @@
 import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { accessSync, constants, existsSync, readFileSync } from 'node:fs'
-import type { RequestOptions } from 'node:http'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { dockerSocket, movedDockerSocket } from '../model/docker-socket.js'
 import { Duplex } from 'node:stream'
+import type { DaemonEndpoint } from '../worker/engine/docker/connection.js'
 
-/** The address and TLS files of a daemon. */
-export interface DaemonEndpoint {
-  /** The address as users write it, for error messages. */
-  readonly url: string
-  readonly options: RequestOptions
-  readonly tls: TlsFiles | undefined
-}
-
-interface TlsFiles {
-  readonly ca: Buffer
-  readonly cert: Buffer
-  readonly key: Buffer
-}
-
+type TlsFiles = DaemonEndpoint['tls']
 type Environment = Readonly<Record<string, string | undefined>>
 
 /**
@@ -45,7 +32,7 @@ export function dockerEnvironment(flag: string | undefined, environment: Environ
   return { ...environment, DOCKER_CONTEXT: undefined, DOCKER_HOST: findEndpoint(flag, environment).url }
 }
 
-function endpointOf(url: string, tls: TlsFiles | undefined): DaemonEndpoint {
+function endpointOf(url: string, tls: TlsFiles): DaemonEndpoint {
   const { protocol, hostname, port, username, pathname } = parseUrl(url)
   if (protocol === 'unix:') {
     return { url, options: { socketPath: url.slice('unix://'.length) }, tls: undefined }
@@ -111,7 +98,7 @@ export function configFolder(environment: Environment): string {
 }
 
 /** Reads the TLS files in DOCKER_CERT_PATH if DOCKER_TLS_VERIFY is set, as the docker CLI does. */
-function tlsOfEnvironment(environment: Environment): TlsFiles | undefined {
+function tlsOfEnvironment(environment: Environment): TlsFiles {
   if ((environment['DOCKER_TLS_VERIFY'] ?? '') === '') return undefined
   return readTls(environment['DOCKER_CERT_PATH'] ?? join(homedir(), '.docker'))
 }

@@ -2,9 +2,10 @@ import type { Static, TSchema } from 'typebox'
 import { SwarmError } from '../model/errors.js'
 import type { Shape } from '../model/shape.js'
 import { decodeBody } from '../routes/decode/body.js'
-import { DaemonClient, DaemonError, readAll } from '../client/daemon-client.js'
+import type { EngineRequest } from '../worker/engine/interface.js'
+import { DaemonClient } from '../client/daemon-client.js'
 
-/** A daemon with Docker's API: dockerd or skepd. Both methods throw a `DaemonError` for a status other than 2xx. */
+/** A daemon with Docker's API: dockerd or skepd. Both methods throw a `DaemonError` if it refuses. */
 export interface DockerApi {
   /**
    * Sends a GET request, and decodes the response as Go would, dropping unknown fields and nulls.
@@ -12,7 +13,7 @@ export interface DockerApi {
    */
   get<S extends TSchema>(path: string, shape: Shape<S>): Promise<Static<S>>
   /** Resolves with the response's JSON, unchecked. */
-  send(method: string, path: string, json?: object, timeoutMs?: number): Promise<unknown>
+  send(method: EngineRequest['method'], path: string, json?: object, timeoutMs?: number): Promise<unknown>
 }
 
 const defaultTimeoutMs = 60_000
@@ -25,29 +26,13 @@ export function apiAt(socketPath: () => string): DockerApi {
   const client = () => new DaemonClient(`unix://${socketPath()}`, {})
   return {
     async get(path, shape) {
-      const response = await client().open('GET', path, undefined, {}, AbortSignal.timeout(defaultTimeoutMs))
-      const value = decodeBody(shape.schema, await readAll(response))
+      const body = await client().send('GET', path, { signal: AbortSignal.timeout(defaultTimeoutMs) })
+      const value = decodeBody(shape.schema, body)
       if (shape.validate(value)) return value
       throw new SwarmError('FailedPrecondition', `GET ${path} has an unknown format${shape.errors(value)}`)
     },
     send: (method, path, json, timeoutMs = defaultTimeoutMs) =>
-      client().json(method, path, json && { json }, {}, AbortSignal.timeout(timeoutMs)),
+      client().json(method, path, { json, signal: AbortSignal.timeout(timeoutMs) }),
   }
 }
 
-/** Resolves with undefined if the request fails with one of these statuses. */
-export async function tolerating<T>(
-  statuses: readonly number[],
-  request: Promise<T>,
-): Promise<T | undefined> {
-  try {
-    return await request
-  } catch (error) {
-    if (error instanceof DaemonError && statuses.includes(error.status)) return undefined
-    throw error
-  }
-}
-
-/** Builds the query parameter `filters`. */
-export const filtersQuery = (filters: Readonly<Record<string, readonly string[]>>): string =>
-  `filters=${encodeURIComponent(JSON.stringify(filters))}`

@@ -3,23 +3,11 @@ import Type, { type Static, type TProperties, type TSchema } from 'typebox'
 import { joinedNetworks } from '../model/joined-networks.js'
 import { serviceOfUser, slotOfUser } from '../model/local-volumes.js'
 import { Shape } from '../model/shape.js'
-import {
-  ConfigSpecSchema,
-  EndpointSpecSchema,
-  GenericResourceSchema,
-  NetworkSpecSchema,
-  NodeDescriptionSchema,
-  NodeSpecSchema,
-  PortConfigSchema,
-  SecretSpecSchema,
-  ServiceSpecSchema,
-  SwarmSpecSchema,
-  TaskSpecSchema,
-  type Spec,
-} from '../model/spec/index.js'
+import { ConfigSpecSchema, EndpointSpecSchema, GenericResourceSchema, NetworkSpecSchema, NodeDescriptionSchema, NodeSpecSchema, PortConfigSchema, SecretSpecSchema, ServiceSpecSchema, SwarmSpecSchema, TaskSpecSchema, type Spec } from '../model/spec/index.js'
 import { stringMap } from '../model/spec/schema.js'
 import { parseTime } from '../model/time.js'
-import { filtersQuery, tolerating, type DockerApi } from './docker-api.js'
+import { filtersQuery, tolerating, type ListFilters } from '../worker/engine/client.js'
+import type { DockerApi } from './docker-api.js'
 
 const text = Type.String()
 const integer = Type.Integer({ format: 'int64' })
@@ -147,16 +135,15 @@ const shapes = {
   ),
 }
 
-type Filters = Parameters<typeof filtersQuery>[0]
 
 export const readNode = (api: DockerApi, id: string): Promise<ApiNode> => api.get(`/nodes/${id}`, shapes.node)
 
 export const readNodes = (api: DockerApi): Promise<readonly ApiNode[]> => api.get('/nodes', shapes.nodes)
 
-export const readServices = (api: DockerApi, filters: Filters = {}): Promise<readonly ApiService[]> =>
+export const readServices = (api: DockerApi, filters: ListFilters = {}): Promise<readonly ApiService[]> =>
   api.get(`/services?${filtersQuery(filters)}`, shapes.services)
 
-export const readTasks = (api: DockerApi, filters: Filters = {}): Promise<readonly ApiTask[]> =>
+export const readTasks = (api: DockerApi, filters: ListFilters = {}): Promise<readonly ApiTask[]> =>
   api.get(`/tasks?${filtersQuery(filters)}`, shapes.tasks)
 
 export const readUnlockKey = async (api: DockerApi): Promise<string> =>

@@ -1,9 +1,9 @@
 import type { FastifyInstance } from 'fastify'
 import { isOlderThan } from '../model/api-version.js'
+import { DockerClient } from '../worker/engine/client.js'
 import type { Plain, RouteContext } from './context.js'
 import { handOver } from './engine.js'
 import { sendJson } from './http/response.js'
-import { engineJson } from './http/engine.js'
 import { lenientBoolean } from './http/query.js'
 
 /** The first API version in which the engine computes the disk usage totals. In older versions, the client does. */
@@ -42,7 +42,7 @@ export function diskUsageRoute(app: FastifyInstance, { backend: { engine } }: Ro
       onRequest: async (request, reply) => {
         if (isOlderThan(request.apiVersion, sumsSince) || !isOlderThan(engine.apiVersion, sumsSince))
           return handOver(engine, request, reply)
-        const usage = (await engineJson(engine, request.url)) as Usage
+        const usage = (await new DockerClient(engine).json('GET', request.url)) as Usage
         const isVerbose = lenientBoolean(request.query, 'verbose')
         const types = new URLSearchParams(request.url.split('?')[1]).getAll('type')
         const selected = Object.entries(sums(usage, isVerbose)).filter(

@@ -31,7 +31,7 @@ export async function localNetworks(
   }
 }
 
-/** Inspects an engine network, or returns undefined if the engine is down. @throws {EngineError} */
+/** Inspects an engine network, or returns undefined if the engine is down. @throws {DaemonError} */
 export async function localNetwork(
   engine: HostEngine,
   id: string,

@@ -1,11 +1,11 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { clampApiVersion, isOlderThan } from '../model/api-version.js'
+import { DockerClient, refusal } from '../worker/engine/client.js'
 import type { HostEngine } from '../worker/engine/interface.js'
 import { SwarmError } from '../model/errors.js'
 import type { Plain, RouteContext } from './context.js'
 import { handOver } from './engine.js'
 import { sendJson } from './http/response.js'
-import { engineJson, EngineError } from './http/engine.js'
 import { Filters, matchesLabels } from './http/filters.js'
 
 /** From this API version on, a prune removes only anonymous volumes, unless the `all` filter is set. */
@@ -90,7 +90,7 @@ async function pruneVolumes(engine: HostEngine, filters: Filters): Promise<objec
   const isAll = filters.get('all').some((value) => ['1', 'true'].includes(value.toLowerCase()))
   const unwanted = filters.get('label!')
   const dangling = encodeURIComponent('{"dangling":["true"]}')
-  const { Volumes } = (await engineJson(engine, `/volumes?filters=${dangling}`)) as {
+  const { Volumes } = (await new DockerClient(engine).json('GET', `/volumes?filters=${dangling}`)) as {
     readonly Volumes?: readonly LocalVolume[] | null
   }
   const chosen = (Volumes ?? []).filter(
@@ -102,7 +102,7 @@ async function pruneVolumes(engine: HostEngine, filters: Filters): Promise<objec
       (unwanted.length === 0 || !matchesLabels(unwanted, Labels ?? {})),
   )
   if (chosen.length === 0) return { VolumesDeleted: null, SpaceReclaimed: 0 }
-  const usage = (await engineJson(engine, '/system/df')) as {
+  const usage = (await new DockerClient(engine).json('GET', '/system/df')) as {
     readonly Volumes?: readonly LocalVolume[] | null
   }
   const sizes = new Map((usage.Volumes ?? []).map(({ Name, UsageData }) => [Name, UsageData?.Size ?? 0]))
@@ -111,7 +111,7 @@ async function pruneVolumes(engine: HostEngine, filters: Filters): Promise<objec
     const response = await engine.call({ method: 'DELETE', path: `/volumes/${encodeURIComponent(Name)}` })
     if (response.status < 300) deleted.push(Name)
     // Ignore a volume that a container has started to use (409) or that is already gone (404).
-    else if (response.status !== 409 && response.status !== 404) throw new EngineError(response)
+    else if (response.status !== 409 && response.status !== 404) throw refusal(response)
   }
   const SpaceReclaimed = deleted.reduce((sum, name) => sum + Math.max(0, sizes.get(name) ?? 0), 0)
   return { VolumesDeleted: deleted, SpaceReclaimed }

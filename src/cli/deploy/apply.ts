@@ -55,14 +55,10 @@ export async function applyStack(
   const path = `/skep/v1/stacks/${encodeURIComponent(name)}`
   const { notes = [], withheld = [], leaveData = [] } = options
   const query = stackQuery(options.prune, leaveData)
-  const post = async (url: string, headers = {}) =>
-    (await api.json(
-      'POST',
-      url,
-      { json: stack },
-      headers,
-      AbortSignal.timeout(responseTimeoutMs),
-    )) as DeployPlan
+  const post = async (url: string, headers = {}) => {
+    const signal = AbortSignal.timeout(responseTimeoutMs)
+    return (await api.json('POST', url, { json: stack, headers, signal })) as DeployPlan
+  }
   const makePlan = () => post(`${path}/plan?${query}`)
   const response = await makePlan()
   const plan = {

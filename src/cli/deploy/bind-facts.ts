@@ -4,7 +4,7 @@ import { fileIdentity } from '../../env/file-identity.js'
 import { projectPathsLabel, type ServiceData } from '../../model/service-data.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel, stackOf } from '../../model/stack.js'
-import type { DaemonClient } from '../../client/daemon-client.js'
+import { filtersQuery, type DaemonClient } from '../../client/daemon-client.js'
 import { readPath } from './read-path.js'
 
 interface ListedTask {
@@ -45,10 +45,9 @@ async function existingServices(
   api: DaemonClient,
   stack: string,
 ): Promise<readonly Pick<DeployedService, 'spec' | 'nodeId'>[]> {
-  const query = (filters: object) => `filters=${encodeURIComponent(JSON.stringify(filters))}`
   const services = (await api.json(
     'GET',
-    `/services?${query({ label: [`${stackLabel}=${stack}`] })}`,
+    `/services?${filtersQuery({ label: [`${stackLabel}=${stack}`] })}`,
   )) as readonly {
     readonly ID: string
     readonly Spec: ServiceSpec
@@ -56,7 +55,7 @@ async function existingServices(
   if (services.length === 0) return []
   const tasks = (await api.json(
     'GET',
-    `/tasks?${query({ service: services.map(({ ID }) => ID) })}`,
+    `/tasks?${filtersQuery({ service: services.map(({ ID }) => ID) })}`,
   )) as readonly ListedTask[]
   const started = tasks
     .filter(({ Status }) => Boolean(Status.ContainerStatus?.ContainerID))

@@ -1,10 +1,11 @@
 import { spawnSync } from 'node:child_process'
+import type { EngineImage } from '../../worker/engine/responses.js'
 import type { ImageBuild } from '../compose/builds/builds.js'
 import { ComposeError, type Positions } from '../compose/positions.js'
 import { errorText } from '../../model/errors.js'
 import { isSameTag } from '../../model/image-reference.js'
 import { builtImageLabel } from '../../model/local-images.js'
-import type { ManagerImages, ManagerImage } from './manager-images.js'
+import type { ManagerImages } from './manager-images.js'
 
 /** Builds images with the user's docker CLI. */
 export class Builder {
@@ -105,7 +106,7 @@ export class Builder {
 }
 
 /** True if the image was built on this engine, by Skep or another tool. A pull must not replace such an image. */
-function isBuilt(image: ManagerImage | undefined): boolean {
+function isBuilt(image: EngineImage | undefined): boolean {
   if (image === undefined) return false
   return image.Config?.Labels?.[builtImageLabel] === 'true' || (image.RepoDigests ?? []).length === 0
 }

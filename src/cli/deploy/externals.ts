@@ -2,7 +2,7 @@ import { ComposeError } from '../compose/positions.js'
 import type { Project } from '../compose/project.js'
 import { nodeNetworks } from '../compose/stack/service.js'
 import type { NodeVolumeList } from '../../routes/schema/local-volumes.js'
-import { DaemonError, type DaemonClient } from '../../client/daemon-client.js'
+import { tolerating, type DaemonClient } from '../../client/daemon-client.js'
 
 type Api = Pick<DaemonClient, 'json'>
 
@@ -61,11 +61,6 @@ async function whyMissing(api: Api, kind: string, name: string): Promise<string 
   return `${kind} ${name} does not exist; create it with 'docker ${kind} create ${name} FILE'`
 }
 
-async function find(api: Api, kind: string, name: string): Promise<unknown> {
-  try {
-    return await api.json('GET', `/${kind}/${encodeURIComponent(name)}`)
-  } catch (error) {
-    if (error instanceof DaemonError && error.status === 404) return undefined
-    throw error
-  }
+function find(api: Api, kind: string, name: string): Promise<unknown> {
+  return tolerating([404], api.json('GET', `/${kind}/${encodeURIComponent(name)}`))
 }

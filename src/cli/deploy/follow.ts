@@ -1,4 +1,4 @@
-import { DaemonError, type DaemonClient } from '../../client/daemon-client.js'
+import { tolerating, type DaemonClient } from '../../client/daemon-client.js'
 import { problemLines, warningLine, type SwarmState } from '../status/text.js'
 import { logTail } from './log-tail.js'
 import { readTimeoutMs, type DeployTimeout } from './timeout.js'
@@ -65,17 +65,10 @@ function conclude(
 
 async function statusOf(api: Pick<DaemonClient, 'json'>, name: string): Promise<Status> {
   const path = `/skep/v1/status?name=${encodeURIComponent(name)}`
-  try {
-    const signal = AbortSignal.timeout(readTimeoutMs)
-    const state = (await api.json('GET', path, undefined, {}, signal)) as SwarmState & {
-      readonly hasLeader: boolean
-    }
-    // Without a leader, the response holds only the manager's last known state, which may be stale.
-    if (!state.hasLeader) throw new Error('the swarm has no leader')
-    return state
-  } catch (error) {
-    if (error instanceof DaemonError && error.status === 404)
-      return { services: [], problems: [], warnings: [] }
-    throw error
-  }
+  const request = api.json('GET', path, { signal: AbortSignal.timeout(readTimeoutMs) })
+  const state = (await tolerating([404], request)) as (SwarmState & { readonly hasLeader: boolean }) | undefined
+  if (state === undefined) return { services: [], problems: [], warnings: [] }
+  // Without a leader, the response holds only the manager's last known state, which may be stale.
+  if (!state.hasLeader) throw new Error('the swarm has no leader')
+  return state
 }

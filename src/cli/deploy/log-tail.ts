@@ -1,5 +1,6 @@
 import { errorText } from '../../model/errors.js'
-import { readAll, type DaemonClient } from '../../client/daemon-client.js'
+import { readOutput } from '../../worker/engine/docker/multiplexed.js'
+import { filtersQuery, type DaemonClient } from '../../client/daemon-client.js'
 import { readTimeoutMs } from './timeout.js'
 
 interface ListedTask {
@@ -17,14 +18,8 @@ export async function listTasks(
   api: Api,
   filters: Readonly<Record<string, readonly string[]>>,
 ): Promise<readonly ListedTask[]> {
-  const path = `/tasks?filters=${encodeURIComponent(JSON.stringify(filters))}`
-  return (await api.json(
-    'GET',
-    path,
-    undefined,
-    {},
-    AbortSignal.timeout(readTimeoutMs),
-  )) as readonly ListedTask[]
+  const signal = AbortSignal.timeout(readTimeoutMs)
+  return (await api.json('GET', `/tasks?${filtersQuery(filters)}`, { signal })) as readonly ListedTask[]
 }
 
 /**
@@ -52,9 +47,8 @@ async function readTail(
     .sort((a, b) => (a.UpdatedAt < b.UpdatedAt ? 1 : -1))
   if (last === undefined) return []
   const response = await api.open('GET', `/tasks/${last.ID}/logs?stdout=1&stderr=1&tail=${tail}`)
-  const isTerminal = response.headers['content-type'] === 'application/vnd.docker.raw-stream'
-  const log = await readAll(response)
-  const text = isTerminal ? log.toString() : withoutHeaders(log)
+  let text = ''
+  for await (const frames of readOutput(response)) for (const { data } of frames) text += data.toString()
   const lines = text.split('\n').filter((line) => line !== '')
   return [
     `${serviceName}: task ${last.ID} ${last.Status.State}: ${last.Status.Err ?? 'exit code 0'}`,
@@ -62,16 +56,3 @@ async function readTail(
   ]
 }
 
-/**
- * Strips the frame headers from the log of a task without a terminal. Each header has eight bytes, and the last four
- * hold the frame's length.
- */
-function withoutHeaders(log: Buffer): string {
-  let text = ''
-  for (let at = 0; at + 8 <= log.length;) {
-    const end = at + 8 + log.readUInt32BE(at + 4)
-    text += log.toString('utf8', at + 8, end)
-    at = end
-  }
-  return text
-}

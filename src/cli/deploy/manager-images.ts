@@ -1,21 +1,11 @@
-import { createInterface } from 'node:readline'
 import { errorText } from '../../model/errors.js'
-import { readProgress } from '../../worker/engine/responses.js'
-import { parseImageReference } from '../../model/image-reference.js'
+import { imageQuery, transferImage } from '../../worker/engine/api.js'
+import { readLines } from '../../worker/engine/docker/multiplexed.js'
+import { imageShape, type EngineImage } from '../../worker/engine/responses.js'
 import { PullProgress } from '../../model/pull-progress.js'
 import { byteText } from '../../model/units.js'
-import { DaemonError, type DaemonClient } from '../../client/daemon-client.js'
+import { tolerating, type DaemonClient } from '../../client/daemon-client.js'
 import { pullHeaders } from './registry-headers.js'
-
-/** The part of `GET /images/NAME/json` that a deployment reads. */
-export interface ManagerImage {
-  readonly Id: string
-  readonly RepoDigests?: readonly string[] | null
-  readonly Config?: {
-    readonly Labels?: Readonly<Record<string, string>> | null
-    readonly Volumes?: Readonly<Record<string, unknown>> | null
-  }
-}
 
 /** Inspects, pulls, stores and tags images on the manager that the CLI is deploying to. */
 export class ManagerImages {
@@ -26,13 +16,8 @@ export class ManagerImages {
   }
 
   /** Inspects an image. Returns undefined if the engine lacks it. */
-  async find(name: string): Promise<ManagerImage | undefined> {
-    try {
-      return (await this.#api.json('GET', `/images/${name}/json`)) as ManagerImage
-    } catch (error) {
-      if (error instanceof DaemonError && error.status === 404) return undefined
-      throw error
-    }
+  find(name: string): Promise<EngineImage | undefined> {
+    return tolerating([404], this.#api.read(imageShape, 'GET', `/images/${name}/json`))
   }
 
   /**
@@ -40,20 +25,15 @@ export class ManagerImages {
    * @returns the error message, or undefined on success.
    */
   async pull(name: string): Promise<string | undefined> {
+    const progress = new PullProgress()
+    const print = atIntervals()
     try {
-      const path = `/images/create?${queryOf('fromImage', name)}`
-      const response = await this.#api.open('POST', path, undefined, await pullHeaders(name))
-      const progress = new PullProgress()
-      const print = atIntervals()
-      let failure: string | undefined
-      for await (const line of createInterface({ input: response })) {
-        if (line === '') continue
-        const event = readProgress('POST /images/create', line)
+      const path = `/images/create?${imageQuery('fromImage', name)}`
+      await transferImage(this.#api, path, { headers: await pullHeaders(name) }, (event) => {
         progress.note(event)
         print(`Pulling ${name} on the manager: ${progress.text}`)
-        failure = event.error
-      }
-      return failure
+      })
+      return undefined
     } catch (error) {
       return errorText(error)
     }
@@ -68,8 +48,8 @@ export class ManagerImages {
     const response = await this.#api.open('POST', `/skep/v1/images/store?name=${encodeURIComponent(name)}`)
     const print = atIntervals()
     let last: Line | undefined
-    for await (const line of createInterface({ input: response })) {
-      last = JSON.parse(line) as Line
+    for await (const line of readLines(response.body)) {
+      last = JSON.parse(line.toString()) as Line
       print(`Storing ${name} on the manager: ${byteText(last.storedBytes)}`)
     }
     if (last?.digest === undefined)
@@ -84,7 +64,7 @@ export class ManagerImages {
     if ((await this.find(name))?.Id === id) return
     if (id === undefined || (await this.find(id)) === undefined)
       await this.#api.json('DELETE', `/images/${name}?noprune=1&force=1`)
-    else await this.#api.json('POST', `/images/${id}/tag?${queryOf('repo', name)}`)
+    else await this.#api.json('POST', `/images/${id}/tag?${imageQuery('repo', name)}`)
   }
 }
 
@@ -100,9 +80,3 @@ function atIntervals(): (line: string) => void {
   }
 }
 
-/** Builds the query string for a pull or tag request. Always sets `tag`, because a pull without it fetches all tags. */
-function queryOf(key: string, name: string): string {
-  const { tag = 'latest', digest } = parseImageReference(name) ?? {}
-  const repository = name.replace(/@.*/, '').replace(/:[^:/]+$/, '')
-  return new URLSearchParams({ [key]: repository, tag: digest ?? tag }).toString()
-}

@@ -120,13 +120,8 @@ async function lookUp(api: DaemonClient, tag: string): Promise<ImageFacts> {
 async function askRegistry(api: DaemonClient, tag: string): Promise<ImageFacts['registry']> {
   const signal = AbortSignal.timeout(registryTimeoutMs)
   try {
-    const response = await api.json(
-      'GET',
-      `/distribution/${tag}/json`,
-      undefined,
-      await pullHeaders(tag),
-      signal,
-    )
+    const headers = await pullHeaders(tag)
+    const response = await api.json('GET', `/distribution/${tag}/json`, { headers, signal })
     const { Descriptor, Platforms } = response as Distribution
     return { digest: Descriptor.digest, platforms: Platforms ?? [] }
   } catch (error) {

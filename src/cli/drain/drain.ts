@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { NodeSpec } from '../../model/spec/index.js'
 import type { DrainPlan } from '../../routes/schema/drain.js'
 import type { VolumeMoveResponse } from '../../routes/schema/local-volumes.js'
-import { DaemonError, type DaemonClient } from '../../client/daemon-client.js'
+import { DaemonError, filtersQuery, type DaemonClient } from '../../client/daemon-client.js'
 import { readPatiently, startMove, statusLine, watchMove } from '../volume/move.js'
 import { outcomeText } from '../volume/text.js'
 
@@ -116,9 +116,9 @@ export class Drain {
 
   /** Waits until the node has reported the end of all its tasks. Returns the reason if that cannot happen. */
   async #awaitEmpty(nodeId: string): Promise<string | undefined> {
-    const filters = encodeURIComponent(JSON.stringify({ node: [nodeId] }))
+    const filters = filtersQuery({ node: [nodeId] })
     for (; ; await sleep(pollMs)) {
-      const tasks = (await readPatiently(this.#client, `/tasks?filters=${filters}`, this.#show)) as readonly {
+      const tasks = (await readPatiently(this.#client, `/tasks?${filters}`, this.#show)) as readonly {
         readonly Status: { readonly State: string }
       }[]
       const { Spec, Status } = (await readPatiently(

@@ -1,5 +1,5 @@
 import { Command } from 'commander'
-import { DaemonClient, DaemonError } from '../../client/daemon-client.js'
+import { DaemonClient, filtersQuery, tolerating } from '../../client/daemon-client.js'
 import { formatOption, hostOption } from '../flags.js'
 import { explanationText, type Explanation } from './text.js'
 
@@ -42,26 +42,17 @@ interface NamedService {
  */
 async function tasksToExplain(api: DaemonClient, name: string): Promise<readonly string[]> {
   const path = encodeURIComponent(name)
-  const service = (await found(api.json('GET', `/services/${path}`))) as NamedService | undefined
+  const service = (await tolerating([404], api.json('GET', `/services/${path}`))) as NamedService | undefined
   // An ID prefix can match both a service and a task. The task wins, unless the service matches exactly.
   const isWhole = service !== undefined && [service.ID, service.Spec.Name].includes(name)
-  const task = isWhole ? undefined : await found(api.json('GET', `/tasks/${path}`))
+  const task = isWhole ? undefined : await tolerating([404], api.json('GET', `/tasks/${path}`))
   if (task !== undefined) return [(task as TaskOfService).ID]
   if (service === undefined) throw new Error(`no such task or service: ${name}`)
-  const filters = encodeURIComponent(JSON.stringify({ service: [service.ID] }))
-  const tasks = (await api.json('GET', `/tasks?filters=${filters}`)) as readonly TaskOfService[]
+  const filters = filtersQuery({ service: [service.ID] })
+  const tasks = (await api.json('GET', `/tasks?${filters}`)) as readonly TaskOfService[]
   const chosen = chooseTasks(tasks)
   if (chosen.length === 0) throw new Error(`service ${name} has no tasks`)
   return chosen
-}
-
-async function found(response: Promise<unknown>): Promise<unknown> {
-  try {
-    return await response
-  } catch (error) {
-    if (error instanceof DaemonError && error.status === 404) return undefined
-    throw error
-  }
 }
 
 const waitingStates: readonly string[] = ['new', 'pending']

@@ -1,5 +1,5 @@
 import type { Stack } from '../compose/stack/stack.js'
-import { DaemonError, type DaemonClient } from '../../client/daemon-client.js'
+import { tolerating, type DaemonClient } from '../../client/daemon-client.js'
 import { changeRows, type PlannedChange } from '../deploy/text.js'
 import { table } from '../table.js'
 import { timeText } from '../change-text.js'
@@ -19,12 +19,8 @@ export interface StackHistory {
 
 /** Fetches a stack's history. Returns undefined if the stack does not exist. */
 export async function findStackHistory(api: DaemonClient, name: string): Promise<StackHistory | undefined> {
-  try {
-    return (await api.json('GET', `/skep/v1/stacks/${encodeURIComponent(name)}/history`)) as StackHistory
-  } catch (error) {
-    if (error instanceof DaemonError && error.status === 404) return undefined
-    throw error
-  }
+  const path = `/skep/v1/stacks/${encodeURIComponent(name)}/history`
+  return (await tolerating([404], api.json('GET', path))) as StackHistory | undefined
 }
 
 /**

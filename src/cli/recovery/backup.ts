@@ -29,7 +29,7 @@ new key. That key is printed, or written to --key-file.`,
     const response = await requestBackup(new DaemonClient(host), key, stale)
     const file = await open(output, 'wx', 0o600)
     try {
-      await pipeline(response, file.createWriteStream({ flush: true }))
+      await pipeline(response.body, file.createWriteStream({ flush: true }))
       const manifest = await checked(output)
       const ownKey = manifest.lockedBy === 'backupKey' ? key : undefined
       if (ownKey !== undefined && keyFile !== undefined && !existsSync(keyFile)) {

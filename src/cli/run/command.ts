@@ -3,7 +3,7 @@ import { sleep } from '../../env/env.js'
 import { silentLog } from '../../env/log.js'
 import { systemEnv } from '../../env/system.js'
 import type { CronState } from '../../routes/schema/cron.js'
-import { DaemonClient } from '../../client/daemon-client.js'
+import { DaemonClient, filtersQuery } from '../../client/daemon-client.js'
 import { DeployTimeout } from '../deploy/timeout.js'
 import { formatOption, hostOption } from '../flags.js'
 import { problemLines, type SwarmState } from '../status/text.js'
@@ -87,14 +87,14 @@ async function watch(
   { serviceId, iteration }: StartedRun,
   onContainer: (taskId: string) => void,
 ): Promise<Outcome> {
-  const filters = encodeURIComponent(JSON.stringify({ service: [serviceId] }))
+  const filters = filtersQuery({ service: [serviceId] })
   let stopping: DeployTimeout | undefined
   for (let shown = ''; ;) {
     const retries = new DeployTimeout(clock, reconnectTimeoutMs)
     const get = (path: string) => retries.ask(() => api.json('GET', path))
     const { services, problems } = (await get(`/skep/v1/status?name=${serviceId}`)) as SwarmState
     const [service] = services
-    const all = (await get(`/tasks?filters=${filters}`)) as readonly JobTask[]
+    const all = (await get(`/tasks?${filters}`)) as readonly JobTask[]
     const tasks = all.filter(({ JobIteration }) => JobIteration?.Index === iteration)
     for (const { ID, Status } of tasks) if (Status.ContainerStatus?.ContainerID) onContainer(ID)
     const lastRun = service?.cron?.lastRun

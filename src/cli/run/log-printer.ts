@@ -2,7 +2,7 @@ import type { Writable } from 'node:stream'
 import { sleep, type Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
 import { absenceText } from '../../model/logs.js'
-import { readFrames } from '../../worker/engine/docker/multiplexed.js'
+import { readOutput } from '../../worker/engine/docker/multiplexed.js'
 import type { DaemonClient } from '../../client/daemon-client.js'
 
 const reopenDelayMs = 1000
@@ -50,10 +50,9 @@ export class LogPrinter {
 
   async #print(followUntil?: AbortSignal): Promise<void> {
     const path = `/tasks/${this.#taskId}/logs?stdout=1&stderr=1&follow=${followUntil !== undefined}`
-    const response = await this.#api.open('GET', path, undefined, {}, followUntil)
-    const isTerminal = response.headers['content-type'] === 'application/vnd.docker.raw-stream'
+    const response = await this.#api.open('GET', path, { signal: followUntil })
     const received = new Map<number, number>()
-    for await (const frames of isTerminal ? asFrames(response) : readFrames(response)) {
+    for await (const frames of readOutput(response)) {
       for (const { stream, data } of frames) {
         if (stream === 3) throw new Error(data.toString().trim())
         // The manager inserts a "node cannot be reached" line, which will not be there when we fetch the log again.
@@ -85,6 +84,3 @@ export class LogPrinter {
   }
 }
 
-async function* asFrames(raw: AsyncIterable<Buffer>) {
-  for await (const data of raw) yield [{ stream: 1, data }]
-}

@@ -1,6 +1,7 @@
+import { DockerClient } from '../../worker/engine/client.js'
 import { containersShape, readResponse } from '../../worker/engine/responses.js'
 import { dockerSocket, movedDockerSocket } from '../../model/docker-socket.js'
-import { EngineConnection, readAll } from '../../worker/engine/docker/connection.js'
+import { engineConnection } from '../../worker/engine/docker/connection.js'
 import { sleep } from '../../env/env.js'
 import { silentLog } from '../../env/log.js'
 import { systemEnv } from '../../env/system.js'
@@ -113,12 +114,7 @@ async function startContainers(ids: readonly string[]): Promise<readonly string[
   )
 }
 
-async function request(socketPath: string, method: 'GET' | 'POST', path: string): Promise<Buffer> {
-  const response = await new EngineConnection(socketPath).send(
-    { method, path },
-    AbortSignal.timeout(requestTimeoutMs),
-  )
-  const body = await readAll(response.body)
-  if (response.status >= 400) throw new Error(`${method} ${path} failed: ${body.toString().trim()}`)
-  return body
+function request(socketPath: string, method: 'GET' | 'POST', path: string): Promise<Buffer> {
+  const signal = AbortSignal.timeout(requestTimeoutMs)
+  return new DockerClient(engineConnection(socketPath)).send(method, path, { signal })
 }

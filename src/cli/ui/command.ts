@@ -66,7 +66,7 @@ the command with Ctrl+C.`,
 /** @throws {Error} when the daemon cannot be reached, or has no dashboard. */
 async function mustHaveDashboard(host: string | undefined): Promise<void> {
   try {
-    ;(await new DaemonClient(host).open('GET', '/ui')).destroy()
+    await new DaemonClient(host).send('GET', '/ui')
   } catch (error) {
     if (!(error instanceof DaemonError) || error.status !== notFound) throw error
     throw new Error('this daemon has no dashboard: it is not skepd, or was started with --ui off', {

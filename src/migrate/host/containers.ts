@@ -3,9 +3,10 @@ import Type, { type Static } from 'typebox'
 import { Shape } from '../../model/shape.js'
 import { stringMap } from '../../model/spec/schema.js'
 import { driverName } from '../../worker/dataplane/attach/index.js'
+import { filtersQuery, tolerating, type ListFilters } from '../../worker/engine/client.js'
 import { swarmNetworkIdLabel } from '../../worker/engine/swarm-networks.js'
 import { stopTimeoutSeconds, taskIdLabel } from '../../worker/executor/container-config.js'
-import { filtersQuery, tolerating, type DockerApi } from '../docker-api.js'
+import type { DockerApi } from '../docker-api.js'
 import type { Inventory, MigrationPlan } from '../protocol.js'
 
 const text = Type.String()
@@ -40,7 +41,7 @@ const stopMarginMs = 60_000
 /** Lists containers in any state, newest first. */
 export const listContainers = (
   engine: DockerApi,
-  filters: Parameters<typeof filtersQuery>[0],
+  filters: ListFilters,
 ): Promise<readonly ListedContainer[]> =>
   engine.get(`/containers/json?all=1&${filtersQuery(filters)}`, containersShape)
 
@@ -112,7 +113,7 @@ export async function removeTasks(
     const seconds = graceSeconds[Labels?.[serviceIdLabel] ?? ''] ?? stopTimeoutSeconds({ spec: {} })
     const timeoutMs = seconds * 1000 + stopMarginMs
     await tolerating(
-      [304, 404],
+      [404],
       engine.send('POST', `/containers/${Id}/stop?t=${seconds}`, undefined, timeoutMs),
     )
     // Ignore 404 and 409, because the swarm agent may be removing the same container.

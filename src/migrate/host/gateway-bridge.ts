@@ -5,7 +5,8 @@ import { Shape } from '../../model/shape.js'
 import type { Spec } from '../../model/spec/index.js'
 import { stringMap } from '../../model/spec/schema.js'
 import { gatewayNetworkName } from '../../worker/dataplane/gateway.js'
-import { tolerating, type DockerApi } from '../docker-api.js'
+import { tolerating } from '../../worker/engine/client.js'
+import type { DockerApi } from '../docker-api.js'
 
 const text = Type.String()
 const RangeSchema = Type.Partial(

@@ -11,7 +11,8 @@ import { nodeProbe, tunnelPorts } from '../../worker/doctor/packets/plan.js'
 import type { PathProbe } from '../../worker/doctor/packets/probe.js'
 import { Prober } from '../../worker/doctor/packets/prober.js'
 import { goalChecks, verdictOf } from '../../worker/doctor/packets/verdicts.js'
-import { filtersQuery, tolerating, type DockerApi } from '../docker-api.js'
+import { filtersQuery, tolerating } from '../../worker/engine/client.js'
+import type { DockerApi } from '../docker-api.js'
 import type { HostContext } from './context.js'
 
 const text = Type.String()

@@ -4,11 +4,12 @@ import { Shape } from '../../model/shape.js'
 import type { Spec } from '../../model/spec/index.js'
 import { stringMap } from '../../model/spec/schema.js'
 import { chosenSettings, endpointRequestOf } from '../../node/attachments/requests.js'
+import { tolerating } from '../../worker/engine/client.js'
 import { EndpointSchema } from '../../worker/engine/responses.js'
 import { swarmNetworkIdLabel } from '../../worker/engine/swarm-networks.js'
 import { taskIdLabel } from '../../worker/executor/container-config.js'
 import { userSource } from '../../worker/executor/socket-mounts/sources.js'
-import { tolerating, type DockerApi } from '../docker-api.js'
+import type { DockerApi } from '../docker-api.js'
 import type { Inventory } from '../protocol.js'
 import { listContainers, listNetworks } from './containers.js'
 
@@ -164,7 +165,7 @@ export function mergeStandalone(
  */
 export async function suspendStandalone(engine: DockerApi, containers: readonly Standalone[]): Promise<void> {
   const suspend = async ({ id, restartPolicy }: Standalone) => {
-    await tolerating([304, 404], engine.send('POST', `/containers/${id}/stop`))
+    await tolerating([404], engine.send('POST', `/containers/${id}/stop`))
     if (restartPolicy !== undefined) await setRestartPolicy(engine, id, { Name: 'no' })
   }
   await Promise.all(containers.map(suspend))
@@ -195,7 +196,7 @@ export async function resumeStandalone(
   }
   for (const [network, EndpointConfig] of missing)
     await swarm.send('POST', `/networks/${network}/connect`, { Container: id, EndpointConfig })
-  if (returns) await tolerating([304], (needsSwarm ? swarm : engine).send('POST', `/containers/${id}/start`))
+  if (returns) await (needsSwarm ? swarm : engine).send('POST', `/containers/${id}/start`)
 }
 
 /** Returns warnings if a container that was started again does not run, or lacks one of its swarm networks. */

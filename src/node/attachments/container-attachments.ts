@@ -10,15 +10,8 @@ import type { AssignedTask } from '../../model/assigned-task.js'
 import { errorText, hasCode, SwarmError } from '../../model/errors.js'
 import { buildLabel, buildNetwork } from './build-network.js'
 import { dockerBody, networkRefs, splitEndpoints } from './create-body.js'
-import { EngineClient } from './engine-client.js'
-import {
-  isStranded,
-  mayBeMember,
-  membershipsOf,
-  namespaceRequestOf,
-  ownerOf,
-  swarmNetworkOf,
-} from './memberships.js'
+import { EngineApi } from '../../worker/engine/api.js'
+import { changeOf, isStranded, mayBeMember, membershipsOf, namespaceRequestOf, ownerOf, swarmNetworkOf } from './memberships.js'
 import { podmanBody, type PreparedNetwork } from './podman.js'
 import { cannotConnect, Reconciler, type ReconcilerHost } from './reconciler.js'
 import { chosenSettings, localEndpoint } from './requests.js'
@@ -26,6 +19,11 @@ import { chosenSettings, localEndpoint } from './requests.js'
 /** Interval between full reconciliations ("sweeps"), which detect attachments that the managers have deleted. */
 const sweepMs = 60_000
 const retryMs = 2000
+/** The engine events to watch. Podman's filters use `died` and `remove` where Docker's use `die` and `destroy`. */
+const eventFilters = {
+  type: ['container', 'network'],
+  event: ['start', 'die', 'died', 'destroy', 'remove', 'rename', 'disconnect'],
+}
 /** How long this node keeps a stopped container's networks set up, in case the engine is restarting the container. */
 const lingerMs = 5000
 /**
@@ -54,7 +52,7 @@ interface Entry {
  */
 export class ContainerAttachments {
   readonly #env: Env
-  readonly #engine: EngineClient
+  readonly #engine: EngineApi
   readonly #host: ReconcilerHost
   readonly #stopping = new AbortController()
   /** The standalone containers that use a swarm network on this node or have pending operations, by container ID. */
@@ -66,8 +64,12 @@ export class ContainerAttachments {
 
   constructor(env: Env, { engine, executor, managers }: AttachmentsOptions) {
     this.#env = env
-    this.#engine = new EngineClient(engine)
+    this.#engine = new EngineApi(engine)
     this.#host = { env, engine: this.#engine, executor, managers, signal: this.#stopping.signal }
+  }
+
+  get #isPodman(): boolean {
+    return this.#engine.engine.kind === 'podman'
   }
 
   /** The networks and addresses that a container holds on this node. */
@@ -85,7 +87,7 @@ export class ContainerAttachments {
   async create<T>(body: CreateBody, create: (body: CreateBody) => Promise<T>): Promise<T | undefined> {
     const endpoints = splitEndpoints(body, await this.#find(networkRefs(body)))
     if (endpoints.requests.length === 0) return undefined
-    if (!this.#engine.isPodman) return create(dockerBody(body, endpoints))
+    if (!this.#isPodman) return create(dockerBody(body, endpoints))
     // Podman refuses a container whose networks or namespace do not exist.
     try {
       return await this.#run(noContainer, async (reconciler) => {
@@ -111,7 +113,7 @@ export class ContainerAttachments {
    * @throws {SwarmError} the same errors as `start`.
    */
   async build(ref: string, build: (network: string) => Promise<unknown>): Promise<boolean> {
-    const identity = this.#engine.isPodman ? undefined : (await this.#find([ref])).get(ref)
+    const identity = this.#isPodman ? undefined : (await this.#find([ref])).get(ref)
     if (identity === undefined) return false
     const owner = `skep-build-${newId(this.#env)}`
     this.#builds.add(owner)
@@ -134,8 +136,8 @@ export class ContainerAttachments {
    * @throws {SwarmError} Unknown `Could not attach to network …`.
    */
   async start<T>(ref: string, start: () => Promise<T>): Promise<T | undefined> {
-    const container = await this.#engine.inspect(ref)
-    if (container === undefined || membershipsOf(container, await this.#engine.networks()).length === 0)
+    const container = await this.#engine.findContainer(ref)
+    if (container === undefined || membershipsOf(container, await this.#engine.listNetworks()).length === 0)
       return undefined
     return this.#change(container.Id, async (reconciler) => {
       try {
@@ -147,7 +149,7 @@ export class ContainerAttachments {
       } catch (error) {
         // `docker run --rm` waits for the container's removal even if the start fails, so remove it here.
         if (container.HostConfig?.AutoRemove === true && !container.State.Running)
-          await this.#engine.remove(container.Id)
+          await this.#engine.send('DELETE', `/containers/${container.Id}?v=1`)
         throw error
       }
       return start()
@@ -160,24 +162,24 @@ export class ContainerAttachments {
    * @throws {SwarmError} AlreadyExists; Unimplemented on Podman; the errors of `start`.
    */
   async connect(ref: string, networkRef: string, settings: EndpointSettings): Promise<boolean> {
-    const found = await this.#engine.inspect(ref)
+    const found = await this.#engine.findContainer(ref)
     if (found === undefined) return false
     if (namespaceRequestOf(found) !== undefined) throw cannotConnect()
     const identity = (await this.#find([networkRef])).get(networkRef)
     if (identity === undefined) return false
     const { name: network, id: networkId } = identity
     const request = { network, networkId, settings: chosenSettings(settings) }
-    if (!activeStates.has(found.State.Status) && !this.#engine.isPodman) {
+    if (!activeStates.has(found.State.Status) && !this.#isPodman) {
       // In a swarm network, Docker replaces the endpoint of a stopped container. In one of its own, it keeps the old one.
-      const memberships = membershipsOf(found, await this.#engine.networks())
+      const memberships = membershipsOf(found, await this.#engine.listNetworks())
       const { endpoint, mode } = memberships.find((membership) => membership.network === network) ?? {}
-      if (endpoint !== undefined) await this.#engine.disconnect(endpoint.name, found.Id)
-      await this.#engine.connect(network, found.Id, localEndpoint({ ...request, ...(mode && { mode }) }))
+      if (endpoint !== undefined) await this.#engine.disconnectNetwork(endpoint.name, found.Id)
+      await this.#engine.connectNetwork(network, found.Id, localEndpoint({ ...request, ...(mode && { mode }) }))
       return true
     }
     return this.#change(found.Id, async (reconciler) => {
-      const container = (await this.#engine.inspect(found.Id)) ?? found
-      const memberships = membershipsOf(container, await this.#engine.networks())
+      const container = (await this.#engine.findContainer(found.Id)) ?? found
+      const memberships = membershipsOf(container, await this.#engine.listNetworks())
       if (memberships.some((membership) => membership.network === network))
         throw new SwarmError(
           'AlreadyExists',
@@ -192,7 +194,7 @@ export class ContainerAttachments {
    * @returns undefined, without calling `act`, if the container has no attachments.
    */
   async update<T>(ref: string, act: () => Promise<T>): Promise<T | undefined> {
-    const container = this.#entries.size === 0 ? undefined : await this.#engine.inspect(ref)
+    const container = this.#entries.size === 0 ? undefined : await this.#engine.findContainer(ref)
     if (container === undefined || !this.#entries.has(container.Id)) return undefined
     const result = await act()
     await this.#settle([container.Id])
@@ -206,7 +208,7 @@ export class ContainerAttachments {
   async releaseStopped(exceptId?: string): Promise<number> {
     const ids = [...this.#entries.keys()].filter((id) => id !== exceptId)
     if (ids.length === 0) return 0
-    const containers = await inTime(this.#env, settleMs, this.#engine.containers()).catch(
+    const containers = await inTime(this.#env, settleMs, this.#engine.listContainers()).catch(
       (error: unknown) => {
         this.#logFailure(error)
       },
@@ -225,8 +227,8 @@ export class ContainerAttachments {
   async sweep(): Promise<void> {
     try {
       const attached = (await this.#host.managers.list()).map(ownerOf)
-      const networks = await this.#engine.networks()
-      const members = (await this.#engine.containers()).filter((container) =>
+      const networks = await this.#engine.listNetworks()
+      const members = (await this.#engine.listContainers()).filter((container) =>
         mayBeMember(container, networks),
       )
       const ids = new Set([...attached, ...members.map(({ Id }) => Id), ...this.#entries.keys()])
@@ -268,7 +270,7 @@ export class ContainerAttachments {
 
   /** Looks up the `refs` that name swarm networks. The engine's own networks are skipped without asking a manager. */
   async #find(refs: readonly string[]): Promise<ReadonlyMap<string, NetworkIdentity>> {
-    const networks = await this.#engine.networks()
+    const networks = await this.#engine.listNetworks()
     const found = new Map<string, NetworkIdentity>()
     for (const ref of refs) {
       const network = swarmNetworkOf(ref, networks)
@@ -287,9 +289,9 @@ export class ContainerAttachments {
    * Behaviour: moby daemon/daemon.go, RestartSwarmContainers.
    */
   async #revive(id: string): Promise<void> {
-    const container = await this.#engine.inspect(id)
+    const container = await this.#engine.findContainer(id)
     if (container === undefined || !isStranded(container)) return
-    await this.start(id, () => this.#engine.act(id, 'start')).catch((error: unknown) => {
+    await this.start(id, () => this.#engine.startContainer(id)).catch((error: unknown) => {
       this.#env.log.warn(
         { container: id, err: errorText(error) },
         'could not restart a container; retrying later',
@@ -354,9 +356,12 @@ export class ContainerAttachments {
     const { signal } = this.#host
     while (!signal.aborted) {
       try {
-        for await (const change of this.#engine.changes(signal, () => this.#sweepAfter(0))) {
-          const { containerId, isStandaloneStart } = change
-          if (isStandaloneStart || this.#entries.has(containerId)) void this.#reconcile(containerId, 'keep')
+        const events = await this.#engine.events(eventFilters, signal)
+        this.#sweepAfter(0)
+        for await (const event of events) {
+          const change = changeOf(event)
+          if (change && (change.isStandaloneStart || this.#entries.has(change.containerId)))
+            void this.#reconcile(change.containerId, 'keep')
         }
       } catch (error) {
         this.#logFailure(error)

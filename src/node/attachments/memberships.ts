@@ -1,6 +1,6 @@
 import { withoutPrefix } from '../../model/ip.js'
 import { namespacePath } from '../../worker/dataplane/attach/index.js'
-import type { ContainerInspect, ContainerSummary, NetworkSummary } from '../../worker/engine/responses.js'
+import type { ContainerInspect, ContainerSummary, EngineEvent, NetworkSummary } from '../../worker/engine/responses.js'
 import { swarmNetworkNameLabel } from '../../worker/engine/swarm-networks.js'
 import type { EndpointSettings } from '../../worker/engine/types.js'
 import { taskIdLabel } from '../../worker/executor/container-config.js'
@@ -127,4 +127,11 @@ export function isStranded({ State, HostConfig }: ContainerInspect): boolean {
     ['always', 'unless-stopped'].includes(HostConfig?.RestartPolicy?.Name ?? '') &&
     /network \S+ not found|Address already in use/.test(State.Error)
   )
+}
+
+/** Returns the container that an event of the engine is about, and whether it starts without belonging to a task. */
+export function changeOf({ Action, Actor }: EngineEvent) {
+  const containerId = Action === 'disconnect' ? Actor?.Attributes?.['container'] : Actor?.ID
+  const isStandaloneStart = Action === 'start' && Actor?.Attributes?.[taskIdLabel] === undefined
+  return containerId === undefined ? undefined : { containerId, isStandaloneStart }
 }

@@ -4,7 +4,7 @@ import { activeStates } from '../../worker/executor/dockerd/container-states.js'
 import type { AssignedTask, Executor, NetworkPlan } from '../../worker/executor/interface.js'
 import { errorText, hasCode, SwarmError } from '../../model/errors.js'
 import type { AttachmentClient } from './calls.js'
-import type { EngineClient } from './engine-client.js'
+import type { EngineApi } from '../../worker/engine/api.js'
 import {
   addressesIn,
   addressesOf,
@@ -20,7 +20,7 @@ import { endpointRequestOf, engineEndpoint } from './requests.js'
 
 export interface ReconcilerHost {
   readonly env: Env
-  readonly engine: EngineClient
+  readonly engine: EngineApi
   readonly executor: Pick<Executor, 'planNetworks' | 'releaseNetworks'>
   readonly managers: AttachmentClient
   readonly signal: AbortSignal
@@ -53,9 +53,9 @@ export class Reconciler {
    */
   async reconcile(stopped: 'keep' | 'release'): Promise<boolean> {
     const { engine, managers } = this.#host
-    const container = await engine.inspect(this.#containerId)
+    const container = await engine.findContainer(this.#containerId)
     const isActive = container !== undefined && activeStates.has(container.State.Status)
-    const desired = isActive ? membershipsOf(container, await engine.networks()) : []
+    const desired = isActive ? membershipsOf(container, await engine.listNetworks()) : []
     const attachments = await managers.list(this.#containerId)
     const kept = desired.map((membership) => attachments.find((task) => covers(task, membership)))
     for (const task of attachments) if (!kept.includes(task)) await managers.detach(task.id)
@@ -76,10 +76,10 @@ export class Reconciler {
   /** Reserves new addresses for a stopped container in all its swarm networks. @throws the errors of `join`. */
   async prepareStart(): Promise<void> {
     const { engine } = this.#host
-    const container = await engine.inspect(this.#containerId)
+    const container = await engine.findContainer(this.#containerId)
     if (container === undefined || activeStates.has(container.State.Status)) return
     await this.reconcile('release')
-    for (const membership of membershipsOf(container, await engine.networks())) {
+    for (const membership of membershipsOf(container, await engine.listNetworks())) {
       const isFound = await this.join(container, membership)
       // Fail on a missing network only if we know that it was a swarm network. An unknown name could also be the
       // abbreviated ID of one of the engine's local networks.
@@ -117,11 +117,11 @@ export class Reconciler {
     }
     if (addressesOf(attachment).length === 0 && (await this.#keepsMac(container, planned[0]))) return true
     // Engines cannot change an endpoint, only replace it.
-    if (endpoint !== undefined) await engine.disconnect(endpoint.name, container.Id)
+    if (endpoint !== undefined) await engine.disconnectNetwork(endpoint.name, container.Id)
     try {
-      await engine.connect(planned[0], container.Id, engineEndpoint(request, planned[1]))
+      await engine.connectNetwork(planned[0], container.Id, engineEndpoint(request, planned[1]))
     } catch (error) {
-      if (endpoint !== undefined) await engine.connect(endpoint.name, container.Id, engineEndpoint(request))
+      if (endpoint !== undefined) await engine.connectNetwork(endpoint.name, container.Id, engineEndpoint(request))
       throw error
     }
     return true
@@ -162,7 +162,7 @@ export class Reconciler {
     const endpoint = NetworkSettings.Networks?.[name]
     const request = endpoint && endpointRequestOf(endpoint)
     if ((request?.settings.MacAddress ?? '') === '') return false
-    const current = (await this.#host.engine.networks()).find(({ Name }) => Name === name)
+    const current = (await this.#host.engine.listNetworks()).find(({ Name }) => Name === name)
     return ['', current?.Id].includes(endpoint?.NetworkID ?? '')
   }
 
@@ -196,9 +196,9 @@ export class Reconciler {
       { container: this.#containerId, network },
       'a container runs with an address that it no longer owns; restarting it',
     )
-    await engine.act(this.#containerId, 'stop')
+    await engine.stopContainer(this.#containerId)
     await this.prepareStart()
-    await engine.act(this.#containerId, 'start')
+    await engine.startContainer(this.#containerId)
     return true
   }
 

@@ -1,10 +1,11 @@
+import { DockerClient } from '../../worker/engine/client.js'
+import { readLines } from '../../worker/engine/docker/multiplexed.js'
 import type { HostEngine } from '../../worker/engine/interface.js'
-import { SwarmError } from '../../model/errors.js'
 import type { Query } from '../http/query.js'
 
 /**
  * Calls `onLine` for each of the engine's events, until the stream ends or `signal` aborts.
- * @throws {SwarmError} Unavailable if the engine is unreachable; Unknown if it rejects the request.
+ * @throws {SwarmError} Unavailable if the engine is unreachable; a `DaemonError` if it rejects the request.
  */
 export async function engineEvents(
   engine: HostEngine,
@@ -17,17 +18,9 @@ export async function engineEvents(
     const value = query[name] ?? ''
     if (value !== '') search.set(name, value)
   }
-  const { status, body } = await engine.stream(
-    { method: 'GET', path: `/events?${search.toString()}` },
-    signal,
-  )
-  let rest = ''
-  for await (const chunk of body) {
-    const lines = (rest + chunk.toString()).split('\n')
-    rest = lines.pop() ?? ''
-    if (status !== 200) continue
-    for (const line of lines) if (line !== '') await onLine(line)
+  const { body } = await new DockerClient(engine).open('GET', `/events?${search.toString()}`, { signal })
+  for await (const line of readLines(body)) {
+    // A line without its end is the rest of a stream that broke off.
+    if (line.length > 1 && line.includes('\n')) await onLine(line.toString().trimEnd())
   }
-  if (status !== 200)
-    throw new SwarmError('Unknown', `the engine refused to send its events: status ${status}`)
 }

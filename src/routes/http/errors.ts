@@ -1,6 +1,7 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Env } from '../../env/env.js'
 import { SwarmError, errorText, type ErrorCode } from '../../model/errors.js'
+import { DaemonError } from '../../worker/engine/client.js'
 import { mediaTypeFault } from '../decode/body.js'
 import { BodyTooLargeError } from './body.js'
 import { hasPlainTextErrors } from './versions.js'
@@ -25,9 +26,10 @@ const internalError = 500
 /** Returns the HTTP status for any thrown value. */
 export function httpStatus(error: unknown): number {
   if (error instanceof BodyTooLargeError) return error.statusCode
+  if (error instanceof DaemonError) return error.status
   if (error instanceof SwarmError) return statusOf[error.code] ?? internalError
   if (codeOf(error) === 'FST_ERR_CTP_INVALID_MEDIA_TYPE') return 400
-  // Errors from Fastify (an oversized body, for example) and from the engine carry their own status.
+  // Errors from Fastify (an oversized body, for example) carry their own status.
   const status = error instanceof Error ? (error as { statusCode?: unknown }).statusCode : undefined
   return typeof status === 'number' && status >= 400 ? status : internalError
 }

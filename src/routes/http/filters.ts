@@ -1,4 +1,5 @@
 import { SwarmError } from '../../model/errors.js'
+import { filtersQuery } from '../../worker/engine/client.js'
 import type { Query } from './query.js'
 
 /** The parsed `filters` query parameter. Behaviour: moby api/types/filters; moby/swarmkit manager/controlapi. */
@@ -77,9 +78,9 @@ export class Filters {
    * @param defaults values for keys that the request does not set.
    */
   toQuery(keys: readonly string[], defaults: Readonly<Record<string, readonly string[]>> = {}): string {
-    const given = keys.filter((key) => this.has(key)).map((key) => [key, this.get(key)])
-    const all: object = { ...defaults, ...Object.fromEntries(given) }
-    return Object.keys(all).length === 0 ? '' : `?filters=${encodeURIComponent(JSON.stringify(all))}`
+    const given = keys.filter((key) => this.has(key)).map((key) => [key, this.get(key)] as const)
+    const all = { ...defaults, ...Object.fromEntries(given) }
+    return Object.keys(all).length === 0 ? '' : `?${filtersQuery(all)}`
   }
 }
 

@@ -1,6 +1,6 @@
+import { refusal } from '../../worker/engine/client.js'
 import type { HostEngine } from '../../worker/engine/interface.js'
 import { clusterError, SwarmError } from '../../model/errors.js'
-import { EngineError } from '../http/engine.js'
 
 const builtInDrivers: ReadonlySet<string> = new Set([
   '',
@@ -16,7 +16,7 @@ const builtInDrivers: ReadonlySet<string> = new Set([
  * True if `driver` is a local-scope network plugin. With such a plugin, each node creates its own independent instance
  * of a swarm network.
  * Behaviour: dockerd 28.5 in swarm mode.
- * @throws {EngineError} if the plugin is missing or disabled.
+ * @throws {DaemonError} if the plugin is missing or disabled.
  * @throws {SwarmError} InvalidArgument for a legacy plugin; Unimplemented for a multi-host plugin.
  */
 export async function isNetworkPlugin(engine: HostEngine, driver: string): Promise<boolean> {
@@ -24,9 +24,9 @@ export async function isNetworkPlugin(engine: HostEngine, driver: string): Promi
   // The engine reveals a driver's scope only in error messages, so send a request that is sure to fail (its
   // `ConfigFrom` network does not exist) and inspect the error.
   const body = { Name: 'skep-probe', Driver: driver, Scope: 'local', ConfigFrom: { Network: 'skep-none' } }
-  const refusal = new EngineError(await engine.call({ method: 'POST', path: '/networks/create', body }))
-  const spansHosts = refusal.message.startsWith('cannot downgrade network scope')
-  if (!spansHosts && !refusal.message.startsWith('configuration network')) throw refusal
+  const refused = refusal(await engine.call({ method: 'POST', path: '/networks/create', body }))
+  const spansHosts = refused.message.startsWith('cannot downgrade network scope')
+  if (!spansHosts && !refused.message.startsWith('configuration network')) throw refused
   const { status } = await engine.call({ method: 'GET', path: `/plugins/${encodeURIComponent(driver)}/json` })
   if (status === 404) {
     const text = `legacy plugin ${driver} of type NetworkDriver is not supported in swarm mode`

@@ -1,3 +1,4 @@
+import { refusal } from '../../worker/engine/client.js'
 import { prunedShape, readResponse } from '../../worker/engine/responses.js'
 import { swarmNetworkIdLabel } from '../../worker/engine/swarm-networks.js'
 import type { Env } from '../../env/env.js'
@@ -7,7 +8,6 @@ import type { Network } from '../../model/objects.js'
 import { parseTime } from '../../model/time.js'
 import type { ManagerBackend } from '../backend.js'
 import type { RouteContext } from '../context.js'
-import { EngineError } from '../http/engine.js'
 import { Filters, matchesLabels } from '../http/filters.js'
 import type { Query } from '../http/query.js'
 import { visibleNetworks } from '../find-network.js'
@@ -30,7 +30,7 @@ export async function pruneNetworks(
   // Do not prune the local networks that back swarm networks. Skep removes those once no task needs them.
   const path = `/networks/prune${filters.toQuery(filterKeys, { 'label!': [swarmNetworkIdLabel] })}`
   const response = await engine.call({ method: 'POST', path })
-  if (response.status >= 400) throw new EngineError(response)
+  if (response.status >= 400) throw refusal(response)
   const { NetworksDeleted: local } = readResponse(prunedShape, 'POST /networks/prune', response.body)
   const all = [...deleted, ...(local ?? [])]
   return { NetworksDeleted: all.length === 0 ? null : all }

@@ -3,6 +3,7 @@ import { Type } from 'typebox'
 import { errorText, SwarmError } from '../../model/errors.js'
 import { Shape } from '../../model/shape.js'
 import type { Spec } from '../../model/spec/schema.js'
+import { bodyOf } from '../engine/client.js'
 import type { HostEngine } from '../engine/interface.js'
 import { infoShape, readResponse } from '../engine/responses.js'
 import type { CsiPlugin } from './plugin.js'
@@ -29,8 +30,7 @@ const pluginsShape = new Shape(Type.Union([Type.Array(PluginSchema), Type.Null()
 /** Implements `ListCsiPlugins` with Docker's managed plugins (`docker plugin install`). Other engines have none. */
 export async function listManagedPlugins(engine: Engine): Promise<readonly CsiPlugin[]> {
   if (engine.kind !== 'docker') return []
-  const { status, body } = await engine.ask('/plugins')
-  if (status !== 200) throw new SwarmError('Unknown', `GET /plugins failed with status ${status}`)
+  const body = bodyOf(await engine.ask('/plugins'))
   return (readResponse(pluginsShape, 'GET /plugins', body) ?? [])
     .filter(({ Enabled }) => Enabled)
     .map((plugin) => managedPlugin(engine, plugin))

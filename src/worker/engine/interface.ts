@@ -5,7 +5,7 @@ import type { Duplex } from 'node:stream'
  * This host's container engine, as a server of Docker's HTTP API: a real one behind a socket (`docker/`: Docker or
  * Podman), or the built-in simulated one (`sim/`). It handles every request that Skep does not handle itself.
  */
-export interface HostEngine {
+export interface HostEngine extends Transport {
   readonly kind: 'docker' | 'podman' | 'simulated'
   /** A description for logs and errors, such as `Docker 20.10.24 at unix:///var/run/docker.sock`. */
   readonly description: string
@@ -14,23 +14,18 @@ export interface HostEngine {
   readonly minApiVersion: string
   /** Default builder of `docker build`: `2` = BuildKit. */
   readonly builderVersion: string
-  /**
-   * Makes a call, and buffers the whole response. `path` has no version prefix, for example `/info`.
-   * @throws {SwarmError} Unavailable if the engine cannot be reached.
-   */
-  call(request: EngineRequest): Promise<EngineResponse>
+  /** Absent for the simulated engine. */
+  readonly socketPath?: string
+  /** The host user and group that a container's root maps to. Absent for the simulated engine. */
+  readonly containerRoot?: HostIds
+  /** The `GET /info` response saved by skepd's previous run. It is set at startup until the engine sends a new one. */
+  readonly resumedInfo?: EngineResponse | undefined
   /**
    * `GET path` with a deadline. Returns the previous response if the engine is too slow.
    * @throws {SwarmError} Unavailable if the engine cannot be reached; DeadlineExceeded if there is no previous
    * response.
    */
   ask(path: string): Promise<LatestResponse>
-  /**
-   * Sends a request with a streamed response, such as logs or events. Resolves when the headers arrive. `signal` ends
-   * the stream.
-   * @throws {SwarmError} Unavailable if the engine cannot be reached.
-   */
-  stream(request: EngineRequest, signal: AbortSignal): Promise<EngineStreamResponse>
   /**
    * Proxies a client's request to the engine, including streams and early disconnects. `path` includes the query but no
    * version prefix. `apiVersion` is clamped to the versions that the engine supports.
@@ -41,20 +36,40 @@ export interface HostEngine {
   close(): Promise<void>
 }
 
+/** Carries requests to a daemon. For a `HostEngine`, paths have no version prefix, for example `/info`. */
+export interface Transport {
+  /**
+   * Makes a call, and buffers the whole response.
+   * @throws {SwarmError} Unavailable if an engine cannot be reached; or the reason of `signal`.
+   */
+  call(request: EngineRequest, signal?: AbortSignal): Promise<EngineResponse>
+  /**
+   * Sends a request with a streamed response, such as logs or events. Resolves when the headers arrive. `signal` ends
+   * the stream. Throws as `call` does.
+   */
+  stream(request: EngineRequest, signal?: AbortSignal): Promise<EngineStream>
+}
+
+/** The host UID and GID that root in a container maps to. Both are 0 unless dockerd runs with `--userns-remap`. */
+export interface HostIds {
+  readonly uid: number
+  readonly gid: number
+}
+
 export interface EngineRequest {
   readonly method: 'GET' | 'HEAD' | 'POST' | 'PUT' | 'DELETE'
   readonly path: string
   /** The API version of the client on whose behalf Skep calls. Default: the version that Skep itself uses. */
   readonly apiVersion?: string
-  readonly headers?: Readonly<Record<string, string>>
+  readonly headers?: Readonly<Record<string, string>> | undefined
   /** Sent as JSON. */
   readonly body?: unknown
   /** Streamed in place of `body`. If it throws, the request fails with that error. */
-  readonly upload?: AsyncIterable<Buffer>
+  readonly upload?: AsyncIterable<Buffer> | undefined
 }
 
-export interface EngineStreamResponse {
-  readonly status: number
+/** A response whose body has not been read yet. */
+export interface EngineStream extends Omit<EngineResponse, 'body'> {
   readonly body: AsyncIterable<Buffer>
 }
 

@@ -192,7 +192,6 @@ const VolumeSchema = Type.Object({
 export const volumeShape = new Shape(VolumeSchema)
 export const volumesShape = new Shape(Type.Object({ Volumes: orNull(Type.Array(VolumeSchema)) }))
 export type EngineVolume = Spec<typeof VolumeSchema>
-export type VolumeInspect = Pick<EngineVolume, 'Driver' | 'Options'>
 
 /** The response to `POST /containers/create`. */
 export const createdShape = new Shape(Type.Object({ Id: Type.String() }))
@@ -208,15 +207,28 @@ export const eventShape = new Shape(
     Actor: orNull(Type.Object({ ID: text, Attributes: labels })),
   }),
 )
+export type EngineEvent = Spec<typeof eventShape.schema>
+
+const imageNames = { Id: Type.String(), RepoTags: texts, RepoDigests: texts }
+
+/** An item in the response to `GET /images/json`. */
+const ImageSummarySchema = Type.Object({ ...imageNames, Labels: labels })
+export const imageListShape = new Shape(Type.Array(ImageSummarySchema))
+export type ImageSummary = Spec<typeof ImageSummarySchema>
 
 /** The response to `GET /images/NAME/json`. */
-export const imageShape = new Shape(Type.Object({ Config: orNull(Type.Object({ Volumes: names })) }))
-
-/** An item in the response to `GET /images/json`, and the same members in the response to `GET /images/NAME/json`. */
-const ImageNamesSchema = Type.Object({ Id: Type.String(), RepoTags: texts, RepoDigests: texts })
-export const imageNamesShape = new Shape(ImageNamesSchema)
-export const imageListShape = new Shape(Type.Array(ImageNamesSchema))
-export type ImageNames = Spec<typeof ImageNamesSchema>
+export const imageShape = new Shape(
+  Type.Object({
+    ...imageNames,
+    Os: text,
+    Architecture: text,
+    Variant: orNull(Type.String()),
+    /** The keys of `Volumes` are the paths of `VOLUME` instructions, exactly as the Dockerfile spells them. */
+    Config: orNull(Type.Object({ Labels: labels, Volumes: names })),
+    Metadata: orNull(Type.Object({ LastTagTime: text })),
+  }),
+)
+export type EngineImage = Spec<typeof imageShape.schema>
 
 /** The response to `GET /system/df`. A size of -1 is unknown. */
 export const diskUsageShape = new Shape(
@@ -258,14 +270,15 @@ export function readResponse<S extends TSchema>(
   call: string,
   json: Buffer | string,
 ): Spec<S> {
-  const response = parse(call, json.toString())
+  const response = parseResponse(call, json)
   if (shape.validate(response)) return response as Spec<S>
   throw unexpected(call, shape.errors(response))
 }
 
-function parse(call: string, json: string): unknown {
+/** Parses a JSON response without validating it. Throws as `readResponse` does. */
+export function parseResponse(call: string, json: Buffer | string): unknown {
   try {
-    return JSON.parse(json)
+    return JSON.parse(json.toString())
   } catch (error) {
     throw unexpected(call, ': it is not JSON', error)
   }

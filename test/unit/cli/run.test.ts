@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import type { IncomingMessage } from 'node:http'
 import { PassThrough, Readable } from 'node:stream'
 import { test } from 'node:test'
 import { LogPrinter } from '../../../src/cli/run/log-printer.js'
@@ -20,7 +19,7 @@ async function printed(
   const headers = { 'content-type': `application/vnd.docker.${type}-stream` }
   const open = (_method: string, path: string) =>
     Promise.resolve(
-      Object.assign(Readable.from(path.endsWith('true') ? followed : whole), { headers }) as IncomingMessage,
+      { status: 200, headers, body: Readable.from(path.endsWith('true') ? followed : whole) },
     )
   const stderr = new PassThrough()
   await new LogPrinter(new SimulatedEnv(), { open }, 't1', stdout, stderr).finish()
@@ -62,7 +61,7 @@ test('the log is followed again after the manager has restarted', async () => {
   const open = () => {
     const frames = streams.shift()
     if (frames === undefined) return Promise.reject(new Error('connection refused'))
-    return Promise.resolve(Object.assign(Readable.from(frames), { headers }) as IncomingMessage)
+    return Promise.resolve({ status: 200, headers, body: Readable.from(frames) })
   }
   const stdout = new PassThrough()
   const printer = new LogPrinter(env, { open }, 't1', stdout, new PassThrough())

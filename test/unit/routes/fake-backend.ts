@@ -7,7 +7,7 @@ import { createControl } from '../../../src/manager/control/control.js'
 import type {
   EngineRequest,
   EngineResponse,
-  EngineStreamResponse,
+  EngineStream,
   HostEngine,
   LatestResponse,
 } from '../../../src/worker/engine/interface.js'
@@ -75,9 +75,9 @@ export class FakeEngine implements HostEngine {
     return { ...(await this.call({ method: 'GET', path })), isOld: false }
   }
 
-  stream(request: EngineRequest, _signal: AbortSignal): Promise<EngineStreamResponse> {
+  stream(request: EngineRequest, _signal?: AbortSignal): Promise<EngineStream> {
     this.calls.push(request)
-    return Promise.resolve({ status: 200, body: this.events })
+    return Promise.resolve({ status: 200, headers: {}, body: this.events })
   }
 
   passThrough(request: IncomingMessage, response: ServerResponse, path: string, apiVersion: string): void {

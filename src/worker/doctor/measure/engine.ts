@@ -1,5 +1,6 @@
+import { EngineApi } from '../../engine/api.js'
 import { isSwarmModeError } from '../../engine/docker/facts.js'
-import { containersShape, infoShape, readResponse } from '../../engine/responses.js'
+import { infoShape, readResponse } from '../../engine/responses.js'
 import type { HostEngine } from '../../engine/interface.js'
 import { errorText } from '../../../model/errors.js'
 import type { EngineState } from '../facts.js'
@@ -26,15 +27,8 @@ const nodeIdLabel = 'com.docker.swarm.node.id'
 
 /** Counts the task containers on this engine that are labelled with another node's ID, grouped by that ID. */
 export async function leftovers(engine: HostEngine, nodeId: string): Promise<ReadonlyMap<string, number>> {
-  const filters = encodeURIComponent(JSON.stringify({ label: [nodeIdLabel] }))
-  const { status, body } = await engine.call({
-    method: 'GET',
-    path: `/containers/json?all=1&filters=${filters}`,
-  })
-  if (status !== 200) throw new Error(`the engine does not list its containers: status ${status}`)
-  const containers = readResponse(containersShape, 'GET /containers/json', body)
   const counts = new Map<string, number>()
-  for (const { Labels } of containers) {
+  for (const { Labels } of await new EngineApi(engine).listContainers(nodeIdLabel)) {
     const owner = Labels?.[nodeIdLabel] ?? nodeId
     if (owner !== nodeId) counts.set(owner, (counts.get(owner) ?? 0) + 1)
   }

@@ -1,13 +1,13 @@
-import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
+import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { anySignal } from '../../../env/any-signal.js'
 import { inTime } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import { errorText, SwarmError, hasCode } from '../../../model/errors.js'
 import { infoShape, readResponse } from '../responses.js'
-import type { EngineRequest, EngineResponse, HostEngine, LatestResponse } from '../interface.js'
+import type { EngineRequest, EngineResponse, EngineStream, HostEngine, HostIds, LatestResponse } from '../interface.js'
 import { clampApiVersion } from '../../../model/api-version.js'
-import { EngineConnection, readAll, type EngineStream } from './connection.js'
+import { engineConnection, readWhole, type Connection } from './connection.js'
 import {
   askVersions,
   containerRootOf,
@@ -16,7 +16,6 @@ import {
   SwarmModeError,
   unknownEngine,
   type EngineFacts,
-  type HostIds,
   type KnownEngine,
 } from './facts.js'
 import { LatestResponses } from './latest-responses.js'
@@ -27,8 +26,10 @@ const startMs = 3000
 
 /** A container engine behind a Unix socket: Docker, or Podman's Docker-compatible service. */
 export class DockerEngine implements HostEngine {
+  readonly socketPath: string
+  resumedInfo: EngineResponse | undefined
   readonly #env: Env
-  readonly #connection: EngineConnection
+  readonly #connection: Connection
   readonly #closed = new AbortController()
   readonly #latest: LatestResponses
   #facts: EngineFacts
@@ -40,15 +41,12 @@ export class DockerEngine implements HostEngine {
   #asking: Promise<void> | undefined
   /** True while skepd waits for the engine to come up, until it first reads and accepts the engine's `/info`. */
   #isExpected = true
-  /**
-   * The `GET /info` response saved by skepd's previous run. It is served at startup until the engine sends a new one.
-   */
-  #resumedInfo: EngineResponse | undefined
   #onIdentified: () => void = () => undefined
 
   private constructor(env: Env, { socketPath, facts, info }: KnownEngine) {
     this.#env = env
-    this.#connection = new EngineConnection(socketPath)
+    this.socketPath = socketPath
+    this.#connection = engineConnection(socketPath)
     this.#facts = facts
     this.#latest = new LatestResponses(env, (path) => this.call({ method: 'GET', path }))
     if (info !== undefined)
@@ -93,7 +91,7 @@ export class DockerEngine implements HostEngine {
   get known(): KnownEngine {
     const info = this.#latest.last('/info')
     return {
-      socketPath: this.#connection.socketPath,
+      socketPath: this.socketPath,
       facts: this.#facts,
       ...(info !== undefined && { info: JSON.parse(info.body.toString()) as Record<string, unknown> }),
     }
@@ -121,10 +119,6 @@ export class DockerEngine implements HostEngine {
     this.#onIdentified = listener
   }
 
-  get socketPath(): string {
-    return this.#connection.socketPath
-  }
-
   get kind(): 'docker' | 'podman' {
     return this.#facts.kind
   }
@@ -149,37 +143,14 @@ export class DockerEngine implements HostEngine {
     return this.#facts.builderVersion
   }
 
-  async call(request: EngineRequest): Promise<EngineResponse> {
-    const { status, headers, body } = await this.stream(request)
-    try {
-      return { status, headers, body: await readAll(body) }
-    } catch (error) {
-      throw new SwarmError(
-        'Unavailable',
-        `the container engine did not finish its response: ${errorText(error)}`,
-        {
-          cause: error,
-        },
-      )
-    }
-  }
-
-  /**
-   * Returns the engine's `/info`, possibly cached from before skepd restarted. Use it for fields that rarely change.
-   */
-  async lastingInfo(): Promise<EngineResponse> {
-    return this.#resumedInfo ?? this.ask('/info')
+  async call(request: EngineRequest, signal?: AbortSignal): Promise<EngineResponse> {
+    return readWhole(await this.stream(request, signal), signal)
   }
 
   ask(path: string): Promise<LatestResponse> {
     return this.#latest.ask(path)
   }
 
-  /**
-   * Sends a request with a streamed response, such as logs or events. Resolves when the headers arrive. `signal` ends
-   * the stream.
-   * @throws {SwarmError} Unavailable if the engine cannot be reached.
-   */
   async stream(request: EngineRequest, signal?: AbortSignal): Promise<EngineStream> {
     if (signal === undefined) return this.#stream(request, this.#closed.signal)
     const until = anySignal([signal, this.#closed.signal])
@@ -193,10 +164,10 @@ export class DockerEngine implements HostEngine {
     }
   }
 
-  async #stream(request: EngineRequest, until: AbortSignal): Promise<EngineStream> {
+  async #stream(request: EngineRequest, until: AbortSignal): ReturnType<Connection['stream']> {
     await this.#refresh()
     const send = () =>
-      this.#connection.send(
+      this.#connection.stream(
         { ...request, path: this.#pathFor(request.path, request.apiVersion ?? this.#facts.ownApi) },
         until,
       )
@@ -219,7 +190,7 @@ export class DockerEngine implements HostEngine {
     const pass = () =>
       passThrough(
         this.#env,
-        this.#connection.dialer,
+        this.socketPath,
         request,
         response,
         this.#pathFor(path, apiVersion),
@@ -231,7 +202,7 @@ export class DockerEngine implements HostEngine {
 
   upgrade(request: IncomingMessage, socket: Duplex, head: Buffer, path: string, apiVersion: string): void {
     const pass = () =>
-      upgrade(this.#env, this.#connection.dialer, request, socket, head, this.#pathFor(path, apiVersion))
+      upgrade(this.#env, this.socketPath, request, socket, head, this.#pathFor(path, apiVersion))
     if (this.#isStale) void this.#refresh().then(pass, pass)
     else pass()
   }
@@ -244,7 +215,7 @@ export class DockerEngine implements HostEngine {
    * Marks the cached engine details as stale if the `Api-Version` header has changed, or if `headers` is undefined
    * because the engine was unreachable.
    */
-  #onResponse(headers: IncomingHttpHeaders | undefined): void {
+  #onResponse(headers: EngineResponse['headers'] | undefined): void {
     const { headerVersion } = this.#facts
     if (headers === undefined || (headers['api-version'] ?? headerVersion) !== headerVersion) {
       this.#isStale = true
@@ -286,19 +257,15 @@ export class DockerEngine implements HostEngine {
   async #resume(): Promise<void> {
     const info = this.#latest.last('/info')
     if (this.kind !== 'podman' || info === undefined) return this.#ask()
-    const { headers, body } = await this.#connection.send(
-      { method: 'GET', path: '/_ping' },
-      this.#closed.signal,
-    )
-    body.resume()
+    const { headers } = await this.#connection.call({ method: 'GET', path: '/_ping' }, this.#closed.signal)
     const isSame = 'libpod-api-version' in headers && headers['api-version'] === this.#facts.headerVersion
     if (!isSame) return this.#ask()
     this.#isStale = false
-    this.#resumedInfo = info
+    this.resumedInfo = info
     void this.#ask()
       // Mark the cached engine details as stale, so that the next request reloads them and reports the error.
       .catch(() => (this.#isStale = true))
-      .finally(() => (this.#resumedInfo = undefined))
+      .finally(() => (this.resumedInfo = undefined))
   }
 
   /**
@@ -306,7 +273,7 @@ export class DockerEngine implements HostEngine {
    * @throws {SwarmError} the same errors as `open`, or DeadlineExceeded if `/info` is slow and has no cached response.
    */
   async #ask(): Promise<void> {
-    this.#facts = { ...this.#facts, ...(await askVersions(this.#connection, this.#closed.signal)) }
+    this.#facts = { ...this.#facts, ...(await askVersions(this.socketPath, this.#closed.signal)) }
     this.#isStale = false
     try {
       const { body } = await this.ask('/info')

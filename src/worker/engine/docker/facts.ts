@@ -1,8 +1,9 @@
 import Type, { type Static } from 'typebox'
 import { SwarmError } from '../../../model/errors.js'
+import type { EngineResponse, HostIds } from '../interface.js'
 import { readResponse, versionShape, type EngineInfo, type EngineVersion } from '../responses.js'
 import { compareVersions } from '../../../model/api-version.js'
-import { readAll, type EngineConnection, type EngineStream } from './connection.js'
+import { engineConnection } from './connection.js'
 
 /** The newest API version that Skep's own calls were written for. Skep also uses it with newer engines. */
 const newestKnownApi = '1.56'
@@ -10,8 +11,6 @@ const newestKnownApi = '1.56'
 const oldestUsableApi = '1.25'
 
 const HostIdsSchema = Type.Object({ uid: Type.Integer(), gid: Type.Integer() })
-/** The host UID and GID that root in a container maps to. Both are 0 unless dockerd runs with `--userns-remap`. */
-export type HostIds = Readonly<Static<typeof HostIdsSchema>>
 
 /** Facts about an engine, from its `/version`, `/_ping` and `/info`. */
 export const EngineFactsSchema = Type.Object({
@@ -60,13 +59,12 @@ export function unknownEngine(socketPath: string): KnownEngine {
  * @throws {SwarmError} Unavailable when it cannot be reached; FailedPrecondition when Skep cannot work with it.
  */
 export async function askVersions(
-  connection: EngineConnection,
+  socketPath: string,
   signal: AbortSignal,
 ): Promise<Omit<EngineFacts, 'containerRoot'>> {
-  const version = await readVersion(connection, signal)
-  const ping = await connection.send({ method: 'GET', path: '/_ping' }, signal)
-  ping.body.resume()
-  return factsOf(version, connection.socketPath, ping.headers)
+  const get = (path: string) => engineConnection(socketPath).call({ method: 'GET', path }, signal)
+  const version = readVersion(socketPath, (await get('/version')).body)
+  return factsOf(version, socketPath, (await get('/_ping')).headers)
 }
 
 /**
@@ -82,7 +80,7 @@ export function containerRootOf(info: EngineInfo): HostIds {
 function factsOf(
   { ApiVersion: apiVersion, ...version }: EngineVersion,
   socketPath: string,
-  headers: EngineStream['headers'],
+  headers: EngineResponse['headers'],
 ): Omit<EngineFacts, 'containerRoot'> {
   if (version.Components?.some(({ Name }) => Name === 'Skep')) {
     throw new SwarmError(
@@ -140,15 +138,13 @@ export function refuseSwarm(info: EngineInfo, description: string): void {
   )
 }
 
-async function readVersion(connection: EngineConnection, signal: AbortSignal): Promise<EngineVersion> {
-  const response = await connection.send({ method: 'GET', path: '/version' }, signal)
-  const body = await readAll(response.body)
+function readVersion(socketPath: string, body: Buffer): EngineVersion {
   try {
     return readResponse(versionShape, 'GET /version', body)
   } catch (error) {
     throw new SwarmError(
       'FailedPrecondition',
-      `unix://${connection.socketPath} is not the socket of a container engine`,
+      `unix://${socketPath} is not the socket of a container engine`,
       { cause: error },
     )
   }

@@ -1,3 +1,5 @@
+import type { EngineStream } from '../interface.js'
+
 /** One frame of Docker's multiplexed stream format, which attach and logs use. */
 export interface StreamFrame {
   /** 0 = stdin, 1 = stdout, 2 = stderr, 3 = an error message from the engine. */
@@ -36,6 +38,12 @@ export async function* readFrames(
     chunks = [buffer]
     size = buffer.length
   }
+}
+
+/** Like `readFrames`, but also reads the output of a terminal, which has no frames and counts as stdout. */
+export async function* readOutput({ headers, body }: EngineStream): AsyncGenerator<StreamFrame[]> {
+  if (headers['content-type'] !== 'application/vnd.docker.raw-stream') return yield* readFrames(body)
+  for await (const data of body) yield [{ stream: 1, data }]
 }
 
 /** Splits a byte stream into lines, including their newlines. The last line may have none. */

@@ -4,12 +4,12 @@ import {
   type IncomingMessage,
   type ServerResponse,
 } from 'node:http'
+import { connect } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { Env } from '../../../env/env.js'
 import { closeWhenGone, onHalfClose } from '../../../env/half-close.js'
 import { errorText } from '../../../model/errors.js'
-import { keepOpen } from './connection.js'
-import { DialerAgent, type EngineDialer } from './dialer.js'
+import { engineUnreachable, keepOpen } from './connection.js'
 import { refusedUpgrade, requestForEngine } from './upgrade-request.js'
 
 /**
@@ -63,14 +63,15 @@ const single = (values: readonly string[]): string | string[] =>
  */
 export function passThrough(
   env: Env,
-  dialer: EngineDialer,
+  socketPath: string,
   request: IncomingMessage,
   response: ServerResponse,
   path: string,
   onResponse: (headers: IncomingHttpHeaders | undefined) => void,
 ): void {
   const outgoing = httpRequest({
-    agent: new DialerAgent(dialer),
+    socketPath,
+    agent: false,
     method: request.method ?? 'GET',
     path,
     headers: {
@@ -89,7 +90,7 @@ export function passThrough(
       response.destroy()
       return
     }
-    const body = `${JSON.stringify({ message: dialer.unreachable(error).message })}\n`
+    const body = `${JSON.stringify({ message: engineUnreachable(socketPath, error).message })}\n`
     // Discards the rest of the client's request.
     request.unpipe(outgoing)
     request.resume()
@@ -134,17 +135,17 @@ const mayHaveBody = (status: number) => status >= 200 && status !== 204 && statu
 /** Proxies a client's upgrade request to the engine. `head` has the bytes that followed the request headers. */
 export function upgrade(
   env: Env,
-  dialer: EngineDialer,
+  socketPath: string,
   request: IncomingMessage,
   socket: Duplex,
   head: Buffer,
   path: string,
 ): void {
-  dialer.connect().then(
-    (engine) => pipeUpgrade(env, engine, { request, socket, head, path }),
-    (error: unknown) =>
-      socket.end(refusedUpgrade('503 Service Unavailable', dialer.unreachable(error).message)),
-  )
+  const engine = connect({ path: socketPath, allowHalfOpen: true })
+  const refuse = (error: Error) =>
+    socket.end(refusedUpgrade('503 Service Unavailable', engineUnreachable(socketPath, error).message))
+  engine.once('error', refuse)
+  engine.once('connect', () => pipeUpgrade(env, engine.off('error', refuse), { request, socket, head, path }))
 }
 
 interface Upgrade {

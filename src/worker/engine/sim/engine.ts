@@ -1,16 +1,14 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
+import { pipeline } from 'node:stream/promises'
 import { anySignal } from '../../../env/any-signal.js'
 import type { Env } from '../../../env/env.js'
 import { errorText, SwarmError } from '../../../model/errors.js'
-import type {
-  EngineRequest,
-  EngineResponse,
-  EngineStreamResponse,
-  HostEngine,
-  LatestResponse,
-} from '../interface.js'
-import { failure, json, type SimResponse } from './api/response.js'
+import { DaemonError, refusal } from '../client.js'
+import { readWhole } from '../docker/connection.js'
+import { refusedUpgrade } from '../docker/upgrade-request.js'
+import type { EngineRequest, EngineResponse, EngineStream, HostEngine, LatestResponse } from '../interface.js'
+import { failure, type SimResponse } from './api/response.js'
 import { handleRequest } from './api/router.js'
 import { simApiVersion, simMinApiVersion } from './api/system.js'
 import type { SimJournal } from './journal.js'
@@ -42,38 +40,18 @@ export class SimulatedEngine implements HostEngine {
     this.#journal = journal
   }
 
-  async call(request: EngineRequest): Promise<EngineResponse> {
-    const result = await this.#ask(request, this.#closed.signal)
-    const chunks = result.body === undefined ? [] : [result.body]
-    for await (const chunk of result.stream ?? []) chunks.push(chunk)
-    return { status: result.status, headers: headersOf(result), body: Buffer.concat(chunks) }
+  async call(request: EngineRequest, signal?: AbortSignal): Promise<EngineResponse> {
+    return readWhole(await this.stream(request, signal), signal)
   }
 
   async ask(path: string): Promise<LatestResponse> {
     return { ...(await this.call({ method: 'GET', path })), isOld: false }
   }
 
-  async stream(request: EngineRequest, signal: AbortSignal): Promise<EngineStreamResponse> {
+  async stream({ method, path, body }: EngineRequest, signal = this.#closed.signal): Promise<EngineStream> {
     const until = anySignal([signal, this.#closed.signal])
-    try {
-      const result = await this.#ask(request, until.signal)
-      return {
-        status: result.status,
-        body: thenCall(result.stream ?? wholeBody(result), until.release),
-      }
-    } catch (error) {
-      until.release()
-      throw error
-    }
-  }
-
-  #ask(request: EngineRequest, signal: AbortSignal): Promise<SimResponse> {
-    const url = new URL(request.path, 'http://engine')
-    return handleRequest(this.world, request.method, url.pathname, {
-      query: url.searchParams,
-      body: request.body,
-      signal,
-    })
+    const result = await handleRequest(this.world, { method, path, body, signal: until.signal })
+    return { status: result.status, headers: headersOf(result), body: chunksOf(result, until.release) }
   }
 
   passThrough(request: IncomingMessage, response: ServerResponse, path: string, _apiVersion: string): void {
@@ -84,68 +62,36 @@ export class SimulatedEngine implements HostEngine {
   }
 
   async #serve(request: IncomingMessage, response: ServerResponse, path: string): Promise<void> {
-    const url = new URL(path, 'http://engine')
     const gone = new AbortController()
-    const onClose = () => gone.abort(new Error('the client has gone'))
-    response.once('close', onClose)
+    response.once('close', () => gone.abort(new Error('the client has gone')))
     const { signal } = anySignal([gone.signal, this.#closed.signal])
-    const result = await this.#handle(request, url, signal)
+    const { method = 'GET' } = request
+    const result = await readJson(request).then(
+      (body) => handleRequest(this.world, { method, path, body, signal }),
+      failure,
+    )
     response.writeHead(result.status, headersOf(result))
-    if (request.method === 'HEAD' || result.stream === undefined) {
-      response.end(request.method === 'HEAD' ? undefined : result.body)
+    if (method === 'HEAD' || result.stream === undefined) {
+      response.end(result.body)
       return
     }
     response.flushHeaders()
-    for await (const chunk of result.stream) {
-      if (response.destroyed) break
-      if (!response.write(chunk)) await drained(response)
-    }
-    response.end()
-  }
-
-  async #handle(request: IncomingMessage, url: URL, signal: AbortSignal): Promise<SimResponse> {
-    try {
-      const body = await readJson(request)
-      return await handleRequest(this.world, request.method ?? 'GET', url.pathname, {
-        query: url.searchParams,
-        body,
-        signal,
-      })
-    } catch (error) {
-      return failure(error)
-    }
-  }
-
-  upgrade(request: IncomingMessage, socket: Duplex, _head: Buffer, path: string): void {
-    const { pathname } = new URL(path, 'http://engine')
-    const signal = this.#closed.signal
-    handleRequest(this.world, request.method ?? 'POST', pathname, {
-      query: new URLSearchParams(),
-      body: undefined,
-      signal,
+    await pipeline(result.stream, response).catch((error: unknown) => {
+      if (!gone.signal.aborted) throw error
     })
-      .then(({ status, body = Buffer.alloc(0) }) => {
-        // The simulated engine does not support HTTP upgrades. If the request failed, return its error; otherwise
-        // return 501.
-        const refusal =
+  }
+
+  /** The simulated engine does not support HTTP upgrades. Its routes say why, or that the container is missing. */
+  upgrade({ method = 'POST' }: IncomingMessage, socket: Duplex, _head: Buffer, path: string): void {
+    void handleRequest(this.world, { method, path, body: undefined, signal: this.#closed.signal }).then(
+      ({ status, body = Buffer.alloc(0) }) => {
+        const error =
           status < 400
-            ? json({ message: 'the simulated engine has no streams to take over' }, 501)
-            : undefined
-        const content = refusal?.body ?? body
-        socket.end(
-          Buffer.concat([
-            Buffer.from(
-              `HTTP/1.1 ${refusal?.status ?? status} Not Implemented\r\nContent-Type: application/json\r\n` +
-                `Content-Length: ${content.length}\r\nConnection: close\r\n\r\n`,
-            ),
-            content,
-          ]),
-        )
-      })
-      .catch((error: unknown) => {
-        this.#env.log.warn({ path, err: errorText(error) }, 'an upgrade could not be refused')
-        socket.destroy()
-      })
+            ? new DaemonError(501, 'the simulated engine has no streams to take over')
+            : refusal({ status, headers: {}, body })
+        return socket.end(refusedUpgrade(`${error.status} Not Implemented`, error.message))
+      },
+    )
   }
 
   async close(): Promise<void> {
@@ -163,22 +109,6 @@ function headersOf({ contentType, body }: SimResponse): Record<string, string> {
     ...(contentType !== undefined && { 'Content-Type': contentType }),
     ...(body !== undefined && { 'Content-Length': String(body.length) }),
   }
-}
-
-async function* wholeBody({ body }: SimResponse): AsyncGenerator<Buffer> {
-  if (body !== undefined) yield body
-}
-
-function drained(response: ServerResponse): Promise<void> {
-  return new Promise((resolve) => {
-    const done = () => {
-      response.off('drain', done)
-      response.off('close', done)
-      resolve()
-    }
-    response.once('drain', done)
-    response.once('close', done)
-  })
 }
 
 async function readJson(request: IncomingMessage): Promise<unknown> {
@@ -199,9 +129,10 @@ async function readJson(request: IncomingMessage): Promise<unknown> {
   }
 }
 
-async function* thenCall<T>(chunks: AsyncIterable<T>, onEnd: () => void): AsyncGenerator<T> {
+async function* chunksOf({ body, stream }: SimResponse, onEnd: () => void): AsyncGenerator<Buffer> {
   try {
-    yield* chunks
+    if (body !== undefined) yield body
+    yield* stream ?? []
   } finally {
     onEnd()
   }

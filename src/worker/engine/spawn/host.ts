@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path'
 import Type, { type Static } from 'typebox'
 import { Check } from 'typebox/value'
 import type { Env } from '../../../env/env.js'
-import { EngineConnection, readAll } from '../docker/connection.js'
+import { engineConnection, type Connection } from '../docker/connection.js'
 import type { EngineCommand, SpawnSettings } from './command.js'
 import { EngineLog } from './engine-log.js'
 import type { EngineHost } from './supervisor.js'
@@ -30,7 +30,7 @@ const privateVariables = ['LISTEN_FDS', 'LISTEN_PID', 'LISTEN_FDNAMES', 'NOTIFY_
 export class SystemEngineHost implements EngineHost {
   readonly #socketPath: string
   readonly #recordPath: string
-  readonly #connection: EngineConnection
+  readonly #connection: Connection
   readonly #log: EngineLog
   readonly #freePort: number | undefined
 
@@ -48,7 +48,7 @@ export class SystemEngineHost implements EngineHost {
     this.#socketPath = socketPath
     this.#freePort = freePort
     this.#recordPath = join(settings.folder, 'engine.json')
-    this.#connection = new EngineConnection(socketPath)
+    this.#connection = engineConnection(socketPath)
     this.#log = new EngineLog(env.log, join(settings.folder, 'engine.log'))
   }
 
@@ -128,8 +128,7 @@ export class SystemEngineHost implements EngineHost {
 
   async responds(signal: AbortSignal): Promise<boolean> {
     try {
-      const { status, body } = await this.#connection.send({ method: 'GET', path: '/_ping' }, signal)
-      await readAll(body)
+      const { status } = await this.#connection.call({ method: 'GET', path: '/_ping' }, signal)
       return status === 200
     } catch {
       return false

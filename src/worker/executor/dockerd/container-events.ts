@@ -1,9 +1,9 @@
 import { backoffMs } from '../../../env/backoff.js'
-import { eventShape, readResponse } from '../../engine/responses.js'
+import type { EngineEvent } from '../../engine/responses.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
 import { taskIdLabel } from '../container-config.js'
-import type { EngineApi } from './api.js'
+import type { EngineApi } from '../../engine/api.js'
 
 const reconnectBackoff = { firstMs: 100, maxMs: 5000 }
 
@@ -83,13 +83,13 @@ export class ContainerEvents {
     let failures = 0
     for (;;) {
       try {
-        const events = await this.#api.events(undefined, signal)
+        const events = await this.#api.events({ type: ['container'] }, signal)
         failures = 0
         // The stream is now open. Catch up on the changes that happened while it was not.
         this.#notifyAll()
         for (const { State, Labels } of await this.#api.listContainers(taskIdLabel))
           if (State === 'running') this.#notifyRunning(Labels)
-        for await (const line of events) this.#onEvent(line.toString('utf8'))
+        for await (const event of events) this.#onEvent(event)
       } catch (error) {
         if (signal.aborted) throw error
         this.#env.log.debug({ err: errorText(error) }, 'lost the event stream of the engine; reconnecting')
@@ -100,10 +100,8 @@ export class ContainerEvents {
     }
   }
 
-  #onEvent(text: string): void {
-    if (text.trim() === '') return
+  #onEvent({ id, Action, Actor }: EngineEvent): void {
     this.#received++
-    const { id, Action, Actor } = readResponse(eventShape, 'GET /events', text)
     // Ignore exec events: each health check causes three, and none changes the container's state.
     if (this.#api.engine.kind === 'docker' && Action?.startsWith('exec_') === true) return
     const exitCode = Number(Actor?.Attributes?.['exitCode'])

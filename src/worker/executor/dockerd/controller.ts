@@ -28,7 +28,7 @@ import {
   unhealthyText,
 } from '../task-errors.js'
 import type { SocketMounts } from '../socket-mounts/index.js'
-import type { EngineApi } from './api.js'
+import type { EngineApi } from '../../engine/api.js'
 import type { Attacher } from './attacher.js'
 import type { ContainerEvents } from './container-events.js'
 import { hasEnded, hasHealthCheck, isCreated, isHealthStarting, isUnhealthy } from './container-states.js'
@@ -45,6 +45,7 @@ import { fileBindTargets } from './mount-points.js'
 import { checkMountOptions, withCreatedSources } from './old-engines.js'
 import { wasOomKilled } from './oom-kills.js'
 import { ownerLabel, type Owner } from './owner.js'
+import { forPodman } from './podman.js'
 
 /** The services that all controllers of one executor share. */
 export interface ControllerHost {
@@ -113,7 +114,8 @@ export class DockerController implements Controller {
       const Labels = { ...body.Labels, [ownerLabel]: this.#host.owner.label }
       try {
         const limited = await this.#host.logLimits.apply({ ...body, Labels }, signal, task.logLimitBytes)
-        await this.#host.api.createContainer(taskName(task), limited, signal)
+        const isPodman = this.#host.api.engine.kind === 'podman'
+        await this.#host.api.createContainer(taskName(task), isPodman ? forPodman(limited) : limited, signal)
       } catch (error) {
         await this.#afterCreateFailed(error, image, signal)
       }
@@ -147,11 +149,11 @@ export class DockerController implements Controller {
     const { api, files: store } = this.#host
     const mountPoints = files.some(({ isArchive }) => isArchive)
       ? {
-          folders: await api.imageVolumes(engineImageOf(this.#task), signal),
+          folders: Object.keys((await api.findImage(engineImageOf(this.#task), signal))?.Config?.Volumes ?? {}),
           files: await fileBindTargets(this.#task.spec.ContainerSpec?.Mounts ?? []),
         }
       : undefined
-    return store.write(this.#task.id, files, api.engine.containerRoot, mountPoints)
+    return store.write(this.#task.id, files, api.engine.containerRoot ?? { uid: 0, gid: 0 }, mountPoints)
   }
 
   /** Creates the volumes that have their own driver or labels. The engine creates the others with the container. */
@@ -407,10 +409,10 @@ export class DockerController implements Controller {
       const { api } = this.#host
       // Podman does not support the `details` option. It also truncates timestamps to seconds, so round `since` down to
       // avoid losing lines.
-      const details = api.engine.kind === 'docker'
+      const details = api.engine.kind !== 'podman'
       const body = await api.logs(container.Id, logQuery(options, details), signal)
       const sinceMs = details ? options.sinceMs : wholeSeconds(options.sinceMs)
-      yield* readLog(body, { engine: api.engine.kind, tty: container.Config.Tty, details, sinceMs })
+      yield* readLog(body, { engine: details ? 'docker' : 'podman', tty: container.Config.Tty, details, sinceMs })
     } catch (error) {
       if (signal.aborted || isNotFound(error) || isDestroyed(error) || isUnreadable(error)) return
       throw error

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
 import { join } from 'node:path'
+import { tolerating } from '../../engine/client.js'
 import { engineFolders } from '../../engine/folders.js'
 import type { EngineInfo } from '../../engine/responses.js'
 import type { DataPath } from '../../dataplane/interface.js'
@@ -12,7 +13,7 @@ import { nodeIdLabel, taskIdLabel } from '../container-config.js'
 import { parseLabels } from '../generic-resources.js'
 import type { AssignedTask, Controller, Dependencies, Executor, NetworkPlan } from '../interface.js'
 import type { SocketMounts } from '../socket-mounts/index.js'
-import { EngineApi } from './api.js'
+import { EngineApi } from '../../engine/api.js'
 import type { Attacher } from './attacher.js'
 import { ContainerEvents } from './container-events.js'
 import { DockerController, type ControllerHost } from './controller.js'
@@ -172,9 +173,7 @@ export class DockerExecutor implements Executor {
     await Promise.all(
       former.map(async ({ Id: container }) => {
         env.log.info({ container }, 'removing the container of a task of a former membership')
-        await api.stopContainer(container, formerStopSeconds, signal).catch((error: unknown) => {
-          if (!hasCode(error, 'NotFound')) throw error
-        })
+        await tolerating([404], api.stopContainer(container, formerStopSeconds, signal))
         await this.removeTaskContainer(container).catch((error: unknown) => {
           env.log.warn({ container, err: errorText(error) }, 'could not remove a stopped container')
         })

@@ -8,7 +8,7 @@ import type { NetworkSummary } from '../../engine/responses.js'
 import type { Env } from '../../../env/env.js'
 import { errorText, hasCode, SwarmError } from '../../../model/errors.js'
 import { withoutPrefix } from '../../../model/ip.js'
-import type { EngineApi } from './api.js'
+import type { EngineApi } from '../../engine/api.js'
 import { isUnavailable } from './engine-errors.js'
 import { doOverlap, routesOfHost, subnetsOfHost } from './host-subnets.js'
 
@@ -52,7 +52,7 @@ export class GatewayNetwork {
     env: Env,
     api: EngineApi,
     dataPath: GatewayOwner,
-    isLocal = () => listensHere(api.engine.known.socketPath),
+    isLocal = async () => api.engine.socketPath === undefined || listensHere(api.engine.socketPath),
   ) {
     this.#env = env
     this.#api = api
@@ -142,7 +142,7 @@ export class GatewayNetwork {
 
   #create(network: NetworkCreateBody): Promise<void> {
     // Use a signal that never aborts. Even if this caller gives up, later callers still need the network.
-    return this.#api.createNetwork(network, new AbortController().signal)
+    return this.#api.createNetwork(network)
   }
 
   /**

@@ -3,7 +3,7 @@ import { withAnySignal } from '../../../env/any-signal.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { errorText, hasCode } from '../../../model/errors.js'
 import { parseTime } from '../../../model/time.js'
-import type { EngineApi } from './api.js'
+import type { EngineApi } from '../../engine/api.js'
 import { hasHealthCheck } from './container-states.js'
 
 /** How late Podman's systemd timer may be before we run the health check ourselves. Timers are accurate to a second. */

@@ -1,12 +1,12 @@
 import { abortable } from '../../../env/abortable.js'
 import { groupBy } from '../../../env/group-by.js'
-import { hasCode } from '../../../model/errors.js'
 import { imageKey } from '../../../model/image-reference.js'
+import { tolerating } from '../../engine/client.js'
 import type { EngineFolders } from '../../engine/folders.js'
-import type { ImageNames } from '../../engine/responses.js'
+import type { ImageSummary } from '../../engine/responses.js'
 import type { EngineDisk, EngineSizes, PulledImage } from '../engine-disk.js'
 import type { PullProgress } from '../../../model/pull-progress.js'
-import type { EngineApi } from './api.js'
+import { fullId, type EngineApi } from '../../engine/api.js'
 import { finishedStates } from './container-states.js'
 import type { PullRecords } from './pull-records.js'
 
@@ -103,8 +103,9 @@ export class ImageCache implements EngineDisk {
     return ids.filter((id) => removable.some(({ Id }) => Id === id))
   }
 
-  removeContainer(id: string): Promise<void> {
-    return this.#api.removeStoppedContainer(id)
+  /** Fails if the container runs. Its volumes stay. */
+  async removeContainer(id: string): Promise<void> {
+    await this.#api.send('DELETE', `/containers/${id}`)
   }
 
   async sizes(signal: AbortSignal): Promise<EngineSizes> {
@@ -120,7 +121,7 @@ export class ImageCache implements EngineDisk {
     }
   }
 
-  async #find(image: string, signal: AbortSignal): Promise<ImageNames | undefined> {
+  async #find(image: string, signal: AbortSignal): Promise<ImageSummary | undefined> {
     await abortable(signal, this.#removal)
     const found = await this.#api.findImage(image, signal)
     const record = found && this.#records.get(fullId(found.Id))
@@ -128,7 +129,7 @@ export class ImageCache implements EngineDisk {
     return found
   }
 
-  #record(image: ImageNames, name: string): void {
+  #record(image: ImageSummary, name: string): void {
     const id = fullId(image.Id)
     const names = [...new Set([...(this.#records.get(id)?.names ?? []), name])]
     // The engine had the image before, under a user's name.
@@ -144,19 +145,12 @@ export class ImageCache implements EngineDisk {
     if (image !== undefined && hasOtherName(image, own)) throw new Error('a user has given it a name')
     // Engines remove an image by its ID only if it has one name. Only this last step checks for containers.
     const names = image === undefined ? [] : namesOf(image).filter((name) => own.includes(name))
-    for (const name of [...names.slice(1), id]) {
-      await this.#api.removeImage(name).catch((error: unknown) => {
-        if (!hasCode(error, 'NotFound')) throw error
-      })
-    }
+    for (const name of [...names.slice(1), id]) await tolerating([404], this.#api.removeImage(name))
     this.#records.forget([id])
   }
 }
 
-/** Adds the `sha256:` prefix, which Podman omits in some responses. */
-const fullId = (id: string): string => (id.startsWith('sha256:') ? id : `sha256:${id}`)
-
-function namesOf({ RepoTags, RepoDigests }: ImageNames): readonly string[] {
+function namesOf({ RepoTags, RepoDigests }: ImageSummary): readonly string[] {
   const names = [...(RepoTags ?? []), ...(RepoDigests ?? [])].filter((name) => !name.includes('<none>'))
   return [...new Set(names.map(imageKey))]
 }
@@ -164,7 +158,7 @@ function namesOf({ RepoTags, RepoDigests }: ImageNames): readonly string[] {
 const repositoryOf = (key: string): string => key.replace(/@.*|:[^:/]*$/, '')
 
 /** Whether the image has a name that no pull of `own` gave it. A pull adds digests of its repository by itself. */
-function hasOtherName(image: ImageNames, own: readonly string[]): boolean {
+function hasOtherName(image: ImageSummary, own: readonly string[]): boolean {
   return namesOf(image).some((name) =>
     name.includes('@') ? !own.map(repositoryOf).includes(repositoryOf(name)) : !own.includes(name),
   )

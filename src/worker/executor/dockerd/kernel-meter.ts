@@ -6,7 +6,7 @@ import type { DiskSpace } from '../../../env/io.js'
 import { systemFiles } from '../../../env/system-files.js'
 import { inSlices } from '../../../env/turns.js'
 import type { Counters, MeasuredTask, Meter, Reading } from '../meter.js'
-import type { EngineApi } from './api.js'
+import type { EngineApi } from '../../engine/api.js'
 
 /** `/proc/stat` reports CPU time in ticks of 1/100 s (USER_HZ). */
 const ticksPerSecond = 100

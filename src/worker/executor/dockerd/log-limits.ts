@@ -3,10 +3,10 @@ import { withDeadline } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import { defaultLogLimitBytes } from '../../../model/disk.js'
-import { hasCode } from '../../../model/errors.js'
+import { tolerating } from '../../engine/client.js'
 import type { ContainerInspect } from '../../engine/responses.js'
 import type { ContainerCreateBody, HostConfig } from '../../engine/types.js'
-import type { EngineApi } from './api.js'
+import type { EngineApi } from '../../engine/api.js'
 import type { ContainerEvents } from './container-events.js'
 
 type LogConfig = NonNullable<HostConfig['LogConfig']>
@@ -88,10 +88,7 @@ export class LogLimits {
 
   /** The container never starts. Its fixed name lets the next attempt remove one that a crash has left. */
   async #probe(Image: string, signal: AbortSignal): Promise<LogDefaults> {
-    const remove = () =>
-      this.#api.removeContainer(this.#probeName).catch((error: unknown) => {
-        if (!hasCode(error, 'NotFound')) throw error
-      })
+    const remove = () => tolerating([404], this.#api.removeContainer(this.#probeName))
     await remove()
     try {
       const body = { Image, Cmd: ['true'], HostConfig: { NetworkMode: 'none' } }

@@ -21,7 +21,7 @@ import {
   type OverlayDriver,
   type AssignedNetwork,
 } from '../task-networks.js'
-import type { EngineApi } from './api.js'
+import type { EngineApi } from '../../engine/api.js'
 import type { Attacher } from './attacher.js'
 import { readConfiguration } from './config-only.js'
 import { activeStates, finishedStates, hasHealthCheck } from './container-states.js'

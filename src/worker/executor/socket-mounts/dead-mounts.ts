@@ -1,5 +1,7 @@
 import { readFile } from 'node:fs/promises'
-import { containerShape, containersShape, readResponse } from '../../engine/responses.js'
+import { errorText } from '../../../model/errors.js'
+import { EngineApi } from '../../engine/api.js'
+import { containersShape } from '../../engine/responses.js'
 import type { HostEngine } from '../../engine/index.js'
 import type { Env } from '../../../env/env.js'
 import { taskIdLabel } from '../container-config.js'
@@ -13,11 +15,10 @@ import { mountsRelay, relaySocket } from './sources.js'
  * @throws {SwarmError} if the engine is down, or a container is removed during the check.
  */
 export async function renewDeadMounts(env: Env, engine: HostEngine): Promise<void> {
-  const get = async (path: string) => (await engine.call({ method: 'GET', path })).body
-  for (const listed of readResponse(containersShape, 'GET /containers/json', await get('/containers/json'))) {
+  const api = new EngineApi(engine)
+  for (const listed of await api.read(containersShape, 'GET', '/containers/json')) {
     if (!mountsRelay(listed)) continue
-    const path = `/containers/${listed.Id}`
-    const { State, HostConfig } = readResponse(containerShape, `GET ${path}/json`, await get(`${path}/json`))
+    const { State, HostConfig } = await api.inspectContainer(listed.Id)
     if (!(await hasDeadMount(State.Pid))) continue
     const fields = { container: listed.Id }
     const isTask = listed.Labels?.[taskIdLabel] !== undefined
@@ -27,11 +28,9 @@ export async function renewDeadMounts(env: Env, engine: HostEngine): Promise<voi
     }
     env.log.warn(fields, 'a container has lost its API socket; restarting it')
     // Swarm never restarts a task's container. Kill it instead, and the orchestrator replaces the task.
-    const { status, body } = await engine.call({
-      method: 'POST',
-      path: `${path}/${isTask ? 'kill' : 'restart'}`,
-    })
-    if (status >= 400) env.log.error({ ...fields, err: body.toString() }, 'could not restart the container')
+    await api
+      .send('POST', `/containers/${listed.Id}/${isTask ? 'kill' : 'restart'}`)
+      .catch((error: unknown) => env.log.error({ ...fields, err: errorText(error) }, 'could not restart the container'))
   }
 }
 

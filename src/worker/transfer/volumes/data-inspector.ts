@@ -33,7 +33,7 @@ export class DataInspector {
   /** The last stamp that is being written onto each folder. Tasks that share a folder must take turns. */
   readonly #stamping = new Map<string, Promise<unknown>>()
 
-  constructor(env: Env, engine: Pick<HostEngine, 'call' | 'kind'>, nodeId: string) {
+  constructor(env: Env, engine: HostEngine, nodeId: string) {
     this.#env = env
     this.#volumes = new EngineVolumes(engine)
     this.#isSimulated = engine.kind === 'simulated'

@@ -1,14 +1,7 @@
 import { basename } from 'node:path'
-import {
-  containersShape,
-  infoShape,
-  readResponse,
-  volumeShape,
-  volumesShape,
-  type EngineVolume,
-} from '../../engine/responses.js'
-import type { EngineRequest, HostEngine } from '../../engine/index.js'
-import { SwarmError } from '../../../model/errors.js'
+import { EngineApi } from '../../engine/api.js'
+import { infoShape, volumesShape, type EngineVolume } from '../../engine/responses.js'
+import type { HostEngine } from '../../engine/index.js'
 
 export interface VolumeUser {
   readonly name: string
@@ -31,20 +24,16 @@ export function isPlain({ Driver, Options }: Pick<EngineVolume, 'Driver' | 'Opti
 
 const stoppedStates = new Set(['created', 'configured', 'exited', 'stopped', 'removing', 'dead'])
 
-/**
- * A client for the engine's volume API. Methods throw `SwarmError`: Unavailable if the engine is down, Unknown if it
- * refuses the request.
- */
+/** The engine's volumes, as the data rule and moves need them. Methods throw as those of `EngineApi` do. */
 export class EngineVolumes {
-  readonly #engine: Pick<HostEngine, 'call' | 'kind'>
+  readonly #api: EngineApi
 
-  constructor(engine: Pick<HostEngine, 'call' | 'kind'>) {
-    this.#engine = engine
+  constructor(engine: HostEngine) {
+    this.#api = new EngineApi(engine)
   }
 
   async list(): Promise<readonly EngineVolume[]> {
-    const { body } = await this.#call({ method: 'GET', path: '/volumes' })
-    return readResponse(volumesShape, 'GET /volumes', body).Volumes ?? []
+    return (await this.#api.read(volumesShape, 'GET', '/volumes')).Volumes ?? []
   }
 
   /** Finds a volume by its exact name. Searches the list, because Podman's `GET /volumes/NAME` also matches a prefix. */
@@ -57,24 +46,18 @@ export class EngineVolumes {
     const existing = await this.find(Name)
     if (existing !== undefined) return existing
     // Without this option, Podman resets the owner and mode of the volume's root when it is first mounted.
-    const DriverOpts = this.#engine.kind === 'podman' ? { o: 'uid=0' } : {}
-    const { body } = await this.#call({
-      method: 'POST',
-      path: '/volumes/create',
-      body: { Name, Labels, DriverOpts },
-    })
-    return readResponse(volumeShape, 'POST /volumes/create', body)
+    const DriverOpts = this.#api.engine.kind === 'podman' ? { o: 'uid=0' } : {}
+    return this.#api.createVolume({ Name, Labels, DriverOpts })
   }
 
   async remove(name: string): Promise<void> {
     if ((await this.find(name)) !== undefined)
-      await this.#call({ method: 'DELETE', path: `/volumes/${name}` })
+      await this.#api.send('DELETE', `/volumes/${name}`)
   }
 
   async users(): Promise<readonly VolumeUser[]> {
-    const { body } = await this.#call({ method: 'GET', path: '/containers/json?all=1' })
     // A container that is linked to another one also has names such as `/web/db`.
-    return readResponse(containersShape, 'GET /containers/json', body).map((container) => ({
+    return (await this.#api.listContainers()).map((container) => ({
       name: container.Names?.map((name) => name.slice(1)).find((name) => !name.includes('/')) ?? container.Id,
       taskId: container.Labels?.['com.docker.swarm.task.id'],
       nodeId: container.Labels?.['com.docker.swarm.node.id'],
@@ -88,9 +71,8 @@ export class EngineVolumes {
 
   /** Describes how the engine maps container users to file owners: `none`, `rootless` or `userns-remap UID.GID`. */
   async userMapping(): Promise<string> {
-    if (this.#engine.kind === 'simulated') return 'simulated engine'
-    const { body } = await this.#call({ method: 'GET', path: '/info' })
-    const { SecurityOptions, DockerRootDir = '' } = readResponse(infoShape, 'GET /info', body)
+    if (this.#api.engine.kind === 'simulated') return 'simulated engine'
+    const { SecurityOptions, DockerRootDir = '' } = await this.#api.read(infoShape, 'GET', '/info')
     if (SecurityOptions?.includes('name=rootless') === true) return 'rootless'
     // With userns-remap, Docker's data directory is named after the mapping, as in `/var/lib/docker/UID.GID`.
     return SecurityOptions?.includes('name=userns') === true
@@ -98,10 +80,4 @@ export class EngineVolumes {
       : 'none'
   }
 
-  async #call(request: EngineRequest) {
-    const response = await this.#engine.call(request)
-    if (response.status < 300) return response
-    const reason = response.body.toString().trim()
-    throw new SwarmError('Unknown', `the engine refused ${request.method} ${request.path}: ${reason}`)
-  }
 }

@@ -47,7 +47,7 @@ export class NodeVolumes {
     handle(volumeCalls.cleanUp, (args, context) => this.#alone(args, context, () => this.#cleanUp(args))),
   ]
 
-  constructor(env: Env, engine: Pick<HostEngine, 'call' | 'kind'>) {
+  constructor(env: Env, engine: HostEngine) {
     this.#env = env
     this.#volumes = new EngineVolumes(engine)
     this.#files = engine.kind === 'simulated' ? simulatedFiles : hostFiles

@@ -9,24 +9,13 @@ import { SimExecutor } from '../../../../src/worker/executor/sim/executor.js'
 import { SwarmError } from '../../../../src/model/errors.js'
 import { attachmentClient, type AttachmentClient } from '../../../../src/node/attachments/calls.js'
 import { ContainerAttachments } from '../../../../src/node/attachments/container-attachments.js'
-import { EngineClient } from '../../../../src/node/attachments/engine-client.js'
-import {
-  addressesOf,
-  covers,
-  dnsNames,
-  isStranded,
-  mayBeMember,
-  membershipsOf,
-} from '../../../../src/node/attachments/memberships.js'
+import { EngineApi } from '../../../../src/worker/engine/api.js'
+import { addressesOf, changeOf, covers, dnsNames, isStranded, mayBeMember, membershipsOf } from '../../../../src/node/attachments/memberships.js'
 import { podmanBody } from '../../../../src/node/attachments/podman.js'
 import type { ContainerInspect, NetworkSummary } from '../../../../src/worker/engine/responses.js'
 import type { EngineRequest } from '../../../../src/worker/engine/interface.js'
 import { Reconciler } from '../../../../src/node/attachments/reconciler.js'
-import {
-  containerRequestOf,
-  engineEndpoint,
-  requestLabel,
-} from '../../../../src/node/attachments/requests.js'
+import { containerRequestOf, engineEndpoint, requestLabel } from '../../../../src/node/attachments/requests.js'
 import { namespacePath } from '../../../../src/worker/dataplane/attach/index.js'
 import { taskIdLabel } from '../../../../src/worker/executor/container-config.js'
 import { buildNetwork } from '../../../../src/node/attachments/build-network.js'
@@ -252,7 +241,7 @@ test('a stopped container releases its network on request, and a running one kee
 test('a build has an address until it ends, and a node that leaves frees all addresses', async (t) => {
   const { attachments, managers, run, start } = await aNode(t)
   // The simulated engine has no network plugins.
-  const created = t.mock.method(EngineClient.prototype, 'createNetwork', () => Promise.resolve())
+  const created = t.mock.method(EngineApi.prototype, 'createNetwork', () => Promise.resolve())
   const during: unknown[] = []
   const build = async (network: string) => {
     await attachments.sweep()
@@ -327,6 +316,9 @@ function aRecordingNode(t: TestContext, fields: Partial<ContainerInspect> = {}, 
   }
   const respond = (status: number, body: unknown) =>
     Promise.resolve({ status, headers: {}, body: Buffer.from(JSON.stringify(body)) })
+  async function* failure() {
+    yield Buffer.from('the engine fails')
+  }
   const engine = Object.assign(new FakeEngine(), {
     kind,
     call({ method, path, body }: EngineRequest) {
@@ -341,7 +333,8 @@ function aRecordingNode(t: TestContext, fields: Partial<ContainerInspect> = {}, 
     stream() {
       const body = new PassThrough()
       node.eventStreams.push(body)
-      return Promise.resolve({ status: node.failing === '/events' ? 500 : 200, headers: {}, body })
+      if (node.failing === '/events') return Promise.resolve({ status: 500, headers: {}, body: failure() })
+      return Promise.resolve({ status: 200, headers: {}, body })
     },
   })
   const executor = Object.assign(new FakeExecutor(env), {
@@ -357,7 +350,7 @@ function aRecordingNode(t: TestContext, fields: Partial<ContainerInspect> = {}, 
   const managers = new FakeManagers()
   const attachments = new ContainerAttachments(env, { engine, managers, executor })
   t.after(() => attachments.stop())
-  const client = new EngineClient(engine)
+  const client = new EngineApi(engine)
   const reconciler = new Reconciler({ env, engine: client, executor, managers, signal: t.signal }, 'box')
   return Object.assign(node, { env, engine, managers, attachments, client, reconciler })
 }
@@ -442,15 +435,19 @@ test('events name the changed container, and mark the start of a standalone one'
   const send = () => node.eventStreams[0]?.end(events.map((event) => `${JSON.stringify(event)}\n`).join(''))
   const read = async () => {
     const changes: string[] = []
-    for await (const change of node.client.changes(t.signal, send))
-      changes.push(`${change.containerId} ${change.isStandaloneStart}`)
+    const stream = await node.client.events({}, t.signal)
+    send()
+    for await (const event of stream) {
+      const change = changeOf(event)
+      if (change !== undefined) changes.push(`${change.containerId} ${change.isStandaloneStart}`)
+    }
     return changes
   }
   assert.deepEqual(await read(), ['a true', 'b false', 'c false', 'd false'])
   node.failing = '/events'
-  await assert.rejects(read(), /refused to send its events: status 500/)
+  await assert.rejects(read(), /the engine fails/)
   node.failing = '/containers/box/json'
-  await assert.rejects(node.client.inspect('box'), /the engine fails/)
+  await assert.rejects(node.client.findContainer('box'), /the engine fails/)
 })
 
 test('a start replaces the endpoint, and restores it if the engine refuses the new one', async (t) => {
@@ -731,7 +728,7 @@ test('each failure of the engine is logged, and the work is tried again', async 
   node.failing = '/containers/box/json'
   await node.attachments.sweep()
   const failure = { err: 'the engine fails' }
-  assert.deepEqual(lines, [{ err: 'the engine refused to send its events: status 500' }, failure, failure])
+  assert.deepEqual(lines, [{ err: 'the engine fails' }, failure, failure])
 })
 
 test('sweeps continue after the last member has gone', async (t) => {
@@ -773,7 +770,7 @@ test('a stopped container keeps its network for five seconds after its last even
 test('a removed container releases its network at once', async (t) => {
   const node = aRecordingNode(t, { ...running, ...withAddress })
   await node.reconciler.reconcile('keep')
-  t.mock.method(node.client, 'inspect', () => Promise.resolve(undefined))
+  t.mock.method(node.client, 'findContainer', () => Promise.resolve(undefined))
   await node.reconciler.prepareStart()
   assert.equal(await node.reconciler.reconcile('keep'), false)
   assert.deepEqual([node.managers.addresses, node.planned], [[], []])

@@ -4,6 +4,7 @@ import { createServer, type ServerResponse } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { EngineApi } from '../../../../src/worker/engine/api.js'
 import { DockerEngine, openEngine } from '../../../../src/worker/engine/index.js'
 import { eventually } from '../../../lib/eventually.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
@@ -129,7 +130,7 @@ test('a restart does not wait for a known Podman, and reads its facts later', as
   host.isSlow = true
   host.cpus = 3
   const engine = await DockerEngine.open(env, host.socketPath, known)
-  assert.equal((await engine.lastingInfo()).body.toString(), '{"NCPU":2}')
+  assert.equal((await new EngineApi(engine).info()).NCPU, 2)
   const identified = new Promise<void>((resolve) => {
     engine.onIdentified(resolve)
   })

@@ -7,6 +7,7 @@ import { fileSystemOf } from '../../../../src/env/mount-table.js'
 import { keepsLocalData, parseVolumeName } from '../../../../src/model/local-volumes.js'
 import { DataInspector } from '../../../../src/worker/transfer/volumes/data-inspector.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { FakeEngine } from '../../routes/fake-backend.js'
 
 /** An inspector on a fake engine. It uses /var/tmp, because the default temporary folder may be a tmpfs. */
 function setUp(t: TestContext) {
@@ -17,7 +18,7 @@ function setUp(t: TestContext) {
     const body = Buffer.from(JSON.stringify(path === '/volumes' ? engine : engine.containers))
     return Promise.resolve({ status: 200, headers: {}, body })
   }
-  const inspector = new DataInspector(new SimulatedEnv(), { kind: 'docker', call }, 'this-node')
+  const inspector = new DataInspector(new SimulatedEnv(), Object.assign(new FakeEngine(), { kind: 'docker', call } as const), 'this-node')
   return {
     folder,
     engine,

@@ -7,6 +7,7 @@ import { handle, type Callee, type Handler } from '../../../../src/wire/rpc/inde
 import { volumeCalls } from '../../../../src/wire/calls/volume-calls.js'
 import { NodeVolumes } from '../../../../src/worker/transfer/index.js'
 import { calleeServing } from '../../../lib/calls.js'
+import { FakeEngine } from '../../routes/fake-backend.js'
 
 /** Runs a node's real handlers for volume moves, on a fake engine whose volumes are plain folders. */
 export class FolderNode {
@@ -25,15 +26,15 @@ export class FolderNode {
   constructor(env: Env, root: string) {
     this.#root = root
     mkdirSync(root)
-    const { handlers } = new NodeVolumes(env, {
-      kind: 'docker',
-      call: (request) =>
+    const { handlers } = new NodeVolumes(env, Object.assign(new FakeEngine(), {
+      kind: 'docker' as const,
+      call: (request: EngineRequest) =>
         Promise.resolve({
           status: 200,
           headers: {},
           body: Buffer.from(JSON.stringify(this.#respond(request))),
         }),
-    })
+    }))
     const inspect = handle(volumeCalls.inspect, (names) =>
       names.map(({ source }) => ({ isLocal: true, exists: this.hostPaths.includes(source) })),
     )

@@ -2,10 +2,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { localImageTag } from '../../../../src/model/local-images.js'
 import { memoryFiles } from '../../../../src/cli/sim/memory-files.js'
+import type { EngineRequest } from '../../../../src/worker/engine/interface.js'
 import { EngineCache } from '../../../../src/worker/transfer/images/engine-cache.js'
 import { EngineImages } from '../../../../src/worker/transfer/images/engine-images.js'
 import { RegistryLink } from '../../../../src/worker/transfer/images/engine-link.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { FakeEngine } from '../../routes/fake-backend.js'
 
 const id = `sha256:${'a'.repeat(64)}`
 const [ours, copy, unused] = [localImageTag(id), localImageTag(id, 'copy'), localImageTag(id, 'unused')]
@@ -17,7 +19,7 @@ function setUp(tags: readonly string[], isBuilt: boolean, digests: readonly stri
   const image = { tags: [...tags], exists: true, hasContainer: false, lastTagTime: '1' }
   function respond(method: string, { pathname, searchParams: query }: URL): unknown {
     if (pathname === '/info') return {}
-    if (pathname === '/containers/json') return image.hasContainer ? [{ ImageID: id }] : []
+    if (pathname === '/containers/json') return image.hasContainer ? [{ Id: 'c1', ImageID: id }] : []
     if (pathname === '/images/json')
       return image.exists
         ? [
@@ -40,14 +42,13 @@ function setUp(tags: readonly string[], isBuilt: boolean, digests: readonly stri
     image.exists = image.tags.length > 0
     return []
   }
-  const images = new EngineImages(env, {
-    kind: 'docker',
-    call: ({ method, path }) => {
+  const images = new EngineImages(env, Object.assign(new FakeEngine(), {
+    kind: 'docker' as const,
+    call: ({ method, path }: EngineRequest) => {
       const body = Buffer.from(JSON.stringify(respond(method, new URL(path, 'http://engine'))))
       return Promise.resolve({ status: 200, headers: {}, body })
     },
-    stream: () => Promise.reject(new Error('not expected')),
-  })
+  }))
   const host = env.withFiles(memoryFiles())
   const cache = new EngineCache(host, images, new RegistryLink(host, images, 'images'), 'images')
   /** Advances the clock, runs a sweep, and returns the remaining tags. */

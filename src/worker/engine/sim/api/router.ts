@@ -11,7 +11,7 @@ import * as volumes from './volumes.js'
 type Handler = (world: SimWorld, request: SimRequest) => SimResponse | Promise<SimResponse>
 
 interface Route {
-  readonly method: string
+  /** Matches `METHOD PATH`. */
   readonly pattern: RegExp
   readonly handle: Handler
 }
@@ -21,7 +21,7 @@ function route(method: string, path: string, handle: Handler): Route {
   const pattern = path.replaceAll(/\{(\w+)(\.\.\.)?\}/g, (_all, name: string, many?: string) =>
     many === undefined ? `(?<${name}>[^/]+)` : `(?<${name}>.+)`,
   )
-  return { method, pattern: new RegExp(`^${pattern}$`), handle }
+  return { pattern: new RegExp(`^${method} ${pattern}$`), handle }
 }
 
 const notSimulated =
@@ -106,21 +106,20 @@ const routes: readonly Route[] = [
   route('(?:GET|POST|DELETE)', '/plugins/.+', notSimulated('plugins')),
 ]
 
-/** Handles one request of Docker's API. `path` has no version prefix and no query. */
+/** Handles one request of Docker's API. `path` has a query, but no version prefix. Never rejects. */
 export async function handleRequest(
   world: SimWorld,
-  method: string,
-  path: string,
-  request: Omit<SimRequest, 'params' | 'method'>,
+  { path, ...request }: Omit<SimRequest, 'params' | 'query'> & { readonly path: string },
 ): Promise<SimResponse> {
-  for (const { method: methods, pattern, handle } of routes) {
-    const match = methods === method || new RegExp(`^${methods}$`).test(method) ? pattern.exec(path) : null
+  const [pathname, query] = path.split(/\?(.*)/s)
+  for (const { pattern, handle } of routes) {
+    const match = pattern.exec(`${request.method} ${pathname}`)
     if (match === null) continue
     try {
       const params = Object.fromEntries(
         Object.entries(match.groups ?? {}).map(([name, value]) => [name, decodeURIComponent(value)]),
       )
-      return await handle(world, { ...request, method, params })
+      return await handle(world, { ...request, query: new URLSearchParams(query), params })
     } catch (error) {
       return failure(error)
     }

@@ -1,0 +1,225 @@
+import { SwarmError } from '../../model/errors.js'
+import type { PullEvent, PullProgress } from '../../model/pull-progress.js'
+import { bodyOf, DockerClient, filtersQuery, tolerating, type CallOptions, type ListFilters } from './client.js'
+import { readLines } from './docker/multiplexed.js'
+import type { HostEngine } from './interface.js'
+import {
+  containerShape,
+  containersShape,
+  createdShape,
+  diskUsageShape,
+  eventShape,
+  imageListShape,
+  imageShape,
+  infoShape,
+  networksShape,
+  readProgress,
+  readResponse,
+  volumeShape,
+  type ContainerInspect,
+  type ContainerSummary,
+  type EngineDiskUsage,
+  type EngineEvent,
+  type EngineImage,
+  type EngineInfo,
+  type EngineVolume,
+  type ImageSummary,
+  type NetworkSummary,
+} from './responses.js'
+import type { ContainerCreateBody, EndpointSettings, NetworkCreateBody } from './types.js'
+
+/**
+ * The calls that Skep makes to this host's engine. Every method throws a `SwarmError`: Unavailable if the engine is
+ * unreachable, and otherwise a `DaemonError`.
+ */
+export class EngineApi extends DockerClient {
+  readonly engine: HostEngine
+
+  constructor(engine: HostEngine) {
+    super(engine)
+    this.engine = engine
+  }
+
+  async ping(signal: AbortSignal): Promise<void> {
+    await this.send('GET', '/_ping', { signal })
+  }
+
+  /** Returns the engine's `/info`. Falls back to the last cached response if the engine is slow. */
+  async info(): Promise<EngineInfo> {
+    const response = this.engine.resumedInfo ?? (await this.engine.ask('/info'))
+    return readResponse(infoShape, 'GET /info', bodyOf(response))
+  }
+
+  inspectContainer(ref: string, signal?: AbortSignal): Promise<ContainerInspect> {
+    return this.read(containerShape, 'GET', `/containers/${encodeURIComponent(ref)}/json`, { signal })
+  }
+
+  /** @returns undefined if there is no such container. */
+  async findContainer(ref: string): Promise<ContainerInspect | undefined> {
+    return ref === '' ? undefined : tolerating([404], this.inspectContainer(ref))
+  }
+
+  /** Lists running and stopped containers. @param label an optional filter, `key` or `key=value`. */
+  listContainers(label?: string): Promise<readonly ContainerSummary[]> {
+    const filter = label === undefined ? '' : `&${filtersQuery({ label: [label] })}`
+    return this.read(containersShape, 'GET', `/containers/json?all=1${filter}`)
+  }
+
+  /** @returns the container's ID. */
+  async createContainer(name: string, json: ContainerCreateBody, signal: AbortSignal): Promise<string> {
+    const path = `/containers/create?name=${encodeURIComponent(name)}`
+    return (await this.read(createdShape, 'POST', path, { json, signal })).Id
+  }
+
+  async startContainer(id: string, signal?: AbortSignal): Promise<void> {
+    await this.send('POST', `/containers/${id}/start`, { signal })
+  }
+
+  /** @param timeout seconds to wait before the engine kills the container. Default: the container's own setting. */
+  async stopContainer(id: string, timeout?: number, signal?: AbortSignal): Promise<void> {
+    await this.send('POST', `/containers/${id}/stop${timeout === undefined ? '' : `?t=${timeout}`}`, { signal })
+  }
+
+  /** Runs a container's health check now, and resolves when it has finished. Only Podman has this call. */
+  async runHealthCheck(id: string, signal: AbortSignal): Promise<void> {
+    await this.send('GET', `/libpod/containers/${id}/healthcheck`, { signal })
+  }
+
+  /** Kills and removes a container, together with its anonymous volumes. */
+  async removeContainer(id: string, signal?: AbortSignal): Promise<void> {
+    await this.send('DELETE', `/containers/${id}?force=1&v=1`, { signal })
+  }
+
+  /** @returns undefined if the engine lacks the image. */
+  findImage(image: string, signal?: AbortSignal): Promise<EngineImage | undefined> {
+    return tolerating([404], this.read(imageShape, 'GET', `/images/${image}/json`, { signal }))
+  }
+
+  listImages(): Promise<readonly ImageSummary[]> {
+    return this.read(imageListShape, 'GET', '/images/json')
+  }
+
+  /** Removes a name or an image, without force. Its untagged parents stay, because they may be a user's. */
+  async removeImage(image: string): Promise<void> {
+    await this.send('DELETE', `/images/${image}?noprune=1`)
+  }
+
+  diskUsage(signal: AbortSignal): Promise<EngineDiskUsage> {
+    return this.read(diskUsageShape, 'GET', '/system/df', { signal })
+  }
+
+  /** @param registryAuth base64url JSON as clients send it in `X-Registry-Auth`. */
+  pullImage(
+    image: string,
+    registryAuth: string | undefined,
+    signal: AbortSignal,
+    progress?: PullProgress,
+  ): Promise<void> {
+    const headers = registryAuth ? { 'X-Registry-Auth': registryAuth } : {}
+    const path = `/images/create?${imageQuery('fromImage', image)}`
+    return transferImage(this, path, { headers, signal }, (event) => progress?.note(event))
+  }
+
+  /** Creates a volume, unless one with that name and driver already exists. */
+  createVolume(json: VolumeCreateBody, signal?: AbortSignal): Promise<EngineVolume> {
+    return this.read(volumeShape, 'POST', '/volumes/create', { json, signal })
+  }
+
+  inspectVolume(name: string, signal: AbortSignal): Promise<EngineVolume> {
+    return this.read(volumeShape, 'GET', `/volumes/${encodeURIComponent(name)}`, { signal })
+  }
+
+  /** Lists the engine's networks. @param label an optional label filter. */
+  listNetworks(label?: string): Promise<readonly NetworkSummary[]> {
+    const filter = label === undefined ? '' : `?${filtersQuery({ label: [label] })}`
+    return this.read(networksShape, 'GET', `/networks${filter}`)
+  }
+
+  async createNetwork(json: NetworkCreateBody, signal?: AbortSignal): Promise<void> {
+    await this.send('POST', '/networks/create', { json, signal })
+  }
+
+  /** Creates a network that takes all its settings from the config-only network `config`. */
+  async createNetworkFrom(config: string, Name: string, Driver: string, signal: AbortSignal): Promise<void> {
+    const json = { Name, Driver, ConfigFrom: { Network: config } }
+    await this.send('POST', '/networks/create', { json, signal })
+  }
+
+  /** @throws {SwarmError} PermissionDenied if a running container is connected to the network. */
+  async removeNetwork(id: string): Promise<void> {
+    await this.send('DELETE', `/networks/${id}`)
+  }
+
+  async connectNetwork(
+    network: string,
+    Container: string,
+    EndpointConfig: EndpointSettings,
+    signal?: AbortSignal,
+  ): Promise<void> {
+    const json = { Container, EndpointConfig }
+    await this.send('POST', `/networks/${encodeURIComponent(network)}/connect`, { json, signal })
+  }
+
+  async disconnectNetwork(network: string, Container: string): Promise<void> {
+    const json = { Container, Force: true }
+    await this.send('POST', `/networks/${encodeURIComponent(network)}/disconnect`, { json })
+  }
+
+  /** Returns a container's log as a raw stream. */
+  async logs(id: string, query: URLSearchParams, signal: AbortSignal): Promise<AsyncIterable<Buffer>> {
+    return (await this.open('GET', `/containers/${id}/logs?${query.toString()}`, { signal })).body
+  }
+
+  /** Resolves when the stream of events is open, so that no later event is missed. `signal` ends the stream. */
+  async events(filters: ListFilters, signal: AbortSignal): Promise<AsyncIterable<EngineEvent>> {
+    return readEvents((await this.open('GET', `/events?${filtersQuery(filters)}`, { signal })).body)
+  }
+
+  /** True if the engine's in-memory event history still contains the container's `die` event. */
+  async remembersEnd(id: string, nowMs: number, signal: AbortSignal): Promise<boolean> {
+    const filters = filtersQuery({ container: [id], event: ['die'] })
+    const path = `/events?${filters}&since=1&until=${(nowMs / 1000).toFixed(3)}`
+    return (await this.send('GET', path, { signal })).includes(id)
+  }
+}
+
+interface VolumeCreateBody {
+  readonly Name: string
+  readonly Driver?: string
+  readonly DriverOpts?: Readonly<Record<string, string>>
+  readonly Labels: EngineVolume['Labels']
+}
+
+async function* readEvents(body: AsyncIterable<Buffer>): AsyncGenerator<EngineEvent> {
+  for await (const line of readLines(body))
+    if (line.toString().trim() !== '') yield readResponse(eventShape, 'GET /events', line)
+}
+
+/**
+ * Sends the request for a pull, a push or a load, and follows its progress to the end.
+ * @throws {SwarmError} Unknown if the transfer fails after it has begun.
+ */
+export async function transferImage(
+  client: DockerClient,
+  path: string,
+  options: CallOptions,
+  onProgress?: (event: PullEvent) => void,
+): Promise<void> {
+  for await (const line of readLines((await client.open('POST', path, options)).body)) {
+    const text = line.toString().trim()
+    if (text === '' || (onProgress === undefined && !text.includes('"error'))) continue
+    const { error, ...event } = readProgress(`POST ${path}`, text)
+    if (error !== undefined) throw new SwarmError('Unknown', error)
+    onProgress?.(event)
+  }
+}
+
+/** Builds the query string for a pull or tag request. Always sets `tag`, because a pull without it fetches all tags. */
+export function imageQuery(key: 'fromImage' | 'repo', image: string): string {
+  const [name = '', digest] = image.split('@')
+  const [, repository = name, tag = 'latest'] = /^(.*):([^:/]+)$/.exec(name) ?? []
+  return new URLSearchParams({ [key]: repository, tag: digest ?? tag }).toString()
+}
+
+/** Adds the `sha256:` prefix to an image's ID. Podman omits it in some responses. */
+export const fullId = (id: string): string => (id.startsWith('sha256:') ? id : `sha256:${id}`)
