@@ -1,10 +1,12 @@
+import { Condition } from '../../env/condition.js'
+
 /** A bounded queue of lines for a client that may read more slowly than they arrive. */
 export class LineQueue {
   readonly #limit: number
   readonly #onOverflow: () => void
-  #lines: string[] = []
+  readonly #change = new Condition()
+  readonly #lines: string[] = []
   #isClosed = false
-  #wake: (() => void) | undefined
 
   /** @param onOverflow called once if more than `limit` lines are queued. The queue then closes. */
   constructor(limit: number, onOverflow: () => void) {
@@ -19,25 +21,18 @@ export class LineQueue {
       this.close()
       this.#onOverflow()
     }
-    this.#wake?.()
+    this.#change.notify()
   }
 
   /** Stops accepting lines. Lines that are already queued can still be taken. */
   close(): void {
     this.#isClosed = true
-    this.#wake?.()
+    this.#change.notify()
   }
 
   /** Returns all queued lines, and waits if there are none. Returns undefined once the queue is closed and empty. */
   async take(): Promise<readonly string[] | undefined> {
-    while (this.#lines.length === 0) {
-      if (this.#isClosed) return undefined
-      await new Promise<void>((resolve) => {
-        this.#wake = resolve
-      })
-    }
-    const lines = this.#lines
-    this.#lines = []
-    return lines
+    await this.#change.until(() => this.#lines.length > 0 || this.#isClosed)
+    return this.#lines.length === 0 ? undefined : this.#lines.splice(0)
   }
 }

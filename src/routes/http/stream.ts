@@ -1,5 +1,6 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { anySignal } from '../../env/any-signal.js'
+import { Condition } from '../../env/condition.js'
 import { onHalfClose } from '../../env/half-close.js'
 
 /** A streaming response. It sends the headers immediately, and applies backpressure if the client is slow. */
@@ -7,6 +8,7 @@ export class ResponseStream {
   /** Aborts when the client disconnects or the server closes. */
   readonly signal: AbortSignal
   readonly #response: FastifyReply['raw']
+  readonly #drain = new Condition()
 
   /** Takes over the response from Fastify, which has already set the standard headers. */
   constructor(request: FastifyRequest, reply: FastifyReply, contentType: string, closing: AbortSignal) {
@@ -17,6 +19,7 @@ export class ResponseStream {
     reply.hijack()
     reply.raw.once('close', hangUp)
     reply.raw.on('error', hangUp)
+    reply.raw.on('drain', () => this.#drain.notify())
     onHalfClose(reply.raw, hangUp)
     // The client may have disconnected while the route prepared its response.
     if (request.raw.socket.destroyed) hangUp()
@@ -27,17 +30,7 @@ export class ResponseStream {
   /** Writes a chunk, and resolves when the client can accept more. Does nothing after the client has disconnected. */
   async write(chunk: string | Buffer): Promise<void> {
     if (this.signal.aborted || this.#response.write(chunk)) return
-    await new Promise<void>((resolve) => {
-      const done = () => {
-        this.#response.off('drain', done)
-        this.#response.off('close', done)
-        this.signal.removeEventListener('abort', done)
-        resolve()
-      }
-      this.#response.once('drain', done)
-      this.#response.once('close', done)
-      this.signal.addEventListener('abort', done, { once: true })
-    })
+    await this.#drain.until(() => !this.#response.writableNeedDrain, this.signal)
   }
 
   end(): void {

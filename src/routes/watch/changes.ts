@@ -1,4 +1,5 @@
-import type { Env } from '../../env/env.js'
+import { Condition } from '../../env/condition.js'
+import { sleep, type Env } from '../../env/env.js'
 import type { Changed, WatchedTable } from '../../manager/events/change-feed.js'
 import type { ManagerBackend } from '../backend.js'
 import { encodeObject } from './encode.js'
@@ -40,12 +41,12 @@ export async function* changeLines(
   const feed = manager.changes
   /** The latest unsent change of each object, in version order. */
   const pending = new Map<string, Changed>()
-  let wake: () => void = () => undefined
+  const change = new Condition()
   const note = (changed: Changed) => {
     const key = `${changed.table}/${changed.id}`
     pending.delete(key)
     pending.set(key, changed)
-    wake()
+    change.notify()
   }
   const missed = since === undefined ? undefined : feed.since(since)
   for (const changed of missed ?? []) note(changed)
@@ -53,8 +54,8 @@ export async function* changeLines(
   try {
     yield encodeLine(missed === undefined ? feed.version : (since ?? 0), [], missed === undefined)
     for (;;) {
-      if (pending.size === 0) await pause(env, heartbeatMs, signal, (resume) => (wake = resume))
-      if (pending.size > 0) await pause(env, collectMs, signal)
+      if (pending.size === 0) await change.next(env, heartbeatMs, signal)
+      if (pending.size > 0) await sleep(env, collectMs)
       if (signal.aborted || !isCurrent()) return
       const changes = takeFirst(pending, objectsPerLine)
       const version = pending.size === 0 ? feed.version : (changes.at(-1)?.version ?? feed.version)
@@ -91,22 +92,3 @@ function encodeChange(manager: ManagerBackend, { table, id }: Changed): string {
   return `{"kind":"${kinds[table]}","id":${JSON.stringify(id)},"object":${object}}`
 }
 
-/** Waits for `delayMs`. Ends early if the signal aborts or the `resume` callback is called. */
-function pause(
-  env: Env,
-  delayMs: number,
-  signal: AbortSignal,
-  onStart: (resume: () => void) => void = () => undefined,
-): Promise<void> {
-  return new Promise((resolve) => {
-    const end = () => {
-      cancel()
-      signal.removeEventListener('abort', end)
-      resolve()
-    }
-    const cancel = env.after(delayMs, end)
-    signal.addEventListener('abort', end, { once: true })
-    onStart(end)
-    if (signal.aborted) end()
-  })
-}

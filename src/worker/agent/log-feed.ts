@@ -1,3 +1,4 @@
+import { Condition } from '../../env/condition.js'
 import type { Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
 import { LogQueue, oldestOf } from '../../model/log-queue.js'
@@ -27,12 +28,12 @@ export class LogFeed {
   readonly #channel: { sendFrame(frame: Uint8Array): void }
   readonly #subscriptionId: string
   readonly #signal: AbortSignal
+  readonly #creditChange = new Condition()
   #creditBytes: number
   #batch: TaskLogMessage[] = []
   #batchBytes = 0
   #flushScheduled = false
   #flushedMs = -frameEveryMs
-  #waiters: (() => void)[] = []
 
   constructor(
     env: Env,
@@ -45,13 +46,12 @@ export class LogFeed {
     this.#subscriptionId = subscriptionId
     this.#creditBytes = windowBytes
     this.#signal = signal
-    signal.addEventListener('abort', () => this.#wake(), { once: true })
   }
 
   /** Flow control: the reader has consumed `bytes` bytes, so that many more may now be sent. */
   credit(bytes: number): void {
     this.#creditBytes += bytes
-    this.#wake()
+    this.#creditChange.notify()
   }
 
   /** Sends the start position of a task's log. Call it before sending any of the log's messages. */
@@ -120,9 +120,7 @@ export class LogFeed {
   async #credited(): Promise<void> {
     // Flush first, because the reader extends the flow control window only for messages that it has received.
     this.#flush()
-    while (this.#creditBytes <= 0 && !this.#signal.aborted) {
-      await new Promise<void>((resolve) => this.#waiters.push(resolve))
-    }
+    await this.#creditChange.until(() => this.#creditBytes > 0, this.#signal)
   }
 
   #scheduleFlush(): void {
@@ -147,9 +145,6 @@ export class LogFeed {
       this.#channel.sendFrame(encodeLogFrame({ subscriptionId: this.#subscriptionId, messages }))
   }
 
-  #wake(): void {
-    for (const resolve of this.#waiters.splice(0)) resolve()
-  }
 }
 
 /** Buffers one task's log while several logs are merged. */

@@ -1,3 +1,4 @@
+import { Condition } from '../../env/condition.js'
 import type { Env } from '../../env/env.js'
 import type { TaskStatus } from '../../model/objects.js'
 import { TaskState } from '../../model/task-state.js'
@@ -35,13 +36,13 @@ export class Reporter {
   readonly #unsent = new Set<string>()
   /** The statuses in each unacknowledged report, by report number. */
   readonly #inFlight = new Map<number, ReadonlyMap<string, TaskStatus>>()
+  readonly #settled = new Condition()
   #send: Send | undefined
   #nextReport = 1
   #scheduled = false
   #isTimerSet = false
   /** True if an unsent status reports that a task has ended. */
   #hasEnded = false
-  #waiters: (() => void)[] = []
 
   constructor(env: Env) {
     this.#env = env
@@ -68,7 +69,7 @@ export class Reporter {
     this.#pending.delete(taskId)
     this.#held.delete(taskId)
     this.#unsent.delete(taskId)
-    this.#settle()
+    this.#settled.notify()
   }
 
   /** Call when a session opens. Sends all unacknowledged statuses again. */
@@ -97,18 +98,14 @@ export class Reporter {
       this.#unsent.delete(taskId)
     }
     this.#inFlight.delete(report)
-    this.#settle()
+    this.#settled.notify()
     this.#schedule()
   }
 
   /** Sends all remaining statuses. Resolves when they are acknowledged or `signal` aborts. */
   idle(signal: AbortSignal): Promise<void> {
     for (const taskId of this.#held.keys()) this.#release(taskId)
-    return new Promise((resolve) => {
-      this.#waiters.push(resolve)
-      signal.addEventListener('abort', () => resolve(), { once: true })
-      this.#settle()
-    })
+    return this.#settled.until(() => this.#pending.size === 0, signal)
   }
 
   /** Queues the task's status for sending. */
@@ -136,11 +133,6 @@ export class Reporter {
         this.#release(taskId)
       }
     })
-  }
-
-  #settle(): void {
-    if (this.#pending.size > 0) return
-    for (const resolve of this.#waiters.splice(0)) resolve()
   }
 
   #schedule(): void {

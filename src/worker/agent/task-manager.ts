@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { backoffMs } from '../../env/backoff.js'
+import { Condition } from '../../env/condition.js'
 import type { Env } from '../../env/env.js'
 import { sleep } from '../../env/env.js'
 import { TaskError, type AssignedTask, type Controller } from '../executor/interface.js'
@@ -55,7 +56,7 @@ export class TaskManager {
   #wake: () => void = () => undefined
   #retries = 0
   #closed = false
-  #watchers: readonly (() => void)[] = []
+  readonly #statusChange = new Condition()
   readonly #listening: ListeningWatch
   readonly #data: DataGuard | undefined
   /** True if the container predates this skepd process, and `#reportIsolation` has not yet checked its networking. */
@@ -81,19 +82,9 @@ export class TaskManager {
   }
 
   /** Resolves when the task is in `state` or past it; rejects with the signal's reason. */
-  reached(state: TaskState, signal: AbortSignal): Promise<void> {
-    return new Promise((resolve, reject) => {
-      const check = () => {
-        if (!signal.aborted && this.#status.state < state) return
-        this.#watchers = this.#watchers.filter((other) => other !== check)
-        signal.removeEventListener('abort', check)
-        if (signal.aborted) reject(signal.reason as Error)
-        else resolve()
-      }
-      this.#watchers = [...this.#watchers, check]
-      signal.addEventListener('abort', check)
-      check()
-    })
+  async reached(state: TaskState, signal: AbortSignal): Promise<void> {
+    await this.#statusChange.until(() => this.#status.state >= state, signal)
+    signal.throwIfAborted()
   }
 
   start(): void {
@@ -395,7 +386,7 @@ export class TaskManager {
       status.stamps === undefined &&
       isTransientState(status.state, this.#task.desiredState)
     this.#host.onStatus(this.#task.id, this.#status, isTransient)
-    for (const check of this.#watchers) check()
+    this.#statusChange.notify()
   }
 }
 

@@ -1,3 +1,4 @@
+import { Condition } from '../../../env/condition.js'
 import type { Env } from '../../../env/env.js'
 import { asError } from '../../../env/as-error.js'
 import { errorText, SwarmError } from '../../../model/errors.js'
@@ -15,6 +16,7 @@ export interface ContainerHost {
   readonly ports: SimPorts
   nextPid(): number
   started(container: SimContainer): void
+  stopped(container: SimContainer): void
 }
 
 /** Settings of a container. Kept small, because a process may hold a hundred thousand containers. */
@@ -79,8 +81,9 @@ export class SimContainer {
   error = ''
   health: HealthStatus = 'none'
   publishedPorts: readonly SimulatedPort[] = []
+  /** Notified after each change of state or health. */
+  readonly change = new Condition()
   readonly #host: ContainerHost
-  #listeners: readonly (() => void)[] = []
   #timers: (() => void)[] = []
   #starting: { promise: Promise<void>; cancel: () => void } | undefined
 
@@ -143,7 +146,7 @@ export class SimContainer {
   #becomes(status: HealthStatus): void {
     this.health = status
     this.#emit(`health_status: ${status}`)
-    this.#changed()
+    this.change.notify()
   }
 
   get id(): string {
@@ -156,14 +159,6 @@ export class SimContainer {
 
   get finishedAtMs(): number | undefined {
     return this.runs.at(-1)?.endMs
-  }
-
-  /** Calls `listener` after each change of state or health. */
-  onChange(listener: () => void): () => void {
-    this.#listeners = [...this.#listeners, listener]
-    return () => {
-      this.#listeners = this.#listeners.filter((other) => other !== listener)
-    }
   }
 
   /**
@@ -194,7 +189,7 @@ export class SimContainer {
         } catch (error) {
           this.error = errorText(error)
           this.exitCode = 128
-          this.#changed()
+          this.change.notify()
           reject(asError(error))
         }
       })
@@ -230,7 +225,7 @@ export class SimContainer {
     this.#schedule(0)
     this.#emit('start')
     this.#host.started(this)
-    this.#changed()
+    this.change.notify()
   }
 
   /** Sends the stop signal, then SIGKILL after `timeoutSeconds` (-1: never). Resolves when the container has exited. */
@@ -239,11 +234,11 @@ export class SimContainer {
       this.#starting.cancel()
       this.state = 'exited'
       this.exitCode = 137
-      this.#changed()
+      this.#stopped()
       return
     }
     if (this.state !== 'running') return
-    const ended = this.ended()
+    const ended = this.change.until(() => this.state !== 'running')
     // Set the timer first, so that it is cancelled if the signal ends the container at once.
     if (timeoutSeconds >= 0) this.#after(timeoutSeconds * 1000, () => this.signal('SIGKILL'))
     this.signal(this.spec.stopSignal)
@@ -271,26 +266,13 @@ export class SimContainer {
     }
   }
 
-  /** Resolves once the container is not running. */
-  ended(): Promise<void> {
-    if (this.state !== 'running') return Promise.resolve()
-    return new Promise((resolve) => {
-      const off = this.onChange(() => {
-        if (this.state === 'running') return
-        off()
-        resolve()
-      })
-    })
-  }
-
   /** Marks the container as removed: kills it if it is running, and notifies listeners. */
   removed(): void {
     this.#starting?.cancel()
     if (this.state === 'running') this.#exited(137)
     this.state = 'removed'
     this.#emit('destroy')
-    this.#changed()
-    this.#listeners = []
+    this.change.notify()
   }
 
   #exited(code: number): void {
@@ -306,7 +288,12 @@ export class SimContainer {
     this.exitCode = code
     if (this.health === 'starting') this.health = 'unhealthy'
     this.#emit('die', { exitCode: String(code) })
-    this.#changed()
+    this.#stopped()
+  }
+
+  #stopped(): void {
+    this.change.notify()
+    this.#host.stopped(this)
   }
 
   #after(delayMs: number, fn: () => void): void {
@@ -319,7 +306,4 @@ export class SimContainer {
     if (events.isHeard) events.emit('container', action, this.id, { ...labels, image, name, ...details })
   }
 
-  #changed(): void {
-    for (const listener of this.#listeners) listener()
-  }
 }

@@ -23,7 +23,7 @@ export async function* simLogs(
 ): AsyncGenerator<readonly LogMessage[], void, undefined> {
   const { log } = container.spec.behaviour
   if (log === undefined || !options.stdout) {
-    if (options.follow) await whileRunning(env, container, signal)
+    if (options.follow) await container.change.until(() => container.state !== 'running', signal)
     return
   }
   const data = Buffer.from(`${log.line}\n`)
@@ -51,7 +51,7 @@ export async function* simLogs(
     if (!running) return
     const startMs = container.startedAtMs ?? untilMs
     const sinceLineMs = (untilMs - startMs) % log.intervalMs
-    await changeOrTime(env, container, log.intervalMs - sinceLineMs, signal)
+    await container.change.next(env, log.intervalMs - sinceLineMs, signal)
   }
 }
 
@@ -87,36 +87,4 @@ function linesBetween(
       throw new RangeError(`no line ${index}`)
     },
   }
-}
-
-function whileRunning(env: Env, container: SimContainer, signal: AbortSignal): Promise<void> {
-  return changeUntil(env, container, undefined, signal, () => container.state !== 'running')
-}
-
-function changeOrTime(env: Env, container: SimContainer, ms: number, signal: AbortSignal): Promise<void> {
-  return changeUntil(env, container, ms, signal, () => true)
-}
-
-/** Waits for a change to the container that makes `done` return true. Also resolves after `ms`, or on abort. */
-function changeUntil(
-  env: Env,
-  container: SimContainer,
-  ms: number | undefined,
-  signal: AbortSignal,
-  done: () => boolean,
-): Promise<void> {
-  if (signal.aborted || (ms === undefined && done())) return Promise.resolve()
-  return new Promise((resolve) => {
-    const finish = () => {
-      off()
-      cancel?.()
-      signal.removeEventListener('abort', finish)
-      resolve()
-    }
-    const off = container.onChange(() => {
-      if (done()) finish()
-    })
-    const cancel = ms === undefined ? undefined : env.after(ms, finish)
-    signal.addEventListener('abort', finish, { once: true })
-  })
 }

@@ -51,6 +51,9 @@ export class SimWorld {
       ports: new SimPorts(),
       nextPid: () => ++this.#pid,
       started: (container) => this.#startListeners.forEach((listener) => listener(container)),
+      stopped: (container) => {
+        if (container.spec.autoRemove) this.remove(container, { force: true, volumes: true })
+      },
     }
   }
 
@@ -143,11 +146,6 @@ export class SimWorld {
   #add(container: SimContainer, isNew: boolean): SimContainer {
     this.#byId.set(container.id, container)
     this.#byName.set(container.spec.name, container)
-    if (container.spec.autoRemove) {
-      container.onChange(() => {
-        if (container.state === 'exited') this.remove(container, { force: true, volumes: true })
-      })
-    }
     if (isNew) container.announce()
     return container
   }

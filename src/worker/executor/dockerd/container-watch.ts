@@ -1,3 +1,4 @@
+import { Condition } from '../../../env/condition.js'
 import type { ContainerInspect } from '../../engine/responses.js'
 import type { Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
@@ -62,12 +63,12 @@ export class ContainerWatch {
     id?: string,
   ): Promise<ContainerInspect> {
     let changed = true
-    let wake = (): void => undefined
+    const change = new Condition()
     let diedWith: number | undefined
     const onChange: ContainerListener = (exitCode) => {
       diedWith = exitCode ?? diedWith
       changed = true
-      wake()
+      change.notify()
     }
     // Subscribe before inspecting, so that no change in between is missed.
     let off = id === undefined ? undefined : this.#listen(id, onChange)
@@ -97,9 +98,7 @@ export class ContainerWatch {
         if (changed && waitMs !== engineRetryMs) continue
         const maySkip = waitMs === pollIntervalMs && this.#host.api.engine.kind === 'docker'
         for (let skipped = 0; skipped <= (maySkip ? maxSkippedPolls : 0); skipped++) {
-          await this.#pause(waitMs, signal, (resolve) => {
-            wake = resolve
-          })
+          await change.next(this.#host.env, waitMs, signal)
           if (changed || this.#host.events.received !== received) break
         }
       }
@@ -118,18 +117,4 @@ export class ContainerWatch {
     }
   }
 
-  /** Resolves after `ms`, or earlier if the `wake` callback is called. Rejects if `signal` aborts. */
-  #pause(ms: number, signal: AbortSignal, onWake: (wake: () => void) => void): Promise<void> {
-    return new Promise((resolve, reject) => {
-      const finish = (settle: () => void) => {
-        cancel()
-        signal.removeEventListener('abort', onAbort)
-        settle()
-      }
-      const onAbort = () => finish(() => reject(signal.reason as Error))
-      const cancel = this.#host.env.after(ms, () => finish(resolve))
-      signal.addEventListener('abort', onAbort, { once: true })
-      onWake(() => finish(resolve))
-    })
-  }
 }

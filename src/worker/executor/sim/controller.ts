@@ -163,14 +163,7 @@ export class SimController implements Controller {
   ): AsyncGenerator<readonly LogMessage[], void, undefined> {
     const container = this.#find()
     if (container === undefined) return
-    if (options.follow) {
-      try {
-        await this.#until(container, signal, () => container.state !== 'created')
-      } catch (error) {
-        if (signal.aborted) return
-        throw error
-      }
-    }
+    if (options.follow) await container.change.until(() => container.state !== 'created', signal)
     yield* simLogs(this.#world.env, container, options, signal)
   }
 
@@ -193,20 +186,8 @@ export class SimController implements Controller {
     return container
   }
 
-  #until(container: SimContainer, signal: AbortSignal, done: () => boolean): Promise<void> {
-    if (signal.aborted) return Promise.reject(signal.reason as Error)
-    if (done()) return Promise.resolve()
-    return new Promise((resolve, reject) => {
-      const finish = (settle: () => void) => {
-        off()
-        signal.removeEventListener('abort', onAbort)
-        settle()
-      }
-      const onAbort = () => finish(() => reject(signal.reason as Error))
-      const off = container.onChange(() => {
-        if (done()) finish(resolve)
-      })
-      signal.addEventListener('abort', onAbort, { once: true })
-    })
+  async #until(container: SimContainer, signal: AbortSignal, done: () => boolean): Promise<void> {
+    await container.change.until(done, signal)
+    signal.throwIfAborted()
   }
 }

@@ -191,25 +191,7 @@ export function wait(world: SimWorld, { params, query, signal }: SimRequest): Si
     if (condition === 'next-exit') return container.runs.length > runsBefore && container.state === 'exited'
     return container.state !== 'running'
   }
-  const ended = new Promise<void>((resolve) => {
-    if (done() || signal.aborted) {
-      resolve()
-      return
-    }
-    const off = container.onChange(() => {
-      if (!done()) return
-      off()
-      resolve()
-    })
-    signal.addEventListener(
-      'abort',
-      () => {
-        off()
-        resolve()
-      },
-      { once: true },
-    )
-  })
+  const ended = container.change.until(done, signal)
   async function* chunks(): AsyncGenerator<Buffer> {
     await ended
     yield jsonLine({ StatusCode: container.exitCode })

@@ -1,3 +1,4 @@
+import { Condition } from '../../../../env/condition.js'
 import { formatTime } from '../../../../model/time.js'
 import type { EngineEvent } from '../../types.js'
 import { simImageSizeBytes } from '../images.js'
@@ -136,13 +137,11 @@ export function events(world: SimWorld, { query, signal }: SimRequest): SimRespo
   // Subscribe now, so that no event is missed even if the response is read later.
   const queue: EngineEvent[] =
     sinceMs === undefined ? [] : world.events.recent().filter((event) => event.timeNano / 1e6 >= sinceMs)
-  let wake = (): void => undefined
+  const change = new Condition()
   const off = world.events.listen((event) => {
     queue.push(event)
-    wake()
+    change.notify()
   })
-  const onAbort = () => wake()
-  signal.addEventListener('abort', onAbort, { once: true })
   async function* chunks(): AsyncGenerator<Buffer> {
     // The timer for `until` sets this flag. Checking the clock would not work, because a timer may fire early.
     let isOver = false
@@ -151,7 +150,7 @@ export function events(world: SimWorld, { query, signal }: SimRequest): SimRespo
         ? undefined
         : world.env.after(Math.max(0, untilMs - world.env.nowMs()), () => {
             isOver = true
-            wake()
+            change.notify()
           })
     try {
       while (!signal.aborted) {
@@ -160,15 +159,11 @@ export function events(world: SimWorld, { query, signal }: SimRequest): SimRespo
           if (passes(event)) yield jsonLine(withLegacyFields(event))
         }
         if (isOver) return
-        if (queue.length > 0) continue
-        await new Promise<void>((resolve) => {
-          wake = resolve
-        })
+        await change.until(() => queue.length > 0 || isOver, signal)
       }
     } finally {
       off()
       cancelUntil?.()
-      signal.removeEventListener('abort', onAbort)
     }
   }
   return { status: 200, contentType: 'application/json', stream: chunks() }
