@@ -4,6 +4,7 @@ import Type from 'typebox'
 import Value from 'typebox/value'
 import type { Env } from '../env/env.js'
 import { SwarmError, errorText } from '../model/errors.js'
+import { tryParseJson } from '../model/json.js'
 import { extensionOids, parseCertificates, type DistinguishedName } from './certificate.js'
 import { createRootCsr } from './csr.js'
 import { bytesOf, children, isBoolean, oidOf } from './der.js'
@@ -189,12 +190,7 @@ function namesOf({ organization, organizationalUnit: unit }: DistinguishedName):
 
 /** @throws {SwarmError} Unavailable if `text` is not a CFSSL response; Unknown if CFSSL refused. */
 function readResponse(text: string): string {
-  let response: unknown
-  try {
-    response = JSON.parse(text)
-  } catch (error) {
-    throw new SwarmError('Unavailable', 'unable to parse JSON response', { cause: error })
-  }
+  const response = tryParseJson(text)
   if (!Value.Check(ResponseSchema, response))
     throw new SwarmError('Unavailable', 'unable to parse JSON response')
   const { success, result, errors } = response

@@ -2,6 +2,7 @@ import { dirname } from 'node:path'
 import type { Static, TSchema } from 'typebox'
 import { replaceFile, type Files } from '../env/io.js'
 import { SwarmError } from '../model/errors.js'
+import { tryParseJson } from '../model/json.js'
 import type { Shape } from '../model/shape.js'
 
 /**
@@ -15,14 +16,10 @@ export function readJsonFile<S extends TSchema>(
 ): Static<S> | undefined {
   const text = files.read(path)
   if (text === undefined) return undefined
-  let value: unknown
-  try {
-    value = JSON.parse(text)
-  } catch (cause) {
-    throw new SwarmError('FailedPrecondition', `${path} has an unknown format: it is not JSON`, { cause })
-  }
+  const value = tryParseJson(text)
   if (shape.validate(value)) return value
-  throw new SwarmError('FailedPrecondition', `${path} has an unknown format${shape.errors(value)}`)
+  const reason = value === undefined ? ': it is not JSON' : shape.errors(value)
+  throw new SwarmError('FailedPrecondition', `${path} has an unknown format${reason}`)
 }
 
 /** Replaces a file atomically. The file and its folder survive a power loss. */

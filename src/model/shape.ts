@@ -1,5 +1,6 @@
 import type { Static, TSchema } from 'typebox'
 import { Compile } from 'typebox/compile'
+import { tryParseJson } from './json.js'
 
 /**
  * Validates untrusted values against a schema. Compiles the schema on first use, because a daemon defines many message
@@ -17,17 +18,10 @@ export class Shape<S extends TSchema = TSchema> {
     return this.#compiled().Check(value)
   }
 
-  /**
-   * Parses JSON from an untrusted source. Returns undefined if it is absent, malformed or invalid. The parser's error is
-   * discarded, because it could quote a secret.
-   */
-  parse(json: string | undefined): Static<S> | undefined {
-    try {
-      const value: unknown = json === undefined ? undefined : JSON.parse(json)
-      return this.validate(value) ? value : undefined
-    } catch {
-      return undefined
-    }
+  /** Parses JSON from an untrusted source. Returns undefined if it is absent, malformed or invalid. */
+  parse(json: string | Buffer | undefined): Static<S> | undefined {
+    const value = json === undefined ? undefined : tryParseJson(json)
+    return this.validate(value) ? value : undefined
   }
 
   /** Describes the first validation error as `: PATH REASON`, to append to a message. Empty if the value is valid. */

@@ -2,6 +2,7 @@ import { posix } from 'node:path'
 import { promisify } from 'node:util'
 import { brotliCompressSync, brotliDecompress, constants } from 'node:zlib'
 import { Type, type Static } from 'typebox'
+import { tryParseJson } from './json.js'
 import { readLabel } from './labels/index.js'
 import { isWithin } from './local-volumes.js'
 import { Shape } from './shape.js'
@@ -72,7 +73,7 @@ export function packFiles(entries: readonly ShippedEntry[]): Buffer {
 export async function unpackFiles(archive: Buffer): Promise<readonly ShippedEntry[]> {
   const plain = await promisify(brotliDecompress)(archive, { maxOutputLength: 2 * shippingLimits.bytes })
   let at = plain.indexOf('\n') + 1
-  const headers = parseJson(plain.toString('utf8', 0, at))
+  const headers = tryParseJson(plain.toString('utf8', 0, at))
   if (!headersShape.validate(headers)) throw new Error('the secret is not an archive of skep deploy')
   const kinds = new Map<string, string>()
   return headers.map(({ size, ...header }) => {
@@ -127,11 +128,3 @@ export function shippedTargets(labels: Readonly<Record<string, string>> = {}): r
   return readLabel(labels, shippedFilesLabel) ?? []
 }
 
-/** Returns undefined for invalid JSON. The parser's error would quote the text, which may be a secret. */
-function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch {
-    return undefined
-  }
-}

@@ -1,5 +1,6 @@
 import type { TSchema } from 'typebox'
 import { SwarmError } from '../model/errors.js'
+import { tryParseJson } from '../model/json.js'
 import { Shape } from '../model/shape.js'
 import { maxDescriptionBytes, plain } from './bounds.js'
 import { checkJsonWeight, jsonWeight } from './json-weight.js'
@@ -61,13 +62,8 @@ function decode(
   shapes: ReadonlyMap<string, Shape>,
   text: string,
 ): { readonly schema: TSchema; readonly value: unknown } | undefined {
-  let value: unknown
-  try {
-    value = JSON.parse(text)
-  } catch {
-    // The parser's error message quotes the input, which may hold a secret.
-    throw new SwarmError('InvalidArgument', 'malformed message: not JSON')
-  }
+  const value = tryParseJson(text)
+  if (value === undefined) throw new SwarmError('InvalidArgument', 'malformed message: not JSON')
   const type = typeof value === 'object' && value !== null && 'type' in value ? value.type : undefined
   if (typeof type !== 'string') throw new SwarmError('InvalidArgument', 'malformed message: it has no type')
   const shape = shapes.get(type)

@@ -1,4 +1,5 @@
 import { Type, type Static } from 'typebox'
+import { tryParseJson } from '../model/json.js'
 import type { LogBatch, LogPosition, LogSource, LogStart, LogStarts } from '../model/logs.js'
 import { SwarmError } from '../model/errors.js'
 import { Shape } from '../model/shape.js'
@@ -101,12 +102,8 @@ export function decodeLogFrame(frame: Buffer, maxMessages = Infinity): LogFrame 
   if (frame.length < 4) throw malformed('no header')
   const headEnd = 4 + frame.readUInt32BE(0)
   if (headEnd > frame.length) throw malformed('the header is cut off')
-  let content: unknown
-  try {
-    content = JSON.parse(logFrameHeader(frame))
-  } catch (error) {
-    throw malformed('the header is no JSON', { cause: error })
-  }
+  const content = tryParseJson(logFrameHeader(frame))
+  if (content === undefined) throw malformed('the header is no JSON')
   if (!header.validate(content)) throw malformed('unknown header')
   const { subscriptionId, count, sources, positions, absent } = plain(HeaderSchema, content) as typeof content
   if (count > maxMessages) throw malformed('too many messages')
@@ -153,6 +150,6 @@ function decodePosition({ sinceNs, skip }: Static<typeof PositionSchema>): LogPo
   return { sinceNs: BigInt(sinceNs), skip }
 }
 
-function malformed(what: string, options?: ErrorOptions): SwarmError {
-  return new SwarmError('InvalidArgument', `malformed log frame: ${what}`, options)
+function malformed(what: string): SwarmError {
+  return new SwarmError('InvalidArgument', `malformed log frame: ${what}`)
 }

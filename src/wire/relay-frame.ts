@@ -69,34 +69,22 @@ export function encodeRelayFrame(frame: RelayFrame): Buffer {
  * @throws {SwarmError} InvalidArgument if the frame is malformed.
  */
 export function decodeRelayFrame(data: Buffer): RelayFrame | undefined {
-  if (data.length < headerBytes) throw malformed('no header')
+  if (data.length < headerBytes) malformed('no header')
   const channel = data.readUInt32BE(1)
   const content = data.subarray(headerBytes)
   switch (data[0]) {
-    case kinds.open: {
-      const peer = readJson(content)
-      if (!checks.open.validate(peer)) throw malformed('unknown peer')
-      return { kind: 'open', channel, peer }
-    }
+    case kinds.open:
+      return { kind: 'open', channel, peer: checks.open.parse(content) ?? malformed('unknown peer') }
     case kinds.text:
       return { kind: 'message', channel, data: content.toString() }
     case kinds.binary:
       return { kind: 'message', channel, data: content }
-    case kinds.close: {
-      const end = readJson(content)
-      if (!checks.close.validate(end)) throw malformed('unknown end')
-      return { kind: 'close', channel, ...end }
-    }
-    case kinds.buffered: {
-      const state = readJson(content)
-      if (!checks.buffered.validate(state)) throw malformed('unknown number of bytes')
-      return { kind: 'buffered', channel, ...state }
-    }
-    case kinds.lost: {
-      const list = readJson(content)
-      if (!checks.lost.validate(list)) throw malformed('unknown list of nodes')
-      return { kind: 'lost', channel, ...list }
-    }
+    case kinds.close:
+      return { kind: 'close', channel, ...(checks.close.parse(content) ?? malformed('unknown end')) }
+    case kinds.buffered:
+      return { kind: 'buffered', channel, ...(checks.buffered.parse(content) ?? malformed('unknown size')) }
+    case kinds.lost:
+      return { kind: 'lost', channel, ...(checks.lost.parse(content) ?? malformed('unknown list of nodes')) }
     default:
       return undefined
   }
@@ -112,14 +100,6 @@ function withHeader(kind: number, channel: number, content: string | Uint8Array)
   return frame
 }
 
-function readJson(content: Buffer): unknown {
-  try {
-    return JSON.parse(content.toString())
-  } catch (error) {
-    throw malformed('its content is no JSON', { cause: error })
-  }
-}
-
-function malformed(what: string, options?: ErrorOptions): SwarmError {
-  return new SwarmError('InvalidArgument', `malformed frame between managers: ${what}`, options)
+function malformed(what: string): never {
+  throw new SwarmError('InvalidArgument', `malformed frame between managers: ${what}`)
 }

@@ -1,4 +1,5 @@
 import { parseDurationMs } from '../duration.js'
+import { tryParseJson } from '../json.js'
 
 /** The parser of a label's value. */
 export interface LabelParser<T> {
@@ -46,11 +47,7 @@ export function durationMs(text: string): number | undefined {
 export const stringList: LabelParser<readonly string[]> = {
   expected: 'a JSON array of paths',
   parse(text) {
-    try {
-      const list: unknown = JSON.parse(text)
-      return Array.isArray(list) && list.every((item) => typeof item === 'string') ? list : undefined
-    } catch {
-      return undefined
-    }
+    const list = tryParseJson(text)
+    return Array.isArray(list) && list.every((item) => typeof item === 'string') ? list : undefined
   },
 }

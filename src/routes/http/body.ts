@@ -1,7 +1,8 @@
 import { IncomingMessage } from 'node:http'
 import type { Env } from '../../env/env.js'
 import { SwarmError } from '../../model/errors.js'
-import { JsonValueCounter } from './json-values.js'
+import { tryParseJson } from '../../model/json.js'
+import { jsonWeight } from '../../wire/index.js'
 
 /** The request body exceeds a limit. This is the only error with HTTP status 413. */
 export class BodyTooLargeError extends SwarmError {
@@ -46,7 +47,6 @@ export function readBody(
     return Promise.reject(new BodyTooLargeError(limitBytes))
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = []
-    const values = new JsonValueCounter()
     let size = 0
     let received = 0
     const brokeOff = (cause?: Error) => {
@@ -59,7 +59,6 @@ export function readBody(
     const onData = (chunk: Buffer) => {
       size += chunk.length
       if (size <= limitBytes) {
-        values.add(chunk)
         chunks.push(chunk)
         if (++received % chunksPerGroup === 0) chunks.push(Buffer.concat(chunks.splice(-chunksPerGroup)))
       } else chunks.length = 0
@@ -79,12 +78,18 @@ export function readBody(
     request.once('close', onClose)
     request.once('end', () => {
       cancelTimer()
-      const [first = Buffer.alloc(0)] = chunks
+      const body = Buffer.concat(chunks)
       if (size > limitBytes) reject(new BodyTooLargeError(limitBytes))
-      else if (values.count > maxValues) reject(new BodyTooLargeError(maxValues, 'JSON values'))
-      else resolve(chunks.length > 1 ? Buffer.concat(chunks) : first)
+      else if (hasTooManyValues(body, maxValues)) reject(new BodyTooLargeError(maxValues, 'JSON values'))
+      else resolve(body)
     })
   })
+}
+
+/** Names and depth are not limited: labels and ports are names, and the decoder refuses deep JSON in Go's words. */
+function hasTooManyValues(body: Buffer, maxValues: number): boolean {
+  const rules = { maxDepth: Infinity, nameWeight: 0 }
+  return body.length > maxValues && jsonWeight(body.toString(), maxValues, rules) > maxValues
 }
 
 /** Returns a copy of a request whose body was consumed, so that the body can be read again. */
@@ -102,10 +107,6 @@ export function withBody(request: IncomingMessage, body: Buffer): IncomingMessag
 
 /** Parses a body that the engine validates later. Returns `{}` for malformed JSON, which the engine will reject. */
 export function parseForEngine<T extends object>(body: Buffer): Partial<T> {
-  try {
-    const parsed: unknown = JSON.parse(body.toString())
-    return typeof parsed === 'object' && parsed !== null ? parsed : {}
-  } catch {
-    return {}
-  }
+  const parsed = tryParseJson(body)
+  return typeof parsed === 'object' && parsed !== null ? parsed : {}
 }

@@ -31,12 +31,8 @@ export function parseMessage<S extends TSchema>(
 ): { readonly value: Spec<S> } | undefined {
   const text = payload.toString()
   if (maxWeight !== Infinity && jsonWeight(text, maxWeight) > maxWeight) return undefined
-  try {
-    const value: unknown = JSON.parse(text)
-    return shape.validate(value) ? { value: value as Spec<S> } : undefined
-  } catch {
-    return undefined
-  }
+  const value = shape.parse(text)
+  return value === undefined ? undefined : { value: value as Spec<S> }
 }
 
 /** Like `parseMessage`, for a hostile node's reply. Also removes unknown fields and unprintable characters. */

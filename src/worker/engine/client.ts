@@ -1,5 +1,6 @@
 import type { TSchema } from 'typebox'
 import { SwarmError, type ErrorCode } from '../../model/errors.js'
+import { tryParseJson } from '../../model/json.js'
 import type { Shape } from '../../model/shape.js'
 import type { Spec } from '../../model/spec/schema.js'
 import { readWhole } from './docker/connection.js'
@@ -89,12 +90,9 @@ const isSuccess = ({ status }: { readonly status: number }) => status < 300 || s
 
 /** Converts a daemon's error response to an error. */
 export function refusal({ status, body }: EngineResponse): DaemonError {
-  try {
-    const { message } = JSON.parse(body.toString()) as { readonly message?: unknown }
-    if (typeof message === 'string') return new DaemonError(status, message)
-  } catch {
-    // Proxies and some engines send errors as plain text. The whole body is then the message.
-  }
+  const { message } = (tryParseJson(body) ?? {}) as { readonly message?: unknown }
+  if (typeof message === 'string') return new DaemonError(status, message)
+  // Proxies and some engines send errors as plain text. The whole body is then the message.
   return new DaemonError(status, body.toString().trim() || `the daemon responded with status ${status}`)
 }
 

@@ -1,5 +1,6 @@
 import Type, { type TSchema } from 'typebox'
 import { SwarmError } from '../../model/errors.js'
+import { tryParseJson } from '../../model/json.js'
 import type { PullEvent } from '../../model/pull-progress.js'
 import { Shape } from '../../model/shape.js'
 import type { Spec } from '../../model/spec/schema.js'
@@ -277,15 +278,11 @@ export function readResponse<S extends TSchema>(
 
 /** Parses a JSON response without validating it. Throws as `readResponse` does. */
 export function parseResponse(call: string, json: Buffer | string): unknown {
-  try {
-    return JSON.parse(json.toString())
-  } catch (error) {
-    throw unexpected(call, ': it is not JSON', error)
-  }
+  const response = tryParseJson(json)
+  if (response === undefined) throw unexpected(call, ': it is not JSON')
+  return response
 }
 
-function unexpected(call: string, why: string, cause?: unknown): SwarmError {
-  return new SwarmError('Unknown', `the container engine gave an unexpected response to ${call}${why}`, {
-    cause,
-  })
+function unexpected(call: string, why: string): SwarmError {
+  return new SwarmError('Unknown', `the container engine gave an unexpected response to ${call}${why}`)
 }

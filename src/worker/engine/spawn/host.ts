@@ -4,6 +4,8 @@ import { dirname, join } from 'node:path'
 import Type, { type Static } from 'typebox'
 import { Check } from 'typebox/value'
 import type { Env } from '../../../env/env.js'
+import { systemFiles } from '../../../env/system-files.js'
+import { tryParseJson } from '../../../model/json.js'
 import { engineConnection, type Connection } from '../docker/connection.js'
 import type { EngineCommand, SpawnSettings } from './command.js'
 import { EngineLog } from './engine-log.js'
@@ -53,13 +55,8 @@ export class SystemEngineHost implements EngineHost {
   }
 
   running(): Static<typeof Record> | undefined {
-    let record: unknown
-    try {
-      record = JSON.parse(readFileSync(this.#recordPath, 'utf8'))
-    } catch {
-      // `engine.json` is missing or was only partly written, so assume that no engine is running.
-      return undefined
-    }
+    // If `engine.json` is missing or was only partly written, assume that no engine is running.
+    const record = tryParseJson(systemFiles.read(this.#recordPath) ?? '')
     return Check(Record, record) && this.isAlive(record.pid) ? record : undefined
   }
 
