@@ -3,7 +3,8 @@ import { Connection } from '../worker/engine/docker/connection.js'
 import type { EngineResponse } from '../worker/engine/interface.js'
 import { findEndpoint } from './endpoint.js'
 
-export { DaemonError, filtersQuery, tolerating } from '../worker/engine/client.js'
+export { filtersQuery } from '../model/filters.js'
+export { DaemonError, tolerating } from '../worker/engine/client.js'
 
 /** The client of skepd. It resolves the daemon's address the same way the docker CLI does. */
 export class DaemonClient extends DockerClient {

@@ -1,12 +1,13 @@
 // Schemas of the swarm objects that the Engine API returns. They are the same for Docker and Skep.
 import Type, { type Static, type TProperties, type TSchema } from 'typebox'
+import { filtersQuery, type ListFilters } from '../model/filters.js'
 import { joinedNetworks } from '../model/joined-networks.js'
 import { serviceOfUser, slotOfUser } from '../model/local-volumes.js'
 import { Shape } from '../model/shape.js'
 import { ConfigSpecSchema, EndpointSpecSchema, GenericResourceSchema, NetworkSpecSchema, NodeDescriptionSchema, NodeSpecSchema, PortConfigSchema, SecretSpecSchema, ServiceSpecSchema, SwarmSpecSchema, TaskSpecSchema, type Spec } from '../model/spec/index.js'
 import { stringMap } from '../model/spec/schema.js'
 import { parseTime } from '../model/time.js'
-import { filtersQuery, tolerating, type ListFilters } from '../worker/engine/client.js'
+import { tolerating } from '../worker/engine/client.js'
 import type { DockerApi } from './docker-api.js'
 
 const text = Type.String()

@@ -7,7 +7,7 @@ import type { ManagerBackend } from './backend.js'
 import type { Plain, RouteContext, WithId } from './context.js'
 import { encodeNode } from './convert/node.js'
 import { sendList, sendNothing, sendObject } from './http/response.js'
-import { Filters } from './http/filters.js'
+import { Filters } from '../model/filters.js'
 import { lenientBoolean, objectVersion } from './http/query.js'
 import { nodeOperations as operations } from './schema/nodes.js'
 

@@ -1,26 +1,19 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { clampApiVersion, isOlderThan } from '../model/api-version.js'
-import { DockerClient, refusal } from '../worker/engine/client.js'
+import { DockerClient, tolerating } from '../worker/engine/client.js'
 import type { HostEngine } from '../worker/engine/interface.js'
 import { SwarmError } from '../model/errors.js'
+import { diskUsageShape, volumesShape } from '../worker/engine/responses.js'
 import type { Plain, RouteContext } from './context.js'
 import { handOver } from './engine.js'
 import { sendJson } from './http/response.js'
-import { Filters, matchesLabels } from './http/filters.js'
+import { Filters, filtersQuery } from '../model/filters.js'
 
 /** From this API version on, a prune removes only anonymous volumes, unless the `all` filter is set. */
 const anonymousOnlySince = '1.42'
 /** From this API version on, `keep-storage` is named `reserved-space`, and the parameters in `newSpaces` exist. */
 const reservedSpaceSince = '1.48'
 const newSpaces = ['max-used-space', 'min-free-space']
-
-interface LocalVolume {
-  readonly Name: string
-  readonly Driver: string
-  readonly Labels?: Readonly<Record<string, string>> | null
-  readonly Options?: Readonly<Record<string, string>> | null
-  readonly UsageData?: { readonly Size: number } | null
-}
 
 /**
  * Translates prune requests whose meaning differs between the client's and the engine's API version. Passing them
@@ -46,8 +39,8 @@ export function pruneRoutes(app: FastifyInstance, { backend: { engine } }: Route
         if (isOld.client === isOld.engine) return handOver(engine, request, reply)
         const filters = Filters.parse(request.query, ['all', 'label', 'label!'])
         if (isOld.engine) return sendJson(reply, await pruneVolumes(engine, filters))
-        const all = JSON.stringify({ ...filters.all, all: ['true'] })
-        return handOver(engine, request, reply, `/volumes/prune?filters=${encodeURIComponent(all)}`)
+        const all = filtersQuery({ ...filters.all, all: ['true'] })
+        return handOver(engine, request, reply, `/volumes/prune?${all}`)
       },
     },
     (_request, reply) => reply,
@@ -88,30 +81,23 @@ export function pruneRoutes(app: FastifyInstance, { backend: { engine } }: Route
  */
 async function pruneVolumes(engine: HostEngine, filters: Filters): Promise<object> {
   const isAll = filters.get('all').some((value) => ['1', 'true'].includes(value.toLowerCase()))
-  const unwanted = filters.get('label!')
-  const dangling = encodeURIComponent('{"dangling":["true"]}')
-  const { Volumes } = (await new DockerClient(engine).json('GET', `/volumes?filters=${dangling}`)) as {
-    readonly Volumes?: readonly LocalVolume[] | null
-  }
+  const client = new DockerClient(engine)
+  const { Volumes } = await client.read(volumesShape, 'GET', `/volumes?${filtersQuery({ dangling: ['true'] })}`)
   const chosen = (Volumes ?? []).filter(
     ({ Name, Driver, Labels, Options }) =>
       Driver === 'local' &&
       Object.keys(Options ?? {}).length === 0 &&
       (isAll || /^[0-9a-f]{64}$/.test(Name)) &&
-      matchesLabels(filters.get('label'), Labels ?? {}) &&
-      (unwanted.length === 0 || !matchesLabels(unwanted, Labels ?? {})),
+      filters.selectsLabels(Labels),
   )
   if (chosen.length === 0) return { VolumesDeleted: null, SpaceReclaimed: 0 }
-  const usage = (await new DockerClient(engine).json('GET', '/system/df')) as {
-    readonly Volumes?: readonly LocalVolume[] | null
-  }
+  const usage = await client.read(diskUsageShape, 'GET', '/system/df')
   const sizes = new Map((usage.Volumes ?? []).map(({ Name, UsageData }) => [Name, UsageData?.Size ?? 0]))
   const deleted: string[] = []
   for (const { Name } of chosen) {
-    const response = await engine.call({ method: 'DELETE', path: `/volumes/${encodeURIComponent(Name)}` })
-    if (response.status < 300) deleted.push(Name)
+    const removal = client.send('DELETE', `/volumes/${encodeURIComponent(Name)}`)
     // Ignore a volume that a container has started to use (409) or that is already gone (404).
-    else if (response.status !== 409 && response.status !== 404) throw refusal(response)
+    if ((await tolerating([404, 409], removal)) !== undefined) deleted.push(Name)
   }
   const SpaceReclaimed = deleted.reduce((sum, name) => sum + Math.max(0, sizes.get(name) ?? 0), 0)
   return { VolumesDeleted: deleted, SpaceReclaimed }

@@ -8,7 +8,7 @@ import type { ConfigSpec, SecretSpec } from '../model/spec/index.js'
 import type { Plain, RouteContext, WithId } from './context.js'
 import { encodeConfig, encodeSecret } from './convert/secret.js'
 import { sendJson, sendList, sendNothing, sendObject } from './http/response.js'
-import { Filters } from './http/filters.js'
+import { Filters } from '../model/filters.js'
 import { dataVersion } from './http/query.js'
 import { configOperations, secretOperations } from './schema/secrets.js'
 

@@ -1,7 +1,7 @@
 import type { HostEngine } from '../worker/engine/interface.js'
 import type { Env } from '../env/env.js'
 import { taskIdLabel } from '../worker/executor/container-config.js'
-import { Filters } from './http/filters.js'
+import { booleanOf, Filters } from '../model/filters.js'
 import { parseQuery } from './http/query.js'
 import { localNetworks } from './local-networks.js'
 
@@ -15,8 +15,6 @@ export interface ContainerQuery {
   readonly select?: <C extends Labelled>(containers: readonly C[]) => readonly C[]
 }
 
-const booleans: Readonly<Record<string, boolean>> = { true: true, '1': true, false: false, '0': false }
-
 /**
  * Translates the `is-task` and `network` filters for the engine. The engine does not know which containers are tasks,
  * and has its own names and IDs for swarm networks.
@@ -26,8 +24,7 @@ export async function containerQuery(env: Env, engine: HostEngine, url: string):
   const [pathname = '', search = ''] = url.split('?')
   const parameters = new URLSearchParams(search)
   const filters = Filters.parse(parseQuery(search))
-  const [word = '', another] = filters.get('is-task')
-  const isTask = another === undefined && Object.hasOwn(booleans, word) ? booleans[word] : undefined
+  const isTask = booleanOf(filters.get('is-task'))
   // An invalid `is-task` value is passed on, so that the engine rejects it.
   if (isTask === undefined && !filters.has('network')) return { path: url }
   const all = await withEngineNetworks(env, engine, filters)

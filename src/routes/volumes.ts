@@ -11,8 +11,8 @@ import { toVolume } from './convert/volume.js'
 import { handOver } from './engine.js'
 import { sendJson, sendNothing } from './http/response.js'
 import { contentOf, latestResponse, relay } from './http/engine.js'
-import { Filters } from './http/filters.js'
-import { lenientBoolean, volumeVersion } from './http/query.js'
+import { Filters } from '../model/filters.js'
+import { lenientBoolean, objectVersion } from './http/query.js'
 import { volumeOperations as operations } from './schema/volumes.js'
 import { viewIfManager } from './view-if-manager.js'
 
@@ -125,7 +125,7 @@ function updateRoute(app: FastifyInstance, { swarm }: Backend): void {
           'volume update only valid for cluster volumes, but swarm is unavailable',
         )
       }
-      const version = volumeVersion(query)
+      const version = objectVersion(query, 'swarm object')
       const { control } = await swarm.manager()
       const availability = body.Spec?.Availability
       await control.updateVolume({

@@ -1,9 +1,10 @@
 // Lists, stops and removes the containers of this host's tasks during a migration.
 import Type, { type Static } from 'typebox'
+import { filtersQuery, type ListFilters } from '../../model/filters.js'
 import { Shape } from '../../model/shape.js'
 import { stringMap } from '../../model/spec/schema.js'
 import { driverName } from '../../worker/dataplane/attach/index.js'
-import { filtersQuery, tolerating, type ListFilters } from '../../worker/engine/client.js'
+import { tolerating } from '../../worker/engine/client.js'
 import { swarmNetworkIdLabel } from '../../worker/engine/swarm-networks.js'
 import { stopTimeoutSeconds, taskIdLabel } from '../../worker/executor/container-config.js'
 import type { DockerApi } from '../docker-api.js'

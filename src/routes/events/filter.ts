@@ -1,4 +1,4 @@
-import { matchesLabels, type Filters } from '../http/filters.js'
+import type { Filters } from '../../model/filters.js'
 import type { SwarmEvent } from '../../manager/events/event.js'
 
 /** Event filters such as `service=web`, whose value matches a prefix of the object's ID or name. */
@@ -36,7 +36,7 @@ export function matchesEventFilters(event: SwarmEvent, filters: Filters): boolea
         filters.allowsPrefixOf(key, event.attributes.name ?? '') ||
         (event.type === 'task' && isOf(key, event, filters)),
     ) &&
-    matchesLabels(filters.get('label'), event.attributes)
+    filters.allowsLabels('label', event.attributes)
   )
 }
 

@@ -60,7 +60,7 @@ function parseGoBoolean(value: string): boolean | undefined {
  * Parses the `version` parameter: the object version that an update is based on.
  * @throws {SwarmError} InvalidArgument `invalid service version 'x': strconv.ParseUint: …`.
  */
-export function objectVersion(query: Query, kind: 'service' | 'node' | 'swarm'): number {
+export function objectVersion(query: Query, kind: 'service' | 'node' | 'swarm' | 'swarm object'): number {
   const text = query.version ?? ''
   try {
     return parseUint64(text)
@@ -75,16 +75,6 @@ export function dataVersion(query: Query, kind: 'secret' | 'config'): number {
     return parseUint64(query.version ?? '')
   } catch {
     throw new SwarmError('InvalidArgument', `invalid ${kind} version`)
-  }
-}
-
-/** Like `objectVersion`, with Docker's error message for volumes. @throws {SwarmError} InvalidArgument. */
-export function volumeVersion(query: Query): number {
-  const text = query.version ?? ''
-  try {
-    return parseUint64(text)
-  } catch (error) {
-    throw new SwarmError('InvalidArgument', `invalid swarm object version '${text}': ${errorText(error)}`)
   }
 }
 

@@ -1,14 +1,12 @@
 import { runInNewContext } from 'node:vm'
 import { SwarmError } from '../../model/errors.js'
 import type { NetworkInspect } from '../convert/network.js'
-import { matchesLabels, type Filters } from '../http/filters.js'
+import { booleanOf, type Filters } from '../../model/filters.js'
 
 export const listFilterKeys = ['dangling', 'driver', 'id', 'label', 'name', 'scope', 'type']
 
 /** Networks that every engine has. */
 export const predefinedNames: ReadonlySet<string> = new Set(['bridge', 'host', 'none', 'default'])
-
-const danglingWords: Readonly<Record<string, boolean>> = { true: true, '1': true, false: false, '0': false }
 
 /** Time limit for matching one regular expression from a filter. */
 const patternTimeoutMs = 50
@@ -35,7 +33,7 @@ export function selectNetworks(
       filters.allows('driver', Driver) &&
       filters.allows('scope', Scope) &&
       (types.length === 0 || types.includes(predefinedNames.has(Name) ? 'builtin' : 'custom')) &&
-      matchesLabels(filters.get('label'), Labels ?? {}) &&
+      filters.allowsLabels('label', Labels) &&
       ids(Id) &&
       names(Name),
   )
@@ -45,9 +43,8 @@ export function selectNetworks(
 export function wantsDangling(filters: Filters): boolean | undefined {
   const values = filters.get('dangling')
   if (values.length === 0) return undefined
-  const [value = ''] = values
-  const isDangling = Object.hasOwn(danglingWords, value) ? danglingWords[value] : undefined
-  if (values.length > 1 || isDangling === undefined) {
+  const isDangling = booleanOf(values)
+  if (isDangling === undefined) {
     throw new SwarmError(
       'InvalidArgument',
       `invalid value for filter 'dangling', must be "true" (or "1"), or "false" (or "0")`,

@@ -13,7 +13,7 @@ import type { SwarmBackend } from '../backend.js'
 import type { Plain } from '../context.js'
 import { encodeService, encodeServiceWithStatus, type ServiceStatus } from '../convert/service.js'
 import { sendList } from '../http/response.js'
-import { Filters } from '../http/filters.js'
+import { Filters } from '../../model/filters.js'
 import { WholeLists } from '../http/whole-list.js'
 import { strictBoolean } from '../http/query.js'
 

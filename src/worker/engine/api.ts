@@ -1,6 +1,7 @@
 import { SwarmError } from '../../model/errors.js'
+import { filtersQuery, type ListFilters } from '../../model/filters.js'
 import type { PullEvent, PullProgress } from '../../model/pull-progress.js'
-import { bodyOf, DockerClient, filtersQuery, tolerating, type CallOptions, type ListFilters } from './client.js'
+import { bodyOf, DockerClient, tolerating, type CallOptions } from './client.js'
 import { readLines } from './docker/multiplexed.js'
 import type { HostEngine } from './interface.js'
 import {

@@ -114,9 +114,3 @@ export async function tolerating<T>(
     throw error
   }
 }
-
-export type ListFilters = Readonly<Record<string, readonly string[]>>
-
-/** Builds the query parameter `filters`. */
-export const filtersQuery = (filters: ListFilters): string =>
-  `filters=${encodeURIComponent(JSON.stringify(filters))}`

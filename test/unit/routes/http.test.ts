@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { compareVersions } from '../../../src/model/api-version.js'
 import { SwarmError, type ErrorCode } from '../../../src/model/errors.js'
-import { Filters } from '../../../src/routes/http/filters.js'
+import { Filters } from '../../../src/model/filters.js'
 import { httpStatus } from '../../../src/routes/http/errors.js'
 import { stringifyExact } from '../../../src/routes/convert/json.js'
 import {

@@ -1,4 +1,5 @@
 import { SwarmError } from '../../../../model/errors.js'
+import type { Filters } from '../../../../model/filters.js'
 import type { LogMessage } from '../../../../model/logs.js'
 import { parseTime } from '../../../../model/time.js'
 import { familiarReference } from '../images.js'
@@ -16,7 +17,7 @@ import {
 } from './response.js'
 import { containerInspect, containerSummary } from './container-views.js'
 import { readCreateBody } from './create-body.js'
-import { EngineFilters, nameMatches } from './filters.js'
+import { filtersOf, nameMatches } from './filters.js'
 
 const listFilters = [
   'ancestor',
@@ -44,7 +45,7 @@ export function mustFind(world: SimWorld, id: string): SimContainer {
 
 /** `GET /containers/json` */
 export function list(world: SimWorld, { query }: SimRequest): SimResponse {
-  const filters = EngineFilters.parse(query, listFilters)
+  const filters = filtersOf(query, listFilters)
   // The engine is not in swarm mode, so it considers no container a task.
   if (filters.flag('is-task') === true) return json([])
   const limit = Number(query.get('limit') ?? 0)
@@ -58,35 +59,35 @@ export function list(world: SimWorld, { query }: SimRequest): SimResponse {
 }
 
 /** Applies the `before` and `since` filters. Returns the newest container first. */
-function between(world: SimWorld, filters: EngineFilters): readonly SimContainer[] {
+function between(world: SimWorld, filters: Filters): readonly SimContainer[] {
   const containers = world.containers()
   const [before, since] = ['before', 'since'].map((key) =>
-    filters.values(key).map((id) => containers.indexOf(mustFind(world, id))),
+    filters.get(key).map((id) => containers.indexOf(mustFind(world, id))),
   )
   return containers.slice(Math.max(-1, ...(before ?? [])) + 1, Math.min(containers.length, ...(since ?? [])))
 }
 
-function matchesList(filters: EngineFilters, container: SimContainer): boolean {
+function matchesList(filters: Filters, container: SimContainer): boolean {
   const { spec } = container
   return (
     filters.any('id', (id) => container.id.startsWith(id)) &&
     filters.any('name', (name) => nameMatches(`/${spec.name}`, name)) &&
-    filters.any('status', (status) => container.state === status) &&
-    filters.any('health', (health) => container.health === health) &&
+    filters.allows('status', container.state) &&
+    filters.allows('health', container.health) &&
     filters.any('exited', (code) => container.state === 'exited' && container.exitCode === Number(code)) &&
     filters.any('volume', (volume) => spec.volumes.includes(volume)) &&
     filters.any('ancestor', (image) => isMadeFrom(container, image)) &&
     filters.any('network', (network) => spec.networks.includes(network)) &&
     matchesPorts(filters, container) &&
-    filters.labels(spec.labels)
+    filters.selectsLabels(spec.labels)
   )
 }
 
 /** Applies the `publish` (host port) and `expose` (container port) filters. One matching port is enough. */
-function matchesPorts(filters: EngineFilters, { publishedPorts }: SimContainer): boolean {
+function matchesPorts(filters: Filters, { publishedPorts }: SimContainer): boolean {
   if (!filters.has('publish') && !filters.has('expose')) return true
   const includes = (key: string, port: number, protocol: string) =>
-    filters.values(key).some((value) => isInRange(value, port, protocol))
+    filters.get(key).some((value) => isInRange(value, port, protocol))
   return publishedPorts.some(
     ({ target, published, protocol }) =>
       includes('publish', published, protocol) || includes('expose', target, protocol),
@@ -265,13 +266,13 @@ export function timestampMs(text: string): number | undefined {
 
 /** `POST /containers/prune` */
 export function prune(world: SimWorld, { query }: SimRequest): SimResponse {
-  const filters = EngineFilters.parse(query, ['label', 'label!', 'until'])
+  const filters = filtersOf(query, ['label', 'label!', 'until'])
   const untilMs = filters.untilMs(world.env.nowMs())
   const gone = world
     .containers()
     .filter(
       ({ state, spec, createdAtMs }) =>
-        state !== 'running' && createdAtMs <= untilMs && filters.labels(spec.labels),
+        state !== 'running' && createdAtMs <= untilMs && filters.selectsLabels(spec.labels),
     )
   for (const container of gone) world.remove(container, { force: false, volumes: false })
   return json({ ContainersDeleted: gone.length === 0 ? null : gone.map(({ id }) => id), SpaceReclaimed: 0 })

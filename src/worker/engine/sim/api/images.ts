@@ -3,7 +3,7 @@ import { formatTime } from '../../../../model/time.js'
 import { familiarReference, simDigest, simImageSizeBytes, type SimImage } from '../images.js'
 import type { SimWorld } from '../world.js'
 import { flag, json, jsonLine, type SimResponse, type SimRequest } from './response.js'
-import { EngineFilters } from './filters.js'
+import { filtersOf } from './filters.js'
 
 function mustFind(world: SimWorld, name: string): SimImage {
   const image = world.images.find(name)
@@ -13,12 +13,12 @@ function mustFind(world: SimWorld, name: string): SimImage {
 
 /** `GET /images/json` */
 export function list(world: SimWorld, { query }: SimRequest): SimResponse {
-  const filters = EngineFilters.parse(query, ['before', 'dangling', 'label', 'reference', 'since'])
+  const filters = filtersOf(query, ['before', 'dangling', 'label', 'reference', 'since'])
   const images = world.images
     .list()
     .filter(({ tags }) => filters.flag('dangling') !== true || tags.length === 0)
     // Simulated images have no labels.
-    .filter(() => filters.labels({}))
+    .filter(() => filters.selectsLabels({}))
     .filter(({ tags }) =>
       filters.any('reference', (reference) => tags.some((tag) => matchesName(tag, reference))),
     )
@@ -110,12 +110,12 @@ export function remove(world: SimWorld, { params, query }: SimRequest): SimRespo
 
 /** `POST /images/prune` */
 export function prune(world: SimWorld, { query }: SimRequest): SimResponse {
-  const filters = EngineFilters.parse(query, ['dangling', 'label', 'label!', 'until'])
+  const filters = filtersOf(query, ['dangling', 'label', 'label!', 'until'])
   const all = filters.flag('dangling') === false
   const untilMs = filters.untilMs(world.env.nowMs())
   const gone = world.images
     .list()
-    .filter(({ createdAtMs }) => createdAtMs <= untilMs && filters.labels({}))
+    .filter(({ createdAtMs }) => createdAtMs <= untilMs && filters.selectsLabels({}))
     .filter((image) => (all || image.tags.length === 0) && world.usersOfImage(image.id).length === 0)
     .flatMap((image) => world.images.remove(image, image.id))
   return json({ ImagesDeleted: gone.length === 0 ? null : gone, SpaceReclaimed: 0 })

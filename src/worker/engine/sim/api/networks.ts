@@ -4,7 +4,7 @@ import type { SimNetwork } from '../networks.js'
 import type { SimWorld } from '../world.js'
 import { json, noContent, record, stringRecord, type SimResponse, type SimRequest } from './response.js'
 import { memberOf } from './endpoint-views.js'
-import { EngineFilters, nameMatches } from './filters.js'
+import { filtersOf, nameMatches } from './filters.js'
 
 function users(world: SimWorld, network: SimNetwork) {
   return world.usersOfNetwork(network).filter(({ state }) => state === 'running')
@@ -41,7 +41,7 @@ function mustFind(world: SimWorld, text: string): SimNetwork {
 }
 
 export function list(world: SimWorld, { query }: SimRequest): SimResponse {
-  const filters = EngineFilters.parse(query, ['dangling', 'driver', 'id', 'label', 'name', 'scope', 'type'])
+  const filters = filtersOf(query, ['dangling', 'driver', 'id', 'label', 'name', 'scope', 'type'])
   const dangling = filters.flag('dangling')
   const networks = world.networks
     .list()
@@ -50,10 +50,10 @@ export function list(world: SimWorld, { query }: SimRequest): SimResponse {
         (dangling === undefined || isDangling(world, network) === dangling) &&
         filters.any('id', (id) => network.id.includes(id)) &&
         filters.any('name', (name) => nameMatches(network.name, name)) &&
-        filters.any('driver', (driver) => network.driver === driver) &&
-        filters.any('scope', (scope) => scope === 'local') &&
+        filters.allows('driver', network.driver) &&
+        filters.allows('scope', 'local') &&
         filters.any('type', (type) => (type === 'builtin') === network.builtin) &&
-        filters.labels(network.labels),
+        filters.selectsLabels(network.labels),
     )
   return json(networks.map((network) => view(network, {})))
 }
@@ -103,13 +103,13 @@ export function remove(world: SimWorld, { params }: SimRequest): SimResponse {
 }
 
 export function prune(world: SimWorld, { query }: SimRequest): SimResponse {
-  const filters = EngineFilters.parse(query, ['label', 'label!', 'until'])
+  const filters = filtersOf(query, ['label', 'label!', 'until'])
   const untilMs = filters.untilMs(world.env.nowMs())
   const gone = world.networks
     .list()
     .filter(
       (network) =>
-        isDangling(world, network) && network.createdAtMs <= untilMs && filters.labels(network.labels),
+        isDangling(world, network) && network.createdAtMs <= untilMs && filters.selectsLabels(network.labels),
     )
   for (const network of gone) world.networks.remove(network)
   return json({ NetworksDeleted: gone.length === 0 ? null : gone.map(({ name }) => name) })

@@ -1,4 +1,5 @@
 import { Condition } from '../../../../env/condition.js'
+import type { Filters } from '../../../../model/filters.js'
 import { formatTime } from '../../../../model/time.js'
 import type { EngineEvent } from '../../types.js'
 import { simImageSizeBytes } from '../images.js'
@@ -6,7 +7,7 @@ import { simEngineVersion, type SimWorld } from '../world.js'
 import { json, jsonLine, text, type SimResponse, type SimRequest } from './response.js'
 import { containerSummary } from './container-views.js'
 import { timestampMs } from './containers.js'
-import { EngineFilters } from './filters.js'
+import { filtersOf } from './filters.js'
 import * as images from './images.js'
 import * as volumes from './volumes.js'
 
@@ -130,7 +131,7 @@ const objectKeys = [
 
 /** `GET /events`. Streams buffered events from `since` on, then new events until `until`, or forever. */
 export function events(world: SimWorld, { query, signal }: SimRequest): SimResponse {
-  const filters = EngineFilters.parse(query, [...objectKeys, 'event', 'label', 'scope', 'type'])
+  const filters = filtersOf(query, [...objectKeys, 'event', 'label', 'scope', 'type'])
   const sinceMs = timestampMs(query.get('since') ?? '')
   const untilMs = timestampMs(query.get('until') ?? '')
   const passes = (event: EngineEvent) => matches(filters, event)
@@ -174,16 +175,16 @@ function withLegacyFields(event: EngineEvent): object {
   return { status: event.Action, id: event.Actor.ID, from: event.Actor.Attributes['image'] ?? '', ...event }
 }
 
-function matches(filters: EngineFilters, event: EngineEvent): boolean {
+function matches(filters: Filters, event: EngineEvent): boolean {
   const { Type, Action, Actor } = event
   const isActor = (type: string) => (reference: string) =>
     Type === type && (Actor.ID.startsWith(reference) || Actor.Attributes['name'] === reference)
   return (
-    filters.any('type', (type) => Type === type) &&
+    filters.allows('type', Type) &&
     filters.any('event', (action) => Action === action || Action.split(':')[0] === action) &&
-    filters.any('scope', (scope) => scope === 'local') &&
+    filters.allows('scope', 'local') &&
     objectKeys.every((type) => filters.any(type, isActor(type))) &&
-    filters.labels(Actor.Attributes)
+    filters.selectsLabels(Actor.Attributes)
   )
 }
 

@@ -4,7 +4,7 @@ import type { SimVolume } from '../volumes.js'
 import type { SimWorld } from '../world.js'
 import { flag, json, noContent, record, stringRecord, type SimResponse, type SimRequest } from './response.js'
 import { volumeMountpoint } from './container-views.js'
-import { EngineFilters } from './filters.js'
+import { filtersOf } from './filters.js'
 
 function view(volume: SimVolume): object {
   return {
@@ -25,15 +25,15 @@ function mustFind(world: SimWorld, name: string): SimVolume {
 }
 
 export function list(world: SimWorld, { query }: SimRequest): SimResponse {
-  const filters = EngineFilters.parse(query, ['dangling', 'driver', 'label', 'name'])
+  const filters = filtersOf(query, ['dangling', 'driver', 'label', 'name'])
   const dangling = filters.flag('dangling')
   const volumes = world.volumes
     .list()
     .filter(
       (volume) =>
         filters.any('name', (name) => volume.name.includes(name)) &&
-        filters.any('driver', (driver) => volume.driver === driver) &&
-        filters.labels(volume.labels) &&
+        filters.allows('driver', volume.driver) &&
+        filters.selectsLabels(volume.labels) &&
         (dangling === undefined || (world.usersOfVolume(volume.name).length === 0) === dangling),
     )
   return json({ Volumes: volumes.map(view), Warnings: null })
@@ -69,14 +69,14 @@ export function remove(world: SimWorld, { params, query }: SimRequest): SimRespo
 }
 
 export function prune(world: SimWorld, { query }: SimRequest): SimResponse {
-  const filters = EngineFilters.parse(query, ['all', 'label', 'label!'])
+  const filters = filtersOf(query, ['all', 'label', 'label!'])
   const all = filters.flag('all') === true
   const gone = world.volumes
     .list()
     .filter(
       (volume) =>
         (all || volume.anonymous) &&
-        filters.labels(volume.labels) &&
+        filters.selectsLabels(volume.labels) &&
         world.usersOfVolume(volume.name).length === 0,
     )
   for (const volume of gone) world.volumes.remove(volume)

@@ -1,6 +1,11 @@
-import { SwarmError } from '../../model/errors.js'
-import { filtersQuery } from '../../worker/engine/client.js'
-import type { Query } from './query.js'
+import { errorText, SwarmError } from './errors.js'
+import { parseDurationMs } from './duration.js'
+import { tryParseJson } from './json.js'
+import { parseTime } from './time.js'
+
+type Labels = Readonly<Record<string, string>> | null | undefined
+
+const booleans: Readonly<Record<string, boolean>> = { true: true, '1': true, false: false, '0': false }
 
 /** The parsed `filters` query parameter. Behaviour: moby api/types/filters; moby/swarmkit manager/controlapi. */
 export class Filters {
@@ -15,7 +20,7 @@ export class Filters {
    * @throws {SwarmError} InvalidArgument: `invalid filter` for malformed JSON, or `invalid filter 'zz'` for an unknown
    * key.
    */
-  static parse(query: Query, accepted?: readonly string[]): Filters {
+  static parse(query: { readonly filters?: string | undefined }, accepted?: readonly string[]): Filters {
     const values = readFilters(query.filters ?? '')
     for (const key of [...values.keys()].sort()) {
       if (accepted !== undefined && !accepted.includes(key)) {
@@ -43,21 +48,60 @@ export class Filters {
     return this.#values.has(key)
   }
 
-  /** True if the request does not filter by `key`, or one of the filter's values equals `value`. */
-  allows(key: string, value: string): boolean {
-    const filterValues = this.get(key)
-    return filterValues.length === 0 || filterValues.includes(value)
+  /** True if the request does not filter by `key`, or one of the filter's values passes. */
+  any(key: string, passes: (value: string) => boolean): boolean {
+    const values = this.get(key)
+    return values.length === 0 || values.some(passes)
   }
 
-  /** True if the request does not filter by `key`, or `text` starts with one of the filter's values. */
+  allows(key: string, value: string): boolean {
+    return this.any(key, (other) => other === value)
+  }
+
   allowsPrefixOf(key: string, text: string): boolean {
-    const filterValues = this.get(key)
-    return filterValues.length === 0 || filterValues.some((prefix) => text.startsWith(prefix))
+    return this.any(key, (prefix) => text.startsWith(prefix))
   }
 
   /** True if `labels` match every filter given for `key`. Each filter has the form `k` or `k=v`. */
-  allowsLabels(key: string, labels: Readonly<Record<string, string>> | undefined): boolean {
-    return matchesLabels(this.get(key), labels ?? {})
+  allowsLabels(key: string, labels: Labels): boolean {
+    // If two filters name the same label, only the last one applies. Both `k` and `k=` only require that it exists.
+    for (const [name, value] of new Map(this.get(key).map(splitLabel))) {
+      if (!labels || !Object.hasOwn(labels, name) || (value !== '' && labels[name] !== value)) return false
+    }
+    return true
+  }
+
+  /** True if `labels` match all `label` filters, but not all `label!` filters. */
+  selectsLabels(labels: Labels): boolean {
+    const isExcluded = this.get('label!').length > 0 && this.allowsLabels('label!', labels)
+    return !isExcluded && this.allowsLabels('label', labels)
+  }
+
+  /**
+   * Parses a boolean filter. Returns undefined if it is absent.
+   * @throws {SwarmError} InvalidArgument unless it has a single boolean value.
+   */
+  flag(key: string): boolean | undefined {
+    const values = this.get(key)
+    const flag = booleanOf(values)
+    if (flag !== undefined || values.length === 0) return flag
+    throw new SwarmError('InvalidArgument', `invalid filter '${key}=[${values.join(' ')}]'`)
+  }
+
+  /**
+   * Parses the `until` filter, a time or an age such as `24h`, to Unix ms. Returns Infinity if it is absent.
+   * @throws {SwarmError} InvalidArgument.
+   */
+  untilMs(nowMs: number): number {
+    const [text, ...others] = this.get('until')
+    if (text === undefined) return Infinity
+    if (others.length > 0) throw new SwarmError('InvalidArgument', 'more than one until filter specified')
+    const time = /^\d+(\.\d+)?$/.test(text) ? Number(text) * 1000 : parseTime(text)
+    try {
+      return time ?? nowMs - parseDurationMs(text)
+    } catch (error) {
+      throw new SwarmError('InvalidArgument', errorText(error), { cause: error })
+    }
   }
 
   /**
@@ -84,17 +128,9 @@ export class Filters {
   }
 }
 
-/** True if `labels` match all label filters. Both `k` and `k=` only require that the label exists. */
-export function matchesLabels(
-  filterValues: readonly string[],
-  labels: Readonly<Record<string, string>>,
-): boolean {
-  // If two filters name the same label, only the last one applies.
-  const pairs = new Map(filterValues.map((text) => splitLabel(text)))
-  for (const [name, value] of pairs) {
-    if (!Object.hasOwn(labels, name) || (value !== '' && labels[name] !== value)) return false
-  }
-  return true
+/** Returns a filter's boolean, or undefined unless it has exactly one value, which is a boolean. */
+export function booleanOf([word = '', another]: readonly string[]): boolean | undefined {
+  return another === undefined && Object.hasOwn(booleans, word) ? booleans[word] : undefined
 }
 
 function splitLabel(text: string): [string, string] {
@@ -104,7 +140,7 @@ function splitLabel(text: string): [string, string] {
 
 function readFilters(text: string): Map<string, readonly string[]> {
   if (text === '') return new Map()
-  const parsed = parseJson(text)
+  const parsed = tryParseJson(text)
   if (parsed === null) return new Map()
   if (typeof parsed !== 'object' || Array.isArray(parsed)) throw invalidFilter()
   return new Map(Object.entries(parsed).map(([key, value]) => [key, readValues(value)]))
@@ -122,14 +158,12 @@ function readValues(value: unknown): readonly string[] {
   return Object.keys(value)
 }
 
-function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch {
-    throw invalidFilter()
-  }
-}
-
 function invalidFilter(): SwarmError {
   return new SwarmError('InvalidArgument', 'invalid filter')
 }
+
+export type ListFilters = Readonly<Record<string, readonly string[]>>
+
+/** Builds the query parameter `filters`. */
+export const filtersQuery = (filters: ListFilters): string =>
+  `filters=${encodeURIComponent(JSON.stringify(filters))}`
