@@ -1,28 +1,10 @@
+import type { History, SpecChange } from '../routes/schema/types.js'
 import { table } from './table.js'
-
-/** The response of `/skep/v1/services/{id}/history`. */
-export interface History {
-  readonly serviceName: string
-  readonly revisions: readonly {
-    readonly revision: number
-    readonly current: boolean
-    readonly setAt: string
-    readonly cause?: string
-    /** Null for the oldest stored revision, which has nothing to compare with. */
-    readonly changes: readonly FieldChange[] | null
-  }[]
-}
-
-export interface FieldChange {
-  readonly path: string
-  readonly before?: unknown
-  readonly after?: unknown
-}
 
 const longestValue = 60
 
 /** Formats a service's history as a table, with a line for each change. */
-export function historyText({ revisions }: History): string {
+export function historyText({ revisions }: Pick<History, 'revisions'>): string {
   const rows = revisions.flatMap(({ revision, current, setAt, cause, changes }) => {
     const [first = '', ...more] = changes === null ? [''] : changes.map(changeText)
     const number = `${revision}${current ? ' (now)' : ''}`
@@ -32,7 +14,7 @@ export function historyText({ revisions }: History): string {
 }
 
 /** Formats the change of one field, such as `Image: nginx:1.27 -> nginx:1.28`. */
-export function changeText({ path, before, after }: FieldChange): string {
+export function changeText({ path, before, after }: SpecChange): string {
   // Shorten the path, but keep `ContainerSpec.` on container labels to tell them apart from service labels.
   const field = path.replace(/^TaskTemplate\.(?:ContainerSpec\.(?!Labels))?/, '')
   const textOf = (value: unknown) => valueText(value, /^(?:Args|Command)$/.test(field) ? ' ' : ', ')

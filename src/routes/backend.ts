@@ -18,6 +18,7 @@ import type { ClusterClock } from '../store/cluster-clock.js'
 import type { View } from '../store/store.js'
 import type { Callee } from '../wire/rpc/index.js'
 import type { ImageSource } from '../wire/calls/image-calls.js'
+import type { NetworkDiffResponse } from './schema/types.js'
 
 /** Everything that the HTTP routes need from the rest of the daemon. `src/node` provides it; route tests fake it. */
 export interface Backend {
@@ -38,20 +39,9 @@ export interface NetworkBackend {
    * @param network name or ID. If undefined, compares all networks and the host state that they share.
    * @throws {SwarmError} NotFound if this node has no container in that network.
    */
-  diff(network: string | undefined): Promise<NetworkDiff>
+  diff(network: string | undefined): Promise<NetworkDiffResponse>
   /** Maps each IP address of a container to the host ports that are published for that container. */
   hostPorts(): ReadonlyMap<string, readonly PortMapping[]>
-}
-
-export interface NetworkDiff {
-  /** The reason why swarm networks do not work on this node. Empty if they work. */
-  readonly problem: string
-  /** Warnings for the operator, one sentence each. */
-  readonly warnings: readonly string[]
-  /** How many deviations from the desired network state have been repaired since the daemon started. */
-  readonly repaired: number
-  /** The differences found. `network` is the name of the affected network, or `host` for host-wide state. */
-  readonly differences: readonly { readonly network: string; readonly what: string }[]
 }
 
 /** This node's cluster operations, as the routes use them. Behaviour: moby daemon/cluster. */

@@ -9,12 +9,9 @@ import { sendJson } from './http/response.js'
 import { strictBoolean } from './http/query.js'
 import { inTurns } from '../env/in-turns.js'
 import { doctorOperation } from './schema/doctor.js'
+import type { Examination } from './schema/types.js'
 
-interface ExaminedNode {
-  readonly nodeId: string
-  readonly hostname: string
-  readonly findings: readonly Finding[]
-}
+type ExaminedNode = Examination['nodes'][number]
 
 /** Maximum number of nodes to query concurrently. */
 const nodesAtOnce = 100

@@ -1,12 +1,8 @@
 import type { Node } from '../model/objects.js'
 import type { ManagerBackend, ManagerStatus } from './backend.js'
+import type { SwarmState } from './schema/types.js'
 
-export interface ManagerCount {
-  readonly total: number
-  readonly reachable: number
-  /** How many more managers can fail before the swarm loses quorum. Negative if quorum is already lost. */
-  readonly spare: number
-}
+export type ManagerCount = SwarmState['managers']
 
 /** Returns each manager's node and status. Filters out workers first, because asking Raft about every node is slow. */
 export function managersIn(

@@ -1,15 +1,8 @@
 import { groupBy } from '../env/group-by.js'
 import { clusterVersion, type VersionView } from '../model/cluster-version.js'
+import type { SwarmState } from './schema/types.js'
 
-export interface Versions {
-  readonly clusterVersion: number
-  /** The skepd builds in use, oldest first. */
-  readonly builds: readonly {
-    readonly release: string
-    readonly clusterVersion: number
-    readonly hostnames: readonly string[]
-  }[]
-}
+export type Versions = SwarmState['versions']
 
 /** Groups the nodes by their skepd build. Omits nodes that have never connected. */
 export function nodeVersions(view: VersionView): Versions {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
-import type { Examination } from '../../src/cli/doctor/text.js'
+import type { Examination } from '../../src/routes/schema/types.js'
 import type { Measurements } from '../../src/worker/doctor/checks/check.js'
 import { hostChecks } from '../../src/worker/doctor/checks/host.js'
 import { TestCluster } from '../lib/cluster.js'

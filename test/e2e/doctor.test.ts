@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Examination } from '../../src/cli/doctor/text.js'
+import type { Examination } from '../../src/routes/schema/types.js'
 import { TestCluster, type ClusterNode } from '../lib/cluster.js'
 import { needs } from '../lib/needs.js'
 import { skep } from '../lib/skep-cli.js'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
-import type { Examination } from '../../src/cli/doctor/text.js'
+import type { Examination } from '../../src/routes/schema/types.js'
 import { eventually } from '../lib/eventually.js'
 import { isSoak } from '../sim/seeds.js'
 import { HostsBed } from './bed.js'

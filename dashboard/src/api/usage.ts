@@ -1,24 +1,12 @@
 import { computed, signal } from '@preact/signals'
 import { useEffect } from 'preact/hooks'
+import type { ResourceUsage, Usage } from '../../../src/routes/schema/usage.js'
 import { get } from './http.js'
 import type { Loaded } from './use.js'
 
-export interface ResourceUsage {
-  readonly used?: number
-  readonly reserved: number
-  readonly limit?: number
-}
-
-export type Resources = Readonly<Record<'nanoCpus' | 'memoryBytes', ResourceUsage>>
-export type Disk = Readonly<Record<'freeBytes' | 'totalBytes', number>>
-
-interface Usage {
-  readonly nodes: readonly (Resources & { readonly nodeId: string; readonly disk?: Disk })[]
-  readonly services: readonly (Resources & { readonly serviceId: string })[]
-  readonly tasks: readonly (Resources & { readonly taskId: string })[]
-  readonly history: Readonly<Record<keyof Resources, readonly number[]>> & { readonly stepSeconds: number }
-  readonly warnings: readonly string[]
-}
+export type { ResourceUsage }
+export type Resources = Pick<Usage['tasks'][number], 'nanoCpus' | 'memoryBytes'>
+export type Disk = NonNullable<Usage['nodes'][number]['disk']>
 
 const minPauseMs = 5000
 /** Each request makes the manager call every node. So the page waits this many times longer than a request takes. */

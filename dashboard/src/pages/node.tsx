@@ -46,9 +46,9 @@ export function NodePage({ id }: { readonly id: string }) {
         <Fact name="Role">{roleText(node)}</Fact>
         <Fact name="Address">{nodeAddress(node)}</Fact>
         <Fact name="Message">{Status.Message ?? ''}</Fact>
-        <Fact name="Engine">{Description.Engine.EngineVersion ?? ''}</Fact>
+        <Fact name="Engine">{Description.Engine?.EngineVersion ?? ''}</Fact>
         <Fact name="Platform">
-          {[Description.Platform.OS, Description.Platform.Architecture].filter(Boolean).join('/')}
+          {[Description.Platform?.OS, Description.Platform?.Architecture].filter(Boolean).join('/')}
         </Fact>
         <Fact name="Labels">{labels.map(([name, value]) => `${name}=${value}`).join(', ')}</Fact>
         <Fact name="Disk">{used?.disk && <DiskMeter disk={used.disk} />}</Fact>

@@ -92,7 +92,7 @@ const capacityColumns: readonly Column<Node>[] = [
 function Capacity() {
   const share = ({ ID, Description: { Resources } }: Node) => {
     const { nanoCpus, memoryBytes } = reservedOn(ID)
-    return Math.max(nanoCpus / (Resources.NanoCPUs ?? 1), memoryBytes / (Resources.MemoryBytes ?? 1))
+    return Math.max(nanoCpus / (Resources?.NanoCPUs ?? 1), memoryBytes / (Resources?.MemoryBytes ?? 1))
   }
   const all = nodes.value.filter(
     ({ Status, Spec }) => Status.State === 'ready' && Spec.Availability === 'active',

@@ -23,7 +23,7 @@ export function Problems({ matches = () => true }: { readonly matches?: (problem
         const service = stateOf(problem)
         return (
           <Item key={problem.id} problem={problem}>
-            {service === undefined || problem.acknowledgedAt !== undefined ? (
+            {service === undefined || 'acknowledgedAt' in problem ? (
               <Head {...problem} />
             ) : (
               <Unsettled {...service} />

@@ -4,6 +4,7 @@ import { systemEnv } from '../../env/system.js'
 import { labelNamesOf } from '../../model/labels/index.js'
 import { stackLabel } from '../../model/stack.js'
 import { DaemonClient } from '../../client/daemon-client.js'
+import type { NetworkResponse, ServiceResponse, TaskResponse } from '../../routes/schema/types.js'
 
 /** A word that the shell can insert at the cursor. */
 export interface Candidate {
@@ -17,23 +18,6 @@ export type Kind = (typeof kinds)[number]
 
 /** How long completion waits for the daemon after the user presses Tab. */
 const waitTimeoutMs = 300
-
-interface Named {
-  readonly Name: string
-  readonly Labels?: Readonly<Record<string, string>> | null
-}
-
-interface ServiceResponse {
-  readonly ID: string
-  readonly Spec: Named
-}
-
-interface TaskResponse {
-  readonly ID: string
-  readonly ServiceID?: string
-  readonly Slot?: number
-  readonly Status: { readonly State: string }
-}
 
 /**
  * Fetches the names of the swarm's objects. Returns none if the daemon is too slow or is not a manager, because
@@ -53,11 +37,11 @@ async function askFor(kind: Kind): Promise<readonly Candidate[]> {
   if (kind === 'KEY') return labelNamesOf('swarm').map((value) => ({ value }))
   const api = new DaemonClient(undefined)
   if (kind === 'NETWORK') {
-    const networks = (await api.json('GET', '/networks')) as readonly (Named & { readonly Scope: string })[]
+    const networks = (await api.json('GET', '/networks')) as readonly NetworkResponse[]
     return networks.filter(({ Scope }) => Scope === 'swarm').map(({ Name }) => ({ value: Name }))
   }
   const services = (await api.json('GET', '/services')) as readonly ServiceResponse[]
-  if (kind === 'SERVICE') return services.map(({ Spec }) => ({ value: Spec.Name, summary: 'service' }))
+  if (kind === 'SERVICE') return services.map(({ Spec }) => ({ value: Spec.Name ?? '', summary: 'service' }))
   if (kind === 'STACK') {
     const stacks = new Set(services.flatMap(({ Spec }) => Spec.Labels?.[stackLabel] ?? []))
     return [...stacks].map((value) => ({ value, summary: 'stack' }))

@@ -1,18 +1,11 @@
 import { existsSync, realpathSync } from 'node:fs'
+import type { ServiceResponse, TaskResponse } from '../../routes/schema/types.js'
 import type { BindFacts, DeployedService, NodePaths } from '../compose/files/facts.js'
 import { fileIdentity } from '../../env/file-identity.js'
 import { projectPathsLabel, type ServiceData } from '../../model/service-data.js'
-import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel, stackOf } from '../../model/stack.js'
 import { filtersQuery, type DaemonClient } from '../../client/daemon-client.js'
 import { readPath } from './read-path.js'
-
-interface ListedTask {
-  readonly ServiceID: string
-  readonly NodeID?: string
-  readonly CreatedAt: string
-  readonly Status: { readonly ContainerStatus?: { readonly ContainerID?: string } }
-}
 
 /** The services that matter to a deployment. */
 export type KnownServices = Pick<BindFacts, 'deployed' | 'others'>
@@ -48,15 +41,12 @@ async function existingServices(
   const services = (await api.json(
     'GET',
     `/services?${filtersQuery({ label: [`${stackLabel}=${stack}`] })}`,
-  )) as readonly {
-    readonly ID: string
-    readonly Spec: ServiceSpec
-  }[]
+  )) as readonly ServiceResponse[]
   if (services.length === 0) return []
   const tasks = (await api.json(
     'GET',
     `/tasks?${filtersQuery({ service: services.map(({ ID }) => ID) })}`,
-  )) as readonly ListedTask[]
+  )) as readonly TaskResponse[]
   const started = tasks
     .filter(({ Status }) => Boolean(Status.ContainerStatus?.ContainerID))
     .sort((a, b) => Date.parse(b.CreatedAt) - Date.parse(a.CreatedAt))

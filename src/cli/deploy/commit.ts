@@ -1,7 +1,8 @@
 import { errorText } from '../../model/errors.js'
 import { DaemonError } from '../../client/daemon-client.js'
+import type { DeployPlan } from '../../routes/schema/types.js'
 import { isInterruption, type DeployTimeout } from './timeout.js'
-import { hasChanges, type DeployPlan } from './text.js'
+import { hasChanges } from './text.js'
 
 export interface StackCalls {
   readonly plan: () => Promise<DeployPlan>

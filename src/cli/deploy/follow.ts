@@ -1,5 +1,6 @@
 import { tolerating, type DaemonClient } from '../../client/daemon-client.js'
-import { problemLines, warningLine, type SwarmState } from '../status/text.js'
+import type { SwarmState } from '../../routes/schema/types.js'
+import { problemLines, warningLine } from '../status/text.js'
 import { logTail } from './log-tail.js'
 import { readTimeoutMs, type DeployTimeout } from './timeout.js'
 import { DeployProgress, type Expected, type Outcome } from './progress.js'
@@ -66,7 +67,7 @@ function conclude(
 async function statusOf(api: Pick<DaemonClient, 'json'>, name: string): Promise<Status> {
   const path = `/skep/v1/status?name=${encodeURIComponent(name)}`
   const request = api.json('GET', path, { signal: AbortSignal.timeout(readTimeoutMs) })
-  const state = (await tolerating([404], request)) as (SwarmState & { readonly hasLeader: boolean }) | undefined
+  const state = (await tolerating([404], request)) as SwarmState | undefined
   if (state === undefined) return { services: [], problems: [], warnings: [] }
   // Without a leader, the response holds only the manager's last known state, which may be stale.
   if (!state.hasLeader) throw new Error('the swarm has no leader')

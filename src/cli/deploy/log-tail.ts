@@ -1,13 +1,8 @@
 import { errorText } from '../../model/errors.js'
+import type { TaskResponse } from '../../routes/schema/types.js'
 import { readOutput } from '../../worker/engine/docker/multiplexed.js'
 import { filtersQuery, type DaemonClient } from '../../client/daemon-client.js'
 import { readTimeoutMs } from './timeout.js'
-
-interface ListedTask {
-  readonly ID: string
-  readonly UpdatedAt: string
-  readonly Status: { readonly State: string; readonly Err?: string }
-}
 
 type Api = Pick<DaemonClient, 'json' | 'open'>
 
@@ -17,9 +12,9 @@ const tail = 20
 export async function listTasks(
   api: Api,
   filters: Readonly<Record<string, readonly string[]>>,
-): Promise<readonly ListedTask[]> {
+): Promise<readonly TaskResponse[]> {
   const signal = AbortSignal.timeout(readTimeoutMs)
-  return (await api.json('GET', `/tasks?${filtersQuery(filters)}`, { signal })) as readonly ListedTask[]
+  return (await api.json('GET', `/tasks?${filtersQuery(filters)}`, { signal })) as readonly TaskResponse[]
 }
 
 /**
@@ -30,7 +25,7 @@ export async function listTasks(
 export function logTail(
   api: Api,
   serviceName: string,
-  among?: readonly ListedTask[],
+  among?: readonly TaskResponse[],
 ): Promise<readonly string[]> {
   return readTail(api, serviceName, among).catch((error: unknown) => [
     `${serviceName}: cannot read the log: ${errorText(error)}`,
@@ -40,7 +35,7 @@ export function logTail(
 async function readTail(
   api: Api,
   serviceName: string,
-  among?: readonly ListedTask[],
+  among?: readonly TaskResponse[],
 ): Promise<readonly string[]> {
   const [last] = (among ?? (await listTasks(api, { service: [serviceName] })))
     .filter(({ Status }) => ['failed', 'rejected', 'complete'].includes(Status.State))

@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs'
+import type { DeployPlan } from '../../routes/schema/types.js'
 import { splitBuilds } from '../compose/builds/builds.js'
 import { servicesWithFoundData } from '../compose/files/found-data.js'
 import { placeBinds } from '../compose/files/place.js'
@@ -27,7 +28,7 @@ import { onOneHost } from './one-host.js'
 import { pinImages } from './pin-images.js'
 import { besideProxies, readSurroundings } from './proxies.js'
 import { checkPrune } from './refusals.js'
-import { unusedText, type DeployPlan } from './text.js'
+import { unusedText } from './text.js'
 
 /** The flags of `skep deploy` that affect the preparation. */
 interface PrepareOptions {

@@ -1,5 +1,5 @@
+import type { SwarmState } from '../../routes/schema/types.js'
 import { timeText } from '../change-text.js'
-import type { SwarmState } from '../status/text.js'
 
 export type Outcome = 'converged' | 'failed'
 

@@ -1,31 +1,9 @@
 import { relative } from 'node:path'
+import type { DeployPlan, PlannedChange } from '../../routes/schema/types.js'
 import type { Unused } from '../compose/stack/adapt/index.js'
 import { stackImageLabel } from '../../model/stack.js'
-import { changeText, type FieldChange } from '../change-text.js'
+import { changeText } from '../change-text.js'
 import { table } from '../table.js'
-
-/** The response of `/skep/v1/stacks/{id}/plan`. */
-export interface DeployPlan {
-  readonly basis: string
-  readonly changes: readonly PlannedChange[]
-  /** Notes for the user about volumes. */
-  readonly volumeNotes?: readonly string[]
-  readonly warnings?: readonly string[]
-  readonly unplaced: readonly {
-    readonly serviceName: string
-    readonly nodes: readonly { readonly hostname: string; readonly reasons: readonly string[] }[]
-  }[]
-}
-
-export interface PlannedChange {
-  readonly kind: string
-  readonly name: string
-  readonly action: 'create' | 'update' | 'keep' | 'remove' | 'leave'
-  readonly changes: readonly FieldChange[]
-  readonly revision?: number
-  readonly keepsTasks?: boolean
-  readonly note?: string
-}
 
 const signs = { create: '+', update: '~', keep: '=', remove: '-', leave: '-' } as const
 

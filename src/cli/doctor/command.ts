@@ -1,7 +1,8 @@
 import { Command } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
+import type { Examination } from '../../routes/schema/types.js'
 import { formatOption, hostOption } from '../flags.js'
-import { examinationText, resultOf, type Examination } from './text.js'
+import { examinationText, resultOf } from './text.js'
 
 export const doctorCommand = new Command('doctor')
   .summary('Check this node or all nodes, and say how to fix faults')

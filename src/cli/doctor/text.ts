@@ -1,17 +1,6 @@
-/** The response of `/skep/v1/doctor`. */
-export interface Examination {
-  readonly nodes: readonly {
-    readonly hostname: string
-    readonly findings: readonly Finding[]
-  }[]
-}
+import type { Examination } from '../../routes/schema/types.js'
 
-interface Finding {
-  readonly check: string
-  readonly result: 'ok' | 'skip' | 'warn' | 'fail'
-  readonly measured: string
-  readonly fix: string
-}
+type Finding = Examination['nodes'][number]['findings'][number]
 
 export function resultOf({ nodes }: Examination): Finding['result'] {
   const results = new Set(nodes.flatMap(({ findings }) => findings.map(({ result }) => result)))

@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { NodeSpec } from '../../model/spec/index.js'
 import type { DrainPlan } from '../../routes/schema/drain.js'
 import type { VolumeMoveResponse } from '../../routes/schema/local-volumes.js'
 import { DaemonError, filtersQuery, type DaemonClient } from '../../client/daemon-client.js'
+import type { NodeResponse, TaskResponse } from '../../routes/schema/types.js'
 import { readPatiently, startMove, statusLine, watchMove } from '../volume/move.js'
 import { outcomeText } from '../volume/text.js'
 
@@ -11,13 +11,6 @@ export interface DrainOptions {
   readonly wait: boolean
   readonly dryRun: boolean
   readonly format: 'text' | 'json'
-}
-
-interface NodeResponse {
-  readonly ID: string
-  readonly Version: { readonly Index: number }
-  readonly Spec: NodeSpec
-  readonly Status: { readonly State: string }
 }
 
 const pollMs = 200
@@ -118,9 +111,7 @@ export class Drain {
   async #awaitEmpty(nodeId: string): Promise<string | undefined> {
     const filters = filtersQuery({ node: [nodeId] })
     for (; ; await sleep(pollMs)) {
-      const tasks = (await readPatiently(this.#client, `/tasks?${filters}`, this.#show)) as readonly {
-        readonly Status: { readonly State: string }
-      }[]
+      const tasks = (await readPatiently(this.#client, `/tasks?${filters}`, this.#show)) as readonly TaskResponse[]
       const { Spec, Status } = (await readPatiently(
         this.#client,
         `/nodes/${nodeId}`,

@@ -1,14 +1,8 @@
 import { Command } from 'commander'
 import { DaemonClient, filtersQuery, tolerating } from '../../client/daemon-client.js'
+import type { Explanation, ServiceResponse, TaskResponse } from '../../routes/schema/types.js'
 import { formatOption, hostOption } from '../flags.js'
-import { explanationText, type Explanation } from './text.js'
-
-interface TaskOfService {
-  readonly ID: string
-  readonly CreatedAt: string
-  readonly DesiredState: string
-  readonly Status: { readonly State: string; readonly Err?: string }
-}
+import { explanationText } from './text.js'
 
 export const explainCommand = new Command('explain')
   .summary('Say why a task runs where it does, or does not run')
@@ -31,25 +25,20 @@ each reason to wait. If no task waits, explains the newest one.`,
     else console.log(explanations.map((explanation) => explanationText(explanation)).join('\n\n'))
   })
 
-interface NamedService {
-  readonly ID: string
-  readonly Spec: { readonly Name: string }
-}
-
 /**
  * Resolves the name of a task or service to the IDs of the tasks to explain.
  * @throws {Error} if no task or service has this name, or the service has no tasks.
  */
 async function tasksToExplain(api: DaemonClient, name: string): Promise<readonly string[]> {
   const path = encodeURIComponent(name)
-  const service = (await tolerating([404], api.json('GET', `/services/${path}`))) as NamedService | undefined
+  const service = (await tolerating([404], api.json('GET', `/services/${path}`))) as ServiceResponse | undefined
   // An ID prefix can match both a service and a task. The task wins, unless the service matches exactly.
   const isWhole = service !== undefined && [service.ID, service.Spec.Name].includes(name)
   const task = isWhole ? undefined : await tolerating([404], api.json('GET', `/tasks/${path}`))
-  if (task !== undefined) return [(task as TaskOfService).ID]
+  if (task !== undefined) return [(task as TaskResponse).ID]
   if (service === undefined) throw new Error(`no such task or service: ${name}`)
   const filters = filtersQuery({ service: [service.ID] })
-  const tasks = (await api.json('GET', `/tasks?${filters}`)) as readonly TaskOfService[]
+  const tasks = (await api.json('GET', `/tasks?${filters}`)) as readonly TaskResponse[]
   const chosen = chooseTasks(tasks)
   if (chosen.length === 0) throw new Error(`service ${name} has no tasks`)
   return chosen
@@ -61,7 +50,7 @@ const waitingStates: readonly string[] = ['new', 'pending']
  * Chooses which of a service's tasks to explain. Groups the unscheduled tasks by state and error, and picks the oldest
  * of each group. If there are none, picks the newest task that should be running, or else the newest task.
  */
-export function chooseTasks(tasks: readonly TaskOfService[]): readonly string[] {
+export function chooseTasks(tasks: readonly Pick<TaskResponse, 'ID' | 'CreatedAt' | 'DesiredState' | 'Status'>[]): readonly string[] {
   const newestFirst = tasks.toSorted((a, b) => (a.CreatedAt > b.CreatedAt ? -1 : 1))
   const desired = newestFirst.filter(({ DesiredState }) => !['shutdown', 'remove'].includes(DesiredState))
   const waiting = new Map<string, string>()

@@ -1,17 +1,8 @@
 import { byteText, cpuText } from '../../model/units.js'
-import type { NodeVerdict, TaskExplanation } from '../../manager/scheduler/index.js'
+import type { Explanation } from '../../routes/schema/types.js'
 import { table } from '../table.js'
 
-/** The response of `/skep/v1/tasks/{id}/explain`. */
-export interface Explanation extends TaskExplanation {
-  readonly taskId: string
-  readonly taskName: string
-  readonly nodeId?: string
-  readonly state: string
-  readonly desiredState: string
-  readonly message: string
-  readonly err: string
-}
+type NodeVerdict = Explanation['nodes'][number]
 
 /** Formats an explanation as a summary and a table of nodes. */
 export function explanationText(explanation: Explanation): string {

@@ -1,9 +1,10 @@
 import { Command } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
+import type { History } from '../../routes/schema/types.js'
 import { applyStack, defaultTimeout, followService } from '../deploy/apply.js'
 import { formatOption, hostOption, leaveDataOption, wholeNumber } from '../flags.js'
 import { findStackHistory, stackAt, stackHistoryText } from './stack.js'
-import { historyText, type History } from '../change-text.js'
+import { historyText } from '../change-text.js'
 
 export const historyCommand = new Command('history')
   .summary('List the specs of a service or the deployments of a stack, or go back to one')

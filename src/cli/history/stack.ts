@@ -1,21 +1,9 @@
-import type { Stack } from '../compose/stack/stack.js'
+import type { StackBody } from '../../routes/schema/stacks.js'
+import type { StackHistory } from '../../routes/schema/types.js'
 import { tolerating, type DaemonClient } from '../../client/daemon-client.js'
-import { changeRows, type PlannedChange } from '../deploy/text.js'
+import { changeRows } from '../deploy/text.js'
 import { table } from '../table.js'
 import { timeText } from '../change-text.js'
-
-/** The response of `/skep/v1/stacks/{id}/history`. */
-export interface StackHistory {
-  readonly stackName: string
-  readonly deployments: readonly {
-    readonly deployment: number
-    readonly current: boolean
-    readonly setAt: string
-    readonly author?: string
-    readonly changes: readonly PlannedChange[]
-    readonly stack: Omit<Stack, 'unused'>
-  }[]
-}
 
 /** Fetches a stack's history. Returns undefined if the stack does not exist. */
 export async function findStackHistory(api: DaemonClient, name: string): Promise<StackHistory | undefined> {
@@ -27,7 +15,7 @@ export async function findStackHistory(api: DaemonClient, name: string): Promise
  * Returns the stack as it was after the given deployment.
  * @throws {Error} if the deployment is unknown, or is the current one.
  */
-export function stackAt({ stackName, deployments }: StackHistory, number: number): Omit<Stack, 'unused'> {
+export function stackAt({ stackName, deployments }: StackHistory, number: number): StackBody {
   const found = deployments.find(({ deployment }) => deployment === number)
   if (found === undefined) {
     const known = deployments.map(({ deployment }) => deployment).join(', ')

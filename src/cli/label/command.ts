@@ -1,14 +1,10 @@
 import { Command } from 'commander'
 import { labelDefinitions } from '../../model/labels/index.js'
 import { DaemonClient } from '../../client/daemon-client.js'
+import type { SwarmResponse } from '../../routes/schema/types.js'
 import { formatOption, hostOption, repeated } from '../flags.js'
 
 type Labels = Readonly<Record<string, string>>
-
-interface Swarm {
-  readonly Version: { readonly Index: number }
-  readonly Spec: { readonly Labels?: Labels | null }
-}
 
 const labelLines = [...labelDefinitions]
   .filter(([, { of }]) => of.includes('swarm'))
@@ -31,7 +27,7 @@ ${labelLines.join('\n')}`,
   .addOption(formatOption('KEY=VALUE lines, or a JSON object with all labels'))
   .action(async (added, { rm, host, format }) => {
     const api = new DaemonClient(host)
-    const { Spec, Version } = (await api.json('GET', '/swarm')) as Swarm
+    const { Spec, Version } = (await api.json('GET', '/swarm')) as SwarmResponse
     const labels = changedLabels(Spec.Labels ?? {}, added, rm)
     if (added.length + rm.length > 0) {
       // Send the whole spec, because the daemon would reset any missing setting.

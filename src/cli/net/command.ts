@@ -1,5 +1,6 @@
 import { Argument, Command } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
+import type { NetworkDiffResponse } from '../../routes/schema/types.js'
 import { formatOption, hostOption } from '../flags.js'
 import { table } from '../table.js'
 
@@ -20,14 +21,6 @@ The daemon repairs differences by itself within seconds. Exits with 1 if it find
     console.log(format === 'json' ? JSON.stringify(diff, undefined, 2) : diffText(diff))
     if (diff.problem !== '' || diff.differences.length > 0) process.exitCode = 1
   })
-
-/** The response of `/skep/v1/network/diff`. */
-interface NetworkDiffResponse {
-  readonly problem: string
-  readonly warnings: readonly string[]
-  readonly repaired: number
-  readonly differences: readonly { readonly network: string; readonly what: string }[]
-}
 
 /** Formats the differences as a table, with the daemon's warnings. */
 export function diffText({ problem, warnings, repaired, differences }: NetworkDiffResponse): string {

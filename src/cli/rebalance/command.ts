@@ -1,10 +1,8 @@
 import { Command } from 'commander'
-import type { Move, RebalancePreview } from '../../manager/scheduler/index.js'
 import { DaemonClient } from '../../client/daemon-client.js'
+import type { RebalanceResponse } from '../../routes/schema/types.js'
 import { formatOption, hostOption } from '../flags.js'
 import { table } from '../table.js'
-
-type RebalanceResponse = RebalancePreview & { readonly dryRun: boolean }
 
 export const rebalanceCommand = new Command('rebalance')
   .summary('Move tasks to nodes that joined or came back')
@@ -30,7 +28,7 @@ service or on the swarm ('skep label'), this happens by itself.`,
 
 /** Formats the moves as a table, followed by the reasons why other services do not move. */
 export function rebalanceText({ dryRun, moves, obstacles }: RebalanceResponse): string {
-  const cells = (move: Move) => [move.taskName, move.fromHostname, move.toHostname, move.reason]
+  const cells = (move: (typeof moves)[number]) => [move.taskName, move.fromHostname, move.toHostname, move.reason]
   const moved = new Set(moves.map(({ serviceName }) => serviceName)).size
   const count = (amount: number, what: string) => `${amount} ${what}${amount === 1 ? '' : 's'}`
   const verb = dryRun ? 'would move' : 'will move'

@@ -4,24 +4,14 @@ import { silentLog } from '../../env/log.js'
 import { systemEnv } from '../../env/system.js'
 import type { CronState } from '../../routes/schema/cron.js'
 import { DaemonClient, filtersQuery } from '../../client/daemon-client.js'
+import type { StartedRun, SwarmState, TaskResponse } from '../../routes/schema/types.js'
 import { DeployTimeout } from '../deploy/timeout.js'
 import { formatOption, hostOption } from '../flags.js'
-import { problemLines, type SwarmState } from '../status/text.js'
+import { problemLines } from '../status/text.js'
 import { LogPrinter } from './log-printer.js'
 
 interface Outcome extends Pick<SwarmState, 'problems'> {
   readonly ended: NonNullable<CronState['lastRun']>
-}
-
-interface StartedRun {
-  readonly serviceId: string
-  readonly iteration: number
-}
-
-interface JobTask {
-  readonly ID: string
-  readonly JobIteration?: { readonly Index?: number }
-  readonly Status: { readonly State: string; readonly ContainerStatus?: { readonly ContainerID: string } }
 }
 
 /** Exit codes to use when the job's container did not return one. They match those of `timeout` and `docker run`. */
@@ -94,7 +84,7 @@ async function watch(
     const get = (path: string) => retries.ask(() => api.json('GET', path))
     const { services, problems } = (await get(`/skep/v1/status?name=${serviceId}`)) as SwarmState
     const [service] = services
-    const all = (await get(`/tasks?${filters}`)) as readonly JobTask[]
+    const all = (await get(`/tasks?${filters}`)) as readonly TaskResponse[]
     const tasks = all.filter(({ JobIteration }) => JobIteration?.Index === iteration)
     for (const { ID, Status } of tasks) if (Status.ContainerStatus?.ContainerID) onContainer(ID)
     const lastRun = service?.cron?.lastRun

@@ -2,9 +2,10 @@ import { setTimeout as wait } from 'node:timers/promises'
 import { Command } from 'commander'
 import type { Problem } from '../../manager/problems/problem.js'
 import { DaemonClient } from '../../client/daemon-client.js'
+import type { SwarmState } from '../../routes/schema/types.js'
 import { formatOption, hostOption } from '../flags.js'
 import { isStdoutOpen } from '../output.js'
-import { statusText, type SwarmState } from './text.js'
+import { statusText } from './text.js'
 
 const watchIntervalMs = 1000
 

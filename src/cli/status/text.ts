@@ -1,32 +1,7 @@
 import type { Problem, Warning } from '../../manager/problems/problem.js'
-import type { CronState } from '../../routes/schema/cron.js'
-import { changeText, timeText, type FieldChange } from '../change-text.js'
+import type { SwarmState } from '../../routes/schema/types.js'
+import { changeText, timeText } from '../change-text.js'
 import { table } from '../table.js'
-
-/** The response of `/skep/v1/status`. */
-export interface SwarmState {
-  readonly converged: boolean
-  readonly summary: string
-  readonly problems: readonly Problem[]
-  readonly acknowledged: readonly (Problem & { readonly acknowledgedAt: string })[]
-  readonly warnings: readonly Warning[]
-  readonly services: readonly {
-    readonly serviceName: string
-    readonly state: string
-    readonly reason: string
-    readonly running: number
-    readonly desired: number
-    readonly revision: number
-    readonly stability: string
-    readonly cron?: CronState
-    readonly lastChange?: {
-      readonly revision: number
-      readonly setAt: string
-      readonly cause?: string
-      readonly changes: readonly FieldChange[] | null
-    }
-  }[]
-}
 
 /**
  * Formats the status: a one-sentence summary, a row for each service that has not converged, the cron jobs, and the
@@ -34,7 +9,7 @@ export interface SwarmState {
  * @param all whether to list converged services too.
  */
 export function statusText(
-  { summary, services, problems, acknowledged, warnings }: SwarmState,
+  { summary, services, problems, acknowledged, warnings }: Pick<SwarmState, 'summary' | 'services' | 'problems' | 'acknowledged' | 'warnings'>,
   all: boolean,
 ): string {
   const rows = services

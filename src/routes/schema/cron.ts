@@ -36,7 +36,7 @@ export const CronStateSchema = responseStruct(
 
 export type CronState = Spec<typeof CronStateSchema>
 
-const ServiceRunResultSchema = responseStruct(
+export const ServiceRunResultSchema = responseStruct(
   'ServiceRunResult',
   { serviceId, iteration },
   'A run that has started.',

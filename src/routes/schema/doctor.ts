@@ -29,7 +29,7 @@ const ExaminedNodeSchema = responseStruct(
   'What was found on one node.',
 )
 
-const ExaminationSchema = responseStruct(
+export const ExaminationSchema = responseStruct(
   'Examination',
   { nodes: list(ExaminedNodeSchema, 'This node first, then the others by name.') },
   'Faults of nodes, and how to fix them.',

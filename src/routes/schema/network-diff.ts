@@ -15,7 +15,7 @@ const NetworkDifferenceSchema = responseStruct(
   'A network setting of this host that is not as it should be.',
 )
 
-const NetworkDiffSchema = responseStruct(
+export const NetworkDiffSchema = responseStruct(
   'NetworkDiff',
   {
     problem: text('Why overlay networks do not work on this node. Empty if they work.'),

@@ -1,4 +1,4 @@
-import { Type, type TProperties, type TSchema } from 'typebox'
+import { Type, type Static, type TProperties, type TSchema } from 'typebox'
 
 /** Building blocks for response schemas. Request schemas are in src/model/spec. */
 
@@ -8,14 +8,15 @@ export const responseStruct = <P extends TProperties>(title: string, fields: P, 
 
 export const optional = Type.Optional
 
-export const nullable = <S extends TSchema>(schema: S): S => ({ ...schema, nullable: true })
+export const nullable = <S extends TSchema>(schema: S) =>
+  Type.Unsafe<Static<S> | null>({ ...schema, nullable: true })
 
 export const time = (description?: string) =>
   Type.String({ format: 'date-time', ...(description !== undefined && { description }) })
 
 /** The schema of a string enum. If the string may also be empty, use the `word` helper instead. */
-export const oneOf = (words: readonly string[], description?: string) =>
-  Type.String({ enum: words, ...(description !== undefined && { description }) })
+export const oneOf = <const Word extends string>(words: readonly Word[], description?: string) =>
+  Type.Unsafe<Word>({ type: 'string', enum: words, ...(description !== undefined && { description }) })
 
 /** An object with arbitrary keys, whose values all have the same schema. */
 export const mapOf = (schema: object, description?: string) =>

@@ -138,6 +138,30 @@ const ServiceDataSchema = responseStruct(
   'A service with data. Its spec has only the name, the mode, the image, the mounts, the placement and the labels of Skep.',
 )
 
+export const StackHistorySchema = responseStruct(
+          'StackHistory',
+          {
+            stackName: example('shop', text('Name of the stack.')),
+            deployments: list(DeploymentSchema, 'Up to eleven deployments, the newest first.'),
+          },
+          'The deployments of a stack.',
+        )
+
+export const StackPlanSchema = responseStruct(
+          'StackPlan',
+          {
+            basis,
+            changes,
+            volumeNotes: list(
+              text('A sentence about one volume.'),
+              'How local volumes decide where the services run.',
+            ),
+            unplaced: list(UnplacedServiceSchema, 'New and changed services that fit on no node.'),
+            warnings: list(text('A sentence.'), 'What will not work as the stack expects.'),
+          },
+          'What a deployment would do.',
+        )
+
 export const stackOperations = {
   data: operation({
     tag: 'Skep',
@@ -164,17 +188,7 @@ export const stackOperations = {
       'To go back to a deployment, pass its `stack` to `StackDeploy`, with `prune`. Secrets and configs are kept as long as a deployment in the list uses them.',
     params,
     responses: {
-      200: {
-        description: 'The deployments.',
-        schema: responseStruct(
-          'StackHistory',
-          {
-            stackName: example('shop', text('Name of the stack.')),
-            deployments: list(DeploymentSchema, 'Up to eleven deployments, the newest first.'),
-          },
-          'The deployments of a stack.',
-        ),
-      },
+      200: { description: 'The deployments.', schema: StackHistorySchema },
     },
     errors: [400, 404, 500, 503],
   }),
@@ -187,23 +201,7 @@ export const stackOperations = {
     query: { prune, leaveData },
     body: StackSpecSchema,
     responses: {
-      200: {
-        description: 'The plan.',
-        schema: responseStruct(
-          'StackPlan',
-          {
-            basis,
-            changes,
-            volumeNotes: list(
-              text('A sentence about one volume.'),
-              'How local volumes decide where the services run.',
-            ),
-            unplaced: list(UnplacedServiceSchema, 'New and changed services that fit on no node.'),
-            warnings: list(text('A sentence.'), 'What will not work as the stack expects.'),
-          },
-          'What a deployment would do.',
-        ),
-      },
+      200: { description: 'The plan.', schema: StackPlanSchema },
     },
     errors: [400, 403, 404, 409, 500, 503],
   }),

@@ -2,7 +2,8 @@ import type { Service } from '../../model/objects.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { currentRevision, revisionsOf } from '../../manager/policy/revisions.js'
 import type { View } from '../../store/store.js'
-import { specChanges, type SpecChange } from './spec-changes.js'
+import type { SpecChange } from '../schema/types.js'
+import { specChanges } from './spec-changes.js'
 
 /** A current or former spec of a service. */
 export interface RevisionEntry {

@@ -1,15 +1,5 @@
 import type { ServiceSpec } from '../../model/spec/index.js'
-
-/** A field that differs between two specs. `before` or `after` is absent if that spec lacks the field. */
-export interface SpecChange {
-  /**
-   * The path of the field, such as `TaskTemplate.ContainerSpec.Image`. Map keys and environment variables appear in
-   * brackets, as in `Labels[name]` or `Env[NAME]`.
-   */
-  readonly path: string
-  readonly before?: unknown
-  readonly after?: unknown
-}
+import type { SpecChange } from '../schema/types.js'
 
 /** The placeholder for the value of an environment variable, which may be a password. */
 const hidden = '(hidden)'

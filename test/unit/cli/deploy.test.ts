@@ -6,13 +6,16 @@ import { commit } from '../../../src/cli/deploy/commit.js'
 import { follow } from '../../../src/cli/deploy/follow.js'
 import { OutOfTime, DeployTimeout } from '../../../src/cli/deploy/timeout.js'
 import { DeployProgress } from '../../../src/cli/deploy/progress.js'
-import { planText, type DeployPlan } from '../../../src/cli/deploy/text.js'
+import { planText } from '../../../src/cli/deploy/text.js'
+import type { DeployPlan, SwarmState } from '../../../src/routes/schema/types.js'
 
 const web = { name: 'shop_web', revision: 2, mustComplete: false }
 
-function service(state: string, stability: string, more: object = {}) {
+type ServiceState = SwarmState['services'][number]
+
+function service(state: ServiceState['state'], stability: NonNullable<ServiceState['stability']>, more: object = {}) {
   const running = state === 'converged' ? 1 : 0
-  return { serviceName: 'shop_web', revision: 2, state, stability, reason: '', running, desired: 1, ...more }
+  return { serviceId: 's1', serviceName: 'shop_web', revision: 2, state, stability, reason: '', running, desired: 1, ...more }
 }
 
 const outcomeOf = (...services: ReturnType<typeof service>[]) =>
@@ -144,6 +147,8 @@ test("a deployment needs attention after a problem of its stack, but not after a
 test('after a lost response, a new plan shows whether the stack was stored', async () => {
   const planOf = (basis: string, action: 'update' | 'keep'): DeployPlan => ({
     basis,
+    volumeNotes: [],
+    warnings: [],
     changes: [{ kind: 'service', name: 'shop_web', action, changes: [], revision: 2 }],
     unplaced: [],
   })
@@ -164,6 +169,8 @@ test('after a lost response, a new plan shows whether the stack was stored', asy
 test('a plan has a line for each object and each change', () => {
   const text = planText({
     basis: '',
+    volumeNotes: [],
+    warnings: [],
     changes: [
       { kind: 'network', name: 'shop_back', action: 'keep', changes: [] },
       {

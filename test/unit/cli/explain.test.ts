@@ -2,12 +2,15 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { chooseTasks } from '../../../src/cli/explain/command.js'
 import { explanationText } from '../../../src/cli/explain/text.js'
+import type { TaskResponse } from '../../../src/routes/schema/types.js'
 
-const task = (ID: string, State: string, Err = '', DesiredState = 'running') => ({
+type State = TaskResponse['DesiredState']
+
+const task = (ID: string, State: State, Err = '', DesiredState: State = 'running') => ({
   ID,
   CreatedAt: `2026-01-01T00:00:0${ID}Z`,
   DesiredState,
-  Status: { State, Err },
+  Status: { State, Err, Timestamp: '', PortStatus: {} },
 })
 
 test('for a service, one waiting task is explained for each reason', () => {

@@ -21,12 +21,13 @@ function verdict(nodeId: string, { filters, freeGib = 8, freeCpus = 4 }: Verdict
     reasons: filters.map((filter) => ({ filter, text: '' })),
     nanoCpus: use(freeCpus * 1e9),
     memoryBytes: use(freeGib * gib),
+    genericResources: [],
     activeTasks: 0,
     activeTasksOfService: 0,
   }
 }
 
-const stored = { Version: {}, CreatedAt: '', UpdatedAt: '' }
+const stored = { Version: { Index: 1 }, CreatedAt: '', UpdatedAt: '' }
 
 function service(memoryGib: number, cpus = 0, constraints: readonly string[] = []): Pick<Service, 'Spec'> {
   return {

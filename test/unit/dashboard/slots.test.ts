@@ -4,16 +4,18 @@ import type { Task } from '../../../dashboard/src/api/types.js'
 import { markOfSlot } from '../../../dashboard/src/model/marks.js'
 import { slotsOf } from '../../../dashboard/src/model/slots.js'
 
-const task = (ID: string, Slot: number, State: string, DesiredState: string): Task => ({
+const task = (ID: string, Slot: number, State: Task['DesiredState'], DesiredState: Task['DesiredState']): Task => ({
   ID,
   Slot,
   NodeID: 'node',
-  Version: {},
+  Version: { Index: 1 },
+  Labels: {},
+  Volumes: null,
   // In these tests, IDs sort in time order.
   CreatedAt: ID,
   UpdatedAt: '',
   Spec: {},
-  Status: { State, Timestamp: '' },
+  Status: { State, Timestamp: '', PortStatus: {} },
   DesiredState,
 })
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import type { Examination } from '../../../src/cli/doctor/text.js'
+import type { Examination } from '../../../src/routes/schema/types.js'
 import { aNode } from '../../lib/builders.js'
 import type { Role } from '../../../src/model/objects.js'
 import { systemEnv } from '../../../src/env/system.js'

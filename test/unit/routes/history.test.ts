@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { historyText, type History } from '../../../src/cli/change-text.js'
+import { historyText } from '../../../src/cli/change-text.js'
+import type { History } from '../../../src/routes/schema/types.js'
 import { specChanges } from '../../../src/routes/services/spec-changes.js'
 import { testApp, type TestApp } from './fake-backend.js'
 
@@ -101,10 +102,9 @@ test('the text of the history has one line for each change', () => {
     { path: 'Args', before: ['a'] },
   ]
   const text = historyText({
-    serviceName: 'web',
     revisions: [
-      { revision: 2, current: true, setAt: '2026-01-01T00:00:01Z', cause: 'update', changes },
-      { revision: 1, current: false, setAt: '2026-01-01T00:00:00Z', cause: 'create', changes: null },
+      { revision: 2, current: true, setAt: '2026-01-01T00:00:01Z', cause: 'update', changes, spec: {} },
+      { revision: 1, current: false, setAt: '2026-01-01T00:00:00Z', cause: 'create', changes: null, spec: {} },
     ],
   })
   assert.deepEqual(text.split('\n'), [

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { statusText, type SwarmState } from '../../../src/cli/status/text.js'
+import { statusText } from '../../../src/cli/status/text.js'
 import { SwarmError } from '../../../src/model/errors.js'
 import type { Node } from '../../../src/model/objects.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { ensureCopy } from '../../../src/manager/policy/local-volumes.js'
+import type { SwarmState } from '../../../src/routes/schema/types.js'
 import { aCluster, aNode, aService, aTask } from '../../lib/builders.js'
 import { testApp, type TestApp } from './fake-backend.js'
 
@@ -176,13 +177,13 @@ test('`docker service ls` does not count tasks on a node that is down', async (t
 test('the status text shows the last change below the reason', () => {
   const text = statusText(
     {
-      converged: false,
       warnings: [],
       summary: '0 of 1 services converged · 1 failing',
       problems: [],
       acknowledged: [],
       services: [
         {
+          serviceId: 's1',
           serviceName: 'web',
           state: 'failing',
           reason: 'web.1 failed on a: exit code 1',

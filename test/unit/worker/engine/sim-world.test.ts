@@ -76,10 +76,10 @@ describe('simulated container', () => {
     const Labels = { 'skep.sim.health': 'healthy@1s,unhealthy@3s,healthy@4s' }
     const container = await run({ Labels, Healthcheck: { Test: ['CMD', 'x'] } })
     const seen: string[] = []
-    container.onChange(() => seen.push(container.health))
+    void container.change.until(() => seen.push(container.health) > 4)
     assert.equal(container.health, 'starting')
     env.advance(5000)
-    assert.deepEqual(seen, ['healthy', 'unhealthy', 'healthy'])
+    assert.deepEqual(seen, ['starting', 'healthy', 'unhealthy', 'healthy'])
     const without = await run({ Labels, Healthcheck: { Test: ['NONE'] } })
     env.advance(5000)
     assert.equal(without.health, 'none')
