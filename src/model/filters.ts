@@ -1,6 +1,7 @@
 import { errorText, SwarmError } from './errors.js'
 import { parseDurationMs } from './duration.js'
 import { tryParseJson } from './json.js'
+import { splitPair } from './key-value.js'
 import { parseTime } from './time.js'
 
 type Labels = Readonly<Record<string, string>> | null | undefined
@@ -65,7 +66,7 @@ export class Filters {
   /** True if `labels` match every filter given for `key`. Each filter has the form `k` or `k=v`. */
   allowsLabels(key: string, labels: Labels): boolean {
     // If two filters name the same label, only the last one applies. Both `k` and `k=` only require that it exists.
-    for (const [name, value] of new Map(this.get(key).map(splitLabel))) {
+    for (const [name, value] of new Map(this.get(key).map(splitPair))) {
       if (!labels || !Object.hasOwn(labels, name) || (value !== '' && labels[name] !== value)) return false
     }
     return true
@@ -131,11 +132,6 @@ export class Filters {
 /** Returns a filter's boolean, or undefined unless it has exactly one value, which is a boolean. */
 export function booleanOf([word = '', another]: readonly string[]): boolean | undefined {
   return another === undefined && Object.hasOwn(booleans, word) ? booleans[word] : undefined
-}
-
-function splitLabel(text: string): [string, string] {
-  const at = text.indexOf('=')
-  return at === -1 ? [text, ''] : [text.slice(0, at), text.slice(at + 1)]
 }
 
 function readFilters(text: string): Map<string, readonly string[]> {

@@ -1,6 +1,6 @@
-import type { StackBody } from '../../routes/schema/stacks.js'
 import type { StackHistory } from '../../routes/schema/types.js'
 import { tolerating, type DaemonClient } from '../../client/daemon-client.js'
+import type { Stack } from '../compose/stack/stack.js'
 import { changeRows } from '../deploy/text.js'
 import { table } from '../table.js'
 import { timeText } from '../change-text.js'
@@ -15,14 +15,14 @@ export async function findStackHistory(api: DaemonClient, name: string): Promise
  * Returns the stack as it was after the given deployment.
  * @throws {Error} if the deployment is unknown, or is the current one.
  */
-export function stackAt({ stackName, deployments }: StackHistory, number: number): StackBody {
+export function stackAt({ stackName, deployments }: StackHistory, number: number): Omit<Stack, 'unused'> {
   const found = deployments.find(({ deployment }) => deployment === number)
   if (found === undefined) {
     const known = deployments.map(({ deployment }) => deployment).join(', ')
     throw new Error(`stack ${stackName} has no deployment ${number}: it has ${known}`)
   }
   if (found.current) throw new Error(`stack ${stackName} is at deployment ${number} already`)
-  return found.stack
+  return { networks: [], services: [], configs: [], secrets: [], dependencies: [], ...found.stack }
 }
 
 /** Formats a stack's history as a table, with one line per service change. */

@@ -148,7 +148,7 @@ export class CallClient {
       if (frame.type === FrameType.Failure) throw new PeerFailure(frame.payload)
       const reply = exchange.parse(call.reply, frame.payload)
       if (reply === undefined) throw new Error(`its reply to ${name} is malformed`)
-      return { reply: reply.value, exchange, channel }
+      return { reply, exchange, channel }
     } catch (cause) {
       const error = exchange.errorOf(cause)
       exchange.end()
@@ -249,12 +249,12 @@ class Exchange {
   onReply({ type, payload }: CallFrame): boolean {
     this.#stopWaiting()
     if (this.#call.streams !== undefined) return false
-    if (type === FrameType.Failure && this.parse(failureShape, payload)?.value.isLast === true) return false
+    if (type === FrameType.Failure && this.parse(failureShape, payload)?.isLast === true) return false
     this.#channel = undefined
     return true
   }
 
-  parse<S extends TSchema>(shape: Shape<S>, payload: Buffer): { readonly value: Spec<S> } | undefined {
+  parse<S extends TSchema>(shape: Shape<S>, payload: Buffer): Spec<S> | undefined {
     return this.#call.servedBy === 'node'
       ? parseHostileMessage(shape, payload)
       : parseMessage(shape, payload, Infinity)
@@ -273,7 +273,7 @@ class Exchange {
       return this.#inputError ?? this.#peer.unreachable(this.signal.aborted ? this.signal.reason : cause)
     const failure = this.parse(failureShape, cause.payload)
     if (failure === undefined) return this.#peer.unreachable(new Error('its error is malformed'))
-    const error = errorOfFailure(failure.value)
+    const error = errorOfFailure(failure)
     return this.#peer.refused?.(error) ?? error
   }
 

@@ -28,19 +28,17 @@ export function parseMessage<S extends TSchema>(
   shape: Shape<S>,
   payload: Buffer,
   maxWeight: number,
-): { readonly value: Spec<S> } | undefined {
+): Spec<S> | undefined {
   const text = payload.toString()
   if (maxWeight !== Infinity && jsonWeight(text, maxWeight) > maxWeight) return undefined
-  const value = shape.parse(text)
-  return value === undefined ? undefined : { value: value as Spec<S> }
+  return shape.parse(text) as Spec<S> | undefined
 }
 
 /** Like `parseMessage`, for a hostile node's reply. Also removes unknown fields and unprintable characters. */
 export function parseHostileMessage<S extends TSchema>(
   shape: Shape<S>,
   payload: Buffer,
-): { readonly value: Spec<S> } | undefined {
-  const parsed = parseMessage(shape, payload, maxJsonWeight)
-  const value = parsed && plain(shape.schema, parsed.value)
-  return parsed && shape.validate(value) ? { value: value as Spec<S> } : undefined
+): Spec<S> | undefined {
+  const value = plain(shape.schema, parseMessage(shape, payload, maxJsonWeight))
+  return value !== undefined && shape.validate(value) ? (value as Spec<S>) : undefined
 }

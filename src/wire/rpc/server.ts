@@ -100,7 +100,7 @@ export class CallServer {
   /** Serves one call, and returns whether another may follow. @throws the reason for refusing it. */
   async #serveNext(channel: CallChannel, sender: Sender, waitMs: number): Promise<boolean> {
     const first = await channel.within(waitMs, channel.read(FrameType.Message, maxHeadBytes))
-    const head = parseMessage(headShape, first.payload, maxRequestWeight)?.value
+    const head = parseMessage(headShape, first.payload, maxRequestWeight)
     if (head === undefined) throw clusterError('InvalidArgument', 'malformed call')
     const handler = this.#handlers.get(head.name)
     if (handler === undefined) throw clusterError('Unimplemented', `this node knows no call ${head.name}`)
@@ -194,7 +194,7 @@ async function readRequest(
     identity?.role === 'manager' ? Infinity : maxRequestWeight,
   )
   if (request === undefined) throw clusterError('InvalidArgument', `malformed request for ${call.name}`)
-  return request.value
+  return request
 }
 
 function requireAllowed({ callers }: Call, { identity }: Caller): void {

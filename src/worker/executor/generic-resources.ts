@@ -18,12 +18,3 @@ export function parseGenericResources(texts: readonly string[]): readonly Generi
     })
 }
 
-/** Parses `key=value` strings into a record. If a key is repeated, the last value wins. */
-export function parseLabels(labels: readonly string[]): Record<string, string> {
-  return Object.fromEntries(
-    labels.map((label) => {
-      const at = label.indexOf('=')
-      return at < 0 ? [label, ''] : [label.slice(0, at), label.slice(at + 1)]
-    }),
-  )
-}

@@ -1,4 +1,5 @@
 import { errorText } from '../../model/errors.js'
+import { parsePairs } from '../../model/key-value.js'
 import { taskName } from '../../model/objects.js'
 import { shippedTargets } from '../../model/shipped-files.js'
 import type { ContainerSpec } from '../../model/spec/index.js'
@@ -86,11 +87,5 @@ function payloadSources(spec: ContainerSpec, dependencies: Dependencies): Payloa
     const data = dependencies.config(ConfigID)?.data
     if (data !== undefined) configs[File?.Name ?? ConfigName] = data.toString('utf8')
   }
-  const env = Object.fromEntries(
-    (spec.Env ?? []).map((entry) => {
-      const at = entry.indexOf('=')
-      return at < 0 ? [entry, ''] : [entry.slice(0, at), entry.slice(at + 1)]
-    }),
-  )
-  return { secrets, configs, env }
+  return { secrets, configs, env: parsePairs(spec.Env ?? []) }
 }

@@ -12,8 +12,9 @@ import type { DeployPlan, SwarmState } from '../../../src/routes/schema/types.js
 const web = { name: 'shop_web', revision: 2, mustComplete: false }
 
 type ServiceState = SwarmState['services'][number]
+type Stability = NonNullable<ServiceState['stability']>
 
-function service(state: ServiceState['state'], stability: NonNullable<ServiceState['stability']>, more: object = {}) {
+function service(state: ServiceState['state'], stability: Stability, more: object = {}) {
   const running = state === 'converged' ? 1 : 0
   return { serviceId: 's1', serviceName: 'shop_web', revision: 2, state, stability, reason: '', running, desired: 1, ...more }
 }
@@ -51,7 +52,7 @@ test('a service that cannot recover fails the deployment at once', () => {
 
 test('a service that keeps restarting fails the deployment after a while, even if it runs at times', () => {
   const progress = new DeployProgress([web])
-  const at = (nowMs: number, stability: string) =>
+  const at = (nowMs: number, stability: Stability) =>
     progress.step([service('failing', stability)], nowMs).outcome
   assert.deepEqual(
     [at(0, 'restarting'), at(29_999, 'restarting'), at(30_000, 'monitoring'), at(31_000, 'restarting')],
@@ -64,7 +65,7 @@ test('a service that runs again after failures is not shown as failing', () => {
   const progress = new DeployProgress([web])
   const reason = 'shop_web.1 failed: exit 1'
   assert.deepEqual(
-    ['restarting', 'monitoring', 'stable'].flatMap(
+    (['restarting', 'monitoring', 'stable'] as const).flatMap(
       (stability) => progress.step([service('failing', stability, { reason })], 0).lines,
     ),
     [

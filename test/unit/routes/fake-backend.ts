@@ -4,6 +4,7 @@ import type { FastifyInstance } from 'fastify'
 import { createApp } from '../../../src/routes/app.js'
 import type { Control } from '../../../src/manager/control/interface.js'
 import { createControl } from '../../../src/manager/control/control.js'
+import type { NetworkDiffResponse } from '../../../src/routes/schema/types.js'
 import type {
   EngineRequest,
   EngineResponse,
@@ -20,7 +21,7 @@ import { EventLog } from '../../../src/manager/events/event-log.js'
 import type { SwarmError } from '../../../src/model/errors.js'
 import type { BackupManifest } from '../../../src/node/backup/format.js'
 import type { LogBatch, LogOptions, LogSelector } from '../../../src/model/logs.js'
-import type { Backend, ManagerBackend, NetworkDiff, SwarmBackend } from '../../../src/routes/backend.js'
+import type { Backend, ManagerBackend, SwarmBackend } from '../../../src/routes/backend.js'
 import type { BrowserGuard } from '../../../src/routes/http/browsers.js'
 import { Store } from '../../../src/store/store.js'
 import { documented } from '../../lib/documented-responses.js'
@@ -174,7 +175,7 @@ export const manifest: BackupManifest = {
   lockedBy: 'backupKey',
 }
 
-export const networkDiff: NetworkDiff = {
+export const networkDiff: NetworkDiffResponse = {
   problem: '',
   warnings: ['port 22/tcp is not published on this node: sshd holds it'],
   repaired: 3,

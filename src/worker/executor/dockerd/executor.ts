@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
 import { join } from 'node:path'
+import { parsePairs } from '../../../model/key-value.js'
 import { tolerating } from '../../engine/client.js'
 import { engineFolders } from '../../engine/folders.js'
 import type { EngineInfo } from '../../engine/responses.js'
@@ -10,7 +11,6 @@ import { systemFiles } from '../../../env/system-files.js'
 import { errorText, hasCode } from '../../../model/errors.js'
 import type { GenericResource, NodeDescription } from '../../../model/spec/index.js'
 import { nodeIdLabel, taskIdLabel } from '../container-config.js'
-import { parseLabels } from '../generic-resources.js'
 import type { AssignedTask, Controller, Dependencies, Executor, NetworkPlan } from '../interface.js'
 import type { SocketMounts } from '../socket-mounts/index.js'
 import { EngineApi } from '../../engine/api.js'
@@ -102,7 +102,7 @@ export class DockerExecutor implements Executor {
       },
       Engine: {
         EngineVersion: info.ServerVersion ?? '',
-        Labels: parseLabels([...(info.Labels ?? []), ...labels]),
+        Labels: parsePairs([...(info.Labels ?? []), ...labels]),
         Plugins: plugins(info),
       },
     }

@@ -1,3 +1,4 @@
+import { splitPair } from '../../../model/key-value.js'
 import { readFrames } from '../../engine/docker/multiplexed.js'
 import { SwarmError } from '../../../model/errors.js'
 import { sinceNs, type LogMessage, type LogOptions } from '../../../model/logs.js'
@@ -164,12 +165,7 @@ class HeadReader {
 /** Parses log attributes of the form `k=v,k2=v2`, with URL-encoded keys and values. */
 function readAttrs(text: string): Record<string, string> {
   const unescape = (part: string) => decodeURIComponent(part.replaceAll('+', ' '))
-  return Object.fromEntries(
-    text.split(',').map((pair) => {
-      const at = pair.indexOf('=')
-      return at < 0 ? [unescape(pair), ''] : [unescape(pair.slice(0, at)), unescape(pair.slice(at + 1))]
-    }),
-  )
+  return Object.fromEntries(text.split(',').map((pair) => splitPair(pair).map(unescape)))
 }
 
 /** Parses a timestamp with up to nine fractional digits. @returns Unix nanoseconds, or undefined if it is invalid. */

@@ -1,7 +1,7 @@
+import { parsePairs } from '../../../model/key-value.js'
 import { simEngineVersion, type SimWorld } from '../../engine/sim/world.js'
 import type { GenericResource, NodeDescription } from '../../../model/spec/index.js'
 import { nodeIdLabel, taskIdLabel } from '../container-config.js'
-import { parseLabels } from '../generic-resources.js'
 import type { AssignedTask, Controller, Dependencies, Executor, NetworkPlan } from '../interface.js'
 import { SimController } from './controller.js'
 import { SimMeter } from './meter.js'
@@ -37,7 +37,7 @@ export class SimExecutor implements Executor {
         MemoryBytes: memoryBytes,
         ...(this.#genericResources.length > 0 && { GenericResources: this.#genericResources }),
       },
-      Engine: { EngineVersion: simEngineVersion, Labels: parseLabels(labels), Plugins: plugins },
+      Engine: { EngineVersion: simEngineVersion, Labels: parsePairs(labels), Plugins: plugins },
     })
   }
 

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { parsePairs } from '../../../../src/model/key-value.js'
 import {
   containerConfig,
   familiarImage,
@@ -7,7 +8,7 @@ import {
 } from '../../../../src/worker/executor/container-config.js'
 import { checkMountOptions } from '../../../../src/worker/executor/dockerd/old-engines.js'
 import { forPodman } from '../../../../src/worker/executor/dockerd/podman.js'
-import { parseGenericResources, parseLabels } from '../../../../src/worker/executor/generic-resources.js'
+import { parseGenericResources } from '../../../../src/worker/executor/generic-resources.js'
 import { planFiles } from '../../../../src/worker/executor/secret-files.js'
 import { TaskError } from '../../../../src/worker/executor/index.js'
 import { dependencies, task } from './builders.js'
@@ -234,6 +235,6 @@ describe('node options', () => {
   })
 
   it('use the last value of a repeated label', () => {
-    assert.deepEqual(parseLabels(['a=1', 'b', 'a=2=3']), { a: '2=3', b: '' })
+    assert.deepEqual(parsePairs(['a=1', 'b', 'a=2=3']), { a: '2=3', b: '' })
   })
 })
