@@ -26,7 +26,11 @@ export class Condition {
     )
   }
 
-  #wait(holds: () => boolean, signal?: AbortSignal, setTimer?: (end: () => void) => () => void): Promise<void> {
+  #wait(
+    holds: () => boolean,
+    signal?: AbortSignal,
+    setTimer?: (end: () => void) => () => void,
+  ): Promise<void> {
     if (signal?.aborted === true) return Promise.resolve()
     return new Promise((resolve) => {
       const check = () => holds() && end()

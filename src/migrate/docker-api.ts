@@ -35,4 +35,3 @@ export function apiAt(socketPath: () => string): DockerApi {
       client().json(method, path, { json, signal: AbortSignal.timeout(timeoutMs) }),
   }
 }
-

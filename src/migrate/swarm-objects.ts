@@ -4,7 +4,20 @@ import { filtersQuery, type ListFilters } from '../model/filters.js'
 import { joinedNetworks } from '../model/joined-networks.js'
 import { serviceOfUser, slotOfUser } from '../model/local-volumes.js'
 import { Shape } from '../model/shape.js'
-import { ConfigSpecSchema, EndpointSpecSchema, GenericResourceSchema, NetworkSpecSchema, NodeDescriptionSchema, NodeSpecSchema, PortConfigSchema, SecretSpecSchema, ServiceSpecSchema, SwarmSpecSchema, TaskSpecSchema, type Spec } from '../model/spec/index.js'
+import {
+  ConfigSpecSchema,
+  EndpointSpecSchema,
+  GenericResourceSchema,
+  NetworkSpecSchema,
+  NodeDescriptionSchema,
+  NodeSpecSchema,
+  PortConfigSchema,
+  SecretSpecSchema,
+  ServiceSpecSchema,
+  SwarmSpecSchema,
+  TaskSpecSchema,
+  type Spec,
+} from '../model/spec/index.js'
 import { stringMap } from '../model/spec/schema.js'
 import { parseTime } from '../model/time.js'
 import { tolerating } from '../worker/engine/client.js'
@@ -135,7 +148,6 @@ const shapes = {
     partial({ volumes: Type.Array(Type.Object({ nodeId: text, users: Type.Array(text) })) }),
   ),
 }
-
 
 export const readNode = (api: DockerApi, id: string): Promise<ApiNode> => api.get(`/nodes/${id}`, shapes.node)
 

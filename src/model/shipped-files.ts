@@ -127,4 +127,3 @@ export function withMountPoints(
 export function shippedTargets(labels: Readonly<Record<string, string>> = {}): readonly string[] {
   return readLabel(labels, shippedFilesLabel) ?? []
 }
-

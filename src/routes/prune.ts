@@ -82,7 +82,11 @@ export function pruneRoutes(app: FastifyInstance, { backend: { engine } }: Route
 async function pruneVolumes(engine: HostEngine, filters: Filters): Promise<object> {
   const isAll = filters.get('all').some((value) => ['1', 'true'].includes(value.toLowerCase()))
   const client = new DockerClient(engine)
-  const { Volumes } = await client.read(volumesShape, 'GET', `/volumes?${filtersQuery({ dangling: ['true'] })}`)
+  const { Volumes } = await client.read(
+    volumesShape,
+    'GET',
+    `/volumes?${filtersQuery({ dangling: ['true'] })}`,
+  )
   const chosen = (Volumes ?? []).filter(
     ({ Name, Driver, Labels, Options }) =>
       Driver === 'local' &&

@@ -26,7 +26,11 @@ const backslash = 0x5c
  * that a parser would read before failing.
  * @returns `Infinity` as soon as the nesting is too deep or the weight exceeds `limit`.
  */
-export function jsonWeight(text: string, limit = maxJsonWeight, { maxDepth, nameWeight } = betweenNodes): number {
+export function jsonWeight(
+  text: string,
+  limit = maxJsonWeight,
+  { maxDepth, nameWeight } = betweenNodes,
+): number {
   const root: Names = { name: '', next: new Map() }
   /** A stack with one entry per open object or array: the trie node for the field names seen in it so far. */
   const open: Names[] = []

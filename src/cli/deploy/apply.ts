@@ -63,8 +63,8 @@ export async function applyStack(
   const response = await makePlan()
   const plan = {
     ...response,
-    volumeNotes: [...notes, ...(response.volumeNotes ?? [])],
-    warnings: [...(response.warnings ?? []), ...withheld],
+    volumeNotes: [...notes, ...response.volumeNotes],
+    warnings: [...response.warnings, ...withheld],
   }
   console.log(options.plan && options.format === 'json' ? JSON.stringify(plan, undefined, 2) : planText(plan))
   if (options.plan) return hasChanges(plan) ? exitCodes.changes : 0

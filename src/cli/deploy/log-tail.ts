@@ -50,4 +50,3 @@ async function readTail(
     ...lines.map((line) => `  ${line}`),
   ]
 }
-

@@ -79,4 +79,3 @@ function atIntervals(): (line: string) => void {
     console.error(line)
   }
 }
-

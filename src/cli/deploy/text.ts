@@ -13,7 +13,7 @@ export function hasChanges({ changes }: DeployPlan): boolean {
 }
 
 /** Formats a plan: the changes of each object, then notes and warnings. */
-export function planText({ changes, volumeNotes = [], warnings = [], unplaced }: DeployPlan): string {
+export function planText({ changes, volumeNotes, warnings, unplaced }: DeployPlan): string {
   const waiting = unplaced.flatMap(({ serviceName, nodes }) => [
     `! ${serviceName} fits on no node${nodes.length === 0 ? '' : ':'}`,
     ...nodes.map(({ hostname, reasons }) => `    ${hostname}: ${reasons.join('; ')}`),

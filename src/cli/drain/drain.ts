@@ -111,7 +111,11 @@ export class Drain {
   async #awaitEmpty(nodeId: string): Promise<string | undefined> {
     const filters = filtersQuery({ node: [nodeId] })
     for (; ; await sleep(pollMs)) {
-      const tasks = (await readPatiently(this.#client, `/tasks?${filters}`, this.#show)) as readonly TaskResponse[]
+      const tasks = (await readPatiently(
+        this.#client,
+        `/tasks?${filters}`,
+        this.#show,
+      )) as readonly TaskResponse[]
       const { Spec, Status } = (await readPatiently(
         this.#client,
         `/nodes/${nodeId}`,

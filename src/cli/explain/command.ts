@@ -31,7 +31,8 @@ each reason to wait. If no task waits, explains the newest one.`,
  */
 async function tasksToExplain(api: DaemonClient, name: string): Promise<readonly string[]> {
   const path = encodeURIComponent(name)
-  const service = (await tolerating([404], api.json('GET', `/services/${path}`))) as ServiceResponse | undefined
+  const service = (await tolerating([404], api.json('GET', `/services/${path}`))) as
+    ServiceResponse | undefined
   // An ID prefix can match both a service and a task. The task wins, unless the service matches exactly.
   const isWhole = service !== undefined && [service.ID, service.Spec.Name].includes(name)
   const task = isWhole ? undefined : await tolerating([404], api.json('GET', `/tasks/${path}`))
@@ -50,7 +51,9 @@ const waitingStates: readonly string[] = ['new', 'pending']
  * Chooses which of a service's tasks to explain. Groups the unscheduled tasks by state and error, and picks the oldest
  * of each group. If there are none, picks the newest task that should be running, or else the newest task.
  */
-export function chooseTasks(tasks: readonly Pick<TaskResponse, 'ID' | 'CreatedAt' | 'DesiredState' | 'Status'>[]): readonly string[] {
+export function chooseTasks(
+  tasks: readonly Pick<TaskResponse, 'ID' | 'CreatedAt' | 'DesiredState' | 'Status'>[],
+): readonly string[] {
   const newestFirst = tasks.toSorted((a, b) => (a.CreatedAt > b.CreatedAt ? -1 : 1))
   const desired = newestFirst.filter(({ DesiredState }) => !['shutdown', 'remove'].includes(DesiredState))
   const waiting = new Map<string, string>()

@@ -22,7 +22,8 @@ export function stackAt({ stackName, deployments }: StackHistory, number: number
     throw new Error(`stack ${stackName} has no deployment ${number}: it has ${known}`)
   }
   if (found.current) throw new Error(`stack ${stackName} is at deployment ${number} already`)
-  return { networks: [], services: [], configs: [], secrets: [], dependencies: [], ...found.stack }
+  // The schema also describes requests, so its fields are optional. A stored stack has all of them.
+  return found.stack as Omit<Stack, 'unused'>
 }
 
 /** Formats a stack's history as a table, with one line per service change. */

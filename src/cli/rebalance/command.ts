@@ -28,7 +28,12 @@ service or on the swarm ('skep label'), this happens by itself.`,
 
 /** Formats the moves as a table, followed by the reasons why other services do not move. */
 export function rebalanceText({ dryRun, moves, obstacles }: RebalanceResponse): string {
-  const cells = (move: (typeof moves)[number]) => [move.taskName, move.fromHostname, move.toHostname, move.reason]
+  const cells = (move: (typeof moves)[number]) => [
+    move.taskName,
+    move.fromHostname,
+    move.toHostname,
+    move.reason,
+  ]
   const moved = new Set(moves.map(({ serviceName }) => serviceName)).size
   const count = (amount: number, what: string) => `${amount} ${what}${amount === 1 ? '' : 's'}`
   const verb = dryRun ? 'would move' : 'will move'

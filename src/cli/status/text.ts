@@ -9,7 +9,13 @@ import { table } from '../table.js'
  * @param all whether to list converged services too.
  */
 export function statusText(
-  { summary, services, problems, acknowledged, warnings }: Pick<SwarmState, 'summary' | 'services' | 'problems' | 'acknowledged' | 'warnings'>,
+  {
+    summary,
+    services,
+    problems,
+    acknowledged,
+    warnings,
+  }: Pick<SwarmState, 'summary' | 'services' | 'problems' | 'acknowledged' | 'warnings'>,
   all: boolean,
 ): string {
   const rows = services

@@ -113,10 +113,7 @@ export async function removeTasks(
   const remove = async ({ Id, Labels }: ListedContainer) => {
     const seconds = graceSeconds[Labels?.[serviceIdLabel] ?? ''] ?? stopTimeoutSeconds({ spec: {} })
     const timeoutMs = seconds * 1000 + stopMarginMs
-    await tolerating(
-      [404],
-      engine.send('POST', `/containers/${Id}/stop?t=${seconds}`, undefined, timeoutMs),
-    )
+    await tolerating([404], engine.send('POST', `/containers/${Id}/stop?t=${seconds}`, undefined, timeoutMs))
     // Ignore 404 and 409, because the swarm agent may be removing the same container.
     await tolerating([404, 409], engine.send('DELETE', `/containers/${Id}?force=1`))
   }

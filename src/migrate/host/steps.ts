@@ -10,7 +10,16 @@ import { namespaceOf } from '../../worker/dataplane/interface.js'
 import { gatewayNetworkId } from '../../worker/dataplane/local-endpoint.js'
 import { tolerating } from '../../worker/engine/client.js'
 import { DaemonError } from '../../client/daemon-client.js'
-import { installUnits, isSocketOn, removeUnits, socketAccess, startDaemons, stopDaemons, stopDockerd, tryEach } from '../../systemd/daemons.js'
+import {
+  installUnits,
+  isSocketOn,
+  removeUnits,
+  socketAccess,
+  startDaemons,
+  stopDaemons,
+  stopDockerd,
+  tryEach,
+} from '../../systemd/daemons.js'
 import { execute, isActive, systemctl } from '../../systemd/systemd.js'
 import type { DockerApi } from '../docker-api.js'
 import { readDockerAddresses } from '../docker-state/node-files.js'

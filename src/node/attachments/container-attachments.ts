@@ -11,7 +11,15 @@ import { errorText, hasCode, SwarmError } from '../../model/errors.js'
 import { buildLabel, buildNetwork } from './build-network.js'
 import { dockerBody, networkRefs, splitEndpoints } from './create-body.js'
 import { EngineApi } from '../../worker/engine/api.js'
-import { changeOf, isStranded, mayBeMember, membershipsOf, namespaceRequestOf, ownerOf, swarmNetworkOf } from './memberships.js'
+import {
+  changeOf,
+  isStranded,
+  mayBeMember,
+  membershipsOf,
+  namespaceRequestOf,
+  ownerOf,
+  swarmNetworkOf,
+} from './memberships.js'
 import { podmanBody, type PreparedNetwork } from './podman.js'
 import { cannotConnect, Reconciler, type ReconcilerHost } from './reconciler.js'
 import { chosenSettings, localEndpoint } from './requests.js'
@@ -174,7 +182,11 @@ export class ContainerAttachments {
       const memberships = membershipsOf(found, await this.#engine.listNetworks())
       const { endpoint, mode } = memberships.find((membership) => membership.network === network) ?? {}
       if (endpoint !== undefined) await this.#engine.disconnectNetwork(endpoint.name, found.Id)
-      await this.#engine.connectNetwork(network, found.Id, localEndpoint({ ...request, ...(mode && { mode }) }))
+      await this.#engine.connectNetwork(
+        network,
+        found.Id,
+        localEndpoint({ ...request, ...(mode && { mode }) }),
+      )
       return true
     }
     return this.#change(found.Id, async (reconciler) => {

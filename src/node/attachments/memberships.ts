@@ -1,6 +1,11 @@
 import { withoutPrefix } from '../../model/ip.js'
 import { namespacePath } from '../../worker/dataplane/attach/index.js'
-import type { ContainerInspect, ContainerSummary, EngineEvent, NetworkSummary } from '../../worker/engine/responses.js'
+import type {
+  ContainerInspect,
+  ContainerSummary,
+  EngineEvent,
+  NetworkSummary,
+} from '../../worker/engine/responses.js'
 import { swarmNetworkNameLabel } from '../../worker/engine/swarm-networks.js'
 import type { EndpointSettings } from '../../worker/engine/types.js'
 import { taskIdLabel } from '../../worker/executor/container-config.js'

@@ -121,7 +121,8 @@ export class Reconciler {
     try {
       await engine.connectNetwork(planned[0], container.Id, engineEndpoint(request, planned[1]))
     } catch (error) {
-      if (endpoint !== undefined) await engine.connectNetwork(endpoint.name, container.Id, engineEndpoint(request))
+      if (endpoint !== undefined)
+        await engine.connectNetwork(endpoint.name, container.Id, engineEndpoint(request))
       throw error
     }
     return true

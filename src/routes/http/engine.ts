@@ -28,4 +28,3 @@ export function relay(reply: FastifyReply, { status, headers, body }: EngineResp
   if (typeof type === 'string') reply.raw.setHeader('Content-Type', type)
   return body.length === 0 ? reply.code(status).send() : reply.code(status).send(body)
 }
-

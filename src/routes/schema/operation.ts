@@ -1,5 +1,3 @@
-// This plugin adds the fields of OpenAPI to `FastifySchema`.
-import type {} from '@fastify/swagger'
 import type { FastifySchema } from 'fastify'
 import { Type, type TSchema } from 'typebox'
 import { text } from '../../model/spec/schema.js'

@@ -139,28 +139,28 @@ const ServiceDataSchema = responseStruct(
 )
 
 export const StackHistorySchema = responseStruct(
-          'StackHistory',
-          {
-            stackName: example('shop', text('Name of the stack.')),
-            deployments: list(DeploymentSchema, 'Up to eleven deployments, the newest first.'),
-          },
-          'The deployments of a stack.',
-        )
+  'StackHistory',
+  {
+    stackName: example('shop', text('Name of the stack.')),
+    deployments: list(DeploymentSchema, 'Up to eleven deployments, the newest first.'),
+  },
+  'The deployments of a stack.',
+)
 
 export const StackPlanSchema = responseStruct(
-          'StackPlan',
-          {
-            basis,
-            changes,
-            volumeNotes: list(
-              text('A sentence about one volume.'),
-              'How local volumes decide where the services run.',
-            ),
-            unplaced: list(UnplacedServiceSchema, 'New and changed services that fit on no node.'),
-            warnings: list(text('A sentence.'), 'What will not work as the stack expects.'),
-          },
-          'What a deployment would do.',
-        )
+  'StackPlan',
+  {
+    basis,
+    changes,
+    volumeNotes: list(
+      text('A sentence about one volume.'),
+      'How local volumes decide where the services run.',
+    ),
+    unplaced: list(UnplacedServiceSchema, 'New and changed services that fit on no node.'),
+    warnings: list(text('A sentence.'), 'What will not work as the stack expects.'),
+  },
+  'What a deployment would do.',
+)
 
 export const stackOperations = {
   data: operation({

@@ -91,4 +91,3 @@ function encodeChange(manager: ManagerBackend, { table, id }: Changed): string {
   const object = encodeObject(manager, table, id) ?? 'null'
   return `{"kind":"${kinds[table]}","id":${JSON.stringify(id)},"object":${object}}`
 }
-

@@ -31,7 +31,7 @@ export function parseMessage<S extends TSchema>(
 ): Spec<S> | undefined {
   const text = payload.toString()
   if (maxWeight !== Infinity && jsonWeight(text, maxWeight) > maxWeight) return undefined
-  return shape.parse(text) as Spec<S> | undefined
+  return shape.parse(text)
 }
 
 /** Like `parseMessage`, for a hostile node's reply. Also removes unknown fields and unprintable characters. */
@@ -40,5 +40,5 @@ export function parseHostileMessage<S extends TSchema>(
   payload: Buffer,
 ): Spec<S> | undefined {
   const value = plain(shape.schema, parseMessage(shape, payload, maxJsonWeight))
-  return value !== undefined && shape.validate(value) ? (value as Spec<S>) : undefined
+  return value !== undefined && shape.validate(value) ? value : undefined
 }

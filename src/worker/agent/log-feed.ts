@@ -144,7 +144,6 @@ export class LogFeed {
     if (!this.#signal.aborted)
       this.#channel.sendFrame(encodeLogFrame({ subscriptionId: this.#subscriptionId, messages }))
   }
-
 }
 
 /** Buffers one task's log while several logs are merged. */

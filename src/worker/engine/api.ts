@@ -78,7 +78,9 @@ export class EngineApi extends DockerClient {
 
   /** @param timeout seconds to wait before the engine kills the container. Default: the container's own setting. */
   async stopContainer(id: string, timeout?: number, signal?: AbortSignal): Promise<void> {
-    await this.send('POST', `/containers/${id}/stop${timeout === undefined ? '' : `?t=${timeout}`}`, { signal })
+    await this.send('POST', `/containers/${id}/stop${timeout === undefined ? '' : `?t=${timeout}`}`, {
+      signal,
+    })
   }
 
   /** Runs a container's health check now, and resolves when it has finished. Only Podman has this call. */

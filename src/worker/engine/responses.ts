@@ -235,7 +235,9 @@ export type EngineImage = Spec<typeof imageShape.schema>
 export const diskUsageShape = new Shape(
   Type.Object({
     Images: orNull(Type.Array(Type.Object({ Id: Type.String(), Size: number, SharedSize: number }))),
-    Volumes: orNull(Type.Array(Type.Object({ Name: text, UsageData: orNull(Type.Object({ Size: number })) }))),
+    Volumes: orNull(
+      Type.Array(Type.Object({ Name: text, UsageData: orNull(Type.Object({ Size: number })) })),
+    ),
     BuildCache: orNull(Type.Array(Type.Object({ Size: number }))),
   }),
 )

@@ -17,4 +17,3 @@ export function parseGenericResources(texts: readonly string[]): readonly Generi
         : { NamedResourceSpec: { Kind, Value: value } }
     })
 }
-

@@ -16,7 +16,17 @@ type Stability = NonNullable<ServiceState['stability']>
 
 function service(state: ServiceState['state'], stability: Stability, more: object = {}) {
   const running = state === 'converged' ? 1 : 0
-  return { serviceId: 's1', serviceName: 'shop_web', revision: 2, state, stability, reason: '', running, desired: 1, ...more }
+  return {
+    serviceId: 's1',
+    serviceName: 'shop_web',
+    revision: 2,
+    state,
+    stability,
+    reason: '',
+    running,
+    desired: 1,
+    ...more,
+  }
 }
 
 const outcomeOf = (...services: ReturnType<typeof service>[]) =>

@@ -18,9 +18,7 @@ async function printed(
 ) {
   const headers = { 'content-type': `application/vnd.docker.${type}-stream` }
   const open = (_method: string, path: string) =>
-    Promise.resolve(
-      { status: 200, headers, body: Readable.from(path.endsWith('true') ? followed : whole) },
-    )
+    Promise.resolve({ status: 200, headers, body: Readable.from(path.endsWith('true') ? followed : whole) })
   const stderr = new PassThrough()
   await new LogPrinter(new SimulatedEnv(), { open }, 't1', stdout, stderr).finish()
   return [stdout, stderr].map((stream) => String(stream.read() ?? ''))

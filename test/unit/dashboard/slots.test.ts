@@ -4,7 +4,12 @@ import type { Task } from '../../../dashboard/src/api/types.js'
 import { markOfSlot } from '../../../dashboard/src/model/marks.js'
 import { slotsOf } from '../../../dashboard/src/model/slots.js'
 
-const task = (ID: string, Slot: number, State: Task['DesiredState'], DesiredState: Task['DesiredState']): Task => ({
+const task = (
+  ID: string,
+  Slot: number,
+  State: Task['DesiredState'],
+  DesiredState: Task['DesiredState'],
+): Task => ({
   ID,
   Slot,
   NodeID: 'node',

@@ -10,7 +10,8 @@ test('a wait ends only when its condition holds, even if it holds just for a mom
   const { signal } = new AbortController()
   let count = 0
   const reached: number[] = []
-  for (const goal of [0, 2, 9]) void condition.until(() => count === goal, signal).then(() => reached.push(goal))
+  for (const goal of [0, 2, 9])
+    void condition.until(() => count === goal, signal).then(() => reached.push(goal))
   for (count = 1; count < 4; count++) condition.notify()
   await nextTurn()
   assert.deepEqual(reached, [0, 2])
@@ -27,7 +28,7 @@ test('a wait for the next change also ends at its timeout, or when its signal ab
   wait('change', 1000)
   wait('abort', 1000, abort.signal)
   wait('timeout', 10)
-  await env.advance(10)
+  env.advance(10)
   abort.abort()
   await nextTurn()
   assert.deepEqual(ended, ['timeout', 'abort'])

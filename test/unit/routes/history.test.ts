@@ -104,7 +104,14 @@ test('the text of the history has one line for each change', () => {
   const text = historyText({
     revisions: [
       { revision: 2, current: true, setAt: '2026-01-01T00:00:01Z', cause: 'update', changes, spec: {} },
-      { revision: 1, current: false, setAt: '2026-01-01T00:00:00Z', cause: 'create', changes: null, spec: {} },
+      {
+        revision: 1,
+        current: false,
+        setAt: '2026-01-01T00:00:00Z',
+        cause: 'create',
+        changes: null,
+        spec: {},
+      },
     ],
   })
   assert.deepEqual(text.split('\n'), [

@@ -3,7 +3,13 @@ import { test, type TestContext } from 'node:test'
 import { testApp } from './fake-backend.js'
 
 const anonymous = 'a'.repeat(64)
-const volume = (Name: string, fields: object = {}) => ({ Name, Driver: 'local', Mountpoint: '', Labels: null, ...fields })
+const volume = (Name: string, fields: object = {}) => ({
+  Name,
+  Driver: 'local',
+  Mountpoint: '',
+  Labels: null,
+  ...fields,
+})
 
 function setUp(t: TestContext, minApiVersion: string, apiVersion: string) {
   const { app, engine } = testApp()
@@ -25,7 +31,7 @@ test('a prune on an older engine keeps named volumes, unless it is for all volum
     volume(anonymous),
     volume('b'.repeat(64), { Labels: { keep: '' } }),
     volume('nfs', { Options: { type: 'nfs' } }),
-    volume('other', { Driver: 'plugin', Mountpoint: '' }),
+    volume('other', { Driver: 'plugin' }),
   ]
   engine.respond = ({ method, path }) => {
     if (method === 'DELETE') return { status: path.endsWith('/data') ? 409 : 204 }

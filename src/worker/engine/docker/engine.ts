@@ -5,7 +5,14 @@ import { inTime } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import { errorText, SwarmError, hasCode } from '../../../model/errors.js'
 import { infoShape, readResponse } from '../responses.js'
-import type { EngineRequest, EngineResponse, EngineStream, HostEngine, HostIds, LatestResponse } from '../interface.js'
+import type {
+  EngineRequest,
+  EngineResponse,
+  EngineStream,
+  HostEngine,
+  HostIds,
+  LatestResponse,
+} from '../interface.js'
 import { clampApiVersion } from '../../../model/api-version.js'
 import { engineConnection, readWhole, type Connection } from './connection.js'
 import {
@@ -188,13 +195,8 @@ export class DockerEngine implements HostEngine {
 
   passThrough(request: IncomingMessage, response: ServerResponse, path: string, apiVersion: string): void {
     const pass = () =>
-      passThrough(
-        this.#env,
-        this.socketPath,
-        request,
-        response,
-        this.#pathFor(path, apiVersion),
-        (headers) => this.#onResponse(headers),
+      passThrough(this.#env, this.socketPath, request, response, this.#pathFor(path, apiVersion), (headers) =>
+        this.#onResponse(headers),
       )
     if (this.#isStale) void this.#refresh().then(pass, pass)
     else pass()

@@ -42,8 +42,8 @@ export async function* readFrames(
 
 /** Like `readFrames`, but also reads the output of a terminal, which has no frames and counts as stdout. */
 export async function* readOutput({ headers, body }: EngineStream): AsyncGenerator<StreamFrame[]> {
-  if (headers['content-type'] !== 'application/vnd.docker.raw-stream') return yield* readFrames(body)
-  for await (const data of body) yield [{ stream: 1, data }]
+  if (headers['content-type'] !== 'application/vnd.docker.raw-stream') yield* readFrames(body)
+  else for await (const data of body) yield [{ stream: 1, data }]
 }
 
 /** Splits a byte stream into lines, including their newlines. The last line may have none. */

@@ -305,5 +305,4 @@ export class SimContainer {
     const { labels, image, name } = this.spec
     if (events.isHeard) events.emit('container', action, this.id, { ...labels, image, name, ...details })
   }
-
 }

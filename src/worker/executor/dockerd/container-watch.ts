@@ -116,5 +116,4 @@ export class ContainerWatch {
       for (const off of offs) off()
     }
   }
-
 }

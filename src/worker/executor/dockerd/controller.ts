@@ -149,7 +149,9 @@ export class DockerController implements Controller {
     const { api, files: store } = this.#host
     const mountPoints = files.some(({ isArchive }) => isArchive)
       ? {
-          folders: Object.keys((await api.findImage(engineImageOf(this.#task), signal))?.Config?.Volumes ?? {}),
+          folders: Object.keys(
+            (await api.findImage(engineImageOf(this.#task), signal))?.Config?.Volumes ?? {},
+          ),
           files: await fileBindTargets(this.#task.spec.ContainerSpec?.Mounts ?? []),
         }
       : undefined
@@ -412,7 +414,12 @@ export class DockerController implements Controller {
       const details = api.engine.kind !== 'podman'
       const body = await api.logs(container.Id, logQuery(options, details), signal)
       const sinceMs = details ? options.sinceMs : wholeSeconds(options.sinceMs)
-      yield* readLog(body, { engine: details ? 'docker' : 'podman', tty: container.Config.Tty, details, sinceMs })
+      yield* readLog(body, {
+        engine: details ? 'docker' : 'podman',
+        tty: container.Config.Tty,
+        details,
+        sinceMs,
+      })
     } catch (error) {
       if (signal.aborted || isNotFound(error) || isDestroyed(error) || isUnreadable(error)) return
       throw error

@@ -30,7 +30,9 @@ export async function renewDeadMounts(env: Env, engine: HostEngine): Promise<voi
     // Swarm never restarts a task's container. Kill it instead, and the orchestrator replaces the task.
     await api
       .send('POST', `/containers/${listed.Id}/${isTask ? 'kill' : 'restart'}`)
-      .catch((error: unknown) => env.log.error({ ...fields, err: errorText(error) }, 'could not restart the container'))
+      .catch((error: unknown) =>
+        env.log.error({ ...fields, err: errorText(error) }, 'could not restart the container'),
+      )
   }
 }
 

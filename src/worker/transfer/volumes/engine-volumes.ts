@@ -51,8 +51,7 @@ export class EngineVolumes {
   }
 
   async remove(name: string): Promise<void> {
-    if ((await this.find(name)) !== undefined)
-      await this.#api.send('DELETE', `/volumes/${name}`)
+    if ((await this.find(name)) !== undefined) await this.#api.send('DELETE', `/volumes/${name}`)
   }
 
   async users(): Promise<readonly VolumeUser[]> {
@@ -79,5 +78,4 @@ export class EngineVolumes {
       ? `userns-remap ${basename(DockerRootDir)}`
       : 'none'
   }
-
 }

@@ -10,12 +10,24 @@ import { SwarmError } from '../../../../src/model/errors.js'
 import { attachmentClient, type AttachmentClient } from '../../../../src/node/attachments/calls.js'
 import { ContainerAttachments } from '../../../../src/node/attachments/container-attachments.js'
 import { EngineApi } from '../../../../src/worker/engine/api.js'
-import { addressesOf, changeOf, covers, dnsNames, isStranded, mayBeMember, membershipsOf } from '../../../../src/node/attachments/memberships.js'
+import {
+  addressesOf,
+  changeOf,
+  covers,
+  dnsNames,
+  isStranded,
+  mayBeMember,
+  membershipsOf,
+} from '../../../../src/node/attachments/memberships.js'
 import { podmanBody } from '../../../../src/node/attachments/podman.js'
 import type { ContainerInspect, NetworkSummary } from '../../../../src/worker/engine/responses.js'
 import type { EngineRequest } from '../../../../src/worker/engine/interface.js'
 import { Reconciler } from '../../../../src/node/attachments/reconciler.js'
-import { containerRequestOf, engineEndpoint, requestLabel } from '../../../../src/node/attachments/requests.js'
+import {
+  containerRequestOf,
+  engineEndpoint,
+  requestLabel,
+} from '../../../../src/node/attachments/requests.js'
 import { namespacePath } from '../../../../src/worker/dataplane/attach/index.js'
 import { taskIdLabel } from '../../../../src/worker/executor/container-config.js'
 import { buildNetwork } from '../../../../src/node/attachments/build-network.js'

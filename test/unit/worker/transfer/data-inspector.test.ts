@@ -18,7 +18,11 @@ function setUp(t: TestContext) {
     const body = Buffer.from(JSON.stringify(path === '/volumes' ? engine : engine.containers))
     return Promise.resolve({ status: 200, headers: {}, body })
   }
-  const inspector = new DataInspector(new SimulatedEnv(), Object.assign(new FakeEngine(), { kind: 'docker', call } as const), 'this-node')
+  const inspector = new DataInspector(
+    new SimulatedEnv(),
+    Object.assign(new FakeEngine(), { kind: 'docker', call } as const),
+    'this-node',
+  )
   return {
     folder,
     engine,

@@ -26,15 +26,18 @@ export class FolderNode {
   constructor(env: Env, root: string) {
     this.#root = root
     mkdirSync(root)
-    const { handlers } = new NodeVolumes(env, Object.assign(new FakeEngine(), {
-      kind: 'docker' as const,
-      call: (request: EngineRequest) =>
-        Promise.resolve({
-          status: 200,
-          headers: {},
-          body: Buffer.from(JSON.stringify(this.#respond(request))),
-        }),
-    }))
+    const { handlers } = new NodeVolumes(
+      env,
+      Object.assign(new FakeEngine(), {
+        kind: 'docker' as const,
+        call: (request: EngineRequest) =>
+          Promise.resolve({
+            status: 200,
+            headers: {},
+            body: Buffer.from(JSON.stringify(this.#respond(request))),
+          }),
+      }),
+    )
     const inspect = handle(volumeCalls.inspect, (names) =>
       names.map(({ source }) => ({ isLocal: true, exists: this.hostPaths.includes(source) })),
     )
