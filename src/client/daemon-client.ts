@@ -1,5 +1,5 @@
 import { DockerClient, refusal } from '../worker/engine/client.js'
-import { Connection } from '../worker/engine/docker/connection.js'
+import { DaemonConnection } from '../worker/engine/docker/connection.js'
 import type { EngineResponse } from '../worker/engine/interface.js'
 import { findEndpoint } from './endpoint.js'
 
@@ -18,7 +18,7 @@ export class DaemonClient extends DockerClient {
     const endpoint = findEndpoint(url, environment)
     const unreachable = (cause: Error) =>
       new Error(`Cannot connect to the daemon at ${endpoint.url}: ${cause.message}`, { cause })
-    super(new Connection(endpoint, unreachable))
+    super(new DaemonConnection(endpoint, unreachable))
     this.#url = endpoint.url
   }
 

@@ -11,8 +11,8 @@ import { test } from 'node:test'
 const layers: readonly (readonly string[])[] = [
   ['env'],
   ['model'],
-  ['wire', 'raft', 'store', 'ca', 'worker/engine', 'worker/dataplane', 'cli/compose', 'client', 'systemd'],
-  ['manager/loop', 'manager/policy'],
+  ['wire', 'raft', 'store', 'ca', 'worker/engine', 'worker/dataplane', 'cli/compose', 'systemd'],
+  ['manager/loop', 'manager/policy', 'client'],
   [
     ...['events', 'orchestrator', 'allocator', 'scheduler', 'dispatcher', 'transfer', 'csi'].map(
       (name) => `manager/${name}`,

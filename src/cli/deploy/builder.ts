@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process'
-import type { EngineImage } from '../../worker/engine/responses.js'
+import type { ImageInspect } from '../../worker/engine/responses.js'
 import type { ImageBuild } from '../compose/builds/builds.js'
 import { ComposeError, type Positions } from '../compose/positions.js'
 import { errorText } from '../../model/errors.js'
@@ -106,7 +106,7 @@ export class Builder {
 }
 
 /** True if the image was built on this engine, by Skep or another tool. A pull must not replace such an image. */
-function isBuilt(image: EngineImage | undefined): boolean {
+function isBuilt(image: ImageInspect | undefined): boolean {
   if (image === undefined) return false
   return image.Config?.Labels?.[builtImageLabel] === 'true' || (image.RepoDigests ?? []).length === 0
 }

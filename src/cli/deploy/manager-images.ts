@@ -1,7 +1,7 @@
 import { errorText } from '../../model/errors.js'
 import { imageQuery, transferImage } from '../../worker/engine/api.js'
 import { readLines } from '../../worker/engine/docker/multiplexed.js'
-import { imageShape, type EngineImage } from '../../worker/engine/responses.js'
+import { imageShape, type ImageInspect } from '../../worker/engine/responses.js'
 import { PullProgress } from '../../model/pull-progress.js'
 import { byteText } from '../../model/units.js'
 import { tolerating, type DaemonClient } from '../../client/daemon-client.js'
@@ -16,7 +16,7 @@ export class ManagerImages {
   }
 
   /** Inspects an image. Returns undefined if the engine lacks it. */
-  find(name: string): Promise<EngineImage | undefined> {
+  find(name: string): Promise<ImageInspect | undefined> {
     return tolerating([404], this.#api.read(imageShape, 'GET', `/images/${name}/json`))
   }
 

@@ -1,4 +1,5 @@
 import type { Problem, Warning } from '../../manager/problems/problem.js'
+import type { CronState } from '../../routes/schema/cron.js'
 import type { SwarmState } from '../../routes/schema/types.js'
 import { changeText, timeText } from '../change-text.js'
 import { table } from '../table.js'

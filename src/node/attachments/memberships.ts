@@ -3,7 +3,7 @@ import { namespacePath } from '../../worker/dataplane/attach/index.js'
 import type {
   ContainerInspect,
   ContainerSummary,
-  EngineEvent,
+  ReceivedEvent,
   NetworkSummary,
 } from '../../worker/engine/responses.js'
 import { swarmNetworkNameLabel } from '../../worker/engine/swarm-networks.js'
@@ -135,7 +135,7 @@ export function isStranded({ State, HostConfig }: ContainerInspect): boolean {
 }
 
 /** Returns the container that an event of the engine is about, and whether it starts without belonging to a task. */
-export function changeOf({ Action, Actor }: EngineEvent) {
+export function changeOf({ Action, Actor }: ReceivedEvent) {
   const containerId = Action === 'disconnect' ? Actor?.Attributes?.['container'] : Actor?.ID
   const isStandaloneStart = Action === 'start' && Actor?.Attributes?.[taskIdLabel] === undefined
   return containerId === undefined ? undefined : { containerId, isStandaloneStart }

@@ -1,7 +1,7 @@
 import { SwarmError } from '../../model/errors.js'
 import { filtersQuery, type ListFilters } from '../../model/filters.js'
 import type { PullEvent, PullProgress } from '../../model/pull-progress.js'
-import { bodyOf, DockerClient, tolerating, type CallOptions } from './client.js'
+import { bodyOf, DockerClient, tolerating, type SendOptions } from './client.js'
 import { readLines } from './docker/multiplexed.js'
 import type { HostEngine } from './interface.js'
 import {
@@ -20,8 +20,8 @@ import {
   type ContainerInspect,
   type ContainerSummary,
   type EngineDiskUsage,
-  type EngineEvent,
-  type EngineImage,
+  type ReceivedEvent,
+  type ImageInspect,
   type EngineInfo,
   type EngineVolume,
   type ImageSummary,
@@ -94,7 +94,7 @@ export class EngineApi extends DockerClient {
   }
 
   /** @returns undefined if the engine lacks the image. */
-  findImage(image: string, signal?: AbortSignal): Promise<EngineImage | undefined> {
+  findImage(image: string, signal?: AbortSignal): Promise<ImageInspect | undefined> {
     return tolerating([404], this.read(imageShape, 'GET', `/images/${image}/json`, { signal }))
   }
 
@@ -174,7 +174,7 @@ export class EngineApi extends DockerClient {
   }
 
   /** Resolves when the stream of events is open, so that no later event is missed. `signal` ends the stream. */
-  async events(filters: ListFilters, signal: AbortSignal): Promise<AsyncIterable<EngineEvent>> {
+  async events(filters: ListFilters, signal: AbortSignal): Promise<AsyncIterable<ReceivedEvent>> {
     return readEvents((await this.open('GET', `/events?${filtersQuery(filters)}`, { signal })).body)
   }
 
@@ -193,7 +193,7 @@ interface VolumeCreateBody {
   readonly Labels: EngineVolume['Labels']
 }
 
-async function* readEvents(body: AsyncIterable<Buffer>): AsyncGenerator<EngineEvent> {
+async function* readEvents(body: AsyncIterable<Buffer>): AsyncGenerator<ReceivedEvent> {
   for await (const line of readLines(body))
     if (line.toString().trim() !== '') yield readResponse(eventShape, 'GET /events', line)
 }
@@ -205,7 +205,7 @@ async function* readEvents(body: AsyncIterable<Buffer>): AsyncGenerator<EngineEv
 export async function transferImage(
   client: DockerClient,
   path: string,
-  options: CallOptions,
+  options: SendOptions,
   onProgress?: (event: PullEvent) => void,
 ): Promise<void> {
   for await (const line of readLines((await client.open('POST', path, options)).body)) {

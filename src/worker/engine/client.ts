@@ -4,7 +4,7 @@ import { tryParseJson } from '../../model/json.js'
 import type { Shape } from '../../model/shape.js'
 import type { Spec } from '../../model/spec/schema.js'
 import { readWhole } from './docker/connection.js'
-import type { EngineRequest, EngineResponse, EngineStream, Transport } from './interface.js'
+import type { EngineRequest, EngineResponse, EngineStream, ApiTransport } from './interface.js'
 import { parseResponse, readResponse } from './responses.js'
 
 const codes: Readonly<Record<number, ErrorCode>> = {
@@ -27,7 +27,7 @@ export class DaemonError extends SwarmError {
   }
 }
 
-export interface CallOptions extends Pick<EngineRequest, 'headers' | 'upload'> {
+export interface SendOptions extends Pick<EngineRequest, 'headers' | 'upload'> {
   /** The request's body. */
   readonly json?: unknown
   readonly signal?: AbortSignal | undefined
@@ -40,28 +40,28 @@ type Method = EngineRequest['method']
  * request, and the error of the transport if the daemon cannot be reached.
  */
 export class DockerClient {
-  readonly #transport: Transport
+  readonly #transport: ApiTransport
 
-  constructor(transport: Transport) {
+  constructor(transport: ApiTransport) {
     this.#transport = transport
   }
 
   /** Sends a request, and returns the response with its body still unread. */
-  async open(method: Method, path: string, options: CallOptions = {}): Promise<EngineStream> {
+  async open(method: Method, path: string, options: SendOptions = {}): Promise<EngineStream> {
     const response = await this.#transport.stream(requestOf(method, path, options), options.signal)
     if (isSuccess(response)) return response
     throw this.errorOf(await readWhole(response, options.signal))
   }
 
   /** Sends a request, and returns the response's body. */
-  async send(method: Method, path: string, options: CallOptions = {}): Promise<Buffer> {
+  async send(method: Method, path: string, options: SendOptions = {}): Promise<Buffer> {
     const response = await this.#transport.call(requestOf(method, path, options), options.signal)
     if (isSuccess(response)) return response.body
     throw this.errorOf(response)
   }
 
   /** Sends a request, and returns the response's JSON unchecked, or undefined if the body is empty. */
-  async json(method: Method, path: string, options?: CallOptions): Promise<unknown> {
+  async json(method: Method, path: string, options?: SendOptions): Promise<unknown> {
     const body = await this.send(method, path, options)
     return body.length === 0 ? undefined : parseResponse(`${method} ${path}`, body)
   }
@@ -71,7 +71,7 @@ export class DockerClient {
     shape: Shape<S>,
     method: Method,
     path: string,
-    options?: CallOptions,
+    options?: SendOptions,
   ): Promise<Spec<S>> {
     return readResponse(shape, `${method} ${path}`, await this.send(method, path, options))
   }
@@ -81,7 +81,7 @@ export class DockerClient {
   }
 }
 
-function requestOf(method: Method, path: string, { json, headers, upload }: CallOptions): EngineRequest {
+function requestOf(method: Method, path: string, { json, headers, upload }: SendOptions): EngineRequest {
   return { method, path, body: json, headers, upload }
 }
 

@@ -5,7 +5,7 @@ import type { Duplex } from 'node:stream'
  * This host's container engine, as a server of Docker's HTTP API: a real one behind a socket (`docker/`: Docker or
  * Podman), or the built-in simulated one (`sim/`). It handles every request that Skep does not handle itself.
  */
-export interface HostEngine extends Transport {
+export interface HostEngine extends ApiTransport {
   readonly kind: 'docker' | 'podman' | 'simulated'
   /** A description for logs and errors, such as `Docker 20.10.24 at unix:///var/run/docker.sock`. */
   readonly description: string
@@ -37,7 +37,7 @@ export interface HostEngine extends Transport {
 }
 
 /** Carries requests to a daemon. For a `HostEngine`, paths have no version prefix, for example `/info`. */
-export interface Transport {
+export interface ApiTransport {
   /**
    * Makes a call, and buffers the whole response.
    * @throws {SwarmError} Unavailable if an engine cannot be reached; or the reason of `signal`.

@@ -208,7 +208,7 @@ export const eventShape = new Shape(
     Actor: orNull(Type.Object({ ID: text, Attributes: labels })),
   }),
 )
-export type EngineEvent = Spec<typeof eventShape.schema>
+export type ReceivedEvent = Spec<typeof eventShape.schema>
 
 const imageNames = { Id: Type.String(), RepoTags: texts, RepoDigests: texts }
 
@@ -229,7 +229,7 @@ export const imageShape = new Shape(
     Metadata: orNull(Type.Object({ LastTagTime: text })),
   }),
 )
-export type EngineImage = Spec<typeof imageShape.schema>
+export type ImageInspect = Spec<typeof imageShape.schema>
 
 /** The response to `GET /system/df`. A size of -1 is unknown. */
 export const diskUsageShape = new Shape(

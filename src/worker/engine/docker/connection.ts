@@ -2,7 +2,7 @@ import { request as httpRequest, type IncomingMessage, type RequestOptions } fro
 import { request as httpsRequest } from 'node:https'
 import { Readable } from 'node:stream'
 import { errorText, SwarmError } from '../../../model/errors.js'
-import type { EngineRequest, EngineResponse, EngineStream, Transport } from '../interface.js'
+import type { EngineRequest, EngineResponse, EngineStream, ApiTransport } from '../interface.js'
 
 /** The address and TLS files of a daemon with Docker's API: an engine, or skepd. */
 export interface DaemonEndpoint {
@@ -19,7 +19,7 @@ export interface DaemonEndpoint {
 export const keepOpen = { Connection: 'keep-alive' } as const
 
 /** Sends requests to a daemon. Each request has its own connection, because the daemon may restart at any time. */
-export class Connection implements Transport {
+export class DaemonConnection implements ApiTransport {
   readonly #endpoint: DaemonEndpoint
   readonly #unreachable: (cause: Error) => Error
 
@@ -81,9 +81,9 @@ export class Connection implements Transport {
 }
 
 /** Returns a connection to an engine's Unix socket. */
-export function engineConnection(socketPath: string): Connection {
+export function engineConnection(socketPath: string): DaemonConnection {
   const endpoint = { url: `unix://${socketPath}`, options: { socketPath } }
-  return new Connection(endpoint, (cause) => engineUnreachable(socketPath, cause))
+  return new DaemonConnection(endpoint, (cause) => engineUnreachable(socketPath, cause))
 }
 
 /** The error for an engine that refuses the connection, or closes it without a response. */

@@ -14,7 +14,7 @@ import type {
   LatestResponse,
 } from '../interface.js'
 import { clampApiVersion } from '../../../model/api-version.js'
-import { engineConnection, readWhole, type Connection } from './connection.js'
+import { engineConnection, readWhole, type DaemonConnection } from './connection.js'
 import {
   askVersions,
   containerRootOf,
@@ -36,7 +36,7 @@ export class DockerEngine implements HostEngine {
   readonly socketPath: string
   resumedInfo: EngineResponse | undefined
   readonly #env: Env
-  readonly #connection: Connection
+  readonly #connection: DaemonConnection
   readonly #closed = new AbortController()
   readonly #latest: LatestResponses
   #facts: EngineFacts
@@ -171,7 +171,7 @@ export class DockerEngine implements HostEngine {
     }
   }
 
-  async #stream(request: EngineRequest, until: AbortSignal): ReturnType<Connection['stream']> {
+  async #stream(request: EngineRequest, until: AbortSignal): ReturnType<DaemonConnection['stream']> {
     await this.#refresh()
     const send = () =>
       this.#connection.stream(

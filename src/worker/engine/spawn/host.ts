@@ -6,7 +6,7 @@ import { Check } from 'typebox/value'
 import type { Env } from '../../../env/env.js'
 import { systemFiles } from '../../../env/system-files.js'
 import { tryParseJson } from '../../../model/json.js'
-import { engineConnection, type Connection } from '../docker/connection.js'
+import { engineConnection, type DaemonConnection } from '../docker/connection.js'
 import type { EngineCommand, SpawnSettings } from './command.js'
 import { EngineLog } from './engine-log.js'
 import type { EngineHost } from './supervisor.js'
@@ -32,7 +32,7 @@ const privateVariables = ['LISTEN_FDS', 'LISTEN_PID', 'LISTEN_FDNAMES', 'NOTIFY_
 export class SystemEngineHost implements EngineHost {
   readonly #socketPath: string
   readonly #recordPath: string
-  readonly #connection: Connection
+  readonly #connection: DaemonConnection
   readonly #log: EngineLog
   readonly #freePort: number | undefined
 

@@ -1,5 +1,5 @@
 import { backoffMs } from '../../../env/backoff.js'
-import type { EngineEvent } from '../../engine/responses.js'
+import type { ReceivedEvent } from '../../engine/responses.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
 import { taskIdLabel } from '../container-config.js'
@@ -100,7 +100,7 @@ export class ContainerEvents {
     }
   }
 
-  #onEvent({ id, Action, Actor }: EngineEvent): void {
+  #onEvent({ id, Action, Actor }: ReceivedEvent): void {
     this.#received++
     // Ignore exec events: each health check causes three, and none changes the container's state.
     if (this.#api.engine.kind === 'docker' && Action?.startsWith('exec_') === true) return
