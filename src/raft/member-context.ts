@@ -1,5 +1,3 @@
-import { tryParseJson } from '../model/json.js'
-
 /** The node and address of a Raft member. Managers store it in the log as JSON; Raft does not interpret it. */
 export interface MemberContext {
   readonly nodeId: string
@@ -13,7 +11,12 @@ export function encodeMemberContext({ nodeId, addr }: MemberContext): string {
 
 /** @returns undefined if the context has an unknown format. */
 export function decodeMemberContext(text: string): MemberContext | undefined {
-  const value = tryParseJson(text)
+  let value: unknown
+  try {
+    value = JSON.parse(text)
+  } catch {
+    return undefined
+  }
   const { nodeId, addr } = (typeof value === 'object' && value !== null ? value : {}) as Record<
     string,
     unknown

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test, type TestContext } from 'node:test'
-import type { Examination } from '../../src/cli/doctor/text.js'
+import type { Examination } from '../../src/routes/schema/types.js'
 import { TestCluster } from '../lib/cluster.js'
 import type { EngineKind } from '../lib/engine-command.js'
 import { eventually } from '../lib/eventually.js'

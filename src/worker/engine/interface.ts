@@ -31,7 +31,7 @@ export interface HostEngine extends ApiTransport {
    * version prefix. `apiVersion` is clamped to the versions that the engine supports.
    */
   passThrough(request: IncomingMessage, response: ServerResponse, path: string, apiVersion: string): void
-  /** Proxies a request with `Connection: Upgrade`, and then pipes raw bytes, with support for half-close. */
+  /** Proxies a request with `DaemonConnection: Upgrade`, and then pipes raw bytes, with support for half-close. */
   upgrade(request: IncomingMessage, socket: Duplex, head: Buffer, path: string, apiVersion: string): void
   close(): Promise<void>
 }

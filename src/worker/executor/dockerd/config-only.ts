@@ -1,6 +1,6 @@
 import type { NetworkSummary } from '../../engine/responses.js'
 import type { AssignedNetwork } from '../task-networks.js'
-import type { EngineApi } from './api.js'
+import type { EngineApi } from '../../engine/api.js'
 
 /**
  * Returns the settings that a network takes from its config-only network, or undefined if it names none. Docker 29 does

@@ -1,7 +1,7 @@
 import { Type } from 'typebox'
 import type { Env } from '../../../env/env.js'
+import { filtersQuery } from '../../../model/filters.js'
 import { EngineApi, fullId, imageQuery, transferImage } from '../../engine/api.js'
-import { filtersQuery } from '../../engine/client.js'
 import { infoShape, type EngineInfo } from '../../engine/responses.js'
 import type { HostEngine } from '../../engine/index.js'
 import { SwarmError } from '../../../model/errors.js'
