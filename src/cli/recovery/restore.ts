@@ -28,7 +28,10 @@ of the old swarm first, because workers could follow either.`,
     const daemon = new DaemonClient(host)
     const query = new URLSearchParams({ advertiseAddr, listenAddr })
     const stream = createReadStream(file)
-    const manifest = (await daemon.json('POST', `/skep/v1/restore?${query.toString()}`, { upload: stream, headers: { 'Content-Type': 'application/x-tar' } })) as BackupManifest
+    const manifest = (await daemon.json('POST', `/skep/v1/restore?${query.toString()}`, {
+      upload: stream,
+      headers: { 'Content-Type': 'application/x-tar' },
+    })) as BackupManifest
     if (key !== undefined) {
       await daemon.json('POST', '/swarm/unlock', { json: { UnlockKey: key } })
       // This request waits until the restored manager has become the leader.

@@ -1,6 +1,6 @@
 import type { Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
-import type { EngineApi } from './api.js'
+import type { EngineApi } from '../../engine/api.js'
 
 /**
  * Removes the containers with `label` that a power loss has damaged. Podman 4.3 does not flush a new container's layer,

@@ -42,13 +42,16 @@ function setUp(tags: readonly string[], isBuilt: boolean, digests: readonly stri
     image.exists = image.tags.length > 0
     return []
   }
-  const images = new EngineImages(env, Object.assign(new FakeEngine(), {
-    kind: 'docker' as const,
-    call: ({ method, path }: EngineRequest) => {
-      const body = Buffer.from(JSON.stringify(respond(method, new URL(path, 'http://engine'))))
-      return Promise.resolve({ status: 200, headers: {}, body })
-    },
-  }))
+  const images = new EngineImages(
+    env,
+    Object.assign(new FakeEngine(), {
+      kind: 'docker' as const,
+      call: ({ method, path }: EngineRequest) => {
+        const body = Buffer.from(JSON.stringify(respond(method, new URL(path, 'http://engine'))))
+        return Promise.resolve({ status: 200, headers: {}, body })
+      },
+    }),
+  )
   const host = env.withFiles(memoryFiles())
   const cache = new EngineCache(host, images, new RegistryLink(host, images, 'images'), 'images')
   /** Advances the clock, runs a sweep, and returns the remaining tags. */
