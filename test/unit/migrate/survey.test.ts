@@ -152,7 +152,7 @@ Moves from Docker to Skep:
   - 5 running tasks.
 
 Will be different:
-  - idle: Containers see the client's address
+  - idle: Containers see the client's address. Published ports also answer over IPv6
   - idle: A published port no longer
   - idle: Encrypted networks use WireGuard
   - dual: A network with the IPv6 flag
