@@ -17,6 +17,7 @@ import { measureNetworkControl } from './network-control.js'
 import { measureSimulatedNodes } from './simulated-nodes.js'
 import { measureStart } from './start.js'
 import { measureThroughput } from './throughput.js'
+import { measureUsers } from './users.js'
 import { measureWorkers, workerRows } from './workers.js'
 
 const env = systemEnv(silentLog)
@@ -52,6 +53,7 @@ const suites: Readonly<Record<string, () => Promise<void>>> = {
     await printThroughput()
   },
   images: () => measureImages(values, onRow),
+  users: () => measureUsers(onRow),
   migrate: () => measureMigration(onRow),
   // This suite prints its own table.
   host: async () => {

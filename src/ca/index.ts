@@ -9,13 +9,14 @@ export {
   createSigner,
   crossSign,
   defaultNodeExpiryMs,
+  issueApiCertificate,
   issueNodeCertificate,
   type Signer,
 } from './issue.js'
 export { checkRootDigest, createJoinToken, joinTokenRole, parseJoinToken } from './join-token.js'
 export { formatKeyFile, parseKeyFile, type DataKey } from './key-file.js'
 export { KeyReadWriter, type LoadOutcome, type NodeCredentials } from './key-read-writer.js'
-export { generateKey, parsePrivateKey, privateKeyPem, publicKeyDer } from './keys.js'
+export { fingerprintOf, generateKey, parsePrivateKey, privateKeyPem, publicKeyDer } from './keys.js'
 export { normalizePem } from './pem.js'
 export { renewalDelayMs } from './renewal.js'
 export {

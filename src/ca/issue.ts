@@ -1,6 +1,7 @@
 import type { KeyObject } from 'node:crypto'
 import type { Env } from '../env/env.js'
 import { SwarmError } from '../model/errors.js'
+import { parseIp } from '../model/ip.js'
 import { algorithmIdentifier, algorithmOfKey, sign, type SignatureAlgorithm } from './algorithms.js'
 import { extensionOids, keyIdOf, nameOids, parseCertificate, type Certificate } from './certificate.js'
 import {
@@ -67,11 +68,11 @@ export function createSigner(certPem: string, keyPem: string, intermediatesPem =
 /** Creates a self-signed P-256 root for a cluster. Returns the certificate and the unencrypted key in PEM. */
 export function createRootCa(
   env: Env,
-  options: { readonly expiryMs?: number } = {},
+  options: { readonly expiryMs?: number; readonly commonName?: string } = {},
 ): { readonly certPem: string; readonly keyPem: string } {
   const key = generateKey(env)
   const spki = publicKeyDer(key)
-  const name = distinguishedName({ commonName: caName })
+  const name = distinguishedName({ commonName: options.commonName ?? caName })
   const algorithm = algorithmOfKey(key)
   const der = signedDer(algorithm, key, [
     ...head(env, algorithm, name, validity(env.nowMs(), options.expiryMs ?? rootExpiryMs), name, spki),
@@ -106,24 +107,71 @@ export function issueNodeCertificate(env: Env, signer: Signer, request: NodeCert
     organizationalUnit: unit,
     commonName: nodeId,
   })
-  const issuer = fromDer(signer.certificate.subjectDer)
   const dates = validity(env.nowMs(), expiryMs, previous)
+  return issueLeaf(
+    env,
+    signer,
+    { subject, dates, names, uses: [serverAuth, clientAuth] },
+    request.publicKeyDer,
+  )
+}
+
+/**
+ * Issues a certificate for the API, in PEM. One with `names` is good only for a server, and one without only for a
+ * client. So a user cannot pose as a manager.
+ */
+export function issueApiCertificate(
+  env: Env,
+  signer: Signer,
+  request: Pick<NodeCertificateRequest, 'publicKeyDer' | 'expiryMs'> & {
+    readonly commonName: string
+    /** Host names and IP addresses. */
+    readonly names?: readonly string[]
+  },
+): string {
+  const { commonName, names = [], expiryMs } = request
+  const [subject, dates] = [distinguishedName({ commonName }), validity(env.nowMs(), expiryMs)]
+  const uses = [names.length > 0 ? serverAuth : clientAuth]
+  return issueLeaf(env, signer, { subject, dates, names, uses }, request.publicKeyDer)
+}
+
+interface Leaf {
+  readonly subject: Asn1
+  readonly dates: Asn1
+  readonly names: readonly string[]
+  readonly uses: readonly string[]
+}
+
+function issueLeaf(
+  env: Env,
+  signer: Signer,
+  { subject, dates, names, uses }: Leaf,
+  spki: Uint8Array,
+): string {
+  const issuer = fromDer(signer.certificate.subjectDer)
+  const altNames = extension(extensionOids.subjectAltName, false, sequence(...names.map(altName)))
   const der = signedDer(signer.algorithm, signer.key, [
-    ...head(env, signer.algorithm, issuer, dates, subject, request.publicKeyDer),
+    ...head(env, signer.algorithm, issuer, dates, subject, spki),
     extensions(
       keyUsage(keyUsageFlag.digitalSignature, keyUsageFlag.keyEncipherment),
-      extension(extensionOids.extendedKeyUsage, false, sequence(oid(serverAuth), oid(clientAuth))),
+      extension(extensionOids.extendedKeyUsage, false, sequence(...uses.map(oid))),
       extension(extensionOids.basicConstraints, true, sequence()),
-      extension(extensionOids.subjectKeyIdentifier, false, octetString(keyIdOf(request.publicKeyDer))),
+      extension(extensionOids.subjectKeyIdentifier, false, octetString(keyIdOf(spki))),
       authorityKeyId(signer),
-      extension(
-        extensionOids.subjectAltName,
-        false,
-        sequence(...names.map((name) => implicit(2, Buffer.from(name)))),
-      ),
+      ...(names.length > 0 ? [altNames] : []),
     ),
   ])
   return formatPem('CERTIFICATE', der) + signer.intermediatesPem
+}
+
+/** Encodes a `dNSName` or an `iPAddress` of RFC 5280. */
+function altName(name: string): Asn1 {
+  const address = parseIp(name)
+  if (address === undefined) return implicit(2, Buffer.from(name))
+  return implicit(
+    7,
+    Buffer.from(address.value.toString(16).padStart(address.family === 4 ? 8 : 32, '0'), 'hex'),
+  )
 }
 
 /**

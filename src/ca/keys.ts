@@ -1,4 +1,4 @@
-import { createECDH, createPrivateKey, createPublicKey, type KeyObject } from 'node:crypto'
+import { createECDH, createHash, createPrivateKey, createPublicKey, type KeyObject } from 'node:crypto'
 import type { Env } from '../env/env.js'
 import { SwarmError } from '../model/errors.js'
 
@@ -47,4 +47,9 @@ export function parsePrivateKey(pem: string): KeyObject {
 export function publicKeyDer(key: KeyObject): Buffer {
   const publicKey = key.type === 'private' ? createPublicKey(key) : key
   return publicKey.export({ type: 'spki', format: 'der' })
+}
+
+/** Identifies a public key by the SHA-256 of its SubjectPublicKeyInfo, in hex. */
+export function fingerprintOf(spki: Uint8Array): string {
+  return createHash('sha256').update(spki).digest('hex')
 }

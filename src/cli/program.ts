@@ -5,11 +5,13 @@ import { fullName, helpStyle } from './help.js'
 
 /** Maps each subcommand to a function that loads it. The help lists the subcommands in this order. */
 const loaders = new Map<string, () => Promise<CommandUnknownOpts>>([
+  ['audit', async () => (await import('./users/audit.js')).auditCommand],
   ['backup', async () => (await import('./recovery/backup.js')).backupCommand],
   ['completion', async () => (await import('./completion/command.js')).completionCommand],
   ['deploy', async () => (await import('./deploy/command.js')).deployCommand],
   ['doctor', async () => (await import('./doctor/command.js')).doctorCommand],
   ['explain', async () => (await import('./explain/command.js')).explainCommand],
+  ['grant', async () => (await import('./users/grant.js')).grantCommand],
   ['history', async () => (await import('./history/command.js')).historyCommand],
   ['label', async () => (await import('./label/command.js')).labelCommand],
   ['migrate', async () => (await import('./migrate/command.js')).migrateCommand],
@@ -25,6 +27,7 @@ const loaders = new Map<string, () => Promise<CommandUnknownOpts>>([
   ['status', async () => (await import('./status/command.js')).statusCommand],
   ['top', async () => (await import('./top/command.js')).topCommand],
   ['ui', async () => (await import('./ui/command.js')).uiCommand],
+  ['user', async () => (await import('./users/user.js')).userCommand],
   ['volume', async () => (await import('./volume/command.js')).volumeCommand],
   ['witness', async () => (await import('./witness/command.js')).witnessCommand],
 ])

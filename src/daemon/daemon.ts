@@ -19,6 +19,7 @@ import { defaultClusterPort, resolveAddresses } from '../node/cluster-port/addre
 import { Node } from '../node/node.js'
 import { SwarmDirectory } from '../node/membership/state-file.js'
 import type { Metrics } from './metrics/index.js'
+import type { Callers } from '../routes/access/entrance.js'
 import { BrowserGuard } from '../routes/http/browsers.js'
 import { banner, formatAddress } from './banner.js'
 import { isLoopback, type DaemonConfig, type ListenAddress } from './config.js'
@@ -42,6 +43,8 @@ import { OptionError } from './options.js'
 import type { Program } from './program.js'
 import { StateDump } from './state-dump.js'
 import { notifySystemd, stopScope } from './systemd.js'
+import { UserPort } from './user-port.js'
+import { serveUsers } from './users.js'
 
 /** Runs shutdown steps in reverse order of registration. If a step fails, the remaining steps still run. */
 class Cleanup {
@@ -259,7 +262,10 @@ async function start(
   const { engine, network, node, doctor } = await createNode(env, config, prepared, cleanup)
   dump.of(() => ({ engine: { engine: engine.description }, ...node.diagnosis }))
 
-  const guard = new BrowserGuard(config.browsers)
+  const callers: Callers = new WeakMap()
+  const userPort = new UserPort(env, (socket, caller) => listeners.serve(socket, caller))
+  const isCertified = (name: string) => config.browsers.isCertified(name) || userPort.isCertified(name)
+  const guard = new BrowserGuard({ ...config.browsers, isCertified })
   const backend = {
     swarm: node,
     engine,
@@ -274,9 +280,11 @@ async function start(
       labels: config.labels,
     },
     examine: () => doctor.examine(),
+    userPortProblem: () => userPort.problem,
   }
   const app = createApp(env, backend, {
     guard,
+    callers,
     // The dashboard's files are in `ui/`, next to the bundled program.
     ...(config.ui !== 'off' && {
       ui: { mode: config.ui, folder: fileURLToPath(new URL('./ui', import.meta.url)) },
@@ -285,8 +293,9 @@ async function start(
   cleanup.add('the API', () => app.close())
   await Promise.all([node.start(), app.ready()])
 
-  const listeners = new Listeners(env.log, app.server, guard, config)
+  const listeners: Listeners = new Listeners(env.log, app.server, guard, { ...config, callers })
   cleanup.add('the listeners', () => listeners.close())
+  cleanup.add('the port for users', serveUsers(env, node, config.hostname, userPort))
   if (config.metrics !== undefined && metrics !== undefined) {
     const text = () =>
       metrics.text(env, backend, () => prepared.spawned?.metrics() ?? Promise.resolve(undefined))
@@ -297,7 +306,7 @@ async function start(
     env.log.info({ port: served.port }, 'serving metrics')
   }
   if (prepared.socketMounts !== undefined) {
-    await listeners.listen({ kind: 'unix', path: prepared.socketMounts.upstreamPath })
+    await listeners.listen({ kind: 'unix', path: prepared.socketMounts.upstreamPath }, 'container')
     // Load the discovery API only when a task mounts its socket, because most nodes never need it. Connections from
     // tasks wait until it is listening.
     void prepared.socketMounts

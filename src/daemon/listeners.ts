@@ -2,22 +2,22 @@ import { chmodSync, chownSync, rmSync, statSync, mkdirSync } from 'node:fs'
 import { createConnection, createServer, type Server, type Socket } from 'node:net'
 import type { Server as HttpServer } from 'node:http'
 import { dirname } from 'node:path'
-import { createServer as createTlsServer } from 'node:tls'
+import { createServer as createTlsServer, TLSSocket } from 'node:tls'
 import type { Logger } from '../env/log.js'
 import { systemFiles } from '../env/system-files.js'
 import { anonymousCounter, type ConnectionCounter } from '../node/cluster-port/connection-limits.js'
+import { localCallerName, type ApiCaller } from '../model/access.js'
+import type { Callers } from '../routes/access/entrance.js'
 import type { BrowserGuard } from '../routes/http/browsers.js'
 import { peerUidsOf, type PeerUid } from '../worker/dataplane/netlink/peer-uid.js'
 import { formatAddress } from './banner.js'
 import type { DaemonConfig, ListenAddress, TlsFiles } from './config.js'
+import { handshakeTimeoutMs, refuse, withTls } from './handshake.js'
 import { OptionError } from './options.js'
 
-/** Applies only until a client is admitted. After that, the HTTP server's own timeouts apply. */
-const handshakeTimeoutMs = 20_000
-/** The reply to a client that sends plain HTTP to a TLS port. Behaviour: Go net/http, as dockerd serves it. */
-const plainHttpResponse = 'HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n'
-
-type ListenerOptions = Partial<Pick<DaemonConfig, 'tls' | 'socketGroup' | 'allowsInsecureTcp'>>
+type ListenerOptions = Partial<Pick<DaemonConfig, 'tls' | 'socketGroup' | 'allowsInsecureTcp'>> & {
+  readonly callers?: Callers
+}
 type Accept = (socket: Socket) => void
 
 /** Listens on all API addresses, and passes their connections to one shared HTTP server. */
@@ -39,8 +39,12 @@ export class Listeners {
     http.emit('listening')
   }
 
-  /** @returns the bound address, with the actual port. @throws {OptionError} if it cannot be bound. */
-  async listen(address: ListenAddress): Promise<ListenAddress> {
+  /**
+   * @param socketName stands for the address of a unix socket's clients in the audit log.
+   * @returns the bound address, with the actual port.
+   * @throws {OptionError} if it cannot be bound.
+   */
+  async listen(address: ListenAddress, socketName = 'unix socket'): Promise<ListenAddress> {
     // Clients may half-close the connection after their last request and still wait for the response.
     const server = createServer({ allowHalfOpen: true }, (socket) => {
       this.#sockets.add(socket)
@@ -49,7 +53,7 @@ export class Listeners {
     })
     if (address.kind === 'unix') await prepareSocketPath(address.path)
     await bind(server, address)
-    const accepting = this.#acceptorOf(server)
+    const accepting = this.#acceptorOf(server, socketName)
     this.#servers.push(server)
     const bound = server.address()
     if (address.kind === 'unix') {
@@ -64,10 +68,17 @@ export class Listeners {
       : address
   }
 
+  /** Passes a connection to the HTTP server. */
+  serve(socket: Socket, caller: ApiCaller): void {
+    this.#options.callers?.set(socket, caller)
+    this.#http.emit('connection', socket)
+  }
+
   /** Returns the connection handler of a listening server. Only now is the kind of a socket from systemd known. */
-  async #acceptorOf(server: Server): Promise<Accept> {
+  async #acceptorOf(server: Server, socketName: string): Promise<Accept> {
     const { tls, allowsInsecureTcp = false } = this.#options
-    const serve: Accept = (socket) => void this.#http.emit('connection', socket)
+    const serve: Accept = (socket) =>
+      this.serve(socket, { name: nameOf(socket), from: socket.remoteAddress ?? socketName })
     const bound = server.address()
     // For a unix socket, `address()` returns its path, or null if the socket was passed in by systemd.
     if (bound === null || typeof bound === 'string')
@@ -75,7 +86,7 @@ export class Listeners {
         this.#guard.trust(socket)
         serve(socket)
       }
-    const secured = (next: Accept) => (tls === undefined ? next : withTls(tls, this.#strangers, next))
+    const secured = (next: Accept) => (tls === undefined ? next : secure(tls, this.#strangers, next))
     if (tls?.clientCa !== undefined) return secured(serve)
     const peerUid = allowsInsecureTcp ? undefined : peerUidsOf(server)
     if (peerUid !== undefined) return secured(onlyForOwner(peerUid, this.#strangers, serve))
@@ -98,46 +109,29 @@ export class Listeners {
 function onlyForOwner(peerUid: PeerUid, strangers: ConnectionCounter, serve: Accept): Accept {
   const owner = process.getuid?.() ?? 0
   const message = `this port serves only root and the user who started skepd (uid ${owner}), on this machine: to serve others, use a unix socket with --group, or --tlsverify, or --allow-insecure-tcp`
-  const body = `${JSON.stringify({ message })}\n`
-  const refusal = `HTTP/1.1 403 Forbidden\r\nContent-Type: application/json\r\nContent-Length: ${body.length}\r\nConnection: close\r\n\r\n${body}`
   return (socket) => {
     const uid = peerUid(socket)
     if (uid === 0 || uid === owner) return serve(socket)
     strangers.arrived(socket)
-    socket.setTimeout(handshakeTimeoutMs, () => socket.destroy())
-    // Wait for the request, because Docker's client drops a response that comes before it.
-    socket.once('data', () => socket.end(refusal)).on('error', () => socket.destroy())
+    refuse(socket, '403 Forbidden', message)
   }
 }
 
 /** Returns a connection handler that performs the TLS handshake and then passes the socket to `serve`. */
-function withTls(tls: TlsFiles, handshakes: ConnectionCounter, serve: Accept): Accept {
+function secure(tls: TlsFiles, handshakes: ConnectionCounter, serve: Accept): Accept {
   const server = createTlsServer(tlsOptions(tls)).on('secureConnection', (socket) => {
     handshakes.admitted(socket)
     serve(socket)
   })
   // Node.js reports a handshake timeout, but does not close the socket.
   server.on('tlsClientError', (_, socket) => socket.destroy())
-  return (socket) => {
-    handshakes.arrived(socket)
-    socket.setTimeout(handshakeTimeoutMs, () => socket.destroy())
-    socket.once('readable', () => {
-      const start: unknown = socket.read()
-      if (!(start instanceof Buffer)) socket.destroy()
-      // Drain the rest of the request, because closing with unread data would cut off the response.
-      else if (isPlainHttp(start)) socket.resume().end(plainHttpResponse)
-      else {
-        socket.setTimeout(0)
-        socket.unshift(start)
-        server.emit('connection', socket)
-      }
-    })
-  }
+  return withTls(server, handshakes)
 }
 
-/** An HTTP request starts with a method name. A TLS record starts with a type byte, which is never a letter. */
-function isPlainHttp(start: Buffer): boolean {
-  return /^[A-Z]/.test(start.toString('latin1', 0, 1))
+function nameOf(socket: Socket): string {
+  const name =
+    socket instanceof TLSSocket && socket.authorized ? socket.getPeerCertificate().subject?.CN : undefined
+  return name === undefined ? localCallerName : `CN=${String(name)}`
 }
 
 function tlsOptions(tls: TlsFiles) {

@@ -1,4 +1,5 @@
 import type { Control } from './control/interface.js'
+import type { ApiCaller } from '../model/access.js'
 import { features, featuresOfLabels, requireFeature, type VersionView } from '../model/cluster-version.js'
 import { clusterError } from '../model/errors.js'
 import type { ServiceSpec } from '../model/spec/index.js'
@@ -31,6 +32,11 @@ const names: Readonly<Record<keyof Control, true>> = {
   deployStack: true,
   acknowledgeProblem: true,
   noteBackup: true,
+  addUser: true,
+  removeUser: true,
+  changeGrants: true,
+  uploadImage: true,
+  noteRequest: true,
   updateSwarm: true,
 }
 
@@ -38,6 +44,8 @@ const names: Readonly<Record<keyof Control, true>> = {
 export interface ForwardedWrite {
   readonly name: keyof Control
   readonly args: unknown
+  /** Absent if skepd itself writes. */
+  readonly caller?: ApiCaller
   /**
    * The host-local networks that the call refers to, as found on the follower's container engine. They are sent along
    * because the leader cannot look them up.
@@ -108,13 +116,14 @@ function labelledSpecsIn(
   return [serviceSpecIn(name, args)]
 }
 
-function controlOf(write: (name: keyof Control, args: unknown) => Promise<unknown>): Control {
+/** Builds a `Control` from one function for all writes. */
+export function controlOf(write: (name: keyof Control, args: unknown) => Promise<unknown>): Control {
   const writes = Object.keys(names) as (keyof Control)[]
   return Object.fromEntries(
     writes.map((name): [string, Write] => [name, (args) => write(name, args)]),
   ) as Record<keyof Control, Write> as Control
 }
 
-function writeOf(control: Control, name: keyof Control): Write {
+export function writeOf(control: Control, name: keyof Control): Write {
   return control[name] as Write
 }

@@ -1,4 +1,5 @@
 import { allocatorLoop } from './allocator/allocator.js'
+import { AccessControl, guardedControl } from './access/index.js'
 import type { Certificate, NodeCredentials, NodeIdentity, NodeRole } from '../ca/index.js'
 import { createControl } from './control/index.js'
 import { Attachments } from './control/attachments.js'
@@ -12,6 +13,7 @@ import type { Env } from '../env/env.js'
 import { SerialQueue } from '../env/serial-queue.js'
 import { ChangeFeed } from './events/change-feed.js'
 import type { EventLog } from './events/event-log.js'
+import type { ApiCaller } from '../model/access.js'
 import { clusterOf } from '../model/cluster-of.js'
 import { SwarmError, errorText } from '../model/errors.js'
 import type { LogBatch, LogOptions, LogRequest, LogSelector } from '../model/logs.js'
@@ -59,15 +61,15 @@ export { noLeaderText } from './leader-access.js'
 
 /** Serves reads and writes from this node's replica of the store, and runs the control loops while it is the leader. */
 export class Manager {
-  /** The write API for this node's clients. A follower forwards each write to the leader. */
+  /** The write API for skepd itself, without checks or audit records. A follower forwards each write to the leader. */
   readonly control: Control
-  /** Writes directly to this manager's store, which works only on the leader. */
-  readonly leaderControl: Control
+  /** The write API and the limits of each caller of this node's API. */
+  readonly access: AccessControl
   /**
-   * Like `leaderControl`, but for a write that a follower forwarded. `findLocalNetwork` looks up engine networks
-   * on the follower's host, not on the leader's.
+   * Writes directly to this manager's store, which works only on the leader. `findLocalNetwork` looks up engine networks
+   * on the host that has received the request.
    */
-  readonly controlFor: (findLocalNetwork: ControlContext['findLocalNetwork']) => Control
+  readonly controlFor: (findLocalNetwork: ControlContext['findLocalNetwork'], caller?: ApiCaller) => Control
   /** Network attachments of standalone containers. Works only on the leader. */
   readonly attachments: Attachments
   readonly dispatcher: Dispatcher
@@ -142,30 +144,31 @@ export class Manager {
     this.calleeOf = options.calleeOf
     this.changes = new ChangeFeed(store)
     this.members = new ManagerMembers(options.raft, store)
-    this.controlFor = (findLocalNetwork) =>
-      gatedControl(
-        createControl(env, store, {
-          findLocalNetwork,
-          members: this.members,
-          credentials: options.credentials,
-        }),
-        store.view,
-      )
+    this.controlFor = (findLocalNetwork, caller) => {
+      const context = { findLocalNetwork, members: this.members, credentials: options.credentials }
+      const control = caller
+        ? guardedControl(env, store, context, caller)
+        : createControl(env, store, context)
+      return gatedControl(control, store.view)
+    }
     this.attachments = new Attachments(env, store)
-    this.leaderControl = this.controlFor(options.findLocalNetwork)
     this.#leader = new LeaderAccess(env, () => options.raft.leadership.leaderId !== undefined)
-    const forwarding = forwardingControl(
-      this.leaderControl,
-      () => this.members.leads,
-      async (name, args) => {
-        const { findLocalNetwork } = options
-        const localNetworks = await localNetworksIn({ store, findLocalNetwork }, serviceSpecIn(name, args))
-        return this.#leader.persist(() => options.forward({ name, args, localNetworks }), hasNotReachedLeader)
-      },
-    )
-    // A follower checks too, because an older leader does not know which of its writes are new.
-    const gated = gatedControl(forwarding, store.view)
-    this.control = pinningControl(gated, { view: store.view, ...own })
+    const controlAs = (caller?: ApiCaller) => {
+      const { findLocalNetwork } = options
+      const forwarding = forwardingControl(
+        this.controlFor(findLocalNetwork, caller),
+        () => this.members.leads,
+        async (name, args) => {
+          const localNetworks = await localNetworksIn({ store, findLocalNetwork }, serviceSpecIn(name, args))
+          const write = { name, args, localNetworks, ...(caller && { caller }) }
+          return this.#leader.persist(() => options.forward(write), hasNotReachedLeader)
+        },
+      )
+      // A follower checks too, because an older leader does not know which of its writes are new.
+      return pinningControl(gatedControl(forwarding, store.view), { view: store.view, ...own })
+    }
+    this.control = controlAs()
+    this.access = new AccessControl(env, store.view, controlAs)
     this.caServer = new CaServer(env, store, options.credentials)
     this.#relay = options.leader
     this.dispatcher = new Dispatcher(env, store, {
@@ -208,6 +211,11 @@ export class Manager {
       const nodeIds = nodesWithOtherRoles(commit)
       if (nodeIds.size > 0) listener(nodeIds)
     })
+  }
+
+  /** Calls `listener` when the swarm's settings change. */
+  onSettingsChanged(listener: () => void): void {
+    this.#store.watch(({ changes }) => changes.some(({ table }) => table === 'clusters') && listener())
   }
 
   get rootRotationInProgress(): boolean {

@@ -176,3 +176,16 @@ export function volumeOn(
       .replaceAll(anyNode.platform.OS, platform.OS ?? ''),
   }
 }
+
+/** Whether a volume is a plain folder: the `local` driver, and no options except the UID/GID ones used with Podman. */
+export function isPlainVolume({
+  Driver,
+  Options,
+}: {
+  readonly Driver: string
+  readonly Options?: Readonly<Record<string, string>> | null
+}): boolean {
+  const isOwner = ([key, value]: [string, string]) =>
+    key === 'UID' || key === 'GID' || (key === 'o' && /^([ug]id=\d+,?)+$/.test(value))
+  return Driver === 'local' && Object.entries(Options ?? {}).every(isOwner)
+}

@@ -1,7 +1,7 @@
 import type { Env } from '../env/env.js'
 import { clusterError } from './errors.js'
 
-const dnsName = /^[a-zA-Z0-9](?:[-_]*[A-Za-z0-9]+)*$/
+const dnsName = /^[a-zA-Z0-9](?:[\w-]*[a-zA-Z0-9])?$/
 const secretName = /^[a-zA-Z0-9]+(?:[a-zA-Z0-9-_.]*[a-zA-Z0-9])?$/
 
 /**

@@ -15,6 +15,7 @@ import type {
   TaskSpec,
   Topology,
 } from './spec/index.js'
+import type { UserRole } from './access.js'
 import type { CronStatus } from './cron.js'
 import type { DataPathDescription } from './data-path.js'
 import type { Dependency } from './dependencies.js'
@@ -485,6 +486,8 @@ export interface Cluster extends Meta {
   /** Determines which features the swarm may use (see cluster-version.ts). Absent means version 1. */
   readonly clusterVersion?: number
   readonly rootCa: RootCa
+  /** Signs the certificates of users and of their port. It is not `rootCa`, so that no user can pose as a node. */
+  readonly accessCa?: { readonly certPem: string; readonly keyPem: string }
   readonly joinTokens: { readonly worker: string; readonly manager: string }
   /** The 32-byte key that encrypts the managers' keys at rest, in base64. Absent without autolock. */
   readonly unlockKey?: string
@@ -566,6 +569,39 @@ export interface RemovedService extends Meta {
   readonly unrecordedTargets: readonly string[]
 }
 
+/** A person or program that may use the API through the port for users. The ID is its name. */
+export interface User extends Meta {
+  readonly role: UserRole
+  /** Empty for an administrator, and for a viewer of all stacks. */
+  readonly stacks: readonly string[]
+  readonly expiresAtMs: number
+  /** The SHA-256 of the user's public key, in hex. */
+  readonly fingerprint: string
+}
+
+/** What the deployers of a stack may use besides its own objects. The ID is the stack's name. */
+export interface StackAccess extends Meta {
+  /** From `skep grant`, such as `port=443`. */
+  readonly grants: readonly string[]
+  /** The digests of the images that were uploaded for the stack, oldest first. */
+  readonly images: readonly string[]
+}
+
+/** An entry of the audit log. It never contains the body of a request. */
+export interface AuditRecord extends Meta {
+  /** The name of the log whose limit applies. */
+  readonly log: string
+  readonly user: string
+  readonly from: string
+  /** Such as `update service shop_web`. */
+  readonly action: string
+  readonly stack?: string
+  /** `ok`, `failed: REASON` or `refused: REASON`. */
+  readonly result: string
+  /** The number of refusals that share this record. `updatedAtMs` and `from` are those of the last. */
+  readonly count: number
+}
+
 /** Maps each table of the store to the type of its objects. */
 export interface Tables {
   readonly services: Service
@@ -582,6 +618,9 @@ export interface Tables {
   readonly volumeMoves: VolumeMove
   readonly localImages: LocalImage
   readonly clusters: Cluster
+  readonly users: User
+  readonly stacks: StackAccess
+  readonly audit: AuditRecord
 }
 
 export type TableName = keyof Tables
@@ -601,6 +640,9 @@ export const tableNames = [
   'deployments',
   'removedServices',
   'tasks',
+  'users',
+  'stacks',
+  'audit',
 ] as const satisfies readonly TableName[]
 
 /** Marks the swarm-scoped counterparts of the engine's `bridge` and `host` networks. Lists omit them. */

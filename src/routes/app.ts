@@ -3,11 +3,11 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { Env } from '../env/env.js'
 import { limitRequests } from '../env/http-limits.js'
+import { Entrance, type Callers } from './access/entrance.js'
 import type { Backend } from './backend.js'
 import type { RouteContext } from './context.js'
 import { docsRoutes } from './docs/index.js'
 import { schemaController, useOwnCompilers } from './decode/compiler.js'
-import { acceptUpgrades } from './engine.js'
 import { EventHub } from './event-hub.js'
 import type { BrowserGuard } from './http/browsers.js'
 import { sendError } from './http/errors.js'
@@ -16,6 +16,7 @@ import { maxApiVersion, splitVersion } from './http/versions.js'
 import { dockerRoutes } from './index.js'
 import { uiRoutes, type UiOptions } from './ui/index.js'
 import { RemoteContainers } from './remote/remote-containers.js'
+import { acceptUpgrades } from './upgrades.js'
 import { WebSockets } from './web-sockets.js'
 
 export interface AppOptions {
@@ -23,6 +24,8 @@ export interface AppOptions {
   readonly bodyLimitBytes?: number
   /** Rejects requests from untrusted web pages. If omitted, every client may use the API. */
   readonly guard?: BrowserGuard
+  /** The caller of each connection. If omitted, every client is an administrator. */
+  readonly callers?: Callers
   /** If omitted, the dashboard is disabled. */
   readonly ui?: UiOptions
 }
@@ -75,18 +78,32 @@ export function createApp(env: Env, backend: Backend, options: AppOptions = {}):
     // HTTP/2 also forbids the `Connection` header. It is safe to omit, because HTTP/1.1 defaults to keep-alive.
     if (request.httpVersion === '1.1' && response.shouldKeepAlive) response.removeHeader('Connection')
   })
+  const entrance = new Entrance(env, backend.swarm, options.callers)
   const remote = new RemoteContainers(env, backend.swarm)
-  const webSockets = new WebSockets(env, app.server, backend.swarm, options.guard)
-  acceptUpgrades(env, app.server, backend.engine, remote, webSockets, options.guard)
+  const webSockets = new WebSockets(env, app.server, entrance, options.guard)
+  acceptUpgrades(env, app.server, {
+    engine: backend.engine,
+    entrance,
+    remote,
+    webSockets,
+    guard: options.guard,
+  })
   limitRequests(app.server, { allowHalfOpen: true })
 
   useOwnCompilers(app)
   app.decorateRequest('apiVersion', maxApiVersion)
   app.decorateRequest('rawBody', undefined)
-  app.addHook('onRequest', (request, _reply, done) => {
+  app.decorateRequest('access')
+  app.addHook('onRequest', (request, reply, done) => {
     request.apiVersion = versions.get(request.raw) ?? maxApiVersion
     options.guard?.check(request.raw, false)
-    done()
+    const admit = (access: FastifyRequest['access']) => {
+      request.access = access
+      done()
+    }
+    const entered = entrance.enter(request.raw, `${request.method} ${request.routeOptions.url}`, reply.raw)
+    if (entered instanceof Promise) entered.then(admit, done)
+    else admit(entered)
   })
   app.setErrorHandler((error, request, reply) => sendError(env, error, request, reply))
   app.setNotFoundHandler(pageNotFound)

@@ -1,4 +1,4 @@
-import type { Control } from '../manager/control/interface.js'
+import type { AccessControl } from '../manager/access/index.js'
 import type { DiskKeeper, UsageSampler } from '../worker/agent/index.js'
 import type { PortMapping } from '../worker/dataplane/local-endpoint.js'
 import type { Finding } from '../worker/doctor/index.js'
@@ -28,6 +28,8 @@ export interface Backend {
   /** Redirects containers' mounts of the Docker socket to Skep's API. Undefined with the simulated engine. */
   readonly socketMounts?: SocketMounts | undefined
   readonly daemon: DaemonFacts
+  /** Returns why this manager's port for users is closed, although the swarm asks for it. */
+  readonly userPortProblem?: () => string | undefined
   /** Runs the `skep doctor` checks on this node. Never rejects. */
   readonly examine: () => Promise<readonly Finding[]>
 }
@@ -101,14 +103,18 @@ export interface SwarmBackend {
     | undefined
 }
 
-export interface ManagerBackend {
+/** The part of a manager that the routes need for reads. */
+export interface ManagerReader {
   readonly view: View
   /** The cluster-time clock, for comparison with the task timestamps in `view`. See `ClusterClock`. */
   readonly clock: Pick<ClusterClock, 'nowMs'>
-  readonly events: EventSource
   readonly changes: ChangeFeed
   /** Returns whether a manager is the leader and is reachable. Undefined for workers. */
   managerStatus(node: Node): ManagerStatus | undefined
+}
+
+export interface ManagerBackend extends ManagerReader {
+  readonly events: EventSource
   readonly rootRotationInProgress: boolean
   /** The root CA as `GET /swarm` shows it: the certificate in PEM, and its subject and public key in base64 DER. */
   readonly tlsInfo: {
@@ -116,9 +122,10 @@ export interface ManagerBackend {
     readonly CertIssuerSubject: string
     readonly CertIssuerPublicKey: string
   }
-  readonly control: Control
+  /** Routes use it through `request.access`. */
+  readonly access: Pick<AccessControl, 'restrictionOf' | 'controlAs' | 'note' | 'noteRefusal'>
   /** The images of this manager's own node. */
-  readonly images: Pick<ImageSource, 'find'>
+  readonly images: Pick<ImageSource, 'find' | 'receive'>
   /**
    * Streams the log messages of all matching tasks from all nodes. Works on any manager. Ends at the end of the logs
    * or, when following, when `signal` aborts.

@@ -1,4 +1,5 @@
 import type { Env } from '../env/env.js'
+import type { RequestAccess } from './access/request-access.js'
 import type { Backend } from './backend.js'
 import type { EventHub } from './event-hub.js'
 import type { Query } from './http/query.js'
@@ -25,6 +26,8 @@ export interface WithId extends Plain {
 
 declare module 'fastify' {
   interface FastifyRequest {
+    /** The caller, and the swarm as it may use it. The entrance sets it before any route runs. */
+    access: RequestAccess
     /** The API version in the request's path, or the newest version if the path has none. */
     apiVersion: string
     /** The request body before decoding. */

@@ -11,6 +11,7 @@ import { apiLabel } from '../model/discovery.js'
 import { errorText, SwarmError } from '../model/errors.js'
 import type { Node } from '../model/objects.js'
 import type { Discovered } from '../node/discovery/copy.js'
+import { mayCall } from './access/roles.js'
 import { toNetworkInspect, toSummary } from './convert/network.js'
 import { encodeNode } from './convert/node.js'
 import { encodeService } from './convert/service.js'
@@ -26,9 +27,8 @@ import { selectNodes } from './nodes.js'
 import { selectServices } from './services/list.js'
 import { selectTasks } from './tasks.js'
 
-/** The only URLs that the discovery socket serves. The raw URL must match: nothing is decoded or normalised. */
-const allowedUrl =
-  /^(?:\/v(?<version>\d+\.\d+))?\/(?<name>_ping|version|services|tasks|networks|nodes)(?:(?<=nodes)\/(?<id>\w[\w.-]*))?(?:\?(?<query>.*))?$/
+/** The only form of URL that the discovery socket serves. The raw URL must match: nothing is decoded or normalised. */
+const allowedUrl = /^(?:\/v(?<version>\d+\.\d+))?\/(?<name>\w+)(?:\/(?<id>\w[\w.-]*))?(?:\?(?<query>.*))?$/
 
 /** Discovery gets 100 ms of event loop time per second on average, because this process may also be a manager. */
 const timeShare = { perSecond: 100, burst: 1000 }
@@ -127,8 +127,8 @@ async function route(
   read: () => Promise<Discovered>,
 ): Promise<Responder> {
   const { version = maxApiVersion, name, id, query = '' } = allowedUrl.exec(request.url ?? '')?.groups ?? {}
-  const isRead = request.method === 'GET' || (request.method === 'HEAD' && name === '_ping')
-  if (name === undefined || !isRead || !isPlain(request)) {
+  const operation = `${request.method} /${name}${id === undefined ? '' : '/:id'}`
+  if (name === undefined || !mayCall('discover', operation) || !isPlain(request)) {
     const text = `this task has the label ${apiLabel}=discover, so its socket only lists services, tasks, networks and nodes`
     throw new SwarmError('PermissionDenied', text)
   }

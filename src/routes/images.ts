@@ -1,11 +1,14 @@
+import type { IncomingMessage } from 'node:http'
 import type { FastifyInstance } from 'fastify'
 import { reportingEvery } from '../env/reporting.js'
 import { errorText, SwarmError } from '../model/errors.js'
 import { parseImageReference } from '../model/image-reference.js'
-import type { Plain, RouteContext } from './context.js'
+import type { Plain, RouteContext, WithId } from './context.js'
+import { sendJson } from './http/response.js'
 import { ResponseStream } from './http/stream.js'
-import { storeImageOperation } from './schema/images.js'
+import { storeImageOperation, uploadImageOperation } from './schema/images.js'
 
+const archiveType = 'application/x-tar'
 const progressEveryMs = 2000
 
 /** `POST /skep/v1/images/store`: lets `skep deploy` show the progress of a step that can take minutes. */
@@ -27,5 +30,32 @@ export function storeImageRoute(app: FastifyInstance, { env, backend, closing }:
     )
     stream.end()
     return reply
+  })
+}
+
+/** `POST /skep/v1/stacks/:id/images`: the only way in which a deployer's image gets into the swarm. */
+export function uploadImageRoute(app: FastifyInstance): void {
+  // The route has its own Fastify scope, so that the archive is streamed instead of read into memory.
+  app.register(async (scope) => {
+    scope.addContentTypeParser(archiveType, (_request, payload: IncomingMessage, done) => done(null, payload))
+    scope.post<WithId & { Body: IncomingMessage | Buffer | undefined }>(
+      '/skep/v1/stacks/:id/images',
+      { schema: uploadImageOperation },
+      async ({ access, body, params: { id: stack } }, reply) => {
+        if (body === undefined || Buffer.isBuffer(body))
+          throw new SwarmError(
+            'InvalidArgument',
+            `the body must be the output of docker save, as ${archiveType}`,
+          )
+        const { images, control } = await access.manager()
+        access.restriction?.mustDeploy(stack)
+        // Read what is left before the response, because a client that still sends would get EPIPE.
+        const digest = await images
+          .receive(body.iterator({ destroyOnReturn: false }))
+          .finally(() => body.resume())
+        await control.uploadImage({ stack, digest })
+        return sendJson(reply, { digest }, 201)
+      },
+    )
   })
 }

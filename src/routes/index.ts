@@ -13,7 +13,7 @@ import { containerRoutes } from './containers/index.js'
 import { eventRoutes } from './events/index.js'
 import { readBody } from './http/body.js'
 import { checkVersionRange, maxApiVersion } from './http/versions.js'
-import { storeImageRoute } from './images.js'
+import { storeImageRoute, uploadImageRoute } from './images.js'
 import { networkDiffRoute } from './networks/diff.js'
 import { networkRoutes } from './networks/index.js'
 import { nodeRoutes } from './nodes.js'
@@ -33,6 +33,7 @@ import { systemRoutes } from './system.js'
 import { taskRoutes } from './tasks.js'
 import { pruneNodesRoute } from './prune-nodes.js'
 import { usageRoute } from './usage/index.js'
+import { userRoutes } from './users.js'
 import { volumeRoutes } from './volumes.js'
 import { watchRoute } from './watch/index.js'
 
@@ -87,13 +88,13 @@ export function dockerRoutes(app: FastifyInstance, context: RouteContext): void 
   systemRoutes(app, context)
   swarmRoutes(app, context)
   recoveryRoutes(app, context)
-  nodeRoutes(app, context)
+  nodeRoutes(app)
   serviceRoutes(app, context)
-  historyRoutes(app, context)
-  runRoute(app, context)
+  historyRoutes(app)
+  runRoute(app)
   taskRoutes(app, context)
-  secretRoutes(app, context)
-  configRoutes(app, context)
+  secretRoutes(app)
+  configRoutes(app)
   networkRoutes(app, context)
   networkDiffRoute(app, context)
   volumeRoutes(app, context)
@@ -101,12 +102,14 @@ export function dockerRoutes(app: FastifyInstance, context: RouteContext): void 
   localVolumeRoutes(app, context)
   stackRoutes(app, context)
   statusRoutes(app, context)
+  userRoutes(app, context)
   watchRoute(app, context)
   doctorRoute(app, context)
   usageRoute(app, context)
   pruneNodesRoute(app, context)
   pathRoutes(app, context)
   storeImageRoute(app, context)
+  uploadImageRoute(app)
   eventRoutes(app, context)
   containerRoutes(app, context)
   buildRoute(app, context)

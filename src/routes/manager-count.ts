@@ -1,12 +1,12 @@
 import type { Node } from '../model/objects.js'
-import type { ManagerBackend, ManagerStatus } from './backend.js'
+import type { ManagerReader, ManagerStatus } from './backend.js'
 import type { SwarmState } from './schema/types.js'
 
 export type ManagerCount = SwarmState['managers']
 
 /** Returns each manager's node and status. Filters out workers first, because asking Raft about every node is slow. */
 export function managersIn(
-  manager: ManagerBackend,
+  manager: ManagerReader,
 ): readonly { readonly node: Node; readonly status: ManagerStatus }[] {
   return manager.view.nodes
     .unsorted()
@@ -18,7 +18,7 @@ export function managersIn(
 }
 
 /** Counts all managers, and those that this manager sees as reachable. */
-export function countManagers(manager: ManagerBackend): ManagerCount {
+export function countManagers(manager: ManagerReader): ManagerCount {
   const managers = managersIn(manager)
   const total = managers.length
   const reachable = managers.filter(({ status }) => status.reachability === 'reachable').length

@@ -3,8 +3,8 @@ import { byText } from '../env/order.js'
 import { findNode } from '../manager/control/lookup.js'
 import type { Node } from '../model/objects.js'
 import type { NodeSpec } from '../model/spec/index.js'
-import type { ManagerBackend } from './backend.js'
-import type { Plain, RouteContext, WithId } from './context.js'
+import type { ManagerReader } from './backend.js'
+import type { Plain, WithId } from './context.js'
 import { encodeNode } from './convert/node.js'
 import { sendList, sendNothing, sendObject } from './http/response.js'
 import { Filters } from '../model/filters.js'
@@ -14,15 +14,15 @@ import { nodeOperations as operations } from './schema/nodes.js'
 const filterKeys = ['id', 'name', 'role', 'membership', 'label', 'node.label']
 
 /** Behaviour: moby daemon/server/router/swarm, daemon/cluster/nodes.go. */
-export function nodeRoutes(app: FastifyInstance, { backend: { swarm } }: RouteContext): void {
+export function nodeRoutes(app: FastifyInstance): void {
   app.get<Plain>('/nodes', { schema: operations.list }, async (request, reply) => {
     const filters = Filters.parse(request.query, filterKeys)
-    const manager = await swarm.manager()
+    const manager = await request.access.manager()
     return sendList(reply, selectNodes(manager.view.nodes.list(), filters), encoder(manager))
   })
 
   app.get<WithId>('/nodes/:id', { schema: operations.inspect }, async (request, reply) => {
-    const manager = await swarm.manager()
+    const manager = await request.access.manager()
     return sendObject(reply, findNode(manager.view, request.params.id), encoder(manager))
   })
 
@@ -31,20 +31,20 @@ export function nodeRoutes(app: FastifyInstance, { backend: { swarm } }: RouteCo
     { schema: operations.update },
     async (request, reply) => {
       const version = objectVersion(request.query, 'node')
-      const { control } = await swarm.manager()
+      const { control } = await request.access.manager()
       await control.updateNode({ id: request.params.id, version, spec: request.body })
       return sendNothing(reply)
     },
   )
 
   app.delete<WithId>('/nodes/:id', { schema: operations.remove }, async (request, reply) => {
-    const { control } = await swarm.manager()
+    const { control } = await request.access.manager()
     await control.removeNode({ id: request.params.id, force: lenientBoolean(request.query, 'force') })
     return sendNothing(reply)
   })
 }
 
-function encoder(manager: ManagerBackend): (node: Node) => Buffer {
+function encoder(manager: ManagerReader): (node: Node) => Buffer {
   return (node) => encodeNode(node, manager.managerStatus(node))
 }
 

@@ -1,6 +1,7 @@
 import swagger from '@fastify/swagger'
 import swaggerUi from '@fastify/swagger-ui'
 import Fastify, { type FastifyInstance } from 'fastify'
+import { roleFor } from './access/roles.js'
 import type { RouteContext } from './context.js'
 import { schemaController, useOwnCompilers } from './decode/compiler.js'
 import { maxApiVersion, minApiVersion } from './http/versions.js'
@@ -32,7 +33,9 @@ const description = `Swarm mode for any container engine.
 
 This is the Docker Engine API (v${maxApiVersion}), so that one client can do everything. Skep answers the requests about the swarm. It passes requests about containers and images to the engine of the host.
 
-Every path also exists with a version in front, from \`/v${minApiVersion}\` to \`/v${maxApiVersion}\`; without one the newest is meant. Member names of a request match whatever their case, unknown members are ignored, and \`null\` means absent. Members that are empty are left out of answers; some lists and maps are \`null\` instead.`
+Every path also exists with a version in front, from \`/v${minApiVersion}\` to \`/v${maxApiVersion}\`; without one the newest is meant. Member names of a request match whatever their case, unknown members are ignored, and \`null\` means absent. Members that are empty are left out of answers; some lists and maps are \`null\` instead.
+
+On the port for users, a client shows a TLS certificate from \`skep user add\`, as in \`curl --cacert ca.pem --cert cert.pem --key key.pem\`. Without a valid one, every operation answers 401. \`x-skep-role\` is the weakest role that may call an operation; weaker ones get 403. The unix socket needs no certificate.`
 
 /** A path prefix for documentation-only routes, so that they do not collide with the real pass-through routes. */
 const documentedOnly = '/documented-only'
@@ -61,10 +64,16 @@ export async function createDocumentation(context: RouteContext): Promise<Docume
       servers: [{ url: '/' }],
       tags,
     },
-    transform: ({ schema, url }) => ({
+    transform: ({ schema, url, route }) => ({
       // @fastify/swagger appends `-head` to the IDs of HEAD operations. Ours are already unique.
       schema: {
         ...schema,
+        'x-skep-role': roleFor(
+          `${String(route.method)} ${url
+            .replace(documentedOnly, '')
+            .replace(':name', ':id')
+            .replace(/^\/distribution\/.*/, '/distribution/*')}`,
+        ).replace('discover', 'view'),
         ...(schema.operationId && { operationId: schema.operationId.replace('-head', '') }),
       },
       // Routes use `/*` where a name may contain slashes. Show it as an ordinary `:id` parameter in the docs.

@@ -10,31 +10,35 @@ import { placementOperations as operations } from './schema/placement.js'
 
 /** Skep's own routes that explain and rebalance task placement. They work on any manager. */
 export function placementRoutes(app: FastifyInstance, context: RouteContext): void {
-  const { env, backend, closing } = context
+  const { env, closing } = context
 
-  app.get<WithId>('/skep/v1/tasks/:id/explain', { schema: operations.explain }, async ({ params }, reply) => {
-    const { view } = await backend.swarm.manager()
-    const task = findTask(view, params.id)
-    const { explainTask } = await import('../manager/scheduler/index.js')
-    const explanation = await explainTask(env, view, task, closing)
-    return sendJson(reply, {
-      taskId: task.id,
-      taskName: taskName(task),
-      ...(task.serviceId !== undefined && { serviceId: task.serviceId }),
-      ...(task.nodeId !== undefined && { nodeId: task.nodeId }),
-      state: taskStateName(task.status.state),
-      desiredState: taskStateName(task.desiredState),
-      message: task.status.message,
-      err: task.status.err ?? '',
-      ...explanation,
-    })
-  })
+  app.get<WithId>(
+    '/skep/v1/tasks/:id/explain',
+    { schema: operations.explain },
+    async ({ access, params }, reply) => {
+      const { view, wholeView } = await access.manager()
+      const task = findTask(view, params.id)
+      const { explainTask } = await import('../manager/scheduler/index.js')
+      const explanation = access.withoutOthers(await explainTask(env, wholeView, task, closing))
+      return sendJson(reply, {
+        taskId: task.id,
+        taskName: taskName(task),
+        ...(task.serviceId !== undefined && { serviceId: task.serviceId }),
+        ...(task.nodeId !== undefined && { nodeId: task.nodeId }),
+        state: taskStateName(task.status.state),
+        desiredState: taskStateName(task.desiredState),
+        message: task.status.message,
+        err: task.status.err ?? '',
+        ...explanation,
+      })
+    },
+  )
   app.get<WithId>(
     '/skep/v1/nodes/:id/drain-plan',
     { schema: drainPlanOperation },
-    async ({ params, query }, reply) => {
+    async ({ access, params, query }, reply) => {
       const movesData = strictBoolean(query, 'moveData')
-      const { view } = await backend.swarm.manager()
+      const { view } = await access.manager()
       const { DrainPlanner } = await import('./drain-plan.js')
       return sendJson(
         reply,
@@ -42,19 +46,23 @@ export function placementRoutes(app: FastifyInstance, context: RouteContext): vo
       )
     },
   )
-  app.post<Plain>('/skep/v1/rebalance', { schema: operations.rebalance }, async ({ query }, reply) => {
-    const isDryRun = strictBoolean(query, 'dryRun')
-    const { view, control } = await backend.swarm.manager()
-    const { service: ref = '' } = query
-    const services = ref === '' ? view.services.list() : [findService(view, ref)]
-    const { previewRebalance } = await import('../manager/scheduler/index.js')
-    const preview = await previewRebalance(env, view, services, closing)
-    if (!isDryRun) {
-      // If the user named a service, request a rebalance even if a temporary obstacle keeps its tasks from moving now.
-      const soon = ref === '' ? [] : preview.obstacles.filter(({ passes }) => passes)
-      const ids = new Set([...preview.moves, ...soon].map(({ serviceId }) => serviceId))
-      if (ids.size > 0) await control.requestRebalance({ ids: [...ids] })
-    }
-    return sendJson(reply, { dryRun: isDryRun, ...preview })
-  })
+  app.post<Plain>(
+    '/skep/v1/rebalance',
+    { schema: operations.rebalance },
+    async ({ access, query }, reply) => {
+      const isDryRun = strictBoolean(query, 'dryRun')
+      const { view, control } = await access.manager()
+      const { service: ref = '' } = query
+      const services = ref === '' ? view.services.list() : [findService(view, ref)]
+      const { previewRebalance } = await import('../manager/scheduler/index.js')
+      const preview = await previewRebalance(env, view, services, closing)
+      if (!isDryRun) {
+        // If the user named a service, request a rebalance even if a temporary obstacle keeps its tasks from moving now.
+        const soon = ref === '' ? [] : preview.obstacles.filter(({ passes }) => passes)
+        const ids = new Set([...preview.moves, ...soon].map(({ serviceId }) => serviceId))
+        if (ids.size > 0) await control.requestRebalance({ ids: [...ids] })
+      }
+      return sendJson(reply, { dryRun: isDryRun, ...preview })
+    },
+  )
 }

@@ -11,6 +11,7 @@ import {
   type BackupRequestSchema,
   type RecoverRequestSchema,
 } from './schema/recovery.js'
+import type { RequestAccess } from './access/request-access.js'
 
 /** Skep's own routes for disaster recovery: recover, backup and restore. Docker's API has no equivalent. */
 export function recoveryRoutes(
@@ -18,10 +19,10 @@ export function recoveryRoutes(
   { env, backend: { swarm }, events }: RouteContext,
 ): void {
   /** Streams the backup, and records the backup time in the swarm after the last byte was sent. */
-  async function* noted(content: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  async function* noted(access: RequestAccess, content: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
     yield* content
     try {
-      const { control } = await swarm.manager()
+      const { control } = await access.manager()
       await control.noteBackup({})
     } catch (error) {
       env.log.warn({ err: errorText(error) }, 'could not store the time of the backup')
@@ -41,11 +42,11 @@ export function recoveryRoutes(
   app.post<{ Body: Spec<typeof BackupRequestSchema> }>(
     '/skep/v1/backup',
     { schema: operations.backup },
-    async ({ body: { unlockKey = '', stale = false } }, reply) => {
+    async ({ access, body: { unlockKey = '', stale = false } }, reply) => {
       const { content } = await swarm.backup({ unlockKey, stale })
       reply.raw.setHeader('Content-Type', archiveType)
       // With `stale`, the backup may miss recent changes, so do not record it as the swarm's latest backup.
-      const sent = stale ? content : noted(content)
+      const sent = stale ? content : noted(access, content)
       return reply.send(Readable.from(sent, { objectMode: false }))
     },
   )

@@ -1,8 +1,6 @@
-import type { Socket } from 'node:net'
-import { TLSSocket } from 'node:tls'
 import { isDeepStrictEqual } from 'node:util'
-import type { FastifyInstance } from 'fastify'
-import { socketOf } from '../env/paced-socket.js'
+import type { FastifyInstance, FastifyRequest } from 'fastify'
+import { localCallerName } from '../model/access.js'
 import type { StackChange, StackSpec } from '../manager/control/interface.js'
 import { stackHistory } from '../manager/control/stack-history.js'
 import type { Env } from '../env/env.js'
@@ -13,6 +11,7 @@ import type { ServiceSpec } from '../model/spec/index.js'
 import { TaskState } from '../model/task-state.js'
 import { formatTime } from '../model/time.js'
 import type { View } from '../store/store.js'
+import type { CallerManager } from './access/request-access.js'
 import type { RouteContext, WithId } from './context.js'
 import { inspectorOf } from './local-volumes/inspector.js'
 import { sendJson } from './http/response.js'
@@ -34,14 +33,13 @@ interface StackRequest {
 
 /** Skep's own routes that deploy a stack as a whole. */
 export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
-  const { env, backend, closing } = context
-  const { swarm } = backend
+  const { env, closing } = context
 
   app.get<WithId>(
     '/skep/v1/stacks/:id/history',
     { schema: operations.history },
-    async ({ params }, reply) => {
-      const { view } = await swarm.manager()
+    async ({ access, params }, reply) => {
+      const { view } = await access.manager()
       const history = stackHistory(view, params.id)
       if (history.length === 0) throw new SwarmError('NotFound', `stack ${params.id} not found`)
       const deployments = history.map((state, at) => ({
@@ -62,55 +60,45 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
     },
   )
 
-  app.get('/skep/v1/service-data', { schema: operations.data }, async (_request, reply) => {
-    const { view } = await swarm.manager()
+  app.get('/skep/v1/service-data', { schema: operations.data }, async ({ access }, reply) => {
+    const { view } = await access.manager()
     const { servicesWithData } = await import('../manager/policy/service-data.js')
     return sendJson(reply, { services: servicesWithData(view) })
   })
 
-  app.post<StackRequest>(
-    '/skep/v1/stacks/:id/plan',
-    { schema: operations.plan },
-    async ({ params, query, body }, reply) => {
-      const prune = strictBoolean(query, 'prune')
-      const { control, view } = await swarm.manager()
-      const { basis, changes } = await control.deployStack({
-        name: params.id,
-        stack: completed(body),
-        prune,
-        leaveData: lines(query, 'leaveData'),
-        dryRun: true,
-        networkPlugins: await checkNewNetworks(context, view, body.networks ?? []),
-      })
-      const unplaced = await findUnplaced(env, view, changes, closing)
-      const notes = await checkData(context, view, body)
-      return sendJson(reply, {
-        basis,
-        changes: changes.map(described),
-        volumeNotes: [...volumeNotes(view, body.services ?? []), ...notes],
-        unplaced,
-        warnings: [reachWarning(view) ?? []].flat(),
-      })
-    },
-  )
+  app.post<StackRequest>('/skep/v1/stacks/:id/plan', { schema: operations.plan }, async (request, reply) => {
+    const { access, body } = request
+    const manager = await access.manager()
+    const { control, view, wholeView } = manager
+    const { basis, changes } = await control.deployStack({
+      ...(await deploymentOf(context, request, manager)),
+      dryRun: true,
+    })
+    const unplaced = access.withoutOthers(await findUnplaced(env, wholeView, changes, closing))
+    const notes = await checkData(context, view, body)
+    return sendJson(reply, {
+      basis,
+      changes: changes.map(described),
+      volumeNotes: [...volumeNotes(view, body.services ?? []), ...notes],
+      unplaced,
+      warnings: [reachWarning(view) ?? []].flat(),
+    })
+  })
 
   app.post<StackRequest>('/skep/v1/stacks/:id', { schema: operations.deploy }, async (request, reply) => {
-    const { params, query, body } = request
-    const prune = strictBoolean(query, 'prune')
+    const { access, query, body } = request
     const { basis = '', author = '' } = query
-    const { control, view } = await swarm.manager()
-    await checkData(context, view, body)
-    const { changes } = await control.deployStack({
-      name: params.id,
-      stack: completed(body),
-      prune,
-      leaveData: lines(query, 'leaveData'),
+    const { name } = access.caller
+    const manager = await access.manager()
+    const args = await deploymentOf(context, request, manager)
+    await checkData(context, manager.view, body)
+    const { changes } = await manager.control.deployStack({
+      ...args,
       dryRun: false,
-      networkPlugins: await checkNewNetworks(context, view, body.networks ?? []),
       registryAuths: registryAuths(request.headers['x-registry-config']),
       ...(basis !== '' && { basis }),
       // Strip control characters, because other users see the author in their terminals.
-      author: (clientName(socketOf(request.raw)) ?? author).replace(/\p{Cc}/gu, '').slice(0, longestAuthor),
+      author: (name === localCallerName ? author : name).replace(/\p{Cc}/gu, '').slice(0, longestAuthor),
     })
     return sendJson(reply, { changes: changes.map(described) })
   })
@@ -155,11 +143,16 @@ function toDependency({
   return { serviceName, dependsOn, condition, required, restart }
 }
 
-/** Returns the common name in the client's verified TLS certificate, if there is one. */
-function clientName(socket: Socket): string | undefined {
-  const name =
-    socket instanceof TLSSocket && socket.authorized ? socket.getPeerCertificate().subject.CN : undefined
-  return name === undefined ? undefined : `CN=${String(name)}`
+/** Returns the arguments of `deployStack`. A deployer's stack must pass its checks before any node is asked about it. */
+async function deploymentOf(
+  context: RouteContext,
+  { access, params, query, body }: FastifyRequest<StackRequest>,
+  { control, view }: CallerManager,
+) {
+  const prune = strictBoolean(query, 'prune')
+  const args = { name: params.id, stack: completed(body), prune, leaveData: lines(query, 'leaveData') }
+  if (access.restriction !== undefined) await control.deployStack({ ...args, dryRun: true })
+  return { ...args, networkPlugins: await checkNewNetworks(context, view, body.networks ?? []) }
 }
 
 /** Returns the services that were created, updated or removed between two deployments of a stack. */

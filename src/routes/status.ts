@@ -15,7 +15,8 @@ import {
 import { stabilityOf } from '../manager/orchestrator/status/stability.js'
 import { currentRevision } from '../manager/policy/revisions.js'
 import type { View } from '../store/store.js'
-import type { ManagerBackend, SwarmBackend } from './backend.js'
+import type { RequestAccess } from './access/request-access.js'
+import type { ManagerReader } from './backend.js'
 import type { Plain, RouteContext, WithId } from './context.js'
 import { sendJson } from './http/response.js'
 import { countManagers, type ManagerCount } from './manager-count.js'
@@ -28,9 +29,9 @@ import { revisionEntries } from './services/revision-entries.js'
 const loadProblems = () => import('../manager/problems/index.js')
 
 /** The routes behind `skep status`. They work on any manager, and the status itself even without a leader. */
-export function statusRoutes(app: FastifyInstance, { backend: { swarm }, env }: RouteContext): void {
-  app.get<Plain>('/skep/v1/status', { schema: operations.status }, async ({ query }, reply) => {
-    const { manager, hasLeader } = await lastKnown(swarm)
+export function statusRoutes(app: FastifyInstance, { backend, env }: RouteContext): void {
+  app.get<Plain>('/skep/v1/status', { schema: operations.status }, async ({ access, query }, reply) => {
+    const { manager, hasLeader } = await lastKnown(access)
     const { view } = manager
     const { name = '' } = query
     const versions = nodeVersions(view)
@@ -38,7 +39,10 @@ export function statusRoutes(app: FastifyInstance, { backend: { swarm }, env }: 
     const { nowMs } = facts
     const services = selectServices(view, name)
     const { findProblems } = await loadProblems()
-    const problems = findProblems(facts, name === '' ? undefined : scopeOf(view, name, services))
+    const found = findProblems(facts, name === '' ? undefined : scopeOf(view, name, services))
+    const portProblem = name === '' ? backend.userPortProblem?.() : undefined
+    const ofPort = portProblem === undefined ? [] : [{ text: portProblem, services: [] }]
+    const problems = { ...found, warnings: [...ofPort, ...found.warnings] }
     const states = services
       .map((service) => {
         const state = serviceState(view, service, nowMs)
@@ -75,8 +79,8 @@ export function statusRoutes(app: FastifyInstance, { backend: { swarm }, env }: 
   app.post<WithId>(
     '/skep/v1/problems/:id/acknowledge',
     { schema: operations.acknowledge },
-    async ({ params: { id } }, reply) => {
-      const manager = await swarm.manager()
+    async ({ access, params: { id } }, reply) => {
+      const manager = await access.manager()
       const { findProblems } = await loadProblems()
       const { open, acknowledged } = findProblems(problemFacts(manager, true))
       const problem = [...open, ...acknowledged].find((other) => other.id === id)
@@ -90,7 +94,7 @@ export function statusRoutes(app: FastifyInstance, { backend: { swarm }, env }: 
   )
 }
 
-export function problemFacts(manager: ManagerBackend, hasLeader: boolean): ProblemFacts {
+export function problemFacts(manager: ManagerReader, hasLeader: boolean): ProblemFacts {
   const { view, clock } = manager
   return { view, nowMs: clock.nowMs(), hasLeader, managerStatus: (node) => manager.managerStatus(node) }
 }
@@ -118,11 +122,11 @@ function problemCounts({ open, acknowledged, warnings }: Problems): readonly str
  * Returns the manager backend, even if the swarm has no leader. In that case its state may be stale.
  * @throws {SwarmError} on a worker or a locked node.
  */
-async function lastKnown(swarm: SwarmBackend): Promise<{ manager: ManagerBackend; hasLeader: boolean }> {
+async function lastKnown(access: RequestAccess): Promise<{ manager: ManagerReader; hasLeader: boolean }> {
   try {
-    return { manager: await swarm.manager(), hasLeader: true }
+    return { manager: await access.manager(), hasLeader: true }
   } catch (error) {
-    const manager = swarm.localManager()
+    const manager = access.localManager()
     const hasNoLeader = hasCode(error, 'Unknown')
     if (manager === undefined || !hasNoLeader) throw error
     return { manager, hasLeader: false }

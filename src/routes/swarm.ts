@@ -49,12 +49,12 @@ export function swarmRoutes(app: FastifyInstance, { backend: { swarm }, events }
   app.post<Plain & { Body: SwarmSpec }>(
     '/swarm/update',
     { schema: operations.update },
-    async ({ query, body }, reply) => {
+    async ({ access, query, body }, reply) => {
       const version = objectVersion(query, 'swarm')
       const rotateWorkerToken = rotateFlag(query, 'rotateWorkerToken')
       const rotateManagerToken = rotateFlag(query, 'rotateManagerToken')
       const rotateManagerUnlockKey = rotateFlag(query, 'rotateManagerUnlockKey')
-      const { control } = await swarm.manager()
+      const { control } = await access.manager()
       await control.updateSwarm({
         version,
         spec: body,

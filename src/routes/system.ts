@@ -28,8 +28,8 @@ export function systemRoutes(app: FastifyInstance, { backend }: RouteContext): v
     sendJson(reply, await version(backend)),
   )
 
-  app.get('/info', { schema: operations.info }, async (_request, reply) =>
-    sendJson(reply, await info(backend)),
+  app.get('/info', { schema: operations.info }, async ({ access }, reply) =>
+    sendJson(reply, access.restriction === undefined ? await info(backend) : restrictedInfo(backend)),
   )
 }
 
@@ -96,6 +96,20 @@ async function info({ engine, swarm, daemon }: Backend): Promise<Json> {
   }
 }
 
+/** Returns what Docker's CLI needs to deploy a stack. The rest describes the host, or may name other stacks. */
+function restrictedInfo({ swarm, daemon }: Backend): Json {
+  const Swarm = nodeInfo(swarm.status())
+  return {
+    ...withoutEngine(daemon),
+    DockerRootDir: '',
+    Name: daemon.hostname,
+    Labels: [],
+    Debug: false,
+    Swarm,
+    Warnings: null,
+  }
+}
+
 /** Placeholder values for the engine's part of `/info`, used while the engine is unreachable. */
 function withoutEngine({ version, dataRoot }: DaemonFacts): Json {
   return {
@@ -131,15 +145,7 @@ const twoManagersWarning =
 function swarmInfo(swarm: SwarmBackend): { readonly section: Json; readonly warnings: readonly string[] } {
   const status = swarm.status()
   const manager = status.controlAvailable ? swarm.localManager() : undefined
-  const remoteManagers = status.remoteManagers.map(({ nodeId, addr }) => ({ NodeID: nodeId, Addr: addr }))
-  const start = {
-    NodeID: status.nodeId,
-    NodeAddr: status.nodeAddr,
-    LocalNodeState: status.state,
-    ControlAvailable: status.controlAvailable,
-    Error: status.error,
-    RemoteManagers: remoteManagers.length === 0 ? null : remoteManagers,
-  }
+  const start = nodeInfo(status)
   const cluster = manager && clusterOf(manager.view)
   if (manager === undefined) return withWarnings(start, status.warnings)
   if (cluster === undefined || status.error !== '') {
@@ -164,6 +170,18 @@ function swarmInfo(swarm: SwarmBackend): { readonly section: Json; readonly warn
     },
     warnings,
   )
+}
+
+function nodeInfo(status: NodeStatus): Json {
+  const remoteManagers = status.remoteManagers.map(({ nodeId, addr }) => ({ NodeID: nodeId, Addr: addr }))
+  return {
+    NodeID: status.nodeId,
+    NodeAddr: status.nodeAddr,
+    LocalNodeState: status.state,
+    ControlAvailable: status.controlAvailable,
+    Error: status.error,
+    RemoteManagers: remoteManagers.length === 0 ? null : remoteManagers,
+  }
 }
 
 function withWarnings(section: Json, warnings: readonly string[]) {

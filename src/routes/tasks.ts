@@ -20,11 +20,10 @@ const filterKeys = ['_up-to-date', 'desired-state', 'id', 'label', 'name', 'node
 
 /** Behaviour: moby daemon/cluster/tasks.go; moby/swarmkit manager/controlapi/task.go. */
 export function taskRoutes(app: FastifyInstance, context: RouteContext): void {
-  const { swarm } = context.backend
   const wholeLists = new WholeLists()
 
   app.get<Plain>('/tasks', { schema: operations.list }, async (request, reply) => {
-    const { view } = await swarm.manager()
+    const { view } = await request.access.manager()
     const filters = Filters.parse(request.query, filterKeys)
     if (filters.isEmpty) {
       // Task JSON embeds networks, so a change to either list must invalidate the cached response.
@@ -34,8 +33,8 @@ export function taskRoutes(app: FastifyInstance, context: RouteContext): void {
     return sendList(reply, selectTasks(view, filters), encoder(view))
   })
 
-  app.get<WithId>('/tasks/:id', { schema: operations.inspect }, async ({ params }, reply) => {
-    const { view } = await swarm.manager()
+  app.get<WithId>('/tasks/:id', { schema: operations.inspect }, async ({ access, params }, reply) => {
+    const { view } = await access.manager()
     return sendObject(reply, findTask(view, params.id), encoder(view))
   })
 

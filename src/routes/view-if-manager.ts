@@ -1,14 +1,15 @@
 import { SwarmError } from '../model/errors.js'
 import type { View } from '../store/store.js'
-import type { SwarmBackend } from './backend.js'
 
 /**
  * Returns the cluster's state, or undefined if this node cannot read it (on a worker, for example). The network and
  * volume routes use it, because they must still serve the engine's own objects in that case.
  */
-export async function viewIfManager(swarm: SwarmBackend): Promise<View | undefined> {
+export async function viewIfManager(source: {
+  manager(): Promise<{ readonly view: View }>
+}): Promise<View | undefined> {
   try {
-    return (await swarm.manager()).view
+    return (await source.manager()).view
   } catch (error) {
     if (error instanceof SwarmError) return undefined
     throw error

@@ -37,12 +37,15 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
   app.get<Plain>(
     '/volumes',
     { schema: operations.list, onRequest: unless(({ volumes }) => volumes.size > 0) },
-    async ({ url, query }, reply) => {
-      const latest = await latestResponse(engine, url)
-      const local = (latest === undefined ? { Warnings: [engineDownWarning] } : contentOf(latest)) as {
+    async ({ access, url, query }, reply) => {
+      const askEngine = async () => {
+        const latest = await latestResponse(engine, url)
+        return latest === undefined ? { Warnings: [engineDownWarning] } : contentOf(latest)
+      }
+      const local = (access.restriction === undefined ? await askEngine() : { Warnings: null }) as {
         readonly Volumes?: readonly object[] | null
       }
-      const { view } = await swarm.manager()
+      const { view } = await access.manager()
       const shared = selectVolumes(view, Filters.parse(query, filterKeys)).map(toVolume)
       return sendJson(reply, { ...local, Volumes: [...(local.Volumes ?? []), ...shared] })
     },
@@ -51,10 +54,10 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
   app.get<WithPath>(
     '/volumes/*',
     { schema: operations.inspect, onRequest: unless(isShared) },
-    async ({ url, params }, reply) => {
-      const response = await latestResponse(engine, url)
+    async ({ access, url, params }, reply) => {
+      const response = access.restriction === undefined ? await latestResponse(engine, url) : undefined
       if (response !== undefined && response.status !== 404) return relay(reply, response)
-      const { view } = await swarm.manager()
+      const { view } = await access.manager()
       return sendJson(reply, toVolume(findVolume(view, params['*'])))
     },
   )
@@ -65,14 +68,14 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
   app.delete<WithPath>(
     '/volumes/*',
     { schema: operations.remove, onRequest: unless(isShared) },
-    async ({ url, query, params }, reply) => {
+    async ({ access, url, query, params }, reply) => {
       const force = lenientBoolean(query, 'force')
       // Check with GET whether the engine has this volume. DELETE is unsuitable for that: it has no timeout, and with
       // `force` it succeeds even for unknown volumes.
       const [path = ''] = url.split('?')
       const { status } = await engine.ask(path)
       if (status !== 404) return relay(reply, await engine.call({ method: 'DELETE', path: url }))
-      const { control } = await swarm.manager()
+      const { control } = await access.manager()
       await control.removeVolume({ id: params['*'], force })
       return sendNothing(reply, 204)
     },
@@ -84,6 +87,7 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
    */
   function unless(concerns: (view: View, request: FastifyRequest) => boolean) {
     return async (request: FastifyRequest, reply: FastifyReply) => {
+      if (request.access.restriction !== undefined) return
       const view = await viewFor(request)
       if (view === undefined || !concerns(view, request)) handOver(engine, request, reply)
     }
@@ -96,19 +100,19 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
   }
 }
 
-function createRoute(app: FastifyInstance, { engine, swarm }: Backend): void {
+function createRoute(app: FastifyInstance, { engine }: Backend): void {
   app.post<{ Body: VolumeCreateOptions }>(
     '/volumes/create',
     { schema: operations.create },
-    async ({ body, rawBody, apiVersion }, reply) => {
+    async ({ access, body, rawBody, apiVersion }, reply) => {
       if (body.ClusterVolumeSpec === undefined || isOlderThan(apiVersion, since)) {
         const forwarded: unknown = JSON.parse(rawBody?.toString() || '{}')
         return relay(reply, await engine.call({ method: 'POST', path: '/volumes/create', body: forwarded }))
       }
-      const { control } = await swarm.manager()
+      const { control } = await access.manager()
       const { id } = await control.createVolume({ options: body })
       // Fetch a fresh view of the store, so that it includes the volume we just created.
-      const { view } = await swarm.manager()
+      const { view } = await access.manager()
       return sendJson(reply, toVolume(findVolume(view, id)), 201)
     },
   )
@@ -118,7 +122,7 @@ function updateRoute(app: FastifyInstance, { swarm }: Backend): void {
   app.put<WithPath & { Body: VolumeUpdateOptions }>(
     '/volumes/*',
     { schema: operations.update, config: { since } },
-    async ({ params, query, body }, reply) => {
+    async ({ access, params, query, body }, reply) => {
       if (!swarm.status().controlAvailable) {
         throw new SwarmError(
           'Unavailable',
@@ -126,7 +130,7 @@ function updateRoute(app: FastifyInstance, { swarm }: Backend): void {
         )
       }
       const version = objectVersion(query, 'swarm object')
-      const { control } = await swarm.manager()
+      const { control } = await access.manager()
       const availability = body.Spec?.Availability
       await control.updateVolume({
         id: params['*'],

@@ -5,7 +5,8 @@ import { createWebSocketStream, WebSocketServer, type WebSocket } from 'ws'
 import { refusedUpgrade } from '../worker/engine/docker/upgrade-request.js'
 import type { Env } from '../env/env.js'
 import { errorText } from '../model/errors.js'
-import type { SwarmBackend } from './backend.js'
+import type { Entrance } from './access/entrance.js'
+import type { RequestAccess } from './access/request-access.js'
 import type { BrowserGuard } from './http/browsers.js'
 import { httpStatus } from './http/errors.js'
 import { parseQuery } from './http/query.js'
@@ -15,32 +16,37 @@ const execPath = /^\/skep\/v1\/exec\/([0-9a-f]+)\/ws$/
 /** Size limit for incoming WebSocket messages, which carry typed or pasted terminal input. */
 const maxMessageBytes = 1024 * 1024
 
+/** Returns the route of a request for one of Skep's WebSockets, or undefined for any other request. */
+export function webSocketRouteOf({ headers }: IncomingMessage, pathname: string): string | undefined {
+  if (headers.upgrade?.toLowerCase() !== 'websocket') return undefined
+  if (execPath.test(pathname)) return '/skep/v1/exec/:id/ws'
+  return pathname === watchPath ? watchPath : undefined
+}
+
 /** Serves watch and exec streams over WebSockets, because browsers cannot hijack an HTTP connection. */
 export class WebSockets {
   readonly #env: Env
   readonly #server: Server
-  readonly #swarm: SwarmBackend
+  readonly #entrance: Entrance
   readonly #guard: BrowserGuard | undefined
   readonly #sockets = new WebSocketServer({ noServer: true, maxPayload: maxMessageBytes })
 
   /** @param server the HTTP server that serves the rest of the API. */
-  constructor(env: Env, server: Server, swarm: SwarmBackend, guard: BrowserGuard | undefined) {
+  constructor(env: Env, server: Server, entrance: Entrance, guard: BrowserGuard | undefined) {
     this.#env = env
     this.#server = server
-    this.#swarm = swarm
+    this.#entrance = entrance
     this.#guard = guard
   }
 
-  /** Serves the request if it is for a WebSocket route, or returns false. `path` has no version prefix. */
-  accept(request: IncomingMessage, socket: Duplex, head: Buffer, path: string): boolean {
-    if (request.headers.upgrade?.toLowerCase() !== 'websocket') return false
+  /** Serves a request that has a `webSocketRouteOf`. `path` has no version prefix. */
+  accept(access: RequestAccess, request: IncomingMessage, socket: Duplex, head: Buffer, path: string): void {
     const [pathname = '', search = ''] = path.split('?')
     const [, execId] = execPath.exec(pathname) ?? []
-    if (execId === undefined && pathname !== watchPath) return false
     const serving =
       execId === undefined
-        ? prepareWatch(this.#env, this.#swarm, parseQuery(search)).then(sendLines)
-        : Promise.resolve((opened: WebSocket) => this.#attachToExec(execId, opened))
+        ? prepareWatch(this.#env, access, parseQuery(search)).then(sendLines)
+        : Promise.resolve((opened: WebSocket) => this.#attachToExec(access, execId, opened))
     serving.then(
       (serve) => {
         this.#sockets.handleUpgrade(request, socket, head, (opened) => {
@@ -53,7 +59,6 @@ export class WebSockets {
         socket.end(refusedUpgrade(`${status} ${STATUS_CODES[status] ?? ''}`, errorText(error)))
       },
     )
-    return true
   }
 
   close(): void {
@@ -64,7 +69,7 @@ export class WebSockets {
    * Starts an exec with a terminal, and sends its output as binary messages. The start request goes through our own
    * HTTP server, because the container may be on another node.
    */
-  async #attachToExec(id: string, socket: WebSocket): Promise<void> {
+  async #attachToExec(access: RequestAccess, id: string, socket: WebSocket): Promise<void> {
     // Create the stream first, so that it buffers input that arrives before the process starts.
     const terminal = createWebSocketStream(socket).on('error', (error) => this.#note(error))
     const [near, far] = duplexPair()
@@ -74,6 +79,7 @@ export class WebSockets {
       if (!far.writableEnded) near.destroy()
     })
     this.#guard?.trust(far)
+    this.#entrance.lend(access, far)
     this.#server.emit('connection', far)
     const body = JSON.stringify({ Detach: false, Tty: true })
     const request = httpRequest({

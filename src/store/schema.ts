@@ -1,5 +1,6 @@
 import { commonVolumeKeys, dataMountsOf, serviceOfUser, volumeKey } from '../model/local-volumes.js'
 import type {
+  AuditRecord,
   Cluster,
   Config,
   Deployment,
@@ -15,11 +16,14 @@ import type {
   Volume,
 } from '../model/objects.js'
 import type { ServiceSpec } from '../model/spec/index.js'
+import { stackOf } from '../model/stack.js'
 import { indexBy, Table, type IndexRule, type ReadTable } from './table.js'
 
 const lowerCase = (value: string | undefined) => value?.toLowerCase()
 const byName = <T extends { readonly spec: { readonly Name?: string } }>() =>
   indexBy(({ spec }: T) => spec.Name, lowerCase)
+
+const byStack = <T extends Parameters<typeof stackOf>[0]>() => indexBy((object: T) => stackOf(object), itself)
 
 const targets = (spec: ServiceSpec) =>
   [...(spec.TaskTemplate?.Networks ?? []), ...(spec.Networks ?? [])].flatMap(({ Target }) => Target ?? [])
@@ -41,9 +45,9 @@ const indexes = {
     /** Finds a node by its certificate signing request. */
     csr: indexBy(({ certificate }: Node) => certificate?.csrPem, itself),
   },
-  networks: { name: byName<Network>() },
-  secrets: { name: byName<Secret>() },
-  configs: { name: byName<Config>() },
+  networks: { name: byName<Network>(), stack: byStack<Network>() },
+  secrets: { name: byName<Secret>(), stack: byStack<Secret>() },
+  configs: { name: byName<Config>(), stack: byStack<Config>() },
   volumes: { name: byName<Volume>() },
   localVolumes: {
     /** Finds every node's instance of a local volume. The key is a `volumeKey`, such as `volume db_data`. */
@@ -62,6 +66,7 @@ const indexes = {
   localImages: {},
   services: {
     name: byName<Service>(),
+    stack: byStack<Service>(),
     /** Finds the services that are attached to a network, by network ID. */
     network: indexBy(({ spec }: Service) => spec, targets),
     /** Finds the services that mount a local volume or host path, by `volumeKey`. Templated mounts are not indexed. */
@@ -81,6 +86,9 @@ const indexes = {
   revisions: { service: indexBy(({ serviceId }: Revision) => serviceId, itself) },
   deployments: { stack: indexBy(({ stack }: Deployment) => stack, itself) },
   removedServices: {},
+  users: {},
+  stacks: {},
+  audit: { log: indexBy(({ log }: AuditRecord) => log, itself) },
   tasks: {
     service: indexBy(({ serviceId }: Task) => serviceId, itself),
     node: indexBy(({ nodeId }: Task) => nodeId, itself),
@@ -121,30 +129,11 @@ export type View = { readonly [K in TableName]: ReadTable<Tables[K], IndexName<K
 
 export type TableSet = { readonly [K in TableName]: Table<Tables[K], IndexName<K>> }
 
-type UniquelyNamed = Exclude<
-  TableName,
-  | 'nodes'
-  | 'revisions'
-  | 'deployments'
-  | 'removedServices'
-  | 'tasks'
-  | 'localVolumes'
-  | 'volumeMoves'
-  | 'localImages'
->
+const uniquelyNamed = ['clusters', 'networks', 'secrets', 'configs', 'volumes', 'services'] as const
 
 /** Whether names in this table must be unique, ignoring case. */
-export function isUniquelyNamed(table: TableName): table is UniquelyNamed {
-  return (
-    table !== 'nodes' &&
-    table !== 'revisions' &&
-    table !== 'deployments' &&
-    table !== 'removedServices' &&
-    table !== 'tasks' &&
-    table !== 'localVolumes' &&
-    table !== 'volumeMoves' &&
-    table !== 'localImages'
-  )
+export function isUniquelyNamed(table: TableName): table is (typeof uniquelyNamed)[number] {
+  return uniquelyNamed.some((name) => name === table)
 }
 
 /**
@@ -176,5 +165,8 @@ export function emptyTables(): TableSet {
     deployments: new Table(indexes.deployments),
     removedServices: new Table(indexes.removedServices),
     tasks: new Table(indexes.tasks),
+    users: new Table(indexes.users),
+    stacks: new Table(indexes.stacks),
+    audit: new Table(indexes.audit),
   }
 }

@@ -13,6 +13,8 @@ export interface Tx extends View {
   readonly nowMs: number
   /** The time of this transaction in cluster time. Use it for delays and timeouts. */
   readonly clusterMs: number
+  /** What this transaction has written so far. */
+  readonly changes: readonly Change[]
   /**
    * @returns the object; its version is filled in when the transaction ends.
    * @throws {SwarmError} AlreadyExists when ID or name is taken.
@@ -66,6 +68,9 @@ export class Draft implements Tx {
   readonly deployments: View['deployments']
   readonly removedServices: View['removedServices']
   readonly tasks: View['tasks']
+  readonly users: View['users']
+  readonly stacks: View['stacks']
+  readonly audit: View['audit']
   readonly #head: TableSet
   readonly #completers: Iterable<Completer>
   /** IDs of the objects passed to the `Completer` hooks. The hooks must be notified if the transaction fails. */
@@ -91,6 +96,9 @@ export class Draft implements Tx {
     this.deployments = head.deployments
     this.removedServices = head.removedServices
     this.tasks = head.tasks
+    this.users = head.users
+    this.stacks = head.stacks
+    this.audit = head.audit
   }
 
   create<K extends TableName>(

@@ -20,6 +20,8 @@ import { needs } from '../lib/needs.js'
 import { skepdPath } from '../lib/programs.js'
 import { Skepd } from '../lib/skepd.js'
 import { startUi } from '../lib/ui-process.js'
+import { skep } from '../lib/skep-cli.js'
+import { addUser, callAs } from '../lib/users.js'
 
 const maxStrangers = 256
 const dial = (to: Endpoint) => () => ({ socket: connect('port' in to ? to : { path: to.socketPath }) })
@@ -65,6 +67,18 @@ test('the API and the sockets around it withstand any input', { skip: needs('sch
       streamAttacks(dialTls(tcp), api, 'no flood'),
     ),
     serves: () => respondsOverTls(tcp, { line: 'GET /services' }),
+  })
+
+  await skep({ skepd }, ['label', 'skep.access.listen=127.0.0.38:2376'])
+  const user = await addUser(skepd, 'ci', 'deploy', ['shop'])
+  const users = { ...(await portAt(/serving users.*:(\d+)/)), host: '127.0.0.38' }
+  await fuzz(t, 'port for users', {
+    ...daemon,
+    attacks: allOf(
+      streamAttacks(dial(users), await handshakeProtocol(), maxStrangers),
+      streamAttacks(dialTls(users, user), api, 'no flood'),
+    ),
+    serves: async () => assert.equal((await callAs(user, users)('GET', '/services')).status, 200),
   })
 
   const metrics = await portAt(/serving metrics.*port=(\d+)/)

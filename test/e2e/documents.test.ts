@@ -74,6 +74,7 @@ const before: Readonly<Record<string, string>> = {
     docker service create -d --name big --reserve-memory 100g busybox`,
   'docs/updates.md': `docker swarm init && docker service create -d --name web busybox
     docker service update -d --env-add COLOR=blue web`,
+  'docs/users.md': 'docker swarm init',
   'docs/usage.md': `docker swarm init
     docker service create -d --name web --replicas 2 --reserve-cpu 0.5 --reserve-memory 256m --limit-memory 512m busybox`,
   // The witness gets its own network, because it listens on the same port as the manager.
@@ -131,6 +132,7 @@ const notRun: Readonly<Record<string, readonly string[]>> = {
   'needs another host': ['export DOCKER_HOST=ssh:', 'docker compose'],
   'e2e/attachable-data-path': ['docker run'],
   'e2e/deploy-example': ['skep deploy hello', 'sed -i s/Hello/', 'skep history hello'],
+  'e2e/users-engines': ['DOCKER_CONTEXT=prod', 'curl --cacert'],
   'e2e/doctor-faults': ['skep doctor'],
   'e2e/local-images': ['docker build', 'docker service create --name app --label skep.image'],
   'e2e/network': ['docker stack deploy', 'wget'],

@@ -14,6 +14,7 @@ import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
 import { Registry } from '../lib/registry.js'
 import { Skepd } from '../lib/skepd.js'
+import { skep } from '../lib/skep-cli.js'
 
 interface Operation {
   readonly operationId: string
@@ -39,7 +40,9 @@ const session = words(`
   VolumeCreate VolumeList VolumeInspect VolumeUpdate VolumeDelete
   NetworkDelete NetworkPrune SecretDelete ConfigDelete StackPlan StackDeploy StackHistory SwarmBackup SwarmRecover
   SwarmJoin NodeVolumeList VolumeMoveCreate VolumeMoveInspect VolumeMoveCancel NodeVolumeUse NodeVolumeForget
-  ServiceRun PathCompare PathFind ImageStore ServiceDataList ProblemAcknowledge NodeDelete SwarmLeave SwarmRestore SwarmUnlock
+  ServiceRun PathCompare PathFind ImageStore ServiceDataList
+  UserWhoami UserCreate UserList GrantUpdate GrantList ImageUpload AuditList UserDelete
+  ProblemAcknowledge NodeDelete SwarmLeave SwarmRestore SwarmUnlock
 `)
 
 /** The operations that need a real engine, in the order in which they run. */
@@ -151,6 +154,7 @@ test('the examples of the API work when they are pasted into a shell in their or
         return tasks.filter(({ nanoCpus }) => nanoCpus.used !== undefined).length === 2
       }),
     NetworkDelete: () => eventually('the tasks to be gone', async () => (await tasks()).length === 0),
+    UserCreate: () => skep(one, ['label', 'skep.access.listen=:2376']),
     ImageStore: () => one.docker.ok('pull nginx:alpine'),
     VolumeUpdate: async () => {
       const ClusterVolumeSpec = { AccessMode: { Scope: 'single', Sharing: 'none', BlockVolume: {} } }
@@ -197,6 +201,11 @@ test('the examples of the API work when they are pasted into a shell in their or
     if (id === 'ProblemAcknowledge') {
       const { problems } = (await get('/skep/v1/status')) as SwarmState
       return [one.skepd, id, ['3f9c1b7e20', problems[0]?.id ?? '']]
+    }
+    if (id === 'ImageUpload') {
+      // The simulated engine takes only images without layers.
+      const files = `echo '{"rootfs":{"diff_ids":[]}}' >config; echo '[{"Config":"config"}]' >manifest.json`
+      return [one.skepd, id, [/docker save .*/, `${files}; tar -cf image.tar config manifest.json`]]
     }
     if (id !== 'SwarmJoin') return [one.skepd, id, ['0.0.0.0:2377', one.clusterAddr]]
     // The join example is the only one that needs values from another machine.

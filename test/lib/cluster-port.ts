@@ -161,7 +161,11 @@ export class PortCluster {
       keys,
       identity: certificateIdentity(keys.certificate),
       state,
-      images: { find: () => Promise.resolve(undefined), readBlob: () => assert.fail('no images') },
+      images: {
+        find: () => Promise.resolve(undefined),
+        receive: () => Promise.reject(new Error('no images')),
+        readBlob: () => assert.fail('no images'),
+      },
       findLocalNetwork: () => Promise.resolve(undefined),
       onBound: (bound) => directory.writeState(bound),
       onRemoved: () => undefined,

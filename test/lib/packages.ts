@@ -23,15 +23,15 @@ export function unpackDebs(packages: readonly string[], scratch: string): string
 }
 
 /**
- * The path of a self-contained program from the conda-forge package of the same name. Needs `conda`.
+ * The path of a self-contained program from the conda-forge package `name`. Needs `conda`.
  * @param version a prefix, such as `2.40`.
  */
-export function condaProgram(name: string, version: string): string {
+export function condaProgram(name: string, version: string, program = name): string {
   return cachedFile(name, [version], (scratch) => {
     const prefix = join(scratch, 'prefix')
     const flags = ['--quiet', '--yes', '--no-deps', '--override-channels', '--channel', 'conda-forge']
     const folders = ['--root-prefix', scratch, '--prefix', prefix]
     execFileSync(...online('micromamba', 'create', ...flags, ...folders, `${name}=${version}`))
-    return join(prefix, 'bin', name)
+    return join(prefix, 'bin', program)
   })
 }

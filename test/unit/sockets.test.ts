@@ -10,6 +10,7 @@ const rowsByCall: Readonly<Record<string, readonly (readonly string[])[]>> = {
   'src/cli/ui/command.ts': [['`skep ui`']],
   'src/daemon/discovery.ts': [['discovery socket']],
   'src/daemon/listeners.ts': [['API over a unix socket'], ['API over TCP']],
+  'src/daemon/user-port.ts': [['port for users'], ['port for users']],
   'src/daemon/metrics-server.ts': [['metrics']],
   'src/worker/dataplane/attach/plugin.ts': [['network plugin']],
   'src/worker/dataplane/dns/monitor/sockets.ts': [['DNS server'], ['DNS server']],

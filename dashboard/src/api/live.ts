@@ -80,7 +80,7 @@ async function explainLoss(wasOpen: boolean): Promise<void> {
   try {
     await get<SwarmState>('/skep/v1/status')
   } catch (error) {
-    if (error instanceof ApiError && error.status === 403)
+    if (error instanceof ApiError && [401, 403].includes(error.status))
       connection.value = { state: 'denied', reason: error.message }
     // 503 means that the node is no manager or is locked. Discard the version, because the next data may come from
     // another swarm.

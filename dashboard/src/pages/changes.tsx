@@ -3,6 +3,7 @@ import { lastChange, lastFailure } from '../api/derived.js'
 import { eventsSince } from '../api/events.js'
 import { useLoaded } from '../api/use.js'
 import { momentOf, timeline } from '../model/timeline.js'
+import { Audit } from '../parts/audit.js'
 import { Failures } from '../parts/failures.js'
 import { Filter, matchesFilter } from '../parts/filter.js'
 import { Timeline } from '../parts/timeline.js'
@@ -34,6 +35,8 @@ export function ChangesPage() {
         </label>
       </header>
       {error !== undefined && <p class="error">{error}</p>}
+      <Audit version={lastChange.value} />
+      <h2>Events</h2>
       <Failures moments={all} />
       {data !== undefined && <Timeline moments={moments.slice(0, shown)} />}
       {moments.length > shown && <p class="quiet">The newest {shown}. Filter to find older ones.</p>}

@@ -5,7 +5,7 @@ import type { Node, Task } from '../api/types.js'
 import { usageOfNode, usageOfTask, useUsage } from '../api/usage.js'
 import { isActive, slotName } from '../model/slots.js'
 import { Charts } from '../parts/charts.js'
-import { ask, mayAct, type Action } from '../parts/dialog.js'
+import { ask, mayAdminister, type Action } from '../parts/dialog.js'
 import { DiskMeter, usageColumns } from '../parts/meter.js'
 import { TaskButtons, TaskState } from '../parts/slots.js'
 import { Table, type Column } from '../parts/table.js'
@@ -40,7 +40,7 @@ export function NodePage({ id }: { readonly id: string }) {
       <header>
         <h1>{hostname(node)}</h1>
         <NodeState node={node} />
-        {mayAct && <Buttons node={node} />}
+        {mayAdminister && <Buttons node={node} />}
       </header>
       <dl class="facts">
         <Fact name="Role">{roleText(node)}</Fact>

@@ -5,10 +5,11 @@ import { get } from '../api/http.js'
 import { swarm } from '../api/live.js'
 import type { Node } from '../api/types.js'
 import { useLoaded } from '../api/use.js'
+import { isAdministrator } from '../api/user.js'
 import { count } from '../model/format.js'
 import type { Mark } from '../model/marks.js'
 import { Command } from '../parts/copy.js'
-import { ask, mayAct } from '../parts/dialog.js'
+import { ask, mayAdminister } from '../parts/dialog.js'
 import { State } from '../parts/mark.js'
 import { Table, type Column } from '../parts/table.js'
 
@@ -48,7 +49,7 @@ export function SwarmPage() {
     <>
       <header>
         <h1>Swarm</h1>
-        {mayAct && (
+        {mayAdminister && (
           <div class="buttons">
             <button type="button" onClick={() => ask(rebalance)}>
               Rebalance
@@ -71,8 +72,8 @@ export function SwarmPage() {
           empty="None."
         />
       </section>
-      <Examination />
-      {mayAct && (
+      {isAdministrator && <Examination />}
+      {mayAdminister && (
         <section aria-labelledby="join">
           <h2 id="join">Add a node</h2>
           <Join address={leader?.ManagerStatus?.Addr ?? ''} />

@@ -3,6 +3,7 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import type { SpecChange } from '../api/types.js'
 import { Changes } from './changes.js'
 import { Command } from './copy.js'
+import { isAdministrator, isViewer } from '../api/user.js'
 
 /** A user action that changes the swarm. A dialog previews its effect first. */
 export interface Action {
@@ -42,8 +43,10 @@ const current = signal<Action | undefined>(undefined)
 const notice = signal('')
 const noticeMs = 6000
 
-/** False if the dashboard is read-only (`--ui read`). */
-export const mayAct = document.documentElement.dataset['mode'] === 'full'
+/** Whether the page may change services and their objects. False with `--ui read`, and for the role `view`. */
+export const mayAct = document.documentElement.dataset['mode'] === 'full' && !isViewer
+/** Whether it may also change nodes and the swarm. */
+export const mayAdminister = mayAct && isAdministrator
 
 export function ask(action: Action): void {
   current.value = action

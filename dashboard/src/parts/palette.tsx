@@ -5,7 +5,7 @@ import { changeImage, replicasOf, scale } from '../actions/services.js'
 import { hostname, nodes, serviceName, services } from '../api/derived.js'
 import { pages } from '../menu.js'
 import { navigate } from '../router.js'
-import { ask, mayAct } from './dialog.js'
+import { ask, mayAct, mayAdminister } from './dialog.js'
 import { showLogs } from './drawer.js'
 
 const isOpen = signal(false)
@@ -26,16 +26,18 @@ const entriesOfPages = (): readonly Entry[] =>
 
 function allEntries(): readonly Entry[] {
   const actions: readonly Entry[] = mayAct
+    ? services.value.flatMap((service) => {
+        const name = serviceName(service)
+        return [
+          ...(replicasOf(service) === undefined
+            ? []
+            : [{ text: `Scale ${name}`, kind: 'action', run: () => ask(scale(service)) }]),
+          { text: `Change the image of ${name}`, kind: 'action', run: () => ask(changeImage(service)) },
+        ]
+      })
+    : []
+  const ofAdministrator: readonly Entry[] = mayAdminister
     ? [
-        ...services.value.flatMap((service) => {
-          const name = serviceName(service)
-          return [
-            ...(replicasOf(service) === undefined
-              ? []
-              : [{ text: `Scale ${name}`, kind: 'action', run: () => ask(scale(service)) }]),
-            { text: `Change the image of ${name}`, kind: 'action', run: () => ask(changeImage(service)) },
-          ]
-        }),
         ...nodes.value.map((node) => {
           const availability = node.Spec.Availability === 'active' ? 'drain' : 'active'
           const action = setAvailability(node, availability)
@@ -62,6 +64,7 @@ function allEntries(): readonly Entry[] {
       run: () => showLogs({ service: service.ID }),
     })),
     ...actions,
+    ...ofAdministrator,
   ]
 }
 

@@ -7,7 +7,7 @@ import { ago } from '../model/format.js'
 import { isSettled, markOfState } from '../model/marks.js'
 import { Changes } from './changes.js'
 import { Command } from './copy.js'
-import { ask, mayAct, type Action } from './dialog.js'
+import { ask, mayAdminister, type Action } from './dialog.js'
 import { State } from './mark.js'
 
 /** Lists the swarm's problems that match, each with its ways out. The acknowledged ones come last. */
@@ -57,7 +57,7 @@ function Item({ problem, children }: { readonly problem: Problem; readonly child
         ) : (
           <span class="quiet">Acknowledged {ago(acknowledgedAt, now.value)}</span>
         )}
-        {mayAct && acknowledgedAt === undefined && kind !== 'no-leader' && (
+        {mayAdminister && acknowledgedAt === undefined && kind !== 'no-leader' && (
           <button type="button" onClick={() => ask(acknowledge(problem))}>
             Acknowledge
           </button>

@@ -17,7 +17,7 @@ import { ago, bytes, cpus } from '../model/format.js'
 import { remedies, type Remedy } from '../model/remedies.js'
 import { hasFailed, type Slot } from '../model/slots.js'
 import { Changes } from './changes.js'
-import { ask, mayAct, type Action } from './dialog.js'
+import { ask, mayAct, mayAdminister, type Action } from './dialog.js'
 import { MarkIcon } from './mark.js'
 import { LastLines } from './logs.js'
 
@@ -136,7 +136,7 @@ function Verdict({ verdict, service }: { readonly verdict: NodeVerdict; readonly
 
 function Help({ remedy, service }: { readonly remedy: Remedy; readonly service: Service }) {
   const { text, action } = describe(remedy, service)
-  if (!mayAct || action === undefined) return <>{text}</>
+  if (!(remedy.kind === 'reserve' ? mayAct : mayAdminister) || action === undefined) return <>{text}</>
   return (
     <button type="button" onClick={() => ask(action)}>
       {text}

@@ -80,6 +80,14 @@ export function bindFacts(
   }
 }
 
+/** Replaces the facts about the nodes' files for a deployer, whose mounts of them the swarm refuses anyway. */
+export function withoutNodePaths(nodeId: string): Pick<BindFacts, 'compare' | 'findPaths'> {
+  return {
+    compare: () => Promise.resolve({ nodeId, hostname: 'the manager', same: false }),
+    findPaths: () => Promise.resolve([]),
+  }
+}
+
 /** See `BindFacts.compare`. */
 export async function comparePath(
   api: DaemonClient,

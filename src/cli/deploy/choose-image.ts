@@ -146,7 +146,7 @@ export function imageOf(spec: ServiceSpec | undefined): string {
 }
 
 /** Sets the image and its platforms. Platforms that the spec already names take precedence. */
-function withImage(spec: ServiceSpec, Image: string, Platforms: readonly Platform[]): ServiceSpec {
+export function withImage(spec: ServiceSpec, Image: string, Platforms: readonly Platform[]): ServiceSpec {
   const { TaskTemplate: task = {} } = spec
   const placement = Platforms.length > 0 && { Placement: { Platforms, ...task.Placement } }
   return { ...spec, TaskTemplate: { ...task, ...placement, ContainerSpec: { ...task.ContainerSpec, Image } } }

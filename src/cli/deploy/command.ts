@@ -29,6 +29,7 @@ Exits with 0 if every service has converged, with 2 if one failed or was rolled 
   .option('--project-directory <DIR>', 'Where relative paths start (default: the folder of the first file)')
   .option('--profile <NAME>', 'Also deploy the services of a profile', repeated)
   .option('--build', 'Build every image that has a build, even if a registry has it', false)
+  .option('--build-on <CONTEXT>', 'The Docker context in which a user with the role deploy builds', 'default')
   .option('--pull', 'Give services with data the newest image of their tag, too', false)
   .addOption(leaveDataOption())
   .option(

@@ -3,10 +3,10 @@ import { mountsOf } from '../compose/files/binds.js'
 import { ComposeError } from '../compose/positions.js'
 import type { Project } from '../compose/project.js'
 import type { EngineVolume } from '../../worker/engine/responses.js'
+import { isPlainVolume } from '../../model/local-volumes.js'
 import type { Mount, ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stack.js'
 import type { NodeVolumeList } from '../../routes/schema/local-volumes.js'
-import { isPlain } from '../../worker/transfer/index.js'
 import { DaemonError, type DaemonClient } from '../../client/daemon-client.js'
 
 type Declaration = NonNullable<Mount['VolumeOptions']>
@@ -86,7 +86,9 @@ export function compareVolume({ DriverConfig: config, Labels = {} }: Declaration
   if (isSame === undefined) return 'driver and driver_opts'
   // As in Compose, a mismatch is just a warning if the file declares no settings and the volume may be someone else's.
   if (!isSame)
-    return isPlain(declared) && copy.labels?.[stackLabel] !== stack ? 'driver and driver_opts' : 'conflict'
+    return isPlainVolume(declared) && copy.labels?.[stackLabel] !== stack
+      ? 'driver and driver_opts'
+      : 'conflict'
   return Object.entries(labels).every(([name, value]) => copy.labels?.[name] === value) ? 'same' : 'labels'
 }
 
@@ -97,7 +99,7 @@ function hasSameSettings(
 ): boolean | undefined {
   if (driverName(copy.driver) !== declared.Driver) return false
   if (copy.isPlain && Object.keys(declared.Options).length === 0) return true
-  if (copy.options === undefined) return copy.isPlain && !isPlain(declared) ? false : undefined
+  if (copy.options === undefined) return copy.isPlain && !isPlainVolume(declared) ? false : undefined
   // Podman adds options of its own, with upper-case names. Leave those out of the comparison.
   const options = Object.entries(copy.options).filter(([key]) => key in declared.Options || /[a-z]/.test(key))
   if (isDeepStrictEqual(Object.fromEntries(options), { ...declared.Options })) return true
@@ -133,7 +135,7 @@ async function findCopies(api: Pick<DaemonClient, 'json'>, managerId: string) {
       const copy: VolumeCopy =
         own === undefined
           ? { driver, isPlain: sizeBytes !== undefined }
-          : { driver, isPlain: isPlain(own), options: own.Options ?? {}, labels: own.Labels ?? {} }
+          : { driver, isPlain: isPlainVolume(own), options: own.Options ?? {}, labels: own.Labels ?? {} }
       return { ...copy, name, hostname }
     })
   return { copies, unasked }

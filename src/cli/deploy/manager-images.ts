@@ -7,7 +7,7 @@ import { byteText } from '../../model/units.js'
 import { tolerating, type DaemonClient } from '../../client/daemon-client.js'
 import { pullHeaders } from './registry-headers.js'
 
-/** Inspects, pulls, stores and tags images on the manager that the CLI is deploying to. */
+/** Inspects, pulls, stores and tags images on the manager that the CLI is deploying to, or on a deployer's own engine. */
 export class ManagerImages {
   readonly #api: DaemonClient
 
@@ -54,6 +54,17 @@ export class ManagerImages {
     }
     if (last?.digest === undefined)
       throw new Error(`the manager cannot store ${name}: ${last?.error ?? 'its response ended early'}`)
+  }
+
+  /** Sends an image of this engine to the manager at `to`, for a stack. Returns its digest. */
+  async upload(name: string, to: DaemonClient, stack: string): Promise<string> {
+    // Without a tag, the engine would save all tags of the repository.
+    const { Id = name } = (await this.find(name)) ?? {}
+    console.error(`Uploading ${name}`)
+    const saved = await this.#api.open('GET', `/images/${Id}/get`)
+    const request = { upload: saved.body, headers: { 'Content-Type': 'application/x-tar' } }
+    const stored = await to.json('POST', `/skep/v1/stacks/${encodeURIComponent(stack)}/images`, request)
+    return (stored as { readonly digest: string }).digest
   }
 
   /**

@@ -27,6 +27,8 @@ interface Distribution {
 /** The facts that decide whether a service keeps an older image. */
 export interface PinOptions {
   readonly known: KnownServices
+  /** Whether the user may look at the images of the manager's engine. */
+  readonly seesEngine: boolean
   /** Whether the user has asked for the newest image of the service. */
   readonly pulls: (spec: ServiceSpec) => boolean
   /** Whether the service's tasks have data that no mount of its spec shows. */
@@ -42,11 +44,11 @@ export interface PinOptions {
 export async function pinImages(
   api: DaemonClient,
   services: readonly ServiceSpec[],
-  { known, pulls, hasAnonymousData }: PinOptions,
+  { known, seesEngine, pulls, hasAnonymousData }: PinOptions,
 ): Promise<{ readonly services: readonly ServiceSpec[]; readonly withheld: readonly string[] }> {
   const tags = new Set(services.filter(usesRegistry).map(imageOf))
   const found = new Map(
-    await Promise.all([...tags].map(async (tag) => [tag, await lookUp(api, tag)] as const)),
+    await Promise.all([...tags].map(async (tag) => [tag, await lookUp(api, tag, seesEngine)] as const)),
   )
   const choose = async (sent: ServiceSpec): Promise<ImageChoice> => {
     const facts = usesRegistry(sent) ? found.get(imageOf(sent)) : undefined
@@ -112,8 +114,8 @@ function usesRegistry(spec: ServiceSpec): boolean {
   return parseImageReference(imageOf(spec)) !== undefined && !usesLocalImage(spec.Labels)
 }
 
-async function lookUp(api: DaemonClient, tag: string): Promise<ImageFacts> {
-  const local = await getIfThere(api, `/images/${tag}/json`)
+async function lookUp(api: DaemonClient, tag: string, seesEngine: boolean): Promise<ImageFacts> {
+  const local = seesEngine ? await getIfThere(api, `/images/${tag}/json`) : undefined
   return { registry: await askRegistry(api, tag), local: local as ImageFacts['local'] }
 }
 

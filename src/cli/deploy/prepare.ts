@@ -13,12 +13,13 @@ import { isSameTag } from '../../model/image-reference.js'
 import { usesLocalImage } from '../../model/local-images.js'
 import { mountName } from '../../model/service-data.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import type { DaemonClient } from '../../client/daemon-client.js'
+import type { UserResponse } from '../../routes/schema/access.js'
+import { DaemonClient } from '../../client/daemon-client.js'
 import { dockerEnvironment } from '../../client/endpoint.js'
 import { stackQuery, type Remarks } from './apply.js'
-import { bindFacts, knownServices } from './bind-facts.js'
+import { bindFacts, knownServices, withoutNodePaths } from './bind-facts.js'
 import { Builder } from './builder.js'
-import { asLocal, imageOf } from './choose-image.js'
+import { asLocal, imageOf, withImage } from './choose-image.js'
 import { checkExistingVolumes } from './existing-volumes.js'
 import { checkExternals } from './externals.js'
 import { readIfThere } from './files.js'
@@ -34,6 +35,8 @@ import { unusedText } from './text.js'
 interface PrepareOptions {
   readonly host?: string | undefined
   readonly build: boolean
+  /** The Docker context in which a deployer builds. */
+  readonly buildOn: string
   readonly pull: boolean
   readonly leaveData?: readonly string[] | undefined
   readonly plan: boolean
@@ -57,6 +60,9 @@ export async function withPreparedStack<T>(
   const { unused, ...converted } = toStack(project, readIfThere)
   for (const key of unused) console.error(unusedText(key))
   const { name } = project.model
+  const { role } = (await api.json('GET', '/skep/v1/whoami')) as UserResponse
+  // A deployer may use neither the files nor the engine of a manager.
+  const isDeployer = role !== 'admin'
   await checkExternals(api, project)
   const known = await knownServices(api, name)
   const { deployed } = known
@@ -66,7 +72,7 @@ export async function withPreparedStack<T>(
   const { Swarm: swarm } = (await api.json('GET', '/info')) as { readonly Swarm: { readonly NodeID: string } }
   const specs = { declared: converted.services, deployed: deployedSpecs }
   for (const text of await checkExistingVolumes(api, project, specs, swarm.NodeID)) console.error(`! ${text}`)
-  const facts = bindFacts(api, known, leaveData)
+  const facts = { ...bindFacts(api, known, leaveData), ...(isDeployer && withoutNodePaths(swarm.NodeID)) }
   const located = [...deployed, ...(await servicesWithFoundData(converted.services, swarm.NodeID, facts))]
   const hosted = onOneHost(converted.services, located, swarm.NodeID)
   const placed = await placeBinds(project, hosted.services, facts)
@@ -86,8 +92,17 @@ export async function withPreparedStack<T>(
   // Builds are slow, so fail early: have the swarm validate the stack in a dry run first.
   if (builds.length > 0) await planOf(proxied.services)
 
-  const images = new ManagerImages(api)
-  const builder = new Builder(images, project.positions, dockerEnvironment(options.host, process.env))
+  const own = {
+    ...process.env,
+    DOCKER_HOST: undefined,
+    DOCKER_TLS_VERIFY: undefined,
+    DOCKER_CONTEXT: options.buildOn,
+  }
+  const images = new ManagerImages(isDeployer ? new DaemonClient(undefined, own) : api)
+  const environment = isDeployer
+    ? dockerEnvironment(undefined, own)
+    : dockerEnvironment(options.host, process.env)
+  const builder = new Builder(images, project.positions, environment)
   const running = deployed.flatMap(({ spec }) => (usesLocalImage(spec.Labels) ? imageOf(spec) : []))
   const needed = options.build ? builds : await builder.withoutPulled(builds, running)
   const built = needed.flatMap(({ tags }) => tags)
@@ -97,9 +112,13 @@ export async function withPreparedStack<T>(
     await builder.build(needed)
     const anonymous = await findAnonymousData(images, proxied.services, deployed)
     const anonymousOf = ({ Name }: ServiceSpec) => anonymous.get(Name) ?? []
-    const labelled = proxied.services.map((spec) => withImageLabel(spec, local))
+    const marked = proxied.services.map((spec) => withImageLabel(spec, local))
+    const labelled = isDeployer
+      ? await withUploads(marked, (image) => images.upload(image, api, name))
+      : marked
     const { services, withheld } = await pinImages(api, labelled, {
       known,
+      seesEngine: !isDeployer,
       pulls: (spec) => options.pull || pullsAlways(project, spec),
       hasAnonymousData: (spec) => anonymousOf(spec).length > 0,
     })
@@ -160,6 +179,19 @@ function pullsAlways({ model }: Project, { Name }: ServiceSpec): boolean {
   return Object.entries(model.services).some(
     ([key, { pull_policy: policy = '' }]) =>
       serviceNameOf(model.name, key) === Name && /^(always|refresh|daily|weekly|every_)/.test(policy),
+  )
+}
+
+/** Uploads the built images, and pins their services to the digests that `upload` returns. */
+async function withUploads(
+  services: readonly ServiceSpec[],
+  upload: (image: string) => Promise<string>,
+): Promise<readonly ServiceSpec[]> {
+  const isBuilt = (spec: ServiceSpec) => usesLocalImage(spec.Labels) && !imageOf(spec).includes('@')
+  const digests = new Map<string, string>()
+  for (const image of new Set(services.filter(isBuilt).map(imageOf))) digests.set(image, await upload(image))
+  return services.map((spec) =>
+    isBuilt(spec) ? withImage(spec, `${imageOf(spec)}@${digests.get(imageOf(spec))}`, []) : spec,
   )
 }
 

@@ -2,6 +2,7 @@ import { ComposeError } from '../compose/positions.js'
 import type { Project } from '../compose/project.js'
 import { serviceNameOf } from '../compose/stack/adapt/swarm-names.js'
 import { containerOptionLabels } from '../compose/stack/labels.js'
+import { parseRefusal, type Refusal } from '../../model/access.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { DaemonError } from '../../client/daemon-client.js'
 
@@ -11,6 +12,9 @@ import { DaemonError } from '../../client/daemon-client.js'
  */
 export function withPosition(error: unknown, { model, positions }: Project): unknown {
   if (!(error instanceof DaemonError)) return error
+  const refusal = parseRefusal(error.message)
+  const refused = refusal && pathOfRefusal(refusal, model)
+  if (refused !== undefined) return new ComposeError(error.message, refused, positions.at(refused))
   for (const [key, service] of Object.entries(model.services)) {
     for (const [label, value] of Object.entries(containerOptionLabels(service))) {
       if (!error.message.includes(`label ${label}=${value}`)) continue
@@ -25,6 +29,43 @@ export function withPosition(error: unknown, { model, positions }: Project): unk
   const isPortTaken = /^port .* is already in use/.test(reason)
   const path = ['services', key, ...(isPortTaken ? ['ports'] : [])]
   return new ComposeError(isPortTaken ? `${reason}; publish another port` : reason, path, positions.at(path))
+}
+
+/** The Compose keys of the fields that a deployer may be refused. The first match counts. */
+const keysOfFields = Object.entries({
+  volumes: /\.Mounts/,
+  secrets: /\.Secrets/,
+  configs: /\.Configs/,
+  networks: /Networks\[/,
+  ports: /\.Ports/,
+  image: /\.Image$/,
+  hostname: /\.Hostname$/,
+  cap_add: /\.CapabilityAdd/,
+  sysctls: /\.Sysctls/,
+  ulimits: /\.Ulimits/,
+  oom_score_adj: /\.OomScoreAdj/,
+  logging: /\.LogDriver/,
+  labels: /ContainerSpec\.Labels/,
+  'deploy.resources': /\.Resources/,
+  'deploy.replicas': /^Mode/,
+  'deploy.labels': /^Labels/,
+})
+
+function pathOfRefusal(
+  { kind, name, field }: Refusal,
+  model: Project['model'],
+): readonly string[] | undefined {
+  if (kind !== 'service') {
+    const section = (['networks', 'secrets', 'configs'] as const).find((one) => one === `${kind}s`)
+    const [key] = Object.entries(section ? model[section] : {}).find(([, one]) => one.name === name) ?? []
+    return section && key !== undefined ? [section, key] : undefined
+  }
+  const key = Object.keys(model.services).find((one) => serviceNameOf(model.name, one) === name)
+  if (key === undefined) return undefined
+  const [, option] =
+    /^Labels\[skep\.(devices|gpus|ipc|pid|privileged|security-opt|container-name)\]/.exec(field) ?? []
+  const inner = option?.replace('-', '_') ?? keysOfFields.find(([, pattern]) => pattern.test(field))?.[0]
+  return ['services', key, ...(inner?.split('.') ?? [])]
 }
 
 /**

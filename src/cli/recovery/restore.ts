@@ -3,6 +3,7 @@ import { Command } from 'commander'
 import { parseKeyFile, parseUnlockKey } from '../../ca/index.js'
 import { collect, readBackup, type BackupManifest } from '../../node/backup/format.js'
 import { DaemonClient } from '../../client/daemon-client.js'
+import type { UserResponse } from '../../routes/schema/access.js'
 import { formatOption, hostOption } from '../flags.js'
 import { readKeyFile } from './backup.js'
 
@@ -38,6 +39,13 @@ of the old swarm first, because workers could follow either.`,
       await daemon.json('GET', '/swarm')
     }
     const isLocked = key === undefined
+    const revived = isLocked ? [] : ((await daemon.json('GET', '/skep/v1/users')) as readonly UserResponse[])
+    if (revived.length > 0) {
+      const names = revived.map(({ name }) => name).join(', ')
+      console.error(
+        `! The backup has these users: ${names}. Run 'skep user rm' for those that you have removed since`,
+      )
+    }
     console.log(
       format === 'json' ? JSON.stringify({ ...manifest, locked: isLocked }) : describe(manifest, isLocked),
     )
@@ -76,7 +84,7 @@ function describe({ clusterId, nodeId, createdAt }: BackupManifest, isLocked: bo
   return [
     `Swarm ${clusterId} restored as of ${createdAt}.`,
     isLocked
-      ? 'Its manager is locked: docker swarm unlock'
+      ? "Its manager is locked: docker swarm unlock. Then check with 'skep user ls' that no removed user is back"
       : `Node ${nodeId} is its only manager. To add managers, run "docker swarm join-token manager" here, and the command that it prints on each new manager.`,
   ].join('\n')
 }

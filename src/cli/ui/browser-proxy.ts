@@ -146,7 +146,7 @@ function isEqual(a: string, b: string): boolean {
 const shownPaths = [
   /^\/(nodes|services|tasks|secrets|configs|networks|volumes|events)$/,
   /^\/(services|tasks)\/\w[\w-]*\/logs$/,
-  /^\/skep\/v1\/(watch|status|doctor|usage)$/,
+  /^\/skep\/v1\/(watch|status|doctor|usage|whoami|audit)$/,
   /^\/skep\/v1\/services\/\w[\w-]*\/history$/,
   /^\/skep\/v1\/tasks\/\w[\w-]*\/explain$/,
 ]

@@ -195,6 +195,9 @@ class Allocator implements Loop {
       case 'revisions':
       case 'deployments':
       case 'removedServices':
+      case 'users':
+      case 'stacks':
+      case 'audit':
       case 'localVolumes':
       case 'clusters':
         break

@@ -7,7 +7,9 @@ import type { Store } from '../../store/store.js'
 /** The dependencies of the `Control` methods. */
 export interface ControlContext {
   readonly env: Env
-  readonly store: Store
+  readonly store: Pick<Store, 'view' | 'update'>
+  /** Called before a dry run undoes its transaction. It throws if the real write would be refused. */
+  readonly checkDryRun?: () => void
   /** Looks up a host-local network on the engine, so that we can tell the user why a service cannot use it. */
   readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
   readonly members: RaftMembers
@@ -34,7 +36,7 @@ export function checkVersion(object: Meta, version: number): void {
 }
 
 /** A default `RaftMembers` that needs no Raft: it treats every manager in the store as a reachable member. */
-export function membersInStore({ view }: Store): RaftMembers {
+export function membersInStore({ view }: Pick<Store, 'view'>): RaftMembers {
   const isMember = (node: Node | undefined) => node?.role === 'manager'
   return {
     has: (nodeId) => isMember(view.nodes.get(nodeId)),

@@ -1,5 +1,4 @@
 import type { Env } from '../../env/env.js'
-import type { Store } from '../../store/store.js'
 import { membersInStore, type ControlContext } from './context.js'
 import type { Control } from './interface.js'
 import { createNetwork, removeNetwork } from './networks.js'
@@ -19,9 +18,12 @@ import { rollbackService, updateService } from './services/update.js'
 import { requestRebalance } from './rebalance.js'
 import { deployStack } from './stacks/deploy.js'
 import { acknowledgeProblem, noteBackup, updateSwarm } from './swarm.js'
+import { addUser, changeGrants, removeUser, uploadImage } from './users.js'
 import { forgetVolume, useVolume } from './volume-choices.js'
 import { cancelVolumeMove, moveVolume } from './volume-moves.js'
 import { createVolume, removeVolume, updateVolume } from './volumes.js'
+
+export type ControlOptions = Partial<Omit<ControlContext, 'env' | 'store'>>
 
 /**
  * Implements `Control` on a store. Writes succeed only on the leader's store.
@@ -30,15 +32,15 @@ import { createVolume, removeVolume, updateVolume } from './volumes.js'
  */
 export function createControl(
   env: Env,
-  store: Store,
-  options: Partial<Pick<ControlContext, 'findLocalNetwork' | 'members' | 'credentials'>> = {},
+  store: ControlContext['store'],
+  options: ControlOptions = {},
 ): Control {
   const context: ControlContext = {
+    ...options,
     env,
     store,
     findLocalNetwork: options.findLocalNetwork ?? (() => Promise.resolve(undefined)),
     members: options.members ?? membersInStore(store),
-    ...(options.credentials !== undefined && { credentials: options.credentials }),
   }
   return {
     createService: (args) => createService(context, args),
@@ -67,6 +69,11 @@ export function createControl(
     deployStack: (args) => deployStack(context, args),
     acknowledgeProblem: (args) => acknowledgeProblem(context, args),
     noteBackup: () => noteBackup(context),
+    addUser: (args) => addUser(context, args),
+    removeUser: (args) => removeUser(context, args),
+    changeGrants: (args) => changeGrants(context, args),
+    uploadImage: (args) => uploadImage(context, args),
+    noteRequest: () => Promise.resolve(),
     updateSwarm: (args) => updateSwarm(context, args),
   }
 }

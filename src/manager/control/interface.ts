@@ -1,3 +1,4 @@
+import type { UserRole } from '../../model/access.js'
 import type { Dependency } from '../../model/dependencies.js'
 import type { FoundImage } from '../../model/local-images.js'
 import type { Acknowledgement, Cluster, MoveEnd, Stamp } from '../../model/objects.js'
@@ -10,6 +11,7 @@ import type {
   SwarmSpec,
   VolumeCreateOptions,
 } from '../../model/spec/index.js'
+import type { AuditEntry } from '../../store/audit.js'
 
 /** The objects of a stack. Its services refer to its configs, secrets and networks by name. */
 export interface StackSpec {
@@ -312,6 +314,40 @@ export interface Control {
   acknowledgeProblem(args: Omit<Acknowledgement, 'atMs'>): Promise<void>
   /** Records that a backup has just completed. Docker has no such call. */
   noteBackup(args: Readonly<Record<string, never>>): Promise<void>
+
+  /**
+   * Creates a user, and signs the key in `csrPem`. `replace` ends the credential of a user with this name.
+   * @throws {SwarmError} InvalidArgument; AlreadyExists; FailedPrecondition if the swarm has no port for users, or if
+   *   a stack's names could collide with those of another.
+   */
+  addUser(args: {
+    readonly name: string
+    readonly role: UserRole
+    readonly stacks: readonly string[]
+    readonly lifetimeMs: number
+    readonly csrPem: string
+    readonly replace: boolean
+  }): Promise<{ readonly certificatePem: string; readonly caPem: string; readonly expiresAtMs: number }>
+
+  /** @throws {SwarmError} NotFound. */
+  removeUser(args: { readonly name: string }): Promise<void>
+
+  /**
+   * Adds and removes grants of a stack, such as `port=443`. Running services keep what they have.
+   * @throws {SwarmError} InvalidArgument; NotFound if the stack lacks a grant in `remove`; FailedPrecondition as
+   *   `addUser` does.
+   */
+  changeGrants(args: {
+    readonly stack: string
+    readonly add: readonly string[]
+    readonly remove: readonly string[]
+  }): Promise<{ readonly grants: readonly string[] }>
+
+  /** Records that a manager has received the whole image with this digest for a stack. */
+  uploadImage(args: { readonly stack: string; readonly digest: string }): Promise<void>
+
+  /** Changes nothing. Like every write of a caller, it gets an audit record, which here is `args`. */
+  noteRequest(args: AuditEntry): Promise<void>
   /**
    * Replaces the cluster's spec; omitted fields become zero. `spec.CAConfig` can start a root CA rotation. Turning
    * autolock on creates an unlock key, and turning it off deletes the key.

@@ -11,6 +11,7 @@ import type { Tx } from '../../store/store.js'
 import { checkVersion, type ControlContext } from './context.js'
 import type { Control } from './interface.js'
 import { nextRootCa } from './root-ca.js'
+import { accessCaOf } from './users.js'
 
 const hourNanos = 3600e9
 /** Shortest certificate lifetime. A node needs time to renew its certificate before it expires. */
@@ -45,6 +46,7 @@ export async function updateSwarm(context: ControlContext, args: Args): Promise<
       blacklistedCertificates: unexpired(tx.nowMs, cluster),
       ...unlockKeyPatch(context, cluster, spec, args.rotateManagerUnlockKey),
     })
+    if (spec.Labels?.['skep.access.listen'] !== undefined) accessCaOf(context.env, tx)
     return true
   }
 }

@@ -59,6 +59,9 @@ export function toEvent(change: Change, nowMs: number): SwarmEvent | undefined {
     case 'revisions':
     case 'deployments':
     case 'removedServices':
+    case 'users':
+    case 'stacks':
+    case 'audit':
       return undefined
     default:
       return change satisfies never

@@ -128,6 +128,9 @@ class Scheduler implements Loop {
       case 'revisions':
       case 'deployments':
       case 'removedServices':
+      case 'users':
+      case 'stacks':
+      case 'audit':
         break
       case 'volumes':
       case 'localVolumes':

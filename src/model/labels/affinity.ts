@@ -18,7 +18,7 @@ export const affinityTerms: LabelParser<readonly AffinityTerm[]> = {
   parse: readTerms,
 }
 
-const namePattern = /^[a-zA-Z0-9](?:[-_]*[A-Za-z0-9]+)*$/
+const namePattern = /^[a-zA-Z0-9](?:[\w-]*[a-zA-Z0-9])?$/
 const labelPattern = /^[^\s=,]+$/
 
 /** Parses affinity terms such as `web, tier=cache, prefer tier=*`. Returns undefined if they are invalid. */

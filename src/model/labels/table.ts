@@ -1,3 +1,4 @@
+import { hostNames, listenAddress } from './access.js'
 import { affinityTerms } from './affinity.js'
 import * as option from './container-options.js'
 import { percentOrOff, sizeOrOff } from './disk.js'
@@ -43,6 +44,16 @@ const simulating = (what: string) => ({ ...ofContainer, doc: `[${what}](simulate
 
 /** Every label of Skep. The checks, the errors, the gates for versions and docs/settings.md follow from this table. */
 export const labelTable = {
+  'skep.access.listen': {
+    ...ofSwarm,
+    value: listenAddress,
+    doc: 'Opens a [TLS port for users](users.md) on every manager',
+  },
+  'skep.access.names': {
+    ...ofSwarm,
+    value: hostNames,
+    doc: "[Further names](users.md#the-port) in that port's certificate",
+  },
   'skep.allow': {
     ...ofSwarm,
     value: option.allowed,
@@ -149,6 +160,12 @@ export const labelTable = {
     actsOn: 'containers',
     value: oneOf('discover'),
     doc: '[The mounted Docker socket serves only what Traefik and Prometheus need](discovery.md)',
+  },
+  'skep.confined': {
+    of: ['service'],
+    actsOn: 'workers',
+    value: oneOf('true'),
+    doc: 'Set for a deployer: [nodes check its volumes and images](users.md#what-a-deployer-may-use)',
   },
   'skep.image': {
     of: ['service'],

@@ -70,7 +70,7 @@ export function managerCalls(env: IoEnv, options: ManagerCallOptions): readonly 
       return null
     }),
     onLeader(writeCall, async (write, { controlFor }) => ({
-      result: await applyForwarded(controlFor, write),
+      result: await applyForwarded((find) => controlFor(find, write.caller), write),
     })),
     onLeader(tunnelCall, (request, manager, caller) => {
       manager.openTunnel(request, nodeOf(caller).nodeId)

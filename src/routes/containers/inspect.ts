@@ -11,7 +11,7 @@ import { withUserSources } from './socket-mounts.js'
 /** Handles `docker ps` and `docker inspect` by forwarding them to the engine and rewriting its responses. */
 export function inspectRoutes(
   app: FastifyInstance,
-  { env, backend: { engine, swarm }, remote }: RouteContext,
+  { env, backend: { engine }, remote }: RouteContext,
   rewriters: readonly ContainerRewriter[],
 ): void {
   const active = () => rewriters.filter((rewriter) => rewriter.isActive())
@@ -38,7 +38,7 @@ export function inspectRoutes(
   }
 
   const inspect = async (request: FastifyRequest, reply: FastifyReply): Promise<unknown> => {
-    const call = remote.find(request.method, request.url)
+    const call = remote.find(request.access, request.method, request.url)
     if (call !== undefined) {
       const response = await remote.fetch(call, reply)
       if (response.status !== 200) return relay(reply, response)
@@ -47,7 +47,10 @@ export function inspectRoutes(
         ...withUserSources(contentOf(response) as InspectedContainer),
         Id: call.container.containerId,
       }
-      return sendJson(reply, withTaskNetworking(container, swarm.localManager()?.view, call.container.taskId))
+      return sendJson(
+        reply,
+        withTaskNetworking(container, request.access.localManager()?.view, call.container.taskId),
+      )
     }
     if (active().length === 0) return handOver(engine, request, reply)
     return respond(reply, request.url, (content) =>

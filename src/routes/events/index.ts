@@ -38,18 +38,20 @@ async function streamEvents(
   reply: FastifyReply,
 ): Promise<FastifyReply> {
   const { query } = request
+  const { restriction } = request.access
   const filters = Filters.parse(query)
   const range = parseRange(query)
-  const engineQuery = filters.has('network')
-    ? { ...query, filters: JSON.stringify(await withEngineNetworks(env, backend.engine, filters)) }
-    : query
+  const engineQuery =
+    filters.has('network') && restriction === undefined
+      ? { ...query, filters: JSON.stringify(await withEngineNetworks(env, backend.engine, filters)) }
+      : query
   const format = new EventFormat(request.apiVersion, request.headers.accept)
   const queue = new LineQueue(maxWaitingLines, () => {
     env.log.warn({ client: request.ip }, 'a client reads events too slowly; closing its connection')
   })
   const tasks = wantsTasks(filters)
   const offer = (event: SwarmEvent) => {
-    if (event.type === 'task' && !tasks) return
+    if ((event.type === 'task' && !tasks) || restriction?.seesEvent(event) === false) return
     if (isWithin(event, range) && matchesEventFilters(event, filters)) queue.push(encodeEvent(event))
   }
   // Buffer live events while the past events are read, so that the client gets them in order.
@@ -74,10 +76,11 @@ async function streamEvents(
     if (!signal.aborted) env.log.warn({ err: errorText(error) }, "the engine's event stream ended")
   }
   if (tasks) taskHealth(backend.engine, signal, offer).catch(onEngineEnd)
-  const rewrite = networkEventRewriter(env, backend.engine)
-  const engineDone = engineEvents(backend.engine, engineQuery, signal, async (line) =>
-    queue.push(await rewrite(line)),
-  ).catch(onEngineEnd)
+  const followEngine = () => {
+    const rewrite = networkEventRewriter(env, backend.engine)
+    return engineEvents(backend.engine, engineQuery, signal, async (line) => queue.push(await rewrite(line)))
+  }
+  const engineDone = restriction === undefined ? followEngine().catch(onEngineEnd) : Promise.resolve()
   const end = () => queue.close()
   const cancelTimer = range.until === undefined ? undefined : atTime(range.until)
   if (stream.signal.aborted) end()

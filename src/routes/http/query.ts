@@ -85,3 +85,12 @@ function parseUint64(text: string): number {
   if (BigInt(text) >= 2n ** 64n) throw new Error(`strconv.ParseUint: parsing ${quoted}: value out of range`)
   return Number(text)
 }
+
+/** Parses an optional query parameter. @throws {SwarmError} InvalidArgument unless it is a whole number. */
+export function wholeNumber(query: Query, name: string): number | undefined {
+  const text = query[name] ?? ''
+  if (text === '') return undefined
+  const number = Number(text)
+  if (/^\d+$/.test(text) && Number.isSafeInteger(number)) return number
+  throw new SwarmError('InvalidArgument', `invalid value for ${name}: "${text}" is not a whole number`)
+}

@@ -23,11 +23,14 @@ export function localVolumeRoutes(app: FastifyInstance, context: RouteContext): 
   // Reads a volume move after a write. The new `manager()` call waits until a follower has caught up with that write.
   const readMove = async (id: string) => moveResponse((await swarm.manager()).view, id)
 
-  app.get('/skep/v1/volumes', { schema: operations.list }, async (_request, reply) =>
-    sendJson(reply, await listVolumes(context, (await swarm.manager()).view)),
-  )
-  app.post<Plain>('/skep/v1/volumes/use', { schema: operations.use }, async ({ query }, reply) => {
-    const { view, control } = await swarm.manager()
+  app.get('/skep/v1/volumes', { schema: operations.list }, async ({ access }, reply) => {
+    const { volumes, warnings } = await listVolumes(context, (await access.manager()).view)
+    const { restriction } = access
+    const shown = volumes.filter(({ name }) => restriction?.seesLocalVolume(name) ?? true)
+    return sendJson(reply, access.withoutOthers({ volumes: shown, warnings }))
+  })
+  app.post<Plain>('/skep/v1/volumes/use', { schema: operations.use }, async ({ access, query }, reply) => {
+    const { view, control } = await access.manager()
     const name = required(query, 'name')
     const node = findReadyNode(view, required(query, 'node'))
     const stamp = await stampOn(context, node, parseVolumeName(name))
@@ -44,13 +47,17 @@ export function localVolumeRoutes(app: FastifyInstance, context: RouteContext): 
       former,
     })
   })
-  app.post<Plain>('/skep/v1/volumes/forget', { schema: operations.forget }, async ({ query }, reply) => {
-    const { control } = await swarm.manager()
-    const args = { name: required(query, 'name'), node: query['node'] || undefined }
-    return sendJson(reply, await control.forgetVolume(args))
-  })
-  app.post<Plain>('/skep/v1/volume-moves', { schema: operations.move }, async ({ query }, reply) => {
-    const { view, control } = await swarm.manager()
+  app.post<Plain>(
+    '/skep/v1/volumes/forget',
+    { schema: operations.forget },
+    async ({ access, query }, reply) => {
+      const { control } = await access.manager()
+      const args = { name: required(query, 'name'), node: query['node'] || undefined }
+      return sendJson(reply, await control.forgetVolume(args))
+    },
+  )
+  app.post<Plain>('/skep/v1/volume-moves', { schema: operations.move }, async ({ access, query }, reply) => {
+    const { view, control } = await access.manager()
     const args = {
       name: required(query, 'name'),
       to: required(query, 'to'),
@@ -66,8 +73,8 @@ export function localVolumeRoutes(app: FastifyInstance, context: RouteContext): 
   app.post<WithId>(
     '/skep/v1/volume-moves/:id/cancel',
     { schema: operations.cancel },
-    async ({ params }, reply) => {
-      const { control } = await swarm.manager()
+    async ({ access, params }, reply) => {
+      const { control } = await access.manager()
       const { id } = await control.cancelVolumeMove({ ref: params.id })
       return sendJson(reply, await readMove(id))
     },

@@ -25,15 +25,20 @@ export function createRoute(app: FastifyInstance, { env, backend: { engine, swar
   app.post<{ Body: NetworkSpec }>(
     '/networks/create',
     { schema: networkOperations.create },
-    async ({ body, rawBody, apiVersion }, reply) => {
+    async ({ access, body, rawBody, apiVersion }, reply) => {
       const spec = gateNetworkSpec(body, apiVersion)
-      const view = await viewIfManager(swarm)
+      // A deployer's network never goes to the engine, and its name is checked only after the right to use it.
+      if (access.restriction !== undefined) {
+        const { id } = await (await access.manager()).control.createNetwork({ spec })
+        return sendJson(reply, { Id: id, Warning: '' }, 201)
+      }
+      const view = await viewIfManager(access)
       const taken = takenNames(await localNetworks(env, engine), view)
       checkNameIsFree(taken.swarm, spec.Name)
       if (!belongsToSwarm(spec)) return createLocally(reply, rawBody, spec.Driver)
       checkMayCreate(swarm, spec)
       checkNameIsFree(taken.engine, spec.Name)
-      const manager = await swarm.manager()
+      const manager = await access.manager()
       const isPlugin = await isNetworkPlugin(engine, spec.Driver ?? '')
       const { id } = await manager.control.createNetwork({ spec, isPlugin })
       const warning = spec.Driver === 'overlay' ? reachWarning(manager.view) : undefined

@@ -15,6 +15,7 @@ import { localNetwork, localNetworks } from '../local-networks.js'
 import { listFilterKeys, selectNetworks, wantsDangling } from './match.js'
 import { ipamStatusOf, membersOf } from './members.js'
 import { pruneNetworks } from './prune.js'
+import type { RequestAccess } from '../access/request-access.js'
 
 interface WithPath extends Plain {
   /** A wildcard, because network names may contain slashes. */
@@ -28,17 +29,20 @@ interface WithPath extends Plain {
 export function networkRoutes(app: FastifyInstance, context: RouteContext): void {
   const { env, backend } = context
   const { engine, swarm } = backend
+  /** Only an administrator sees the networks of the host, and the containers in them. */
+  const localOf = async ({ restriction }: RequestAccess, query?: string) =>
+    restriction === undefined ? localNetworks(env, engine, query) : []
 
   for (const url of ['/networks', '/networks/']) {
     app.get<Plain>(
       url,
       { schema: url === '/networks' ? operations.list : { hide: true } },
-      async ({ query }, reply) => {
+      async ({ access, query }, reply) => {
         const filters = Filters.parse(query, listFilterKeys)
         const dangling = wantsDangling(filters)
-        const local = await localNetworks(env, engine, filters.toQuery(['dangling']))
+        const local = await localOf(access, filters.toQuery(['dangling']))
         // As in Docker, a cluster network that is not on this engine counts as dangling, even if other hosts use it.
-        const all = union(local, await viewIfManager(swarm))
+        const all = union(local, await viewIfManager(access))
           .filter(({ engineId }) => engineId !== undefined || dangling !== false)
           .map(({ network }) => network)
         return sendJson(reply, selectNetworks(all, filters).map(toSummary))
@@ -49,8 +53,8 @@ export function networkRoutes(app: FastifyInstance, context: RouteContext): void
   app.get<WithPath>('/networks/*', { schema: operations.inspect }, async (request, reply) => {
     const { params, query, apiVersion } = request
     const verbose = strictBoolean(query, 'verbose')
-    const local = await localNetworks(env, engine)
-    const view = await viewIfManager(swarm)
+    const local = await localOf(request.access)
+    const view = await viewIfManager(request.access)
     const found = findNetworkToInspect(local, view, params['*'], query.scope ?? '')
     const { network, owner, engineId } = found
     const own = engineId === undefined ? undefined : await localNetwork(engine, engineId, verbose)
@@ -72,14 +76,14 @@ export function networkRoutes(app: FastifyInstance, context: RouteContext): void
 
   createRoute(app, context)
 
-  app.delete<WithPath>('/networks/*', { schema: operations.remove }, async ({ params }, reply) => {
-    const local = await localNetworks(env, engine)
-    const { network, owner } = findNetworkToRemove(local, await viewIfManager(swarm), params['*'])
+  app.delete<WithPath>('/networks/*', { schema: operations.remove }, async ({ access, params }, reply) => {
+    const local = await localOf(access)
+    const { network, owner } = findNetworkToRemove(local, await viewIfManager(access), params['*'])
     if (owner === 'engine') {
       const path = `/networks/${encodeURIComponent(network.Id)}`
       return relay(reply, await engine.call({ method: 'DELETE', path }))
     }
-    const { control } = await swarm.manager()
+    const { control } = await access.manager()
     await swarm.attachments?.releaseStopped()
     await control.removeNetwork({ id: network.Id })
     return sendNothing(reply, 204)
@@ -88,7 +92,7 @@ export function networkRoutes(app: FastifyInstance, context: RouteContext): void
   app.post<Plain>(
     '/networks/prune',
     { schema: operations.prune, config: { since: '1.25' } },
-    async ({ query }, reply) => sendJson(reply, await pruneNetworks(context, query)),
+    async ({ access, query }, reply) => sendJson(reply, await pruneNetworks(context, access, query)),
   )
 
   connectRoutes(app, context)

@@ -3,7 +3,7 @@ import { prunedShape } from '../../worker/engine/responses.js'
 import { swarmNetworkIdLabel } from '../../worker/engine/swarm-networks.js'
 import type { Env } from '../../env/env.js'
 import { errorText, hasCode } from '../../model/errors.js'
-import type { ManagerBackend } from '../backend.js'
+import type { CallerManager, RequestAccess } from '../access/request-access.js'
 import type { RouteContext } from '../context.js'
 import { Filters } from '../../model/filters.js'
 import type { Query } from '../http/query.js'
@@ -17,12 +17,13 @@ const filterKeys = ['label', 'label!', 'until']
  */
 export async function pruneNetworks(
   { env, backend: { engine, swarm } }: RouteContext,
+  access: RequestAccess,
   query: Query,
 ): Promise<object> {
   const filters = Filters.parse(query, filterKeys)
   const untilMs = filters.untilMs(env.nowMs())
   await swarm.attachments?.releaseStopped()
-  const manager = swarm.localManager()
+  const manager = access.localManager()
   const deleted = manager === undefined ? [] : await pruneSwarm(env, manager, filters, untilMs)
   // Do not prune the local networks that back swarm networks. Skep removes those once no task needs them.
   const path = `/networks/prune${filters.toQuery(filterKeys, { 'label!': [swarmNetworkIdLabel] })}`
@@ -33,16 +34,16 @@ export async function pruneNetworks(
 
 async function pruneSwarm(
   env: Env,
-  { view, control }: ManagerBackend,
+  manager: CallerManager,
   filters: Filters,
   untilMs: number,
 ): Promise<readonly string[]> {
   const deleted: string[] = []
-  for (const network of visibleNetworks(view)) {
+  for (const network of visibleNetworks(manager.view)) {
     const { spec, createdAtMs } = network
     if (spec.Ingress === true || createdAtMs > untilMs || !filters.selectsLabels(spec.Labels)) continue
     try {
-      await control.removeNetwork({ id: network.id })
+      await manager.control.removeNetwork({ id: network.id })
       deleted.push(network.spec.Name ?? '')
     } catch (error) {
       const isInUse = hasCode(error, 'FailedPrecondition')

@@ -1,29 +1,32 @@
 import { STATUS_CODES, type IncomingMessage } from 'node:http'
 import { PassThrough, type Duplex, type Readable, type Writable } from 'node:stream'
-import { TLSSocket } from 'node:tls'
 import type { FastifyReply } from 'fastify'
 import { Type } from 'typebox'
 import { anySignal } from '../../env/any-signal.js'
 import { closeWhenGone, onHalfClose } from '../../env/half-close.js'
-import { socketOf } from '../../env/paced-socket.js'
 import { withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
 import { SwarmError, errorText, hasCode } from '../../model/errors.js'
+import { stackLabel } from '../../model/stack.js'
 import { mustAllowRemoteAccess } from '../../model/remote-access.js'
+import { taskName } from '../../model/objects.js'
 import { Shape } from '../../model/shape.js'
 import { engineCalls, type RelayedRequest } from '../../wire/calls/engine-call.js'
 import { jsonWeight } from '../../wire/index.js'
 import { megabytes, type CallOptions } from '../../wire/rpc/index.js'
 import { bodyOfUpgrade, refusedUpgrade } from '../../worker/engine/docker/upgrade-request.js'
 import type { EngineResponse } from '../../worker/engine/interface.js'
+import type { RequestAccess } from '../access/request-access.js'
 import type { SwarmBackend } from '../backend.js'
 import { readBody } from '../http/body.js'
 import { contentOf, relay } from '../http/engine.js'
 import { takeOver } from '../http/take-over.js'
+import { confinedExecBody } from './exec-options.js'
 import { locate, type TaskContainer } from './locate.js'
 
 /** A request for a container on another node. */
 export interface RemoteCall {
+  readonly access: RequestAccess
   readonly container: TaskContainer
   readonly verb: string
   /** The request path for that node's engine, without the version prefix. */
@@ -48,8 +51,11 @@ const createdExecShape = new Shape(Type.Object({ Id: Type.String({ pattern: '^[0
 export class RemoteContainers {
   readonly #env: Env
   readonly #swarm: SwarmBackend
-  /** Maps the ID of each remote exec that this node created to its container. */
-  readonly #execs = new Map<string, TaskContainer>()
+  /** Maps the ID of each remote exec that this node created to its container and its creator's key. */
+  readonly #execs = new Map<
+    string,
+    { readonly container: TaskContainer; readonly creator: string | undefined }
+  >()
 
   constructor(env: Env, swarm: SwarmBackend) {
     this.#env = env
@@ -58,20 +64,31 @@ export class RemoteContainers {
 
   /**
    * Works out whether a request targets a container on another node, and returns undefined if it does not.
+   * A deployer's requests take this way even to this node, so that they never reach the engine unchecked.
    * @param path the request path without the API version prefix.
+   * @throws {SwarmError} NotFound if a deployer names another stack's container, or an exec that it has not created.
    */
-  find(method: string, path: string): RemoteCall | undefined {
-    const exec = execPath.exec(path)
-    if (exec !== null) {
-      const container = this.#execs.get(exec[1] ?? '')
-      return container && { container, verb: exec[2] ?? '', path }
+  find(access: RequestAccess, method: string, path: string): RemoteCall | undefined {
+    const { restriction, caller } = access
+    const absent = (text: string) => {
+      if (restriction !== undefined) throw new SwarmError('NotFound', text)
+      return undefined
+    }
+    const [, execId, execVerb = ''] = execPath.exec(path) ?? []
+    if (execId !== undefined) {
+      const { container, creator } = this.#execs.get(execId) ?? {}
+      const isAllowed =
+        container !== undefined && (restriction === undefined || creator === caller.fingerprint)
+      return isAllowed
+        ? { access, container, verb: execVerb, path }
+        : absent(`No such exec instance: ${execId}`)
     }
     const [, reference = '', verb = '', query = ''] = containerPath.exec(path) ?? []
-    const view = this.#swarm.localManager()?.view
-    if (view === undefined || containerVerbs[method]?.includes(verb) !== true) return undefined
-    const container = locate(view, decode(reference))
-    if (container === undefined || container.nodeId === this.#swarm.status().nodeId) return undefined
-    return { container, verb, path: `/containers/${container.containerId}/${verb}${query}` }
+    const view = containerVerbs[method]?.includes(verb) === true ? access.localManager()?.view : undefined
+    const container = view && locate(view, decode(reference))
+    if (container === undefined) return absent(`No such container: ${reference}`)
+    if (restriction === undefined && container.nodeId === this.#swarm.status().nodeId) return undefined
+    return { access, container, verb, path: `/containers/${container.containerId}/${verb}${query}` }
   }
 
   /** @throws {SwarmError} PermissionDenied if the swarm has disabled access to remote containers. */
@@ -87,7 +104,7 @@ export class RemoteContainers {
   async forward(call: RemoteCall, reply: FastifyReply): Promise<void> {
     if (call.verb === 'exec') {
       const response = await this.fetch(call, reply)
-      if (response.status === 201) this.#remember(contentOf(response), call.container)
+      if (response.status === 201) this.#remember(contentOf(response), call)
       await relay(reply, response)
       return
     }
@@ -153,11 +170,36 @@ export class RemoteContainers {
     else if (isProcess(call.verb)) closeWhenGone(this.#env, request.raw)
     const { signal } = anySignal([closingOf(raw), ...deadline])
     const body = request.method === 'GET' ? '' : await readBody(this.#env, request.raw, maxRequestBytes)
-    const relayed = { apiVersion: request.apiVersion, body: body.toString(), isUpgrade: false }
+    const json = call.verb === 'exec' ? await this.#admitExec(call, body.toString()) : body.toString()
+    const relayed = { apiVersion: request.apiVersion, body: json, isUpgrade: false }
     const opened = await this.#open(call, request.raw, relayed, { signal })
     if (opened.reply.status !== 101) return opened
     opened.output.destroy()
     throw unreachable(call, new Error('it switched protocols unasked'))
+  }
+
+  /** Checks and records a deployer's exec before it exists. Returns the JSON for the engine. */
+  async #admitExec(
+    { access: { restriction, caller }, container }: RemoteCall,
+    json: string,
+  ): Promise<string> {
+    if (restriction === undefined) return json
+    const { access } = await this.#swarm.manager()
+    const task = restriction.view.tasks.get(container.taskId)
+    if (task === undefined) throw new SwarmError('NotFound', `No such container: ${container.containerId}`)
+    const attempt = {
+      action: `exec ${taskName(task)}`,
+      stack: task.serviceAnnotations.labels[stackLabel] ?? '',
+    }
+    try {
+      restriction.mustAllowExec(task)
+      const confined = confinedExecBody(caller.name, parseBody(json))
+      await access.note(caller, { ...attempt, result: 'ok' })
+      return confined
+    } catch (error) {
+      await access.noteRefusal(caller, attempt, error)
+      throw error
+    }
   }
 
   /** Calls the container's node. Each exec and attach is logged for audit, here and on that node. */
@@ -170,7 +212,7 @@ export class RemoteContainers {
     const { container, verb, path } = call
     let purpose = ''
     if (verb === 'exec' || verb === 'attach') {
-      const client = clientOf(request)
+      const client = `${call.access.caller.name} (${call.access.caller.from})`
       const command = verb === 'exec' ? commandOf(relayed.body) : ''
       this.#env.log.info(
         { client, node: container.nodeId, task: container.taskId, command },
@@ -192,11 +234,11 @@ export class RemoteContainers {
     }
   }
 
-  #remember(created: unknown, container: TaskContainer): void {
+  #remember(created: unknown, { container, access }: RemoteCall): void {
     // A node must not take over the exec of another node.
     if (!createdExecShape.validate(created) || this.#execs.has(created.Id))
       throw new SwarmError('Unavailable', `node ${container.nodeId} returned an invalid exec ID`)
-    this.#execs.set(created.Id, container)
+    this.#execs.set(created.Id, { container, creator: access.caller.fingerprint })
     const [oldest] = this.#execs.keys()
     if (this.#execs.size > maxExecs && oldest !== undefined) this.#execs.delete(oldest)
   }
@@ -248,20 +290,18 @@ function decode(reference: string): string {
   }
 }
 
-/** Returns the command in the JSON of an exec. @throws {SwarmError} InvalidArgument if it is not JSON. */
+/** Returns the command in the JSON of an exec. */
 function commandOf(json: string): string {
+  const body = parseBody(json)
+  const command: unknown = typeof body === 'object' && body !== null && 'Cmd' in body ? body.Cmd : undefined
+  return Array.isArray(command) ? command.join(' ') : ''
+}
+
+/** @throws {SwarmError} InvalidArgument if it is not JSON. */
+function parseBody(json: string): unknown {
   try {
-    const body: unknown = JSON.parse(json)
-    const command: unknown = typeof body === 'object' && body !== null && 'Cmd' in body ? body.Cmd : undefined
-    return Array.isArray(command) ? command.join(' ') : ''
+    return JSON.parse(json)
   } catch (error) {
     throw new SwarmError('InvalidArgument', `invalid JSON: ${errorText(error)}`, { cause: error })
   }
-}
-
-/** Identifies a client for the log: by the common name in its certificate, or else by its address. */
-function clientOf(request: IncomingMessage): string {
-  const socket = socketOf(request)
-  const name = socket instanceof TLSSocket ? socket.getPeerCertificate().subject?.CN : undefined
-  return name?.toString() ?? socket.remoteAddress ?? 'a local user'
 }

@@ -30,3 +30,20 @@ export const storeImageOperation = operation({
   },
   errors: [400, 500, 503],
 })
+
+const UploadSchema = responseStruct(
+  'ImageUpload',
+  { digest: text("The digest of the image's config.") },
+  'An image that belongs to a stack.',
+)
+
+export const uploadImageOperation = operation({
+  tag: 'Skep',
+  id: 'ImageUpload',
+  summary: 'Upload a built image for a stack',
+  description:
+    'The body is the output of `docker save` for one image, as `application/x-tar`. Its tags are ignored. Within an hour, and on the same manager, a service of the stack can use it as `NAME@DIGEST` with the label `skep.image=local`.',
+  params: Type.Object({ id: Type.String({ description: 'Name of the stack.' }) }),
+  responses: { 201: { description: 'The image is stored.', schema: UploadSchema } },
+  errors: [400, 500, 503],
+})

@@ -57,8 +57,8 @@ export const ErrorResponseSchema = responseStruct(
 
 const errorTexts: Readonly<Record<number, string>> = {
   400: 'The request is invalid, or not possible in the current state.',
-  401: 'The key, token or password is wrong.',
-  403: 'The operation is not allowed for this object.',
+  401: 'The credential of the user is missing, removed or expired. Or a key, token or password is wrong.',
+  403: 'The role of the user does not allow this, or the operation is not allowed for this object.',
   404: 'The object does not exist.',
   409: 'The object already exists, is in use, or is not in the required state.',
   500: 'The operation failed, or the swarm has no leader.',
@@ -74,7 +74,7 @@ const staleText =
 export function operation(op: Operation): FastifySchema {
   const responses: Record<number, unknown> = {}
   for (const [status, given] of Object.entries(op.responses)) responses[Number(status)] = responseOf(given)
-  for (const status of op.errors ?? [500]) {
+  for (const status of new Set([401, 403, ...(op.errors ?? [500])])) {
     const isStale = status === 500 && op.query?.version !== undefined
     const description = isStale ? staleText : (errorTexts[status] ?? '')
     responses[status] = responseOf({ description, schema: ErrorResponseSchema })

@@ -2,18 +2,16 @@ import type { FastifyInstance } from 'fastify'
 import { findService } from '../../manager/control/lookup.js'
 import { SwarmError } from '../../model/errors.js'
 import { formatTime } from '../../model/time.js'
-import type { RouteContext, WithId } from '../context.js'
+import type { WithId } from '../context.js'
 import { lines } from '../http/query.js'
 import { sendJson } from '../http/response.js'
 import { historyOperations as operations } from '../schema/history.js'
 import { revisionEntries } from './revision-entries.js'
 
 /** Skep's own routes that list a service's earlier specs and roll back to one of them. */
-export function historyRoutes(app: FastifyInstance, { backend }: RouteContext): void {
-  const { swarm } = backend
-
+export function historyRoutes(app: FastifyInstance): void {
   app.get<WithId>('/skep/v1/services/:id/history', { schema: operations.history }, async (request, reply) => {
-    const { view } = await swarm.manager()
+    const { view } = await request.access.manager()
     const service = findService(view, request.params.id)
     const entries = revisionEntries(view, service)
     const revisions = entries.map(({ number, setAtMs, cause, changes, spec }, at) => ({
@@ -36,7 +34,7 @@ export function historyRoutes(app: FastifyInstance, { backend }: RouteContext): 
     { schema: operations.rollback },
     async (request, reply) => {
       const revision = revisionNumber(request.query)
-      const { view, control } = await swarm.manager()
+      const { view, control } = await request.access.manager()
       const { id } = findService(view, request.params.id)
       await control.rollbackService({ id, revision, leaveData: lines(request.query, 'leaveData') })
       return sendJson(reply, { serviceId: id, revision })

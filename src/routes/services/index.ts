@@ -17,24 +17,26 @@ import { streamLogs } from './logs.js'
 export function serviceRoutes(app: FastifyInstance, context: RouteContext): void {
   const { swarm } = context.backend
 
-  app.get<Plain>('/services', { schema: operations.list }, (request, reply) =>
-    listServices(swarm, request, reply),
-  )
+  app.get<Plain>('/services', { schema: operations.list }, listServices)
 
-  app.get<WithId>('/services/:id', { schema: operations.inspect }, async ({ params, query }, reply) => {
-    const insertDefaults = strictBoolean(query, 'insertDefaults')
-    const { view } = await swarm.manager()
-    const service = findService(view, params.id)
-    if (!insertDefaults) return sendObject(reply, service, encodeService)
-    return sendObject(reply, service, ({ spec }) => encodeServiceWithSpec(service, withDefaults(spec)))
-  })
+  app.get<WithId>(
+    '/services/:id',
+    { schema: operations.inspect },
+    async ({ access, params, query }, reply) => {
+      const insertDefaults = strictBoolean(query, 'insertDefaults')
+      const { view } = await access.manager()
+      const service = findService(view, params.id)
+      if (!insertDefaults) return sendObject(reply, service, encodeService)
+      return sendObject(reply, service, ({ spec }) => encodeServiceWithSpec(service, withDefaults(spec)))
+    },
+  )
 
   app.post<{ Body: ServiceSpec }>(
     '/services/create',
     { schema: operations.create },
     async (request, reply) => {
       const spec = gateServiceSpec(request.body, request.apiVersion)
-      const { control, view } = await swarm.manager()
+      const { control, view } = await request.access.manager()
       const { id } = await control.createService({ spec, ...registryAuth(request) })
       return sendJson(reply, { ID: id, Warnings: serviceReachWarnings(view, spec) }, 201)
     },
@@ -49,7 +51,7 @@ export function serviceRoutes(app: FastifyInstance, context: RouteContext): void
       const version = objectVersion(query, 'service')
       const registryAuthFrom = registryAuthSource(query)
       const rollback = rollbackOption(query)
-      const { control } = await swarm.manager()
+      const { control } = await request.access.manager()
       await control.updateService({
         id: request.params.id,
         version,
@@ -62,8 +64,8 @@ export function serviceRoutes(app: FastifyInstance, context: RouteContext): void
     },
   )
 
-  app.delete<WithId>('/services/:id', { schema: operations.remove }, async ({ params }, reply) => {
-    const remove = async () => (await swarm.manager()).control.removeService({ id: params.id })
+  app.delete<WithId>('/services/:id', { schema: operations.remove }, async ({ access, params }, reply) => {
+    const remove = async () => (await access.manager()).control.removeService({ id: params.id })
     await swarm.resumeForRemoval?.()
     await remove().catch(async (error: unknown) => {
       // This write may have been the one that found the disk full, and paused the manager.

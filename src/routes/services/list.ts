@@ -9,7 +9,6 @@ import { hasCompleted } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import { isSeenRunning } from '../../manager/orchestrator/status/slot-state.js'
 import type { View } from '../../store/store.js'
-import type { SwarmBackend } from '../backend.js'
 import type { Plain } from '../context.js'
 import { encodeService, encodeServiceWithStatus, type ServiceStatus } from '../convert/service.js'
 import { sendList } from '../http/response.js'
@@ -23,13 +22,12 @@ const wholeLists = new WholeLists()
 
 /** `GET /services`. Behaviour: moby daemon/cluster/services.go, GetServices. */
 export async function listServices(
-  swarm: SwarmBackend,
-  { query, apiVersion }: FastifyRequest<Plain>,
+  { access, query, apiVersion }: FastifyRequest<Plain>,
   reply: FastifyReply,
 ): Promise<FastifyReply> {
   const filters = Filters.parse(query, filterKeys)
   const withStatus = !isOlderThan(apiVersion, statusSince) && strictBoolean(query, 'status')
-  const { view } = await swarm.manager()
+  const { view } = await access.manager()
   const all = view.services.list()
   if (!withStatus && filters.isEmpty)
     return wholeLists.send(reply, [all], () => selectServices(all, filters), encodeService)

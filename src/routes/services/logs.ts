@@ -29,7 +29,7 @@ const multiplexedSince = '1.42'
  * Behaviour: moby daemon/server/router/swarm/helpers.go, daemon/cluster/services.go.
  */
 export async function streamLogs(
-  { backend, closing, env }: RouteContext,
+  { closing, env }: RouteContext,
   request: FastifyRequest<WithId>,
   reply: FastifyReply,
   find: (view: View) => LogTarget,
@@ -40,7 +40,7 @@ export async function streamLogs(
   if (!stdout && !stderr) {
     throw new SwarmError('InvalidArgument', "must specify at least one of 'stdout' or 'stderr'")
   }
-  const manager = await backend.swarm.manager()
+  const manager = await request.access.manager()
   const target = find(manager.view)
   const options = { ...logOptions(query), stdout, stderr }
   const framed = !hasTerminal(target)

@@ -7,8 +7,8 @@ import { selectServices } from '../status.js'
 
 /** The route behind `skep top` and the dashboard's charts. */
 export function usageRoute(app: FastifyInstance, { backend: { swarm } }: RouteContext): void {
-  app.get<Plain>('/skep/v1/usage', { schema: usageOperation }, async ({ query }, reply) => {
-    const { view } = await swarm.manager()
+  app.get<Plain>('/skep/v1/usage', { schema: usageOperation }, async ({ access, query }, reply) => {
+    const { view } = await access.manager()
     const { name = '', node = '' } = query
     const selection = {
       ...(name !== '' && { serviceIds: selectServices(view, name).map(({ id }) => id) }),

@@ -1,7 +1,8 @@
 import { Condition } from '../../env/condition.js'
 import { sleep, type Env } from '../../env/env.js'
 import type { Changed, WatchedTable } from '../../manager/events/change-feed.js'
-import type { ManagerBackend } from '../backend.js'
+import type { View } from '../../store/store.js'
+import type { ManagerReader } from '../backend.js'
 import { encodeObject } from './encode.js'
 
 /** Changes within this interval are sent in one batch. */
@@ -27,6 +28,8 @@ export interface WatchRequest {
   readonly signal: AbortSignal
   /** Returns false once the manager on this node has stopped or restarted. The stream then ends. */
   readonly isCurrent: () => boolean
+  /** Whether the manager's view hides objects. The stream must then not even name their IDs. */
+  readonly isRestricted?: boolean
 }
 
 /**
@@ -35,20 +38,23 @@ export interface WatchRequest {
  */
 export async function* changeLines(
   env: Env,
-  manager: ManagerBackend,
-  { since, signal, isCurrent }: WatchRequest,
+  manager: ManagerReader,
+  { since, signal, isCurrent, isRestricted = false }: WatchRequest,
 ): AsyncGenerator<string> {
   const feed = manager.changes
   /** The latest unsent change of each object, in version order. */
   const pending = new Map<string, Changed>()
   const change = new Condition()
+  const concerns = isRestricted ? visibleChanges(manager.view) : () => true
   const note = (changed: Changed) => {
+    if (!concerns(changed)) return
     const key = `${changed.table}/${changed.id}`
     pending.delete(key)
     pending.set(key, changed)
     change.notify()
   }
-  const missed = since === undefined ? undefined : feed.since(since)
+  // Nobody knows whose an object was that has been removed meanwhile. So a restricted client lists again.
+  const missed = since === undefined || isRestricted ? undefined : feed.since(since)
   for (const changed of missed ?? []) note(changed)
   const unlisten = feed.listen(note)
   try {
@@ -66,6 +72,17 @@ export async function* changeLines(
     }
   } finally {
     unlisten()
+  }
+}
+
+/** Returns a test that passes the changes of objects that are in the view, or were until this change. */
+function visibleChanges(view: View): (changed: Changed) => boolean {
+  const tables = Object.keys(kinds) as WatchedTable[]
+  const shown = new Set(tables.flatMap((table) => view[table].list().map(({ id }) => `${table}/${id}`)))
+  return ({ table, id }) => {
+    if (view[table].get(id) === undefined) return shown.delete(`${table}/${id}`)
+    shown.add(`${table}/${id}`)
+    return true
   }
 }
 
@@ -87,7 +104,7 @@ function encodeLine(version: number, changes: readonly string[], listAgain = fal
   return `{"version":${version},"listAgain":${listAgain},"changes":[${changes.join(',')}]}\n`
 }
 
-function encodeChange(manager: ManagerBackend, { table, id }: Changed): string {
+function encodeChange(manager: ManagerReader, { table, id }: Changed): string {
   const object = encodeObject(manager, table, id) ?? 'null'
   return `{"kind":"${kinds[table]}","id":${JSON.stringify(id)},"object":${object}}`
 }

@@ -1,5 +1,5 @@
 import type { WatchedTable } from '../../manager/events/change-feed.js'
-import type { ManagerBackend } from '../backend.js'
+import type { ManagerReader } from '../backend.js'
 import { stringifyExact } from '../convert/json.js'
 import { toNetworkInspect } from '../convert/network.js'
 import { encodeNode } from '../convert/node.js'
@@ -10,7 +10,7 @@ import { toVolume } from '../convert/volume.js'
 import { isVisibleNetwork } from '../find-network.js'
 
 /** Encodes an object as its list endpoint does. Returns undefined if the list would not include it. */
-export function encodeObject(manager: ManagerBackend, table: WatchedTable, id: string): string | undefined {
+export function encodeObject(manager: ManagerReader, table: WatchedTable, id: string): string | undefined {
   const { view } = manager
   switch (table) {
     case 'nodes': {

@@ -87,6 +87,12 @@ export interface ImageSource {
    * @throws {SwarmError} Unavailable if the engine is down; FailedPrecondition if the disk has no room.
    */
   find(reference: string, options: FindOptions): Promise<EngineImage | undefined>
+  /**
+   * Stores the image in an untrusted archive of `docker save` as `stage` does, and returns its digest. The engine gets
+   * none of the archive's tags.
+   * @throws {SwarmError} InvalidArgument unless the archive has the whole image; as `find`.
+   */
+  receive(archive: AsyncIterable<Buffer>): Promise<string>
   /** Streams a blob of an image that this node holds. @throws {SwarmError} NotFound. */
   readBlob(image: string, blob: string): AsyncIterable<Buffer>
 }

@@ -146,6 +146,9 @@ export const writeCall = defineCall({
   request: Type.Object({
     name: Type.String(),
     args: Type.Optional(Type.Unknown()),
+    caller: Type.Optional(
+      Type.Object({ name: Type.String(), from: Type.String(), fingerprint: Type.Optional(Type.String()) }),
+    ),
     localNetworks: Type.Record(Type.String(), Type.String()),
   }),
   reply: Type.Object({ result: Type.Optional(Type.Unknown()) }),

@@ -1,4 +1,3 @@
-export { isPlain } from './volumes/engine-volumes.js'
 export { NodeVolumes } from './volumes/node-volumes.js'
 export { NodeImages } from './images/node-images.js'
 export { DataInspector, type InspectedData } from './volumes/data-inspector.js'

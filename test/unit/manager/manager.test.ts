@@ -46,7 +46,11 @@ async function restarted(t: TestContext) {
     newCluster: undefined,
     forward: nobody,
     calleeOf: () => assert.fail(),
-    images: { find: nobody, readBlob: () => assert.fail() },
+    images: {
+      find: nobody,
+      receive: () => Promise.reject(new Error('no images')),
+      readBlob: () => assert.fail(),
+    },
     findLocalNetwork: () => Promise.resolve(undefined),
     leader: { dialSessions: nobody, logs: () => ({ [Symbol.asyncIterator]: () => ({ next: nobody }) }) },
     events: new EventLog(env, { read: () => Promise.resolve([]) }, sealer),

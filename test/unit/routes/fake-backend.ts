@@ -3,6 +3,8 @@ import type { Duplex } from 'node:stream'
 import type { FastifyInstance } from 'fastify'
 import { createApp } from '../../../src/routes/app.js'
 import type { Control } from '../../../src/manager/control/interface.js'
+import { AccessControl, guardedControl } from '../../../src/manager/access/index.js'
+import type { Callers } from '../../../src/routes/access/entrance.js'
 import { createControl } from '../../../src/manager/control/control.js'
 import type { NetworkDiffResponse } from '../../../src/routes/schema/types.js'
 import type {
@@ -193,6 +195,7 @@ export function testApp(
   env: Env = new SimulatedEnv(1),
   bodyLimitBytes?: number,
   guard?: BrowserGuard,
+  callers?: Callers,
 ): TestApp {
   const store = soloStore(env)
   const events = new EventLog(env, { read: () => Promise.resolve([]) }, Sealer.of(new Uint8Array(32)))
@@ -218,8 +221,8 @@ export function testApp(
         : undefined,
     rootRotationInProgress: false,
     tlsInfo,
-    control,
-    images: { find: () => Promise.resolve(undefined) },
+    access: new AccessControl(env, store.view, (caller) => guardedControl(env, store, {}, caller)),
+    images: { find: () => Promise.resolve(undefined), receive: () => Promise.reject(new Error('no images')) },
     logs: (selector, options, signal) => swarm.logMessages(selector, options, signal),
   }
   const swarm: FakeSwarm = {
@@ -273,6 +276,7 @@ export function testApp(
   const app = createApp(env, backend, {
     ...(bodyLimitBytes !== undefined && { bodyLimitBytes }),
     ...(guard !== undefined && { guard }),
+    ...(callers !== undefined && { callers }),
   })
   app.addHook('onSend', async ({ method, originalUrl }, reply, payload) => {
     // Skip the schema check if a test fakes the engine's responses, because those are incomplete.

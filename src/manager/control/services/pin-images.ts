@@ -1,3 +1,4 @@
+import { confinedLabel } from '../../../model/access.js'
 import { SwarmError } from '../../../model/errors.js'
 import { parseImageReference } from '../../../model/image-reference.js'
 import {
@@ -74,7 +75,7 @@ async function pinAll(
       if (use !== 'plan') images.push(...(await takeBack(finder, known)))
       specs.push(withImage(spec, `${name}@${known.id}`, [known.platform]))
     } else if (imageId.test(reference) || parseImageReference(reference) !== undefined) {
-      const image = await find(finder, spec.Name ?? '', { name, digest }, use)
+      const image = await find(finder, spec, { name, digest }, use)
       images.push(image)
       const shown = imageId.test(name) ? `${ownRegistry}/image` : name
       specs.push(withImage(spec, `${shown}@${image.digest}`, [image.platform]))
@@ -102,14 +103,18 @@ async function takeBack({ view, nodeId, images }: ImageFinder, known: LocalImage
 
 async function find(
   { view, nodeId, images }: ImageFinder,
-  service: string,
+  { Name: service = '', Labels }: ServiceSpec,
   { name, digest }: { readonly name: string; readonly digest: string | undefined },
   use: FindOptions['use'],
 ): Promise<FoundImage> {
   // Docker's CLI appends the tag's digest from the registry, but the local image may have a different digest. So look
   // the image up by digest first, and then by its tag, if it has one.
   const hasTag = parseImageReference(name)?.tag !== undefined
-  const references = digest === undefined ? [name] : [digest, hasTag ? name : `${name}@${digest}`]
+  const byName = hasTag ? name : `${name}@${digest}`
+  // A deployer must not reach the engine's other images by their names.
+  const isConfined = Labels?.[confinedLabel] !== undefined
+  const references =
+    digest === undefined ? [name] : [localImageTag(digest), digest, ...(isConfined ? [] : [byName])]
   for (const reference of references) {
     const image = await images.find(reference, { use })
     if (image !== undefined) return { ...image, nodeId }

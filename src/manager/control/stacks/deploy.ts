@@ -37,8 +37,9 @@ export async function deployStack(context: ControlContext, args: Args): Promise<
       if (args.basis !== undefined && args.basis !== plan.basis) {
         throw new SwarmError('Aborted', `stack ${args.name} has changed since the plan was made`)
       }
-      if (args.dryRun) throw new DryRun(plan)
-      return plan
+      if (!args.dryRun) return plan
+      context.checkDryRun?.()
+      throw new DryRun(plan)
     })
   } catch (error) {
     if (error instanceof DryRun) return error.plan

@@ -1,6 +1,7 @@
 import { createHmac } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
 import { newId } from '../../../env/id.js'
+import { isNamedAfter } from '../../../model/access.js'
 import { clusterOf } from '../../../model/cluster-of.js'
 import { SwarmError } from '../../../model/errors.js'
 import type { Config, Secret } from '../../../model/objects.js'
@@ -10,7 +11,7 @@ import type { Tx } from '../../../store/store.js'
 import type { ControlContext } from '../context.js'
 import type { StackChange } from '../interface.js'
 import { checkedConfig, checkedSecret } from '../secrets.js'
-import { isNamedAfter, nameConflict } from './ownership.js'
+import { nameConflict } from './ownership.js'
 
 export interface PlacedFiles {
   readonly changes: readonly StackChange[]

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { newId } from '../../../env/id.js'
+import { isNamedAfter } from '../../../model/access.js'
 import { SwarmError } from '../../../model/errors.js'
 import type { Network } from '../../../model/objects.js'
 import type { NetworkSpec } from '../../../model/spec/index.js'
@@ -9,7 +10,7 @@ import type { ControlContext } from '../context.js'
 import type { Control, StackChange } from '../interface.js'
 import { normaliseNetworkSpec, validateNetworkSpec } from '../network-spec.js'
 import { addNetwork, obstacleToRemoval } from '../networks.js'
-import { isNamedAfter, nameConflict } from './ownership.js'
+import { nameConflict } from './ownership.js'
 
 type Args = Parameters<Control['deployStack']>[0]
 

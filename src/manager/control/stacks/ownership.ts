@@ -30,8 +30,3 @@ export function nameConflict(
     `${kind} ${name} already exists and ${whose}: choose another name, or ${wayOut}`,
   )
 }
-
-/** Whether a name looks like one that Compose derives from the name of the stack. */
-export function isNamedAfter(stack: string, name: string): boolean {
-  return name.startsWith(`${stack}_`)
-}

@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
+import { isNamedAfter } from '../../../model/access.js'
 import { SwarmError } from '../../../model/errors.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { stackLabel } from '../../../model/stack.js'
@@ -6,7 +7,7 @@ import { servicesWithData } from '../../policy/service-data.js'
 import type { View } from '../../../store/store.js'
 import { checkDataIsKept } from '../dropped-data.js'
 import type { Control } from '../interface.js'
-import { isNamedAfter, nameConflict } from './ownership.js'
+import { nameConflict } from './ownership.js'
 
 /** A named volume of a stack, with the driver and options that a service's mount specifies for it. */
 interface DeclaredVolume {

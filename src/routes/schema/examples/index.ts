@@ -1,3 +1,4 @@
+import { accessExamples } from './access.js'
 import { containerExamples, containerStreamExamples, execExamples } from './containers.js'
 import type { Examples } from './example.js'
 import { diskUsageExamples, imageExamples, registryExamples } from './images.js'
@@ -21,6 +22,7 @@ export const examples: Examples = {
   ...volumeExamples,
   ...systemExamples,
   ...skepExamples,
+  ...accessExamples,
   ...registryExamples,
   ...containerExamples,
   ...containerStreamExamples,

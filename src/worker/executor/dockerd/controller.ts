@@ -46,6 +46,7 @@ import { checkMountOptions, withCreatedSources } from './old-engines.js'
 import { wasOomKilled } from './oom-kills.js'
 import { ownerLabel, type Owner } from './owner.js'
 import { forPodman } from './podman.js'
+import { checkConfinedVolumes } from './confined-volumes.js'
 
 /** The services that all controllers of one executor share. */
 export interface ControllerHost {
@@ -102,6 +103,7 @@ export class DockerController implements Controller {
       if ((await this.#inspectNamed(signal)) !== undefined) return
       await this.#host.images.ensure(image, task, signal, onProgress)
       await this.#createVolumes(signal)
+      await checkConfinedVolumes(this.#host.api, task, containerConfig(task, this.#dependencies), signal)
       const network = await this.#host.networks.plan(task, signal)
       const mounts = await this.#writeFiles(files, signal)
       const config = withCreatedSources(

@@ -1,5 +1,6 @@
 import type { Env } from '../../../env/env.js'
-import { errorText } from '../../../model/errors.js'
+import { confinedLabel } from '../../../model/access.js'
+import { errorText, isTransient } from '../../../model/errors.js'
 import { parseImageReference } from '../../../model/image-reference.js'
 import { usesLocalImage } from '../../../model/local-images.js'
 import { abortable } from '../../../env/abortable.js'
@@ -59,9 +60,13 @@ export class Images {
     // A task migrated from Docker's swarm keeps its local image, because a pull could upgrade the application.
     if (task.migrated !== undefined && (await this.#api.hasImage(image, signal))) return
     const { registryAuth } = task
-    const key = `${image} ${registryAuth ?? ''}`
+    const isConfined = task.serviceAnnotations.labels[confinedLabel] !== undefined
+    const key = `${image} ${isConfined} ${registryAuth ?? ''}`
     const fetch =
-      this.#fetches.get(key) ?? new SharedCall(this.#env, (all) => this.#fetch(image, registryAuth, all))
+      this.#fetches.get(key) ??
+      new SharedCall(this.#env, (all) =>
+        isConfined ? this.#fetchConfined(image, registryAuth, all) : this.#fetch(image, registryAuth, all),
+      )
     this.#fetches.set(key, fetch)
     const progress = this.#progress.get(image) ?? new PullProgress()
     this.#progress.set(image, progress)
@@ -88,6 +93,22 @@ export class Images {
       this.#env.log.warn({ image, err: reason }, 'pulling image failed')
       if (!(await this.#api.hasImage(image, signal))) throw noSuchImage(image, reason, error)
     }
+  }
+
+  /**
+   * The node's cache and logins may lead to the private images of other stacks. So a deployer's task gets only what its
+   * own login can pull, or an image whose digest it knows.
+   */
+  async #fetchConfined(image: string, registryAuth: string | undefined, signal: AbortSignal): Promise<void> {
+    if (image.includes('@') && (await this.#api.hasImage(image, signal))) return
+    await this.#api
+      .pullImage(image, registryAuth, signal, this.#progress.get(image))
+      .catch((error: unknown) => {
+        if (signal.aborted || isTransient(error)) throw error
+        const hint =
+          "A deployer's service uses neither the node's cache nor its logins: see --with-registry-auth"
+        throw noSuchImage(image, `${errorText(error)}. ${hint}`, error)
+      })
   }
 
   /** Pulls with the service's credentials, if any. If the registry rejects the pull, retries with the node's own. */

@@ -17,6 +17,7 @@ import { RegistryLink, type EngineLink } from './engine-link.js'
 import { blobsOf, measureLayer, pushedImage, writeManifest, type ImageManifest } from './manifest.js'
 import type { PushTarget } from './registry.js'
 import { SimulatedLink } from './simulated-link.js'
+import { receiveUpload } from './upload.js'
 
 /** How long an image stays without a service, by its last use. The leader's list may predate a deployment. */
 const graceMs = { deploy: 30_000, stage: 60 * 60_000 }
@@ -96,6 +97,21 @@ export class NodeImages implements ImageSource {
     this.#keep(digest, 'deploy')
     if (!isAdopted) await cache.adopt(id, digest)
     return { digest, platform, manifest: manifest.digest }
+  }
+
+  async receive(archive: AsyncIterable<Buffer>): Promise<string> {
+    const { blobs, cache } = this.#context
+    const manifest = await blobs.add(async () => {
+      const received = await receiveUpload(archive, blobs)
+      this.#keep(received.config.digest, 'stage')
+      // Other stacks may depend on the manifest that is here.
+      return blobs.find(received.config.digest) ?? received
+    })
+    const { digest } = manifest.config
+    const read = (blob: { readonly digest: string }) => Promise.resolve(blobs.read(blob.digest))
+    if (!(await cache.has(digest)))
+      await cache.load({ manifest, read, alsoStores: false }, this.#stopped.signal)
+    return digest
   }
 
   readBlob(image: string, blob: string): AsyncIterable<Buffer> {

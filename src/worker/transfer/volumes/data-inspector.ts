@@ -5,13 +5,18 @@ import { newId } from '../../../env/id.js'
 import { fileSystemOf } from '../../../env/mount-table.js'
 import type { DataFacts } from '../../../model/data-check.js'
 import { errorText } from '../../../model/errors.js'
-import { isNetworkFileSystem, keepsLocalData, type VolumeName } from '../../../model/local-volumes.js'
+import {
+  isPlainVolume,
+  isNetworkFileSystem,
+  keepsLocalData,
+  type VolumeName,
+} from '../../../model/local-volumes.js'
 import type { Stamp } from '../../../model/objects.js'
 import { handle, type Handler } from '../../../wire/rpc/index.js'
 import { volumeCalls } from '../../../wire/calls/volume-calls.js'
 import type { HostEngine } from '../../engine/index.js'
 import type { EngineVolume } from '../../engine/responses.js'
-import { EngineVolumes, isPlain, type VolumeUser } from './engine-volumes.js'
+import { EngineVolumes, type VolumeUser } from './engine-volumes.js'
 import { readStamp, writeStamp } from './stamp-attribute.js'
 import { hostFiles } from './volume-files.js'
 
@@ -137,7 +142,7 @@ async function inspectVolume(
   if (flags.split(',').some((flag) => flag === 'bind' || flag === 'rbind'))
     return { ...(await inspectPath(device, mountInfo)), exists: true }
   // A volume on a device of its own is mounted only while a container uses it.
-  const files = isPlain(volume) && mountInfo !== undefined && (await inspectFolder(volume.Mountpoint))
+  const files = isPlainVolume(volume) && mountInfo !== undefined && (await inspectFolder(volume.Mountpoint))
   return { isLocal: true, exists: true, ...files }
 }
 

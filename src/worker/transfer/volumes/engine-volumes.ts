@@ -15,13 +15,6 @@ export interface VolumeUser {
   readonly writable: readonly string[]
 }
 
-/** Whether a volume is a plain folder: the `local` driver, and no options except the UID/GID ones used with Podman. */
-export function isPlain({ Driver, Options }: Pick<EngineVolume, 'Driver' | 'Options'>): boolean {
-  const isOwner = ([key, value]: [string, string]) =>
-    key === 'UID' || key === 'GID' || (key === 'o' && /^([ug]id=\d+,?)+$/.test(value))
-  return Driver === 'local' && Object.entries(Options ?? {}).every(isOwner)
-}
-
 const stoppedStates = new Set(['created', 'configured', 'exited', 'stopped', 'removing', 'dead'])
 
 /** The engine's volumes, as the data rule and moves need them. Methods throw as those of `EngineApi` do. */

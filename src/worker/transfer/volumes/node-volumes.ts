@@ -3,10 +3,11 @@ import type { EngineVolume } from '../../engine/responses.js'
 import type { HostEngine } from '../../engine/index.js'
 import { withDeadline } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
+import { isPlainVolume } from '../../../model/local-volumes.js'
 import { SwarmError } from '../../../model/errors.js'
 import { byteText } from '../../../model/units.js'
 import { handle, handleStream, type CallContext, type Handler } from '../../../wire/rpc/index.js'
-import { EngineVolumes, isPlain } from './engine-volumes.js'
+import { EngineVolumes } from './engine-volumes.js'
 import { volumeCalls, type ArgsOf, type NodeVolume } from '../../../wire/calls/volume-calls.js'
 import { hostFiles, simulatedFiles, type VolumeFiles } from './volume-files.js'
 
@@ -55,7 +56,7 @@ export class NodeVolumes {
 
   async #list(): Promise<NodeVolume[]> {
     const [volumes, users] = await Promise.all([this.#volumes.list(), this.#volumes.users()])
-    const paths = volumes.filter(isPlain).map(({ Mountpoint }) => Mountpoint)
+    const paths = volumes.filter(isPlainVolume).map(({ Mountpoint }) => Mountpoint)
     const sizes = await withDeadline(this.#env, measureTimeoutMs, (signal) =>
       this.#files.measure(paths, signal),
     )
@@ -193,7 +194,7 @@ export class NodeVolumes {
 
   async #findPlain(name: string): Promise<EngineVolume | undefined> {
     const volume = await this.#volumes.find(name)
-    if (volume === undefined || isPlain(volume)) return volume
+    if (volume === undefined || isPlainVolume(volume)) return volume
     throw refusal(`volume ${name} has another driver than local, or driver options, so Skep cannot copy it`)
   }
 

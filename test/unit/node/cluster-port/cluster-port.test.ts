@@ -114,7 +114,7 @@ describe('the cluster port', () => {
       cluster.join('manager'),
       cluster.join('manager', { witness: true }),
     ])
-    const { leaderControl, view } = cluster.leader
+    const { control, view } = cluster.leader
     const nodeOf = ({ identity }: ClusterPeer) => {
       const node = view.nodes.get(identity.nodeId)
       assert.ok(node)
@@ -122,9 +122,9 @@ describe('the cluster port', () => {
     }
     await cluster.enrol(demoted)
     const { id, version, spec } = nodeOf(demoted)
-    await leaderControl.updateNode({ id, version, spec: { ...spec, Role: 'worker' } })
+    await control.updateNode({ id, version, spec: { ...spec, Role: 'worker' } })
     for (const gone of [removedWorker, removedManager])
-      await leaderControl.removeNode({ id: nodeOf(gone).id, force: true })
+      await control.removeNode({ id: nodeOf(gone).id, force: true })
     const isKnown = (run: ManagerServer) =>
       run.manager.roleOf(removedManager.identity) === undefined &&
       run.manager.roleOf(demoted.identity) === 'worker'
@@ -188,7 +188,7 @@ describe('the cluster port', () => {
     const stays = await peerOf('worker').at(follower).open('/session')
     const sockets = await Promise.all([cluster.run, follower].map((run) => gone.at(run).open('/session')))
     const codes = sockets.map((socket) => new Promise((resolve) => socket.once('close', resolve)))
-    await cluster.leader.leaderControl.removeNode({ id: gone.identity.nodeId, force: true })
+    await cluster.leader.control.removeNode({ id: gone.identity.nodeId, force: true })
     assert.deepEqual(await Promise.all(codes), Array(2).fill(CloseCode.NodeRemoved))
     assert.equal(stays.readyState, stays.OPEN)
     stays.terminate()

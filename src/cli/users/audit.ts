@@ -1,0 +1,33 @@
+import { Command } from 'commander'
+import { DaemonClient } from '../../client/daemon-client.js'
+import type { AuditResponse } from '../../routes/schema/access.js'
+import { formatOption, hostOption, wholeNumber } from '../flags.js'
+import { table } from '../table.js'
+import { shortTime } from './user.js'
+
+export const auditCommand = new Command('audit')
+  .summary('Show who has changed what')
+  .description(
+    'Lists changes, commands in containers and refusals, oldest first, with the user and its address.',
+  )
+  .option('--stack <STACK>', 'Only the records of this stack')
+  .option('--user <NAME>', 'Only the records of this user')
+  .option('-n, --last <N>', 'Only so many of the newest records', wholeNumber(1), 100)
+  .addOption(hostOption())
+  .addOption(formatOption('A table, or what /skep/v1/audit answers'))
+  .action(async ({ stack = '', user = '', last, host, format }) => {
+    const query = new URLSearchParams({ stack, user, limit: String(last) }).toString()
+    const records = (await new DaemonClient(host).json(
+      'GET',
+      `/skep/v1/audit?${query}`,
+    )) as readonly AuditResponse[]
+    const rows = records.map((one) => [
+      shortTime(one.time),
+      one.user,
+      one.from,
+      one.action,
+      one.count > 1 ? `${one.result} (${one.count} times)` : one.result,
+    ])
+    const text = table([['TIME', 'USER', 'FROM', 'ACTION', 'RESULT'], ...rows]).join('\n')
+    console.log(format === 'json' ? JSON.stringify(records, undefined, 2) : text)
+  })

@@ -1,0 +1,60 @@
+import { once } from 'node:events'
+import { accessSync, constants, existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { connect } from 'node:tls'
+import { tarEnd, tarHeader, tarPadding } from '../../env/tar.js'
+import { errorText } from '../../model/errors.js'
+import type { CredentialResponse } from '../../routes/schema/access.js'
+
+export interface Credential extends CredentialResponse {
+  /** The private key, in PEM. */
+  readonly key: string
+}
+
+const probeTimeoutMs = 3000
+
+export const isContextFile = (output: string): boolean => output.endsWith('.dockercontext')
+
+/** Fails before the user exists, because a credential that cannot be written is lost. */
+export function checkOutput(output: string, replace: boolean): void {
+  const taken = isContextFile(output) ? output : join(output, 'key.pem')
+  if (!replace && existsSync(taken)) throw new Error(`${taken} already exists: choose another --output`)
+  accessSync(isContextFile(output) || !existsSync(output) ? dirname(output) : output, constants.W_OK)
+}
+
+/** Writes an archive for `docker context import`, or a folder for `DOCKER_CERT_PATH`. Source: docker/cli cli/context/store. */
+export function writeCredential(output: string, { user, host, ca, certificate, key }: Credential): void {
+  const files = Object.entries({ 'ca.pem': ca, 'cert.pem': certificate, 'key.pem': key })
+  if (!isContextFile(output)) {
+    mkdirSync(output, { recursive: true, mode: 0o700 })
+    for (const [name, text] of files) writePrivate(join(output, name), text)
+    return
+  }
+  const meta = { Name: user.name, Metadata: {}, Endpoints: { docker: { Host: host, SkipTLSVerify: false } } }
+  const entry = (name: string, text: string) => {
+    const content = Buffer.from(text)
+    return [tarHeader(name, content.length, 0o600, 0), content, tarPadding(content.length)]
+  }
+  const tls = files.flatMap(([name, text]) => entry(`tls/docker/${name}`, text))
+  writePrivate(output, Buffer.concat([...entry('meta.json', JSON.stringify(meta)), ...tls, tarEnd]))
+}
+
+/** Returns why this machine cannot reach the port with the credential, or undefined if it can. */
+export async function probe({ host, ca, certificate: cert, key }: Credential): Promise<string | undefined> {
+  const { hostname, port } = new URL(host)
+  const socket = connect({ host: hostname.replace(/^\[|\]$/g, ''), port: Number(port), ca, cert, key })
+  try {
+    await once(socket, 'secureConnect', { signal: AbortSignal.timeout(probeTimeoutMs) })
+    return undefined
+  } catch (error) {
+    return errorText(error)
+  } finally {
+    socket.destroy()
+  }
+}
+
+/** An existing file could be a link, or readable by others. */
+function writePrivate(path: string, content: string | Buffer): void {
+  rmSync(path, { force: true })
+  writeFileSync(path, content, { mode: 0o600, flag: 'wx' })
+}

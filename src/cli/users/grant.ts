@@ -1,0 +1,36 @@
+import { Command } from 'commander'
+import { DaemonClient } from '../../client/daemon-client.js'
+import type { GrantsResponse } from '../../routes/schema/access.js'
+import { formatOption, hostOption, repeated } from '../flags.js'
+import { table } from '../table.js'
+
+export const grantCommand = new Command('grant')
+  .summary('Open a port, a network or a host name to a stack')
+  .description(
+    `Lets the deployers of a stack use something that is not its own. Without grants, lists those that exist.
+
+  port=443, port=8000-8009/udp
+  network=NAME, secret=NAME, config=NAME, volume=NAME
+  host=shop.example.org   in the rules of a proxy
+  label=traefik           all labels of a proxy that start so
+  tasks=500               the number of tasks`,
+  )
+  .argument('[STACK]')
+  .argument('[KIND=VALUE...]')
+  .option('--rm <KIND=VALUE>', 'Take this grant back (may be repeated)', repeated, [])
+  .addOption(hostOption())
+  .addOption(formatOption('A table, or what /skep/v1/grants answers'))
+  .action(async (stack, add, { rm: remove, host, format }) => {
+    const api = new DaemonClient(host)
+    if (stack === undefined && remove.length > 0) throw new Error('--rm needs a stack')
+    if (stack !== undefined && add.length + remove.length > 0)
+      await api.json('POST', `/skep/v1/stacks/${encodeURIComponent(stack)}/grants`, { json: { add, remove } })
+    const all = (await api.json('GET', '/skep/v1/grants')) as readonly GrantsResponse[]
+    const shown = all.filter((one) => stack === undefined || one.stack === stack)
+    const rows = shown.map((one) => [one.stack, one.grants.join(' ')])
+    console.log(
+      format === 'json'
+        ? JSON.stringify(shown, undefined, 2)
+        : table([['STACK', 'GRANTS'], ...rows]).join('\n'),
+    )
+  })

@@ -1,0 +1,107 @@
+import { randomBytes } from 'node:crypto'
+import { Command, InvalidArgumentError, Option } from 'commander'
+import { createCsr, generateKey, privateKeyPem } from '../../ca/index.js'
+import { DaemonClient } from '../../client/daemon-client.js'
+import { userRoles } from '../../model/access.js'
+import { durationMs } from '../../model/labels/parsers.js'
+import type { CredentialResponse, UserResponse } from '../../routes/schema/access.js'
+import { formatOption, hostOption, repeated } from '../flags.js'
+import { table } from '../table.js'
+import { checkOutput, isContextFile, probe, writeCredential } from './credential.js'
+
+const path = '/skep/v1/users'
+
+const addCommand = new Command('add')
+  .summary('Create a user, and write its credential')
+  .description(
+    `Creates a user, and writes its credential. The private key is made on this machine, and the swarm never sees it.
+
+The role view reads state and logs. deploy also changes its stacks, and runs commands in them. admin may do everything.`,
+  )
+  .argument('<NAME>')
+  .addOption(
+    new Option('--role <view|deploy|admin>', 'What the user may do').choices(userRoles).makeOptionMandatory(),
+  )
+  .option(
+    '--stack <STACK>',
+    'A stack of the user (may be repeated; a viewer without one sees all)',
+    repeated,
+    [],
+  )
+  .addOption(
+    new Option('--expires <DURATION>', 'When the credential ends, such as 12h or 30d')
+      .argParser(seconds)
+      .default(seconds('90d'), '90d'),
+  )
+  .requiredOption(
+    '-o, --output <FILE>',
+    "A file NAME.dockercontext for 'docker context import', or a folder for ca.pem, cert.pem and key.pem",
+  )
+  .option('--replace', 'Replace the user with this name, whose old credential then ends', false)
+  .addOption(hostOption())
+  .addOption(formatOption('What to print'))
+  .action(async (name, { role, stack: stacks, expires, output, replace, host, format }) => {
+    checkOutput(output, replace)
+    const key = generateKey({ randomBytes })
+    const json = { name, role, stacks, lifetimeSeconds: expires, csr: createCsr(key), replace }
+    const added = (await new DaemonClient(host).json('POST', path, { json })) as CredentialResponse
+    const credential = { ...added, key: privateKeyPem(key) }
+    writeCredential(output, credential)
+    const failure = await probe(credential)
+    if (failure !== undefined) console.error(`! This machine cannot reach ${added.host}: ${failure}`)
+    const usage = isContextFile(output)
+      ? `docker context import prod ${output}`
+      : `export DOCKER_HOST=${added.host} DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH=${output}`
+    console.log(
+      format === 'json'
+        ? JSON.stringify({ ...added.user, host: added.host })
+        : `User ${name} may connect to ${added.host} until ${shortTime(added.user.expiresAt)}. Keep ${output} secret. To use it, run:\n  ${usage}`,
+    )
+  })
+
+const listCommand = new Command('ls')
+  .summary('List users')
+  .description('Lists the users of the swarm.')
+  .addOption(hostOption())
+  .addOption(formatOption(`A table, or what ${path} answers`))
+  .action(async ({ host, format }) => {
+    const users = (await new DaemonClient(host).json('GET', path)) as readonly UserResponse[]
+    const rows = users.map(({ name, role, stacks, expiresAt = '' }) => [
+      name,
+      role,
+      stacks.join(', ') || '(all)',
+      `${shortTime(expiresAt)}${Date.parse(expiresAt) <= new Date().getTime() ? ' (expired)' : ''}`,
+    ])
+    const text = table([['NAME', 'ROLE', 'STACKS', 'EXPIRES'], ...rows]).join('\n')
+    console.log(format === 'json' ? JSON.stringify(users, undefined, 2) : text)
+  })
+
+const removeCommand = new Command('rm')
+  .summary('Remove a user')
+  .description('Removes a user. Its credential ends at once, and its open streams within two seconds.')
+  .argument('<NAME>')
+  .addOption(hostOption())
+  .addOption(formatOption('What to print'))
+  .action(async (name, { host, format }) => {
+    await new DaemonClient(host).json('DELETE', `${path}/${encodeURIComponent(name)}`)
+    console.log(format === 'json' ? JSON.stringify({ name }) : name)
+  })
+
+export const userCommand = new Command('user')
+  .summary('Add, list and remove users')
+  .description(
+    "Manages the users who reach the API over TLS. First open their port with 'skep label skep.access.listen=:2376'.",
+  )
+  .addCommand(addCommand)
+  .addCommand(listCommand)
+  .addCommand(removeCommand)
+
+export function shortTime(time = ''): string {
+  return time.replace(/\.\d+/, '')
+}
+
+function seconds(text: string): number {
+  const ms = /^\d+d$/.test(text) ? Number.parseInt(text) * 86_400_000 : durationMs(text)
+  if (ms === undefined) throw new InvalidArgumentError('It must be a duration such as 12h or 30d.')
+  return Math.ceil(ms / 1000)
+}

@@ -1,0 +1,157 @@
+import { isNamedAfter, refusalError } from '../../model/access.js'
+import { SwarmError } from '../../model/errors.js'
+import { parseImageReference } from '../../model/image-reference.js'
+import type { Service, User } from '../../model/objects.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
+import { stackLabel, stackOf } from '../../model/stack.js'
+import type { Change, Tx, View } from '../../store/store.js'
+import { checkNoOverlap, deployedByUsers } from '../control/users.js'
+import { mustAllowSpec, mustDeploy, mustOwnService, type SpecKind } from './admission.js'
+import { granted, howToGrant, type StackScope } from './rule.js'
+
+/** The tasks that a stack may have without a grant, and the objects of one kind that it may have for each of them. */
+const stackLimits = { tasks: 100, objectsPerTask: 5 } as const
+
+/** A deployer's transaction. */
+export interface UserWrite {
+  readonly tx: Tx
+  readonly committed: View
+  readonly user: User
+  /** The registry logins that came with the request. */
+  readonly sentLogins: readonly unknown[]
+}
+
+/**
+ * Checks everything that a deployer's transaction has changed, whichever write has done it. It sees the resulting
+ * objects, with their defaults and IDs, and after a rollback.
+ * @throws {SwarmError} PermissionDenied, which undoes the transaction.
+ */
+export function checkChanges(write: UserWrite): void {
+  const { tx, user, sentLogins } = write
+  // A copy, because the loop adds changes.
+  const changes = [...tx.changes]
+  for (const change of changes) {
+    if (!isAllowed(write, change))
+      throw new SwarmError('PermissionDenied', `${user.id} may not change ${change.table} outside its stacks`)
+    if (change.table === 'services') dropLoginOfOthers(tx, change.before, change.after, sentLogins)
+  }
+}
+
+function isAllowed(write: UserWrite, change: Change): boolean {
+  const { user } = write
+  const deploys = (stack = '') => user.role === 'deploy' && user.stacks.includes(stack)
+  switch (change.table) {
+    case 'services':
+      checkService(write, change.before, change.after)
+      return true
+    case 'networks':
+    case 'secrets':
+    case 'configs':
+      checkObject(write, kinds[change.table], change.before, change.after)
+      return true
+    case 'tasks':
+      return deploys(change.before?.serviceAnnotations.labels[stackLabel])
+    case 'stacks':
+      return deploys(change.id) && String(change.before?.grants ?? '') === String(change.after?.grants)
+    case 'localVolumes': {
+      const left = change.before?.users.filter((name) => change.after?.users.includes(name) !== true)
+      return left?.every((name) => user.stacks.some((stack) => isNamedAfter(stack, name))) === true
+    }
+    // These only record what has happened to services.
+    case 'revisions':
+    case 'deployments':
+    case 'removedServices':
+    case 'localImages':
+      return true
+    case 'audit':
+    case 'clusters':
+    case 'nodes':
+    case 'users':
+    case 'volumes':
+    case 'volumeMoves':
+      return false
+    default:
+      return change satisfies never
+  }
+}
+
+const kinds = { networks: 'network', secrets: 'secret', configs: 'config' } as const
+
+interface Named {
+  readonly spec: Pick<ServiceSpec, 'Name' | 'Labels'>
+}
+
+function checkObject(
+  { tx, committed, user }: UserWrite,
+  kind: SpecKind,
+  before?: Named,
+  after?: Named,
+): void {
+  const { spec } = before ?? after ?? { spec: {} }
+  const { Name: name = '' } = spec
+  const scope = { view: tx, committed, stack: mustDeploy(user, kind, name, stackOf({ spec })) }
+  if (after === undefined) return
+  const refuse = (field: string, text: string) => refusalError(user.id, { kind, name, field, text })
+  if (stackOf(after) !== scope.stack) throw refuse(`Labels[${stackLabel}]`, `it must stay ${scope.stack}`)
+  mustAllowSpec(user, scope, kind, after.spec, before === undefined)
+  const limit = stackLimits.objectsPerTask * taskLimitOf(scope)
+  if (before === undefined && tx[`${kind}s`].countBy('stack', scope.stack) > limit)
+    throw refuse('Name', `the stack may have ${limit} ${kind}s. Remove those that it no longer uses`)
+}
+
+function checkService(write: UserWrite, before?: Service, after?: Service): void {
+  const { tx, user } = write
+  if (before !== undefined) mustOwnService(user, tx, before.spec)
+  if (after === undefined || after.spec === before?.spec) return
+  // An update that fails returns to the previous spec.
+  for (const spec of before === undefined ? [] : [after.spec, after.previousSpec ?? after.spec])
+    mustOwnService(user, tx, spec)
+  checkObject(write, 'service', before, after)
+  if (tasksOf(tx, after) <= (before === undefined ? 0 : tasksOf(tx, before))) return
+  const scope = { view: tx, stack: stackOf(after) ?? '' }
+  const total = tx.services.by('stack', scope.stack).reduce((sum, one) => sum + tasksOf(tx, one), 0)
+  if (total <= taskLimitOf(scope)) return
+  const text = `the stack would have ${total} tasks, but may have ${taskLimitOf(scope)}. ${howToGrant(scope, 'tasks', total)}`
+  throw refusalError(user.id, { kind: 'service', name: after.spec.Name ?? '', field: 'Mode', text })
+}
+
+function taskLimitOf(scope: StackScope): number {
+  return Number(granted(scope, 'tasks')[0] ?? stackLimits.tasks)
+}
+
+function tasksOf(tx: Tx, { spec: { Mode: { Replicated, ReplicatedJob: job } = {} } }: Service): number {
+  if (job !== undefined) return Math.max(job.MaxConcurrent ?? 1, job.TotalCompletions ?? 1)
+  return Replicated?.Replicas ?? tx.nodes.size
+}
+
+/**
+ * A service keeps its registry login through updates. With another image, a deployer could send an administrator's login
+ * to its own registry, or pull the private images of others. So a stored login stays only with its repository.
+ */
+function dropLoginOfOthers(
+  tx: Tx,
+  before: Service | undefined,
+  after: Service | undefined,
+  sentLogins: readonly unknown[],
+): void {
+  if (before === undefined || after?.registryAuth === undefined || sentLogins.includes(after.registryAuth))
+    return
+  const repositoryOf = (spec?: ServiceSpec) => {
+    const { domain, path } = parseImageReference(spec?.TaskTemplate?.ContainerSpec?.Image ?? '') ?? {}
+    return `${domain}/${path}`
+  }
+  const isFor = (login: string | undefined, spec?: ServiceSpec) =>
+    login === after.registryAuth && repositoryOf(spec) === repositoryOf(after.spec)
+  if (!isFor(before.registryAuth, before.spec) && !isFor(before.previousRegistryAuth, before.previousSpec))
+    tx.update('services', after.id, { registryAuth: undefined })
+}
+
+/** @throws {SwarmError} FailedPrecondition if an administrator starts a stack whose volumes a deployer could mount. */
+export function checkNewStacks(tx: Tx): void {
+  if (tx.users.size === 0) return
+  for (const change of tx.changes) {
+    if (change.table !== 'services') continue
+    const [before, after] = [change.before, change.after].map((service) => service && stackOf(service))
+    if (after !== undefined && after !== before) checkNoOverlap(after, deployedByUsers(tx))
+  }
+}

@@ -1,0 +1,63 @@
+import { stackOf } from '../../model/stack.js'
+import type { AuditEntry } from '../../store/audit.js'
+import type { View } from '../../store/store.js'
+import type { Control } from '../control/interface.js'
+import { findConfig, findNetwork, findNode, findSecret, findService, findVolume } from '../control/lookup.js'
+
+type Labelled = Parameters<typeof stackOf>[0]['spec'] & { readonly Name?: string }
+
+/** The arguments of a write that may appear in the audit log. */
+interface Names {
+  readonly id?: string
+  readonly ref?: string
+  readonly name?: string
+  readonly stack?: string | object
+  readonly spec?: Labelled
+  readonly options?: Labelled
+  readonly rollback?: string
+  readonly add?: readonly string[]
+  readonly remove?: readonly string[]
+  readonly role?: string
+  readonly digest?: string
+}
+
+const finders: Readonly<Record<string, (view: View, ref: string) => Labelled>> = {
+  service: (view, ref) => findService(view, ref).spec,
+  job: (view, ref) => findService(view, ref).spec,
+  network: (view, ref) => findNetwork(view, ref).spec,
+  secret: (view, ref) => findSecret(view, ref).spec,
+  config: (view, ref) => findConfig(view, ref).spec,
+  volume: (view, ref) => findVolume(view, ref).spec,
+  node: (view, ref) => ({ Name: findNode(view, ref).description?.Hostname ?? ref }),
+}
+
+/**
+ * Describes a write for the audit log, such as `update service shop_web`. It names the object, but never its content.
+ * @param view the state before the write.
+ */
+export function describeWrite(view: View, write: keyof Control, args: unknown): Omit<AuditEntry, 'result'> {
+  const { id, ref, name, stack, spec, options, rollback, add, remove, role, digest } = args as Names
+  const [verb, ...nouns] = write.split(/(?=[A-Z])/).map((word) => word.toLowerCase())
+  const object = (id === undefined ? undefined : tryFind(view, nouns.join(), id)) ?? spec ?? options
+  const named = typeof stack === 'string' ? stack : undefined
+  const owner = write === 'deployStack' ? name : (named ?? (object && stackOf({ spec: object })))
+  const words = [
+    rollback === 'previous' ? 'rollback' : verb,
+    ...nouns,
+    write === 'updateSwarm' ? undefined : (object?.Name ?? name ?? named ?? id ?? ref),
+    role && `as ${role}`,
+    digest,
+    ...(add ?? []).map((grant) => `+${grant}`),
+    ...(remove ?? []).map((grant) => `-${grant}`),
+  ]
+  return { action: words.filter(Boolean).join(' '), ...(owner !== undefined && { stack: owner }) }
+}
+
+function tryFind(view: View, kind: string, ref: string): Labelled | undefined {
+  try {
+    return finders[kind]?.(view, ref)
+  } catch {
+    // The write itself reports an object that is missing or ambiguous.
+    return undefined
+  }
+}

@@ -1,0 +1,60 @@
+import type { Env } from '../../env/env.js'
+import type { ApiCaller } from '../../model/access.js'
+import { addAuditRecord, type AuditEntry } from '../../store/audit.js'
+import type { Store, Tx } from '../../store/store.js'
+import { createControl, type ControlOptions } from '../control/control.js'
+import type { Control } from '../control/interface.js'
+import { controlOf, writeOf } from '../forwarding-control.js'
+import { userOf } from './admission.js'
+import { checkChanges, checkNewStacks } from './changes.js'
+import { describeWrite } from './describe.js'
+
+/** The arguments that matter here, in the writes that have them. */
+interface CommonArgs {
+  readonly dryRun?: boolean
+  readonly registryAuth?: string
+  readonly registryAuths?: Readonly<Record<string, string>>
+}
+
+/**
+ * Returns the leader's `Control` for one caller. Each transaction looks the user up, runs the write, checks what it has
+ * changed, and adds the audit record. So a write and its record commit together or not at all.
+ */
+export function guardedControl(env: Env, store: Store, options: ControlOptions, caller: ApiCaller): Control {
+  return controlOf(async (name, args) => {
+    const { dryRun, registryAuth, registryAuths = {} } = args as CommonArgs
+    let entry: AuditEntry | undefined
+    let isRecorded = false
+    const record = (tx: Tx) => {
+      if (entry !== undefined) addAuditRecord(env, tx, caller, entry)
+      isRecorded = true
+    }
+    const verify = (tx: Tx) => {
+      const user = userOf(tx, caller, tx.nowMs)
+      if (user === undefined || user.role === 'admin') return () => checkNewStacks(tx)
+      const sentLogins = [registryAuth, ...Object.values(registryAuths)]
+      return () => checkChanges({ tx, committed: store.view, user, sentLogins })
+    }
+    let checkResult: () => void = () => undefined
+    const update: Store['update'] = (write) =>
+      store.update((tx) => {
+        checkResult = verify(tx)
+        entry ??= { ...describeWrite(tx, name, args), result: 'ok' }
+        const result = write(tx)
+        checkResult()
+        if (!isRecorded && tx.changes.length > 0) record(tx)
+        return result
+      })
+
+    const { view } = store
+    const control = createControl(env, { view, update }, { ...options, checkDryRun: () => checkResult() })
+    if (name === 'noteRequest') entry = args as AuditEntry
+    const result = await writeOf(control, name)(args)
+    if (dryRun === true) return result
+    entry ??= { ...describeWrite(view, name, args), result: 'ok' }
+    // A write that finds nothing to change is acknowledged too.
+    if (!isRecorded) await store.update(record)
+    env.log.info({ user: caller.name, from: caller.from, ...entry }, 'audit')
+    return result
+  })
+}

@@ -1,0 +1,123 @@
+import { isNamedAfter } from '../../model/access.js'
+import { affinityTerms } from '../../model/labels/affinity.js'
+import type { LabelName, labelTable } from '../../model/labels/table.js'
+import { stackImageLabel, stackLabel } from '../../model/stack.js'
+import {
+  all,
+  byGrant,
+  entries,
+  free,
+  granted,
+  howToGrant,
+  never,
+  noVerdict,
+  only,
+  ownName,
+  type Rule,
+} from './rule.js'
+
+/** The `skep.*` labels of services and containers. */
+type SpecLabel = {
+  [Name in LabelName]: (typeof labelTable)[Name]['of'][number] extends 'swarm' ? never : Name
+}[LabelName]
+
+const ownServices: Rule<string> = (text, scope) =>
+  all<void>(
+    ...(affinityTerms.parse(text) ?? []).map(({ selector }) =>
+      'name' in selector
+        ? () => ownName(selector.name, scope)
+        : never('selects services by a label', 'Name the services of the stack instead'),
+    ),
+  )(undefined, scope)
+
+const reachesHost = never('gives the container a part of the host')
+
+/** What a deployer may do with each `skep.*` label. The compiler demands a verdict for a new label. */
+const skepLabelRules: Readonly<Record<SpecLabel, Rule<string>>> = {
+  'skep.affinity': ownServices,
+  'skep.anti-affinity': ownServices,
+  'skep.api': never('shows the services of all stacks'),
+  'skep.confined': only('true'),
+  // `spec-rules.ts` checks the name if the service joins a network of others.
+  'skep.container-name': free,
+  'skep.cron': free,
+  'skep.cron.catch-up': free,
+  'skep.cron.overlap': free,
+  'skep.cron.timeout': free,
+  'skep.cron.timezone': free,
+  'skep.devices': reachesHost,
+  'skep.drain-delay': free,
+  'skep.files': free,
+  'skep.gpus': reachesHost,
+  // `spec-rules.ts` checks that the image belongs to the stack.
+  'skep.image': free,
+  'skep.ingress': free,
+  'skep.ipc': only('none', 'private'),
+  'skep.lb': free,
+  'skep.lb.idle': free,
+  'skep.pid': reachesHost,
+  'skep.placement.strategy': free,
+  'skep.privileged': only('false'),
+  'skep.project-paths': never("chooses the paths that an administrator's next deployment mounts"),
+  'skep.publish-addr': free,
+  'skep.rebalance': free,
+  'skep.security-opt': only('no-new-privileges', 'no-new-privileges=true'),
+  'skep.shm-size': free,
+  'skep.sim.exit': free,
+  'skep.sim.health': free,
+  'skep.sim.log': free,
+  'skep.sim.pull': free,
+  'skep.sim.start': free,
+  'skep.sim.stop': free,
+  'skep.start.protect': free,
+  'skep.sticky': free,
+  'skep.update.deadline': free,
+  'skep.volume-copies': free,
+}
+const skepRules = new Map<string, Rule<string>>(Object.entries(skepLabelRules))
+
+/** Allows a host name that `skep grant` has opened to the stack. */
+const grantedHost = byGrant('host')
+
+/** Allows a rule of Traefik that matches only granted hosts. */
+const traefikRule: Rule<string> = (rule, scope) =>
+  all<void>(
+    ...rule.split('||').map((term) => {
+      const host = /^Host\(`([^`]*)`\)( *&& *Path(Prefix)?\(`[^`]*`\))?$/.exec(term.trim())?.[1]
+      return host === undefined
+        ? never('may match any host', `Write Host(\`NAME\`). ${howToGrant(scope, 'label', 'traefik')}`)
+        : () => grantedHost(host, scope)
+    }),
+  )(undefined, scope)
+
+const traefikSwitch = /^traefik\.(enable|(docker|swarm)\.network)$/
+const traefikRouter = /^traefik\.http\.routers\.([\w-]+)\.(rule|entrypoints|tls|tls\.certresolver)$/
+const traefikService = /^traefik\.http\.services\.([\w-]+)\.loadbalancer\.server\.(?:port|scheme)$/
+
+/** A proxy merges the labels of all stacks. So a stack may only describe routers with its own names and hosts. */
+function proxyRule(key: string): Rule<string> {
+  return (value, scope) => {
+    if (granted(scope, 'label').some((start) => key.startsWith(start))) return undefined
+    const [, name, part] = traefikRouter.exec(key) ?? traefikService.exec(key) ?? []
+    if (name === undefined && !traefikSwitch.test(key))
+      return `it configures a proxy that other stacks share. ${howToGrant(scope, 'label', key)}`
+    if (name !== undefined && !isNamedAfter(scope.stack, name)) return ownName(name, scope)
+    if (part === 'rule') return traefikRule(value, scope)
+    return granted(scope, 'host').length > 0 ? undefined : grantedHost('NAME', scope)
+  }
+}
+
+function labelRule(key: string, skepRule: Rule<string>): Rule<string> {
+  if (key === stackLabel) return (value, scope) => only(scope.stack)(value, scope)
+  if (key.startsWith('skep.')) return skepRule
+  if (/^(traefik|caddy)/i.test(key)) return proxyRule(key)
+  const isReserved =
+    key !== stackImageLabel && /^(com\.docker|io\.podman|io\.containers|run\.oci)\./.test(key)
+  return isReserved ? never('is reserved for the engine') : free
+}
+
+/** For the labels of services and containers. */
+export const workloadLabels = entries((key) => labelRule(key, skepRules.get(key) ?? noVerdict))
+
+/** For the labels of networks, volumes, secrets and configs. */
+export const objectLabels = entries((key) => labelRule(key, never('is reserved for Skep')))

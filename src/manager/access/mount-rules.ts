@@ -1,0 +1,63 @@
+import { isNamedAfter } from '../../model/access.js'
+import type { Mount } from '../../model/spec/index.js'
+import { objectLabels } from './label-rules.js'
+import { all, byGrant, each, fields, free, never, only, type Rule } from './rule.js'
+
+type Part<K extends keyof Mount> = NonNullable<Mount[K]>
+
+/** Podman's API joins the parts of a mount with commas and colons, so a path with them could add a source. */
+export const plainPath: Rule<string> = (path) =>
+  /[,:"'\\{\p{C}]|(^|\/)\.\.(\/|$)/u.test(path)
+    ? 'it has a template, "..", or one of ,:"\'\\. Choose a plain path'
+    : undefined
+
+/** These placeholders expand to parts of a name. The start of the name is literal, so it decides the owner. */
+const placeholders = /\{\{ *\.(Task\.(Slot|ID)|Node\.(ID|Hostname)|Service\.Name) *\}\}/g
+
+const volumeName: Rule<string> = (name, scope) => {
+  if (!/^[\w.-]+$/.test(name.replace(placeholders, 'x')))
+    return 'it may only have letters, digits, _.- and placeholders such as {{.Task.Slot}}. Rename the volume'
+  return isNamedAfter(scope.stack, name) ? undefined : byGrant('volume')(name, scope)
+}
+
+const source: Rule<Mount> = ({ Type, Source = '' }, scope) => {
+  const type = Type?.toLowerCase() || 'bind'
+  if (type === 'tmpfs') return undefined
+  if (type === 'volume') return Source === '' ? undefined : volumeName(Source, scope)
+  if (type === 'cluster') return byGrant('volume')(Source, scope)
+  return type === 'image'
+    ? `it mounts the image ${Source} from the node's cache. Copy the files into the service's image`
+    : `it mounts ${Source} of the host. Use a named volume, or a read-only file of the project`
+}
+
+const tmpfsOption: Rule<readonly string[]> = (option) =>
+  /^(r[ow]|(no)?exec|nosuid|nodev|noatime|(uid|gid|mode|size|nr_inodes)=\d+[kmg%]?)$/i.test(option.join('='))
+    ? undefined
+    : `${option.join('=')} is not a harmless option of tmpfs. Remove it`
+
+export const mountRule = all<Mount>(
+  source,
+  fields<Mount>({
+    Type: free,
+    Source: (name, scope) => plainPath(name.replace(placeholders, ''), scope),
+    Target: plainPath,
+    ReadOnly: free,
+    Consistency: free,
+    BindOptions: never('belongs to a mount of the host'),
+    ImageOptions: never('belongs to a mount of an image'),
+    ClusterOptions: fields<Part<'ClusterOptions'>>({}),
+    TmpfsOptions: fields<Part<'TmpfsOptions'>>({ SizeBytes: free, Mode: free, Options: each(tmpfsOption) }),
+    VolumeOptions: fields<Part<'VolumeOptions'>>({
+      NoCopy: free,
+      Labels: objectLabels,
+      Subpath: plainPath,
+      DriverConfig: fields<NonNullable<Part<'VolumeOptions'>['DriverConfig']>>({
+        Name: only('local'),
+        Options: never(
+          'can mount a path or a device of the host',
+          "An administrator can create the volume, and allow it with 'skep grant STACK volume=NAME'",
+        ),
+      }),
+    }),
+  }),
+)

@@ -1,0 +1,190 @@
+import { memoize } from '../../env/memoize.js'
+import { grantsOfKind, isNamedAfter, type GrantKind } from '../../model/access.js'
+import type { Config, Meta, Service, User } from '../../model/objects.js'
+import type { Driver, ServiceSpec, TaskSpec } from '../../model/spec/index.js'
+import { stackLabel, stackOf } from '../../model/stack.js'
+import type { View } from '../../store/store.js'
+import type { ReadTable } from '../../store/table.js'
+import type { SwarmEvent } from '../events/event.js'
+
+/** Returns an object as a user may see it, or undefined to hide it. */
+type Show<T> = (object: T) => T | undefined
+
+/** Whether a user sees a stack. A viewer without stacks sees all, and the objects of none. */
+function seesStack({ role, stacks }: User, stack: string | undefined): boolean {
+  return stacks.length === 0 ? role !== 'deploy' : stack !== undefined && stacks.includes(stack)
+}
+
+/** Whether a user sees what has only a name: a local volume, or an object that has been removed. */
+export function seesName(view: View, user: User, kind: GrantKind | undefined, name: string): boolean {
+  return (
+    seesStack(user, undefined) ||
+    user.stacks.some((stack) => isNamedAfter(stack, name)) ||
+    (kind !== undefined && isGranted(view, user, kind, name))
+  )
+}
+
+/** An event has no labels, and its object may be gone. So only a name of the stack shows that it is the user's. */
+export function seesEvent(view: View, user: User, { type, id, attributes }: SwarmEvent): boolean {
+  if (type === 'node') return true
+  if (!seesName(view, user, undefined, attributes['service.name'] ?? attributes['name'] ?? '')) return false
+  const [table, objectId] =
+    type === 'task' ? (['services', attributes['service'] ?? ''] as const) : ([`${type}s`, id] as const)
+  return (
+    view[table].get(objectId) === undefined || restrictedView(user, view)[table].get(objectId) !== undefined
+  )
+}
+
+function isGranted(view: View, { stacks }: User, kind: GrantKind, name = ''): boolean {
+  return stacks.some((stack) => grantsOfKind(view.stacks.get(stack)?.grants, kind).includes(name))
+}
+
+/**
+ * Returns the store as a viewer or deployer sees it. The routes read nothing else for such a user. So other stacks are
+ * absent from every list, filter, look-up and status, as if they did not exist.
+ */
+export const restrictedView = memoize((user: User, view: View): View => {
+  const sees = (stack: string | undefined) => seesStack(user, stack)
+  const isNamed = (name: string) => seesName(view, user, undefined, name)
+  const hidesValues = user.role === 'view'
+  const table = <T extends Meta, I extends string>(source: ReadTable<T, I>, show: Show<T>) =>
+    filteredTable(source, show, () => view.stacks.list())
+  const where = <T extends Meta, I extends string>(
+    source: ReadTable<T, I>,
+    isVisible: (object: T) => boolean,
+    redact?: (object: T) => T,
+  ) => {
+    const shown = redact !== undefined && hidesValues ? memoize(redact) : (object: T) => object
+    return table(source, (object) => (isVisible(object) ? shown(object) : undefined))
+  }
+  const isOwn = (object: Parameters<typeof stackOf>[0]) => sees(stackOf(object))
+  const isUsable = (kind: GrantKind) => (object: Pick<Config, 'spec'>) =>
+    isOwn(object) || isGranted(view, user, kind, object.spec.Name)
+  const withSpec = <T extends { readonly spec: ServiceSpec }>(object: T) => ({
+    ...object,
+    spec: redactService(object.spec),
+  })
+  return {
+    clusters: table(view.clusters, ({ unlockKey: _key, accessCa: _ca, ...cluster }) => ({
+      ...cluster,
+      rootCa: { certPem: cluster.rootCa.certPem, lastForcedRotation: 0 },
+      joinTokens: { worker: '', manager: '' },
+    })),
+    nodes: view.nodes,
+    // No route lists images. The status looks up those of visible services.
+    localImages: view.localImages,
+    networks: where(view.networks, (one) => one.spec.Ingress === true || isUsable('network')(one)),
+    secrets: where(view.secrets, isUsable('secret')),
+    configs: where(view.configs, isUsable('config'), ({ spec: { Data: _data, ...spec }, ...config }) => ({
+      ...config,
+      spec,
+    })),
+    volumes: where(
+      view.volumes,
+      ({ spec }) => sees(undefined) || isGranted(view, user, 'volume', spec.Name),
+      (one) => ({ ...one, spec: { ...one.spec, Driver: { ...one.spec.Driver, Options: {} } } }),
+    ),
+    localVolumes: table(view.localVolumes, (copy) => {
+      const [users, leftBy] = [copy.users.filter(isNamed), copy.leftBy.filter(isNamed)]
+      const isVisible = users.length + leftBy.length > 0 || seesName(view, user, 'volume', copy.source)
+      return isVisible ? { ...copy, users, leftBy } : undefined
+    }),
+    volumeMoves: where(view.volumeMoves, ({ volumes }) => volumes.every(isNamed)),
+    services: where(view.services, isOwn, ({ previousSpec, ...service }: Service) => ({
+      ...withSpec(service),
+      ...(previousSpec && { previousSpec: redactService(previousSpec) }),
+    })),
+    revisions: where(view.revisions, isOwn, withSpec),
+    removedServices: where(view.removedServices, isOwn, withSpec),
+    deployments: where(
+      view.deployments,
+      ({ stack }) => sees(stack),
+      (one) => ({ ...one, services: one.services.map(redactService) }),
+    ),
+    tasks: where(
+      view.tasks,
+      ({ serviceAnnotations }) => sees(serviceAnnotations.labels[stackLabel]),
+      (task) => ({ ...task, spec: redactTask(task.spec) }),
+    ),
+    users: where(view.users, ({ id }) => id === user.id),
+    stacks: where(view.stacks, ({ id }) => sees(id)),
+    audit: where(view.audit, ({ stack }) => sees(stack)),
+  }
+})
+
+/** @param grantsOf returns a value that changes with the grants, on which `show` depends. */
+function filteredTable<T extends Meta, I extends string>(
+  source: ReadTable<T, I>,
+  show: Show<T>,
+  grantsOf: () => object,
+): ReadTable<T, I> {
+  // The routes cache the JSON of a list for as long as it is the same array.
+  const cached = memoize((objects: readonly T[], _grants: object) =>
+    objects.flatMap((one) => show(one) ?? []),
+  )
+  const filter = (objects: readonly T[]) => cached(objects, grantsOf())
+  return {
+    get(id) {
+      const object = source.get(id)
+      return object && show(object)
+    },
+    list: () => filter(source.list()),
+    unsorted: () => filter(source.list()),
+    get size() {
+      return filter(source.list()).length
+    },
+    byIdPrefix: (prefix) => filter(source.byIdPrefix(prefix)),
+    by: (index, key) => filter(source.by(index, key)),
+    countBy: (index, key) => filter(source.by(index, key)).length,
+  }
+}
+
+function redactService(spec: ServiceSpec): ServiceSpec {
+  return { ...spec, TaskTemplate: redactTask(spec.TaskTemplate ?? {}) }
+}
+
+const hidden = '(hidden)'
+
+/** Hides the values that often are passwords: variables, and the options of drivers. */
+const redactTask = memoize(({ ContainerSpec: container, LogDriver, ...task }: TaskSpec): TaskSpec => {
+  const { Env, Mounts } = container ?? {}
+  return {
+    ...task,
+    ...(LogDriver && { LogDriver: redactDriver(LogDriver) }),
+    ContainerSpec: {
+      ...container,
+      ...(Env && { Env: Env.map((text) => text.replace(/=.*/s, `=${hidden}`)) }),
+      ...(Mounts && {
+        Mounts: Mounts.map((mount) => {
+          const { VolumeOptions: options } = mount
+          if (options?.DriverConfig === undefined) return mount
+          return { ...mount, VolumeOptions: { ...options, DriverConfig: redactDriver(options.DriverConfig) } }
+        }),
+      }),
+    },
+  }
+})
+
+function redactDriver({ Options, ...driver }: Driver): Driver {
+  const names = Object.keys(Options ?? {})
+  return { ...driver, ...(Options && { Options: Object.fromEntries(names.map((name) => [name, hidden])) }) }
+}
+
+const namedTables = ['services', 'networks', 'secrets', 'configs', 'volumes'] as const
+
+/**
+ * Replaces the names and IDs of objects that `visible` hides. Use it for texts that must come from the whole store, such
+ * as the error for a port that is in use.
+ * @param sent text from the user. Its words stay, because replacing one would confirm a guess.
+ */
+export function hideOthers(text: string, whole: View, visible: View, sent = ''): string {
+  const has = (view: View, word: string) =>
+    view.tasks.get(word) !== undefined ||
+    namedTables.some((name) => view[name].get(word) ?? view[name].countBy('name', word.toLowerCase()) > 0)
+  // Every swarm has networks with these two names, which are common words too.
+  const lowerSent = `${sent.toLowerCase()} host bridge`
+  const hide = (word: string) =>
+    has(whole, word) && !has(visible, word) && !lowerSent.includes(word.toLowerCase()) ? hidden : word
+  // The names of secrets may have dots, while dots separate the parts of a task's name.
+  return text.replace(/[\w.-]*\w/g, hide).replace(/[\w-]+/g, hide)
+}

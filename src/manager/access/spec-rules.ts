@@ -1,0 +1,348 @@
+import { isNamedAfter } from '../../model/access.js'
+import { mtuOption } from '../../model/data-path-network.js'
+import { parseImageReference } from '../../model/image-reference.js'
+import { joinedNetworks } from '../../model/joined-networks.js'
+import { localDigestOf, ownRegistry, usesLocalImage } from '../../model/local-images.js'
+import { containerNameLabel } from '../../model/network-labels.js'
+import type {
+  ContainerSpec,
+  Driver,
+  NetworkAttachmentConfig,
+  NetworkSpec,
+  Placement,
+  PortConfig,
+  Privileges,
+  SecretSpec,
+  ServiceMode,
+  ServiceSpec,
+  TaskSpec,
+  UpdateConfig,
+} from '../../model/spec/index.js'
+import { revisionsOf } from '../../manager/policy/revisions.js'
+import { objectLabels, workloadLabels } from './label-rules.js'
+import { mountRule, plainPath } from './mount-rules.js'
+import {
+  all,
+  askAdministrator,
+  below,
+  each,
+  entries,
+  fields,
+  findNamed,
+  free,
+  granted,
+  howToGrant,
+  isOwn,
+  keys,
+  never,
+  only,
+  ownName,
+  ownOrGranted,
+  type Rule,
+  type StackScope,
+} from './rule.js'
+
+/** The fields that a deployer may set. docs/users.md explains them to users. */
+
+type Part<T, K extends keyof T> = NonNullable<T[K]>
+type Item<T, K extends keyof T> = Part<T, K> extends readonly (infer One)[] ? One : never
+
+const loosens = never('loosens the isolation of the container')
+const forWindows = never('is for Windows')
+const file = fields<Part<Item<ContainerSpec, 'Secrets'>, 'File'>>({
+  Name: plainPath,
+  UID: free,
+  GID: free,
+  Mode: free,
+})
+
+const privileges = fields<Privileges>({
+  CredentialSpec: forWindows,
+  SELinuxContext: fields<Part<Privileges, 'SELinuxContext'>>({
+    Disable: loosens,
+    User: loosens,
+    Role: loosens,
+    Type: loosens,
+    Level: loosens,
+  }),
+  Seccomp: fields<Part<Privileges, 'Seccomp'>>({ Mode: only('default'), Profile: loosens }),
+  AppArmor: fields<Part<Privileges, 'AppArmor'>>({ Mode: only('default') }),
+  NoNewPrivileges: free,
+})
+
+/** The capabilities that every container has. A service may drop all, and add some of these again. */
+const defaultCapabilities =
+  /^(CAP_)?(AUDIT_WRITE|CHOWN|DAC_OVERRIDE|FOWNER|FSETID|KILL|NET_BIND_SERVICE|SET(FCAP|GID|PCAP|UID)|SYS_CHROOT)$/
+const harmlessSysctl =
+  /^net\.(core\.somaxconn|ipv4\.(tcp_\w+|ip_local_port_range|ip_unprivileged_port_start))$/
+
+/** Engines also resolve the start of an image's ID, which would reach every image of the node. */
+const image: Rule<string> = (name) =>
+  name.startsWith('sha256:') || parseImageReference(name)?.domain === ownRegistry
+    ? "it names an image in the node's cache. Name an image of a registry, or build one with skep deploy"
+    : undefined
+
+const container = fields<ContainerSpec>({
+  Image: image,
+  Labels: workloadLabels,
+  Command: free,
+  Args: free,
+  Hostname: free,
+  // Podman copies the variables of its own process that match a name with `*`.
+  Env: each((text) => (/^[^=]*\*/.test(text) ? 'its name has a *. Remove it' : undefined)),
+  Dir: free,
+  User: free,
+  Groups: free,
+  Privileges: privileges,
+  Init: free,
+  StopSignal: free,
+  TTY: free,
+  OpenStdin: free,
+  ReadOnly: free,
+  Mounts: each(mountRule),
+  StopGracePeriod: free,
+  Healthcheck: fields<Part<ContainerSpec, 'Healthcheck'>>({
+    Test: free,
+    Interval: free,
+    Timeout: free,
+    StartPeriod: free,
+    StartInterval: free,
+    Retries: free,
+  }),
+  Hosts: free,
+  DNSConfig: fields<Part<ContainerSpec, 'DNSConfig'>>({ Nameservers: free, Search: free, Options: free }),
+  Secrets: each(
+    fields<Item<ContainerSpec, 'Secrets'>>({
+      SecretName: ownOrGranted('secret'),
+      SecretID: ownOrGranted('secret'),
+      File: file,
+    }),
+  ),
+  Configs: each(
+    fields<Item<ContainerSpec, 'Configs'>>({
+      ConfigName: ownOrGranted('config'),
+      ConfigID: ownOrGranted('config'),
+      File: file,
+      Runtime: forWindows,
+    }),
+  ),
+  Isolation: only('default'),
+  Sysctls: entries((name) => (harmlessSysctl.test(name) ? free : loosens)),
+  CapabilityAdd: each((name, scope) => (defaultCapabilities.test(name) ? undefined : loosens(name, scope))),
+  CapabilityDrop: free,
+  Ulimits: each(
+    fields<Item<ContainerSpec, 'Ulimits'>>({
+      Name: only('core', 'memlock', 'nofile', 'nproc', 'stack'),
+      Hard: free,
+      Soft: free,
+    }),
+  ),
+  OomScoreAdj: (value) =>
+    value < 0 ? `it makes the kernel kill other processes first. ${askAdministrator}` : undefined,
+})
+
+/** An administrator may have given the stack a network that leads to the host. That needs a grant, too. */
+const network: Rule<string> = (ref, scope) => {
+  const spec = scope.view.networks.get(findNamed(scope.view, 'network', ref)?.id ?? '')?.spec
+  const isPlain = spec === undefined || spec.Driver === 'overlay' || !isOwn(scope, 'network', ref)
+  if (isPlain || granted(scope, 'network').includes(spec.Name ?? ''))
+    return ownOrGranted('network')(ref, scope)
+  return `${spec.Name} is not an overlay network. ${howToGrant(scope, 'network', spec.Name ?? '')}`
+}
+
+const attachments = each(
+  all<NetworkAttachmentConfig>(
+    ({ Target = '' }, scope) => below('.Target', network(Target, scope)),
+    fields<NetworkAttachmentConfig>({ Target: free, Aliases: free, DriverOpts: loosens }),
+    ({ Target = '', Aliases = [] }, scope) =>
+      isOwn(scope, 'network', Target) ? undefined : below('.Aliases', each(ownName)(Aliases, scope)),
+  ),
+)
+
+type Resources = Part<TaskSpec, 'Resources'>
+
+const task = fields<TaskSpec>({
+  ContainerSpec: container,
+  PluginSpec: never('installs a plugin of the engine'),
+  NetworkAttachmentSpec: never('belongs to standalone containers'),
+  Resources: fields<Resources>({
+    Limits: fields<Part<Resources, 'Limits'>>({ NanoCPUs: free, MemoryBytes: free, Pids: free }),
+    Reservations: fields<Part<Resources, 'Reservations'>>({
+      NanoCPUs: free,
+      MemoryBytes: free,
+      GenericResources: never('claims devices of the host'),
+    }),
+    SwapBytes: free,
+    MemorySwappiness: free,
+  }),
+  RestartPolicy: fields<Part<TaskSpec, 'RestartPolicy'>>({
+    Condition: free,
+    Delay: free,
+    MaxAttempts: free,
+    Window: free,
+  }),
+  Placement: fields<Placement>({
+    Constraints: free,
+    Preferences: each(
+      fields<Item<Placement, 'Preferences'>>({
+        Spread: fields<Part<Item<Placement, 'Preferences'>, 'Spread'>>({ SpreadDescriptor: free }),
+      }),
+    ),
+    MaxReplicas: free,
+    Platforms: each(fields<Item<Placement, 'Platforms'>>({ Architecture: free, OS: free })),
+  }),
+  Networks: attachments,
+  // The other drivers make the engine open sockets and key files as root.
+  LogDriver: fields<Driver>({
+    Name: only('json-file', 'local', 'none'),
+    Options: keys('compress', 'labels', 'max-buffer-size', 'max-file', 'max-size', 'mode', 'tag'),
+  }),
+  ForceUpdate: free,
+  Runtime: only('container'),
+})
+
+const publishedPort: Rule<PortConfig> = ({ PublishedPort: port = 0, Protocol }, scope) => {
+  const protocol = /^(udp|sctp)$/.exec(Protocol?.toLowerCase() ?? '')?.[0] ?? 'tcp'
+  const isGranted = granted(scope, 'port').some((grant) => {
+    const [range = '', grantedProtocol = 'tcp'] = grant.split('/')
+    const [first = 0, last = first] = range.split('-').map(Number)
+    return grantedProtocol === protocol && port >= first && port <= last
+  })
+  const value = protocol === 'tcp' ? port : `${port}/${protocol}`
+  return port === 0 || isGranted
+    ? undefined
+    : `it publishes port ${value}. ${howToGrant(scope, 'port', value)}`
+}
+
+const rollout = fields<UpdateConfig>({
+  Parallelism: free,
+  Delay: free,
+  FailureAction: free,
+  Monitor: free,
+  MaxFailureRatio: free,
+  Order: free,
+})
+
+function joinsNetworkOfOthers(spec: ServiceSpec, scope: StackScope): boolean {
+  return joinedNetworks(spec).some(({ Target = '' }) => !isOwn(scope, 'network', Target))
+}
+
+/** DNS also answers with a container's host name and Compose name, which could pose as another service. */
+const dnsNames: Rule<ServiceSpec> = (spec, scope) => {
+  if (!joinsNetworkOfOthers(spec, scope)) return undefined
+  const check = (field: string, name = '') => (name === '' ? undefined : below(field, ownName(name, scope)))
+  return (
+    check('.TaskTemplate.ContainerSpec.Hostname', spec.TaskTemplate?.ContainerSpec?.Hostname) ??
+    check(`.Labels[${containerNameLabel}]`, spec.Labels?.[containerNameLabel])
+  )
+}
+
+/** A built image belongs to the stacks that have uploaded it, or whose services have it. */
+const builtImage: Rule<ServiceSpec> = (spec, scope) => {
+  const { committed: view = scope.view, stack, isStored } = scope
+  if (!usesLocalImage(spec.Labels) || isStored) return undefined
+  const digest = localDigestOf(spec) ?? ''
+  const isUploaded = view.stacks.get(stack)?.images.includes(digest) === true
+  const isUsed = () =>
+    view.services
+      .by('stack', stack)
+      .some((service) =>
+        [service, ...revisionsOf(view, service.id)].some((one) => localDigestOf(one.spec) === digest),
+      )
+  if (isUploaded || isUsed()) return undefined
+  const text = `it is not a built image of stack ${stack}. Give the service a build, and run skep deploy`
+  return { field: '.TaskTemplate.ContainerSpec.Image', text }
+}
+
+export const serviceRule = all<ServiceSpec>(
+  fields<ServiceSpec>({
+    Name: free,
+    TaskTemplate: task,
+    Labels: workloadLabels,
+    Mode: fields<ServiceMode>({
+      Replicated: fields<Part<ServiceMode, 'Replicated'>>({ Replicas: free }),
+      ReplicatedJob: fields<Part<ServiceMode, 'ReplicatedJob'>>({
+        MaxConcurrent: free,
+        TotalCompletions: free,
+      }),
+      Global: fields<Part<ServiceMode, 'Global'>>({}),
+      GlobalJob: fields<Part<ServiceMode, 'GlobalJob'>>({}),
+    }),
+    UpdateConfig: rollout,
+    RollbackConfig: rollout,
+    Networks: attachments,
+    EndpointSpec: fields<Part<ServiceSpec, 'EndpointSpec'>>({
+      Mode: free,
+      Ports: each(
+        all<PortConfig>(
+          publishedPort,
+          fields<PortConfig>({
+            Name: free,
+            Protocol: free,
+            TargetPort: free,
+            PublishedPort: free,
+            PublishMode: free,
+          }),
+        ),
+      ),
+    }),
+  }),
+  dnsNames,
+  builtImage,
+)
+
+const askForNetwork =
+  "An administrator can create the network, and allow it with 'skep grant STACK network=NAME'"
+const choosesAddresses = never('can claim the addresses of other networks and hosts', askForNetwork)
+const usesHostSettings = never('uses settings of the host', askForNetwork)
+
+export const networkRule = fields<NetworkSpec>({
+  Name: free,
+  Labels: objectLabels,
+  Driver: (name) =>
+    name === 'overlay' ? undefined : `it is ${name}, but may only be overlay. ${askForNetwork}`,
+  Scope: only('swarm'),
+  Internal: free,
+  Attachable: free,
+  Ingress: never('carries the published ports of all stacks', 'Remove it'),
+  ConfigOnly: usesHostSettings,
+  ConfigFrom: fields<Part<NetworkSpec, 'ConfigFrom'>>({ Network: usesHostSettings }),
+  EnableIPv4: free,
+  EnableIPv6: free,
+  IPAM: fields<Part<NetworkSpec, 'IPAM'>>({
+    Driver: only('default'),
+    Options: choosesAddresses,
+    Config: choosesAddresses,
+  }),
+  Options: keys('encrypted', mtuOption),
+})
+
+/** For secrets and configs. */
+export const fileRule = fields<SecretSpec>({
+  Name: free,
+  Labels: objectLabels,
+  Data: free,
+  Driver: never('runs a plugin of the engine'),
+  Templating: fields<Driver>({ Name: only('golang'), Options: keys() }),
+})
+
+/**
+ * Drops the names that clients add by themselves in a network of others: the service's short name, and its Compose
+ * container's name. Without this, no stack could use a granted network.
+ */
+export function withoutAutomaticNames(spec: ServiceSpec, scope: StackScope): ServiceSpec {
+  if (!joinsNetworkOfOthers(spec, scope) || !isNamedAfter(scope.stack, spec.Name ?? '')) return spec
+  const short = spec.Name?.slice(scope.stack.length + 1)
+  const drop = (networks: readonly NetworkAttachmentConfig[] = []) =>
+    networks.map(({ Aliases = [], ...rest }) => ({
+      ...rest,
+      Aliases: Aliases.filter((name) => name !== short || isOwn(scope, 'network', rest.Target ?? '')),
+    }))
+  const { [containerNameLabel]: name, ...others } = spec.Labels ?? {}
+  return {
+    ...spec,
+    ...(name === `${scope.stack}-${short}-1` && { Labels: others }),
+    Networks: drop(spec.Networks),
+    TaskTemplate: { ...spec.TaskTemplate, Networks: drop(spec.TaskTemplate?.Networks) },
+  }
+}

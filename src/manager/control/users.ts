@@ -1,0 +1,155 @@
+import { createRootCa, createSigner, fingerprintOf, issueApiCertificate, parseCsr } from '../../ca/index.js'
+import type { Env } from '../../env/env.js'
+import { grantForms, isNamedAfter, localCallerName } from '../../model/access.js'
+import { existingCluster } from '../../model/cluster-of.js'
+import { SwarmError } from '../../model/errors.js'
+import { readLabel } from '../../model/labels/index.js'
+import type { Cluster, StackAccess } from '../../model/objects.js'
+import { stackOf } from '../../model/stack.js'
+import { oldestFirst } from '../../store/audit.js'
+import type { Tx } from '../../store/store.js'
+import type { ControlContext } from './context.js'
+import type { Control } from './interface.js'
+
+type Args<Name extends keyof Control> = Parameters<Control[Name]>[0]
+
+const dayMs = 86_400_000
+const maxLifetimeMs = 3650 * dayMs
+/** How long the audit records of a removed user stay at least, and how many one new user deletes at most. */
+const formerUsers = { keptMs: 90 * dayMs, recordsAtOnce: 5000 }
+/** The number of uploaded images that a stack remembers. Its services keep their images regardless. */
+const maxUploads = 100
+
+const invalid = (text: string) => new SwarmError('InvalidArgument', text)
+
+/** Implements `Control.addUser`. */
+export async function addUser(
+  { env, store }: ControlContext,
+  { name, role, stacks, lifetimeMs, csrPem, replace }: Args<'addUser'>,
+): ReturnType<Control['addUser']> {
+  if (!/^[a-z\d][a-z\d_.@-]{0,63}$/.test(name) || name === localCallerName)
+    throw invalid(
+      `invalid user name "${name}": use up to 64 of a-z, 0-9 and _.@-, but not "${localCallerName}"`,
+    )
+  if (role === 'deploy' && stacks.length === 0) throw invalid('the role deploy needs a stack: name one')
+  if (role === 'admin' && stacks.length > 0) throw invalid('the role admin covers all stacks: name none')
+  if (!(lifetimeMs >= 1000 && lifetimeMs <= maxLifetimeMs))
+    throw invalid('a user must expire after one second to ten years')
+  const publicKeyDer = parseCsr(csrPem)
+  return store.update((tx) => {
+    if (readLabel(existingCluster(tx).spec.Labels, 'skep.access.listen') === undefined) {
+      const text = "the managers have no port for users: open it with 'skep label skep.access.listen=:2376'"
+      throw new SwarmError('FailedPrecondition', text)
+    }
+    if (tx.users.get(name) !== undefined) {
+      if (!replace)
+        throw new SwarmError('AlreadyExists', `user ${name} already exists: to renew it, add --replace`)
+      tx.remove('users', name)
+    }
+    const expiresAtMs = tx.nowMs + lifetimeMs
+    tx.create('users', { id: name, role, stacks, expiresAtMs, fingerprint: fingerprintOf(publicKeyDer) })
+    if (role === 'deploy') for (const stack of stacks) checkStackName(tx, stack)
+    forgetFormerUsers(tx)
+    const { certPem, keyPem } = accessCaOf(env, tx)
+    const request = { commonName: name, publicKeyDer, expiryMs: lifetimeMs }
+    const certificatePem = issueApiCertificate(env, createSigner(certPem, keyPem), request)
+    return { certificatePem, caPem: certPem, expiresAtMs }
+  })
+}
+
+export async function removeUser({ store }: ControlContext, { name }: Args<'removeUser'>): Promise<void> {
+  await store.update((tx) => {
+    if (tx.users.get(name) === undefined) throw new SwarmError('NotFound', `user ${name} not found`)
+    tx.remove('users', name)
+  })
+}
+
+/** Implements `Control.changeGrants`. */
+export function changeGrants(
+  { store }: ControlContext,
+  { stack, add, remove }: Args<'changeGrants'>,
+): ReturnType<Control['changeGrants']> {
+  return store.update((tx) => {
+    checkStackName(tx, stack)
+    for (const grant of add) checkGrant(grant)
+    const before = stackAccessOf(tx, stack).grants
+    const missing = remove.find((grant) => !before.includes(grant))
+    if (missing !== undefined) throw new SwarmError('NotFound', `stack ${stack} has no grant ${missing}`)
+    const isReplaced = (grant: string) => [[grant], add].every((list) => list.some(isTaskLimit))
+    const kept = before.filter((grant) => !remove.includes(grant) && !isReplaced(grant))
+    const { grants, images } = tx.update('stacks', stack, { grants: [...new Set([...kept, ...add])].sort() })
+    if (grants.length + images.length === 0) tx.remove('stacks', stack)
+    return { grants }
+  })
+}
+
+export async function uploadImage(
+  { store }: ControlContext,
+  { stack, digest }: Args<'uploadImage'>,
+): Promise<void> {
+  await store.update((tx) => {
+    const others = stackAccessOf(tx, stack).images.filter((image) => image !== digest)
+    tx.update('stacks', stack, { images: [...others, digest].slice(-maxUploads) })
+  })
+}
+
+/** Returns the CA of the port for users, and creates it if the swarm has none. */
+export function accessCaOf(env: Env, tx: Tx): NonNullable<Cluster['accessCa']> {
+  const { id, accessCa: known } = existingCluster(tx)
+  const accessCa = known ?? createRootCa(env, { commonName: 'skep-access-ca' })
+  if (known === undefined) tx.update('clusters', id, { accessCa })
+  return accessCa
+}
+
+/**
+ * A deployer owns the volumes whose names start with its stack's name. So `shop` could take those of `shop_eu`.
+ * @throws {SwarmError} FailedPrecondition if `stack` could share a name with one of `others`.
+ */
+export function checkNoOverlap(stack: string, others: readonly string[]): void {
+  const covers = (a: string, b: string) => isNamedAfter(a.toLowerCase(), `${b.toLowerCase()}_`)
+  const rival = others.find((other) => other !== stack && (covers(stack, other) || covers(other, stack)))
+  if (rival === undefined) return
+  throw new SwarmError(
+    'FailedPrecondition',
+    `the stacks ${stack} and ${rival} could have objects with the same name, so a deployer of one could reach the other: rename one of them, for example with - in place of _`,
+  )
+}
+
+/** Returns the stacks that have a deployer. */
+export function deployedByUsers(tx: Tx): readonly string[] {
+  return tx.users.list().flatMap(({ role, stacks }) => (role === 'deploy' ? stacks : []))
+}
+
+function checkStackName(tx: Tx, stack: string): void {
+  if (!/^[a-zA-Z\d][\w-]{0,60}$/.test(stack))
+    throw invalid(`invalid stack name "${stack}": use letters, digits, - and _`)
+  const existing = [tx.services, tx.removedServices, tx.networks, tx.secrets, tx.configs].flatMap((table) =>
+    table.unsorted().flatMap((object) => stackOf(object) ?? []),
+  )
+  checkNoOverlap(stack, [...new Set([...existing, ...deployedByUsers(tx)])])
+}
+
+const isTaskLimit = (grant: string) => grant.startsWith('tasks=')
+
+function checkGrant(grant: string): void {
+  const isValid = Object.entries(grantForms).some(
+    ([kind, form]) => grant.startsWith(`${kind}=`) && form.test(grant.slice(kind.length + 1)),
+  )
+  if (!isValid)
+    throw invalid(`invalid grant "${grant}": want KIND=VALUE, of ${Object.keys(grantForms).join(', ')}`)
+  if (grant === 'network=host' || grant === 'network=bridge')
+    throw invalid(`${grant} cannot be granted, because it leads to the host and to other containers`)
+}
+
+function stackAccessOf(tx: Tx, id: string): StackAccess {
+  return tx.stacks.get(id) ?? tx.create('stacks', { id, grants: [], images: [] })
+}
+
+/** Keeps the audit log from growing forever in a swarm that creates a user for each job. */
+function forgetFormerUsers(tx: Tx): void {
+  const old = tx.audit
+    .unsorted()
+    .filter(({ user }) => user !== localCallerName && tx.users.get(user) === undefined)
+    .filter(({ updatedAtMs }) => updatedAtMs < tx.nowMs - formerUsers.keptMs)
+  for (const { id } of old.sort(oldestFirst).slice(0, formerUsers.recordsAtOnce)) tx.remove('audit', id)
+}

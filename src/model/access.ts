@@ -1,0 +1,65 @@
+import { SwarmError } from './errors.js'
+
+/** The roles of users, weakest first. Each may do everything that those before it may. */
+export const userRoles = ['view', 'deploy', 'admin'] as const
+export type UserRole = (typeof userRoles)[number]
+
+/** The sender of an API request. It travels with a forwarded write. */
+export interface ApiCaller {
+  /** A user's name, `CN=NAME` for a client of `--tlsverify`, or `localCallerName`. */
+  readonly name: string
+  /** An IP address, or the kind of socket. */
+  readonly from: string
+  /** The SHA-256 of the public key that a user has shown. Callers without it are administrators of the host. */
+  readonly fingerprint?: string
+}
+
+/** The name of callers that show no certificate, such as those of the unix socket. */
+export const localCallerName = 'local'
+
+/** The service label with which nodes know that a deployer has written a spec. */
+export const confinedLabel = 'skep.confined'
+
+/** The kinds of grants, each with the form of its value. */
+export const grantForms = {
+  network: /^[\w-]+$/,
+  secret: /^[\w.-]+$/,
+  config: /^[\w.-]+$/,
+  volume: /^[\w.-]+$/,
+  port: /^\d{1,5}(-\d{1,5})?(\/(tcp|udp|sctp))?$/,
+  host: /^[a-z\d-]+(\.[a-z\d-]+)*$/,
+  label: /^[\w.-]+$/,
+  tasks: /^\d{1,6}$/,
+} as const
+export type GrantKind = keyof typeof grantForms
+
+/** Returns the values of one kind among grants such as `port=443`. */
+export function grantsOfKind(grants: readonly string[] = [], kind: GrantKind): readonly string[] {
+  return grants.flatMap((grant) => (grant.startsWith(`${kind}=`) ? grant.slice(kind.length + 1) : []))
+}
+
+/** Whether a name starts as Compose starts the names of a stack's objects. */
+export function isNamedAfter(stack: string, name: string): boolean {
+  return name.startsWith(`${stack}_`)
+}
+
+/** A deployer's write that would lead out of its stack. */
+export interface Refusal {
+  readonly kind: string
+  readonly name: string
+  /** The path of the field in the object's spec, such as `EndpointSpec.Ports[0]`. */
+  readonly field: string
+  /** The reason and the way out. */
+  readonly text: string
+}
+
+export function refusalError(user: string, { kind, name, field, text }: Refusal): SwarmError {
+  return new SwarmError('PermissionDenied', `${user} may not change ${kind} ${name}: ${field}: ${text}`)
+}
+
+/** Reads the message of a `refusalError`. */
+export function parseRefusal(message: string): Refusal | undefined {
+  const [found, kind = '', name = '', field = '', text = ''] =
+    /^\S+ may not change (\w+) (\S*): (\S+): (.*)$/s.exec(message) ?? []
+  return found === undefined ? undefined : { kind, name, field, text }
+}

@@ -1,0 +1,67 @@
+import type { ServerResponse } from 'node:http'
+import type { Duplex } from 'node:stream'
+import { inTime } from '../../env/deadline.js'
+import { sleep, type Env } from '../../env/env.js'
+import type { SwarmBackend } from '../backend.js'
+import type { RequestAccess } from './request-access.js'
+
+/** Together, these stay below the two seconds within which a removed user's streams end. */
+const checkEveryMs = 300
+const leaderTimeoutMs = 1500
+
+interface OpenRequest {
+  readonly access: RequestAccess
+  readonly socket: Duplex
+  /** Undefined for an upgrade. */
+  readonly response: ServerResponse | undefined
+}
+
+/** Ends the streams of users who are removed or expire. */
+export class OpenRequests {
+  readonly #env: Env
+  readonly #swarm: SwarmBackend
+  readonly #open = new Set<OpenRequest>()
+  #isWatching = false
+
+  constructor(env: Env, swarm: SwarmBackend) {
+    this.#env = env
+    this.#swarm = swarm
+  }
+
+  add(request: OpenRequest): void {
+    if (request.socket.destroyed) return
+    this.#open.add(request)
+    ;(request.response ?? request.socket).once('close', () => this.#open.delete(request))
+    if (!this.#isWatching) void this.#watch()
+  }
+
+  async #watch(): Promise<void> {
+    this.#isWatching = true
+    while (this.#open.size > 0) {
+      await sleep(this.#env, checkEveryMs)
+      const asked = this.#swarm.manager().catch(() => undefined)
+      const manager = await inTime(this.#env, leaderTimeoutMs, asked)
+      for (const request of this.#open) {
+        const { access, socket, response } = request
+        // A manager that is cut off would not hear of a removal. A request that still waits is checked by its write.
+        const mayStay =
+          manager === undefined
+            ? response?.headersSent === false
+            : isValid(() => manager.access.restrictionOf(access.caller) === access.restriction)
+        if (mayStay && !socket.destroyed) continue
+        socket.destroy()
+        this.#open.delete(request)
+      }
+    }
+    this.#isWatching = false
+  }
+}
+
+function isValid(check: () => boolean): boolean {
+  try {
+    return check()
+  } catch {
+    // The user is gone. Its next request gets the reason.
+    return false
+  }
+}

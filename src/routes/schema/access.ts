@@ -1,0 +1,151 @@
+import { Type, type Static } from 'typebox'
+import { userRoles } from '../../model/access.js'
+import { example, flag, int64, list, struct, text, texts, word } from '../../model/spec/schema.js'
+import { operation } from './operation.js'
+import { oneOf, optional, responseStruct, time } from './response.js'
+
+const stacks = texts('The stacks of the user. Empty for an administrator, and for a viewer of all stacks.')
+
+const UserSchema = responseStruct(
+  'User',
+  {
+    name: text(
+      'Name of the user. `local` for a client without a certificate, such as one of the unix socket.',
+    ),
+    role: oneOf(userRoles, '`view` reads, `deploy` also changes its stacks, and `admin` may do everything.'),
+    stacks,
+    expiresAt: optional(time('Time at which the credential ends.')),
+  },
+  'A person or program that may use the API.',
+)
+export type UserResponse = Static<typeof UserSchema>
+
+export const UserRequestSchema = struct(
+  'UserCreateRequest',
+  {
+    name: text('Up to 64 of `a-z`, `0-9` and `_.@-`.'),
+    role: word(userRoles, 'What the user may do. Required.'),
+    stacks,
+    lifetimeSeconds: int64('Time until the credential ends. Required.'),
+    csr: text('A certificate signing request in PEM. Only its public key counts.'),
+    replace: flag('Replaces a user with this name, whose credential then ends.'),
+  },
+  { description: 'A user to create.' },
+)
+
+const CredentialSchema = responseStruct(
+  'UserCredential',
+  {
+    user: UserSchema,
+    certificate: text('The certificate of the user, in PEM.'),
+    ca: text('The CA of the port for users, in PEM.'),
+    host: example('tcp://swarm.example.org:2376', text('An address of that port, as in `DOCKER_HOST`.')),
+  },
+  'What a client needs, besides its key.',
+)
+export type CredentialResponse = Static<typeof CredentialSchema>
+
+const grants = (description: string) => example(['port=443'], texts(description))
+
+export const GrantRequestSchema = struct(
+  'GrantRequest',
+  {
+    add: grants(
+      'Each is `KIND=VALUE`. The kinds are `port`, `network`, `host`, `secret`, `config`, `volume`, `label` and `tasks`.',
+    ),
+    remove: grants('Grants to take back. Running services keep what they have.'),
+  },
+  { description: 'A change of the grants of a stack.' },
+)
+
+const GrantsSchema = responseStruct(
+  'StackGrants',
+  { stack: text('Name of the stack.'), grants: grants('What the stack may use besides its own objects.') },
+  'The grants of a stack.',
+)
+export type GrantsResponse = Static<typeof GrantsSchema>
+
+const AuditRecordSchema = responseStruct(
+  'AuditRecord',
+  {
+    time: time('Time of the request, or of the first of several.'),
+    user: text('Name of the caller.'),
+    from: text('IP address of the caller, or its kind of socket.'),
+    action: example('deploy stack shop', text('What the caller did or tried.')),
+    stack: optional(text('The stack that it concerns.')),
+    result: text('`ok`, `failed: REASON`, or `refused: REASON`.'),
+    count: int64('Number of requests. Equal refusals within an hour share a record.'),
+  },
+  'An entry of the audit log.',
+)
+export type AuditResponse = Static<typeof AuditRecordSchema>
+
+const name = (description: string) => Type.Object({ id: Type.String({ description }) })
+const errors = [400, 500, 503]
+
+export const accessOperations = {
+  whoami: operation({
+    tag: 'Skep',
+    id: 'UserWhoami',
+    summary: 'Show the caller',
+    description: 'Clients use it to offer only what the role allows.',
+    responses: { 200: { description: 'The caller.', schema: UserSchema } },
+  }),
+  users: operation({
+    tag: 'Skep',
+    id: 'UserList',
+    summary: 'List users',
+    description: 'The list includes users who have expired.',
+    responses: { 200: { description: 'The users, by name.', schema: list(UserSchema) } },
+    errors,
+  }),
+  add: operation({
+    tag: 'Skep',
+    id: 'UserCreate',
+    summary: 'Create a user, and sign its key',
+    description: 'The swarm must have the label `skep.access.listen`.',
+    body: UserRequestSchema,
+    responses: { 201: { description: 'The credential.', schema: CredentialSchema } },
+    errors: [...errors, 409],
+  }),
+  remove: operation({
+    tag: 'Skep',
+    id: 'UserDelete',
+    summary: 'Remove a user',
+    description: 'Its open streams end within two seconds.',
+    params: name('Name of the user.'),
+    responses: { 204: 'The user is removed.' },
+    errors: [...errors, 404],
+  }),
+  grants: operation({
+    tag: 'Skep',
+    id: 'GrantList',
+    summary: 'List the grants of stacks',
+    description: 'A user with stacks gets only their grants.',
+    responses: { 200: { description: 'The stacks that have grants.', schema: list(GrantsSchema) } },
+    errors,
+  }),
+  grant: operation({
+    tag: 'Skep',
+    id: 'GrantUpdate',
+    summary: 'Open ports, networks or host names to the deployers of a stack',
+    description: 'No grant opens a path or the network of a host.',
+    params: name('Name of the stack.'),
+    body: GrantRequestSchema,
+    responses: { 200: { description: 'The grants after the change.', schema: GrantsSchema } },
+    errors: [...errors, 404],
+  }),
+  audit: operation({
+    tag: 'Skep',
+    id: 'AuditList',
+    summary: 'Read the audit log',
+    description: 'A user with stacks gets only their records.',
+    query: {
+      stack: Type.String({ description: 'Only the records of this stack.' }),
+      user: Type.String({ description: 'Only the records of this user.' }),
+      limit: Type.Integer({ description: 'Only so many of the newest records. Default: 100.' }),
+    },
+    responses: { 200: { description: 'The records, oldest first.', schema: list(AuditRecordSchema) } },
+    errors,
+  }),
+}

@@ -1,0 +1,42 @@
+import type { Examples } from './example.js'
+import { at } from './objects.js'
+
+const ci = { name: 'ci', role: 'deploy', stacks: ['shop'], expiresAt: at('10:02:11') }
+const grants = { stack: 'shop', grants: ['port=443'] }
+const pem = '-----BEGIN CERTIFICATE-----\nMIIB…\n-----END CERTIFICATE-----\n'
+const newRequest =
+  'openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=ci -keyout key.pem'
+
+export const accessExamples: Examples = {
+  UserWhoami: { response: { name: 'local', role: 'admin', stacks: [] } },
+  UserCreate: {
+    // The shell splits the body at spaces, so JSON's escapes stand for spaces and line breaks.
+    reads: { csr: `${newRequest} | sed 's/ /\\\\u0020/g; s/$/\\\\n/' | tr -d '\\n'` },
+    body: { name: 'ci', role: 'deploy', stacks: ['shop'], lifetimeSeconds: 7_776_000, csr: '-----BEGIN…' },
+    response: { user: ci, certificate: pem, ca: pem, host: 'tcp://192.0.2.10:2376' },
+  },
+  UserList: { response: [ci] },
+  UserDelete: { id: 'ci' },
+  GrantUpdate: { id: 'shop', body: { add: ['port=443'] }, response: grants },
+  GrantList: { response: [grants] },
+  ImageUpload: {
+    id: 'shop',
+    prepare: 'docker save -o image.tar busybox',
+    upload: 'image.tar',
+    response: { digest: `sha256:${'5f'.repeat(32)}` },
+  },
+  AuditList: {
+    query: { stack: 'shop' },
+    response: [
+      {
+        time: at('10:02:11'),
+        user: 'ci',
+        from: '203.0.113.7',
+        action: 'deploy stack shop',
+        stack: 'shop',
+        result: 'ok',
+        count: 1,
+      },
+    ],
+  },
+}

@@ -1,0 +1,90 @@
+import type { IncomingMessage, Server } from 'node:http'
+import type { Duplex } from 'node:stream'
+import type { Env } from '../env/env.js'
+import { errorText } from '../model/errors.js'
+import { ordinaryRequest, refusedUpgrade } from '../worker/engine/docker/upgrade-request.js'
+import type { HostEngine } from '../worker/engine/interface.js'
+import type { Entrance } from './access/entrance.js'
+import type { BrowserGuard } from './http/browsers.js'
+import { checkVersionRange, splitVersion } from './http/versions.js'
+import type { RemoteContainers } from './remote/remote-containers.js'
+import { webSocketRouteOf, type WebSockets } from './web-sockets.js'
+
+/** The engine's routes on which a client may hijack the connection. */
+const upgradable = Object.entries({
+  '/containers/*': /^\/containers\/[^/]+\/attach(\/ws)?$/,
+  '/exec/:id/start': /^\/exec\/[^/]+\/start$/,
+  '/session': /^\/session$/,
+  '/grpc': /^\/grpc$/,
+})
+
+interface UpgradeContext {
+  readonly engine: HostEngine
+  readonly entrance: Entrance
+  readonly remote: RemoteContainers
+  readonly webSockets: WebSockets
+  readonly guard: BrowserGuard | undefined
+}
+
+/**
+ * Handles requests with an `Upgrade` header, which bypass Fastify's hooks. WebSocket routes, and engine routes that hijack
+ * the connection, take over the socket. Other routes ignore the header, because some clients (Java's, for example) send
+ * it with every request.
+ */
+export function acceptUpgrades(env: Env, server: Server, context: UpgradeContext): void {
+  const onError = (error: unknown) => env.log.debug({ err: errorText(error) }, 'a connection was interrupted')
+  server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
+    // Without an error listener, an early disconnect would crash the process. `off` avoids adding the listener twice,
+    // because one connection can request many upgrades.
+    socket.off('error', onError).on('error', onError)
+    try {
+      context.guard?.check(request, true)
+    } catch (error) {
+      socket.end(refusedUpgrade('403 Forbidden', errorText(error)))
+      return
+    }
+    prepare(context, request, socket, head)
+      // If a check fails, the ordinary route checks again, and sends the error response.
+      .catch(() => undefined)
+      .then((start) => (start === undefined ? readAgain(server, request, socket, head) : start()))
+      .catch((error: unknown) => {
+        onError(error)
+        socket.destroy()
+      })
+  })
+}
+
+/** Checks an upgrade. Returns the function that starts it, or undefined if the route has none. */
+async function prepare(
+  { engine, entrance, remote, webSockets }: UpgradeContext,
+  request: IncomingMessage,
+  socket: Duplex,
+  head: Buffer,
+): Promise<(() => void | Promise<void>) | undefined> {
+  const { version, path } = splitVersion(request.url ?? '/')
+  const [pathname = ''] = path.split('?')
+  const webSocketRoute = webSocketRouteOf(request, pathname)
+  if (webSocketRoute !== undefined) {
+    const access = await entrance.enter(request, `WS ${webSocketRoute}`)
+    return () => webSockets.accept(access, request, socket, head, path)
+  }
+  const [route] = upgradable.find(([, pattern]) => pattern.test(pathname)) ?? []
+  if (route === undefined) return undefined
+  checkVersionRange(version)
+  const access = await entrance.enter(request, `${request.method} ${route}`)
+  const call = remote.find(access, request.method ?? '', path)
+  if (call === undefined) return () => engine.upgrade(request, socket, head, path, version)
+  remote.mustBeAllowed()
+  return () => remote.upgrade(call, request, socket, head, version)
+}
+
+/** Feeds the request back into the server without its upgrade headers. */
+async function readAgain(
+  server: Server,
+  request: IncomingMessage,
+  socket: Duplex,
+  head: Buffer,
+): Promise<void> {
+  socket.unshift(await ordinaryRequest(request, head))
+  server.emit('connection', socket)
+}

@@ -1,0 +1,123 @@
+import { isIPv6 } from 'node:net'
+import type { FastifyInstance } from 'fastify'
+import { userRoles } from '../model/access.js'
+import { existingCluster } from '../model/cluster-of.js'
+import { SwarmError } from '../model/errors.js'
+import { readLabel } from '../model/labels/index.js'
+import type { AuditRecord, User } from '../model/objects.js'
+import type { Spec } from '../model/spec/index.js'
+import { formatTime } from '../model/time.js'
+import type { View } from '../store/store.js'
+import type { Plain, RouteContext, WithId } from './context.js'
+import { wholeNumber } from './http/query.js'
+import { sendJson, sendList, sendNothing } from './http/response.js'
+import {
+  accessOperations as operations,
+  type AuditResponse,
+  type GrantRequestSchema,
+  type UserRequestSchema,
+  type UserResponse,
+} from './schema/access.js'
+
+const defaultAuditLimit = 100
+
+/** The routes behind `skep user`, `skep grant` and `skep audit`. */
+export function userRoutes(app: FastifyInstance, { backend: { swarm } }: RouteContext): void {
+  app.get('/skep/v1/whoami', { schema: operations.whoami }, ({ access }, reply) => {
+    const { name, fingerprint } = access.caller
+    const user = fingerprint === undefined ? undefined : access.localManager()?.view.users.get(name)
+    return sendJson(reply, user === undefined ? { name, role: 'admin', stacks: [] } : toUser(user))
+  })
+
+  app.get('/skep/v1/users', { schema: operations.users }, async ({ access }, reply) =>
+    sendJson(reply, (await access.manager()).view.users.list().map(toUser)),
+  )
+
+  app.post<{ Body: Spec<typeof UserRequestSchema> }>(
+    '/skep/v1/users',
+    { schema: operations.add },
+    async ({ access, body }, reply) => {
+      const { name = '', stacks = [], lifetimeSeconds = 0, csr: csrPem = '', replace = false } = body
+      const role = userRoles.find((known) => known === body.role)
+      if (role === undefined)
+        throw new SwarmError(
+          'InvalidArgument',
+          `invalid role "${body.role ?? ''}": want ${userRoles.join(', ')}`,
+        )
+      const { view, control } = await access.manager()
+      const lifetimeMs = lifetimeSeconds * 1000
+      const added = await control.addUser({ name, role, stacks, lifetimeMs, csrPem, replace })
+      const user = toUser({ id: name, role, stacks, expiresAtMs: added.expiresAtMs })
+      const host = portAddress(view, swarm.status().nodeAddr)
+      return sendJson(reply, { user, certificate: added.certificatePem, ca: added.caPem, host }, 201)
+    },
+  )
+
+  app.delete<WithId>(
+    '/skep/v1/users/:id',
+    { schema: operations.remove },
+    async ({ access, params }, reply) => {
+      await (await access.manager()).control.removeUser({ name: params.id })
+      return sendNothing(reply, 204)
+    },
+  )
+
+  app.get('/skep/v1/grants', { schema: operations.grants }, async ({ access }, reply) => {
+    const stacks = (await access.manager()).view.stacks.list().filter(({ grants }) => grants.length > 0)
+    return sendJson(
+      reply,
+      stacks.map(({ id, grants }) => ({ stack: id, grants })),
+    )
+  })
+
+  app.post<WithId & { Body: Spec<typeof GrantRequestSchema> }>(
+    '/skep/v1/stacks/:id/grants',
+    { schema: operations.grant },
+    async ({ access, params: { id: stack }, body: { add = [], remove = [] } }, reply) => {
+      const { control } = await access.manager()
+      return sendJson(reply, { stack, ...(await control.changeGrants({ stack, add, remove })) })
+    },
+  )
+
+  app.get<Plain>('/skep/v1/audit', { schema: operations.audit }, async ({ access, query }, reply) => {
+    const { stack = '', user = '' } = query
+    const limit = wholeNumber(query, 'limit') ?? defaultAuditLimit
+    const records = (await access.manager()).view.audit
+      .unsorted()
+      .filter((record) => (stack === '' || record.stack === stack) && (user === '' || record.user === user))
+      .sort((a, b) => a.version - b.version)
+    return sendList(reply, records.slice(Math.max(0, records.length - limit)), encodeRecord)
+  })
+}
+
+function toUser({
+  id,
+  role,
+  stacks,
+  expiresAtMs,
+}: Pick<User, 'id' | 'role' | 'stacks' | 'expiresAtMs'>): UserResponse {
+  return { name: id, role, stacks: [...stacks], expiresAt: formatTime(expiresAtMs) }
+}
+
+function encodeRecord({ createdAtMs, user, from, action, stack, result, count }: AuditRecord): Buffer {
+  const time = formatTime(createdAtMs)
+  const record: AuditResponse = {
+    time,
+    user,
+    from,
+    action,
+    ...(stack !== undefined && { stack }),
+    result,
+    count,
+  }
+  return Buffer.from(JSON.stringify(record))
+}
+
+/** Returns the address that a new credential names: the swarm's first public name, or else this manager's address. */
+function portAddress(view: View, nodeAddr: string): string {
+  const { Labels } = existingCluster(view).spec
+  const { host: bound = '', port = 0 } = readLabel(Labels, 'skep.access.listen') ?? {}
+  const [host = /^(0\.0\.0\.0|::|)$/.test(bound) ? nodeAddr : bound] =
+    readLabel(Labels, 'skep.access.names') ?? []
+  return `tcp://${isIPv6(host) ? `[${host}]` : host}:${port}`
+}

@@ -1,0 +1,53 @@
+import type { Env } from '../env/env.js'
+import { newId } from '../env/id.js'
+import type { ApiCaller } from '../model/access.js'
+import type { AuditRecord } from '../model/objects.js'
+import type { Tx } from './transaction.js'
+
+/** What a caller has done or tried. */
+export type AuditEntry = Pick<AuditRecord, 'action' | 'stack' | 'result'>
+
+/**
+ * Each user has two logs, so that no flood erases another user's records, and no flood of refusals erases a write. These
+ * are the numbers of records that a log keeps.
+ */
+const auditLimits = { writes: 2000, refusals: 500 } as const
+/** A full log loses this many records at once, because finding the oldest means sorting it. */
+const trimStep = 100
+
+/** Within this time, a user's equal refusals share a record. Beyond `maxDistinctRefusals`, all others share one. */
+const mergeMs = 3_600_000
+const maxDistinctRefusals = 20
+const furtherRefusals = { action: 'further requests', result: 'refused' }
+
+const maxTextLength = 200
+
+export const oldestFirst = (a: AuditRecord, b: AuditRecord): number => a.version - b.version
+
+export function isRefusal({ result }: AuditEntry): boolean {
+  return result.startsWith('refused')
+}
+
+/** Adds a record to the audit log. Call it in the transaction of the write that it describes. */
+export function addAuditRecord(env: Env, tx: Tx, { name: user, from }: ApiCaller, given: AuditEntry): void {
+  const kind = isRefusal(given) ? 'refusals' : 'writes'
+  const log = `${user}/${kind}`
+  let entry: AuditEntry = { ...given, action: printable(given.action), result: printable(given.result) }
+  if (kind === 'refusals') {
+    const recent = tx.audit.by('log', log).filter(({ createdAtMs }) => createdAtMs > tx.nowMs - mergeMs)
+    const findSame = () => recent.find((one) => one.action === entry.action && one.result === entry.result)
+    if (findSame() === undefined && recent.length >= maxDistinctRefusals) entry = furtherRefusals
+    const same = findSame()
+    if (same !== undefined) return void tx.update('audit', same.id, { count: same.count + 1, from })
+  }
+  if (tx.audit.countBy('log', log) >= auditLimits[kind] + trimStep) {
+    for (const { id } of tx.audit.by('log', log).toSorted(oldestFirst).slice(0, trimStep))
+      tx.remove('audit', id)
+  }
+  tx.create('audit', { id: newId(env), log, user, from, count: 1, ...entry })
+}
+
+/** Callers choose parts of these texts, and administrators read them in a terminal. */
+function printable(text: string): string {
+  return text.slice(0, maxTextLength).replace(/\p{C}/gu, '?')
+}

@@ -1,0 +1,173 @@
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { test } from 'node:test'
+import { unpackDebian } from '../lib/debian-packages.js'
+import { eventually } from '../lib/eventually.js'
+import { ImageLab, imageStores } from '../lib/image-lab.js'
+import { needs } from '../lib/needs.js'
+import { condaProgram } from '../lib/packages.js'
+import { skepPath } from '../lib/programs.js'
+import { skep } from '../lib/skep-cli.js'
+import { addUser, callAs, callAsRoot } from '../lib/users.js'
+import { assertNoWayOut, createOtherStack } from '../lib/ways-out.js'
+import { isSoak } from '../sim/seeds.js'
+
+const clis = {
+  '20.10': () => '/usr/bin/docker',
+  '28': () =>
+    join(
+      unpackDebian('docker-cli', { suite: 'sid', packages: ['docker-cli', 'iptables'] }),
+      'usr/bin/docker',
+    ),
+  '29': () => condaProgram('docker-cli', '29', 'docker'),
+}
+/** Each CLI with the manager that it talks to. Manager 1 leads. */
+const sessions = isSoak
+  ? Object.keys(clis).flatMap((version) => [1, 2].map((manager) => ({ version, manager })))
+  : [{ version: '20.10', manager: 2 }]
+
+const composeFile = `services:
+  web:
+    build: .
+    volumes: [data:/data]
+    stop_signal: KILL
+    deploy: { update_config: { monitor: 100ms } }
+volumes: { data: }`
+
+/** Gives this process a unix socket for a TCP port in the lab. */
+const relay = `const net = require('net'), [, path, host] = process.argv
+net.createServer((near) => require('stream').pipeline(near, net.connect(2376, host), near, () => {})).listen(path)`
+
+const skip = needs('cli', 'engine', 'current-docker', 'nftables', ...(isSoak ? (['conda'] as const) : []))
+
+test('a deployer on real engines', { skip }, async (t) => {
+  const lab = await ImageLab.start([imageStores.classic, imageStores.containerd])
+  t.after(() => lab.stop())
+  const { outside } = lab.hosts
+  const leader = lab.cluster.node(1)
+  const admin = callAsRoot(leader.skepd)
+  const home = join(lab.hosts.host(1).dir, 'ci')
+  mkdirSync(join(home, 'shop'), { recursive: true })
+  await skep(leader, ['label', 'skep.access.listen=:2376', 'skep.allow=all'])
+
+  /** Runs a command line on a machine that is not part of the swarm. */
+  const run = async (line: string, version = '20.10') => {
+    const env = { PATH: `${join(home, version)}:${process.env['PATH']}`, HOME: home, DOCKER_BUILDKIT: '0' }
+    const script = `cd ${home}/shop; skep() { ${process.execPath} ${skepPath} "$@"; }; exec 2>&1; ${line}`
+    const child = spawn(...outside.wrap('bash', '-ec', script), { env, stdio: ['ignore', 'pipe', 'inherit'] })
+    const [output, [code]] = await Promise.all([
+      text(child.stdout),
+      once(child, 'close') as Promise<[number]>,
+    ])
+    return { output, code }
+  }
+  const succeeds = async (line: string, version?: string) => {
+    const { output, code } = await run(line, version)
+    assert.equal(code, 0, `${line}\n${output}`)
+    return output
+  }
+  const taskOf = (service: string, version?: string) =>
+    succeeds(
+      `docker -c ci1 service ps ${service} -f desired-state=running --no-trunc --format {{.Name}}.{{.ID}}`,
+      version,
+    )
+  for (const manager of [1, 2]) {
+    const add = `user add ci${manager} --role deploy --stack shop --output ${manager}.dockercontext`
+    await succeeds(`skep ${add} -H ${lab.cluster.node(manager).skepd.host}`)
+  }
+
+  for (const [at, { version, manager }] of sessions.entries()) {
+    await t.test(
+      `CLI ${version} through manager ${manager}: build, stack deploy, logs and exec`,
+      async () => {
+        if (!existsSync(join(home, version))) {
+          mkdirSync(join(home, version))
+          symlinkSync(new Map(Object.entries(clis)).get(version)?.() ?? '', join(home, version, 'docker'))
+        }
+        const as = (line: string) => succeeds(`export DOCKER_CONTEXT=ci${manager}; ${line}`, version)
+        if (isSoak)
+          assert.match(await succeeds('docker --version', version), new RegExp(`version ${version}\\.`))
+        // The deployer builds on the engine of the other manager, so that the image must be uploaded.
+        const own = `--docker host=unix://${lab.hosts.host(3 - manager).socketPath}`
+        const contexts = 'for n in 1 2; do docker context import ci$n $n.dockercontext; done'
+        await succeeds(`rm -rf ~/.docker; ${contexts}; docker context create own ${own}`, version)
+        writeFileSync(join(home, 'shop/compose.yaml'), composeFile)
+        writeFileSync(
+          join(home, 'shop/Dockerfile'),
+          `FROM busybox\nCMD echo build ${at}; exec nc -ll -p 80 -e true`,
+        )
+        await as('skep deploy --build-on own')
+        assert.match(await as('docker service logs shop_web'), new RegExp(`build ${at}`))
+        const task = (await taskOf('shop_web', version)).trim()
+        assert.equal(await as(`echo hello | docker exec -i ${task} cat`), 'hello\n')
+        const privileged = await run(`docker -c ci${manager} exec --privileged ${task} true`, version)
+        assert.match(privileged.output, /may not set Privileged/)
+
+        const stack = `version: "3.8"\nservices: { idle: { image: busybox, environment: [N=${at}], deploy: { replicas: 0 } } }`
+        writeFileSync(join(home, 'shop/stack.yaml'), stack)
+        await as(
+          'docker stack deploy --resolve-image never -c stack.yaml shop; docker stack ps shop; docker stack services shop',
+        )
+        assert.match(await as('docker service inspect shop_idle'), new RegExp(`N=${at}`))
+        const refusals = (await as(`skep audit --user ci${manager}`))
+          .split('\n')
+          .filter((line) => line.includes('refused'))
+        assert.deepEqual(
+          refusals.filter((line) => !line.includes(' exec ')),
+          [],
+        )
+      },
+    )
+  }
+
+  const create =
+    'service create -d -l com.docker.stack.namespace=shop --no-resolve-image --restart-condition none'
+  const errorOf = (service: string) =>
+    eventually(
+      `${service} to end`,
+      async () => (await lab.on(1, `service ps --no-trunc --format {{.Error}} ${service}`)) || false,
+    )
+
+  await t.test('a node refuses an existing volume that mounts the host, and its cached images', async () => {
+    await lab.on(1, 'volume create -o type=none -o o=bind -o device=/etc shop_host')
+    const where = '--constraint node.hostname==node-1 --mount src=shop_host,dst=/host -l skep.sticky=off'
+    const built = await lab.on(1, 'service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} shop_web')
+    await succeeds(`docker -c ci1 ${create} --name shop_thief ${where} -l skep.image=local ${built}`)
+    await succeeds(`docker -c ci1 ${create} --name shop_cached busybox true`)
+    await lab.on(1, `${create} --name shop_control ${where} --stop-signal KILL busybox nc -ll -p 80 -e true`)
+    assert.match(await errorOf('shop_thief'), /volume shop_host exists on this node with a driver or options/)
+    assert.match(await errorOf('shop_cached'), /neither the node's cache nor its logins/)
+    const task = (await taskOf('shop_control')).trim()
+    await eventually('the control to read the host', () => lab.on(1, `exec ${task} ls /host/passwd`))
+    await eventually('the refusal', async () =>
+      /no node has checked/.test((await run(`docker -c ci1 exec ${task} true`)).output),
+    )
+  })
+
+  await t.test('curl works with the files', async () => {
+    await succeeds(`skep user add eve --role view --output eve -H ${leader.skepd.host}`)
+    const files = '--cacert eve/ca.pem --cert eve/cert.pem --key eve/key.pem'
+    assert.match(
+      await succeeds(`curl -sS ${files} https://${leader.address}:2376/skep/v1/whoami`),
+      /"role":"view"/,
+    )
+  })
+
+  await t.test('no way leads out of the stack', { skip: !isSoak && 'only in the long form' }, async () => {
+    await lab.on(1, 'service rm shop_web shop_idle shop_thief shop_cached shop_control')
+    const user = await addUser(leader.skepd, 'thief', 'deploy', ['shop'])
+    const deployers = await Promise.all(
+      lab.cluster.nodes.map(async ({ address }) => {
+        const socketPath = join(home, `${address}.sock`)
+        outside.spawn('relay', process.execPath, ['-e', relay, socketPath, address])
+        await eventually('the relay', () => existsSync(socketPath))
+        return callAs(user, { socketPath })
+      }),
+    )
+    await assertNoWayOut(admin, deployers, await createOtherStack(admin, 0))
+  })
+})
