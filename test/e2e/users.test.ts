@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { finished } from 'node:stream'
 import { test } from 'node:test'
 import { WebSocket } from 'ws'
 import { stackLabel } from '../../src/model/stack.js'
@@ -48,9 +49,13 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
     const response = await openAs(ci, atFollower, 'GET', path)
     response.on('data', (chunk: Buffer) => (streamed += chunk.toString())).on('error', () => undefined)
   }
-  const watch = new WebSocket(`wss://127.0.0.1:${port}/skep/v1/watch`, ci)
-  watch.on('message', (data: Buffer) => (streamed += data.toString())).on('error', () => undefined)
-  await once(watch, 'open')
+  const openWatch = async () => {
+    const socket = new WebSocket(`wss://127.0.0.1:${port}/skep/v1/watch`, ci)
+    socket.on('message', (data: Buffer) => (streamed += data.toString())).on('error', () => undefined)
+    await once(socket, 'open')
+    return socket
+  }
+  await openWatch()
   const other = await createOtherStack(admin, 2)
   const Networks = [{ Target: 'shared', Aliases: ['web'] }]
   const web = shopService('shop_web', {
@@ -240,15 +245,13 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
           ports.flatMap((to) => paths.map((path) => openAs(user, to, 'GET', path))),
         )
         for (const { statusCode } of streams) assert.equal(statusCode, 200)
-        const ends = streams.map(
-          (one) => new Promise((resolve) => one.on('error', resolve).on('close', resolve).resume()),
-        )
+        const ends = streams.map((one) => new Promise((resolve) => finished(one.resume(), resolve)))
         return { ended: Promise.all(ends).then(() => Date.now()) }
       }
       const brief = await addUser(leader.skepd, 'brief', 'view', [], 4)
       const expiryMs = Date.now() + 4000
       const [expiring, removed] = [await follow(brief), await follow(ci)]
-      const watchEnded = once(watch, 'close')
+      const watchEnded = once(await openWatch(), 'close')
       await ok(admin, 'DELETE', '/skep/v1/users/ci')
       const removalMs = Date.now()
       const delays = [(await removed.ended) - removalMs, (await expiring.ended) - expiryMs]
