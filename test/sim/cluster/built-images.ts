@@ -16,6 +16,8 @@ export async function deployBuiltImages(cluster: Cluster, converge: () => Promis
     Labels: { 'skep.image': 'local' },
     Mode: { Replicated: { Replicas } },
     TaskTemplate: { ContainerSpec: { Image } },
+    // The power loss may kill a new task. By default that pauses the update, as in Docker.
+    UpdateConfig: { Parallelism: 1, FailureAction: 'continue' },
   })
   const deploy = async (spec: ServiceSpec) => {
     const { control, view } = cluster.leader?.manager ?? assert.fail('no leader')
@@ -32,7 +34,8 @@ export async function deployBuiltImages(cluster: Cluster, converge: () => Promis
     const running = machines.flatMap(({ engine }) =>
       engine.usersOfImage(id).filter(({ state }) => state === 'running'),
     )
-    assert.equal(running.length, 2, 'a built image does not run')
+    const [service] = cluster.leader?.manager?.view.services.by('name', name) ?? []
+    assert.equal(running.length, 2, `a built image does not run: ${JSON.stringify(service?.updateStatus)}`)
   }
 
   const first = await build('built:first')

@@ -81,14 +81,16 @@ function* ofServices({ machines }: Cluster, view: View): Generator<string> {
   for (const { id, spec, updateStatus, cron } of view.services.list()) {
     if (cron?.run !== undefined) yield `${spec.Name} has not finished its run`
     if (cron !== undefined) continue
-    const env = (template: typeof spec.TaskTemplate) => template?.ContainerSpec?.Env?.join()
+    const release = (template: typeof spec.TaskTemplate) =>
+      [template?.ContainerSpec?.Image, template?.ContainerSpec?.Env].join()
     const own = running.filter((task) => task.serviceId === id)
     const waiting = view.tasks
       .list()
       .find((task) => task.serviceId === id && task.status.state < TaskState.Running)
     if (own.length !== spec.Mode?.Replicated?.Replicas)
       yield `${spec.Name} runs ${own.length} tasks: ${waiting?.status.err ?? waiting?.status.message ?? ''}`
-    if (own.some((task) => env(task.spec) !== env(spec.TaskTemplate))) yield `${spec.Name} runs an old task`
+    if (own.some((task) => release(task.spec) !== release(spec.TaskTemplate)))
+      yield `${spec.Name} runs an old task`
     if (updateStatus?.state === 'updating') yield `${spec.Name} is updating`
   }
   const containers = machines
