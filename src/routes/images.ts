@@ -48,7 +48,7 @@ export function uploadImageRoute(app: FastifyInstance): void {
             `the body must be the output of docker save, as ${archiveType}`,
           )
         const { images, control } = await access.manager()
-        access.restriction?.mustDeploy(stack)
+        await access.mustDeploy(stack, `upload image ${stack}`)
         // Read what is left before the response, because a client that still sends would get EPIPE.
         const digest = await images
           .receive(body.iterator({ destroyOnReturn: false }))

@@ -19,7 +19,8 @@ export function placementRoutes(app: FastifyInstance, context: RouteContext): vo
       const { view, wholeView } = await access.manager()
       const task = findTask(view, params.id)
       const { explainTask } = await import('../manager/scheduler/index.js')
-      const explanation = access.withoutOthers(await explainTask(env, wholeView, task, closing))
+      const specs = [task.spec, view.services.get(task.serviceId)?.spec]
+      const explanation = access.withoutOthers(await explainTask(env, wholeView, task, closing), specs)
       return sendJson(reply, {
         taskId: task.id,
         taskName: taskName(task),

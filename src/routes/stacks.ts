@@ -74,7 +74,7 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
       ...(await deploymentOf(context, request, manager)),
       dryRun: true,
     })
-    const unplaced = access.withoutOthers(await findUnplaced(env, wholeView, changes, closing))
+    const unplaced = access.withoutOthers(await findUnplaced(env, wholeView, changes, closing), body)
     const notes = await checkData(context, view, body)
     return sendJson(reply, {
       basis,

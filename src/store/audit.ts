@@ -15,7 +15,7 @@ const auditLimits = { writes: 2000, refusals: 500 } as const
 /** A full log loses this many records at once, because finding the oldest means sorting it. */
 const trimStep = 100
 
-/** Within this time, a user's equal refusals share a record. Beyond `maxDistinctRefusals`, all others share one. */
+/** Within this time, equal refusals from one address share a record. Beyond `maxDistinctRefusals`, all others share one. */
 const mergeMs = 3_600_000
 const maxDistinctRefusals = 20
 const furtherRefusals = { action: 'further requests', result: 'refused' }
@@ -35,10 +35,22 @@ export function addAuditRecord(env: Env, tx: Tx, { name: user, from }: ApiCaller
   let entry: AuditEntry = { ...given, action: printable(given.action), result: printable(given.result) }
   if (kind === 'refusals') {
     const recent = tx.audit.by('log', log).filter(({ createdAtMs }) => createdAtMs > tx.nowMs - mergeMs)
-    const findSame = () => recent.find((one) => one.action === entry.action && one.result === entry.result)
-    if (findSame() === undefined && recent.length >= maxDistinctRefusals) entry = furtherRefusals
+    const findSame = () =>
+      recent.find(
+        (one) =>
+          (['action', 'result', 'stack'] as const).every((field) => one[field] === entry[field]) &&
+          (one.from === from || one.action === furtherRefusals.action),
+      )
+    if (findSame() === undefined && recent.length >= maxDistinctRefusals)
+      entry = { ...entry, ...furtherRefusals }
     const same = findSame()
-    if (same !== undefined) return void tx.update('audit', same.id, { count: same.count + 1, from })
+    if (same !== undefined) {
+      tx.update('audit', same.id, {
+        count: same.count + 1,
+        from: same.from === from ? from : 'several addresses',
+      })
+      return
+    }
   }
   if (tx.audit.countBy('log', log) >= auditLimits[kind] + trimStep) {
     for (const { id } of tx.audit.by('log', log).toSorted(oldestFirst).slice(0, trimStep))
@@ -48,6 +60,6 @@ export function addAuditRecord(env: Env, tx: Tx, { name: user, from }: ApiCaller
 }
 
 /** Callers choose parts of these texts, and administrators read them in a terminal. */
-function printable(text: string): string {
+export function printable(text: string): string {
   return text.slice(0, maxTextLength).replace(/\p{C}/gu, '?')
 }

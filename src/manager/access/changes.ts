@@ -5,7 +5,7 @@ import type { Service, User } from '../../model/objects.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel, stackOf } from '../../model/stack.js'
 import type { Change, Tx, View } from '../../store/store.js'
-import { checkNoOverlap, deployedByUsers } from '../control/users.js'
+import { checkNoOverlap, stacksOfUsers } from '../control/users.js'
 import { mustAllowSpec, mustDeploy, mustOwnService, type SpecKind } from './admission.js'
 import { granted, howToGrant, type StackScope } from './rule.js'
 
@@ -146,12 +146,12 @@ function dropLoginOfOthers(
     tx.update('services', after.id, { registryAuth: undefined })
 }
 
-/** @throws {SwarmError} FailedPrecondition if an administrator starts a stack whose volumes a deployer could mount. */
+/** @throws {SwarmError} FailedPrecondition if an administrator starts a stack whose volumes another stack's user could reach. */
 export function checkNewStacks(tx: Tx): void {
   if (tx.users.size === 0) return
   for (const change of tx.changes) {
     if (change.table !== 'services') continue
     const [before, after] = [change.before, change.after].map((service) => service && stackOf(service))
-    if (after !== undefined && after !== before) checkNoOverlap(after, deployedByUsers(tx))
+    if (after !== undefined && after !== before) checkNoOverlap(after, stacksOfUsers(tx))
   }
 }

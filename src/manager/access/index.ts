@@ -4,7 +4,7 @@ import { memoize } from '../../env/memoize.js'
 import { parseRefusal, type ApiCaller } from '../../model/access.js'
 import { errorText, hasCode, SwarmError } from '../../model/errors.js'
 import type { Task, User } from '../../model/objects.js'
-import type { AuditEntry } from '../../store/audit.js'
+import { printable, type AuditEntry } from '../../store/audit.js'
 import type { View } from '../../store/store.js'
 import type { Control, StackPlan } from '../control/interface.js'
 import type { SwarmEvent } from '../events/event.js'
@@ -12,7 +12,7 @@ import { controlOf, writeOf } from '../forwarding-control.js'
 import { mustAllowExec, mustDeploy, userOf } from './admission.js'
 import { describeWrite } from './describe.js'
 import { confineRequest } from './requests.js'
-import { hideOthers, restrictedView, seesEvent, seesName } from './restricted-view.js'
+import { hideOthers, restrictedView, seesName, showEvent } from './restricted-view.js'
 
 export { guardedControl } from './guard.js'
 
@@ -22,9 +22,10 @@ export interface Restriction {
   /** The store without other stacks. */
   readonly view: View
   readonly seesLocalVolume: (name: string) => boolean
-  readonly seesEvent: (event: SwarmEvent) => boolean
-  /** Replaces the names and IDs of other stacks' objects in a text. */
-  readonly hideOthers: (text: string) => string
+  /** Returns undefined to hide the event. */
+  readonly showEvent: (event: SwarmEvent) => SwarmEvent | undefined
+  /** Replaces the names and IDs of other stacks' objects in a text, except those in the user's JSON `sent`. */
+  readonly hideOthers: (sent: unknown) => (text: string) => string
   /** @throws {SwarmError} PermissionDenied. */
   readonly mustDeploy: (stack: string) => void
   /** @throws {SwarmError} PermissionDenied. */
@@ -36,8 +37,8 @@ export class AccessControl {
   readonly #env: Env
   readonly #view: View
   readonly #controlOf: (caller: ApiCaller) => Control
-  /** Refusals are recorded one at a time, so that a flood of them cannot crowd out writes. */
-  readonly #refusals = new SerialQueue()
+  /** A user's refusals are recorded one at a time, so that a flood crowds out neither writes nor other users. */
+  readonly #refusalsOf = memoize((_user: string) => new SerialQueue())
 
   /** @param controlAs returns a `Control` that sends a caller's writes to the leader's `guardedControl`. */
   constructor(env: Env, view: View, controlAs: (caller: ApiCaller) => Control) {
@@ -62,13 +63,14 @@ export class AccessControl {
       const restriction = this.restrictionOf(caller)
       if (restriction === undefined) return write(args)
       const { user, view } = restriction
-      const hide = (text: string) => hideOthers(text, this.#view, view, JSON.stringify(args))
       try {
         const result = await write(confineRequest(user, view, name, args))
-        return name === 'deployStack' ? withNotes(result as StackPlan, hide) : result
+        return name === 'deployStack' ? withNotes(result as StackPlan, restriction.hideOthers(args)) : result
       } catch (error) {
         if (!(error instanceof SwarmError)) throw error
-        const shown = new SwarmError(error.code, hide(error.message), { cause: error })
+        const shown = new SwarmError(error.code, restriction.hideOthers(args)(error.message), {
+          cause: error,
+        })
         await this.noteRefusal(caller, describeWrite(view, name, args), shown)
         throw shown
       }
@@ -90,11 +92,12 @@ export class AccessControl {
     const { stacks = [] } = this.#view.users.get(caller.name) ?? {}
     const stack = stacks.find((own) => own === attempt.stack || stacks.length === 1)
     const entry = {
-      action: attempt.action,
+      // A replaced credential shares its successor's log, which it must not fill with different records.
+      action: isUnknown ? 'any request' : printable(attempt.action),
       ...(stack !== undefined && { stack }),
-      result: `refused: ${reason}`,
+      result: printable(`refused: ${reason}`),
     }
-    await this.#refusals
+    await this.#refusalsOf(caller.name)
       .run(() => this.note(caller, entry))
       .catch((failure: unknown) =>
         this.#env.log.warn({ ...caller, ...entry, err: errorText(failure) }, 'audit: cannot store a record'),
@@ -108,8 +111,8 @@ const restrictionOf = memoize((user: User, whole: View): Restriction => {
     user,
     view,
     seesLocalVolume: (name) => seesName(whole, user, 'volume', name),
-    seesEvent: (event) => seesEvent(whole, user, event),
-    hideOthers: (text) => hideOthers(text, whole, view),
+    showEvent: (event) => showEvent(whole, user, event),
+    hideOthers: (sent) => hideOthers(whole, view, sent),
     mustDeploy: (stack) => void mustDeploy(user, 'stack', stack, stack),
     mustAllowExec: (task) => mustAllowExec(user, whole, task),
   }

@@ -1,6 +1,6 @@
 import { memoize } from '../../env/memoize.js'
 import { grantsOfKind, isNamedAfter, type GrantKind } from '../../model/access.js'
-import type { Config, Meta, Service, User } from '../../model/objects.js'
+import type { Config, Meta, Service, Task, User } from '../../model/objects.js'
 import type { Driver, ServiceSpec, TaskSpec } from '../../model/spec/index.js'
 import { stackLabel, stackOf } from '../../model/stack.js'
 import type { View } from '../../store/store.js'
@@ -24,8 +24,17 @@ export function seesName(view: View, user: User, kind: GrantKind | undefined, na
   )
 }
 
+/** Returns an event as a user may see it, or undefined to hide it. */
+export function showEvent(view: View, user: User, event: SwarmEvent): SwarmEvent | undefined {
+  if (!seesEvent(view, user, event)) return undefined
+  const { error } = event.attributes
+  if (error === undefined) return event
+  const shown = hideOthers(view, restrictedView(user, view), view.tasks.get(event.id)?.spec)(error)
+  return { ...event, attributes: { ...event.attributes, error: shown } }
+}
+
 /** An event has no labels, and its object may be gone. So only a name of the stack shows that it is the user's. */
-export function seesEvent(view: View, user: User, { type, id, attributes }: SwarmEvent): boolean {
+function seesEvent(view: View, user: User, { type, id, attributes }: SwarmEvent): boolean {
   if (type === 'node') return true
   if (!seesName(view, user, undefined, attributes['service.name'] ?? attributes['name'] ?? '')) return false
   const [table, objectId] =
@@ -64,7 +73,7 @@ export const restrictedView = memoize((user: User, view: View): View => {
     ...object,
     spec: redactService(object.spec),
   })
-  return {
+  const visible: View = {
     clusters: table(view.clusters, ({ unlockKey: _key, accessCa: _ca, ...cluster }) => ({
       ...cluster,
       rootCa: { certPem: cluster.rootCa.certPem, lastForcedRotation: 0 },
@@ -74,7 +83,10 @@ export const restrictedView = memoize((user: User, view: View): View => {
     // No route lists images. The status looks up those of visible services.
     localImages: view.localImages,
     networks: where(view.networks, (one) => one.spec.Ingress === true || isUsable('network')(one)),
-    secrets: where(view.secrets, isUsable('secret')),
+    secrets: where(view.secrets, isUsable('secret'), ({ spec, ...secret }) => ({
+      ...secret,
+      spec: { ...spec, ...(spec.Driver && { Driver: redactDriver(spec.Driver) }) },
+    })),
     configs: where(view.configs, isUsable('config'), ({ spec: { Data: _data, ...spec }, ...config }) => ({
       ...config,
       spec,
@@ -110,6 +122,12 @@ export const restrictedView = memoize((user: User, view: View): View => {
     stacks: where(view.stacks, ({ id }) => sees(id)),
     audit: where(view.audit, ({ stack }) => sees(stack)),
   }
+  // The scheduler's reason may name another stack's task, such as one that holds a granted volume.
+  const withReason = memoize((task: Task): Task => {
+    const err = hideOthers(view, visible, task.spec)(task.status.err ?? '')
+    return err === task.status.err ? task : { ...task, status: { ...task.status, err } }
+  })
+  return { ...visible, tasks: table(visible.tasks, (task) => (task.status.err ? withReason(task) : task)) }
 })
 
 /** @param grantsOf returns a value that changes with the grants, on which `show` depends. */
@@ -171,20 +189,25 @@ function redactDriver({ Options, ...driver }: Driver): Driver {
 }
 
 const namedTables = ['services', 'networks', 'secrets', 'configs', 'volumes'] as const
+/**
+ * The names of secrets may have dots, while dots separate the parts of a task's name. The first pattern starts with a
+ * letter or digit, because it would otherwise take quadratic time for a row of dashes.
+ */
+const wordPatterns = [/\w(?:[\w.-]*\w)?/g, /[\w-]+/g]
 
 /**
- * Replaces the names and IDs of objects that `visible` hides. Use it for texts that must come from the whole store, such
- * as the error for a port that is in use.
- * @param sent text from the user. Its words stay, because replacing one would confirm a guess.
+ * Returns a function that replaces the names and IDs of objects that `visible` hides. Use it for texts that must come
+ * from the whole store, such as the error for a port that is in use.
+ * @param sent JSON from the user, which the text may quote. Its words stay, because replacing one would confirm a guess.
  */
-export function hideOthers(text: string, whole: View, visible: View, sent = ''): string {
+export function hideOthers(whole: View, visible: View, sent: unknown = ''): (text: string) => string {
   const has = (view: View, word: string) =>
     view.tasks.get(word) !== undefined ||
     namedTables.some((name) => view[name].get(word) ?? view[name].countBy('name', word.toLowerCase()) > 0)
-  // Every swarm has networks with these two names, which are common words too.
-  const lowerSent = `${sent.toLowerCase()} host bridge`
+  // Every swarm has networks with the last two names, which are common words too.
+  const sentText = `${JSON.stringify(sent)} host bridge`.toLowerCase().replace(/\\(u....|.)/g, ' ')
+  const sentWords = new Set(wordPatterns.flatMap((pattern) => sentText.match(pattern) ?? []))
   const hide = (word: string) =>
-    has(whole, word) && !has(visible, word) && !lowerSent.includes(word.toLowerCase()) ? hidden : word
-  // The names of secrets may have dots, while dots separate the parts of a task's name.
-  return text.replace(/[\w.-]*\w/g, hide).replace(/[\w-]+/g, hide)
+    !sentWords.has(word.toLowerCase()) && has(whole, word) && !has(visible, word) ? hidden : word
+  return (text) => wordPatterns.reduce((result, pattern) => result.replace(pattern, hide), text)
 }

@@ -48,7 +48,7 @@ export async function addUser(
     }
     const expiresAtMs = tx.nowMs + lifetimeMs
     tx.create('users', { id: name, role, stacks, expiresAtMs, fingerprint: fingerprintOf(publicKeyDer) })
-    if (role === 'deploy') for (const stack of stacks) checkStackName(tx, stack)
+    for (const stack of stacks) checkStackName(tx, stack)
     forgetFormerUsers(tx)
     const { certPem, keyPem } = accessCaOf(env, tx)
     const request = { commonName: name, publicKeyDer, expiryMs: lifetimeMs }
@@ -102,7 +102,7 @@ export function accessCaOf(env: Env, tx: Tx): NonNullable<Cluster['accessCa']> {
 }
 
 /**
- * A deployer owns the volumes whose names start with its stack's name. So `shop` could take those of `shop_eu`.
+ * Only their names tell whose volumes and events are whose. So the users of `shop` could reach those of `shop_eu`.
  * @throws {SwarmError} FailedPrecondition if `stack` could share a name with one of `others`.
  */
 export function checkNoOverlap(stack: string, others: readonly string[]): void {
@@ -111,13 +111,13 @@ export function checkNoOverlap(stack: string, others: readonly string[]): void {
   if (rival === undefined) return
   throw new SwarmError(
     'FailedPrecondition',
-    `the stacks ${stack} and ${rival} could have objects with the same name, so a deployer of one could reach the other: rename one of them, for example with - in place of _`,
+    `the stacks ${stack} and ${rival} could have objects with the same name, so a user of one could reach the other: rename one of them, for example with - in place of _`,
   )
 }
 
-/** Returns the stacks that have a deployer. */
-export function deployedByUsers(tx: Tx): readonly string[] {
-  return tx.users.list().flatMap(({ role, stacks }) => (role === 'deploy' ? stacks : []))
+/** Returns the stacks that have a deployer or a viewer of their own. */
+export function stacksOfUsers(tx: Tx): readonly string[] {
+  return tx.users.list().flatMap(({ stacks }) => stacks)
 }
 
 function checkStackName(tx: Tx, stack: string): void {
@@ -126,7 +126,7 @@ function checkStackName(tx: Tx, stack: string): void {
   const existing = [tx.services, tx.removedServices, tx.networks, tx.secrets, tx.configs].flatMap((table) =>
     table.unsorted().flatMap((object) => stackOf(object) ?? []),
   )
-  checkNoOverlap(stack, [...new Set([...existing, ...deployedByUsers(tx)])])
+  checkNoOverlap(stack, [...new Set([...existing, ...stacksOfUsers(tx)])])
 }
 
 const isTaskLimit = (grant: string) => grant.startsWith('tasks=')

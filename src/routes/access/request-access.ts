@@ -43,9 +43,22 @@ export class RequestAccess {
     return manager && this.#forCaller(manager)
   }
 
-  /** Returns plain JSON from `wholeView` without the names and IDs that this caller may not see. */
-  withoutOthers<T>(value: T): T {
-    const hide = this.restriction?.hideOthers
+  /** @throws {SwarmError} PermissionDenied unless the caller deploys the stack. The refusal of `action` gets a record. */
+  async mustDeploy(stack: string, action: string): Promise<void> {
+    try {
+      this.restriction?.mustDeploy(stack)
+    } catch (error) {
+      await this.#swarm.localManager()?.access.noteRefusal(this.caller, { action }, error)
+      throw error
+    }
+  }
+
+  /**
+   * Returns plain JSON from `wholeView` without the names and IDs that this caller may not see.
+   * @param sent what `value` may quote from the caller. Its words stay, because replacing one would confirm a guess.
+   */
+  withoutOthers<T>(value: T, sent: unknown): T {
+    const hide = this.restriction?.hideOthers(sent)
     if (hide === undefined) return value
     const text = JSON.stringify(value, (_key, part: unknown) =>
       typeof part === 'string' ? hide(part) : part,

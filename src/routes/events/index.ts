@@ -50,8 +50,10 @@ async function streamEvents(
     env.log.warn({ client: request.ip }, 'a client reads events too slowly; closing its connection')
   })
   const tasks = wantsTasks(filters)
-  const offer = (event: SwarmEvent) => {
-    if ((event.type === 'task' && !tasks) || restriction?.seesEvent(event) === false) return
+  const offer = (whole: SwarmEvent) => {
+    if (whole.type === 'task' && !tasks) return
+    const event = restriction === undefined ? whole : restriction.showEvent(whole)
+    if (event === undefined) return
     if (isWithin(event, range) && matchesEventFilters(event, filters)) queue.push(encodeEvent(event))
   }
   // Buffer live events while the past events are read, so that the client gets them in order.

@@ -27,7 +27,8 @@ export function localVolumeRoutes(app: FastifyInstance, context: RouteContext): 
     const { volumes, warnings } = await listVolumes(context, (await access.manager()).view)
     const { restriction } = access
     const shown = volumes.filter(({ name }) => restriction?.seesLocalVolume(name) ?? true)
-    return sendJson(reply, access.withoutOthers({ volumes: shown, warnings }))
+    const names = shown.map(({ name }) => name)
+    return sendJson(reply, access.withoutOthers({ volumes: shown, warnings }, names))
   })
   app.post<Plain>('/skep/v1/volumes/use', { schema: operations.use }, async ({ access, query }, reply) => {
     const { view, control } = await access.manager()

@@ -8,7 +8,7 @@ export const listFilterKeys = ['dangling', 'driver', 'id', 'label', 'name', 'sco
 /** Networks that every engine has. */
 export const predefinedNames: ReadonlySet<string> = new Set(['bridge', 'host', 'none', 'default'])
 
-/** Time limit for matching one regular expression from a filter. */
+/** Time limit for matching all regular expressions of a filter with all networks. */
 const patternTimeoutMs = 50
 
 /**
@@ -20,8 +20,14 @@ export function selectNetworks(
   networks: readonly NetworkInspect[],
   filters: Filters,
 ): readonly NetworkInspect[] {
-  const ids = patterns(filters.get('id'))
-  const names = patterns(filters.get('name'))
+  const ids = patterns(
+    filters.get('id'),
+    networks.map(({ Id }) => Id),
+  )
+  const names = patterns(
+    filters.get('name'),
+    networks.map(({ Name }) => Name),
+  )
   const types = filters.get('type')
   for (const type of types) {
     if (type !== 'builtin' && type !== 'custom') {
@@ -53,38 +59,36 @@ export function wantsDangling(filters: Filters): boolean | undefined {
   return isDangling
 }
 
-/** Returns a predicate that matches any of the regular expressions. With no expressions, it matches everything. */
-function patterns(sources: readonly string[]): (text: string) => boolean {
-  if (sources.length === 0) return () => true
-  const tests = sources.map(pattern)
-  return (text) => tests.some((test) => test(text))
-}
-
-function pattern(source: string): (text: string) => boolean {
-  if (/^[\w.^$\- ]*$/.test(source)) {
-    const simple = new RegExp(source)
-    return (text) => simple.test(text)
-  }
-  return (text) => matchesWithin(source, text)
-}
-
 /**
- * Matches a client's pattern with a timeout, because a JavaScript regex can take exponential time.
- * @throws {SwarmError} InvalidArgument after the timeout.
+ * Returns a predicate that tells which of `texts` match any of the regular expressions. Without any, all match.
+ * @throws {SwarmError} InvalidArgument after the timeout, because a JavaScript regex can take exponential time.
  */
-function matchesWithin(source: string, text: string): boolean {
+function patterns(sources: readonly string[], texts: readonly string[]): (text: string) => boolean {
+  if (sources.length === 0) return () => true
+  const match = () => {
+    const expressions = sources.flatMap(compile)
+    return new Set(texts.filter((text) => expressions.some((one) => one.test(text))))
+  }
   try {
-    return (
-      runInNewContext('new RegExp(source).test(text)', { source, text }, { timeout: patternTimeoutMs }) ===
-      true
-    )
+    const isSimple = sources.every((source) => /^[\w.^$\- ]*$/.test(source))
+    const matching = isSimple
+      ? match()
+      : (runInNewContext('match()', { match }, { timeout: patternTimeoutMs }) as Set<string>)
+    return (text) => matching.has(text)
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ERR_SCRIPT_EXECUTION_TIMEOUT')
-      throw new SwarmError(
-        'InvalidArgument',
-        `invalid filter '${source}': it takes too long to match; use a simpler expression`,
-      )
+    if ((error as NodeJS.ErrnoException).code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw error
+    throw new SwarmError(
+      'InvalidArgument',
+      `invalid filter '${sources.join("', '")}': it takes too long to match; use a simpler expression`,
+    )
+  }
+}
+
+function compile(source: string): readonly RegExp[] {
+  try {
+    return [new RegExp(source)]
+  } catch {
     // As in Docker, an invalid pattern matches nothing.
-    return false
+    return []
   }
 }

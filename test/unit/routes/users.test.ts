@@ -1,0 +1,174 @@
+import assert from 'node:assert/strict'
+import { test, type TestContext } from 'node:test'
+import { AccessControl, guardedControl } from '../../../src/manager/access/index.js'
+import { controlOf } from '../../../src/manager/forwarding-control.js'
+import type { ApiCaller, UserRole } from '../../../src/model/access.js'
+import { SwarmError } from '../../../src/model/errors.js'
+import { stackLabel } from '../../../src/model/stack.js'
+import { TaskState } from '../../../src/model/task-state.js'
+import { oldestFirst } from '../../../src/store/audit.js'
+import { shopService } from '../../lib/ways-out.js'
+import { testApp } from './fake-backend.js'
+
+const ci = { name: 'ci', from: '203.0.113.7', fingerprint: 'key' }
+const foreign = { [stackLabel]: 'zebra' }
+
+/** Every connection has the same caller, which a test may change. */
+class OneCaller extends WeakMap<object, ApiCaller> {
+  caller: ApiCaller = ci
+
+  override get(): ApiCaller {
+    return this.caller
+  }
+}
+
+/** Returns an app whose caller is a user of `shop`, beside the services `zebra_web` and `web` of another stack. */
+async function userApp(t: TestContext, role: UserRole = 'deploy') {
+  const callers = new OneCaller()
+  const { app, env, store, control } = testApp(undefined, undefined, undefined, callers)
+  t.after(() => app.close())
+  const { fingerprint } = ci
+  await store.update((tx) =>
+    tx.create('users', { id: 'ci', role, stacks: ['shop'], expiresAtMs: tx.nowMs + 1e9, fingerprint }),
+  )
+  for (const name of ['zebra_web', 'web'])
+    await control.createService({ spec: shopService(name, { Labels: foreign }) })
+  const post = (url: string, payload: object) => app.inject({ method: 'POST', url, payload })
+  const records = () => store.view.audit.list().toSorted(oldestFirst)
+  return { app, env, store, control, callers, post, records }
+}
+
+test('a long name in a refusal does not stall the manager', async (t) => {
+  const { post } = await userApp(t)
+  const startMs = performance.now()
+  const { statusCode } = await post('/services/create', shopService('-'.repeat(100_000)))
+  assert.equal(statusCode, 403)
+  assert.ok(performance.now() - startMs < 3000)
+})
+
+test('many patterns in a filter share one time limit', async (t) => {
+  const { app, control } = await userApp(t, 'view')
+  const spec = { Name: `shop_${'a'.repeat(17)}`, Labels: { [stackLabel]: 'shop' }, Driver: 'overlay' }
+  await control.createNetwork({ spec })
+  const name = Array.from({ length: 600 }, (_, at) => `(a+)+x${at}`)
+  const { statusCode, body } = await app.inject({
+    url: '/networks',
+    query: { filters: JSON.stringify({ name }) },
+  })
+  assert.match(`${statusCode} ${body}`, /^400 .*takes too long to match/)
+})
+
+test("a plan does not confirm a guess at another stack's names", async (t) => {
+  const { store, post } = await userApp(t)
+  await store.update((tx) =>
+    tx.create('nodes', {
+      id: 'node',
+      role: 'worker',
+      spec: { Availability: 'active' },
+      description: { Hostname: 'one' },
+      status: { state: 'ready', message: '', addr: '' },
+    }),
+  )
+  const task = { Placement: { Constraints: ['node.labels.guess==zebra_web'] } }
+  const { body } = await post('/skep/v1/stacks/shop/plan', { services: [shopService('shop_web', { task })] })
+  assert.match(body, /wanted zebra_web/)
+})
+
+test('a name stays hidden if it is only a part of a word in the request', async (t) => {
+  const { control, post, store } = await userApp(t)
+  await control.createNetwork({ spec: { Name: 'ingress', Driver: 'overlay', Ingress: true } })
+  const EndpointSpec = { Ports: [{ TargetPort: 80, PublishedPort: 443 }] }
+  await control.createService({ spec: shopService('api', { Labels: foreign, EndpointSpec }) })
+  await store.update((tx) => tx.create('stacks', { id: 'shop', grants: ['port=443'], images: [] }))
+  const { body } = await post('/services/create', shopService('shop_api', { EndpointSpec }))
+  assert.match(body, /in use by service '\(hidden\)'/)
+})
+
+test("the scheduler's reason in a task names no other stack", async (t) => {
+  const { app, env, store } = await userApp(t)
+  const err = 'shares a volume with zebra_web.1.x, which has not started yet'
+  await store.update((tx) =>
+    tx.create('tasks', {
+      id: 'own',
+      slot: 1,
+      spec: { ContainerSpec: { Image: 'busybox' } },
+      serviceAnnotations: { name: 'shop_web', labels: { [stackLabel]: 'shop' } },
+      status: { state: TaskState.Pending, message: '', timestampMs: 0, err },
+      desiredState: TaskState.Running,
+      networks: [],
+    }),
+  )
+  for (const path of ['/tasks', '/tasks/own'])
+    assert.match((await app.inject(path)).body, /shares a volume with \(hidden\)\.1\.x/)
+  const event = { type: 'task', action: 'state', id: 'own', timeNs: 0n } as const
+  const attributes = { 'service.name': 'shop_web', error: err }
+  const restriction = new AccessControl(env, store.view, () => assert.fail()).restrictionOf(ci)
+  assert.match(restriction?.showEvent({ ...event, attributes })?.attributes['error'] ?? '', /\(hidden\)/)
+})
+
+test("a viewer's stack must not overlap with another, whose volumes and events it would see", async (t) => {
+  const { env, store } = await userApp(t, 'view')
+  const admin = guardedControl(env, store, {}, { name: 'local', from: 'unix socket' })
+  const spec = shopService('shop_eu_db', { Labels: { [stackLabel]: 'shop_eu' } })
+  await assert.rejects(admin.createService({ spec }), /shop_eu and shop could have/)
+})
+
+test("a viewer does not see the options of a secret's driver", async (t) => {
+  const { app, store } = await userApp(t, 'view')
+  const Driver = { Name: 'vault', Options: { token: 'hunter2' } }
+  const spec = { Name: 'shop_key', Labels: { [stackLabel]: 'shop' }, Driver }
+  await store.update((tx) => tx.create('secrets', { id: 'key', spec }))
+  assert.match((await app.inject('/secrets')).body, /"token":"\(hidden\)"/)
+})
+
+test('an upload to another stack has a record', async (t) => {
+  const { app, records } = await userApp(t)
+  const headers = { 'content-type': 'application/x-tar' }
+  const url = '/skep/v1/stacks/zebra/images'
+  assert.equal((await app.inject({ method: 'POST', url, headers, payload: 'x' })).statusCode, 403)
+  assert.deepEqual(
+    records().map(({ action }) => action),
+    ['upload image zebra'],
+  )
+})
+
+test("a later refusal does not replace an earlier one's address, and a flood stays in its stack's log", async (t) => {
+  const { app, callers, records } = await userApp(t)
+  await app.inject('/swarm')
+  callers.caller = { ...ci, from: '198.51.100.1' }
+  await app.inject('/swarm')
+  assert.deepEqual(
+    records().map(({ from }) => from),
+    [ci.from, '198.51.100.1'],
+  )
+  for (let at = 0; at < 30; at++) {
+    callers.caller = { ...ci, from: `192.0.2.${at}` }
+    await app.inject('/swarm')
+  }
+  const { action, stack, from, count } = records().at(-1) ?? {}
+  assert.deepEqual([action, stack, from, count], ['further requests', 'shop', 'several addresses', 12])
+})
+
+test("a replaced credential cannot crowd out its successor's refusals", async (t) => {
+  const { app, callers, records } = await userApp(t)
+  callers.caller = { ...ci, fingerprint: 'old' }
+  for (let at = 0; at < 30; at++) await app.inject(`/services/${at}`)
+  callers.caller = ci
+  await app.inject('/swarm')
+  assert.deepEqual(
+    records().map(({ action, count }) => `${action} ${count}`),
+    ['any request 30', 'GET /swarm 1'],
+  )
+})
+
+test("one user's refusals do not wait for another's, and carry no long text to the leader", async (t) => {
+  const { env, store } = await userApp(t)
+  const sent: unknown[] = []
+  const access = new AccessControl(env, store.view, ({ name }) =>
+    controlOf(async (_write, entry) => (name === 'ci' ? sent.push(entry) : new Promise(() => undefined))),
+  )
+  const error = new SwarmError('PermissionDenied', 'no')
+  void access.noteRefusal({ ...ci, name: 'flood' }, { action: 'GET /swarm' }, error)
+  await access.noteRefusal(ci, { action: 'x'.repeat(9999) }, error)
+  assert.deepEqual(sent, [{ action: 'x'.repeat(200), stack: 'shop', result: 'refused: role' }])
+})
