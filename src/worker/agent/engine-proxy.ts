@@ -83,8 +83,8 @@ export class EngineProxy {
       once(outgoing, 'response'),
       once(outgoing, 'upgrade'),
     ])) as [IncomingMessage, Duplex?, Buffer?]
-    // Some engines hijack the connection with the status 200.
-    if (isUpgrade && (head !== undefined || response.statusCode === 200)) input.pipe(connection)
+    // Without a hijack, the engine would read the input as further requests, which nobody has checked.
+    if (isUpgrade && (head !== undefined || hijacksWithOk(response))) input.pipe(connection)
     if (head === undefined) return { response, output: response }
     connection.unshift(head)
     return { response, output: connection }
@@ -108,6 +108,11 @@ export class EngineProxy {
       .emit('connection', far)
     return near
   }
+}
+
+/** Some engines hijack with the status 200. Unlike the response to a detached exec, that one announces no end. */
+function hijacksWithOk({ statusCode, headers }: IncomingMessage): boolean {
+  return statusCode === 200 && (headers['content-length'] ?? headers['transfer-encoding']) === undefined
 }
 
 const refusal = (message: string) => new SwarmError('PermissionDenied', message)

@@ -1,7 +1,14 @@
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { createServer } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { PassThrough } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { test, type TestContext } from 'node:test'
 import { EngineProxy } from '../../../../src/worker/agent/index.js'
+import { upgrade } from '../../../../src/worker/engine/docker/proxy.js'
 import { SimulatedEngine, SimWorld } from '../../../../src/worker/engine/index.js'
 import type { EngineRequest } from '../../../../src/worker/engine/interface.js'
 import { silentLog } from '../../../../src/env/log.js'
@@ -52,7 +59,7 @@ async function start(context: TestContext) {
       async ({ reply, output }) => ({ status: reply.status, text: await text(output) }),
       (error: unknown) => ({ status: 403, text: errorText(error) }),
     )
-  return { ask, task, other }
+  return { ask, task, other, engine, node }
 }
 
 test('a manager can inspect the containers of tasks', async (context) => {
@@ -114,4 +121,37 @@ test('a manager cannot send any other request to the engine', async (context) =>
   ] as const) {
     await refused(method, path, /other nodes may not request/)
   }
+})
+
+/** Starts an exec with an upgrade and some input. Returns all that an engine receives if it answers with `response`. */
+async function sentToEngine(context: TestContext, response: string): Promise<string> {
+  const { engine, node } = await start(context)
+  const folder = mkdtempSync(join(tmpdir(), 'skep-engine-'))
+  context.after(() => rmSync(folder, { recursive: true }))
+  const socketPath = join(folder, 'engine.sock')
+  const received = new Promise<string>((resolve) => {
+    const server = createServer((socket) => {
+      let bytes = ''
+      socket.on('data', (chunk) => (bytes += String(chunk))).once('data', () => socket.write(response))
+      socket.on('error', () => undefined).once('close', () => server.close(() => resolve(bytes)))
+    }).listen(socketPath)
+  })
+  engine.upgrade = (request, socket, head, path) => upgrade(env, socketPath, request, socket, head, path)
+  const request = { method: 'POST', path: '/exec/aa/start', apiVersion: '1.41', body: '{}', isUpgrade: true }
+  const input = new PassThrough().end('POST /containers/create HTTP/1.1\r\n\r\n')
+  const { output } = await node.open(engineCalls.attach, request, { input })
+  await once(output.resume(), 'end')
+  return received
+}
+
+test('the input of an exec reaches the engine only if that has hijacked the connection', async (context) => {
+  const hijack = 'Content-Type: application/vnd.docker.raw-stream\r\n'
+  for (const head of [
+    `101 UPGRADED\r\n${hijack}Connection: Upgrade\r\nUpgrade: tcp\r\n`,
+    `200 OK\r\n${hijack}`,
+  ])
+    assert.match(await sentToEngine(context, `HTTP/1.1 ${head}\r\n`), /containers\/create/)
+  // Engines answer like this to a detached exec, and then read the next request.
+  for (const rest of ['Content-Length: 0\r\n\r\n', 'Transfer-Encoding: chunked\r\n\r\n0\r\n\r\n'])
+    assert.doesNotMatch(await sentToEngine(context, `HTTP/1.1 200 OK\r\n${rest}`), /containers\/create/)
 })
