@@ -47,15 +47,17 @@ async function receive(archive: AsyncIterable<Buffer>, blobs: BlobStore): Promis
   const [image, ...others] = listingShape.parse((await readJson('manifest.json')).text) ?? []
   if (image === undefined || others.length > 0) throw new Error('it must have one image')
   const config = await readJson(image.Config)
-  const diffIds = configShape.parse(config.text)?.rootfs.diff_ids
-  if (diffIds === undefined) throw new Error('its config names no layers')
+  const parsed = configShape.parse(config.text)
+  if (parsed === undefined) throw new Error('its config names no layers')
+  if (isAmbiguous(parsed, 'ROOTFS') || isAmbiguous(parsed.rootfs, 'DIFF_IDS'))
+    throw new Error('its config names its layers twice')
 
   const found = new Map<string, Awaited<ReturnType<typeof asLayer>>>()
   for (const blob of files.values()) {
     const layer = await asLayer(blob, blobs)
     found.set(layer.diffId, layer)
   }
-  const layers = diffIds.map((diffId) => {
+  const layers = parsed.rootfs.diff_ids.map((diffId) => {
     const layer = found.get(diffId)
     if (layer === undefined) throw new Error(`it lacks the layer ${diffId}, plain or with gzip`)
     return layer
@@ -64,6 +66,11 @@ async function receive(archive: AsyncIterable<Buffer>, blobs: BlobStore): Promis
     { config: { ...config.blob, mediaType: '' }, layers },
     layers.map(({ unpackedBytes }) => unpackedBytes),
   )
+}
+
+/** Engines ignore the case of keys, so they could read another value than the one that was checked. */
+function isAmbiguous(object: object, upperCaseKey: string): boolean {
+  return Object.keys(object).filter((key) => key.toUpperCase() === upperCaseKey).length > 1
 }
 
 /** A config names each layer by the digest of its content without compression. */
