@@ -65,6 +65,8 @@ export function mayBeMember(
  * proof, because `docker commit` copies labels into images, so this checks the network mode too.
  */
 export function namespaceRequestOf({ Config, HostConfig }: ContainerInspect): ContainerRequest | undefined {
+  // A task has such a namespace too, and its image may come from a deployer.
+  if (Config.Labels?.[taskIdLabel] !== undefined) return undefined
   const request = containerRequestOf(Config.Labels)
   return HostConfig?.NetworkMode === `ns:${namespacePath(request?.namespaceId ?? '')}` ? request : undefined
 }

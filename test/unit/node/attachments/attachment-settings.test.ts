@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { swarmNetworkNameLabel } from '../../../../src/worker/engine/swarm-networks.js'
 import { dockerBody, networkRefs, splitEndpoints } from '../../../../src/node/attachments/create-body.js'
-import { swarmNetworkOf } from '../../../../src/node/attachments/memberships.js'
+import { namespaceRequestOf, swarmNetworkOf } from '../../../../src/node/attachments/memberships.js'
 import { namespaceTask, podmanBody } from '../../../../src/node/attachments/podman.js'
 import {
   chosenSettings,
@@ -13,8 +13,10 @@ import {
   requestLabel,
   type EndpointRequest,
 } from '../../../../src/node/attachments/requests.js'
-import { linksOption, macOption } from '../../../../src/worker/dataplane/attach/index.js'
+import { linksOption, macOption, namespacePath } from '../../../../src/worker/dataplane/attach/index.js'
+import type { ContainerInspect } from '../../../../src/worker/engine/responses.js'
 import type { HostConfig } from '../../../../src/worker/engine/types.js'
+import { taskIdLabel } from '../../../../src/worker/executor/container-config.js'
 import { aTask } from '../../../lib/builders.js'
 
 const none = { IPAMConfig: null, Aliases: null, Links: null, MacAddress: '', GwPriority: 0, DriverOpts: null }
@@ -142,4 +144,16 @@ test('on Podman, a container without host settings keeps its labels, and stores 
 test('a stored request that lacks a field is ignored', () => {
   assert.equal(endpointRequestOf({ DriverOpts: { 'skep.request': '{"network":"web"}' } }), undefined)
   assert.equal(containerRequestOf({ [requestLabel]: '{"endpoints":{},"host":{}}' }), undefined)
+})
+
+test("a task's image cannot ask for networks with a label", () => {
+  const host = { NetworkMode: 'web', Dns: [], PortBindings: {} }
+  const request = JSON.stringify({ endpoints: { web: {} }, namespaceId: 't1', host })
+  const requestWith = (labels: Readonly<Record<string, string>>) => {
+    const Labels: Readonly<Record<string, string>> = { [requestLabel]: request, ...labels }
+    const container = { Config: { Labels }, HostConfig: { NetworkMode: `ns:${namespacePath('t1')}` } }
+    return namespaceRequestOf(container as ContainerInspect)
+  }
+  assert.ok(requestWith({}))
+  assert.equal(requestWith({ [taskIdLabel]: 't1' }), undefined)
 })
