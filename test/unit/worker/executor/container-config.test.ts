@@ -174,6 +174,11 @@ describe('container of a task', () => {
     assert.throws(() => forPodman(body), { name: 'TaskError', message: /^Podman takes no GPUs/ })
   })
 
+  it('has no variable without a value on Podman, which would copy its own', () => {
+    const body = containerConfig(task({ Env: ['A=1', 'REGISTRY_PASSWORD', 'B='] }), dependencies)
+    assert.deepEqual(forPodman(body).Env, ['A=1', 'B='])
+  })
+
   it('is rejected if an older engine would ignore a mount option', () => {
     const whole = { Type: 'volume', Source: 'v', Target: '/v' }
     const part = { ...whole, VolumeOptions: { Subpath: 'a' } }
