@@ -148,6 +148,28 @@ test('a deployer on real engines', { skip }, async (t) => {
     )
   })
 
+  await t.test('the input of a detached exec does not reach the engine as a request', async () => {
+    await succeeds(`skep user add thief --role deploy --stack shop --output thief -H ${leader.skepd.host}`)
+    const [cert, key] = ['thief/cert.pem', 'thief/key.pem']
+    const url = `https://${leader.address}:2376/containers/${(await taskOf('shop_web')).trim()}/exec`
+    const created = await succeeds(
+      `curl -sS --cacert thief/ca.pem --cert ${cert} --key ${key} --json '{"Cmd":["true"]}' ${url}`,
+    )
+    const post = (path: string, body: string, headers = '') =>
+      `POST ${path} HTTP/1.1\r\nHost: localhost\r\n${headers}Content-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body}`
+    const { Id } = JSON.parse(created) as { Id: string }
+    const requests = [
+      post(`/exec/${Id}/start`, '{"Detach":true}', 'Connection: Upgrade\r\nUpgrade: tcp\r\n'),
+      post('/volumes/create', '{"Name":"stolen"}'),
+    ]
+    writeFileSync(join(home, 'shop/requests'), requests.join(''))
+    const { output } = await run(
+      `openssl s_client -quiet -cert ${cert} -key ${key} ${leader.address}:2376 <requests`,
+    )
+    assert.match(output, /HTTP\/1.1 200/)
+    for (const host of lab.hosts.all) assert.doesNotMatch(await host.docker.ok('volume ls'), /stolen/)
+  })
+
   await t.test('curl works with the files', async () => {
     await succeeds(`skep user add eve --role view --output eve -H ${leader.skepd.host}`)
     const files = '--cacert eve/ca.pem --cert eve/cert.pem --key eve/key.pem'
@@ -159,7 +181,7 @@ test('a deployer on real engines', { skip }, async (t) => {
 
   await t.test('no way leads out of the stack', { skip: !isSoak && 'only in the long form' }, async () => {
     await lab.on(1, 'service rm shop_web shop_idle shop_thief shop_cached shop_control')
-    const user = await addUser(leader.skepd, 'thief', 'deploy', ['shop'])
+    const user = await addUser(leader.skepd, 'mallory', 'deploy', ['shop'])
     const deployers = await Promise.all(
       lab.cluster.nodes.map(async ({ address }) => {
         const socketPath = join(home, `${address}.sock`)
