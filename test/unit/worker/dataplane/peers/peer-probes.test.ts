@@ -145,7 +145,7 @@ test("a probe connects to the peer's port 9, and a reset counts as a response", 
       return opened[0] ?? -1
     }
     const connect = (_: unknown, address: unknown) => {
-      assert.deepEqual(address, Buffer.from('02000009f000012c'.padEnd(32, '0'), 'hex'))
+      assert.deepEqual(address, Buffer.from('02000009f000012c'.padEnd(56, '0'), 'hex'))
       const result = results.shift() ?? assert.fail('too many calls')
       if (result > 0) throw new SystemCallError('connect', result)
       return result
