@@ -57,7 +57,11 @@ export class DaemonConnection implements ApiTransport {
       })
       const onAbort = () => outgoing.destroy(signal?.reason as Error)
       signal?.addEventListener('abort', onAbort, { once: true })
-      outgoing.once('close', () => signal?.removeEventListener('abort', onAbort))
+      outgoing.once('close', () => {
+        signal?.removeEventListener('abort', onAbort)
+        // Without an agent, nothing else would close the connection.
+        if (options.createConnection !== undefined) outgoing.socket?.on('error', () => undefined).destroy()
+      })
       outgoing.on('error', (error) => {
         const isCancelled = signal?.aborted === true && error.name !== 'TimeoutError'
         reject(isCancelled ? (signal.reason as Error) : this.#unreachable(error))
