@@ -2,20 +2,15 @@ import { SwarmError } from '../model/errors.js'
 
 /** Estimates the cost ("weight") of parsing a JSON text, which depends more on its structure than on its length. */
 
+/** The limit for JSON nesting. Valid messages from nodes are fewer than ten levels deep. */
+const maxDepth = 32
 /**
  * The default limit for `jsonWeight`. It must fit the heaviest valid messages: a task status with the most ports weighs
  * 82,000, and the longest report 88,000.
  */
 export const maxJsonWeight = 100_000
-
-interface WeightRules {
-  /** The limit for JSON nesting. */
-  readonly maxDepth: number
-  /** The weight of a new field name. V8 builds a hidden class for each new sequence of names. */
-  readonly nameWeight: number
-}
-/** Valid messages from nodes are fewer than ten levels deep. */
-const betweenNodes: WeightRules = { maxDepth: 32, nameWeight: 8 }
+/** A new field name weighs more than a value, because V8 builds a hidden class for each new sequence of names. */
+const nameWeight = 8
 
 const quote = 0x22
 const backslash = 0x5c
@@ -26,11 +21,7 @@ const backslash = 0x5c
  * that a parser would read before failing.
  * @returns `Infinity` as soon as the nesting is too deep or the weight exceeds `limit`.
  */
-export function jsonWeight(
-  text: string,
-  limit = maxJsonWeight,
-  { maxDepth, nameWeight } = betweenNodes,
-): number {
+export function jsonWeight(text: string, limit = maxJsonWeight): number {
   const root: Names = { name: '', next: new Map() }
   /** A stack with one entry per open object or array: the trie node for the field names seen in it so far. */
   const open: Names[] = []
@@ -63,7 +54,6 @@ export function jsonWeight(
         break
       case 0x3a: {
         // A colon ends a field name.
-        if (nameWeight === 0) continue
         const names = open.pop()
         // A colon without a preceding string is invalid, so a parser would stop here.
         if (names === undefined || stringAt === stringEnd) return weight

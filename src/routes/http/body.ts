@@ -2,7 +2,7 @@ import { IncomingMessage } from 'node:http'
 import type { Env } from '../../env/env.js'
 import { SwarmError } from '../../model/errors.js'
 import { tryParseJson } from '../../model/json.js'
-import { jsonWeight } from '../../wire/index.js'
+import { JsonValueCounter } from './json-values.js'
 
 /** The request body exceeds a limit. This is the only error with HTTP status 413. */
 export class BodyTooLargeError extends SwarmError {
@@ -47,6 +47,7 @@ export function readBody(
     return Promise.reject(new BodyTooLargeError(limitBytes))
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = []
+    const values = new JsonValueCounter()
     let size = 0
     let received = 0
     const brokeOff = (cause?: Error) => {
@@ -59,6 +60,7 @@ export function readBody(
     const onData = (chunk: Buffer) => {
       size += chunk.length
       if (size <= limitBytes) {
+        values.add(chunk)
         chunks.push(chunk)
         if (++received % chunksPerGroup === 0) chunks.push(Buffer.concat(chunks.splice(-chunksPerGroup)))
       } else chunks.length = 0
@@ -78,18 +80,11 @@ export function readBody(
     request.once('close', onClose)
     request.once('end', () => {
       cancelTimer()
-      const body = Buffer.concat(chunks)
       if (size > limitBytes) reject(new BodyTooLargeError(limitBytes))
-      else if (hasTooManyValues(body, maxValues)) reject(new BodyTooLargeError(maxValues, 'JSON values'))
-      else resolve(body)
+      else if (values.count > maxValues) reject(new BodyTooLargeError(maxValues, 'JSON values'))
+      else resolve(Buffer.concat(chunks))
     })
   })
-}
-
-/** Names and depth are not limited: labels and ports are names, and the decoder refuses deep JSON in Go's words. */
-function hasTooManyValues(body: Buffer, maxValues: number): boolean {
-  const rules = { maxDepth: Infinity, nameWeight: 0 }
-  return body.length > maxValues && jsonWeight(body.toString(), maxValues, rules) > maxValues
 }
 
 /** Returns a copy of a request whose body was consumed, so that the body can be read again. */

@@ -53,10 +53,3 @@ test('a log frame of an agent has a limited number of messages', () => {
     /too many messages/,
   )
 })
-
-test('other rules allow any depth, and give names no weight', () => {
-  const rules = { maxDepth: Infinity, nameWeight: 0 }
-  assert.equal(jsonWeight('{"a":1,"b":2}', 100, rules), 2)
-  assert.equal(jsonWeight('['.repeat(50), 100, rules), 50)
-  assert.equal(jsonWeight('['.repeat(101), 100, rules), Infinity)
-})
