@@ -37,7 +37,9 @@ export async function measureUsers(onRow: (row: Row) => void): Promise<void> {
       await eventually('the port', () => /tcp:\/\/127\.0\.0\.1:(\d+)/.exec(skepd.log())?.[1]),
     )
     const admin = await open({ host: '127.0.0.1', port, ca: readFileSync(cert), rejectUnauthorized: false })
-    const deployer = await open({ host: '127.0.0.38', port: 2376, ...user })
+    const deployer = await eventually('the port for users', () =>
+      open({ host: '127.0.0.38', port: 2376, ...user }),
+    )
     for (let at = 0; at < 10; at++)
       await skepd.request('POST', '/services/create', { body: shopService(`shop_${at}`) })
 
