@@ -3,7 +3,7 @@ import type { Server as TlsServer } from 'node:tls'
 import type { ConnectionCounter } from '../node/cluster-port/connection-limits.js'
 import { refusedUpgrade } from '../worker/engine/docker/upgrade-request.js'
 
-/** What the API's listeners do with a client before they admit it. */
+/** The API's listeners take a client through these steps before they admit it. */
 
 /** Applies only until a client is admitted. After that, the HTTP server's own timeouts apply. */
 export const handshakeTimeoutMs = 20_000

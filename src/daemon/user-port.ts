@@ -18,7 +18,7 @@ import type { Cluster } from '../model/objects.js'
 import { anonymousCounter } from '../node/cluster-port/connection-limits.js'
 import { handshakeTimeoutMs, refuse, withTls } from './handshake.js'
 
-/** What the swarm asks of this manager's port for users. */
+/** The swarm's settings for this manager's port for users. */
 export interface UserPortSettings {
   readonly host: string
   readonly port: number

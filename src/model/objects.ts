@@ -579,7 +579,7 @@ export interface User extends Meta {
   readonly fingerprint: string
 }
 
-/** What the deployers of a stack may use besides its own objects. The ID is the stack's name. */
+/** The grants that let a stack's deployers use more than its own objects. The ID is the stack's name. */
 export interface StackAccess extends Meta {
   /** From `skep grant`, such as `port=443`. */
   readonly grants: readonly string[]

@@ -4,7 +4,7 @@ import type { ApiCaller } from '../model/access.js'
 import type { AuditRecord } from '../model/objects.js'
 import type { Tx } from './transaction.js'
 
-/** What a caller has done or tried. */
+/** An action that a caller has done or tried. */
 export type AuditEntry = Pick<AuditRecord, 'action' | 'stack' | 'result'>
 
 /**

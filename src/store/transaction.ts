@@ -13,7 +13,7 @@ export interface Tx extends View {
   readonly nowMs: number
   /** The time of this transaction in cluster time. Use it for delays and timeouts. */
   readonly clusterMs: number
-  /** What this transaction has written so far. */
+  /** The changes that this transaction has made so far. */
   readonly changes: readonly Change[]
   /**
    * @returns the object; its version is filled in when the transaction ends.

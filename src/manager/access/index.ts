@@ -16,7 +16,7 @@ import { hideOthers, restrictedView, seesName, showEvent } from './restricted-vi
 
 export { guardedControl } from './guard.js'
 
-/** What a viewer or deployer may see and do. */
+/** The rights of a viewer or deployer. */
 export interface Restriction {
   readonly user: User
   /** The store without other stacks. */

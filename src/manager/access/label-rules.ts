@@ -32,7 +32,7 @@ const ownServices: Rule<string> = (text, scope) =>
 
 const reachesHost = never('gives the container a part of the host')
 
-/** What a deployer may do with each `skep.*` label. The compiler demands a verdict for a new label. */
+/** A deployer's rights for each `skep.*` label. The compiler demands a verdict for a new label. */
 const skepLabelRules: Readonly<Record<SpecLabel, Rule<string>>> = {
   'skep.affinity': ownServices,
   'skep.anti-affinity': ownServices,

@@ -59,7 +59,7 @@ class CsiLoop implements Loop {
     }
   }
 
-  /** Of the steps that nothing holds up, returns the one that has failed least often. */
+  /** Returns the unblocked step that has failed least often. */
   #nextStep(volume: Volume): CsiStep | undefined {
     const isHeld = (key: string | undefined) => key !== undefined && this.#holds.isWaiting(key)
     const failures = (step: CsiStep) => this.#holds.failures(holdKey(volume, step))
