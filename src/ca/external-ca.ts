@@ -97,10 +97,7 @@ export class ExternalCa {
         await this.#connect(url)
         return true
       } catch (error) {
-        this.#env.log.warn(
-          { url, err: errorText(error) },
-          `external CA # ${index + 1} is unreachable or invalid`,
-        )
+        this.#env.log.warn({ url, err: error }, `external CA # ${index + 1} is unreachable or invalid`)
       }
     }
     return false
@@ -115,7 +112,7 @@ export class ExternalCa {
         return pem.endsWith('\n') ? pem : `${pem}\n`
       } catch (error) {
         last = error
-        this.#env.log.warn({ url, err: errorText(error) }, 'an external CA did not sign the certificate')
+        this.#env.log.warn({ url, err: error }, 'an external CA did not sign the certificate')
       }
     }
     throw last

@@ -1,5 +1,6 @@
 import { pino } from 'pino'
 import type { IoEnv } from '../env/io.js'
+import { logOptions } from '../env/log.js'
 import { withSystemIo } from '../env/system-io.js'
 import { systemEnv } from '../env/system.js'
 
@@ -12,7 +13,7 @@ export const bySignal = new Error('a signal ends this')
  * @returns also `stopped`, which resolves with the reason of `stopping`.
  */
 export function runInForeground(debug: boolean) {
-  const log = pino({ level: debug ? 'debug' : 'warn', base: null }, pino.destination(2))
+  const log = pino({ ...logOptions, level: debug ? 'debug' : 'warn' }, pino.destination(2))
   const env: IoEnv = withSystemIo(systemEnv(log))
   const stopping = new AbortController()
   const stopped = new Promise<Error>((resolve) => {

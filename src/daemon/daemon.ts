@@ -14,7 +14,7 @@ import { systemNetwork, withSystemIo } from '../env/system-io.js'
 import { startingEngine } from '../worker/engine/starting.js'
 import { createExecutor } from '../worker/executor/index.js'
 import { SocketMounts } from '../worker/executor/socket-mounts/index.js'
-import { errorText, SwarmError } from '../model/errors.js'
+import { SwarmError } from '../model/errors.js'
 import { defaultClusterPort, resolveAddresses } from '../node/cluster-port/addresses.js'
 import { Node } from '../node/node.js'
 import { SwarmDirectory } from '../node/membership/state-file.js'
@@ -64,7 +64,7 @@ class Cleanup {
       try {
         await undo()
       } catch (error) {
-        this.#env.log.error({ err: errorText(error) }, `${what} did not stop cleanly`)
+        this.#env.log.error({ err: error }, `${what} did not stop cleanly`)
       }
     }
   }
@@ -177,7 +177,7 @@ async function prepare(
       if (spawn !== undefined) engine.reload(spawn)
       env.log.info({}, 'reloaded the configuration of the engine')
     } catch (error) {
-      env.log.error({ err: errorText(error) }, 'could not reload the configuration; keeping the old one')
+      env.log.error({ err: error }, 'could not reload the configuration; keeping the old one')
     }
   }
   process.on('SIGHUP', reload)
@@ -315,9 +315,7 @@ async function start(
         const { serveDiscovery } = await import('./discovery.js')
         cleanup.add('the discovery socket', await serveDiscovery(env, node, version, path))
       })
-      .catch((error: unknown) =>
-        env.log.error({ err: errorText(error) }, 'cannot serve the discovery socket'),
-      )
+      .catch((error: unknown) => env.log.error({ err: error }, 'cannot serve the discovery socket'))
   }
   const addresses: ListenAddress[] = []
   for (const address of config.listeners) {

@@ -15,7 +15,6 @@ import {
 } from '../worker/engine/index.js'
 import type { Env } from '../env/env.js'
 import { SerialQueue } from '../env/serial-queue.js'
-import { errorText } from '../model/errors.js'
 
 const simulated = { kind: 'simulated' } as const
 const EngineOfTasksSchema = Type.Union([
@@ -58,8 +57,7 @@ export async function trackEngineOfTasks(
 ): Promise<() => Promise<void>> {
   const writes = new SerialQueue()
   const write = () => writes.run(() => writeEngineOfTasks(dataRoot, engine))
-  const warn = (error: unknown) =>
-    env.log.warn({ err: errorText(error) }, `could not update ${pathIn(dataRoot)}`)
+  const warn = (error: unknown) => env.log.warn({ err: error }, `could not update ${pathIn(dataRoot)}`)
   if (engine instanceof DockerEngine) engine.onIdentified(() => void write().catch(warn))
   await write()
   return () => writes.idle()

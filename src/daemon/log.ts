@@ -1,6 +1,6 @@
 import { fstatSync } from 'node:fs'
 import { pino } from 'pino'
-import type { Logger } from '../env/log.js'
+import { logOptions, type Logger } from '../env/log.js'
 import type { LogLevel } from './config.js'
 
 /** Syslog severities, which the systemd journal reads from the start of each line. Source: sd-daemon(3). */
@@ -10,7 +10,7 @@ const severities: Readonly<Record<string, number>> = { debug: 7, info: 6, warn: 
 export function createLog(level: LogLevel, format: 'text' | 'json'): Logger {
   const toJournal = writesToJournal()
   const write = (line: string) => process.stderr.write(format === 'json' ? line : textLine(line, toJournal))
-  return pino({ level, base: null, timestamp: pino.stdTimeFunctions.isoTime }, { write })
+  return pino({ ...logOptions, level, timestamp: pino.stdTimeFunctions.isoTime }, { write })
 }
 
 /** True if systemd has connected stderr to the journal. Source: systemd.exec(5). */

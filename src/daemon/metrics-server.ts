@@ -65,7 +65,7 @@ async function respond(env: Env, { contentType, text }: Page, response: ServerRe
     const body = await text()
     response.writeHead(200, { 'Content-Type': contentType }).end(body)
   } catch (error) {
-    env.log.error({ err: errorText(error) }, 'cannot collect the metrics')
+    env.log.error({ err: error }, 'cannot collect the metrics')
     response.writeHead(500, { 'Content-Type': 'text/plain' }).end(`${errorText(error)}\n`)
   }
 }

@@ -1,7 +1,6 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { sleep, type Env } from '../env/env.js'
-import { errorText } from '../model/errors.js'
 import type { Node } from '../node/node.js'
 import type { NodeNetwork } from '../worker/dataplane/node-network.js'
 import type { DockerEngine } from '../worker/engine/index.js'
@@ -53,8 +52,7 @@ export function offerMigration(
   }
 
   offer().catch((error: unknown) => {
-    if (!stopping.signal.aborted)
-      env.log.error({ err: errorText(error) }, 'could not start the migration service')
+    if (!stopping.signal.aborted) env.log.error({ err: error }, 'could not start the migration service')
   })
   return () => stopping.abort()
 }

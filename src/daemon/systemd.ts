@@ -12,7 +12,7 @@ export function notifySystemd(env: Env, what: '--ready' | '--stopping'): Promise
   const args = what === '--ready' ? ['--ready'] : ['STOPPING=1']
   return new Promise((resolve) => {
     execFile('systemd-notify', [`--pid=${process.pid}`, ...args], (error) => {
-      if (error !== null) env.log.warn({ err: error.message }, 'could not notify systemd')
+      if (error !== null) env.log.warn({ err: error }, 'could not notify systemd')
       resolve()
     })
   })

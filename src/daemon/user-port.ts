@@ -76,7 +76,7 @@ export class UserPort {
       socket.on('error', () => socket.destroy()).once('close', () => this.#sockets.delete(socket))
       if (this.#tls !== undefined) withTls(this.#tls.server, this.#strangers)(socket)
     })
-    server.on('error', (error) => this.#env.log.debug({ err: errorText(error) }, 'the port for users failed'))
+    server.on('error', (error) => this.#env.log.debug({ err: error }, 'the port for users failed'))
     once(server.listen(port, host), 'listening').then(
       () => {
         this.problem = undefined

@@ -1,4 +1,9 @@
-/** Structured log, shaped like pino: fields first, then the message. Secrets never go into either. */
+import { asError } from './as-error.js'
+
+/**
+ * Structured log, shaped like pino: fields first, then the message. Secrets never go into either. The field `err` takes
+ * any thrown value.
+ */
 export interface Logger {
   debug(fields: object, message: string): void
   info(fields: object, message: string): void
@@ -7,6 +12,9 @@ export interface Logger {
   /** A logger that adds `fields` to every line. */
   child(fields: object): Logger
 }
+
+/** The options of all pino loggers. They write only an error's message, because its other fields may hold secrets. */
+export const logOptions = { base: null, serializers: { err: (error: unknown) => asError(error).message } }
 
 export const silentLog: Logger = {
   debug: () => undefined,

@@ -15,7 +15,7 @@ import { ChangeFeed } from './events/change-feed.js'
 import type { EventLog } from './events/event-log.js'
 import type { ApiCaller } from '../model/access.js'
 import { clusterOf } from '../model/cluster-of.js'
-import { SwarmError, errorText } from '../model/errors.js'
+import { SwarmError } from '../model/errors.js'
 import type { LogBatch, LogOptions, LogRequest, LogSelector } from '../model/logs.js'
 import { hostnameOf, type Cluster, type Node } from '../model/objects.js'
 import { NoLeaderError, type RaftDriver } from '../raft/index.js'
@@ -376,7 +376,7 @@ export class Manager {
       this.#recovery = undefined
     } catch (error) {
       // Leadership was lost while initializing the cluster's objects. The next leader tries again.
-      this.#env.log.warn({ err: errorText(error) }, 'could not take up leadership of the swarm')
+      this.#env.log.warn({ err: error }, 'could not take up leadership of the swarm')
       return
     }
     this.#loops = new LoopRunner(this.#env, this.#store, [

@@ -149,7 +149,7 @@ export class Coordinator {
       callsOf: (host) => this.#peers.callsOf(host),
     })
     const ended = this.#drive(order).catch((error: unknown) =>
-      env.log.warn({ goal: saved.plan.goal, err: errorText(error) }, 'gave up an order'),
+      env.log.warn({ goal: saved.plan.goal, err: error }, 'gave up an order'),
     )
     this.#current = { order, ended }
   }
@@ -263,7 +263,7 @@ export class Coordinator {
     const { env, folders, skepd } = this.#host
     if (!folders.skep.holdsCertificate) return undefined
     return inTime(env, skepTimeoutMs, readSwarmObjects(skepd)).catch((error: unknown) => {
-      env.log.warn({ err: errorText(error) }, "could not read Skep's swarm")
+      env.log.warn({ err: error }, "could not read Skep's swarm")
       return undefined
     })
   }

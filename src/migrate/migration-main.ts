@@ -2,6 +2,7 @@
 import { rmSync } from 'node:fs'
 import { pino } from 'pino'
 import { sleep } from '../env/env.js'
+import { logOptions } from '../env/log.js'
 import { systemEnv } from '../env/system.js'
 import { withSystemIo } from '../env/system-io.js'
 import { errorText } from '../model/errors.js'
@@ -18,7 +19,7 @@ const refreshMs = 5000
 const lingerMs = 60_000
 
 const settings = JSON.parse(Buffer.from(process.argv[2] ?? '', 'base64url').toString()) as MigrationSettings
-const env = withSystemIo(systemEnv(pino({ base: null }, pino.destination({ dest: 2, sync: true }))))
+const env = withSystemIo(systemEnv(pino(logOptions, pino.destination({ dest: 2, sync: true }))))
 const service = new MigrationService(await openHost(env, settings))
 await service.start()
 await serveControlSocket(migrationSocket, service)
@@ -26,7 +27,7 @@ await serveControlSocket(migrationSocket, service)
 let failure = ''
 for (let neededAtMs = env.monotonicMs(); env.monotonicMs() - neededAtMs < lingerMs;) {
   await service.refresh().catch((error: unknown) => {
-    if (errorText(error) !== failure) env.log.error({ err: errorText(error) }, 'cannot take orders; retrying')
+    if (errorText(error) !== failure) env.log.error({ err: error }, 'cannot take orders; retrying')
     failure = errorText(error)
   })
   await sleep(env, refreshMs)

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { certificateIdentity, parseCertificate, type NodeCredentials } from '../ca/index.js'
 import { inTime } from '../env/deadline.js'
 import { SerialQueue } from '../env/serial-queue.js'
-import { errorText, hasCode, SwarmError } from '../model/errors.js'
+import { hasCode, SwarmError } from '../model/errors.js'
 import type { ClusterServer } from '../node/cluster-port/cluster-server.js'
 import { Coordinator } from './coordinator.js'
 import { readDockerAddresses } from './docker-state/node-files.js'
@@ -77,7 +77,7 @@ export class MigrationService {
     await this.refresh()
     // Not awaited, because the daemon responds only once its swarm has a leader, which may depend on other hosts.
     unlock(this.#host, folders.isSaved ? skepd : dockerd).catch((error: unknown) =>
-      env.log.warn({ err: errorText(error) }, 'could not unlock the daemon'),
+      env.log.warn({ err: error }, 'could not unlock the daemon'),
     )
   }
 

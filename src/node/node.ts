@@ -521,7 +521,7 @@ export class Node {
   #changeLater(failure: string, roles: Roles | undefined, change: () => Promise<void>): void {
     this.#changes
       .run(async () => (roles === undefined || roles === this.#roles) && change())
-      .catch((error: unknown) => this.#env.log.error({ err: errorText(error) }, failure))
+      .catch((error: unknown) => this.#env.log.error({ err: error }, failure))
   }
 
   #activate(roles: Roles): void {

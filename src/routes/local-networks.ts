@@ -3,7 +3,6 @@ import type { HostEngine } from '../worker/engine/interface.js'
 import { swarmNetworkIdLabel, swarmNetworkNameLabel } from '../worker/engine/swarm-networks.js'
 import type { Env } from '../env/env.js'
 import { overlayOptions } from '../model/data-path-network.js'
-import { errorText } from '../model/errors.js'
 import type { NetworkInspect } from './convert/network.js'
 import { contentOf, latestResponse } from './http/engine.js'
 import type { LocalNetwork } from './find-network.js'
@@ -26,7 +25,7 @@ export async function localNetworks(
       .map(asCurrent)
       .map(asSeen)
   } catch (error) {
-    env.log.warn({ err: errorText(error) }, "could not list the engine's networks")
+    env.log.warn({ err: error }, "could not list the engine's networks")
     return []
   }
 }

@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream'
 import type { IncomingMessage } from 'node:http'
 import type { FastifyInstance } from 'fastify'
-import { errorText, SwarmError } from '../model/errors.js'
+import { SwarmError } from '../model/errors.js'
 import type { Spec } from '../model/spec/schema.js'
 import type { Plain, RouteContext } from './context.js'
 import { sendJson } from './http/response.js'
@@ -25,7 +25,7 @@ export function recoveryRoutes(
       const { control } = await access.manager()
       await control.noteBackup({})
     } catch (error) {
-      env.log.warn({ err: errorText(error) }, 'could not store the time of the backup')
+      env.log.warn({ err: error }, 'could not store the time of the backup')
     }
   }
 

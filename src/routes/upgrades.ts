@@ -32,7 +32,7 @@ interface UpgradeContext {
  * it with every request.
  */
 export function acceptUpgrades(env: Env, server: Server, context: UpgradeContext): void {
-  const onError = (error: unknown) => env.log.debug({ err: errorText(error) }, 'a connection was interrupted')
+  const onError = (error: unknown) => env.log.debug({ err: error }, 'a connection was interrupted')
   server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
     // Without an error listener, an early disconnect would crash the process. `off` avoids adding the listener twice,
     // because one connection can request many upgrades.

@@ -108,7 +108,7 @@ export class WebSockets {
   }
 
   #note(error: unknown): void {
-    this.#env.log.debug({ err: errorText(error) }, 'a WebSocket was interrupted')
+    this.#env.log.debug({ err: error }, 'a WebSocket was interrupted')
   }
 }
 

@@ -3,7 +3,6 @@ import { reseal, sealedManifests, type SealedColumn, type Sealer, type SqlOp } f
 import type { Env } from '../env/env.js'
 import { groupBy } from '../env/group-by.js'
 import { inSlices, ownTurn } from '../env/turns.js'
-import { errorText } from '../model/errors.js'
 import { tableNames, type Meta, type TableName } from '../model/objects.js'
 import {
   deleteStraySegments,
@@ -192,7 +191,7 @@ export class ObjectPersistence {
       this.#cancelTimer = undefined
       this.flush().catch((error: unknown) => {
         this.#env.log.error(
-          { err: errorText(error) },
+          { err: error },
           'could not write objects to their tables; they are still in the raft log, retrying',
         )
         this.#schedule()
@@ -264,7 +263,7 @@ export class ObjectPersistence {
   /** Deletes the rows that a full rewrite or a snapshot has superseded. If this fails, the next flush retries. */
   async #deleteOutdated(): Promise<void> {
     await this.#cleanState().catch((error: unknown) => {
-      this.#env.log.warn({ err: errorText(error) }, 'could not delete outdated objects; retrying later')
+      this.#env.log.warn({ err: error }, 'could not delete outdated objects; retrying later')
     })
   }
 

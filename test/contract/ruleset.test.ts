@@ -6,6 +6,7 @@ import { broadcastRules } from '../../src/worker/dataplane/plan/broadcast.js'
 import { nftSet } from '../../src/worker/dataplane/plan/nft.js'
 import { sampleRules } from '../../src/worker/dataplane/plan/sample-rules.js'
 import { silentLog } from '../../src/env/log.js'
+import { written } from '../lib/log-fields.js'
 import { needs } from '../lib/needs.js'
 import { enterOwnNetwork } from '../lib/own-network.js'
 
@@ -13,7 +14,7 @@ const skip = needs('nftables')
 if (skip === false) enterOwnNetwork(import.meta.url)
 
 const programs = new HostPrograms()
-const log = { ...silentLog, warn: (fields: object) => assert.fail(JSON.stringify(fields)) }
+const log = { ...silentLog, warn: (fields: object) => assert.fail(JSON.stringify(written(fields))) }
 
 /** Loads each body directly, because skepd's fallback to a full reload would hide a change that `nft` refuses. */
 async function loadEach(ruleset: Ruleset, bodies: readonly string[]): Promise<void> {

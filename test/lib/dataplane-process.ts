@@ -7,12 +7,13 @@ import { systemEnv } from '../../src/env/system.js'
 import type { Logger } from '../../src/env/log.js'
 import type { DataPathNetwork, NetworkTables } from '../../src/model/data-path.js'
 import { serveCalls } from './call-process.js'
+import { written } from './log-fields.js'
 
 /** The data path of one host, for `CallProcess`. Its only argument is the folder of its state. */
 
 const write = (fields: object, message: string) => {
   if (process.env['SKEP_TEST_LOG'] !== undefined)
-    process.stderr.write(`${message} ${JSON.stringify(fields)}\n`)
+    process.stderr.write(`${message} ${JSON.stringify(written(fields))}\n`)
 }
 const log: Logger = { debug: write, info: write, warn: write, error: write, child: () => log }
 

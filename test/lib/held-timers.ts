@@ -4,6 +4,7 @@ import type { Env } from '../../src/env/env.js'
 import type { Logger } from '../../src/env/log.js'
 import { systemEnv } from '../../src/env/system.js'
 import { proxyTitle } from '../../src/worker/dataplane/ports/sockets.js'
+import { written } from './log-fields.js'
 
 /** `quiet` ignores longer timers, because those repeat forever. */
 const settleMs = 200
@@ -23,7 +24,7 @@ export class HeldTimers {
   /** @param heldFromMs shorter timers fire by themselves. */
   constructor(heldFromMs: number) {
     const write = (fields: object, message: string) =>
-      void this.logged.push(`${message} ${JSON.stringify(fields)}`)
+      void this.logged.push(`${message} ${JSON.stringify(written(fields))}`)
     const log: Logger = { debug: write, info: write, warn: write, error: write, child: () => log }
     const system = systemEnv(log)
     this.env = {

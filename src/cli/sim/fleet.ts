@@ -1,7 +1,6 @@
 import { abortable } from '../../env/abortable.js'
 import { anySignal } from '../../env/any-signal.js'
 import type { IoEnv } from '../../env/io.js'
-import { errorText } from '../../model/errors.js'
 import type { HostPort } from '../../node/cluster-port/addresses.js'
 import { fetchRoot, joinCluster, type JoinTarget } from '../../node/membership/certificates.js'
 import { chooseNodes, type Chaos } from './chaos.js'
@@ -86,7 +85,7 @@ export class Fleet {
         try {
           await node.leave()
         } catch (error) {
-          this.#env.log.error({ node: node.name, err: errorText(error) }, 'a node did not leave cleanly')
+          this.#env.log.error({ node: node.name, err: error }, 'a node did not leave cleanly')
         }
       }),
     )

@@ -1,6 +1,5 @@
 import type { Duplex } from 'node:stream'
 import type { IoEnv } from '../../env/io.js'
-import { errorText } from '../../model/errors.js'
 import type { Joined } from '../../node/membership/certificates.js'
 import { Membership } from '../../node/membership/membership.js'
 import { WorkerRole } from '../../node/roles/worker.js'
@@ -131,7 +130,7 @@ export class SimNode {
         env.log.warn({ reason }, 'the managers removed this node')
         this.#isRemoved = true
         this.#end((agent) => agent.stop()).catch((error: unknown) =>
-          env.log.error({ err: errorText(error) }, 'the agent did not stop cleanly'),
+          env.log.error({ err: error }, 'the agent did not stop cleanly'),
         )
       },
     })

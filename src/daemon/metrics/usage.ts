@@ -1,4 +1,3 @@
-import { errorText } from '../../model/errors.js'
 import { stackLabel } from '../../model/stack.js'
 import { nanosPerCpu, ofNode, type Collector } from './collector.js'
 
@@ -36,7 +35,7 @@ export const usageMetrics: Collector = (gauge, counter) => {
   return async (env, { swarm, daemon }) => {
     const { usage } = swarm
     const sample = await usage?.sample().catch((error: unknown) => {
-      env.log.debug({ err: errorText(error) }, 'the metrics lack the use of CPU and memory')
+      env.log.debug({ err: error }, 'the metrics lack the use of CPU and memory')
     })
     if (sample === undefined) return
     const nodeLabels = { node_id: swarm.status().nodeId, hostname: daemon.hostname }

@@ -100,7 +100,7 @@ export class AccessControl {
     await this.#refusalsOf(caller.name)
       .run(() => this.note(caller, entry))
       .catch((failure: unknown) =>
-        this.#env.log.warn({ ...caller, ...entry, err: errorText(failure) }, 'audit: cannot store a record'),
+        this.#env.log.warn({ ...caller, ...entry, err: failure }, 'audit: cannot store a record'),
       )
   }
 }

@@ -9,7 +9,7 @@ import {
   type Certificate,
 } from '../../ca/index.js'
 import type { Env } from '../../env/env.js'
-import { badSpec, clusterError, errorText, SwarmError } from '../../model/errors.js'
+import { badSpec, clusterError, SwarmError } from '../../model/errors.js'
 import type { RootCa } from '../../model/objects.js'
 import type { CAConfig } from '../../model/spec/index.js'
 import type { ControlContext } from './context.js'
@@ -180,10 +180,7 @@ async function orFail({ env }: ControlContext, sign: () => string | Promise<stri
     if (!isCa || keyUsage?.has(certSignFlag) === false) throw new Error('certificate not a CA')
     return pem
   } catch (error) {
-    env.log.error(
-      { err: errorText(error) },
-      'unable to generate a cross-signed certificate for root rotation',
-    )
+    env.log.error({ err: error }, 'unable to generate a cross-signed certificate for root rotation')
     throw clusterError('Internal', 'unable to generate a cross-signed certificate for root rotation', {
       cause: error,
     })

@@ -78,7 +78,7 @@ class CsiLoop implements Loop {
     } catch (error) {
       if (signal.aborted) return
       this.#holds.retry(holdKey(volume, step))
-      log.warn({ ...fields, err: errorText(error) }, 'cluster volume: step failed; retrying later')
+      log.warn({ ...fields, err: error }, 'cluster volume: step failed; retrying later')
       // A failed write is ignored, because it means lost leadership and the next leader repeats the step.
       await Promise.allSettled([this.#record(volume, step, recordFailure(step, errorText(error)), signal)])
     }

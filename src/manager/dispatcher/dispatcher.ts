@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
 import { epochProblem } from '../../model/data-format.js'
-import { clusterError, errorText, hasCode } from '../../model/errors.js'
+import { clusterError, hasCode } from '../../model/errors.js'
 import type { LogBatch, LogRequest } from '../../model/logs.js'
 import type { StopScope } from '../../model/node-absence.js'
 import type { NodeFacts } from '../../model/node-facts.js'
@@ -523,7 +523,7 @@ class Term implements SessionHost {
    */
   #logged(session: Session, what: string, work: Promise<void>): void {
     work.catch((error: unknown) => {
-      this.#env.log.warn({ node: session.nodeId, err: errorText(error) }, `could not commit a ${what}`)
+      this.#env.log.warn({ node: session.nodeId, err: error }, `could not commit a ${what}`)
       session.close(CloseCode.NotLeader, 'the manager could not commit')
     })
   }

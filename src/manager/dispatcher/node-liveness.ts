@@ -1,6 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
-import { errorText } from '../../model/errors.js'
 import { awaitsMigration, type StopScope } from '../../model/node-absence.js'
 import type { NodeFacts } from '../../model/node-facts.js'
 import { statusAddress } from '../../model/node-address.js'
@@ -378,7 +377,7 @@ export class NodeLiveness {
       })
       .catch((error: unknown) => {
         // The write fails only if leadership is lost. The next leader detects the node's state by itself.
-        this.#env.log.debug({ node: nodeId, err: errorText(error) }, `could not mark the node as ${state}`)
+        this.#env.log.debug({ node: nodeId, err: error }, `could not mark the node as ${state}`)
       })
   }
 }

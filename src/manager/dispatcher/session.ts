@@ -1,7 +1,7 @@
 import { Budget } from '../../env/budget.js'
 import type { Env } from '../../env/env.js'
 import { newId } from '../../env/id.js'
-import { SwarmError, errorText } from '../../model/errors.js'
+import { SwarmError } from '../../model/errors.js'
 import type { View } from '../../store/store.js'
 import {
   CloseCode,
@@ -186,7 +186,7 @@ export class Session {
       if (message !== undefined) this.#host.onMessage(this, message)
     } catch (error) {
       if (!(error instanceof SwarmError)) throw error
-      this.#env.log.warn({ node: this.nodeId, err: errorText(error) }, 'bad message from a node')
+      this.#env.log.warn({ node: this.nodeId, err: error }, 'bad message from a node')
       this.close(CloseCode.BadMessage, error.message)
     }
   }

@@ -1,6 +1,6 @@
 import type { Env } from '../../env/env.js'
 import { inSlices, ownTurn } from '../../env/turns.js'
-import { errorText, hasCode, SwarmError } from '../../model/errors.js'
+import { hasCode, SwarmError } from '../../model/errors.js'
 import type { Store, Tx } from '../../store/store.js'
 
 interface Write {
@@ -55,9 +55,7 @@ export class StoreWriter {
 
   /** Like `write`, for a change that the next leader makes too, so that a failure is only logged. */
   writeOrWarn(fields: object, failure: string, fn: (tx: Tx) => void): void {
-    this.write(fn).catch((error: unknown) =>
-      this.#env.log.warn({ ...fields, err: errorText(error) }, failure),
-    )
+    this.write(fn).catch((error: unknown) => this.#env.log.warn({ ...fields, err: error }, failure))
   }
 
   async #flush(): Promise<void> {

@@ -1,7 +1,6 @@
 import { backoffMs, type Backoff } from '../../env/backoff.js'
 import type { Env } from '../../env/env.js'
 import { WorkQueue } from '../../env/work-queue.js'
-import { errorText } from '../../model/errors.js'
 import type { Change, Store } from '../../store/store.js'
 import type { Completer } from '../../store/transaction.js'
 import { Work } from './work.js'
@@ -150,7 +149,7 @@ class LoopRun {
     } catch (error) {
       if (work.signal.aborted) return
       this.#failures++
-      this.#env.log.warn({ loop: this.#loop.name, err: errorText(error) }, 'control loop failed; retrying')
+      this.#env.log.warn({ loop: this.#loop.name, err: error }, 'control loop failed; retrying')
     }
   }
 }

@@ -1,6 +1,6 @@
 import type { Env } from '../../env/env.js'
 import type { WorkQueue } from '../../env/work-queue.js'
-import { SwarmError, errorText } from '../../model/errors.js'
+import { SwarmError } from '../../model/errors.js'
 import type { Node } from '../../model/objects.js'
 import type { Change, Store } from '../../store/store.js'
 import { wholeCluster, type Loop, type LoopContext, type LoopFactory } from '../loop/loop.js'
@@ -85,8 +85,8 @@ class RoleManager implements Loop {
     } catch (error) {
       const isExpected =
         error instanceof SwarmError && ['Unavailable', 'FailedPrecondition'].includes(error.code)
-      if (isExpected) this.#env.log.debug({ err: errorText(error) }, what)
-      else this.#env.log.warn({ err: errorText(error) }, what)
+      if (isExpected) this.#env.log.debug({ err: error }, what)
+      else this.#env.log.warn({ err: error }, what)
       this.#queue.addAfter(wholeCluster, retryMs)
     }
   }

@@ -2,7 +2,6 @@ import Type, { type Static } from 'typebox'
 import { sleep } from '../../env/env.js'
 import type { IoEnv } from '../../env/io.js'
 import { dockerSocket, movedDockerSocket } from '../../model/docker-socket.js'
-import { errorText } from '../../model/errors.js'
 import { Shape } from '../../model/shape.js'
 import { isSocketOn } from '../../systemd/daemons.js'
 import { apiAt, type DockerApi } from '../docker-api.js'
@@ -44,7 +43,7 @@ export async function openHost(env: IoEnv, settings: MigrationSettings): Promise
     try {
       dockerRoot = (await readInfo(dockerd)).DockerRootDir ?? '/var/lib/docker'
     } catch (error) {
-      env.log.warn({ err: errorText(error) }, 'dockerd does not respond; retrying')
+      env.log.warn({ err: error }, 'dockerd does not respond; retrying')
       await sleep(env, retryMs)
     }
   }

@@ -80,7 +80,7 @@ export class StepRunner {
       this.#env.log.info({ step }, 'beginning a step of the migration')
       return (await this.#host.perform(step, plan)) ?? []
     } catch (cause) {
-      this.#env.log.warn({ step, err: errorText(cause) }, 'a step of the migration failed')
+      this.#env.log.warn({ step, err: cause }, 'a step of the migration failed')
       throw cause instanceof SwarmError ? cause : new SwarmError('Unknown', errorText(cause), { cause })
     }
   }

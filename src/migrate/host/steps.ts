@@ -151,7 +151,7 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
       await folders.restore()
     }
     await startDaemons().catch((error: unknown) => {
-      env.log.warn({ err: errorText(error) }, 'could not start both daemons; starting dockerd alone')
+      env.log.warn({ err: error }, 'could not start both daemons; starting dockerd alone')
       return startDaemons('docker.service')
     })
     await unlock(host, host.dockerd)

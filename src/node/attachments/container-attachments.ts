@@ -7,7 +7,7 @@ import { newId } from '../../env/id.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { activeStates } from '../../worker/executor/dockerd/container-states.js'
 import type { AssignedTask } from '../../model/assigned-task.js'
-import { errorText, hasCode, SwarmError } from '../../model/errors.js'
+import { hasCode, SwarmError } from '../../model/errors.js'
 import { buildLabel, buildNetwork } from './build-network.js'
 import { dockerBody, networkRefs, splitEndpoints } from './create-body.js'
 import { EngineApi } from '../../worker/engine/api.js'
@@ -274,7 +274,7 @@ export class ContainerAttachments {
     const freed = managers.list().then((all) => Promise.all(all.map(({ id }) => managers.detach(id))))
     await inTime(this.#env, settleMs, freed).catch((error: unknown) => {
       this.#env.log.warn(
-        { err: errorText(error) },
+        { err: error },
         'could not free the addresses of standalone containers; leaving anyway',
       )
     })
@@ -304,10 +304,7 @@ export class ContainerAttachments {
     const container = await this.#engine.findContainer(id)
     if (container === undefined || !isStranded(container)) return
     await this.start(id, () => this.#engine.startContainer(id)).catch((error: unknown) => {
-      this.#env.log.warn(
-        { container: id, err: errorText(error) },
-        'could not restart a container; retrying later',
-      )
+      this.#env.log.warn({ container: id, err: error }, 'could not restart a container; retrying later')
     })
   }
 
@@ -389,9 +386,6 @@ export class ContainerAttachments {
   }
 
   #logFailure(error: unknown): void {
-    this.#env.log.debug(
-      { err: errorText(error) },
-      'could not update the networks of standalone containers; retrying',
-    )
+    this.#env.log.debug({ err: error }, 'could not update the networks of standalone containers; retrying')
   }
 }

@@ -145,9 +145,7 @@ export class ClusterServer {
       this.#upgrade(request, socket, head),
     )
     limitPipelining(this.#server)
-    this.#server.on('tlsClientError', (error: Error) =>
-      env.log.debug({ err: error.message }, 'TLS handshake failed'),
-    )
+    this.#server.on('tlsClientError', (error: Error) => env.log.debug({ err: error }, 'TLS handshake failed'))
   }
 
   /**
@@ -156,9 +154,7 @@ export class ClusterServer {
    */
   async listen(address: HostPort): Promise<HostPort> {
     const bound = await listen(this.#server, address)
-    this.#server.on('error', (error) =>
-      this.#env.log.error({ err: error.message }, 'the cluster port failed'),
-    )
+    this.#server.on('error', (error) => this.#env.log.error({ err: error }, 'the cluster port failed'))
     return bound
   }
 
@@ -239,7 +235,7 @@ export class ClusterServer {
 
   #upgrade(request: IncomingMessage, socket: TLSSocket, head: Buffer): void {
     socket.on('error', (error) =>
-      this.#env.log.debug({ err: error.message }, 'lost the connection from another node'),
+      this.#env.log.debug({ err: error }, 'lost the connection from another node'),
     )
     this.#opened.set(socket, undefined)
     socket.once('close', () => this.#opened.delete(socket))
@@ -287,7 +283,7 @@ export class ClusterServer {
     server.handleUpgrade(request, socket, Buffer.alloc(0), (webSocket) => {
       // Without an error listener, a malformed frame would crash the process. We cannot rely on the route's handler
       // to add one, because it may reject the node first.
-      webSocket.on('error', (error) => this.#env.log.debug({ err: error.message }, 'a WebSocket failed'))
+      webSocket.on('error', (error) => this.#env.log.debug({ err: error }, 'a WebSocket failed'))
       if (share !== undefined) refusePings(webSocket)
       const dismiss = (code: number, reason: string) => {
         webSocket.close(code, reason)

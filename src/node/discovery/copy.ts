@@ -1,6 +1,6 @@
 import { inTime } from '../../env/deadline.js'
 import { sleep, type Env } from '../../env/env.js'
-import { errorText, hasCode, SwarmError } from '../../model/errors.js'
+import { hasCode, SwarmError } from '../../model/errors.js'
 import { emptyTables, type TableSet, type View } from '../../store/schema.js'
 import type { Callee } from '../../wire/rpc/index.js'
 import {
@@ -78,10 +78,7 @@ export class DiscoveryCopy {
       this.#failure = undefined
     } catch (error) {
       if (this.#failure === undefined)
-        this.#env.log.warn(
-          { err: errorText(error) },
-          'could not refresh the discovery socket; it keeps its last data',
-        )
+        this.#env.log.warn({ err: error }, 'could not refresh the discovery socket; it keeps its last data')
       this.#failure = error
       // Fetch everything next time. The managers may have been restored from a backup, in which case they reuse version
       // numbers.

@@ -40,7 +40,7 @@ export class HostCleanup {
       'could not remove the containers and networks of the swarm; retrying until the engine answers',
     )
     await this.#env.files.write(this.#markerPath, '', 0o600).catch((error: unknown) => {
-      this.#env.log.warn({ err: errorText(error) }, 'a restart of skepd would end these retries')
+      this.#env.log.warn({ err: error }, 'a restart of skepd would end these retries')
     })
     void this.#retry(signal)
     return 0
@@ -77,7 +77,7 @@ export class HostCleanup {
         await this.#clearEngine(signal)
         return this.#env.log.info({}, 'removed the containers and networks of the former swarm')
       } catch (error) {
-        this.#env.log.debug({ err: errorText(error) }, 'could not clean up after the former swarm yet')
+        this.#env.log.debug({ err: error }, 'could not clean up after the former swarm yet')
       }
     }
   }

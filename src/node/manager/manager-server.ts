@@ -3,7 +3,7 @@ import type { IoEnv } from '../../env/io.js'
 import { dataPathAddress, type HostProbe } from '../../manager/dispatcher/index.js'
 import { Manager, noLeaderText } from '../../manager/manager.js'
 import { isOnDataPath } from '../../model/data-path.js'
-import { clusterError, errorText } from '../../model/errors.js'
+import { clusterError } from '../../model/errors.js'
 import type { Recovery } from '../../manager/bootstrap.js'
 import { hostnameOf, type Cluster } from '../../model/objects.js'
 import type { Store, View } from '../../store/store.js'
@@ -214,7 +214,7 @@ function followUnlockKey(env: IoEnv, store: Store, keys: KeyReadWriter): void {
     keys
       .setUnlockKey(unlockKey === undefined ? undefined : Buffer.from(unlockKey, 'base64'), version)
       .catch((error: unknown) => {
-        env.log.error({ err: errorText(error) }, 'could not encrypt the key file with the new unlock key')
+        env.log.error({ err: error }, 'could not encrypt the key file with the new unlock key')
       })
   }
   for (const cluster of store.view.clusters.list()) follow(cluster)

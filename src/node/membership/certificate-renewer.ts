@@ -8,7 +8,6 @@ import {
 } from '../../ca/index.js'
 import { backoffMs } from '../../env/backoff.js'
 import type { Env } from '../../env/env.js'
-import { errorText } from '../../model/errors.js'
 import type { IssuedCertificate } from '../../wire/calls/manager-calls.js'
 import { checkIssued } from './certificates.js'
 
@@ -98,7 +97,7 @@ export class CertificateRenewer {
         this.#desiredRole !== undefined && this.#desiredRole !== this.#role() ? this.#failures + 1 : 0
     } catch (error) {
       this.#failures++
-      this.#env.log.warn({ err: errorText(error) }, 'could not renew the certificate; retrying')
+      this.#env.log.warn({ err: error }, 'could not renew the certificate; retrying')
     } finally {
       this.#running = undefined
     }

@@ -179,7 +179,7 @@ async function withRetries<T>(env: IoEnv, signal: AbortSignal, call: () => Promi
       return await call()
     } catch (error) {
       if (!isTransient(error) || attempt === attempts) throw error
-      env.log.info({ err: error.message, attempt }, 'no manager answers; retrying')
+      env.log.info({ err: error, attempt }, 'no manager answers; retrying')
     }
     await sleep(env, betweenAttemptsMs, signal)
   }

@@ -9,7 +9,6 @@ import {
 } from '../../ca/index.js'
 import type { IoEnv } from '../../env/io.js'
 import { SerialQueue } from '../../env/serial-queue.js'
-import { errorText } from '../../model/errors.js'
 import type { NodeDescription } from '../../model/spec/index.js'
 import type { SessionMessage } from '../../wire/index.js'
 import { CertificateRenewer } from './certificate-renewer.js'
@@ -110,7 +109,7 @@ export class Membership<State extends Pick<SavedNodeState, 'managers'> = SavedNo
     const { remotes } = this.managers
     if (remotes.learn(session.managers)) {
       this.save({ ...this.#state, managers: remotes.managers }).catch((error: unknown) =>
-        this.#env.log.error({ err: errorText(error) }, 'could not save the list of managers'),
+        this.#env.log.error({ err: error }, 'could not save the list of managers'),
       )
     }
     if (session.rootCaPem !== '') this.#trust(session.rootCaPem)
@@ -125,18 +124,13 @@ export class Membership<State extends Pick<SavedNodeState, 'managers'> = SavedNo
       const [leaf, ...intermediates] = parseCertificates(this.keys.credentials.certificatePem)
       verifyChain(leaf, { roots: parseCertificates(rootPem), intermediates, nowMs: this.#env.nowMs() })
     } catch (error) {
-      this.#env.log.warn(
-        { err: errorText(error) },
-        'the managers sent a root CA that this node does not trust',
-      )
+      this.#env.log.warn({ err: error }, 'the managers sent a root CA that this node does not trust')
       return
     }
     this.#write(async () => {
       await this.keys.saveRoot(rootPem)
       for (const listener of this.#listeners) listener.onCredentials?.()
-    }).catch((error: unknown) =>
-      this.#env.log.error({ err: errorText(error) }, 'could not save the new root CA'),
-    )
+    }).catch((error: unknown) => this.#env.log.error({ err: error }, 'could not save the new root CA'))
   }
 
   #write(write: () => Promise<void>): Promise<void> {

@@ -2,7 +2,6 @@ import type { DataKey, KeyReadWriter } from '../../ca/index.js'
 import { Sealer } from '../../env/db/index.js'
 import type { Env } from '../../env/env.js'
 import { SerialQueue } from '../../env/serial-queue.js'
-import { errorText } from '../../model/errors.js'
 
 /** Data on this manager's disk that is encrypted with the data key. */
 export interface SealedStore {
@@ -48,7 +47,7 @@ export class DataKeyRotation {
   #then(step: () => Promise<void>): void {
     this.#steps.run(step).catch((error: unknown) => {
       const text = 'the data key is not replaced yet; the next start goes on with it'
-      if (!this.#stopping.signal.aborted) this.#env.log.error({ err: errorText(error) }, text)
+      if (!this.#stopping.signal.aborted) this.#env.log.error({ err: error }, text)
     })
   }
 

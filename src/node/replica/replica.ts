@@ -3,7 +3,7 @@ import type { Database, Sealer } from '../../env/db/index.js'
 import type { IoEnv } from '../../env/io.js'
 import type { EventLog } from '../../manager/events/event-log.js'
 import { noLeaderText } from '../../manager/manager.js'
-import { clusterError, errorText, SwarmError } from '../../model/errors.js'
+import { clusterError, SwarmError } from '../../model/errors.js'
 import {
   NotLeaderError,
   RaftDriver,
@@ -140,7 +140,7 @@ export class Replica {
   async handOver(): Promise<void> {
     if (!this.raft.leadership.isLeader || this.raft.membership.members.length <= 1) return
     await this.raft.transferLeadership().catch((error: unknown) => {
-      this.#env.log.warn({ err: errorText(error) }, 'no other manager took over leadership')
+      this.#env.log.warn({ err: error }, 'no other manager took over leadership')
     })
   }
 
@@ -184,7 +184,7 @@ async function openParts(
   store.watch((commit) => events.onCommit(commit))
   const onPersisted = (index: number) => {
     log.raft?.compactTo(index).catch((error: unknown) => {
-      env.log.warn({ err: errorText(error) }, 'could not compact the raft log; retrying later')
+      env.log.warn({ err: error }, 'could not compact the raft log; retrying later')
     })
   }
   // A leader applies entries before its own disk has them. If that write fails, the objects must not overtake the log.

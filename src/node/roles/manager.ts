@@ -8,7 +8,6 @@ import { newId } from '../../env/id.js'
 import type { IoEnv } from '../../env/io.js'
 import { reserveShares } from '../../env/reserve.js'
 import { SerialQueue } from '../../env/serial-queue.js'
-import { errorText } from '../../model/errors.js'
 import type { Bootstrap } from '../setup/bootstrap.js'
 import type { ManagerServer, ManagerServerOptions } from '../manager/manager-server.js'
 import type { Membership } from '../membership/membership.js'
@@ -130,7 +129,7 @@ export class ManagerRole {
     try {
       await leaveRaft(this.#env, () => manager.ready(), managers)
     } catch (error) {
-      this.#env.log.warn({ err: errorText(error) }, 'could not resign from raft; leaving the swarm anyway')
+      this.#env.log.warn({ err: error }, 'could not resign from raft; leaving the swarm anyway')
     }
   }
 
@@ -143,7 +142,7 @@ export class ManagerRole {
     try {
       await inTime(this.#env, reachabilityTimeoutMs, server.learnReachabilities())
     } catch (error) {
-      this.#env.log.debug({ err: errorText(error) }, 'could not ask the leader which managers it can reach')
+      this.#env.log.debug({ err: error }, 'could not ask the leader which managers it can reach')
     }
   }
 
@@ -209,7 +208,7 @@ export class ManagerRole {
         // certificate to become a worker.
         if (this.#isDemoted) return
         const delayMs = backoffMs(restartBackoff, failures)
-        this.#env.log.error({ err: errorText(error), delayMs }, 'the manager could not start; retrying')
+        this.#env.log.error({ err: error, delayMs }, 'the manager could not start; retrying')
         await sleep(this.#env, delayMs, stopping).catch(() => undefined)
       }
     }

@@ -1,7 +1,6 @@
 import { peerIdentity } from '../../ca/index.js'
 import type { IoEnv } from '../../env/io.js'
 import { pressureText } from '../../model/disk.js'
-import { errorText } from '../../model/errors.js'
 import { doctorCall } from '../../wire/calls/doctor-call.js'
 import { fetchBlobCall } from '../../wire/calls/image-calls.js'
 import type { TunnelMessage } from '../../wire/index.js'
@@ -76,7 +75,7 @@ export class WorkerRole {
       this.#calls ??= this.#callServer()
       await this.#calls.serve(socket, { isAnonymous: false, identify: () => caller })
     } catch (error) {
-      this.#env.log.warn({ manager: addr, err: errorText(error) }, 'could not open the tunnel to the manager')
+      this.#env.log.warn({ manager: addr, err: error }, 'could not open the tunnel to the manager')
     }
   }
 

@@ -1,6 +1,5 @@
 import { inTime } from '../../env/deadline.js'
 import type { IoEnv } from '../../env/io.js'
-import { errorText } from '../../model/errors.js'
 import { formatHostPort, nameIn, resolveAddresses, type HostNames } from '../cluster-port/addresses.js'
 import type { NodeAddresses } from './recovery.js'
 
@@ -37,7 +36,7 @@ export async function lookUpNames(env: IoEnv, texts: readonly string[]): Promise
 
 function lookUp(env: IoEnv, name: string): Promise<string | undefined> {
   return inTime(env, lookupTimeoutMs, env.network.lookUp(name)).catch((error: unknown) => {
-    env.log.debug({ err: errorText(error), name }, 'DNS does not resolve this name')
+    env.log.debug({ err: error, name }, 'DNS does not resolve this name')
     return undefined
   })
 }

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
 import type { NetworkInterface } from '../../env/io.js'
 import { clusterOf } from '../../model/cluster-of.js'
-import { SwarmError, errorText } from '../../model/errors.js'
+import { SwarmError } from '../../model/errors.js'
 import { mergedSwarmSpec } from '../../model/cluster-defaults.js'
 import { predefinedNetworkLabel } from '../../model/objects.js'
 import type { SwarmInitRequest } from '../../model/spec/index.js'
@@ -89,7 +89,7 @@ export async function refuseIfLed(env: Env, manager: Manager | undefined): Promi
   try {
     await manager.readBarrier()
   } catch (error) {
-    env.log.info({ err: errorText(error) }, 'the swarm has no leader')
+    env.log.info({ err: error }, 'the swarm has no leader')
     return
   }
   throw new SwarmError(

@@ -90,7 +90,7 @@ export class Inbound {
     } catch (error) {
       if (!(error instanceof MalformedError) && !(error instanceof RefusedMessageError)) throw error
       const { nodeId } = this.node
-      this.#env.log.warn({ node: nodeId, member: this.#hello?.from, err: error.message }, refusedText)
+      this.#env.log.warn({ node: nodeId, member: this.#hello?.from, err: error }, refusedText)
       this.close(PeerClose.BadMessage, error.message)
     }
   }

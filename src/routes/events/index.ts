@@ -4,7 +4,7 @@ import { inTime } from '../../env/deadline.js'
 import { isWithin, type TimeRange } from '../../manager/events/event-log.js'
 import { encodeEvent, type SwarmEvent } from '../../manager/events/event.js'
 import { isOlderThan } from '../../model/api-version.js'
-import { SwarmError, errorText } from '../../model/errors.js'
+import { SwarmError } from '../../model/errors.js'
 import type { Plain, RouteContext } from '../context.js'
 import { Filters } from '../../model/filters.js'
 import type { Query } from '../http/query.js'
@@ -75,7 +75,7 @@ async function streamEvents(
   const { signal } = anySignal([stream.signal, ended.signal])
   // If the engine's event stream ends, just log it and keep streaming the cluster's events.
   const onEngineEnd = (error: unknown) => {
-    if (!signal.aborted) env.log.warn({ err: errorText(error) }, "the engine's event stream ended")
+    if (!signal.aborted) env.log.warn({ err: error }, "the engine's event stream ended")
   }
   if (tasks) taskHealth(backend.engine, signal, offer).catch(onEngineEnd)
   const followEngine = () => {

@@ -2,7 +2,7 @@ import { DockerClient } from '../../worker/engine/client.js'
 import { prunedShape } from '../../worker/engine/responses.js'
 import { swarmNetworkIdLabel } from '../../worker/engine/swarm-networks.js'
 import type { Env } from '../../env/env.js'
-import { errorText, hasCode } from '../../model/errors.js'
+import { hasCode } from '../../model/errors.js'
 import type { CallerManager, RequestAccess } from '../access/request-access.js'
 import type { RouteContext } from '../context.js'
 import { Filters } from '../../model/filters.js'
@@ -47,7 +47,7 @@ async function pruneSwarm(
       deleted.push(network.spec.Name ?? '')
     } catch (error) {
       const isInUse = hasCode(error, 'FailedPrecondition')
-      if (!isInUse) env.log.warn({ network: network.id, err: errorText(error) }, 'could not prune a network')
+      if (!isInUse) env.log.warn({ network: network.id, err: error }, 'could not prune a network')
     }
   }
   return deleted

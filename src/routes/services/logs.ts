@@ -61,7 +61,7 @@ export async function streamLogs(
     }
   } catch (error) {
     if (!stream.signal.aborted) {
-      env.log.warn({ path: request.url, err: errorText(error) }, 'a log stream ended early')
+      env.log.warn({ path: request.url, err: error }, 'a log stream ended early')
       await stream.write(encoder.error(`Error grabbing logs: ${errorText(error)}\n`))
     }
   }

@@ -1,6 +1,5 @@
 import type { Env } from '../../env/env.js'
 import type { DataFacts } from '../../model/data-check.js'
-import { errorText } from '../../model/errors.js'
 import { volumeOn, type VolumeName } from '../../model/local-volumes.js'
 import type { Node } from '../../model/objects.js'
 import type { CalleeOf } from '../rpc/index.js'
@@ -21,7 +20,7 @@ export function inspectThrough(env: Env, calleeOf: CalleeOf): InspectData {
       const facts = await calleeOf(id).call(volumeCalls.inspect, args)
       return facts.length === names.length ? facts : undefined
     } catch (error) {
-      env.log.warn({ node: id, err: errorText(error) }, 'cannot look for local data')
+      env.log.warn({ node: id, err: error }, 'cannot look for local data')
       return undefined
     }
   }

@@ -156,7 +156,7 @@ export class CallServer {
   /** Encodes an error. Only a manager may read the text of an unexpected one, which could reveal anything. */
   #failure(error: unknown, caller: Caller | undefined, isLast: boolean): CallFrame {
     const isExpected = error instanceof SwarmError
-    if (!isExpected) this.#env.log.error({ err: errorText(error) }, 'a call from another node failed')
+    if (!isExpected) this.#env.log.error({ err: error }, 'a call from another node failed')
     const isShown = isExpected || caller?.identity?.role === 'manager'
     return jsonFrame(FrameType.Failure, {
       code: isExpected ? error.code : 'Internal',

@@ -460,7 +460,7 @@ export class Agent {
    */
   #apply(worker: Worker, session: SessionClient, message: AssignmentsMessage): void {
     worker.apply(message).catch((error: unknown) => {
-      this.#env.log.error({ err: errorText(error) }, 'could not store the assignments; asking for them again')
+      this.#env.log.error({ err: error }, 'could not store the assignments; asking for them again')
       this.#env.after(applyRetryMs, () => session.resync())
     })
   }
@@ -517,10 +517,7 @@ export class Agent {
         this.#facts = facts
         session.describe(facts)
       } catch (error) {
-        this.#env.log.warn(
-          { err: errorText(error) },
-          'could not get the description of this node from the engine',
-        )
+        this.#env.log.warn({ err: error }, 'could not get the description of this node from the engine')
       }
     })
   }

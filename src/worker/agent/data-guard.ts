@@ -201,7 +201,7 @@ export class DataGuard {
 
   #logged<T>(work: Promise<T>): Promise<T | undefined> {
     return work.catch((error: unknown) => {
-      this.#env.log.warn({ task: this.#task.id, err: errorText(error) }, "could not stamp the task's data")
+      this.#env.log.warn({ task: this.#task.id, err: error }, "could not stamp the task's data")
       return undefined
     })
   }

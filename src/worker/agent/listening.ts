@@ -1,6 +1,5 @@
 import type { Env } from '../../env/env.js'
 import { listenTimeoutMs, type Controller } from '../executor/interface.js'
-import { errorText } from '../../model/errors.js'
 
 /** `portless` means that the container did not open a port in time. If it opens one later, `listening` follows. */
 export type ListeningResult = 'listening' | 'portless'
@@ -40,7 +39,7 @@ export class ListeningWatch {
     controller.listening(abort.signal).then(end, (error: unknown) => {
       if (abort.signal.aborted) return
       this.#env.log.warn(
-        { err: errorText(error) },
+        { err: error },
         'cannot check whether a container listens on its ports; sending it connections anyway',
       )
       end()

@@ -80,7 +80,7 @@ export class LogFeed {
     pump().catch((error: unknown) => {
       if (this.#signal.aborted) return
       const text = 'a log could not be followed to its end'
-      this.#env.log.warn({ task: log.taskId, err: errorText(error) }, text)
+      this.#env.log.warn({ task: log.taskId, err: error }, text)
     })
   }
 

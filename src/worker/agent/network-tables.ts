@@ -2,7 +2,6 @@ import { withAnySignal } from '../../env/any-signal.js'
 import { backoffMs } from '../../env/backoff.js'
 import { sleep, type Env } from '../../env/env.js'
 import type { DataPathDescription, NetworkTable, NetworkTables } from '../../model/data-path.js'
-import { errorText } from '../../model/errors.js'
 import {
   maxDataPathTextLength,
   maxDataPathWarnings,
@@ -132,10 +131,7 @@ export class NetworkTablesKeeper {
         if (revision !== undefined) this.#options.onApplied(revision)
       } catch (error) {
         const delayMs = backoffMs(applyBackoff, ++failures)
-        this.#env.log.error(
-          { err: errorText(error), delayMs },
-          'could not apply the network tables; retrying',
-        )
+        this.#env.log.error({ err: error, delayMs }, 'could not apply the network tables; retrying')
         this.#isNew = true
         await this.#pause(delayMs)
       }
@@ -178,7 +174,7 @@ export class NetworkTablesKeeper {
       return true
     } catch (error) {
       this.#saved = before
-      this.#env.log.error({ err: errorText(error) }, 'could not store the network tables')
+      this.#env.log.error({ err: error }, 'could not store the network tables')
       return false
     }
   }

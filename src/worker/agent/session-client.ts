@@ -3,7 +3,7 @@ import { sleep, type Env } from '../../env/env.js'
 import { packageVersion } from '../../env/package-version.js'
 import { latestClusterVersion } from '../../model/cluster-version.js'
 import { epoch } from '../../model/data-format.js'
-import { SwarmError, errorText } from '../../model/errors.js'
+import { SwarmError } from '../../model/errors.js'
 import type { NodeFacts } from '../../model/node-facts.js'
 import {
   CloseCode,
@@ -179,7 +179,7 @@ export class SessionClient {
       } catch (error) {
         if (signal.aborted) return
         this.#connectTimeoutMs = Math.min(2 * this.#connectTimeoutMs, maxTimeoutMs)
-        this.#env.log.info({ err: errorText(error) }, 'no session with a manager')
+        this.#env.log.info({ err: error }, 'no session with a manager')
       }
       const limitMs = Math.ceil(backoffMs(backoff, ++failures))
       await sleep(this.#env, this.#env.randomInt(limitMs), signal).catch(() => undefined)

@@ -159,10 +159,7 @@ export class TaskManager {
         await this.#once()
       } catch (error) {
         // An unexpected error must not end the loop, or the task would be stuck.
-        this.#env.log.error(
-          { task: this.#task.id, err: errorText(error) },
-          'a step of the task failed unexpectedly',
-        )
+        this.#env.log.error({ task: this.#task.id, err: error }, 'a step of the task failed unexpectedly')
         await this.#backOff()
       }
     }
@@ -347,7 +344,7 @@ export class TaskManager {
     try {
       return (await this.#controller?.containerStatus()) ?? this.#status.container
     } catch (error) {
-      this.#env.log.warn({ task: this.#task.id, err: errorText(error) }, 'cannot inspect the container')
+      this.#env.log.warn({ task: this.#task.id, err: error }, 'cannot inspect the container')
       return this.#status.container
     }
   }
@@ -357,7 +354,7 @@ export class TaskManager {
       const ports = await this.#controller?.portStatus()
       return ports?.length === 0 ? undefined : ports
     } catch (error) {
-      this.#env.log.warn({ task: this.#task.id, err: errorText(error) }, 'cannot inspect the ports')
+      this.#env.log.warn({ task: this.#task.id, err: error }, 'cannot inspect the ports')
       return undefined
     }
   }

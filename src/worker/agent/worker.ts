@@ -6,7 +6,7 @@ import { SerialQueue } from '../../env/serial-queue.js'
 import { abortable } from '../../env/abortable.js'
 import type { NodeCsi } from '../csi/node-csi.js'
 import type { AssignedTask, Controller, Dependencies, Executor } from '../executor/interface.js'
-import { errorText, SwarmError } from '../../model/errors.js'
+import { SwarmError } from '../../model/errors.js'
 import { hasDataMounts, userOf } from '../../model/local-volumes.js'
 import type { TaskStatus } from '../../model/objects.js'
 import { TaskState } from '../../model/task-state.js'
@@ -133,7 +133,7 @@ export class Worker implements TaskManagerHost {
     await Promise.all(
       managers.map((manager) =>
         manager.remove(signal).catch((error: unknown) => {
-          this.#env.log.warn({ task: manager.task.id, err: errorText(error) }, 'could not remove a container')
+          this.#env.log.warn({ task: manager.task.id, err: error }, 'could not remove a container')
         }),
       ),
     )
@@ -145,7 +145,7 @@ export class Worker implements TaskManagerHost {
     // Only log a failure: a node must be able to leave the swarm even with a full disk, and leaving deletes the whole
     // database anyway.
     await this.#db.clear().catch((error: unknown) => {
-      this.#env.log.warn({ err: errorText(error) }, 'could not delete the task records')
+      this.#env.log.warn({ err: error }, 'could not delete the task records')
     })
   }
 
@@ -189,7 +189,7 @@ export class Worker implements TaskManagerHost {
     if (isTransient) return
     this.#db.putStatus(taskId, status).catch((error: unknown) => {
       // Logging is enough. After a restart the task resumes from an older status, and its steps are safe to repeat.
-      this.#env.log.error({ task: taskId, err: errorText(error) }, 'could not store the task status')
+      this.#env.log.error({ task: taskId, err: error }, 'could not store the task status')
     })
   }
 
@@ -294,7 +294,7 @@ export class Worker implements TaskManagerHost {
       } catch (error) {
         if (signal.aborted) return
         this.#env.log.warn(
-          { task: taskId, err: errorText(error) },
+          { task: taskId, err: error },
           'a container could not be removed yet; retrying later',
         )
         await sleep(this.#env, backoffMs(removeBackoff, failures), signal).catch(() => undefined)
@@ -311,16 +311,13 @@ export class Worker implements TaskManagerHost {
         await this.#executor.removeTaskContainer(containerId)
       }
     } catch (error) {
-      this.#env.log.warn({ err: errorText(error) }, 'could not remove containers of old tasks')
+      this.#env.log.warn({ err: error }, 'could not remove containers of old tasks')
     }
   }
 
   async #closed(manager: TaskManager): Promise<void> {
     await manager.close().catch((error: unknown) => {
-      this.#env.log.warn(
-        { task: manager.task.id, err: errorText(error) },
-        'could not close the controller of a task',
-      )
+      this.#env.log.warn({ task: manager.task.id, err: error }, 'could not close the controller of a task')
     })
   }
 }

@@ -57,7 +57,7 @@ export class NodeCsi {
       return !isDeepStrictEqual(before, this.#infos)
     } catch (error) {
       // Debug level is enough here: if the engine is down, the agent already reports that.
-      this.#env.log.debug({ err: errorText(error) }, 'cannot list the CSI plugins')
+      this.#env.log.debug({ err: error }, 'cannot list the CSI plugins')
       return false
     }
   }
@@ -199,7 +199,7 @@ export class NodeCsi {
         },
       ]
     } catch (error) {
-      this.#env.log.warn({ err: errorText(error) }, 'a CSI plugin does not work; retrying later')
+      this.#env.log.warn({ err: error }, 'a CSI plugin does not work; retrying later')
       return []
     }
   }

@@ -2,7 +2,7 @@ import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Env } from '../../env/env.js'
 import type { DataPathDescription, NetworkTables } from '../../model/data-path.js'
-import { errorText, SwarmError } from '../../model/errors.js'
+import { SwarmError } from '../../model/errors.js'
 import { hostKernel } from './apply/host-kernel.js'
 import { NetworkPlugin } from './attach/index.js'
 import { DnsSupervisor } from './dns/supervisor.js'
@@ -29,7 +29,7 @@ export class NodeNetwork {
     this.#probes = new PeerProbes(env, probePeer, (silent) => {
       dataPath.setSilentPeers(silent).catch((error: unknown) => {
         env.log.warn(
-          { err: errorText(error) },
+          { err: error },
           'data path: could not stop using the nodes that do not answer; retrying later',
         )
       })

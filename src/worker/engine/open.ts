@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs'
 import { cpus, totalmem } from 'node:os'
 import { join } from 'node:path'
 import type { Env } from '../../env/env.js'
-import { errorText, SwarmError, hasCode } from '../../model/errors.js'
+import { hasCode, SwarmError } from '../../model/errors.js'
 import { dockerSocket, isDockerSocket, movedDockerSocket } from '../../model/docker-socket.js'
 import { DockerEngine } from './docker/engine.js'
 import { unknownEngine, type KnownEngine } from './docker/facts.js'
@@ -64,7 +64,7 @@ async function openNamed(env: Env, known: KnownEngine, awaitsMigration: boolean)
     return await DockerEngine.open(env, known.socketPath, known, awaitsMigration)
   } catch (error) {
     if (!hasCode(error, 'Unavailable')) throw error
-    env.log.warn({ err: error.message }, 'the container engine does not answer; waiting for it')
+    env.log.warn({ err: error }, 'the container engine does not answer; waiting for it')
     return DockerEngine.expect(env, known)
   }
 }
@@ -76,7 +76,7 @@ async function findEngine(env: Env, awaitsMigration: boolean): Promise<HostEngin
       return await DockerEngine.open(env, path, unknownEngine(path), awaitsMigration)
     } catch (error) {
       if (hasCode(error, 'FailedPrecondition')) throw error
-      env.log.warn({ path, err: errorText(error) }, 'a container engine was found but cannot be used')
+      env.log.warn({ path, err: error }, 'a container engine was found but cannot be used')
     }
   }
   return undefined

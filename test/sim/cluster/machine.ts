@@ -9,6 +9,7 @@ import type { CsiPlugin } from '../../../src/worker/csi/plugin.js'
 import { SimulatedEngine } from '../../../src/worker/engine/sim/engine.js'
 import { SimWorld } from '../../../src/worker/engine/sim/world.js'
 import { SimExecutor } from '../../../src/worker/executor/sim/executor.js'
+import { written } from '../../lib/log-fields.js'
 import type { Build } from './builds.js'
 import { SimulatedDisk } from './disk.js'
 import type { SimulatedNetwork } from './network.js'
@@ -189,7 +190,7 @@ export class Machine {
   #env(life: Life): Env {
     const { clock, chance } = this.#world
     const line = (level: string) => (fields: object, message: string) =>
-      life.isAlive && this.#world.trace(this.name, `${level}: ${message}`, fields)
+      life.isAlive && this.#world.trace(this.name, `${level}: ${message}`, written(fields))
     const log: Logger = {
       debug: line('debug'),
       info: line('info'),

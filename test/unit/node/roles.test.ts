@@ -12,6 +12,7 @@ import { WitnessMember } from '../../../src/node/roles/witness-member.js'
 import { WorkerRole } from '../../../src/node/roles/worker.js'
 import type { SavedNodeState } from '../../../src/node/membership/state-file.js'
 import { Agent } from '../../../src/worker/agent/index.js'
+import { written } from '../../lib/log-fields.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 import { newNode, newRoot, temporaryFolder } from '../ca/helpers.js'
 import { newHost } from './fixture.js'
@@ -186,7 +187,9 @@ test('a node that leaves removes its own network, even if the engine fails or ha
   ] as const
   for (const [removeInEngine, warnings] of cases) {
     const events: unknown[] = []
-    const logging = new SimulatedEnv(1, { log: { ...silentLog, warn: (fields) => events.push(fields) } })
+    const logging = new SimulatedEnv(1, {
+      log: { ...silentLog, warn: (fields) => events.push(written(fields)) },
+    })
     const host = newHost(logging)
     Object.assign(host.executor, { removeNetworks: removeInEngine })
     const network = { ...host.network, remove: () => Promise.resolve(void events.push('removed')) }

@@ -24,6 +24,7 @@ import type { Store, Tx } from '../../../src/store/store.js'
 import { chunksOf } from '../../../src/env/chunks.js'
 import { aService, aTask, newObject } from '../../lib/builders.js'
 import { eventually } from '../../lib/eventually.js'
+import { written } from '../../lib/log-fields.js'
 import { memoryStore, type MemoryLog } from '../../lib/memory-log.js'
 import { seededRandom, SimulatedEnv } from '../../lib/simulated-env.js'
 import { realEnv } from '../../lib/real-env.js'
@@ -66,7 +67,7 @@ async function openDatabase(t: TestContext) {
 async function openMember(db: ObjectDatabase, entries: MemoryLog['entries'] = [], companion?: Companion) {
   const errors: unknown[] = []
   const env = new SimulatedEnv(1, {
-    log: { ...silentLog, error: (fields: unknown) => void errors.push(fields) },
+    log: { ...silentLog, error: (fields: object) => void errors.push(written(fields)) },
   })
   const { store, log } = memoryStore(env)
   const { appliedIndex, objects } = await loadObjects(db, sealer)

@@ -1,5 +1,5 @@
 import type { Env } from '../../../env/env.js'
-import { SwarmError, errorText } from '../../../model/errors.js'
+import { SwarmError } from '../../../model/errors.js'
 import {
   CloseCode,
   decodeRelayFrame,
@@ -44,7 +44,7 @@ export class RelayLink {
       if (frame !== undefined) this.#take(frame)
     } catch (error) {
       if (!(error instanceof SwarmError)) throw error
-      this.#env.log.warn({ err: errorText(error) }, 'bad message from a manager that relays sessions')
+      this.#env.log.warn({ err: error }, 'bad message from a manager that relays sessions')
       this.close(CloseCode.BadMessage, error.message)
     }
   }

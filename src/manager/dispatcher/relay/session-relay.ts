@@ -164,7 +164,7 @@ export class SessionRelay {
         }
         this.#leaderlessMs = this.#env.monotonicMs()
       } catch (error) {
-        this.#env.log.debug({ err: errorText(error) }, 'no leader to relay sessions to')
+        this.#env.log.debug({ err: error }, 'no leader to relay sessions to')
         if (this.#isLeaderless()) {
           for (const agent of this.#agents)
             this.#dismiss(agent, CloseCode.NotLeader, 'the swarm has no leader')
@@ -245,7 +245,7 @@ export class SessionRelay {
       else if (frame?.kind === 'close') this.#leaderClosed(agent, frame.code, frame.reason)
     } catch (error) {
       if (!(error instanceof SwarmError)) throw error
-      this.#env.log.warn({ err: errorText(error) }, 'bad message from the leader')
+      this.#env.log.warn({ err: error }, 'bad message from the leader')
       link.close(CloseCode.BadMessage, error.message)
     }
   }

@@ -1,5 +1,4 @@
 import type { WorkQueue } from '../../../env/work-queue.js'
-import { errorText } from '../../../model/errors.js'
 import type { LocalImage, Node } from '../../../model/objects.js'
 import { acceptsImageCalls, setPresence } from '../../policy/local-images.js'
 import { imageCalls } from '../../../wire/calls/image-calls.js'
@@ -51,7 +50,7 @@ export class Sweeper {
       if (nowMs < dueMs || this.#queue.isRunning(id) || room-- <= 0) continue
       this.#queue.run(id, async (signal) => {
         await this.#sweep(node, use, signal).catch((error: unknown) =>
-          env.log.debug({ node: id, err: errorText(error) }, 'image sweep failed'),
+          env.log.debug({ node: id, err: error }, 'image sweep failed'),
         )
         this.#sweptAtMs.set(id, env.monotonicMs())
         this.#queue.add(id)

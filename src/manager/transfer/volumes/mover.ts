@@ -1,4 +1,3 @@
-import { errorText } from '../../../model/errors.js'
 import type { View } from '../../../store/store.js'
 import type { LoopFactory } from '../../loop/loop.js'
 import { MoveStep, type MoverContext } from './move-step.js'
@@ -32,7 +31,7 @@ export function volumeMoverLoop(
       try {
         await new MoveStep({ env, store, obstaclesOn, calleeOf }, move, signal).run()
       } catch (error) {
-        env.log.debug({ move: id, err: errorText(error) }, 'volume move: step was interrupted')
+        env.log.debug({ move: id, err: error }, 'volume move: step was interrupted')
         throw error
       }
     }

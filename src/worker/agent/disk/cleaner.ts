@@ -121,7 +121,7 @@ export class Cleaner {
     try {
       return await withDeadline(this.#env, sizesTimeoutMs, (signal) => this.#host.engine.sizes(signal))
     } catch (error) {
-      this.#env.log.warn({ err: errorText(error) }, "could not add up the engine's data")
+      this.#env.log.warn({ err: error }, "could not add up the engine's data")
       return undefined
     }
   }

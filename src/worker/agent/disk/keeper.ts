@@ -10,7 +10,6 @@ import {
   type DiskPressure,
   type MeasuredDisk,
 } from '../../../model/disk.js'
-import { errorText } from '../../../model/errors.js'
 import { handle, type Handler } from '../../../wire/rpc/index.js'
 import { pruneCall, type PruneReport } from '../../../wire/calls/prune-call.js'
 import type { EngineDisk } from '../../executor/engine-disk.js'
@@ -133,7 +132,7 @@ export class DiskKeeper {
       for (const text of warnings) this.#env.log.warn({}, text)
       if (isInterrupted) return
     } catch (error) {
-      this.#env.log.warn({ err: errorText(error) }, 'could not remove old images')
+      this.#env.log.warn({ err: error }, 'could not remove old images')
     } finally {
       this.#isCleaning = false
     }
@@ -171,9 +170,7 @@ export class DiskKeeper {
         (disk) => !isFull({ ...disk, freeBytes: disk.freeBytes / 3, freeInodes: disk.freeInodes / 3 }),
       )
     this.#refill ??= refillReserve?.(hasRoom)
-      .catch((error: unknown) =>
-        this.#env.log.warn({ err: errorText(error) }, 'could not refill the reserve'),
-      )
+      .catch((error: unknown) => this.#env.log.warn({ err: error }, 'could not refill the reserve'))
       .finally(() => (this.#refill = undefined))
   }
 

@@ -2,7 +2,6 @@ import type { Env } from '../../../env/env.js'
 import type { DiskSpace } from '../../../env/io.js'
 import { groupBy } from '../../../env/group-by.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
-import { errorText } from '../../../model/errors.js'
 import { TaskState } from '../../../model/task-state.js'
 import { handle, type Handler } from '../../../wire/rpc/index.js'
 import { usageCall, usageStepMs, type UsageReport } from '../../../wire/calls/usage-call.js'
@@ -53,7 +52,7 @@ export class UsageSampler {
     this.#cancelStep = this.#env.after(usageStepMs, () => this.start())
     this.#record().catch((error: unknown) => {
       // Logs only at debug level, because users see the same error when they request a usage report.
-      this.#env.log.debug({ err: errorText(error) }, 'cannot measure the use of CPU and memory')
+      this.#env.log.debug({ err: error }, 'cannot measure the use of CPU and memory')
     })
   }
 
@@ -85,7 +84,7 @@ export class UsageSampler {
   /** @returns undefined if the engine's disk cannot be measured. */
   diskSpace(): Promise<DiskSpace | undefined> {
     return this.#meter.diskSpace().catch((error: unknown) => {
-      this.#env.log.debug({ err: errorText(error) }, "cannot measure the engine's disk")
+      this.#env.log.debug({ err: error }, "cannot measure the engine's disk")
       return undefined
     })
   }

@@ -74,10 +74,7 @@ export class DnsSupervisor {
    */
   async #store(written: Promise<void>): Promise<void> {
     await written.catch((error: unknown) => {
-      this.#env.log.warn(
-        { err: errorText(error) },
-        'dns: cannot store the names; retrying with the next change',
-      )
+      this.#env.log.warn({ err: error }, 'dns: cannot store the names; retrying with the next change')
     })
   }
 

@@ -8,7 +8,6 @@ import { connect } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { Env } from '../../../env/env.js'
 import { closeWhenGone, onHalfClose } from '../../../env/half-close.js'
-import { errorText } from '../../../model/errors.js'
 import { engineUnreachable, keepOpen } from './connection.js'
 import { refusedUpgrade, requestForEngine } from './upgrade-request.js'
 
@@ -122,7 +121,7 @@ function relayResponse(env: Env, incoming: IncomingMessage, response: ServerResp
     response.shouldKeepAlive = false
   }
   incoming.once('error', (error) => {
-    env.log.debug({ path, err: errorText(error) }, 'the engine did not finish its response')
+    env.log.debug({ path, err: error }, 'the engine did not finish its response')
     response.destroy()
   })
   // Send the headers now, because clients wait for them even if the body comes much later.
@@ -157,7 +156,7 @@ interface Upgrade {
 
 function pipeUpgrade(env: Env, engine: Duplex, { request, socket, head, path }: Upgrade): void {
   const fail = (error: unknown) => {
-    env.log.debug({ path, err: errorText(error) }, 'an upgraded connection was interrupted')
+    env.log.debug({ path, err: error }, 'an upgraded connection was interrupted')
     engine.destroy()
     socket.destroy()
   }

@@ -56,7 +56,7 @@ export class SimulatedEngine implements HostEngine {
 
   passThrough(request: IncomingMessage, response: ServerResponse, path: string, _apiVersion: string): void {
     this.#serve(request, response, path).catch((error: unknown) => {
-      this.#env.log.warn({ path, err: errorText(error) }, 'an answer of the simulated engine ended early')
+      this.#env.log.warn({ path, err: error }, 'an answer of the simulated engine ended early')
       response.destroy()
     })
   }

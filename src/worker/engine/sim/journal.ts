@@ -5,7 +5,6 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Env } from '../../../env/env.js'
 import { ownTurn } from '../../../env/turns.js'
-import { errorText } from '../../../model/errors.js'
 import type { ContainerCreateBody, EngineEvent } from '../types.js'
 import type { SavedContainer } from './container.js'
 import type { SimImage } from './images.js'
@@ -79,10 +78,7 @@ export class SimJournal {
       try {
         this.#world.restore(saved, body)
       } catch (error) {
-        this.#env.log.warn(
-          { container: saved.id, err: errorText(error) },
-          'a simulated container could not be restored',
-        )
+        this.#env.log.warn({ container: saved.id, err: error }, 'a simulated container could not be restored')
       }
     }
   }
@@ -99,7 +95,7 @@ export class SimJournal {
     if (this.#bytes < this.#compactAtBytes || this.#meanwhile !== undefined) return
     this.#compact().catch((error: unknown) => {
       this.#env.log.error(
-        { path: this.#path, err: errorText(error) },
+        { path: this.#path, err: error },
         'could not save the state of the simulated engine',
       )
     })
@@ -146,7 +142,7 @@ export class SimJournal {
       const file = createWriteStream(temporary, { mode: 0o600 })
       file.on('error', (error) => {
         this.#env.log.error(
-          { path: temporary, err: errorText(error) },
+          { path: temporary, err: error },
           'could not save the state of the simulated engine',
         )
       })

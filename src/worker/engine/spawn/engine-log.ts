@@ -22,7 +22,7 @@ export class EngineLog {
     this.#fd = openSync(path, 'a+', 0o600)
     this.#position = fstatSync(this.#fd).size
     this.#watcher = watch(path, { persistent: false }, () => this.read())
-    this.#watcher.on('error', (error) => log.warn({ err: error.message }, "cannot follow the engine's log"))
+    this.#watcher.on('error', (error) => log.warn({ err: error }, "cannot follow the engine's log"))
   }
 
   /** The file descriptor for the engine's output. It is in append mode, so writes still work after truncation. */

@@ -138,7 +138,7 @@ export class EngineSupervisor {
       this.#env.log.info({ pid: this.#pid }, 'the engine runs again')
     } catch (error) {
       if (error === signal.reason) throw error
-      this.#env.log.error({ err: errorText(error) }, 'the engine did not start again')
+      this.#env.log.error({ err: error }, 'the engine did not start again')
     }
   }
 

@@ -1,7 +1,6 @@
 import { backoffMs } from '../../../env/backoff.js'
 import type { ReceivedEvent } from '../../engine/responses.js'
 import { sleep, type Env } from '../../../env/env.js'
-import { errorText } from '../../../model/errors.js'
 import { taskIdLabel } from '../container-config.js'
 import type { EngineApi } from '../../engine/api.js'
 
@@ -73,7 +72,7 @@ export class ContainerEvents {
     this.#run().catch((error: unknown) => {
       this.#running = false
       if (!this.#closed.signal.aborted) {
-        this.#env.log.error({ err: errorText(error) }, 'stopped following the events of the engine')
+        this.#env.log.error({ err: error }, 'stopped following the events of the engine')
       }
     })
   }
@@ -92,7 +91,7 @@ export class ContainerEvents {
         for await (const event of events) this.#onEvent(event)
       } catch (error) {
         if (signal.aborted) throw error
-        this.#env.log.debug({ err: errorText(error) }, 'lost the event stream of the engine; reconnecting')
+        this.#env.log.debug({ err: error }, 'lost the event stream of the engine; reconnecting')
       }
       this.#breaks++
       this.#notifyAll()

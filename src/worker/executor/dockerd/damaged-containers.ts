@@ -15,7 +15,7 @@ export async function removeDamagedContainers(env: Env, api: EngineApi, label: s
     } catch (error) {
       const [, container] = /getting graph driver info \W*([0-9a-f]{64})/.exec(errorText(error)) ?? []
       if (container === undefined || removed.has(container)) throw error
-      env.log.warn({ container, err: errorText(error) }, 'removing a damaged container')
+      env.log.warn({ container, err: error }, 'removing a damaged container')
       await api.removeContainer(container)
       removed.add(container)
     }

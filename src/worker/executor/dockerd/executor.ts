@@ -8,7 +8,7 @@ import type { DataPath } from '../../dataplane/interface.js'
 import type { DockerEngine } from '../../engine/index.js'
 import type { Env } from '../../../env/env.js'
 import { systemFiles } from '../../../env/system-files.js'
-import { errorText, hasCode } from '../../../model/errors.js'
+import { hasCode } from '../../../model/errors.js'
 import type { GenericResource, NodeDescription } from '../../../model/spec/index.js'
 import { nodeIdLabel, taskIdLabel } from '../container-config.js'
 import type { AssignedTask, Controller, Dependencies, Executor, NetworkPlan } from '../interface.js'
@@ -175,7 +175,7 @@ export class DockerExecutor implements Executor {
         env.log.info({ container }, 'removing the container of a task of a former membership')
         await tolerating([404], api.stopContainer(container, formerStopSeconds, signal))
         await this.removeTaskContainer(container).catch((error: unknown) => {
-          env.log.warn({ container, err: errorText(error) }, 'could not remove a stopped container')
+          env.log.warn({ container, err: error }, 'could not remove a stopped container')
         })
       }),
     )

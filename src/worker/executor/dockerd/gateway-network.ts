@@ -160,7 +160,7 @@ export class GatewayNetwork {
       await this.#create(networkOf(settings, 'bridge'))
     } catch (error) {
       if (isUnavailable(error)) throw error
-      this.#env.log.warn({ settings, err: errorText(error) }, `could not restore your ${gatewayNetworkName}`)
+      this.#env.log.warn({ settings, err: error }, `could not restore your ${gatewayNetworkName}`)
     }
   }
 }

@@ -1,7 +1,7 @@
 import type { ContainerInspect } from '../../engine/responses.js'
 import { withAnySignal } from '../../../env/any-signal.js'
 import { sleep, type Env } from '../../../env/env.js'
-import { errorText, hasCode } from '../../../model/errors.js'
+import { hasCode } from '../../../model/errors.js'
 import { parseTime } from '../../../model/time.js'
 import type { EngineApi } from '../../engine/api.js'
 import { hasHealthCheck } from './container-states.js'
@@ -77,7 +77,7 @@ export class HealthRunner {
     const stop = new AbortController()
     this.#run(containerId, onRun, stop.signal).catch((error: unknown) => {
       if (!stop.signal.aborted) {
-        this.#env.log.debug({ containerId, err: errorText(error) }, 'stopped the health check of a container')
+        this.#env.log.debug({ containerId, err: error }, 'stopped the health check of a container')
       }
     })
     return () => {
@@ -135,7 +135,7 @@ export class HealthRunner {
     } catch (error) {
       if (signal.aborted) throw error
       if (late.signal.aborted) return false
-      this.#env.log.debug({ containerId: id, err: errorText(error) }, 'could not run a health check')
+      this.#env.log.debug({ containerId: id, err: error }, 'could not run a health check')
       return true
     } finally {
       cancel()

@@ -1,7 +1,6 @@
 import { existsSync } from 'node:fs'
 import { isOnLoopback, listeningSockets } from '../../dataplane/ports/listening-sockets.js'
 import { sleep, type Env } from '../../../env/env.js'
-import { errorText } from '../../../model/errors.js'
 import type { PortConfig } from '../../../model/spec/index.js'
 import { listenTimeoutMs } from '../interface.js'
 
@@ -51,7 +50,7 @@ export async function untilListening(
     }
   } catch (error) {
     signal.throwIfAborted()
-    env.log.debug({ err: errorText(error) }, "cannot list a container's sockets; not waiting for its ports")
+    env.log.debug({ err: error }, "cannot list a container's sockets; not waiting for its ports")
   }
 }
 

@@ -163,10 +163,7 @@ export class EngineNetworks implements Attacher {
     // An engine that crashed while it connected the container never detaches that endpoint.
     for (const { id } of this.#lostEndpoints(task.id)) {
       await this.#dataPath?.detach(id).catch((error: unknown) => {
-        this.#env.log.warn(
-          { task: task.id, err: errorText(error) },
-          'could not clean up after a lost interface',
-        )
+        this.#env.log.warn({ task: task.id, err: error }, 'could not clean up after a lost interface')
       })
     }
     // Tidy again if a `tidy` is in progress, because it may have seen this container still running.
@@ -181,7 +178,7 @@ export class EngineNetworks implements Attacher {
         await this.#removeUnused()
       } catch (error) {
         this.#hasStrays = true
-        this.#env.log.warn({ err: errorText(error) }, 'could not remove unused networks; retrying later')
+        this.#env.log.warn({ err: error }, 'could not remove unused networks; retrying later')
       }
       this.#isTidying = false
     })
@@ -221,7 +218,7 @@ export class EngineNetworks implements Attacher {
       )) {
         await this.#api.disconnectNetwork(network.Id, Id).catch((error: unknown) => {
           this.#env.log.warn(
-            { container: Id, network: network.Name, err: errorText(error) },
+            { container: Id, network: network.Name, err: error },
             'could not disconnect a container',
           )
         })
@@ -442,10 +439,7 @@ export class EngineNetworks implements Attacher {
     } catch (error) {
       this.#hasStrays = true
       // The removal fails if a user has connected a standalone container to the network.
-      this.#env.log.debug(
-        { network: Name, err: errorText(error) },
-        'could not remove a network; retrying later',
-      )
+      this.#env.log.debug({ network: Name, err: error }, 'could not remove a network; retrying later')
     }
   }
 }

@@ -1,7 +1,6 @@
 import { closeSync, constants, openSync, readSync } from 'node:fs'
 import type { Env } from '../../../env/env.js'
 import { inSlices } from '../../../env/turns.js'
-import { errorText } from '../../../model/errors.js'
 import type { ContainerInspect } from '../../engine/responses.js'
 
 const exitCodeOfSigkill = 137
@@ -20,10 +19,7 @@ export async function wasOomKilled(env: Env, { Id, State }: ContainerInspect): P
   try {
     await inSlices(env, kernelLog(), (record) => (isLogged ||= pattern.test(record)))
   } catch (error) {
-    env.log.debug(
-      { err: errorText(error) },
-      "cannot read the kernel's log to learn why a container was killed",
-    )
+    env.log.debug({ err: error }, "cannot read the kernel's log to learn why a container was killed")
   }
   return isLogged
 }

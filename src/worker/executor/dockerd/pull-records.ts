@@ -3,7 +3,6 @@ import Value from 'typebox/value'
 import type { Env } from '../../../env/env.js'
 import { replaceFile, type Files } from '../../../env/io.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
-import { errorText } from '../../../model/errors.js'
 
 const RecordSchema = Type.Object({
   id: Type.String(),
@@ -76,7 +75,7 @@ export class PullRecords {
       .run(() => replaceFile(this.#files, this.#path, JSON.stringify(this.all), 0o600))
       .catch((error: unknown) => {
         // The next change writes all records again.
-        this.#env.log.warn({ err: errorText(error) }, 'could not save the list of pulled images')
+        this.#env.log.warn({ err: error }, 'could not save the list of pulled images')
       })
   }
 }

@@ -113,7 +113,7 @@ export class TaskNamespaces implements Attacher {
         if (!ofUsers.has(namespacePath(id)) && !this.#planned.has(id)) await this.#namespaces.remove(id)
       }
     } catch (error) {
-      this.#env.log.warn({ err: errorText(error) }, 'cannot remove unused network namespaces; retrying later')
+      this.#env.log.warn({ err: error }, 'cannot remove unused network namespaces; retrying later')
     }
   }
 

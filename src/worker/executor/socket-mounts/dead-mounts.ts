@@ -1,5 +1,4 @@
 import { readFile } from 'node:fs/promises'
-import { errorText } from '../../../model/errors.js'
 import { EngineApi } from '../../engine/api.js'
 import { containersShape } from '../../engine/responses.js'
 import type { HostEngine } from '../../engine/index.js'
@@ -30,9 +29,7 @@ export async function renewDeadMounts(env: Env, engine: HostEngine): Promise<voi
     // Swarm never restarts a task's container. Kill it instead, and the orchestrator replaces the task.
     await api
       .send('POST', `/containers/${listed.Id}/${isTask ? 'kill' : 'restart'}`)
-      .catch((error: unknown) =>
-        env.log.error({ ...fields, err: errorText(error) }, 'could not restart the container'),
-      )
+      .catch((error: unknown) => env.log.error({ ...fields, err: error }, 'could not restart the container'))
   }
 }
 

@@ -4,7 +4,6 @@ import type { Env } from '../../../env/env.js'
 import { newId } from '../../../env/id.js'
 import { fileSystemOf } from '../../../env/mount-table.js'
 import type { DataFacts } from '../../../model/data-check.js'
-import { errorText } from '../../../model/errors.js'
 import {
   isPlainVolume,
   isNetworkFileSystem,
@@ -108,7 +107,7 @@ export class DataInspector {
       return { id, atMs, hasFiles }
     } catch (error) {
       // The task can run without a stamp. Its node then notices only if the folder disappears or loses all its files.
-      this.#env.log.debug({ folder, err: errorText(error) }, 'cannot stamp the folder')
+      this.#env.log.debug({ folder, err: error }, 'cannot stamp the folder')
       return { atMs, hasFiles }
     }
   }

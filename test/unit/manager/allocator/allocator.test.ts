@@ -10,6 +10,7 @@ import { LoopRunner } from '../../../../src/manager/loop/loop.js'
 import { emptyTables } from '../../../../src/store/schema.js'
 import type { Store, Tx } from '../../../../src/store/store.js'
 import { aNetwork, aNode, aService, aTask, newObject } from '../../../lib/builders.js'
+import { written } from '../../../lib/log-fields.js'
 import { memoryStore } from '../../../lib/memory-log.js'
 import { manualLoop } from '../../../lib/manual-loop.js'
 import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'
@@ -20,7 +21,7 @@ function cluster() {
   const warnings: object[] = []
   const logger = {
     ...silentLog,
-    warn: (fields: object, text: string) => void warnings.push({ ...fields, text }),
+    warn: (fields: object, text: string) => void warnings.push({ ...written(fields), text }),
   }
   const env = new SimulatedEnv(1, { log: logger })
   const { store, log } = memoryStore(env)

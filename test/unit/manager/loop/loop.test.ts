@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { silentLog } from '../../../../src/env/log.js'
 import { LoopRunner, type Loop } from '../../../../src/manager/loop/loop.js'
 import { aNode, aService, newObject } from '../../../lib/builders.js'
+import { written } from '../../../lib/log-fields.js'
 import { memoryStore } from '../../../lib/memory-log.js'
 import { settle, SimulatedEnv } from '../../../lib/simulated-env.js'
 
@@ -13,7 +14,7 @@ function setUp(
 ) {
   const warnings: unknown[] = []
   const env = new SimulatedEnv(1, {
-    log: { ...silentLog, warn: (fields: unknown) => void warnings.push(fields) },
+    log: { ...silentLog, warn: (fields: object) => void warnings.push(written(fields)) },
   })
   const { store } = memoryStore(env)
   const calls: string[] = []

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import { silentLog } from '../../../../src/env/log.js'
 import { SwarmError } from '../../../../src/model/errors.js'
+import { written } from '../../../lib/log-fields.js'
 import { ScriptedKernel } from './scripted-kernel.js'
 import { driverOptions, NetworkPlugin } from '../../../../src/worker/dataplane/attach/index.js'
 import { NetworkRecords } from '../../../../src/worker/dataplane/attach/network-records.js'
@@ -434,7 +435,9 @@ describe('the network driver for Docker', () => {
 
   it('keeps its files private, and reports a damaged list of networks', async () => {
     const errors: object[] = []
-    const env = new SimulatedEnv(1, { log: { ...silentLog, error: (fields) => errors.push(fields) } })
+    const env = new SimulatedEnv(1, {
+      log: { ...silentLog, error: (fields) => errors.push(written(fields)) },
+    })
     const path = join(dir, 'a/b/networks.json')
     await (await NetworkRecords.open(env, path)).set('gateway', { kind: 'gateway' })
     const modes = ['a/b', 'a/b/networks.json', 'skep.sock'].map(

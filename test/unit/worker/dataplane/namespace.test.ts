@@ -11,6 +11,7 @@ import {
 } from '../../../../src/worker/dataplane/plan/desired.js'
 import { hostMac } from '../../../../src/worker/dataplane/plan/uplink.js'
 import { silentLog } from '../../../../src/env/log.js'
+import { written } from '../../../lib/log-fields.js'
 import { fakeRoot } from './fake-root.js'
 import { aBridge, aDevice, alreadyExists, ScriptedKernel } from './scripted-kernel.js'
 
@@ -400,7 +401,7 @@ test('only a refusal makes skepd read the kernel again', async () => {
 
 test('a refused peer is logged once and is not drift, but any other missing peer is', async (t) => {
   const warnings: object[] = []
-  const { kernel, namespace } = named(t, { ...silentLog, warn: (fields) => warnings.push(fields) })
+  const { kernel, namespace } = named(t, { ...silentLog, warn: (fields) => warnings.push(written(fields)) })
   const forwarding = [2, 3, 4].map((at) => ({ device: 'a', mac: `0${at}`, destination: `10.77.0.${at}` }))
   const plan = { ...emptyNamespace, forwarding }
   await namespace.apply(emptyNamespace)
