@@ -1,5 +1,5 @@
 import { sign as signBytes, verify as verifyBytes, type KeyObject } from 'node:crypto'
-import { SwarmError } from '../model/errors.js'
+import { badRequest } from '../model/errors.js'
 import { nullValue, oid, sequence, type Asn1 } from './der.js'
 
 /** An X.509 signature algorithm. ECDSA signatures are DER sequences, the format that node:crypto produces. */
@@ -38,18 +38,12 @@ export function algorithmOfKey(key: KeyObject): SignatureAlgorithm {
   const { modulusLength = 0, namedCurve = '' } = key.asymmetricKeyDetails ?? {}
   if (key.asymmetricKeyType === 'rsa') {
     if (modulusLength >= 2048) return rsaSha256
-    throw new SwarmError(
-      'InvalidArgument',
-      `unsupported RSA key size: ${modulusLength} bits, at least 2048 needed`,
-    )
+    throw badRequest(`unsupported RSA key size: ${modulusLength} bits, at least 2048 needed`)
   }
   const algorithm = key.asymmetricKeyType === 'ec' ? byCurve.get(namedCurve) : undefined
   if (algorithm !== undefined) return algorithm
   const kind = [key.asymmetricKeyType, namedCurve].filter(Boolean).join(' ')
-  throw new SwarmError(
-    'InvalidArgument',
-    `unsupported key type: ${kind}, RSA or EC on P-256, P-384, P-521 needed`,
-  )
+  throw badRequest(`unsupported key type: ${kind}, RSA or EC on P-256, P-384, P-521 needed`)
 }
 
 /** Encodes an X.509 AlgorithmIdentifier. RSA has a NULL parameter; ECDSA has none. */

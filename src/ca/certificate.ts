@@ -1,6 +1,6 @@
 import { createHash, createPublicKey, type KeyObject } from 'node:crypto'
 import { memoize } from '../env/memoize.js'
-import { SwarmError } from '../model/errors.js'
+import { badRequest } from '../model/errors.js'
 import { algorithmByOid, verify, type SignatureAlgorithm } from './algorithms.js'
 import {
   bitsOf,
@@ -86,7 +86,7 @@ export function parseCertificateDer(der: Uint8Array): Certificate {
   try {
     return parse(Buffer.from(der))
   } catch (error) {
-    throw new SwarmError('InvalidArgument', 'malformed certificate', { cause: error })
+    throw badRequest('malformed certificate', error)
   }
 }
 
@@ -101,7 +101,7 @@ export const parseCertificates = memoize((pem: string): Chain => {
   const [first, ...rest] = parsePem(pem)
     .filter((block) => block.label === 'CERTIFICATE')
     .map((block) => parseCertificateDer(block.der))
-  if (first === undefined) throw new SwarmError('InvalidArgument', 'no certificate found in the PEM text')
+  if (first === undefined) throw badRequest('no certificate found in the PEM text')
   return [first, ...rest]
 })
 
@@ -212,7 +212,7 @@ function readKey(der: Buffer): KeyObject {
   try {
     return createPublicKey({ key: der, format: 'der', type: 'spki' })
   } catch (error) {
-    throw new SwarmError('InvalidArgument', 'malformed public key in a certificate', { cause: error })
+    throw badRequest('malformed public key in a certificate', error)
   }
 }
 

@@ -1,5 +1,5 @@
 import { createPublicKey, type KeyObject } from 'node:crypto'
-import { SwarmError } from '../model/errors.js'
+import { badRequest, type SwarmError } from '../model/errors.js'
 import { algorithmByOid, algorithmOfKey, verify } from './algorithms.js'
 import type { Certificate } from './certificate.js'
 import {
@@ -86,5 +86,5 @@ function readKey(der: Buffer): KeyObject {
 }
 
 function invalid(why: string, cause?: unknown): SwarmError {
-  return new SwarmError('InvalidArgument', `invalid certificate signing request: ${why}`, { cause })
+  return badRequest(`invalid certificate signing request: ${why}`, cause)
 }

@@ -1,6 +1,6 @@
 import type { KeyObject } from 'node:crypto'
 import type { Env } from '../env/env.js'
-import { SwarmError } from '../model/errors.js'
+import { badRequest } from '../model/errors.js'
 import { parseIp } from '../model/ip.js'
 import { algorithmIdentifier, algorithmOfKey, sign, type SignatureAlgorithm } from './algorithms.js'
 import { extensionOids, keyIdOf, nameOids, parseCertificate, type Certificate } from './certificate.js'
@@ -60,7 +60,7 @@ export function createSigner(certPem: string, keyPem: string, intermediatesPem =
   const key = parsePrivateKey(keyPem)
   const algorithm = algorithmOfKey(key)
   if (!publicKeyDer(key).equals(certificate.publicKeyDer)) {
-    throw new SwarmError('InvalidArgument', 'certificate key mismatch')
+    throw badRequest('certificate key mismatch')
   }
   return { certificate, key, algorithm, intermediatesPem }
 }
@@ -183,7 +183,7 @@ function altName(name: string): Asn1 {
 export function crossSign(signer: Signer, certificate: Certificate): string {
   const [version, serialNumber, , , dates, subject, key] = certificate.tbs
   if (!version || !isContext(version, 0) || !serialNumber || !dates || !subject || !key) {
-    throw new SwarmError('InvalidArgument', 'only X.509 v3 certificates can be cross-signed')
+    throw badRequest('only X.509 v3 certificates can be cross-signed')
   }
   const { authorityKeyIdentifier, subjectKeyIdentifier } = extensionOids
   const kept = certificate.extensions.filter((item) => {

@@ -1,6 +1,6 @@
 import { createECDH, createHash, createPrivateKey, createPublicKey, type KeyObject } from 'node:crypto'
 import type { Env } from '../env/env.js'
-import { SwarmError } from '../model/errors.js'
+import { badRequest } from '../model/errors.js'
 
 /** A P-256 private key must be smaller than this number. Source: SEC 2, section 2.4.2. */
 const groupOrder = Buffer.from('ffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551', 'hex')
@@ -39,7 +39,7 @@ export function parsePrivateKey(pem: string): KeyObject {
   try {
     return createPrivateKey(pem)
   } catch (error) {
-    throw new SwarmError('InvalidArgument', 'malformed private key', { cause: error })
+    throw badRequest('malformed private key', error)
   }
 }
 

@@ -1,5 +1,5 @@
 import type { Env } from '../env/env.js'
-import { SwarmError } from '../model/errors.js'
+import { badRequest } from '../model/errors.js'
 
 const prefix = 'SWMKEY-1-'
 /** The length of the unlock key, which encrypts the managers' keys at rest. */
@@ -21,6 +21,6 @@ export function formatUnlockKey(key: Uint8Array): string {
 export function parseUnlockKey(text: string): Buffer {
   const digits = text.startsWith(prefix) ? text.slice(prefix.length) : ''
   const key = /^[A-Za-z0-9+/]{43}$/.test(digits) ? Buffer.from(digits, 'base64') : Buffer.alloc(0)
-  if (key.length !== unlockKeyBytes) throw new SwarmError('InvalidArgument', 'invalid key string')
+  if (key.length !== unlockKeyBytes) throw badRequest('invalid key string')
   return key
 }

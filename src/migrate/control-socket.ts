@@ -4,7 +4,7 @@ import { rmSync } from 'node:fs'
 import { createServer, type IncomingMessage, type Server } from 'node:http'
 import Type, { type Static, type TSchema } from 'typebox'
 import { limitRequests } from '../env/http-limits.js'
-import { errorText, SwarmError } from '../model/errors.js'
+import { badRequest, errorText, SwarmError } from '../model/errors.js'
 import { Shape } from '../model/shape.js'
 import type { Coordinator } from './coordinator.js'
 import { GoalSchema } from './protocol.js'
@@ -50,7 +50,7 @@ async function readBody(request: IncomingMessage): Promise<unknown> {
   let text = ''
   for await (const chunk of request.setEncoding('utf8') as AsyncIterable<string>) {
     text += chunk
-    if (text.length > maxBodyBytes) throw new SwarmError('InvalidArgument', 'the request body is too long')
+    if (text.length > maxBodyBytes) throw badRequest('the request body is too long')
   }
   return text === '' ? undefined : JSON.parse(text)
 }
@@ -58,5 +58,5 @@ async function readBody(request: IncomingMessage): Promise<unknown> {
 /** @throws {SwarmError} InvalidArgument if the message does not match `shape`. */
 function checked<S extends TSchema>(shape: Shape<S>, value: unknown): Static<S> {
   if (shape.validate(value)) return value
-  throw new SwarmError('InvalidArgument', `a message has an unknown format${shape.errors(value)}`)
+  throw badRequest(`a message has an unknown format${shape.errors(value)}`)
 }

@@ -1,4 +1,4 @@
-import { SwarmError } from './errors.js'
+import { badRequest } from './errors.js'
 import { readLabel } from './labels/index.js'
 
 /** The service label that makes a job run on a schedule, such as `0 3 * * *`. */
@@ -77,10 +77,7 @@ export function cronRulesOf(labels: Readonly<Record<string, string>> = {}): Cron
   if (schedule === undefined) {
     const stray = Object.keys(labels).find((name) => name.startsWith(`${cronLabel}.`))
     if (stray === undefined) return undefined
-    throw new SwarmError(
-      'InvalidArgument',
-      `label ${stray} needs a schedule, such as ${cronLabel}="0 3 * * *"`,
-    )
+    throw badRequest(`label ${stray} needs a schedule, such as ${cronLabel}="0 3 * * *"`)
   }
   return {
     schedule,

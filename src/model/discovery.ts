@@ -1,5 +1,5 @@
 import { dockerSocket } from './docker-socket.js'
-import { SwarmError } from './errors.js'
+import { badRequest } from './errors.js'
 import { isWithin } from './local-volumes.js'
 import type { Mount, ServiceSpec } from './spec/index.js'
 
@@ -50,7 +50,7 @@ export function checkDiscovery({ Labels: labels = {}, TaskTemplate: task }: Serv
       return parent === undefined ? [] : `the mount of ${path} below the writable mount of ${parent}`
     }),
   ]
-  if (bypass !== undefined) throw new SwarmError('InvalidArgument', bypassText(bypass))
+  if (bypass !== undefined) throw badRequest(bypassText(bypass))
 }
 
 /** Whether a path contains `..`. That is unsafe, because engines disagree on whether to resolve symlinks first. */

@@ -1,4 +1,4 @@
-import { errorText, SwarmError } from './errors.js'
+import { badRequest, errorText, SwarmError } from './errors.js'
 import { parseDurationMs } from './duration.js'
 import { tryParseJson } from './json.js'
 import { splitPair } from './key-value.js'
@@ -25,7 +25,7 @@ export class Filters {
     const values = readFilters(query.filters ?? '')
     for (const key of [...values.keys()].sort()) {
       if (accepted !== undefined && !accepted.includes(key)) {
-        throw new SwarmError('InvalidArgument', `invalid filter '${key}'`)
+        throw badRequest(`invalid filter '${key}'`)
       }
     }
     return new Filters(values)
@@ -86,7 +86,7 @@ export class Filters {
     const values = this.get(key)
     const flag = booleanOf(values)
     if (flag !== undefined || values.length === 0) return flag
-    throw new SwarmError('InvalidArgument', `invalid filter '${key}=[${values.join(' ')}]'`)
+    throw badRequest(`invalid filter '${key}=[${values.join(' ')}]'`)
   }
 
   /**
@@ -96,12 +96,12 @@ export class Filters {
   untilMs(nowMs: number): number {
     const [text, ...others] = this.get('until')
     if (text === undefined) return Infinity
-    if (others.length > 0) throw new SwarmError('InvalidArgument', 'more than one until filter specified')
+    if (others.length > 0) throw badRequest('more than one until filter specified')
     const time = /^\d+(\.\d+)?$/.test(text) ? Number(text) * 1000 : parseTime(text)
     try {
       return time ?? nowMs - parseDurationMs(text)
     } catch (error) {
-      throw new SwarmError('InvalidArgument', errorText(error), { cause: error })
+      throw badRequest(errorText(error), error)
     }
   }
 
@@ -155,7 +155,7 @@ function readValues(value: unknown): readonly string[] {
 }
 
 function invalidFilter(): SwarmError {
-  return new SwarmError('InvalidArgument', 'invalid filter')
+  return badRequest('invalid filter')
 }
 
 export type ListFilters = Readonly<Record<string, readonly string[]>>

@@ -1,7 +1,7 @@
 import { Cron } from 'croner'
 import { memoize } from '../env/memoize.js'
 import { cronLabel, timezoneLabel, type CronRules } from './cron.js'
-import { SwarmError } from './errors.js'
+import { badRequest } from './errors.js'
 import { lastTimeMs } from './time.js'
 
 /** Looks up the times at which a cron schedule fires. All times are Unix timestamps in milliseconds. */
@@ -39,7 +39,7 @@ export function timetableOf({ schedule, timezone }: Pick<CronRules, 'schedule' |
 
 /** @throws {SwarmError} InvalidArgument for an unknown time zone, or a schedule that is malformed or never due. */
 export function checkTimetable({ schedule, timezone }: Pick<CronRules, 'schedule' | 'timezone'>): void {
-  const invalid = (text: string) => new SwarmError('InvalidArgument', `invalid label ${text}`)
+  const invalid = (text: string) => badRequest(`invalid label ${text}`)
   // The croner library treats an empty time zone as the host's, and a schedule with a colon as a date. Reject both.
   if (timezone === '' || !Cron.validate('@daily', { timezone }).valid)
     throw invalid(`${timezoneLabel}=${timezone}: want an IANA time zone, such as Europe/Berlin`)

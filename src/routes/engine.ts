@@ -1,6 +1,6 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { EngineResponse, HostEngine } from '../worker/engine/interface.js'
-import { SwarmError } from '../model/errors.js'
+import { badRequest, SwarmError } from '../model/errors.js'
 import { parseImageReference } from '../model/image-reference.js'
 import type { RouteContext } from './context.js'
 import { withBody } from './http/body.js'
@@ -83,8 +83,7 @@ function mustBeAdministrator({ access }: FastifyRequest): void {
 /** Asks a registry for a deployer. Only a valid name and the user's own login reach the engine. */
 async function inspectDistribution(engine: HostEngine, request: FastifyRequest): Promise<EngineResponse> {
   const [, name = ''] = /^\/distribution\/([^?]+)\/json(\?|$)/.exec(request.url) ?? []
-  if (parseImageReference(name) === undefined)
-    throw new SwarmError('InvalidArgument', 'invalid reference format')
+  if (parseImageReference(name) === undefined) throw badRequest('invalid reference format')
   const headers = { 'X-Registry-Auth': String(request.headers['x-registry-auth'] ?? '') }
   return engine.call({ method: 'GET', path: `/distribution/${name}/json`, headers })
 }

@@ -1,4 +1,4 @@
-import { SwarmError } from '../model/errors.js'
+import { badRequest, SwarmError } from '../model/errors.js'
 import { predefinedNetworkLabel, type Network } from '../model/objects.js'
 import type { View } from '../store/store.js'
 import { toNetworkInspect, type NetworkInspect } from './convert/network.js'
@@ -119,7 +119,7 @@ function unique(
     [prefixed, ambiguous.id],
   ] as const) {
     const [only] = matches
-    if (matches.length > 1) throw new SwarmError('InvalidArgument', text(matches.length))
+    if (matches.length > 1) throw badRequest(text(matches.length))
     if (only !== undefined) return only
   }
   throw new SwarmError('NotFound', `network ${term} not found`)

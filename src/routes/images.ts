@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http'
 import type { FastifyInstance } from 'fastify'
 import { reportingEvery } from '../env/reporting.js'
-import { errorText, SwarmError } from '../model/errors.js'
+import { badRequest, errorText } from '../model/errors.js'
 import { parseImageReference } from '../model/image-reference.js'
 import type { Plain, RouteContext, WithId } from './context.js'
 import { sendJson } from './http/response.js'
@@ -15,8 +15,7 @@ const progressEveryMs = 2000
 export function storeImageRoute(app: FastifyInstance, { env, backend, closing }: RouteContext): void {
   app.post<Plain>('/skep/v1/images/store', { schema: storeImageOperation }, async (request, reply) => {
     const { name = '' } = request.query
-    if (parseImageReference(name) === undefined)
-      throw new SwarmError('InvalidArgument', 'invalid reference format')
+    if (parseImageReference(name) === undefined) throw badRequest('invalid reference format')
     const { images } = await backend.swarm.manager()
     const stream = new ResponseStream(request, reply, 'application/jsonl', closing)
     let storedBytes = 0
@@ -43,10 +42,7 @@ export function uploadImageRoute(app: FastifyInstance): void {
       { schema: uploadImageOperation },
       async ({ access, body, params: { id: stack } }, reply) => {
         if (body === undefined || Buffer.isBuffer(body))
-          throw new SwarmError(
-            'InvalidArgument',
-            `the body must be the output of docker save, as ${archiveType}`,
-          )
+          throw badRequest(`the body must be the output of docker save, as ${archiveType}`)
         const { images, control } = await access.manager()
         await access.mustDeploy(stack, `upload image ${stack}`)
         // Read what is left before the response, because a client that still sends would get EPIPE.

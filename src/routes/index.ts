@@ -2,7 +2,7 @@ import type { IncomingMessage } from 'node:http'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { ownTurn } from '../env/turns.js'
 import { isOlderThan } from '../model/api-version.js'
-import { SwarmError } from '../model/errors.js'
+import { badRequest } from '../model/errors.js'
 import type { RouteContext } from './context.js'
 import { checkContentType } from './decode/body.js'
 import { diskUsageRoute } from './disk-usage.js'
@@ -122,5 +122,5 @@ function checkSince({ method, url, apiVersion, routeOptions }: FastifyRequest): 
   const { since } = routeOptions.config
   if (since === undefined || !isOlderThan(apiVersion, since)) return
   const [path = ''] = url.split('?')
-  throw new SwarmError('InvalidArgument', `${method} ${path} requires minimum API version ${since}`)
+  throw badRequest(`${method} ${path} requires minimum API version ${since}`)
 }

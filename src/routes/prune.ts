@@ -2,7 +2,7 @@ import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { clampApiVersion, isOlderThan } from '../model/api-version.js'
 import { DockerClient, tolerating } from '../worker/engine/client.js'
 import type { HostEngine } from '../worker/engine/interface.js'
-import { SwarmError } from '../model/errors.js'
+import { badRequest } from '../model/errors.js'
 import { diskUsageShape, volumesShape } from '../worker/engine/responses.js'
 import type { Plain, RouteContext } from './context.js'
 import { handOver } from './engine.js'
@@ -56,8 +56,7 @@ export function pruneRoutes(app: FastifyInstance, { backend: { engine } }: Route
         const query = new URLSearchParams(search)
         const unknown = newSpaces.find((name) => !['', '0'].includes(query.get(name) ?? ''))
         if (isOld.engine && unknown !== undefined) {
-          throw new SwarmError(
-            'InvalidArgument',
+          throw badRequest(
             `${unknown} needs an engine with API ${reservedSpaceSince}, and this one has ${engine.apiVersion}: use reserved-space`,
           )
         }

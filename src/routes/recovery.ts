@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream'
 import type { IncomingMessage } from 'node:http'
 import type { FastifyInstance } from 'fastify'
-import { SwarmError } from '../model/errors.js'
+import { badRequest } from '../model/errors.js'
 import type { Spec } from '../model/spec/schema.js'
 import type { Plain, RouteContext } from './context.js'
 import { sendJson } from './http/response.js'
@@ -60,7 +60,7 @@ export function recoveryRoutes(
       async ({ body, query }, reply) => {
         const { listenAddr = '', advertiseAddr = '' } = query
         if (body === undefined || Buffer.isBuffer(body)) {
-          throw new SwarmError('InvalidArgument', `the body must be the backup, as ${archiveType}`)
+          throw badRequest(`the body must be the backup, as ${archiveType}`)
         }
         const pieces = body.iterator({ destroyOnReturn: false })
         const archive = { [Symbol.asyncIterator]: () => pieces }

@@ -1,7 +1,7 @@
 import { Type } from 'typebox'
 import { Shape } from '../model/shape.js'
 import { registryAuthHeader } from '../worker/executor/registry/credentials.js'
-import { SwarmError } from '../model/errors.js'
+import { badRequest } from '../model/errors.js'
 
 const LoginsSchema = Type.Record(Type.String(), Type.Object({}))
 const loginsShape = new Shape(LoginsSchema)
@@ -14,8 +14,7 @@ export function registryAuths(header: string | string[] = ''): Readonly<Record<s
   if (header.length === 0) return {}
   const logins = loginsShape.parse(Buffer.from(String(header), 'base64url').toString())
   if (logins === undefined)
-    throw new SwarmError(
-      'InvalidArgument',
+    throw badRequest(
       'invalid X-Registry-Config header: must be a JSON object with one object per registry, in URL-safe base64',
     )
   return Object.fromEntries(

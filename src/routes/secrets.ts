@@ -2,7 +2,7 @@ import type { FastifyInstance } from 'fastify'
 import { byText } from '../env/order.js'
 import { findConfig, findSecret } from '../manager/control/lookup.js'
 import { isOlderThan } from '../model/api-version.js'
-import { SwarmError } from '../model/errors.js'
+import { badRequest } from '../model/errors.js'
 import type { Config, Secret } from '../model/objects.js'
 import type { ConfigSpec, SecretSpec } from '../model/spec/index.js'
 import type { Plain, WithId } from './context.js'
@@ -117,10 +117,7 @@ export function configRoutes(app: FastifyInstance): void {
 
 function checkTemplating(kind: 'secret' | 'config', spec: SecretSpec | ConfigSpec, apiVersion: string): void {
   if (spec.Templating === undefined || !isOlderThan(apiVersion, templatingSince)) return
-  throw new SwarmError(
-    'InvalidArgument',
-    `${kind} templating is not supported on the specified API version: ${apiVersion}`,
-  )
+  throw badRequest(`${kind} templating is not supported on the specified API version: ${apiVersion}`)
 }
 
 /**

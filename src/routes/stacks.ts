@@ -5,7 +5,7 @@ import type { StackChange, StackSpec } from '../manager/control/interface.js'
 import { stackHistory } from '../manager/control/stack-history.js'
 import type { Env } from '../env/env.js'
 import { dependencyConditions, type Dependency } from '../model/dependencies.js'
-import { SwarmError } from '../model/errors.js'
+import { badRequest, SwarmError } from '../model/errors.js'
 import type { Task } from '../model/objects.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { TaskState } from '../model/task-state.js'
@@ -135,10 +135,7 @@ function toDependency({
 }: NonNullable<StackBody['dependencies']>[number]): Dependency {
   const condition = dependencyConditions.find((known) => known === text)
   if (condition === undefined) {
-    throw new SwarmError(
-      'InvalidArgument',
-      `invalid condition "${text}": must be one of ${dependencyConditions.join(', ')}`,
-    )
+    throw badRequest(`invalid condition "${text}": must be one of ${dependencyConditions.join(', ')}`)
   }
   return { serviceName, dependsOn, condition, required, restart }
 }

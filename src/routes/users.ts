@@ -2,7 +2,7 @@ import { isIPv6 } from 'node:net'
 import type { FastifyInstance } from 'fastify'
 import { userRoles } from '../model/access.js'
 import { existingCluster } from '../model/cluster-of.js'
-import { SwarmError } from '../model/errors.js'
+import { badRequest } from '../model/errors.js'
 import { readLabel } from '../model/labels/index.js'
 import type { AuditRecord, User } from '../model/objects.js'
 import type { Spec } from '../model/spec/index.js'
@@ -40,10 +40,7 @@ export function userRoutes(app: FastifyInstance, { backend: { swarm } }: RouteCo
       const { name = '', stacks = [], lifetimeSeconds = 0, csr: csrPem = '', replace = false } = body
       const role = userRoles.find((known) => known === body.role)
       if (role === undefined)
-        throw new SwarmError(
-          'InvalidArgument',
-          `invalid role "${body.role ?? ''}": want ${userRoles.join(', ')}`,
-        )
+        throw badRequest(`invalid role "${body.role ?? ''}": want ${userRoles.join(', ')}`)
       const { view, control } = await access.manager()
       const lifetimeMs = lifetimeSeconds * 1000
       const added = await control.addUser({ name, role, stacks, lifetimeMs, csrPem, replace })

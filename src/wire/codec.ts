@@ -1,5 +1,5 @@
 import type { TSchema } from 'typebox'
-import { SwarmError } from '../model/errors.js'
+import { badRequest } from '../model/errors.js'
 import { tryParseJson } from '../model/json.js'
 import { Shape } from '../model/shape.js'
 import { maxDescriptionBytes, plain } from './bounds.js'
@@ -47,10 +47,7 @@ export function decodeAgentMessage(text: string): AgentMessage | undefined {
  */
 export function checkDescription(message: string): void {
   if (Buffer.byteLength(message) > maxDescriptionBytes)
-    throw new SwarmError(
-      'InvalidArgument',
-      `the description of a node is longer than ${maxDescriptionBytes} bytes`,
-    )
+    throw badRequest(`the description of a node is longer than ${maxDescriptionBytes} bytes`)
 }
 
 /** Decodes a manager's message like `decodeAgentMessage`, but without sanitizing it. */
@@ -63,16 +60,13 @@ function decode(
   text: string,
 ): { readonly schema: TSchema; readonly value: unknown } | undefined {
   const value = tryParseJson(text)
-  if (value === undefined) throw new SwarmError('InvalidArgument', 'malformed message: not JSON')
+  if (value === undefined) throw badRequest('malformed message: not JSON')
   const type = typeof value === 'object' && value !== null && 'type' in value ? value.type : undefined
-  if (typeof type !== 'string') throw new SwarmError('InvalidArgument', 'malformed message: it has no type')
+  if (typeof type !== 'string') throw badRequest('malformed message: it has no type')
   const shape = shapes.get(type)
   if (shape === undefined) return undefined
   if (shape.validate(value)) return { schema: shape.schema, value }
-  throw new SwarmError(
-    'InvalidArgument',
-    `malformed ${type} message${isSmall(text) ? shape.errors(value) : ''}`,
-  )
+  throw badRequest(`malformed ${type} message${isSmall(text) ? shape.errors(value) : ''}`)
 }
 
 /**

@@ -1,4 +1,4 @@
-import { SwarmError } from '../model/errors.js'
+import { badRequest } from '../model/errors.js'
 
 /** Estimates the cost ("weight") of parsing a JSON text, which depends more on its structure than on its length. */
 
@@ -95,5 +95,5 @@ const mayBeUnprintable = (code: number) =>
 /** @throws {SwarmError} InvalidArgument if `text` is nested too deeply, or its parsing cost exceeds `limit`. */
 export function checkJsonWeight(text: string, limit = maxJsonWeight): void {
   if (jsonWeight(text, limit) > limit)
-    throw new SwarmError('InvalidArgument', 'malformed message: it is too deep, or has too many values')
+    throw badRequest('malformed message: it is too deep, or has too many values')
 }

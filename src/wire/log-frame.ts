@@ -1,7 +1,7 @@
 import { Type, type Static } from 'typebox'
 import { tryParseJson } from '../model/json.js'
 import type { LogBatch, LogPosition, LogSource, LogStart, LogStarts } from '../model/logs.js'
-import { SwarmError } from '../model/errors.js'
+import { badRequest, type SwarmError } from '../model/errors.js'
 import { Shape } from '../model/shape.js'
 import type { Spec } from '../model/spec/index.js'
 import { plain } from './bounds.js'
@@ -151,5 +151,5 @@ function decodePosition({ sinceNs, skip }: Static<typeof PositionSchema>): LogPo
 }
 
 function malformed(what: string): SwarmError {
-  return new SwarmError('InvalidArgument', `malformed log frame: ${what}`)
+  return badRequest(`malformed log frame: ${what}`)
 }

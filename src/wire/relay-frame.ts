@@ -1,5 +1,5 @@
 import { Type, type Static } from 'typebox'
-import { SwarmError } from '../model/errors.js'
+import { badRequest } from '../model/errors.js'
 import { Shape } from '../model/shape.js'
 
 /**
@@ -101,5 +101,5 @@ function withHeader(kind: number, channel: number, content: string | Uint8Array)
 }
 
 function malformed(what: string): never {
-  throw new SwarmError('InvalidArgument', `malformed frame between managers: ${what}`)
+  throw badRequest(`malformed frame between managers: ${what}`)
 }

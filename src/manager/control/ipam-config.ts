@@ -1,4 +1,4 @@
-import { SwarmError } from '../../model/errors.js'
+import { badRequest } from '../../model/errors.js'
 import {
   formatIpSubnet,
   isInSubnet,
@@ -18,7 +18,7 @@ export function checkIpamConfigs(configs: readonly IPAMConfig[]): void {
   const faults = configs.flatMap(faultsOf)
   if (faults.length === 0) return
   const lines = faults.length === 1 ? faults : faults.map((fault) => `* ${fault}`)
-  throw new SwarmError('InvalidArgument', ['invalid network config:', ...lines].join('\n'))
+  throw badRequest(['invalid network config:', ...lines].join('\n'))
 }
 
 function faultsOf({

@@ -1,4 +1,4 @@
-import { SwarmError } from '../../model/errors.js'
+import { badRequest, SwarmError } from '../../model/errors.js'
 import type { Config, Meta, Network, Node, Secret, Service, Task, Volume } from '../../model/objects.js'
 import { taskName } from '../../model/objects.js'
 import type { View } from '../../store/store.js'
@@ -19,7 +19,7 @@ function find<T extends Meta>(
   const [first] = matches
   if (first === undefined) throw new SwarmError('NotFound', `${kind} ${ref} not found`)
   if (matches.length > 1) {
-    throw new SwarmError('InvalidArgument', `${kind} ${ref} is ambiguous (${matches.length} matches found)`)
+    throw badRequest(`${kind} ${ref} is ambiguous (${matches.length} matches found)`)
   }
   return first
 }

@@ -1,5 +1,5 @@
 import { mtuOption } from '../../model/data-path-network.js'
-import { badSpec, clusterError, SwarmError } from '../../model/errors.js'
+import { badRequest, badSpec, clusterError, SwarmError } from '../../model/errors.js'
 import { formatIpSubnet, parseIpSubnet } from '../../model/ip.js'
 import { checkServiceOrNetworkName } from '../../model/names.js'
 import { predefinedNetworkLabel, vxlanIdsOption } from '../../model/objects.js'
@@ -33,7 +33,7 @@ export function normaliseNetworkSpec(sent: NetworkSpec): NetworkSpec {
  */
 export function validateNetworkSpec(spec: NetworkSpec, isPlugin: boolean): void {
   checkIpamConfigs(spec.IPAM?.Config ?? [])
-  if ((spec.Name ?? '').trim() === '') throw new SwarmError('InvalidArgument', 'invalid name: name is empty')
+  if ((spec.Name ?? '').trim() === '') throw badRequest('invalid name: name is empty')
   if (spec.Ingress === true && spec.Attachable === true) throw badSpec('ingress network cannot be attachable')
   checkServiceOrNetworkName(spec.Name)
   if (Object.hasOwn(spec.Labels ?? {}, predefinedNetworkLabel)) {

@@ -1,7 +1,7 @@
 import { parseCertificate } from '../../ca/index.js'
 import { clusterOf } from '../../model/cluster-of.js'
 import { nodeVersion, requireManagerVersion } from '../../model/cluster-version.js'
-import { SwarmError, clusterError } from '../../model/errors.js'
+import { badRequest, clusterError, type SwarmError } from '../../model/errors.js'
 import { hostnameOf, type Cluster, type Node } from '../../model/objects.js'
 import { canonical, NodeSpecSchema, type NodeSpec } from '../../model/spec/index.js'
 import { isDead } from '../../model/task-predicates.js'
@@ -63,13 +63,10 @@ function normaliseNodeSpec(sent: NodeSpec): NodeSpec {
   const role = sent.Role?.toLowerCase() ?? ''
   const availability = sent.Availability?.toLowerCase() ?? ''
   if (!['worker', 'manager'].includes(role)) {
-    throw new SwarmError('InvalidArgument', `invalid Role: ${JSON.stringify(sent.Role ?? '')}`)
+    throw badRequest(`invalid Role: ${JSON.stringify(sent.Role ?? '')}`)
   }
   if (!['active', 'pause', 'drain'].includes(availability)) {
-    throw new SwarmError(
-      'InvalidArgument',
-      `invalid Availability: ${JSON.stringify(sent.Availability ?? '')}`,
-    )
+    throw badRequest(`invalid Availability: ${JSON.stringify(sent.Availability ?? '')}`)
   }
   return canonical(NodeSpecSchema, { ...sent, Role: role, Availability: availability })
 }

@@ -1,5 +1,5 @@
 import { newId } from '../../env/id.js'
-import { clusterError } from '../../model/errors.js'
+import { badSpec, clusterError } from '../../model/errors.js'
 import type { Config, Secret } from '../../model/objects.js'
 import { checkSecretOrConfigName } from '../../model/names.js'
 import {
@@ -58,7 +58,7 @@ export function checkedSecret(sent: SecretSpec): SecretSpec {
   checkSecretOrConfigName(spec.Name)
   if (spec.Driver !== undefined) {
     const name = spec.Driver.Name ?? ''
-    if (name === '') throw clusterError('InvalidArgument', 'secret driver must have a name')
+    if (name === '') throw badSpec('secret driver must have a name')
     // Skep does not support secret drivers (engine plugins on the managers), so it reports the plugin as missing.
     throw clusterError('Unknown', `plugin ${JSON.stringify(name)} not found`)
   }
@@ -108,10 +108,7 @@ export async function removeSecret(
     // Refuses to remove a secret of a cluster volume, because the CSI plugin needs it to detach and delete the volume.
     const volume = tx.volumes.list().find((one) => one.spec.Secrets?.some(({ Secret }) => Secret === id))
     if (volume !== undefined)
-      throw clusterError(
-        'InvalidArgument',
-        `secret '${spec.Name}' is in use by the cluster volume ${volume.spec.Name}`,
-      )
+      throw badSpec(`secret '${spec.Name}' is in use by the cluster volume ${volume.spec.Name}`)
     tx.remove('secrets', id)
   })
 }
@@ -130,10 +127,7 @@ export async function removeConfig(
 function checkSize(kind: Kind, base64 = ''): void {
   const size = Buffer.byteLength(base64, 'base64')
   if (size === 0 || size >= limitBytes[kind]) {
-    throw clusterError(
-      'InvalidArgument',
-      `${kind} data must be larger than 0 and less than ${limitBytes[kind]} bytes`,
-    )
+    throw badSpec(`${kind} data must be larger than 0 and less than ${limitBytes[kind]} bytes`)
   }
 }
 
@@ -148,7 +142,7 @@ function checkOnlyLabelsChange({ spec: current }: Secret | Config, next: SecretS
     (next.Data ?? '') === '' ||
     Buffer.from(next.Data ?? '', 'base64').equals(Buffer.from(current.Data ?? '', 'base64'))
   if ((next.Name ?? '') !== current.Name || !isSameData) {
-    throw clusterError('InvalidArgument', 'only updates to Labels are allowed')
+    throw badSpec('only updates to Labels are allowed')
   }
 }
 
@@ -163,8 +157,7 @@ function checkUnused(
 ) {
   if (services.length === 0) return
   const names = services.map(({ spec }) => spec.Name ?? '')
-  throw clusterError(
-    'InvalidArgument',
+  throw badSpec(
     `${kind} '${name}' is in use by the following ${names.length === 1 ? 'service' : 'services'}: ${names.join(', ')}`,
   )
 }

@@ -3,7 +3,7 @@ import { createJoinToken, createUnlockKey } from '../../ca/index.js'
 import { formatDuration } from '../../model/duration.js'
 import { checkLabels } from '../../model/labels/index.js'
 import { existingCluster } from '../../model/cluster-of.js'
-import { SwarmError, clusterError } from '../../model/errors.js'
+import { badRequest, badSpec } from '../../model/errors.js'
 import type { Cluster, RootCa } from '../../model/objects.js'
 import { canonical, SwarmSpecSchema, type SwarmSpec } from '../../model/spec/index.js'
 import type { Patch } from '../../store/action.js'
@@ -66,13 +66,13 @@ function unexpired(
 export function normaliseSwarmSpec(sent: SwarmSpec): SwarmSpec {
   const name = sent.Name ?? ''
   if (name !== '' && name !== 'default') {
-    throw new SwarmError('InvalidArgument', 'swarm spec must be named "default"')
+    throw badRequest('swarm spec must be named "default"')
   }
   const { SigningCACert: _cert, SigningCAKey: _key, ...config } = sent.CAConfig ?? {}
   const externalCas = (config.ExternalCAs ?? []).map((ca) => {
     const protocol = ca.Protocol?.toLowerCase() ?? ''
     if (protocol !== 'cfssl') {
-      throw new SwarmError('InvalidArgument', `invalid protocol: ${JSON.stringify(ca.Protocol ?? '')}`)
+      throw badRequest(`invalid protocol: ${JSON.stringify(ca.Protocol ?? '')}`)
     }
     return { ...ca, Protocol: protocol }
   })
@@ -104,13 +104,10 @@ export async function acknowledgeProblem(
 export function validateSwarmSpec(spec: SwarmSpec): void {
   const expiry = spec.CAConfig?.NodeCertExpiry ?? 0
   if (expiry !== 0 && expiry < leastCertificateExpiry) {
-    throw clusterError(
-      'InvalidArgument',
-      `minimum certificate expiry time is: ${formatDuration(leastCertificateExpiry)}`,
-    )
+    throw badSpec(`minimum certificate expiry time is: ${formatDuration(leastCertificateExpiry)}`)
   }
   if ((spec.Dispatcher?.HeartbeatPeriod ?? 0) < 0) {
-    throw clusterError('InvalidArgument', 'heartbeat time period cannot be a negative duration')
+    throw badSpec('heartbeat time period cannot be a negative duration')
   }
   checkLabels('swarm', spec.Labels)
 }

@@ -2,7 +2,7 @@ import { createRootCa, createSigner, fingerprintOf, issueApiCertificate, parseCs
 import type { Env } from '../../env/env.js'
 import { grantForms, isNamedAfter, localCallerName } from '../../model/access.js'
 import { existingCluster } from '../../model/cluster-of.js'
-import { SwarmError } from '../../model/errors.js'
+import { badRequest, SwarmError } from '../../model/errors.js'
 import { readLabel } from '../../model/labels/index.js'
 import type { Cluster, StackAccess } from '../../model/objects.js'
 import { stackOf } from '../../model/stack.js'
@@ -20,7 +20,7 @@ const formerUsers = { keptMs: 90 * dayMs, recordsAtOnce: 5000 }
 /** The number of uploaded images that a stack remembers. Its services keep their images regardless. */
 const maxUploads = 100
 
-const invalid = (text: string) => new SwarmError('InvalidArgument', text)
+const invalid = (text: string) => badRequest(text)
 
 /** Implements `Control.addUser`. */
 export async function addUser(

@@ -1,4 +1,4 @@
-import { SwarmError } from '../../model/errors.js'
+import { badRequest, SwarmError } from '../../model/errors.js'
 import {
   isCurrent,
   parseVolumeName,
@@ -202,7 +202,7 @@ function namedCopies(view: View, volume: VolumeName, node: string): readonly Loc
     named.length > 1 ? named.filter((copy) => isCurrent(copy) || copy.leftBy.length > 0) : named
   if (relevant.length > 1) {
     const ids = relevant.map(({ nodeId }) => nodeId).join(', ')
-    throw new SwarmError('InvalidArgument', `node ${node} is ambiguous: use one of the IDs ${ids}`)
+    throw badRequest(`node ${node} is ambiguous: use one of the IDs ${ids}`)
   }
   const found =
     named.length > 0 ? relevant : copies.filter(({ nodeId }) => nodeId === findNode(view, node).id)

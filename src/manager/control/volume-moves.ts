@@ -1,6 +1,6 @@
 import { newId } from '../../env/id.js'
 import { nodeMatches, tryParseConstraints } from '../../model/constraint.js'
-import { SwarmError } from '../../model/errors.js'
+import { badRequest, SwarmError } from '../../model/errors.js'
 import {
   declaredDataMounts,
   isCurrent,
@@ -40,10 +40,7 @@ export function moveVolume(
 ): Promise<{ id: string }> {
   return store.update((tx) => {
     if (!volumeNamePattern.test(name)) {
-      throw new SwarmError(
-        'InvalidArgument',
-        `"${name}" is not the name of a volume: only named volumes can move`,
-      )
+      throw badRequest(`"${name}" is not the name of a volume: only named volumes can move`)
     }
     const target = findNode(tx, to)
     const running = activeMoveOf(tx, name)

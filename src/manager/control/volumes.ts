@@ -1,5 +1,5 @@
 import { newId } from '../../env/id.js'
-import { badRequest, clusterError, hasCode } from '../../model/errors.js'
+import { badRequest, badSpec, clusterError, hasCode } from '../../model/errors.js'
 import type { Volume } from '../../model/objects.js'
 import { canonical, ClusterVolumeSpecSchema, type ClusterVolumeSpec } from '../../model/spec/index.js'
 import type { Tx } from '../../store/store.js'
@@ -16,11 +16,11 @@ export async function createVolume(
   { options }: Parameters<Control['createVolume']>[0],
 ): Promise<{ readonly id: string }> {
   const { Name = '', Driver = '', DriverOpts = {}, Labels = {}, ClusterVolumeSpec: sent = {} } = options
-  if (Name === '') throw clusterError('InvalidArgument', 'meta: name must be provided')
+  if (Name === '') throw badSpec('meta: name must be provided')
   const { AccessMode: mode } = sent
-  if (mode === undefined) throw clusterError('InvalidArgument', 'AccessMode must not be nil')
+  if (mode === undefined) throw badSpec('AccessMode must not be nil')
   if (mode.MountVolume === undefined && mode.BlockVolume === undefined) {
-    throw clusterError('InvalidArgument', 'Volume AccessMode must specify either Mount or Block access type')
+    throw badSpec('Volume AccessMode must specify either Mount or Block access type')
   }
   const spec: Volume['spec'] = {
     ...withDefaults(sent),

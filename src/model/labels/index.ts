@@ -1,4 +1,4 @@
-import { SwarmError } from '../errors.js'
+import { badRequest } from '../errors.js'
 import type { LabelParser } from './parsers.js'
 import { labelTable, type LabelDefinition, type LabelName, type LabelScope } from './table.js'
 
@@ -40,7 +40,7 @@ export function checkLabels(scope: LabelScope, labels: Labels): void {
     if (!name.startsWith('skep.')) continue
     const definition = labelDefinitions.get(name)
     if (definition?.of.includes(scope) === true) parse(name, definition, text)
-    else throw new SwarmError('InvalidArgument', refusalOf(name, scope, definition?.of[0]))
+    else throw badRequest(refusalOf(name, scope, definition?.of[0]))
   }
 }
 
@@ -56,7 +56,7 @@ export function labelsReplaceTasks(before: Labels, after: Labels): boolean {
 function parse(name: string, { value }: LabelDefinition, text: string): unknown {
   const parsed = value.parse(text)
   if (parsed !== undefined) return parsed
-  throw new SwarmError('InvalidArgument', `invalid label ${name}=${text}: want ${value.expected}`)
+  throw badRequest(`invalid label ${name}=${text}: want ${value.expected}`)
 }
 
 const owners = { swarm: 'the swarm', service: 'services', container: 'containers' } as const

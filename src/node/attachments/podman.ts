@@ -1,6 +1,6 @@
 import type { CreateBody, PortBinding } from '../../worker/engine/types.js'
 import type { AssignedTask, NetworkPlan } from '../../worker/executor/interface.js'
-import { SwarmError } from '../../model/errors.js'
+import { badRequest } from '../../model/errors.js'
 import type { PortConfig } from '../../model/spec/index.js'
 import type { SplitEndpoints } from './create-body.js'
 import { requestLabel, type ContainerRequest } from './requests.js'
@@ -80,11 +80,7 @@ const isPlain = ({ HostIp = '', HostPort = '' }: PortBinding): boolean =>
 
 function checkNamespace({ endpoints, host }: ContainerRequest): void {
   const limit = 'with Podman, a container in a network of the swarm'
-  if (Object.keys(endpoints).length > 1)
-    throw new SwarmError('InvalidArgument', `${limit} cannot join a second network`)
+  if (Object.keys(endpoints).length > 1) throw badRequest(`${limit} cannot join a second network`)
   if (!Object.values(host.PortBindings).every((bindings) => (bindings ?? []).every(isPlain)))
-    throw new SwarmError(
-      'InvalidArgument',
-      `${limit} can only publish single ports on all addresses: use --publish PORT:PORT`,
-    )
+    throw badRequest(`${limit} can only publish single ports on all addresses: use --publish PORT:PORT`)
 }

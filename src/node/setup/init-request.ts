@@ -48,9 +48,7 @@ function checkSettings(spec: SwarmSpec): void {
   try {
     validateSwarmSpec(spec)
   } catch (error) {
-    throw new SwarmError('InvalidArgument', `error updating cluster settings: ${errorText(error)}`, {
-      cause: error,
-    })
+    throw badRequest(`error updating cluster settings: ${errorText(error)}`, error)
   }
 }
 

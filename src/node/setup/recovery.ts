@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
 import type { NetworkInterface } from '../../env/io.js'
 import { clusterOf } from '../../model/cluster-of.js'
-import { SwarmError } from '../../model/errors.js'
+import { badRequest, SwarmError } from '../../model/errors.js'
 import { mergedSwarmSpec } from '../../model/cluster-defaults.js'
 import { predefinedNetworkLabel } from '../../model/objects.js'
 import type { SwarmInitRequest } from '../../model/spec/index.js'
@@ -69,8 +69,7 @@ export function restoredAddresses(
     )
   }
   if (advertiseAddr === '' && !isHere(state.advertiseAddr)) {
-    throw new SwarmError(
-      'InvalidArgument',
+    throw badRequest(
       `the backed-up manager had the address ${state.advertiseAddr}, which this machine does not have: set --advertise-addr to one of its addresses`,
     )
   }

@@ -1,5 +1,5 @@
 import { apiLabel, usesDiscovery } from '../../model/discovery.js'
-import { SwarmError } from '../../model/errors.js'
+import { badRequest } from '../../model/errors.js'
 import { mapBindSources, mountsRelay, userSource } from '../../worker/executor/socket-mounts/sources.js'
 import type { RouteContext } from '../context.js'
 import type { ContainerRewriter, InspectedContainer } from './rewriter.js'
@@ -13,7 +13,7 @@ export function socketMountRewriter({ backend: { socketMounts } }: RouteContext)
       // that the container is restricted when it has full access.
       if (usesDiscovery(body.Labels ?? undefined)) {
         const text = `${apiLabel} is a label of services, and would not limit this container: use docker service create, or deploy.labels in a stack`
-        throw new SwarmError('InvalidArgument', text)
+        throw badRequest(text)
       }
       return socketMounts?.redirect(body) ?? body
     },

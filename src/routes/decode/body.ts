@@ -1,5 +1,5 @@
 import type { TSchema } from 'typebox'
-import { SwarmError } from '../../model/errors.js'
+import { badRequest } from '../../model/errors.js'
 import { DecodeError, decode } from './decode.js'
 import { JsonSyntaxError, hasMore, parseJson } from './json-syntax.js'
 
@@ -13,16 +13,16 @@ export function decodeBody(schema: TSchema, body: Buffer | undefined): object {
   try {
     const { value, end } = parseJson(text)
     const decoded = decode(schema, value)
-    if (hasMore(text, end)) throw new SwarmError('InvalidArgument', 'unexpected content after JSON')
+    if (hasMore(text, end)) throw badRequest('unexpected content after JSON')
     return decoded
   } catch (error) {
     if (error instanceof JsonSyntaxError) {
       const eof = text.trim() === '' ? 'got EOF while reading request body' : 'unexpected EOF'
       const reason = error.truncated ? eof : error.message
-      throw new SwarmError('InvalidArgument', `invalid JSON: ${reason}`, { cause: error })
+      throw badRequest(`invalid JSON: ${reason}`, error)
     }
     if (error instanceof DecodeError) {
-      throw new SwarmError('InvalidArgument', `invalid JSON: ${error.message}`, { cause: error })
+      throw badRequest(`invalid JSON: ${error.message}`, error)
     }
     throw error
   }
@@ -39,14 +39,11 @@ export function checkContentType(contentType: string, hasBody: boolean): void {
   if (contentType === 'application/json' || (contentType === '' && !hasBody)) return
   const fault = mediaTypeFault(contentType)
   if (fault !== undefined) {
-    throw new SwarmError('InvalidArgument', `malformed Content-Type header (${contentType}): mime: ${fault}`)
+    throw badRequest(`malformed Content-Type header (${contentType}): mime: ${fault}`)
   }
   const [mediaType = ''] = contentType.split(';')
   if (mediaType.trim().toLowerCase() !== 'application/json') {
-    throw new SwarmError(
-      'InvalidArgument',
-      `unsupported Content-Type header (${contentType}): must be 'application/json'`,
-    )
+    throw badRequest(`unsupported Content-Type header (${contentType}): must be 'application/json'`)
   }
 }
 

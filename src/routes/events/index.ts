@@ -4,7 +4,7 @@ import { inTime } from '../../env/deadline.js'
 import { isWithin, type TimeRange } from '../../manager/events/event-log.js'
 import { encodeEvent, type SwarmEvent } from '../../manager/events/event.js'
 import { isOlderThan } from '../../model/api-version.js'
-import { SwarmError } from '../../model/errors.js'
+import { badRequest } from '../../model/errors.js'
 import type { Plain, RouteContext } from '../context.js'
 import { Filters } from '../../model/filters.js'
 import type { Query } from '../http/query.js'
@@ -108,8 +108,7 @@ function parseRange(query: Query): TimeRange {
   const since = timestampNs(query, 'since', "invalid value for 'since'")
   const until = timestampNs(query, 'until', "invalid value for 'until'")
   if (since !== undefined && until !== undefined && since > until) {
-    throw new SwarmError(
-      'InvalidArgument',
+    throw badRequest(
       `\`since\` time (${query.since ?? ''}) cannot be after \`until\` time (${query.until ?? ''})`,
     )
   }

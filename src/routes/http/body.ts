@@ -1,6 +1,6 @@
 import { IncomingMessage } from 'node:http'
 import type { Env } from '../../env/env.js'
-import { SwarmError } from '../../model/errors.js'
+import { badRequest, SwarmError } from '../../model/errors.js'
 import { tryParseJson } from '../../model/json.js'
 import { JsonValueCounter } from './json-values.js'
 
@@ -51,7 +51,7 @@ export function readBody(
     let size = 0
     let received = 0
     const brokeOff = (cause?: Error) => {
-      reject(new SwarmError('InvalidArgument', 'the client did not finish its request', { cause }))
+      reject(badRequest('the client did not finish its request', cause))
     }
     const onClose = () => {
       cancelTimer()

@@ -1,4 +1,4 @@
-import { SwarmError, errorText } from '../../model/errors.js'
+import { badRequest, errorText } from '../../model/errors.js'
 
 /** Query parameters. If one is repeated, the first value wins, as in Go's `FormValue`. */
 export type Query = Readonly<Record<string, string | undefined>>
@@ -28,8 +28,7 @@ export function strictBoolean(query: Query, name: string): boolean {
   if (value === '') return false
   const parsed = parseGoBoolean(value)
   if (parsed !== undefined) return parsed
-  throw new SwarmError(
-    'InvalidArgument',
+  throw badRequest(
     `invalid value for ${name}: ${value}: strconv.ParseBool: parsing ${JSON.stringify(value)}: invalid syntax`,
   )
 }
@@ -42,7 +41,7 @@ export function rotateFlag(query: Query, name: string): boolean {
   const value = query[name] ?? ''
   if (value === '') return false
   const parsed = parseGoBoolean(value)
-  if (parsed === undefined) throw new SwarmError('InvalidArgument', `invalid value for ${name}: ${value}`)
+  if (parsed === undefined) throw badRequest(`invalid value for ${name}: ${value}`)
   return parsed
 }
 
@@ -65,7 +64,7 @@ export function objectVersion(query: Query, kind: 'service' | 'node' | 'swarm' |
   try {
     return parseUint64(text)
   } catch (error) {
-    throw new SwarmError('InvalidArgument', `invalid ${kind} version '${text}': ${errorText(error)}`)
+    throw badRequest(`invalid ${kind} version '${text}': ${errorText(error)}`)
   }
 }
 
@@ -74,7 +73,7 @@ export function dataVersion(query: Query, kind: 'secret' | 'config'): number {
   try {
     return parseUint64(query.version ?? '')
   } catch {
-    throw new SwarmError('InvalidArgument', `invalid ${kind} version`)
+    throw badRequest(`invalid ${kind} version`)
   }
 }
 
@@ -92,5 +91,5 @@ export function wholeNumber(query: Query, name: string): number | undefined {
   if (text === '') return undefined
   const number = Number(text)
   if (/^\d+$/.test(text) && Number.isSafeInteger(number)) return number
-  throw new SwarmError('InvalidArgument', `invalid value for ${name}: "${text}" is not a whole number`)
+  throw badRequest(`invalid value for ${name}: "${text}" is not a whole number`)
 }

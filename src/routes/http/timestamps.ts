@@ -1,4 +1,4 @@
-import { SwarmError } from '../../model/errors.js'
+import { badRequest } from '../../model/errors.js'
 import type { Query } from './query.js'
 
 /**
@@ -13,10 +13,7 @@ export function timestampNs(query: Query, name: string, what: string): bigint | 
   const [seconds = '', fraction = ''] = text.split(/\.(.*)/s)
   for (const part of [seconds, ...(text.includes('.') ? [fraction] : [])]) {
     if (/^[+-]?\d{1,18}$/.test(part)) continue
-    throw new SwarmError(
-      'InvalidArgument',
-      `${what}: strconv.ParseInt: parsing ${JSON.stringify(part)}: invalid syntax`,
-    )
+    throw badRequest(`${what}: strconv.ParseInt: parsing ${JSON.stringify(part)}: invalid syntax`)
   }
   return BigInt(seconds) * 1_000_000_000n + BigInt(fraction.slice(0, 9).padEnd(9, '0'))
 }

@@ -1,5 +1,5 @@
 import { isOlderThan } from '../../model/api-version.js'
-import { SwarmError } from '../../model/errors.js'
+import { badRequest } from '../../model/errors.js'
 
 /** The newest API version that Skep supports. It is the default for requests without a version. */
 export const maxApiVersion = '1.56'
@@ -20,14 +20,12 @@ export function hasPlainTextErrors(version: string): boolean {
 export function checkVersionRange(version: string): void {
   if (version === maxApiVersion) return
   if (isOlderThan(version, minApiVersion)) {
-    throw new SwarmError(
-      'InvalidArgument',
+    throw badRequest(
       `client version ${version} is too old. Minimum supported API version is ${minApiVersion}, please upgrade your client to a newer version`,
     )
   }
   if (isOlderThan(maxApiVersion, version)) {
-    throw new SwarmError(
-      'InvalidArgument',
+    throw badRequest(
       `client version ${version} is too new. Maximum supported API version is ${maxApiVersion}`,
     )
   }

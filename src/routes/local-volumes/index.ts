@@ -2,7 +2,7 @@ import type { FastifyInstance } from 'fastify'
 import { findNode } from '../../manager/control/lookup.js'
 import { findMove, onlyCopy } from '../../manager/control/volume-moves.js'
 import { secondOf, stampOf } from '../../model/data-check.js'
-import { SwarmError } from '../../model/errors.js'
+import { badRequest, SwarmError } from '../../model/errors.js'
 import { parseVolumeName, userOf, volumeKey, type VolumeName } from '../../model/local-volumes.js'
 import { hostnameOf, type Node, type Stamp } from '../../model/objects.js'
 import { TaskState } from '../../model/task-state.js'
@@ -84,7 +84,7 @@ export function localVolumeRoutes(app: FastifyInstance, context: RouteContext): 
 
 function required(query: Query, name: string): string {
   const value = query[name] ?? ''
-  if (value === '') throw new SwarmError('InvalidArgument', `the parameter ${name} is required`)
+  if (value === '') throw badRequest(`the parameter ${name} is required`)
   return value
 }
 

@@ -1,5 +1,5 @@
 import { runInNewContext } from 'node:vm'
-import { SwarmError } from '../../model/errors.js'
+import { badRequest, SwarmError } from '../../model/errors.js'
 import type { NetworkInspect } from '../convert/network.js'
 import { booleanOf, type Filters } from '../../model/filters.js'
 
@@ -51,10 +51,7 @@ export function wantsDangling(filters: Filters): boolean | undefined {
   if (values.length === 0) return undefined
   const isDangling = booleanOf(values)
   if (isDangling === undefined) {
-    throw new SwarmError(
-      'InvalidArgument',
-      `invalid value for filter 'dangling', must be "true" (or "1"), or "false" (or "0")`,
-    )
+    throw badRequest(`invalid value for filter 'dangling', must be "true" (or "1"), or "false" (or "0")`)
   }
   return isDangling
 }
@@ -77,8 +74,7 @@ function patterns(sources: readonly string[], texts: readonly string[]): (text: 
     return (text) => matching.has(text)
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw error
-    throw new SwarmError(
-      'InvalidArgument',
+    throw badRequest(
       `invalid filter '${sources.join("', '")}': it takes too long to match; use a simpler expression`,
     )
   }

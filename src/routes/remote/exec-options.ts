@@ -1,4 +1,4 @@
-import { SwarmError } from '../../model/errors.js'
+import { badRequest, SwarmError } from '../../model/errors.js'
 
 /** The options of an exec that give its process nothing that the container lacks, in lower case. */
 const harmless = new Set(
@@ -13,8 +13,7 @@ const harmless = new Set(
  * @throws {SwarmError} PermissionDenied; InvalidArgument.
  */
 export function confinedExecBody(user: string, body: unknown): string {
-  if (typeof body !== 'object' || body === null)
-    throw new SwarmError('InvalidArgument', 'invalid JSON: want an object')
+  if (typeof body !== 'object' || body === null) throw badRequest('invalid JSON: want an object')
   const options = Object.entries(body).filter(([, value]) => value !== false && value !== null)
   const [name] = options.find(([key]) => !harmless.has(key.toLowerCase())) ?? []
   if (name === undefined) return JSON.stringify(Object.fromEntries(options))

@@ -6,7 +6,7 @@ import { anySignal } from '../../env/any-signal.js'
 import { closeWhenGone, onHalfClose } from '../../env/half-close.js'
 import { withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
-import { SwarmError, errorText, hasCode } from '../../model/errors.js'
+import { badRequest, errorText, hasCode, SwarmError } from '../../model/errors.js'
 import { stackLabel } from '../../model/stack.js'
 import { mustAllowRemoteAccess } from '../../model/remote-access.js'
 import { taskName } from '../../model/objects.js'
@@ -302,6 +302,6 @@ function parseBody(json: string): unknown {
   try {
     return JSON.parse(json)
   } catch (error) {
-    throw new SwarmError('InvalidArgument', `invalid JSON: ${errorText(error)}`, { cause: error })
+    throw badRequest(`invalid JSON: ${errorText(error)}`, error)
   }
 }

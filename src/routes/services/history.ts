@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { findService } from '../../manager/control/lookup.js'
-import { SwarmError } from '../../model/errors.js'
+import { badRequest } from '../../model/errors.js'
 import { formatTime } from '../../model/time.js'
 import type { WithId } from '../context.js'
 import { lines } from '../http/query.js'
@@ -46,8 +46,5 @@ export function historyRoutes(app: FastifyInstance): void {
 function revisionNumber(query: unknown): number {
   const { revision: text = '' } = query as { readonly revision?: string }
   if (/^[1-9]\d{0,14}$/.test(text)) return Number(text)
-  throw new SwarmError(
-    'InvalidArgument',
-    `invalid revision '${text}': must be a number from the service's history`,
-  )
+  throw badRequest(`invalid revision '${text}': must be a number from the service's history`)
 }

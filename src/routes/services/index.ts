@@ -1,6 +1,6 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { findService } from '../../manager/control/lookup.js'
-import { SwarmError } from '../../model/errors.js'
+import { badRequest, SwarmError } from '../../model/errors.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { Plain, RouteContext, WithId } from '../context.js'
 import { encodeService, encodeServiceWithSpec } from '../convert/service.js'
@@ -91,7 +91,7 @@ export function registryAuth({ headers }: Pick<FastifyRequest, 'headers'>): {
 function registryAuthSource({ registryAuthFrom: value = '' }: Query): 'spec' | 'previous-spec' {
   if (value === '' || value === 'spec') return 'spec'
   if (value === 'previous-spec') return value
-  throw new SwarmError('InvalidArgument', `invalid registryAuthFrom '${value}'`)
+  throw badRequest(`invalid registryAuthFrom '${value}'`)
 }
 
 function rollbackOption({ rollback: value = '' }: Query): 'none' | 'previous' {

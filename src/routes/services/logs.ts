@@ -1,7 +1,7 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Env } from '../../env/env.js'
 import { isOlderThan } from '../../model/api-version.js'
-import { SwarmError, errorText } from '../../model/errors.js'
+import { badRequest, errorText, SwarmError } from '../../model/errors.js'
 import {
   absenceText,
   type LogOptions,
@@ -38,7 +38,7 @@ export async function streamLogs(
   const stdout = lenientBoolean(query, 'stdout')
   const stderr = lenientBoolean(query, 'stderr')
   if (!stdout && !stderr) {
-    throw new SwarmError('InvalidArgument', "must specify at least one of 'stdout' or 'stderr'")
+    throw badRequest("must specify at least one of 'stdout' or 'stderr'")
   }
   const manager = await request.access.manager()
   const target = find(manager.view)

@@ -4,7 +4,7 @@ import { withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { isPluginOf, type AttachedVolume, type CsiVolume } from '../../model/cluster-volumes.js'
-import { errorText, SwarmError } from '../../model/errors.js'
+import { SwarmError } from '../../model/errors.js'
 import type { NodeDescription } from '../../model/spec/index.js'
 import { handle, type Handler } from '../../wire/rpc/index.js'
 import { csiCalls } from '../../wire/calls/csi-calls.js'
@@ -120,7 +120,7 @@ export class NodeCsi {
       Promise.all(
         [...this.#volumes.values()].map((volume) =>
           this.#unmount(volume, () => removed, signal).catch((error: unknown) => {
-            const fields = { volume: volume.spec.Name, err: errorText(error) }
+            const fields = { volume: volume.spec.Name, err: error }
             this.#env.log.warn(fields, 'could not unmount a cluster volume')
           }),
         ),

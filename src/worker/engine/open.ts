@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs'
 import { cpus, totalmem } from 'node:os'
 import { join } from 'node:path'
 import type { Env } from '../../env/env.js'
-import { hasCode, SwarmError } from '../../model/errors.js'
+import { badRequest, hasCode } from '../../model/errors.js'
 import { dockerSocket, isDockerSocket, movedDockerSocket } from '../../model/docker-socket.js'
 import { DockerEngine } from './docker/engine.js'
 import { unknownEngine, type KnownEngine } from './docker/facts.js'
@@ -51,7 +51,7 @@ export async function openEngine(env: Env, options: OpenEngineOptions): Promise<
     const named = known?.socketPath === socketPath ? known : unknownEngine(socketPath)
     return openNamed(env, named, awaitsMigration)
   }
-  throw new SwarmError('InvalidArgument', `unknown engine ${engine}: want auto, simulated or unix:///path`)
+  throw badRequest(`unknown engine ${engine}: want auto, simulated or unix:///path`)
 }
 
 /** Opens a specific engine. It is not an error if the engine is not running yet, which is common during boot. */

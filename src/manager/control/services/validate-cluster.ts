@@ -1,4 +1,4 @@
-import { clusterError } from '../../../model/errors.js'
+import { badSpec, clusterError } from '../../../model/errors.js'
 import { heldPorts } from '../../../model/held-ports.js'
 import { joinedNetworks } from '../../../model/joined-networks.js'
 import type { Network, Service } from '../../../model/objects.js'
@@ -23,8 +23,7 @@ export function checkNoIngressAttachment(view: View, spec: ServiceSpec): void {
   for (const { Target: target = '' } of joinedNetworks(spec)) {
     const network = view.networks.get(target)
     if (network?.spec.Ingress === true) {
-      throw clusterError(
-        'InvalidArgument',
+      throw badSpec(
         `Service cannot be explicitly attached to the ingress network ${JSON.stringify(network.spec.Name)}`,
       )
     }
@@ -78,8 +77,7 @@ function portKey({ PublishedPort: number, Protocol: protocol }: PortConfig): str
 }
 
 function portConflict(service: Service, port: PortConfig, as: string) {
-  return clusterError(
-    'InvalidArgument',
+  return badSpec(
     `port '${port.PublishedPort}' is already in use by service '${service.spec.Name}' (${service.id}) as ${as}`,
   )
 }

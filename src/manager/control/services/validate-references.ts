@@ -1,4 +1,4 @@
-import { clusterError } from '../../../model/errors.js'
+import { badSpec } from '../../../model/errors.js'
 import type { ContainerSpec, ServiceSpec } from '../../../model/spec/index.js'
 import type { View } from '../../../store/store.js'
 
@@ -24,8 +24,7 @@ export function validateConfigReferences(container: ContainerSpec): void {
     (config) => config.ConfigID === configId && config.Runtime !== undefined,
   )
   if (configId !== '' && !found) {
-    throw clusterError(
-      'InvalidArgument',
+    throw badSpec(
       `CredentialSpec references config '${configId}', but that config isn't in config references with RuntimeTarget`,
     )
   }
@@ -62,23 +61,17 @@ function configReferences(container: ContainerSpec): readonly Reference[] {
 function validateReferences(kind: Kind, references: readonly Reference[]): void {
   const nameByTarget = new Map<string, string>()
   for (const { id, name, fileName, hasTarget } of references) {
-    if (id === '' || name === '') throw clusterError('InvalidArgument', `malformed ${kind} reference`)
+    if (id === '' || name === '') throw badSpec(`malformed ${kind} reference`)
     if (!hasTarget) {
-      throw clusterError('InvalidArgument', `malformed ${kind} reference, no target provided`)
+      throw badSpec(`malformed ${kind} reference, no target provided`)
     }
     if (fileName === undefined) continue
     if (fileName === '') {
-      throw clusterError(
-        'InvalidArgument',
-        `malformed file ${kind} reference, invalid target file name provided`,
-      )
+      throw badSpec(`malformed file ${kind} reference, invalid target file name provided`)
     }
     const other = nameByTarget.get(fileName)
     if (other !== undefined) {
-      throw clusterError(
-        'InvalidArgument',
-        `${kind} references '${other}' and '${name}' have a conflicting target: '${fileName}'`,
-      )
+      throw badSpec(`${kind} references '${other}' and '${name}' have a conflicting target: '${fileName}'`)
     }
     nameByTarget.set(fileName, name)
   }
@@ -92,5 +85,5 @@ function checkExist(
   const missing = references.filter(({ id, name }) => nameOf(id) !== name).map(({ name }) => name)
   if (missing.length === 0) return
   const subject = missing.length === 1 ? kind : `${kind}s`
-  throw clusterError('InvalidArgument', `${subject} not found: ${missing.join(', ')}`)
+  throw badSpec(`${subject} not found: ${missing.join(', ')}`)
 }

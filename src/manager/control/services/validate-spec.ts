@@ -1,6 +1,6 @@
 import { checkDiscovery } from '../../../model/discovery.js'
 import { cronLabel, cronRulesOf } from '../../../model/cron.js'
-import { badSpec, SwarmError } from '../../../model/errors.js'
+import { badRequest, badSpec } from '../../../model/errors.js'
 import { checkServiceOrNetworkName } from '../../../model/names.js'
 import { isJob } from '../../../model/service-mode.js'
 import { checkLabels } from '../../../model/labels/index.js'
@@ -41,10 +41,7 @@ function validateCron(spec: ServiceSpec): void {
   if (rules === undefined) return
   checkTimetable(rules)
   if (!isJob(spec))
-    throw new SwarmError(
-      'InvalidArgument',
-      `label ${cronLabel} needs a job: set the mode replicated-job or global-job`,
-    )
+    throw badRequest(`label ${cronLabel} needs a job: set the mode replicated-job or global-job`)
 }
 
 /** Rejects negative replica and job counts. The HTTP API rules them out, but other callers can pass any number. */

@@ -1,4 +1,4 @@
-import { SwarmError } from '../../../model/errors.js'
+import { badRequest, SwarmError } from '../../../model/errors.js'
 import { stackLabel } from '../../../model/stack.js'
 import type { StackChange, StackSpec } from '../interface.js'
 
@@ -10,8 +10,7 @@ export function checkLabelled(stack: string, { networks, configs, secrets, servi
   const stray = [...networks, ...configs, ...secrets, ...services].find(
     ({ Labels }) => Labels?.[stackLabel] !== stack,
   )
-  if (stray !== undefined)
-    throw new SwarmError('InvalidArgument', `${stray.Name} needs the label ${stackLabel}=${stack}`)
+  if (stray !== undefined) throw badRequest(`${stray.Name} needs the label ${stackLabel}=${stack}`)
 }
 
 /**

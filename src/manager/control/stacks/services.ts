@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { newId } from '../../../env/id.js'
 import { findCycle, waitingText, type Dependency } from '../../../model/dependencies.js'
-import { SwarmError } from '../../../model/errors.js'
+import { badRequest, SwarmError } from '../../../model/errors.js'
 import { isSameTag, parseImageReference } from '../../../model/image-reference.js'
 import { usesLocalImage } from '../../../model/local-images.js'
 import type { Service } from '../../../model/objects.js'
@@ -76,8 +76,7 @@ function planService(tx: Tx, stack: string, sent: ServiceSpec): PlannedService {
     existing === undefined ? normaliseServiceSpec(withDefaultRestart(sent)) : nextSpec(tx, sent, existing)
   validateServiceSpec(spec)
   if (existing !== undefined && modeOf(spec) !== modeOf(existing.spec)) {
-    throw new SwarmError(
-      'InvalidArgument',
+    throw badRequest(
       `its mode cannot change from ${modeOf(existing.spec)} to ${modeOf(spec)}: run 'docker service rm ${spec.Name}', and deploy again`,
     )
   }
@@ -134,7 +133,7 @@ function checkDependencies(
   dependencies: StackSpec['dependencies'],
 ): void {
   const fail = (text: string) => {
-    throw new SwarmError('InvalidArgument', text)
+    throw badRequest(text)
   }
   for (const { serviceName, dependsOn, condition } of dependencies) {
     const spec =

@@ -1,6 +1,6 @@
 import { backoffMs } from '../../../env/backoff.js'
 import { sleep, type Env } from '../../../env/env.js'
-import { SwarmError, errorText } from '../../../model/errors.js'
+import { badRequest, errorText, SwarmError } from '../../../model/errors.js'
 import {
   CloseCode,
   checkDescription,
@@ -315,7 +315,7 @@ export class SessionRelay {
  * @throws {SwarmError} InvalidArgument.
  */
 function greeting(data: string | Buffer): string {
-  if (typeof data !== 'string') throw new SwarmError('InvalidArgument', 'the first message must be a hello')
+  if (typeof data !== 'string') throw badRequest('the first message must be a hello')
   checkDescription(data)
   return data
 }

@@ -1,5 +1,5 @@
 import Type, { type Static } from 'typebox'
-import { SwarmError } from '../../../model/errors.js'
+import { badRequest } from '../../../model/errors.js'
 import { Shape } from '../../../model/shape.js'
 
 /**
@@ -52,6 +52,6 @@ export function checker<T extends Type.TSchema>(what: string, schema: T): (value
   return (value) => {
     if (shape.validate(value)) return value
     const text = `the engine sent a ${what} that Skep does not understand${shape.errors(value)}`
-    throw new SwarmError('InvalidArgument', text)
+    throw badRequest(text)
   }
 }

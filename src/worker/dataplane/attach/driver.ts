@@ -1,7 +1,7 @@
 import type { Env } from '../../../env/env.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import type { DataPathNetwork } from '../../../model/data-path.js'
-import { SwarmError } from '../../../model/errors.js'
+import { badRequest, SwarmError } from '../../../model/errors.js'
 import { withoutPrefix } from '../../../model/ip.js'
 import { gatewayNetworkName, type Gateway } from '../gateway.js'
 import { namespaceOf, type DataPath } from '../interface.js'
@@ -98,8 +98,7 @@ export class NetworkDriver {
     const { NetworkID, Options } = checkCreateNetwork(request)
     const purpose = purposeOf(asRecord(Options?.[networkOptions]))
     if (purpose === undefined) {
-      throw new SwarmError(
-        'InvalidArgument',
+      throw badRequest(
         'only skepd can create networks with the driver skep: create an overlay network instead',
       )
     }
@@ -137,8 +136,7 @@ export class NetworkDriver {
     const [own, own6] = Address === '' ? (textOption(Options, addressOption)?.split(',') ?? []) : []
     const addresses = [own ?? Address, own6 ?? AddressIPv6].flatMap((cidr) => withoutPrefix(cidr) || [])
     const mac = MacAddress || (textOption(Options, macOption) ?? macOf(addresses[0] ?? ''))
-    if (!/^([0-9a-f]{2}:){5}[0-9a-f]{2}$/.test(mac))
-      throw new SwarmError('InvalidArgument', `invalid MAC address ${mac}`)
+    if (!/^([0-9a-f]{2}:){5}[0-9a-f]{2}$/.test(mac)) throw badRequest(`invalid MAC address ${mac}`)
     const taskId = textOption(Options, taskOption)
     const dnsServers = textOption(Options, dnsServersOption)
     const links = textOption(Options, linksOption)

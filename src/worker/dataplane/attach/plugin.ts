@@ -4,7 +4,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { dirname } from 'node:path'
 import { isListening } from '../../../env/detached.js'
 import { limitRequests } from '../../../env/http-limits.js'
-import { errorText, SwarmError } from '../../../model/errors.js'
+import { badRequest, errorText, SwarmError } from '../../../model/errors.js'
 import { hostKernel } from '../apply/host-kernel.js'
 import type { Kernel } from '../apply/kernel.js'
 import { NetworkDriver, type DriverOptions } from './driver.js'
@@ -92,10 +92,7 @@ async function readCall(request: IncomingMessage): Promise<string> {
   for await (const chunk of request.setEncoding('utf8') as AsyncIterable<string>) {
     body += chunk
     if (body.length > maxCallLength)
-      throw new SwarmError(
-        'InvalidArgument',
-        `a call of the driver ${driverName} exceeds ${maxCallLength} bytes`,
-      )
+      throw badRequest(`a call of the driver ${driverName} exceeds ${maxCallLength} bytes`)
   }
   return body
 }

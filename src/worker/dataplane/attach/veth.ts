@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { SwarmError } from '../../../model/errors.js'
+import { badRequest } from '../../../model/errors.js'
 import { parseIp } from '../../../model/ip.js'
 import { KernelError, type Kernel } from '../apply/kernel.js'
 import type { Link } from '../netlink/entries.js'
@@ -24,7 +24,7 @@ export function vethNames(endpointId: string, isGatewayEndpoint: boolean): VethP
 /** Returns the MAC address that Docker derives from an IPv4 address. */
 export function macOf(address: string): string {
   if (parseIp(address)?.family !== 4) {
-    throw new SwarmError('InvalidArgument', `${address} is not an IPv4 address`)
+    throw badRequest(`${address} is not an IPv4 address`)
   }
   const bytes = address.split('.').map((byte) => Number(byte).toString(16).padStart(2, '0'))
   return ['02', '42', ...bytes].join(':')

@@ -3,7 +3,7 @@ import type { Duplex } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { anySignal } from '../../../env/any-signal.js'
 import type { Env } from '../../../env/env.js'
-import { errorText, SwarmError } from '../../../model/errors.js'
+import { badRequest, errorText, SwarmError } from '../../../model/errors.js'
 import { DaemonError, refusal } from '../client.js'
 import { readWhole } from '../docker/connection.js'
 import { refusedUpgrade } from '../docker/upgrade-request.js'
@@ -125,7 +125,7 @@ async function readJson(request: IncomingMessage): Promise<unknown> {
   try {
     return JSON.parse(Buffer.concat(chunks).toString('utf8')) as unknown
   } catch (error) {
-    throw new SwarmError('InvalidArgument', `invalid JSON: ${errorText(error)}`, { cause: error })
+    throw badRequest(`invalid JSON: ${errorText(error)}`, error)
   }
 }
 

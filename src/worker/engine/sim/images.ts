@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { sleep, type Env } from '../../../env/env.js'
 import { memoize } from '../../../env/memoize.js'
-import { SwarmError } from '../../../model/errors.js'
+import { badRequest, SwarmError } from '../../../model/errors.js'
 import { parseImageReference } from '../../../model/image-reference.js'
 import type { SimBehaviour } from '../../../model/sim-labels.js'
 import type { SimEvents } from './events.js'
@@ -31,7 +31,7 @@ export interface FamiliarReference {
 /** @throws {SwarmError} InvalidArgument with Docker's text. */
 export function familiarReference(text: string): FamiliarReference {
   const reference = parseImageReference(text)
-  if (reference === undefined) throw new SwarmError('InvalidArgument', 'invalid reference format')
+  if (reference === undefined) throw badRequest('invalid reference format')
   const { domain, path, tag, digest } = reference
   const repository =
     domain !== 'docker.io' ? `${domain}/${path}` : path.startsWith('library/') ? path.slice(8) : path

@@ -1,5 +1,5 @@
 import type { Env } from '../../../env/env.js'
-import { SwarmError } from '../../../model/errors.js'
+import { badRequest } from '../../../model/errors.js'
 import type { SimEvents } from './events.js'
 
 export interface SimVolume {
@@ -58,14 +58,10 @@ export class SimVolumes {
     const present = this.#byName.get(name)
     if (present !== undefined) return present
     if (name.length === 1) {
-      throw new SwarmError(
-        'InvalidArgument',
-        'volume name is too short, names should be at least two alphanumeric characters',
-      )
+      throw badRequest('volume name is too short, names should be at least two alphanumeric characters')
     }
     if (name !== '' && !namePattern.test(name)) {
-      throw new SwarmError(
-        'InvalidArgument',
+      throw badRequest(
         `create ${name}: "${name}" includes invalid characters for a local volume name, only ` +
           `"[a-zA-Z0-9][a-zA-Z0-9_.-]" are allowed. If you intended to pass a host directory, use absolute path`,
       )

@@ -187,7 +187,7 @@ export class SocketMounts {
     } catch (error) {
       this.#mayHaveDeadMounts = true
       const level = isTransient(error) ? 'debug' : 'warn'
-      this.#env.log[level]({ err: errorText(error) }, "could not check the containers' API sockets; retrying")
+      this.#env.log[level]({ err: error }, "could not check the containers' API sockets; retrying")
     }
     this.#env.after(checkIntervalMs, () => void this.#supervise())
   }

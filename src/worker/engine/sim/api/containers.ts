@@ -1,4 +1,4 @@
-import { SwarmError } from '../../../../model/errors.js'
+import { badRequest, SwarmError } from '../../../../model/errors.js'
 import type { Filters } from '../../../../model/filters.js'
 import type { LogMessage } from '../../../../model/logs.js'
 import { parseTime } from '../../../../model/time.js'
@@ -115,10 +115,7 @@ export function create(world: SimWorld, { query, body }: SimRequest): SimRespons
   const config = readCreateBody(body)
   const name = query.get('name') ?? ''
   if (name !== '' && !/^\/?[a-zA-Z0-9][a-zA-Z0-9_.-]*$/.test(name)) {
-    throw new SwarmError(
-      'InvalidArgument',
-      `Invalid container name (${name}), only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed`,
-    )
+    throw badRequest(`Invalid container name (${name}), only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed`)
   }
   const container = world.create(name.replace(/^\//, ''), () => config)
   return json({ Id: container.id, Warnings: [] }, 201)
@@ -206,7 +203,7 @@ export function logs(world: SimWorld, { params, query, signal }: SimRequest): Si
   const stdout = flag(query, 'stdout')
   const stderr = flag(query, 'stderr')
   if (!stdout && !stderr) {
-    throw new SwarmError('InvalidArgument', 'Bad parameters: you must choose at least one stream')
+    throw badRequest('Bad parameters: you must choose at least one stream')
   }
   const tail = query.get('tail') ?? 'all'
   const sinceMs = timestampMs(query.get('since') ?? '')

@@ -1,6 +1,6 @@
 import Type, { type TSchema } from 'typebox'
 import Value from 'typebox/value'
-import { SwarmError } from '../../../../model/errors.js'
+import { badRequest } from '../../../../model/errors.js'
 import type { ContainerCreateBody } from '../../types.js'
 
 const optional = <T extends TSchema>(schema: T) => Type.Optional(Type.Union([schema, Type.Null()]))
@@ -64,8 +64,7 @@ export function readCreateBody(body: unknown): ContainerCreateBody {
   if (isCreateBody(body)) return body
   const [first] = Value.Errors(CreateBodySchema, body)
   const where = first?.instancePath.slice(1).replaceAll('/', '.') ?? ''
-  throw new SwarmError(
-    'InvalidArgument',
+  throw badRequest(
     `the simulated engine cannot make a container of this: ${where === '' ? 'the body' : where} ${first?.message ?? ''}`,
   )
 }

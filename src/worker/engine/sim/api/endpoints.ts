@@ -1,4 +1,4 @@
-import { SwarmError } from '../../../../model/errors.js'
+import { badRequest, SwarmError } from '../../../../model/errors.js'
 import { connectBodyShape } from '../../responses.js'
 import type { SimWorld } from '../world.js'
 import { noContent, type SimResponse, type SimRequest } from './response.js'
@@ -27,8 +27,7 @@ export function disconnect(world: SimWorld, request: SimRequest): SimResponse {
 
 /** Parses a connect or disconnect request. As in Docker, the network need not exist if the container is stopped. */
 function read(world: SimWorld, { params: { id: ref = '' }, body }: SimRequest) {
-  if (!connectBodyShape.validate(body))
-    throw new SwarmError('InvalidArgument', `invalid request${connectBodyShape.errors(body)}`)
+  if (!connectBodyShape.validate(body)) throw badRequest(`invalid request${connectBodyShape.errors(body)}`)
   const container = mustFind(world, body.Container)
   const network = world.networks.find(ref)
   if (network === undefined && container.state === 'running')

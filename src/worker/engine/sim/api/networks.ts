@@ -1,4 +1,4 @@
-import { SwarmError } from '../../../../model/errors.js'
+import { badRequest, SwarmError } from '../../../../model/errors.js'
 import { formatTime } from '../../../../model/time.js'
 import type { SimNetwork } from '../networks.js'
 import type { SimWorld } from '../world.js'
@@ -69,7 +69,7 @@ export function inspect(world: SimWorld, { params }: SimRequest): SimResponse {
 export function create(world: SimWorld, { body }: SimRequest): SimResponse {
   const { Name, Driver, Internal, Attachable, Labels, Options, IPAM } = record(body)
   if (typeof Name !== 'string' || Name === '') {
-    throw new SwarmError('InvalidArgument', 'invalid network name: name is empty')
+    throw badRequest('invalid network name: name is empty')
   }
   const { Config: configs, ...ipam } = record(IPAM)
   const network = world.networks.create({
