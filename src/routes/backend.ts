@@ -88,7 +88,7 @@ export interface SwarmBackend {
   calleeOf(nodeId: string): Callee
   /** Whether this manager has stopped voting, because its disk is full. */
   readonly isPaused?: boolean
-  /** Starts a manager that has paused for a full disk, for a request that may free the disk. False if none had. */
+  /** Call it before a request that may free the disk. True if the manager now runs on the last part of the reserve. */
   resumeForRemoval?(): Promise<boolean>
   /** Measures the resource usage of this node and its tasks. Undefined outside a cluster. */
   readonly usage?: Pick<UsageSampler, 'sample' | 'diskSpace'> | undefined

@@ -238,8 +238,8 @@ for (const { name, skip, ...options } of isSoak ? engines : engines.slice(0, 1))
         )
         await node.docker.ok(`service rm ${resource}`)
         await eventually(
-          'its container to stop',
-          async () => !(await host.docker.ok('ps -q --no-trunc')).includes(id),
+          'its container to go',
+          async () => !(await host.docker.ok('ps -aq --no-trunc')).includes(id),
         )
         makeRoom()
         await eventually('the node to recover', async () => !(await status()).includes('disk'))

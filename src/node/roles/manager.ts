@@ -43,6 +43,10 @@ export class ManagerRole {
   readonly #options: ManagerRoleOptions
   readonly #changes = new SerialQueue()
   readonly #pause: FullDiskPause
+  /** Until this monotonic time, the manager may use the last part of the reserve. */
+  #removalEndsMs = -Infinity
+  /** The manager that was last started on that part. */
+  #removalServer: ManagerServer | undefined
   #cancelRemoval: () => void = () => undefined
   #server: ManagerServer | undefined
   #joining: Promise<void> | undefined
@@ -99,21 +103,16 @@ export class ManagerRole {
   }
 
   /**
-   * Lets a paused manager run for a short time on the last part of the reserve, so that a user can free the disk.
-   * @returns false if the manager had not paused.
+   * Lets the manager run for a short time on the last part of the reserve, so that a user can free the disk. That also
+   * holds if it pauses only after the request: the containers go only after several more writes.
+   * @returns whether the manager runs on that part now.
    */
   async resumeForRemoval(): Promise<boolean> {
     // On a full disk, a pause may be waiting in the queue.
     if (this.#pause.cause === '' && !this.#pause.isDiskFull) return false
-    return this.#changes.run(async () => {
-      if (this.#pause.cause === '' || this.#membership.stopping.aborted) return false
-      await this.#startOrPause(reserveShares.removal)
-      const server = this.#server
-      this.#cancelRemoval = this.#env.after(removalMs, () => {
-        if (this.#pause.isDiskFull) this.#pauseIf(() => this.#server === server)
-      })
-      return true
-    })
+    this.#removalEndsMs = this.#env.monotonicMs() + removalMs
+    await this.#changes.run(() => this.#startForRemoval())
+    return this.#server !== undefined && this.#server === this.#removalServer
   }
 
   /** Stops the manager. The node keeps running tasks, and connects to another manager. */
@@ -167,13 +166,34 @@ export class ManagerRole {
     await this.#keepStarting()
   }
 
-  /** Stops the manager until the disk has room. @param isCurrent whether the same manager still runs by then. */
-  #pauseIf(isCurrent: () => boolean): void {
-    void this.#changes.run(async () => {
-      if (this.#server === undefined || !isCurrent()) return
-      const stopped = this.#stopServer()
-      this.#pause.begin()
-      await stopped.catch((error: unknown) => this.#env.crash(asError(error)))
+  /** Stops `server` until the disk has room, unless a removal entitles it to more of the reserve. */
+  async #pauseServer(server: ManagerServer | undefined): Promise<void> {
+    if (server === undefined || server !== this.#server) return
+    const stopped = this.#stopServer()
+    this.#pause.begin()
+    await stopped
+    if (server !== this.#removalServer) await this.#startForRemoval()
+  }
+
+  /** Queues `#pauseServer`. @param server is called when the changes before it are done. */
+  #pauseSoon(server: () => ManagerServer | undefined): void {
+    this.#changes
+      .run(() => this.#pauseServer(server()))
+      .catch((error: unknown) => this.#env.crash(asError(error)))
+  }
+
+  async #startForRemoval(): Promise<void> {
+    const isDue = this.#pause.cause !== '' && this.#env.monotonicMs() < this.#removalEndsMs
+    if (!isDue || this.#membership.stopping.aborted) return
+    await this.#startOrPause(reserveShares.removal)
+    this.#removalServer = this.#server
+    this.#endRemovalLater()
+  }
+
+  #endRemovalLater(): void {
+    this.#cancelRemoval = this.#env.after(this.#removalEndsMs - this.#env.monotonicMs(), () => {
+      if (this.#env.monotonicMs() < this.#removalEndsMs) this.#endRemovalLater()
+      else if (this.#pause.isDiskFull) this.#pauseSoon(() => this.#removalServer)
     })
   }
 
@@ -246,7 +266,7 @@ export class ManagerRole {
         membership.save({ ...membership.state, listenAddr, advertiseAddr }),
       onRemoved: () => this.#onEvicted(raftMemberId),
       onFatal: (error) => {
-        if (this.#pause.explains(error)) this.#pauseIf(() => this.#server === started)
+        if (this.#pause.explains(error)) this.#pauseSoon(() => started)
         else env.crash(error)
       },
       reserveShare,
