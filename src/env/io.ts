@@ -5,10 +5,12 @@ import type { Duplex } from 'node:stream'
 import type { ConnectionOptions, Server as TlsServer } from 'node:tls'
 import type { Database } from './db/sql.js'
 import type { Env } from './env.js'
+import type { Web } from './web.js'
 
 /** An `Env` plus a node's network and disk access. `withSystemIo` builds the real one; the simulation has its own. */
 export interface IoEnv extends Env {
   readonly network: TlsNetwork
+  readonly web: Web
   readonly files: Files
   /**
    * Opens a SQLite file, or creates it with mode 0600. Its folder must exist.

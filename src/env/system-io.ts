@@ -8,6 +8,7 @@ import type { Env } from './env.js'
 import type { IoEnv, TlsNetwork } from './io.js'
 import { refillReserve } from './reserve.js'
 import { systemFiles } from './system-files.js'
+import { systemWeb } from './web.js'
 
 /** Matches the bridges and veth pairs of container engines. Other nodes cannot reach this node through them. */
 const engineInterface = /^(docker|br-|veth|podman|cni|sk)/
@@ -35,6 +36,7 @@ export function withSystemIo(env: Env, folder?: string): IoEnv {
   return {
     ...env,
     network: systemNetwork,
+    web: systemWeb,
     files: systemFiles,
     openDatabase: (path, schema, share = 0) =>
       DatabaseThread.open(path, {

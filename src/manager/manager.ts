@@ -10,7 +10,9 @@ import { localNetworksIn } from './control/services/resolve-networks.js'
 import { csiLoop } from './csi/csi-loop.js'
 import { Dispatcher, type HostProbe } from './dispatcher/index.js'
 import type { Env } from '../env/env.js'
+import { newId } from '../env/id.js'
 import { SerialQueue } from '../env/serial-queue.js'
+import type { Web } from '../env/web.js'
 import { ChangeFeed } from './events/change-feed.js'
 import type { EventLog } from './events/event-log.js'
 import type { ApiCaller } from '../model/access.js'
@@ -32,6 +34,9 @@ import { forwardingControl, gatedControl, serviceSpecIn, type Forward } from './
 import { hasNotReachedLeader, LeaderAccess, noLeaderText } from './leader-access.js'
 import { readLogs, type LogReaderHost } from './log-reader.js'
 import { ManagerMembers, type MemberLog } from './members/manager-members.js'
+import { LeaderLossNotifier } from './notifications/leader-loss.js'
+import { notifyLoop } from './notifications/notify-loop.js'
+import { postNotification } from './notifications/post.js'
 import { acknowledgementLoop } from './problems/acknowledgement-loop.js'
 import { orchestratorLoops } from './orchestrator-loops.js'
 import { nodesWithOtherRoles, presentRole } from './members/present-role.js'
@@ -81,6 +86,7 @@ export class Manager {
   readonly calleeOf: CalleeOf
   readonly changes: ChangeFeed
   readonly #env: Env
+  readonly #web: Web
   readonly #store: Store
   readonly #raft: RaftMember
   readonly #node: LeaderNode
@@ -93,6 +99,7 @@ export class Manager {
   readonly #leader: LeaderAccess
   readonly #relay: LeaderRelay
   readonly #transferLoops: readonly LoopFactory[]
+  readonly #leaderLoss: LeaderLossNotifier
   #hadLeader = false
   /** Node ID of the most recent leader other than this manager. */
   #formerLeaderId: string | undefined
@@ -106,6 +113,7 @@ export class Manager {
     store: Store,
     options: {
       readonly raft: RaftMember
+      readonly web: Web
       readonly node: LeaderNode
       readonly newCluster: NewCluster | undefined
       readonly recovery?: Recovery | undefined
@@ -127,6 +135,7 @@ export class Manager {
     },
   ) {
     this.#env = env
+    this.#web = options.web
     this.#store = store
     this.#raft = options.raft
     this.#node = options.node
@@ -171,6 +180,7 @@ export class Manager {
     this.access = new AccessControl(env, store.view, controlAs)
     this.caServer = new CaServer(env, store, options.credentials)
     this.#relay = options.leader
+    this.#leaderLoss = new LeaderLossNotifier(env, options.web, () => store.view, options.node.id)
     this.dispatcher = new Dispatcher(env, store, {
       managerId: options.node.id,
       dialLeader: () => options.leader.dialSessions(),
@@ -264,6 +274,15 @@ export class Manager {
     return resign(this.#env, this.#store, this.members, { nodeId, ownId: this.#node.id })
   }
 
+  /**
+   * Posts a test message to the URL of `skep.notify`, and returns the URL's origin.
+   * @throws {SwarmError} see `postNotification`.
+   */
+  testNotification(): Promise<string> {
+    const notification = { id: newId(this.#env), remark: 'This is a test.', begun: [], ended: [] }
+    return postNotification(this.#env, this.#web, this.#cluster(), notification)
+  }
+
   managerStatus(node: Node) {
     return this.members.statusOf(node.id)
   }
@@ -323,6 +342,7 @@ export class Manager {
     this.#leader.onChange(this.#hadLeader)
     const { leaderId } = this.#raft.leadership
     this.#hadLeader = leaderId !== undefined
+    this.#leaderLoss.onLeadership(this.#hadLeader)
     if (leaderId !== undefined && leaderId !== this.#leaderId) {
       this.#leaderId = leaderId
       this.#leaderChange.abort()
@@ -342,6 +362,7 @@ export class Manager {
   async stop(): Promise<void> {
     this.#stopped.abort()
     this.#leader.stop()
+    this.#leaderLoss.stop()
     await this.#transitions.run(() => this.#stopLeading())
     await this.dispatcher.close()
   }
@@ -387,6 +408,7 @@ export class Manager {
       ...this.#transferLoops,
       versionLoop,
       acknowledgementLoop((node) => this.managerStatus(node)),
+      notifyLoop((node) => this.managerStatus(node), this.#web),
       roleLoop(this.members, this.#node.id),
       rootRotationLoop,
     ])

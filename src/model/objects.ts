@@ -501,6 +501,20 @@ export interface Cluster extends Meta {
   readonly lastBackupMs?: number
   /** The problems that a user has accepted. Never empty. Not in Docker's API. */
   readonly acknowledgements?: readonly Acknowledgement[]
+  /** Present while the swarm has the label `skep.notify`. Not in Docker's API. */
+  readonly notify?: NotifyState
+}
+
+/** The receiver of notifications, and what it has heard. */
+export interface NotifyState {
+  /** A secret. */
+  readonly url: string
+  /** The number of messages that it has accepted. */
+  readonly count: number
+  /** The problems whose end it has not heard of. */
+  readonly announced: readonly { readonly topic: string; readonly text: string }[]
+  /** Why the last message failed. */
+  readonly error?: string
 }
 
 /** A user's word that one occurrence of a problem needs no action. The leader deletes it when the problem ends. */

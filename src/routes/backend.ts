@@ -124,6 +124,8 @@ export interface ManagerBackend extends ManagerReader {
   }
   /** Routes use it through `request.access`. */
   readonly access: Pick<AccessControl, 'restrictionOf' | 'controlAs' | 'note' | 'noteRefusal'>
+  /** See `Manager.testNotification`. */
+  testNotification(): Promise<string>
   /** The images of this manager's own node. */
   readonly images: Pick<ImageSource, 'find' | 'receive'>
   /**

@@ -92,6 +92,9 @@ export function statusRoutes(app: FastifyInstance, { backend, env }: RouteContex
       return sendJson(reply, { id, kind, text, advice, services })
     },
   )
+  app.post<Plain>('/skep/v1/notify/test', { schema: operations.testNotification }, async (_request, reply) =>
+    sendJson(reply, { receiver: await (await backend.swarm.manager()).testNotification() }),
+  )
 }
 
 export function problemFacts(manager: ManagerReader, hasLeader: boolean): ProblemFacts {

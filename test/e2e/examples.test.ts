@@ -15,6 +15,7 @@ import { needs } from '../lib/needs.js'
 import { Registry } from '../lib/registry.js'
 import { Skepd } from '../lib/skepd.js'
 import { skep } from '../lib/skep-cli.js'
+import { startWebhook } from '../lib/webhook.js'
 
 interface Operation {
   readonly operationId: string
@@ -42,7 +43,7 @@ const session = words(`
   SwarmJoin NodeVolumeList VolumeMoveCreate VolumeMoveInspect VolumeMoveCancel NodeVolumeUse NodeVolumeForget
   ServiceRun PathCompare PathFind ImageStore ServiceDataList
   UserWhoami UserCreate UserList GrantUpdate GrantList ImageUpload AuditList UserDelete
-  ProblemAcknowledge NodeDelete SwarmLeave SwarmRestore SwarmUnlock
+  NotifyTest ProblemAcknowledge NodeDelete SwarmLeave SwarmRestore SwarmUnlock
 `)
 
 /** The operations that need a real engine, in the order in which they run. */
@@ -155,6 +156,7 @@ test('the examples of the API work when they are pasted into a shell in their or
       }),
     NetworkDelete: () => eventually('the tasks to be gone', async () => (await tasks()).length === 0),
     UserCreate: () => skep(one, ['label', 'skep.access.listen=:2376']),
+    NotifyTest: async () => skep(one, ['label', `skep.notify=${(await startWebhook(t)).origin}`]),
     ImageStore: () => one.docker.ok('pull nginx:alpine'),
     VolumeUpdate: async () => {
       const ClusterVolumeSpec = { AccessMode: { Scope: 'single', Sharing: 'none', BlockVolume: {} } }

@@ -8,6 +8,7 @@ import { TestCluster } from '../lib/cluster.js'
 import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
 import { skep } from '../lib/skep-cli.js'
+import { startWebhook } from '../lib/webhook.js'
 import { isSoak } from '../sim/seeds.js'
 
 const [leader, follower, worker] = [1, 2, 3]
@@ -124,6 +125,25 @@ suite('the advice of skep status works', { skip: needs('cli') }, () => {
     await ok('docker service update -d --container-label-add skep.sim.exit=0@1ms job')
     await follow(hung)
     await isFine('job')
+  })
+
+  test('skep notify test tries the URL, and no response shows it', async (t) => {
+    assert.match((await run('skep notify test')).stderr, /notifies nobody: run 'skep label skep.notify=URL'/)
+    const { origin, posts, stop } = await startWebhook(t)
+    assert.equal(await ok(`skep label skep.notify=${origin}/hooks/KEY`), `skep.notify=${origin}/(hidden)\n`)
+    await ok('docker swarm update --task-history-limit 6')
+    assert.equal(await ok('skep notify test'), `${origin} has accepted a test message.\n`)
+    assert.equal(posts[0]?.path, '/hooks/KEY')
+    assert.match(posts[0].body, /^\{"text":"Swarm \w{12}: This is a test\."/)
+    await stop()
+    const { code, stderr } = await run('skep notify test')
+    assert.match(`${code} ${stderr}`, /^1 .*could not post to http:\S+: connect ECONNREFUSED/)
+    const { skepd } = cluster.node(follower)
+    const shown = ['/swarm', '/info', '/skep/v1/audit'].map(async (path) =>
+      JSON.stringify((await skepd.request('GET', path)).json()),
+    )
+    assert.doesNotMatch([...(await Promise.all(shown)), stderr, skepd.log()].join(), /hooks/)
+    await ok('skep label --rm skep.notify')
   })
 
   test('a failed move is repeated, a stuck one is cancelled, and a dead node is removed', async () => {

@@ -4,6 +4,7 @@ import type { Files, IoEnv } from '../../src/env/io.js'
 import { silentLog, type Logger } from '../../src/env/log.js'
 import { systemFiles } from '../../src/env/system-files.js'
 import { systemNetwork } from '../../src/env/system-io.js'
+import type { Web } from '../../src/env/web.js'
 
 /** mulberry32: small, fast, and the same on every machine. */
 export function seededRandom(seed: number): () => number {
@@ -62,6 +63,8 @@ export class SimulatedEnv implements IoEnv {
   randomBytes(length: number): Buffer {
     return Buffer.from(Array.from({ length }, () => this.randomInt(256)))
   }
+
+  readonly web: Web = { request: () => Promise.reject(new Error('this test has no web')) }
 
   openDatabase(path: string, schema: readonly string[]): Promise<DatabaseThread> {
     return DatabaseThread.open(path, { schema, log: this.log })

@@ -27,13 +27,15 @@ ${labelLines.join('\n')}`,
   .addOption(formatOption('KEY=VALUE lines, or a JSON object with all labels'))
   .action(async (added, { rm, host, format }) => {
     const api = new DaemonClient(host)
-    const { Spec, Version } = (await api.json('GET', '/swarm')) as SwarmResponse
-    const labels = changedLabels(Spec.Labels ?? {}, added, rm)
+    const inspect = async () => (await api.json('GET', '/swarm')) as SwarmResponse
     if (added.length + rm.length > 0) {
+      const { Spec, Version } = await inspect()
       // Send the whole spec, because the daemon would reset any missing setting.
-      const json = { ...Spec, Labels: labels }
+      const json = { ...Spec, Labels: changedLabels(Spec.Labels ?? {}, added, rm) }
       await api.json('POST', `/swarm/update?version=${Version.Index}`, { json })
     }
+    // Print what the swarm has stored, which hides the URL of skep.notify.
+    const labels = changedLabels((await inspect()).Spec.Labels ?? {}, [], [])
     if (format === 'json') console.log(JSON.stringify(labels, undefined, 2))
     else for (const [key, value] of Object.entries(labels)) console.log(`${key}=${value}`)
   })

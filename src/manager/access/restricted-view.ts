@@ -74,7 +74,7 @@ export const restrictedView = memoize((user: User, view: View): View => {
     spec: redactService(object.spec),
   })
   const visible: View = {
-    clusters: table(view.clusters, ({ unlockKey: _key, accessCa: _ca, ...cluster }) => ({
+    clusters: table(view.clusters, ({ unlockKey: _key, accessCa: _ca, notify: _url, ...cluster }) => ({
       ...cluster,
       rootCa: { certPem: cluster.rootCa.certPem, lastForcedRotation: 0 },
       joinTokens: { worker: '', manager: '' },

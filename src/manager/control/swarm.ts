@@ -8,6 +8,7 @@ import type { Cluster, RootCa } from '../../model/objects.js'
 import { canonical, SwarmSpecSchema, type SwarmSpec } from '../../model/spec/index.js'
 import type { Patch } from '../../store/action.js'
 import type { Tx } from '../../store/store.js'
+import { withHiddenUrl } from '../notifications/hidden-url.js'
 import { checkVersion, type ControlContext } from './context.js'
 import type { Control } from './interface.js'
 import { nextRootCa } from './root-ca.js'
@@ -25,7 +26,7 @@ type Args = Parameters<Control['updateSwarm']>[0]
  */
 export async function updateSwarm(context: ControlContext, args: Args): Promise<void> {
   const spec = normaliseSwarmSpec(args.spec)
-  validateSwarmSpec(spec)
+  validateSwarmSpec(withHiddenUrl(spec, existingCluster(context.store.view)).spec)
   // Computing the new root CA may call an external CA, so it happens outside the transaction. The loop repeats if the
   // stored root CA has changed meanwhile.
   for (let isDone = false; !isDone;) {
@@ -39,7 +40,8 @@ export async function updateSwarm(context: ControlContext, args: Args): Promise<
     checkVersion(cluster, args.version)
     if (!isDeepStrictEqual(cluster.rootCa, before)) return false
     tx.update('clusters', cluster.id, {
-      spec,
+      notify: undefined,
+      ...withHiddenUrl(spec, cluster),
       ...args.addressing,
       ...(rootCa !== before && { rootCa }),
       joinTokens: rotatedTokens(context, cluster, args),

@@ -8,6 +8,7 @@ import {
 } from './data.js'
 import { imageWarnings } from './images.js'
 import { networkProblems, nodeProblems, noLeader, simulatedNodeProblems } from './nodes.js'
+import { notifyProblems } from './notifications.js'
 import { problemKinds, type Problem, type ProblemFacts, type Warning } from './problem.js'
 import { serviceProblems } from './services.js'
 
@@ -43,6 +44,7 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
     ...moveProblems(view),
     ...clusterVolumeProblems(view),
     ...doubtedVolumeProblems(view),
+    ...notifyProblems(view),
     ...services.flatMap((service) => serviceProblems(facts, service)),
   ]
     .filter(({ services: names }) => (names.length === 0 ? hasSwarm : names.some(hasService)))

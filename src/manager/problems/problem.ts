@@ -20,6 +20,7 @@ export const problemKinds = [
   'cron-hung',
   'cron-skipped',
   'service',
+  'notify-failed',
 ] as const
 
 export interface Advice {
@@ -33,6 +34,8 @@ export interface Advice {
 export interface Problem {
   /** Identifies one occurrence. It is the same on every manager. */
   readonly id: string
+  /** Present if the ID changes while the same trouble lasts, as with each crash. Notifications follow this instead. */
+  readonly topic?: string
   readonly kind: (typeof problemKinds)[number]
   readonly text: string
   /** The ways out. The first one keeps the data. */

@@ -34,6 +34,7 @@ function unsettled(facts: ProblemFacts, service: Service, current: ServiceState)
     .find((advice) => advice.length > 0)
   return {
     id: problemId('service', id, specVersion, state, running, cron?.lastRun?.iteration, waysOut?.[0]?.text),
+    topic: problemId('service', id, Number(state === 'updating')),
     kind: 'service',
     text: `service ${name} ${state === 'exited' ? 'has' : 'is'} ${state}: ${reason}`,
     advice: waysOut ?? usualAdvice(facts, service, current),
@@ -99,7 +100,7 @@ function skippedRun({ id, spec, cron }: Service): readonly Problem[] {
   const { Name: name = '' } = spec
   const { scheduledMs, cause, afterIteration } = cron.skipped
   const skipped = `${name} skipped its run of ${formatTime(scheduledMs)}`
-  const problem = { id: problemId('cron', id, scheduledMs), services: [name] }
+  const problem = { id: problemId('cron', id, scheduledMs), topic: problemId('cron', id), services: [name] }
   if (cron.run?.iteration === afterIteration) {
     const text = `${skipped}, and run ${afterIteration} is still in progress since ${formatTime(cron.run.startedAtMs)}`
     const advice = [

@@ -2,6 +2,7 @@ import { hostNames, listenAddress } from './access.js'
 import { affinityTerms } from './affinity.js'
 import * as option from './container-options.js'
 import { percentOrOff, sizeOrOff } from './disk.js'
+import { webUrl } from './notify.js'
 import { anyText, duration, matching, oneOf, stringList, type LabelParser } from './parsers.js'
 import { publishAddrs } from './publish-addr.js'
 import * as simulated from './simulation.js'
@@ -76,6 +77,11 @@ export const labelTable = {
     ...ofSwarm,
     value: sizeOrOff,
     doc: 'The size of all [log files](disks.md#logs) of one task. Without it, 100m',
+  },
+  'skep.notify': {
+    ...ofSwarm,
+    value: webUrl,
+    doc: 'Where the swarm [posts its problems](status.md#be-notified)',
   },
   'skep.remote-access': {
     ...ofSwarm,

@@ -185,6 +185,7 @@ function newManager(
 ): Manager {
   return new Manager(env, replica.store, {
     raft: replica.raft,
+    web: env.web,
     node: {
       id: identity.nodeId,
       availability: bootstrap?.availability ?? 'active',

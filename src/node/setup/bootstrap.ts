@@ -8,6 +8,7 @@ import {
   publicKeyDer,
 } from '../../ca/index.js'
 import { firstRoot } from '../../manager/control/root-ca.js'
+import { withHiddenUrl } from '../../manager/notifications/hidden-url.js'
 import type { IoEnv } from '../../env/io.js'
 import { newId } from '../../env/id.js'
 import type { NewCluster } from '../../manager/bootstrap.js'
@@ -58,7 +59,7 @@ export async function bootstrapCluster(
     newCluster: {
       cluster: {
         id: clusterId,
-        spec: plan.spec,
+        ...withHiddenUrl(plan.spec),
         clusterVersion: latestClusterVersion,
         rootCa: {
           certPem: root.certPem,

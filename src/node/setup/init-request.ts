@@ -1,4 +1,5 @@
 import { normaliseSwarmSpec, validateSwarmSpec } from '../../manager/control/swarm.js'
+import { withHiddenUrl } from '../../manager/notifications/hidden-url.js'
 import { badRequest, errorText, SwarmError } from '../../model/errors.js'
 import {
   defaultAddressPools,
@@ -46,7 +47,7 @@ export function planInit(request: SwarmInitRequest): InitPlan {
 /** Rejects invalid settings up front. Docker detects them only after it has created the swarm, and keeps that swarm. */
 function checkSettings(spec: SwarmSpec): void {
   try {
-    validateSwarmSpec(spec)
+    validateSwarmSpec(withHiddenUrl(spec).spec)
   } catch (error) {
     throw badRequest(`error updating cluster settings: ${errorText(error)}`, error)
   }

@@ -41,7 +41,7 @@ export const operationsByRole: Readonly<Record<ApiRole, readonly string[]>> = {
     POST /skep/v1/volumes/use, POST /skep/v1/volumes/forget,
     POST /skep/v1/volume-moves, GET /skep/v1/volume-moves/:id, POST /skep/v1/volume-moves/:id/cancel,
     GET /skep/v1/doctor, GET /skep/v1/path, GET /skep/v1/paths, POST /skep/v1/prune, POST /skep/v1/rebalance,
-    POST /skep/v1/problems/:id/acknowledge, POST /skep/v1/images/store,
+    POST /skep/v1/problems/:id/acknowledge, POST /skep/v1/notify/test, POST /skep/v1/images/store,
     GET /containers/json, POST /containers/create, DELETE /containers/:id, POST /containers/:id/start,
     POST /containers/:id/restart, POST /containers/:id/stop, POST /containers/:id/kill, POST /containers/:id/rename,
     GET /containers/*, HEAD /containers/*, POST /containers/*, PUT /containers/*, DELETE /containers/*,

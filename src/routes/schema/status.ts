@@ -111,6 +111,7 @@ const AdviceSchema = responseStruct(
 
 const problemFields = {
   id: text('Identifies this occurrence of the problem.'),
+  topic: optional(text('Present if `id` changes while the same trouble lasts. It stays the same meanwhile.')),
   kind: oneOf(problemKinds, 'What is wrong. `service`: the service is not in a settled state.'),
   text: text('The problem in one sentence.'),
   advice: list(AdviceSchema, 'The ways out. The first one keeps the data.'),
@@ -182,5 +183,22 @@ export const statusOperations = {
     params: Type.Object({ id: Type.String({ description: 'ID of the problem.' }) }),
     responses: { 200: { description: 'The accepted problem.', schema: ProblemSchema } },
     errors: [404, 500, 503],
+  }),
+  testNotification: operation({
+    tag: 'Skep',
+    id: 'NotifyTest',
+    summary: 'Send a test notification',
+    description: "Posts a message from this manager to the URL of the swarm's label `skep.notify`.",
+    responses: {
+      200: {
+        description: 'The receiver has accepted the message.',
+        schema: responseStruct(
+          'NotifyTestResult',
+          { receiver: text('The scheme and host of the URL.') },
+          'The result of a test notification.',
+        ),
+      },
+    },
+    errors: [400, 500, 503],
   }),
 }

@@ -101,6 +101,7 @@ export class Machine {
       ...this.#env(life),
       ...this.disk.mount(life),
       network: this.#network.attach(this.address, life),
+      web: whileAlive(life, this.#network.web),
       crash: (error) => this.#world.fail(error),
     }
     await (this.witness === undefined ? this.#startNode(env, life) : this.#startWitness(env, life))

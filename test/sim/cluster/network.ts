@@ -3,6 +3,7 @@ import type { ServerOptions } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import type { ConnectionOptions, SecureContextOptions } from 'node:tls'
 import type { TlsNetwork } from '../../../src/env/io.js'
+import type { Web } from '../../../src/env/web.js'
 import { verifyPeer } from './handshake.js'
 import { SimulatedSocket, systemError, type Links } from './socket.js'
 import type { Life, World } from './world.js'
@@ -19,6 +20,8 @@ const synRetryMs = 1000
 
 /** The network between the machines. Each direction of a link can be cut or slowed. */
 export class SimulatedNetwork implements Links {
+  /** The servers outside the swarm. A test replaces the methods. */
+  readonly web: Web = { request: () => Promise.reject(new Error('no such host')) }
   /** Directions, as `FROM>TO`. */
   readonly cut = new Set<string>()
   /** Addresses of machines without power. */

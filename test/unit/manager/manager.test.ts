@@ -37,6 +37,7 @@ async function restarted(t: TestContext) {
   const sealer = Sealer.of(new Uint8Array(32))
   const manager = new Manager(env, store, {
     raft,
+    web: env.web,
     node: {
       id: 'n1',
       availability: 'active',

@@ -215,6 +215,7 @@ export function testApp(
     clock: store.clock,
     events,
     changes: new ChangeFeed(store),
+    testNotification: () => Promise.resolve('https://chat.example.org'),
     managerStatus: (node) =>
       node.role === 'manager'
         ? { leader: true, reachability: 'reachable', addr: node.managerAddr ?? '' }

@@ -135,6 +135,7 @@ describe('the OpenAPI document', async () => {
       'POST /services/{id}/update',
       'POST /skep/v1/backup',
       'POST /skep/v1/images/store',
+      'POST /skep/v1/notify/test',
       'POST /skep/v1/problems/{id}/acknowledge',
       'POST /skep/v1/prune',
       'POST /skep/v1/rebalance',
