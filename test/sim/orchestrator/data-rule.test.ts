@@ -1,6 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { findProblems } from '../../../src/manager/problems/index.js'
+import { ClusterFacts } from '../../../src/manager/scheduler/cluster-facts.js'
+import { chooseByData } from '../../../src/manager/scheduler/local-data/choose.js'
+import { NodeSet } from '../../../src/manager/scheduler/node-set.js'
+import { requirementsOf } from '../../../src/manager/scheduler/requirements.js'
 import { stackLabel } from '../../../src/model/stack.js'
 import { isRunning } from '../../../src/model/task-predicates.js'
 import { TaskState } from '../../../src/model/task-state.js'
@@ -506,4 +510,56 @@ test('a run of a cron job that its node holds back is a problem, and forget give
   world.silent.clear()
   await forget(world, 'data', nodeId)
   assert.equal(world.tasks(id).filter(isRunning).length, 1)
+})
+
+test('replicas with a copy each get their nodes before any of them has started', async () => {
+  const world = await World.create()
+  for (const node of othersThan()) world.silent.add(node)
+  const db = await world.deploy('db', { replicas: 3 })
+  const further = world.live(db).filter(({ slot }) => slot > 1)
+  assert.equal(new Set(further.flatMap(({ nodeId }) => nodeId ?? [])).size, 2, world.describe())
+})
+
+test('with prefer, a service that has lost its node waits to see where its partner creates their volume', async () => {
+  const world = await World.create()
+  await world.deployStack({ db: { Labels: preferred }, backup: { Labels: preferred } })
+  const home = world.where('db')
+  for (const node of othersThan(home)) world.silent.add(node)
+  await world.settled(world.setNodeState(home, 'down'))
+  const waiting = ['db', 'backup'].filter((id) => world.live(id)[0]?.nodeId === undefined)
+  assert.match(
+    waiting.map((id) => world.reason(id)).join(),
+    /^shares a volume with \S+, which has not started yet$/,
+  )
+})
+
+test('a new replica does not avoid a node because another service uses the same path there', async () => {
+  const world = await World.create()
+  const home = world.where(await world.deploy('other', path))
+  for (const node of othersThan(home))
+    await world.deploy(`crowd-${node}`, { replicas: 3, sources: [], task: on(node) })
+  assert.equal(world.where(await world.deploy('db', path)), home)
+})
+
+test('with prefer, a task that is held back waits for the container of a removed service, but not for its own', async () => {
+  const { world, db, home } = await database({ Labels: preferred })
+  const { view } = world.store
+  const [running] = world.running(db)
+  assert.ok(running !== undefined)
+  const { nodeId: _home, ...unassigned } = running
+  const task = { ...unassigned, id: 'next', desiredState: TaskState.Ready }
+  const nodes = new NodeSet()
+  for (const node of view.nodes.list()) nodes.setNode(node)
+  const choiceBeside = (serviceId: string) =>
+    chooseByData(task, {
+      view,
+      nodes,
+      requirements: requirementsOf(task, new ClusterFacts(view)),
+      placed: () => [{ ...running, serviceId, desiredState: TaskState.Shutdown }],
+    })
+  assert.deepEqual(choiceBeside(db), { kind: 'node', nodeId: home })
+  assert.deepEqual(choiceBeside('removed'), {
+    kind: 'wait',
+    reason: `volume data is on ${home}, where db.1.${running.id} must stop first`,
+  })
 })
