@@ -8,7 +8,8 @@ export type LocalNodeState = 'inactive' | 'pending' | 'active' | 'error' | 'lock
 /** The data shown in the `Swarm` section of `docker info`. */
 export interface NodeStatus {
   readonly state: LocalNodeState
-  readonly nodeId: string
+  /** Absent until the node has a certificate that it can read. */
+  readonly nodeId?: string
   readonly nodeAddr: string
   readonly error: string
   /** Whether this node serves the manager API. */
@@ -21,15 +22,7 @@ export interface NodeStatus {
 
 export function statusOf(state: LocalNodeState, error: string, roles: Roles | undefined): NodeStatus {
   if (roles === undefined)
-    return {
-      state,
-      nodeId: '',
-      nodeAddr: '',
-      error,
-      controlAvailable: false,
-      remoteManagers: [],
-      warnings: [],
-    }
+    return { state, nodeAddr: '', error, controlAvailable: false, remoteManagers: [], warnings: [] }
   const { membership, worker, manager } = roles
   return {
     state,

@@ -23,7 +23,7 @@ export function doctorRoute(app: FastifyInstance, { backend }: RouteContext): vo
     const { nodeId } = swarm.status()
     const others = strictBoolean(query, 'all') ? otherNodes(swarm, nodeId) : []
     const nodes = await Promise.all([
-      examine().then((findings) => ({ nodeId, hostname: daemon.hostname, findings })),
+      examine().then((findings) => ({ nodeId: nodeId ?? '', hostname: daemon.hostname, findings })),
       ...inTurns(others, nodesAtOnce, (node) => examineRemote(swarm, node)),
     ])
     return sendJson(reply, { nodes })
@@ -34,7 +34,7 @@ export function doctorRoute(app: FastifyInstance, { backend }: RouteContext): vo
  * Returns all other nodes, sorted by name. Works without a leader, because the doctor must report that problem too.
  * @throws {SwarmError} Unavailable if this node is not a manager.
  */
-function otherNodes(swarm: SwarmBackend, ownId: string): readonly Node[] {
+function otherNodes(swarm: SwarmBackend, ownId: string | undefined): readonly Node[] {
   const manager = swarm.localManager()
   if (manager === undefined) {
     throw new SwarmError('Unavailable', 'This node is not a swarm manager, so it cannot ask other nodes.')

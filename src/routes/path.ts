@@ -19,7 +19,7 @@ export function pathRoutes(app: FastifyInstance, context: RouteContext): void {
   app.get<Plain>('/skep/v1/path', { schema: operations.compare }, async ({ query }, reply) => {
     const { path = '', identity = '' } = query
     const same = (await fileIdentity(path)) === identity
-    return sendJson(reply, { nodeId: swarm.status().nodeId, hostname: daemon.hostname, same })
+    return sendJson(reply, { nodeId: swarm.status().nodeId ?? '', hostname: daemon.hostname, same })
   })
 
   app.get<Plain>('/skep/v1/paths', { schema: operations.find }, async ({ query }, reply) => {

@@ -26,7 +26,10 @@ export function pruneNodesRoute(app: FastifyInstance, { backend: { swarm, daemon
     await swarm.resumeForRemoval?.()
     const { disk } = swarm
     const { nodeId } = swarm.status()
-    const own = disk && { nodeId, hostname: daemon.hostname, prune: disk.prune.bind(disk) }
+    const own =
+      disk && nodeId !== undefined
+        ? { nodeId, hostname: daemon.hostname, prune: disk.prune.bind(disk) }
+        : undefined
     const isOwn = node === '' ? swarm.localManager() === undefined : [nodeId, daemon.hostname].includes(node)
     if (own !== undefined && isOwn) return sendJson(reply, await pruneAll([own], dryRun))
     const { view } = await swarm.manager()

@@ -173,9 +173,12 @@ function swarmInfo(swarm: SwarmBackend): { readonly section: Json; readonly warn
 }
 
 function nodeInfo(status: NodeStatus): Json {
-  const remoteManagers = status.remoteManagers.map(({ nodeId, addr }) => ({ NodeID: nodeId, Addr: addr }))
+  const remoteManagers = status.remoteManagers.map(({ nodeId = '', addr }) => ({
+    NodeID: nodeId,
+    Addr: addr,
+  }))
   return {
-    NodeID: status.nodeId,
+    NodeID: status.nodeId ?? '',
     NodeAddr: status.nodeAddr,
     LocalNodeState: status.state,
     ControlAvailable: status.controlAvailable,

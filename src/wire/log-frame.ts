@@ -14,8 +14,8 @@ import { checkJsonWeight } from './json-weight.js'
  * 3. the data of all messages, concatenated.
  */
 export interface LogFrame extends LogBatch {
-  /** Identifies the log subscription. Empty between managers, where each connection carries only one log stream. */
-  readonly subscriptionId: string
+  /** Identifies the log subscription. Absent between managers, where each connection carries only one log stream. */
+  readonly subscriptionId?: string
 }
 
 const TaskPlaceSchema = Type.Object({
@@ -35,7 +35,7 @@ export const LogStartsSchema = Type.Array(
 )
 
 const HeaderSchema = Type.Object({
-  subscriptionId: Type.String(),
+  subscriptionId: Type.Optional(Type.String()),
   count: Type.Integer({ minimum: 0 }),
   sources: Type.Array(
     Type.Object({
@@ -69,7 +69,7 @@ export function encodeLogFrame({ subscriptionId, messages, positions, absent }: 
     at += recordBytes
   }
   const content: Static<typeof HeaderSchema> = {
-    subscriptionId,
+    ...(subscriptionId !== undefined && { subscriptionId }),
     count: messages.length,
     sources: [...numbers.keys()].map((source) => ({ ...source, attrs: { ...source.attrs } })),
     ...(positions !== undefined && {
@@ -118,7 +118,7 @@ export function decodeLogFrame(frame: Buffer, maxMessages = Infinity): LogFrame 
   })
   if (dataAt !== frame.length) throw malformed('lengths do not fit')
   return {
-    subscriptionId,
+    ...(subscriptionId !== undefined && { subscriptionId }),
     messages,
     ...(positions !== undefined && {
       positions: new Map(positions.map((position) => [position.taskId, decodePosition(position)])),

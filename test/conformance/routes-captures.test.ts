@@ -8,7 +8,7 @@ import { parseTaskState, TaskState } from '../../src/model/task-state.js'
 import { formatTime, parseTime } from '../../src/model/time.js'
 import { encodeEvent, toEvent } from '../../src/manager/events/event.js'
 import type { Tables, TableName } from '../../src/model/objects.js'
-import { testApp, type TestApp } from '../unit/routes/fake-backend.js'
+import { inactive, testApp, type TestApp } from '../unit/routes/fake-backend.js'
 
 /** These tests load objects captured from dockerd 20.10.24 into Skep's store. Skep's API must return them unchanged. */
 
@@ -335,14 +335,7 @@ describe('the swarm', () => {
     const { JoinTokens: _tokens, ...info } = toMilliseconds(shown)
     assert.deepEqual((JSON.parse(await section()) as { Cluster: object }).Cluster, info)
 
-    swarm.state = {
-      ...swarm.state,
-      state: 'inactive',
-      nodeId: '',
-      nodeAddr: '',
-      controlAvailable: false,
-      remoteManagers: [],
-    }
+    swarm.state = inactive
     assert.equal(await section(), JSON.stringify(states.inactive))
     const [, locked] = [states.inactive, states.locked as { Error: string }]
     swarm.state = { ...swarm.state, state: 'locked', nodeAddr: '10.99.0.3', error: locked.Error }

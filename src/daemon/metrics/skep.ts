@@ -140,7 +140,7 @@ export const diskMetrics: Collector = (gauge) => {
 
   return (_env, { swarm, daemon }) => {
     if (swarm.disk === undefined) return
-    const labels = { node_id: swarm.status().nodeId, hostname: daemon.hostname }
+    const labels = { node_id: swarm.status().nodeId ?? '', hostname: daemon.hostname }
     pressure.set(labels, Number(swarm.disk.pressure !== undefined))
     paused.set(labels, Number(swarm.isPaused === true))
   }

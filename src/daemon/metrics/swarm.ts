@@ -34,7 +34,7 @@ export const swarmMetrics: Collector = (gauge) => {
     const manager = swarm.localManager()
     const own = manager?.view.nodes.get(nodeId)
     const cluster = manager && clusterOf(manager.view)
-    if (nodeId !== '') info.set({ swarm_id: cluster?.id ?? '', node_id: nodeId }, 1)
+    if (nodeId !== undefined) info.set({ swarm_id: cluster?.id ?? '', node_id: nodeId }, 1)
     isManager.set(manager === undefined ? 0 : 1)
     leader.set(own !== undefined && manager?.managerStatus(own)?.leader === true ? 1 : 0)
 

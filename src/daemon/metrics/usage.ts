@@ -38,7 +38,7 @@ export const usageMetrics: Collector = (gauge, counter) => {
       env.log.debug({ err: error }, 'the metrics lack the use of CPU and memory')
     })
     if (sample === undefined) return
-    const nodeLabels = { node_id: swarm.status().nodeId, hostname: daemon.hostname }
+    const nodeLabels = { node_id: swarm.status().nodeId ?? '', hostname: daemon.hostname }
     node.cpu.inc(nodeLabels, sample.reading.node.cpuSeconds)
     node.memory.set(nodeLabels, sample.reading.node.memoryBytes)
     for (const { id, slot, spec, serviceAnnotations } of sample.tasks) {

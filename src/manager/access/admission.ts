@@ -90,7 +90,7 @@ export function mustOwnService(user: User, view: View, spec: ServiceSpec): void 
 export function mustAllowExec(user: User, view: View, task: Task): void {
   const { name, labels } = task.serviceAnnotations
   mustOwnService(user, view, { Name: name, Labels: labels, TaskTemplate: task.spec })
-  const service = view.services.get(task.serviceId ?? '')
+  const service = view.services.get(task.serviceId)
   if (service !== undefined) mustOwnService(user, view, service.spec)
   const hasVolume = task.spec.ContainerSpec?.Mounts?.some(({ Source = '' }) =>
     user.stacks.some((stack) => isNamedAfter(stack, Source)),

@@ -143,7 +143,7 @@ const container = fields<ContainerSpec>({
 
 /** An administrator may have given the stack a network that leads to the host. That needs a grant, too. */
 const network: Rule<string> = (ref, scope) => {
-  const spec = scope.view.networks.get(findNamed(scope.view, 'network', ref)?.id ?? '')?.spec
+  const spec = scope.view.networks.get(findNamed(scope.view, 'network', ref)?.id)?.spec
   const isPlain = spec === undefined || spec.Driver === 'overlay' || !isOwn(scope, 'network', ref)
   if (isPlain || granted(scope, 'network').includes(spec.Name ?? ''))
     return ownOrGranted('network')(ref, scope)

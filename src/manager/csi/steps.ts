@@ -40,5 +40,5 @@ export function keeps(volume: Volume, nodeId: string): boolean {
 
 /** Returns a key that distinguishes this step from the other steps for the same volume. */
 export function stepKey({ call, status }: CsiStep): string {
-  return `${call} ${status?.nodeId ?? ''}`
+  return status === undefined ? call : `${call} ${status.nodeId}`
 }

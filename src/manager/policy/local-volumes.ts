@@ -49,8 +49,9 @@ export function retireCopy(tx: Tx, { id, oldSinceMs = tx.nowMs }: LocalVolume): 
 
 /** Keeps the stamps that a task's node has reported, if they are newer than the recorded ones. */
 export function recordStamps(tx: Tx, task: Task): void {
+  if (task.nodeId === undefined) return
   for (const mount of dataMountsOf(task)) {
-    const copy = copyOn(tx, mount, task.nodeId ?? '')
+    const copy = copyOn(tx, mount, task.nodeId)
     const stamp = task.status.stamps?.find(({ index }) => index === mount.index)?.stamp
     if (copy !== undefined && stamp !== undefined && stamp.atMs > (copy.stamp?.atMs ?? 0))
       tx.update('localVolumes', copy.id, { stamp })

@@ -103,7 +103,7 @@ export function copyUsedBy(view: View, user: string, key: string): LocalVolume |
  */
 export function inheritsData(view: View, task: Task, user: string): boolean {
   if (task.slot !== 1 || serviceOfUser(user) !== task.serviceAnnotations.name) return false
-  const { serviceId = '' } = task
+  const { serviceId } = task
   const replicas = view.services.get(serviceId)?.spec.Mode?.Replicated?.Replicas ?? Infinity
   const slot = slotOfUser(user) ?? 0
   const isInSlot = (other: Task) => other.slot === slot && isLive(other)

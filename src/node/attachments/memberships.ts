@@ -68,7 +68,8 @@ export function namespaceRequestOf({ Config, HostConfig }: ContainerInspect): Co
   // A task has such a namespace too, and its image may come from a deployer.
   if (Config.Labels?.[taskIdLabel] !== undefined) return undefined
   const request = containerRequestOf(Config.Labels)
-  return HostConfig?.NetworkMode === `ns:${namespacePath(request?.namespaceId ?? '')}` ? request : undefined
+  if (request?.namespaceId === undefined) return undefined
+  return HostConfig?.NetworkMode === `ns:${namespacePath(request.namespaceId)}` ? request : undefined
 }
 
 /**

@@ -95,9 +95,10 @@ export class LeaderCalls implements LeaderRelay {
 
   /** Returns the leader's address, and TLS options that fail the connection if a different node answers there. */
   #leader(): { readonly nodeId: string; readonly address: HostPort; readonly tls: ConnectionOptions } {
-    const { nodeId = '', addr = '' } = this.#leaderOf() ?? {}
-    const address = parseHostPort(addr, defaultClusterPort)
-    if (address === undefined || address.host === '') throw clusterError('Unavailable', noLeaderText)
+    const leader = this.#leaderOf()
+    const address = leader && parseHostPort(leader.addr, defaultClusterPort)
+    if (leader === undefined || !address?.host) throw clusterError('Unavailable', noLeaderText)
+    const { nodeId } = leader
     return { nodeId, address, tls: nodeTlsOptions(this.#keys.credentials, nodeId) }
   }
 }

@@ -142,7 +142,7 @@ function nodeOf({ identity }: Caller): NodeIdentity {
 }
 
 async function* logFrames(batches: AsyncIterable<LogBatch>): AsyncIterable<Buffer> {
-  for await (const batch of batches) yield encodeLogFrame({ subscriptionId: '', ...batch })
+  for await (const batch of batches) yield encodeLogFrame(batch)
 }
 
 /** Rejects unless the node `nodeId` responds at `addr`. */

@@ -116,7 +116,7 @@ export async function fetchRoot(
  */
 function managersOf({ managers = [] }: IssuedCertificate, address: HostPort): readonly WeightedManager[] {
   const addr = formatHostPort(address)
-  return managers.some((manager) => manager.addr === addr) ? managers : [...managers, { nodeId: '', addr }]
+  return managers.some((manager) => manager.addr === addr) ? managers : [...managers, { addr }]
 }
 
 /** Adds advice to a connection error. The usual cause is a wrong port, such as the API port. */

@@ -86,8 +86,8 @@ export class ManagerClient {
    * @throws {Error} if no manager is known.
    */
   calleeNear(nodeId: string): Callee {
-    const { addr = '' } = this.remotes.managers.find((manager) => manager.nodeId === nodeId) ?? {}
-    const address = addr === '' ? this.#pick() : parseHostPort(addr, defaultClusterPort)
+    const addr = this.remotes.managers.find((manager) => manager.nodeId === nodeId)?.addr
+    const address = addr === undefined ? this.#pick() : parseHostPort(addr, defaultClusterPort)
     if (address === undefined) throw new Error('no manager is known')
     return this.calleeAt(address)
   }

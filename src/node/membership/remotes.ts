@@ -8,7 +8,8 @@ import {
 } from '../cluster-port/addresses.js'
 
 export interface RemoteManager {
-  readonly nodeId: string
+  /** Absent if this node knows only the address that it has joined at. */
+  readonly nodeId?: string
   /** Host and port, such as `10.0.0.1:2377`. */
   readonly addr: string
 }
@@ -50,14 +51,14 @@ export class Remotes {
     const text = (list: readonly RemoteManager[]) =>
       list.map(({ nodeId, addr }) => `${nodeId} ${addr}`).join()
     if (text(managers) === text(this.#managers)) return false
-    this.#managers = managers.map(({ nodeId, addr }) => ({ nodeId, addr }))
+    this.#managers = managers.map(({ nodeId, addr }) => ({ ...(nodeId !== undefined && { nodeId }), addr }))
     return true
   }
 
   /** Picks a manager at random, by weight. Never picks the node with the ID `except`. */
   pick(except?: string): HostPort | undefined {
     const choices = this.#managers
-      .filter(({ nodeId }) => nodeId !== except)
+      .filter(({ nodeId }) => except === undefined || nodeId !== except)
       .map(({ addr }) => ({ addr, weight: this.#weightOf(addr) }))
     const total = choices.reduce((sum, { weight }) => sum + weight, 0)
     let at = this.#env.randomInt(Math.max(1, total))

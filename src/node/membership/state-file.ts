@@ -23,7 +23,11 @@ const NodeStateSchema = Type.Object({
   /** The last known list of managers. */
   managers: Type.Optional(
     Type.Array(
-      Type.Object({ nodeId: Type.String(), addr: Type.String(), weight: Type.Optional(Type.Number()) }),
+      Type.Object({
+        nodeId: Type.Optional(Type.String()),
+        addr: Type.String(),
+        weight: Type.Optional(Type.Number()),
+      }),
     ),
   ),
 })

@@ -250,12 +250,13 @@ export class ManagerRole {
     const { keys, nodeId, managers } = membership
     directory.create()
     if (keys.dataKey === undefined) await keys.createDataKey(env)
-    if (membership.state.raftMemberId === undefined) {
+    let { raftMemberId } = membership.state
+    if (raftMemberId === undefined) {
       await directory.removeManagerFiles()
       await Replica.create(env, directory, keys)
-      await membership.save({ ...membership.state, raftMemberId: newId(env) })
+      raftMemberId = newId(env)
+      await membership.save({ ...membership.state, raftMemberId })
     }
-    const { raftMemberId = '' } = membership.state
     let started: ManagerServer | undefined
     const server = await ManagerServer.start(env, directory, {
       ...this.#options,

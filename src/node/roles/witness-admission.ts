@@ -69,7 +69,7 @@ async function join(
   const state = {
     listenAddr: plan.state.listenAddr,
     advertiseAddr: plan.state.advertiseAddr,
-    managers: [{ nodeId: '', addr: formatHostPort(plan.address) }],
+    managers: [{ addr: formatHostPort(plan.address) }],
   }
   // Write the state before the certificate, because a certificate on disk marks the join as complete.
   directory.create()

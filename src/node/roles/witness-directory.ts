@@ -9,7 +9,7 @@ const StateSchema = Type.Object({
   listenAddr: Type.String(),
   advertiseAddr: Type.String(),
   /** The last known list of managers. */
-  managers: Type.Array(Type.Object({ nodeId: Type.String(), addr: Type.String() })),
+  managers: Type.Array(Type.Object({ nodeId: Type.Optional(Type.String()), addr: Type.String() })),
 })
 
 /** The addresses and the list of managers that a witness keeps on disk. */

@@ -18,7 +18,12 @@ export interface NetworkMembers {
  * Shapes: moby api/types/network; texts: daemon/libnetwork/agent.go, Services.
  * @param nodeId the ID of this node.
  */
-export function membersOf(view: View, network: Network, nodeId: string, verbose: boolean): NetworkMembers {
+export function membersOf(
+  view: View,
+  network: Network,
+  nodeId: string | undefined,
+  verbose: boolean,
+): NetworkMembers {
   const tasks = view.tasks
     .by('network', network.id)
     .filter((task) => isRunning(task) && containerIdOf(task) !== '')
@@ -48,7 +53,7 @@ function peersOf(view: View, { spec }: Network, tasks: readonly Task[]): readonl
     return view.nodes
       .list()
       .filter(({ status }) => status.state === 'ready' || status.state === 'disconnected')
-  const ids = new Set(tasks.map(({ nodeId = '' }) => nodeId))
+  const ids = new Set(tasks.flatMap(({ nodeId }) => nodeId ?? []))
   return [...ids].sort().flatMap((id) => view.nodes.get(id) ?? [])
 }
 

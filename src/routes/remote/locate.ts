@@ -29,6 +29,6 @@ export function locate(view: View, reference: string): TaskContainer | undefined
 }
 
 function containerOf({ id, nodeId, status }: Task): TaskContainer | undefined {
-  const containerId = status.container?.containerId ?? ''
-  return nodeId === undefined || containerId === '' ? undefined : { nodeId, taskId: id, containerId }
+  const containerId = status.container?.containerId
+  return nodeId === undefined || !containerId ? undefined : { nodeId, taskId: id, containerId }
 }

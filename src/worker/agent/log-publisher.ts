@@ -95,7 +95,8 @@ export class LogPublisher {
 
   /** Returns a list with just this task's log, or an empty list if the subscription does not cover the task. */
   #join({ message, abort, feed, starts }: Subscription, manager: TaskManager): TaskLog[] {
-    const { id, serviceId = '', nodeId = '' } = manager.task
+    const { id, serviceId, nodeId } = manager.task
+    if (serviceId === undefined || nodeId === undefined) return []
     const isSelected = message.taskIds.includes(id) || message.serviceIds.includes(serviceId)
     if (!isSelected) return []
     const onBegin = (position: LogPosition) => feed.begin(id, position)

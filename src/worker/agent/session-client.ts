@@ -56,7 +56,7 @@ interface Live {
   /**
    * The ID that the leader gave this session. It changes when the manager that relays the session finds a new leader.
    */
-  sessionId: string
+  sessionId: string | undefined
   /**
    * The sequence number (`resultsIn`) of the last assignment message, to detect missed ones. Undefined while waiting
    * for the complete set of assignments.
@@ -197,7 +197,7 @@ export class SessionClient {
         connection,
         greeting: this.#facts,
         isOpen: false,
-        sessionId: '',
+        sessionId: undefined,
         position: undefined,
         cancelTimer: () => undefined,
         close: (code, reason) => {

@@ -483,7 +483,8 @@ export class KernelDataPath implements DataPath {
   }
 
   #hostQuery(tables: NetworkTables | undefined): HostQuery {
-    const { nodes, nodeId } = tables ?? { nodes: new Map<string, never>(), nodeId: '' }
+    if (tables === undefined) return { own: this.#addr, peer: undefined }
+    const { nodes, nodeId } = tables
     // Pick a peer for the route lookup that can determine this node's source address. Use the oldest node, so that the
     // address does not change when a new node joins.
     const [peer] = [...nodes.values()]
@@ -587,7 +588,7 @@ export class KernelDataPath implements DataPath {
       endpoints: table?.endpoints ?? new Map(),
       services: table?.services ?? new Map(),
       nodes: tables?.nodes ?? new Map(),
-      nodeId: tables?.nodeId ?? '',
+      nodeId: tables?.nodeId,
       port: tables?.port ?? 0,
       local: this.endpoints().filter(({ networkId }) => networkId === part),
     })

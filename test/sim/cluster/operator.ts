@@ -52,7 +52,7 @@ export class Operator {
     if (node === undefined) return role === 'witness'
     const request = { ListenAddr, RemoteAddrs: [address], JoinToken }
     if ((await cluster.attempt(`join as ${role}`, () => node.join(request))) === undefined) return false
-    const member = machine.manager?.members.find(node.status().nodeId)
+    const member = machine.manager?.members.find(node.status().nodeId ?? '')
     if (role === 'manager') assert.equal(member?.kind, 'voter', `${machine.name} has joined, but has no vote`)
     return true
   }

@@ -125,7 +125,6 @@ history('a node reports its membership, and keeps nothing after it has left', as
   const outsider = nodeOf(await swarm.add())
   const inactive = {
     state: 'inactive',
-    nodeId: '',
     nodeAddr: '',
     error: '',
     controlAvailable: false,
@@ -1028,7 +1027,7 @@ history(
         [hidden, own],
         [hidden, own],
       ],
-      [[hidden], [hidden, { ...own, nodeId: '' }]],
+      [[hidden], [hidden, { ...own, nodeId: undefined }]],
     ] as const) {
       write.mock.resetCalls()
       mock.getter(dispatcher, 'managers', () => listed.map((manager) => ({ ...manager, weight: 1 })), {

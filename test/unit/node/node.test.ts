@@ -60,7 +60,7 @@ test(
     const cluster = clusterOf(view)
     const RemoteAddrs = one.status().remoteManagers.map(({ addr }) => addr)
     await two.join({ ...anyPort, RemoteAddrs, JoinToken: cluster?.joinTokens.worker ?? '' })
-    const id = two.status().nodeId
+    const id = two.status().nodeId ?? assert.fail('the node has no ID')
     const become = async (Role: 'manager' | 'worker') => {
       const version = (await one.manager()).view.nodes.get(id)?.version ?? 0
       await control.updateNode({ id, version, spec: { Role, Availability: 'active' } })
@@ -96,7 +96,7 @@ test('a node serves no requests until its new swarm would survive a crash', asyn
     },
   })
   await assert.rejects(node.init(anyPort), /the disk fails/)
-  assert.deepEqual([node.status().state, node.status().nodeId], ['inactive', ''])
+  assert.deepEqual([node.status().state, node.status().nodeId], ['inactive', undefined])
   await node.init(anyPort)
   assert.deepEqual(served, [false, false])
 })
@@ -142,7 +142,7 @@ test('a promoted node whose port is taken can be demoted', { timeout: 60_000 }, 
   const RemoteAddrs = one.status().remoteManagers.map((manager) => manager.addr)
   const JoinToken = clusterOf(view)?.joinTokens.worker ?? ''
   await two.join({ ListenAddr: addr, AdvertiseAddr: addr, RemoteAddrs, JoinToken })
-  const id = two.status().nodeId
+  const id = two.status().nodeId ?? assert.fail('the node has no ID')
   for (const Role of ['manager', 'worker'] as const) {
     const version = view.nodes.get(id)?.version ?? 0
     await control.updateNode({ id, version, spec: { Role, Availability: 'active' } })

@@ -5,7 +5,7 @@ import { aNode } from '../../lib/builders.js'
 import type { Role } from '../../../src/model/objects.js'
 import { systemEnv } from '../../../src/env/system.js'
 import { silentLog } from '../../../src/env/log.js'
-import { finding, inactive, testApp } from './fake-backend.js'
+import { activeManager, finding, inactive, testApp } from './fake-backend.js'
 import { handle } from '../../../src/wire/rpc/index.js'
 import { calleeServing, looseCall } from '../../lib/calls.js'
 
@@ -14,7 +14,7 @@ async function examineAll(t: TestContext, reply: unknown, role: Role = 'worker')
   const { app, store, swarm } = testApp(systemEnv(silentLog))
   t.after(() => app.close())
   store.restore(1, [
-    { table: 'nodes', object: aNode({ id: swarm.state.nodeId, role: 'manager' }) },
+    { table: 'nodes', object: aNode({ id: activeManager.nodeId, role: 'manager' }) },
     { table: 'nodes', object: aNode({ id: 'other', role }) },
   ])
   swarm.calleeOf = (nodeId) => calleeServing(nodeId, [handle(looseCall('examine'), () => reply)])

@@ -136,7 +136,7 @@ export const tlsInfo = {
     'MFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAE9RHtUszxcXGAzmgtSb7PPB/xdH2tNPnldjszriIEHjRfQzQRmjjd90Lj7vquGWqZlKiMq+2wdeSdHAJSyyaGoA==',
 }
 
-export const activeManager: NodeStatus = {
+export const activeManager: NodeStatus & { readonly nodeId: string } = {
   state: 'active',
   nodeId: '4sw12oa9y4j3rpem6rthv2a6w',
   nodeAddr: '10.99.0.2',
@@ -148,7 +148,6 @@ export const activeManager: NodeStatus = {
 
 export const inactive: NodeStatus = {
   state: 'inactive',
-  nodeId: '',
   nodeAddr: '',
   error: '',
   controlAvailable: false,

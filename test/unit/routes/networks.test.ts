@@ -4,7 +4,7 @@ import { SwarmError } from '../../../src/model/errors.js'
 import { predefinedNetworkLabel } from '../../../src/model/objects.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { aNetwork, aNode, aService, aTask, newObject } from '../../lib/builders.js'
-import { inactive, testApp, type TestApp } from './fake-backend.js'
+import { activeManager, inactive, testApp, type TestApp } from './fake-backend.js'
 
 const json = { 'content-type': 'application/json' }
 
@@ -393,7 +393,7 @@ describe('networks of the cluster and of the host', () => {
       message: 'started',
       container: { containerId, pid: 1, exitCode: 0 },
     })
-    const own = app.swarm.status().nodeId
+    const own = activeManager.nodeId
     await app.store.update((tx) => {
       const ipam = (third: number) => ({
         driver: 'default',

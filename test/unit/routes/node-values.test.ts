@@ -151,7 +151,7 @@ test('no value from a node makes a log unreadable', () => {
     timestampNs,
     data: Buffer.from('x\n'),
   }))
-  const { messages } = decodeLogFrame(encodeLogFrame({ subscriptionId: '', messages: sent }))
+  const { messages } = decodeLogFrame(encodeLogFrame({ messages: sent }))
   const encoder = new LogEncoder({ timestamps: true, details: true, framed: false })
   assert.equal(encoder.encode(messages).toString().split('\n').length, 4)
 })

@@ -20,7 +20,6 @@ test('a frame keeps bytes, nanoseconds and order', () => {
 
 test('a frame carries the start positions of logs, and the unavailable nodes', () => {
   const frame = {
-    subscriptionId: '',
     messages: [],
     positions: new Map([['a', { sinceNs: 1_800_000_000_123_456_789n, skip: 3 }]]),
     absent: [{ ...place, taskId: 'a' }],

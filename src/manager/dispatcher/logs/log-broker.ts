@@ -121,7 +121,8 @@ export class LogBroker {
     this.#current(nodeId, subscriptionId)?.nodeEnded(nodeId, errors)
   }
 
-  #current(nodeId: string, name: string): LogSubscription | undefined {
+  #current(nodeId: string, name: string | undefined): LogSubscription | undefined {
+    if (name === undefined) return undefined
     const subscription = this.#subscriptions.get(name.slice(0, name.indexOf('.')))
     return subscription?.isCurrent(nodeId, name) === true ? subscription : undefined
   }
@@ -134,7 +135,7 @@ export class LogBroker {
     if (place.nodeId !== nodeId) return false
     const task = this.#view.tasks.get(place.taskId)
     if (task === undefined) return subscription.knows(place.taskId)
-    return task.nodeId === nodeId && (task.serviceId ?? '') === place.serviceId && subscription.matches(task)
+    return task.nodeId === nodeId && task.serviceId === place.serviceId && subscription.matches(task)
   }
 
   #include(subscription: LogSubscription, task: Task): void {

@@ -276,8 +276,8 @@ export class LogSubscription {
         return
       }
       const task = this.#host.tasks(nodeId).findLast((each) => this.matches(each))
-      if (task === undefined) return
-      this.#absent.push({ nodeId, serviceId: task.serviceId ?? '', taskId: task.id })
+      if (task?.serviceId === undefined) return
+      this.#absent.push({ nodeId, serviceId: task.serviceId, taskId: task.id })
       this.#wakeUp()
     })
   }

@@ -103,9 +103,8 @@ export function endpointRow(
  * Behaviour: moby daemon/container_operations.go, buildEndpointDNSNames.
  */
 function endpointNames(task: Task, node: Node | undefined): readonly string[] {
-  const containerId = task.status.container?.containerId ?? ''
-  const names = [taskName(task), shortId.exec(containerId)?.[0] ?? '', hostnameOf(task, node)]
-  return [...new Set(names)].filter((name) => name !== '')
+  const containerId = task.status.container?.containerId.match(shortId) ?? []
+  return [...new Set([taskName(task), ...containerId, hostnameOf(task, node)])].filter((name) => name !== '')
 }
 
 function hostnameOf(task: Task, node: Node | undefined): string {

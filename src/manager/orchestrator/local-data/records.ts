@@ -28,7 +28,8 @@ export const maxRemovedUsers = 100
 
 /** Records which node holds a task's local data, as soon as that is known. The task may already be deleted. */
 export function recordTask(tx: Tx, task: Task): void {
-  const { nodeId = '' } = task
+  const { nodeId } = task
+  if (nodeId === undefined) return
   // The store tracks only volumes whose data is on the node's own disk, so stop tracking any that the node reports as
   // not local. Such a record either predates the node's report, or its path has since moved to NFS.
   for (const mount of isSuperseded(tx, task) ? [] : nonLocalMounts(task)) {
@@ -56,9 +57,8 @@ function volumesToRecord(view: View, task: Task): readonly VolumeName[] {
 }
 
 function isSuperseded(view: View, task: Task): boolean {
-  const started = view.tasks
-    .by('slot', placeKey(task.serviceId ?? '', { slot: task.slot }))
-    .filter(hasStarted)
+  if (task.serviceId === undefined) return false
+  const started = view.tasks.by('slot', placeKey(task.serviceId, { slot: task.slot })).filter(hasStarted)
   return newestTask([task, ...started]) !== task
 }
 

@@ -110,7 +110,7 @@ function inOrderOfKeeping(
       ({ node }: PlacedSlot) =>
         node === undefined ? '' : spreadValue(descriptor, node),
   )
-  const byNode = ({ nodeId = '' }: PlacedSlot) => nodeId
+  const byNode = ({ nodeId }: PlacedSlot) => nodeId
   const settled = ranked.filter(({ nodeId }) => nodeId !== undefined)
   const others = ranked.filter(({ nodeId }) => nodeId === undefined)
   return [...inTurns(settled, packs ? levels : [...levels, byNode]), ...others].map(({ slot }) => slot)
@@ -129,7 +129,7 @@ interface PlacedSlot {
  */
 function inTurns(
   slots: readonly PlacedSlot[],
-  levels: readonly ((slot: PlacedSlot) => string)[],
+  levels: readonly ((slot: PlacedSlot) => string | undefined)[],
 ): readonly PlacedSlot[] {
   const [level, ...deeper] = levels
   if (level === undefined) return slots

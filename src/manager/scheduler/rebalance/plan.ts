@@ -70,7 +70,7 @@ export class MovePlanner {
     if (first === undefined) return undefined
     const requirements = requirementsOf(first, this.#facts)
     const view = new ServiceView(this.#nodes, service, requirements)
-    const taskOn = new Map(movable.map((task) => [task.nodeId ?? '', task]))
+    const taskOn = new Map(movable.map((task) => [task.nodeId, task]))
     const sources = new BestOf(view, (a, b) => view.isFuller(a, b))
     const targets = new BestOf(view, (a, b) => view.isFuller(b, a))
     for (const state of this.#nodes.nodes()) {

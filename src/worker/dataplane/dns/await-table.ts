@@ -18,9 +18,11 @@ export async function awaitTable(env: Env, endpoint: Joining, known: () => Known
   while (isExpected(endpoint, known()) && env.monotonicMs() < deadlineMs) await sleep(env, pollEveryMs)
 }
 
-function isExpected({ networkId, taskId = '' }: Joining, { tables, announced }: Known): boolean {
+function isExpected({ networkId, taskId }: Joining, { tables, announced }: Known): boolean {
   // Do not wait if this node has no network state at all. For example, a locked manager gets none.
   if (tables === undefined || networkId === gatewayNetworkId) return false
   const table = tables.networks.get(networkId)
-  return table === undefined || (announced.has(taskId) && !table.endpoints.has(taskId))
+  return (
+    table === undefined || (taskId !== undefined && announced.has(taskId) && !table.endpoints.has(taskId))
+  )
 }

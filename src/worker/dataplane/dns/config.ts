@@ -69,7 +69,9 @@ export function planDns(input: DnsInput, previous: DnsConfig): DnsConfig {
       first ? sandboxOf(first, ...more, ...[first, ...more].flatMap(networkOf)) : [],
     )
     .filter(({ networkIds, hasEngineResolver }) => networkIds.length > 0 || !hasEngineResolver)
-  const started = new Set(sandboxes.map(({ taskId = '' }) => taskId).filter((id) => input.announced.has(id)))
+  const started = new Set(
+    sandboxes.flatMap(({ taskId }) => taskId ?? []).filter((id) => input.announced.has(id)),
+  )
   const zones = [...new Set(sandboxes.flatMap(({ networkIds }) => networkIds))].flatMap((id) => {
     const table = input.tables?.networks.get(id)
     return table ? zoneOf(table, started) : previous.zones.filter(({ networkId }) => networkId === id)

@@ -129,7 +129,8 @@ function tasksOf(
     const gatewayEndpoint = endpoint.nodeId === nodeId ? byTask.get(endpoint.id) : undefined
     if (node === undefined || node.simulated === true) return []
     if (endpoint.nodeId === nodeId && gatewayEndpoint === undefined) return []
-    const idleMs = services.get(endpoint.serviceId ?? '')?.options.idleMs
+    const idleMs =
+      endpoint.serviceId === undefined ? undefined : services.get(endpoint.serviceId)?.options.idleMs
     const addresses = meshAddresses(network, endpoint, ipv6 && node.ipv6 === true)
     return taskOf(endpoint, addresses, node, gatewayEndpoint, idleMs)
   })

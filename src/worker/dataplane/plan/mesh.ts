@@ -54,7 +54,7 @@ const basisOf = memoize((input: MeshInput) => {
   const ingress = ingressOf(input)
   const ipv6 = hasIpv6Mesh(input)
   const ports = ingressPorts({
-    nodeId: tables?.nodeId ?? '',
+    nodeId: tables?.nodeId,
     nodes: tables?.nodes ?? new Map<string, DataPathNode>(),
     silent,
     ingress,
@@ -76,12 +76,11 @@ function publishedContainers(
   ingress: NetworkTable | undefined,
   gatewayEndpoints: readonly GatewayEndpoint[],
 ): readonly PublishedContainer[] {
-  return gatewayEndpoints.flatMap((endpoint) =>
-    publishedOf(
-      endpoint,
-      ingress?.services.get(ingress.endpoints.get(endpoint.taskId ?? '')?.serviceId ?? ''),
-    ),
-  )
+  return gatewayEndpoints.flatMap((endpoint) => {
+    const serviceId =
+      endpoint.taskId === undefined ? undefined : ingress?.endpoints.get(endpoint.taskId)?.serviceId
+    return publishedOf(endpoint, serviceId === undefined ? undefined : ingress?.services.get(serviceId))
+  })
 }
 
 const publishedOf = memoize(

@@ -14,7 +14,8 @@ export interface OverlayInput {
   readonly endpoints: ReadonlyMap<string, DataPathEndpoint>
   readonly services: ReadonlyMap<string, DataPathService>
   readonly nodes: ReadonlyMap<string, DataPathNode>
-  readonly nodeId: string
+  /** Undefined until the managers have sent this node its tables. */
+  readonly nodeId: string | undefined
   /** The UDP port for VXLAN. */
   readonly port: number
   /** This node's containers in this network. */

@@ -80,7 +80,7 @@ function betweenNodes(
   readonly peers: readonly MeshPeer[]
 } {
   const { network, nodes, nodeId, port, underlay } = input
-  const self = nodes.get(nodeId)
+  const self = nodeId === undefined ? undefined : nodes.get(nodeId)
   // The managers assign each node an index, from which its VXLAN MAC address is derived. Until we have received ours,
   // we cannot create the VXLAN device.
   if (self === undefined) return { peers: [], links: [], routes: [], neighbours: [], forwarding: [] }

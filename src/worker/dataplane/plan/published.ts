@@ -53,7 +53,8 @@ export const claimKey = ({ protocol, port, at }: ClaimedPort): string =>
   `${protocol}/${port}${at.map((place) => ` ${place}`).join('')}`
 
 export interface PublishedInput extends Peers {
-  readonly nodeId: string
+  /** Undefined until the managers have sent this node its tables. */
+  readonly nodeId: string | undefined
   /**
    * The ingress network with its services and endpoints. Undefined if the swarm has no ingress network, or the managers
    * have not sent it yet.

@@ -26,11 +26,14 @@ async function infoOf(engine: HostEngine): Promise<EngineState['response']> {
 const nodeIdLabel = 'com.docker.swarm.node.id'
 
 /** Counts the task containers on this engine that are labelled with another node's ID, grouped by that ID. */
-export async function leftovers(engine: HostEngine, nodeId: string): Promise<ReadonlyMap<string, number>> {
+export async function leftovers(
+  engine: HostEngine,
+  nodeId: string | undefined,
+): Promise<ReadonlyMap<string, number>> {
   const counts = new Map<string, number>()
   for (const { Labels } of await new EngineApi(engine).listContainers(nodeIdLabel)) {
-    const owner = Labels?.[nodeIdLabel] ?? nodeId
-    if (owner !== nodeId) counts.set(owner, (counts.get(owner) ?? 0) + 1)
+    const owner = Labels?.[nodeIdLabel]
+    if (owner !== undefined && owner !== nodeId) counts.set(owner, (counts.get(owner) ?? 0) + 1)
   }
   return counts
 }

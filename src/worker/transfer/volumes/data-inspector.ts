@@ -56,7 +56,8 @@ export class DataInspector {
   ): Promise<readonly InspectedData[]> {
     const volumes = names.some(({ type }) => type === 'volume') ? await this.#volumes.list() : []
     const others = (await this.#volumes.users()).filter(
-      ({ isRunning, nodeId, taskId = '' }) => isRunning && (nodeId !== this.#nodeId || hasEnded(taskId)),
+      ({ isRunning, nodeId, taskId }) =>
+        isRunning && (nodeId !== this.#nodeId || (taskId !== undefined && hasEnded(taskId))),
     )
     const mountInfo = this.#isSimulated ? undefined : await readMountInfo()
     const inspected: InspectedData[] = []

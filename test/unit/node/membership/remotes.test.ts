@@ -72,9 +72,9 @@ test('a manager asks itself first, and again after another one has failed', () =
 })
 
 test('the managers that a session names replace the known ones, unless the list is empty', () => {
-  const remotes = new Remotes(new SimulatedEnv(1), [{ nodeId: '', addr: '10.0.0.1:2377' }])
+  const remotes = new Remotes(new SimulatedEnv(1), [{ addr: '10.0.0.1:2377' }])
   assert.equal(remotes.learn([]), false)
-  assert.equal(remotes.managers.length, 1)
+  assert.deepEqual(remotes.pick(), { host: '10.0.0.1', port: 2377 })
   assert.equal(remotes.learn(three), true)
   assert.equal(remotes.learn(three), false)
   assert.deepEqual(remotes.managers[2], { nodeId: 'c', addr: '10.0.0.3:2377' })

@@ -81,7 +81,10 @@ export class FakeManager {
 
 export function assignment(id: string, fields: Partial<Task> = {}): AssignmentChange {
   const status = { state: TaskState.Assigned, timestampMs: 0, message: 'assigned' }
-  const task: AssignedTask = { ...aTask({ id, nodeId: 'n1', status, ...fields }), networks: [] }
+  const task: AssignedTask = {
+    ...aTask({ id, serviceId: 's1', nodeId: 'n1', status, ...fields }),
+    networks: [],
+  }
   return { op: 'update', kind: 'task', task }
 }
 

@@ -121,8 +121,8 @@ export function create(world: SimWorld, { query, body }: SimRequest): SimRespons
   return json({ Id: container.id, Warnings: [] }, 201)
 }
 
-export async function start(world: SimWorld, { params }: SimRequest): Promise<SimResponse> {
-  const container = mustFind(world, params['id'] ?? '')
+export async function start(world: SimWorld, { ref }: SimRequest): Promise<SimResponse> {
+  const container = mustFind(world, ref)
   if (container.state === 'running') return notModified
   checkNetworks(world, container)
   await container.start()
@@ -135,15 +135,15 @@ function checkNetworks({ networks }: SimWorld, { spec }: SimContainer): void {
   if (missing !== undefined) throw new SwarmError('NotFound', `network ${missing} not found`)
 }
 
-export async function stop(world: SimWorld, { params, query }: SimRequest): Promise<SimResponse> {
-  const container = mustFind(world, params['id'] ?? '')
+export async function stop(world: SimWorld, { ref, query }: SimRequest): Promise<SimResponse> {
+  const container = mustFind(world, ref)
   if (container.state !== 'running') return notModified
   await container.stop(timeoutOf(query))
   return noContent
 }
 
-export async function restart(world: SimWorld, { params, query }: SimRequest): Promise<SimResponse> {
-  const container = mustFind(world, params['id'] ?? '')
+export async function restart(world: SimWorld, { ref, query }: SimRequest): Promise<SimResponse> {
+  const container = mustFind(world, ref)
   await container.stop(timeoutOf(query))
   await container.start()
   return noContent
@@ -154,8 +154,7 @@ function timeoutOf(query: URLSearchParams): number | undefined {
   return text === null || text === '' || !Number.isInteger(Number(text)) ? undefined : Number(text)
 }
 
-export function kill(world: SimWorld, { params, query }: SimRequest): SimResponse {
-  const id = params['id'] ?? ''
+export function kill(world: SimWorld, { ref: id, query }: SimRequest): SimResponse {
   const container = mustFind(world, id)
   if (container.state !== 'running') {
     throw new SwarmError(
@@ -168,19 +167,19 @@ export function kill(world: SimWorld, { params, query }: SimRequest): SimRespons
   return noContent
 }
 
-export function remove(world: SimWorld, { params, query }: SimRequest): SimResponse {
-  const container = mustFind(world, params['id'] ?? '')
+export function remove(world: SimWorld, { ref, query }: SimRequest): SimResponse {
+  const container = mustFind(world, ref)
   world.remove(container, { force: flag(query, 'force'), volumes: flag(query, 'v') })
   return noContent
 }
 
-export function inspect(world: SimWorld, { params }: SimRequest): SimResponse {
-  return json(containerInspect(world, mustFind(world, params['id'] ?? '')))
+export function inspect(world: SimWorld, { ref }: SimRequest): SimResponse {
+  return json(containerInspect(world, mustFind(world, ref)))
 }
 
 /** `POST /containers/{id}/wait`. The headers are sent at once, so that clients know that the wait has begun. */
-export function wait(world: SimWorld, { params, query, signal }: SimRequest): SimResponse {
-  const container = mustFind(world, params['id'] ?? '')
+export function wait(world: SimWorld, { ref, query, signal }: SimRequest): SimResponse {
+  const container = mustFind(world, ref)
   const condition = query.get('condition') ?? ''
   const runsBefore = container.runs.length - (container.state === 'running' ? 1 : 0)
   const done = () => {
@@ -198,8 +197,8 @@ export function wait(world: SimWorld, { params, query, signal }: SimRequest): Si
 }
 
 /** `GET /containers/{id}/logs` */
-export function logs(world: SimWorld, { params, query, signal }: SimRequest): SimResponse {
-  const container = mustFind(world, params['id'] ?? '')
+export function logs(world: SimWorld, { ref, query, signal }: SimRequest): SimResponse {
+  const container = mustFind(world, ref)
   const stdout = flag(query, 'stdout')
   const stderr = flag(query, 'stderr')
   if (!stdout && !stderr) {

@@ -26,7 +26,7 @@ export function disconnect(world: SimWorld, request: SimRequest): SimResponse {
 }
 
 /** Parses a connect or disconnect request. As in Docker, the network need not exist if the container is stopped. */
-function read(world: SimWorld, { params: { id: ref = '' }, body }: SimRequest) {
+function read(world: SimWorld, { ref, body }: SimRequest) {
   if (!connectBodyShape.validate(body)) throw badRequest(`invalid request${connectBodyShape.errors(body)}`)
   const container = mustFind(world, body.Container)
   const network = world.networks.find(ref)

@@ -47,8 +47,8 @@ function matchesName(tag: string, reference: string): boolean {
 }
 
 /** `GET /images/{name}/json` */
-export function inspect(world: SimWorld, { params }: SimRequest): SimResponse {
-  const image = mustFind(world, params['name'] ?? '')
+export function inspect(world: SimWorld, { ref }: SimRequest): SimResponse {
+  const image = mustFind(world, ref)
   return json({
     Id: image.id,
     RepoTags: image.tags,
@@ -87,15 +87,14 @@ export function pull(world: SimWorld, { query, signal }: SimRequest): SimRespons
 }
 
 /** `POST /images/{name}/tag` */
-export function tag(world: SimWorld, { params, query }: SimRequest): SimResponse {
-  const image = mustFind(world, params['name'] ?? '')
+export function tag(world: SimWorld, { ref, query }: SimRequest): SimResponse {
+  const image = mustFind(world, ref)
   world.images.tag(image, `${query.get('repo') ?? ''}:${query.get('tag') || 'latest'}`)
   return { status: 201 }
 }
 
 /** `DELETE /images/{name}` */
-export function remove(world: SimWorld, { params, query }: SimRequest): SimResponse {
-  const name = params['name'] ?? ''
+export function remove(world: SimWorld, { ref: name, query }: SimRequest): SimResponse {
   const image = mustFind(world, name)
   const [user] = world.usersOfImage(image.id)
   if (user !== undefined && !flag(query, 'force') && image.tags.length <= 1) {
@@ -122,8 +121,8 @@ export function prune(world: SimWorld, { query }: SimRequest): SimResponse {
 }
 
 /** `GET /distribution/{name}/json`. Every tag exists, and has the same digest as after a pull. */
-export function distribution(_world: SimWorld, { params }: SimRequest): SimResponse {
-  const reference = familiarReference(params['name'] ?? '')
+export function distribution(_world: SimWorld, { ref }: SimRequest): SimResponse {
+  const reference = familiarReference(ref)
   return json({
     Descriptor: {
       mediaType: 'application/vnd.docker.distribution.manifest.v2+json',

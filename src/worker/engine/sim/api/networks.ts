@@ -58,8 +58,8 @@ export function list(world: SimWorld, { query }: SimRequest): SimResponse {
   return json(networks.map((network) => view(network, {})))
 }
 
-export function inspect(world: SimWorld, { params }: SimRequest): SimResponse {
-  const network = mustFind(world, params['id'] ?? '')
+export function inspect(world: SimWorld, { ref }: SimRequest): SimResponse {
+  const network = mustFind(world, ref)
   const containers = Object.fromEntries(
     users(world, network).map((container) => [container.id, memberOf(network, container)]),
   )
@@ -89,8 +89,8 @@ export function create(world: SimWorld, { body }: SimRequest): SimResponse {
   return json({ Id: network.id, Warning: '' }, 201)
 }
 
-export function remove(world: SimWorld, { params }: SimRequest): SimResponse {
-  const network = mustFind(world, params['id'] ?? '')
+export function remove(world: SimWorld, { ref }: SimRequest): SimResponse {
+  const network = mustFind(world, ref)
   const active = users(world, network)
   if (!network.builtin && active.length > 0) {
     throw new SwarmError(

@@ -4,7 +4,8 @@ import { errorText, SwarmError, type ErrorCode } from '../../../../model/errors.
 export interface SimRequest {
   readonly method: string
   readonly query: URLSearchParams
-  readonly params: Readonly<Record<string, string>>
+  /** The ID or name in the path. Empty if the route has none. */
+  readonly ref: string
   /** The parsed JSON body; undefined without one. */
   readonly body: unknown
   readonly signal: AbortSignal

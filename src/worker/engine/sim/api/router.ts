@@ -18,9 +18,7 @@ interface Route {
 
 /** Defines a route. In `path`, `{id}` matches one segment, and `{name...}` may contain slashes. */
 function route(method: string, path: string, handle: Handler): Route {
-  const pattern = path.replaceAll(/\{(\w+)(\.\.\.)?\}/g, (_all, name: string, many?: string) =>
-    many === undefined ? `(?<${name}>[^/]+)` : `(?<${name}>.+)`,
-  )
+  const pattern = path.replace('{id}', '([^/]+)').replace('{name...}', '(.+)')
   return { pattern: new RegExp(`^${method} ${pattern}$`), handle }
 }
 
@@ -79,8 +77,8 @@ const routes: readonly Route[] = [
 
   // Report that there are no plugins, because `docker inspect` also looks up unknown names as plugins.
   route('GET', '/plugins', () => json([])),
-  route('GET', '/plugins/{name...}/json', (_world, { params }) => {
-    throw new SwarmError('NotFound', `plugin "${params['name'] ?? ''}" not found`)
+  route('GET', '/plugins/{name...}/json', (_world, { ref }) => {
+    throw new SwarmError('NotFound', `plugin "${ref}" not found`)
   }),
   route('POST', '/build/prune', () => json({ CachesDeleted: null, SpaceReclaimed: 0 })),
 
@@ -109,17 +107,15 @@ const routes: readonly Route[] = [
 /** Handles one request of Docker's API. `path` has a query, but no version prefix. Never rejects. */
 export async function handleRequest(
   world: SimWorld,
-  { path, ...request }: Omit<SimRequest, 'params' | 'query'> & { readonly path: string },
+  { path, ...request }: Omit<SimRequest, 'ref' | 'query'> & { readonly path: string },
 ): Promise<SimResponse> {
   const [pathname, query] = path.split(/\?(.*)/s)
   for (const { pattern, handle } of routes) {
     const match = pattern.exec(`${request.method} ${pathname}`)
     if (match === null) continue
     try {
-      const params = Object.fromEntries(
-        Object.entries(match.groups ?? {}).map(([name, value]) => [name, decodeURIComponent(value)]),
-      )
-      return await handle(world, { ...request, query: new URLSearchParams(query), params })
+      const ref = decodeURIComponent(match[1] ?? '')
+      return await handle(world, { ...request, query: new URLSearchParams(query), ref })
     } catch (error) {
       return failure(error)
     }

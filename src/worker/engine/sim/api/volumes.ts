@@ -49,12 +49,11 @@ export function create(world: SimWorld, { body }: SimRequest): SimResponse {
   return json(view(volume), 201)
 }
 
-export function inspect(world: SimWorld, { params }: SimRequest): SimResponse {
-  return json(view(mustFind(world, params['name'] ?? '')))
+export function inspect(world: SimWorld, { ref }: SimRequest): SimResponse {
+  return json(view(mustFind(world, ref)))
 }
 
-export function remove(world: SimWorld, { params, query }: SimRequest): SimResponse {
-  const name = params['name'] ?? ''
+export function remove(world: SimWorld, { ref: name, query }: SimRequest): SimResponse {
   const volume = world.volumes.get(name)
   if (volume === undefined) {
     if (flag(query, 'force')) return noContent
