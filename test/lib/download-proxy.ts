@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer, type AddressInfo } from 'node:net'
 import { fileURLToPath } from 'node:url'
-import { isSandboxed, online } from './sandbox.js'
+import { downloadSettings, isSandboxed, online } from './sandbox.js'
 
 const program = fileURLToPath(new URL('download-proxy-process.js', import.meta.url))
 
@@ -11,7 +11,7 @@ const program = fileURLToPath(new URL('download-proxy-process.js', import.meta.u
  * @param use gets the environment variables for these commands. The proxy stops when it returns.
  */
 export async function withDownloadProxy(use: (env: NodeJS.ProcessEnv) => Promise<void>): Promise<void> {
-  if (!isSandboxed) return use({})
+  if (!isSandboxed) return use(downloadSettings())
   // The socket stays in this network, although the process that gets it runs in the machine's.
   const server = createServer().listen(0, '127.0.0.1')
   await once(server, 'listening')
@@ -21,7 +21,8 @@ export async function withDownloadProxy(use: (env: NodeJS.ProcessEnv) => Promise
     proxy.send('listen', server)
     await once(proxy, 'message')
     server.close()
-    await use({ https_proxy: url, HTTPS_PROXY: url, no_proxy: '127.0.0.1', NO_PROXY: '127.0.0.1' })
+    const proxies = { https_proxy: url, HTTPS_PROXY: url, no_proxy: '127.0.0.1', NO_PROXY: '127.0.0.1' }
+    await use({ ...downloadSettings(), ...proxies })
   } finally {
     proxy.kill()
   }

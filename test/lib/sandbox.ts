@@ -73,7 +73,7 @@ export async function runApart(
     ? spawnInNamespaces(args, scratch, options.keep)
     : spawn(process.execPath, args, {
         stdio: 'inherit',
-        env: { ...process.env, TMPDIR: scratch, [marker]: 'folder' },
+        env: environment(scratch, 'folder'),
       })
   // `unshare` ignores other signals. Its death ends all processes in the namespaces.
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
@@ -86,6 +86,12 @@ export async function runApart(
   }
 }
 
+function environment(temporaryFolder: string, kind: 'folder' | 'namespaces'): NodeJS.ProcessEnv {
+  // Node.js parses these certificates at each start, which takes longer than the rest of the start.
+  const { NODE_EXTRA_CA_CERTS: certificates, ...others } = process.env
+  return { ...others, SKEP_TEST_EXTRA_CA_CERTS: certificates, TMPDIR: temporaryFolder, [marker]: kind }
+}
+
 function spawnInNamespaces(args: readonly string[], scratch: string, keep: readonly string[]) {
   chmodSync(scratch, 0o1777)
   // Containers and systemd keep the files for name look-ups in mounts that the script covers.
@@ -96,11 +102,19 @@ function spawnInNamespaces(args: readonly string[], scratch: string, keep: reado
   const line = ['sh', '-euc', script, 'sh', scratch, realpathSync(homedir()), shared.join('\n')]
   return spawn('setpriv', [...isolate.split(' '), ...line, process.execPath, ...args], {
     stdio: 'inherit',
-    env: { ...process.env, TMPDIR: '/tmp', [marker]: 'namespaces' },
+    env: environment('/tmp', 'namespaces'),
   })
 }
 
 /** The command line that runs `command` in the machine's network. Use it only for downloads. */
 export function online(command: string, ...args: string[]): [command: string, args: string[]] {
-  return isSandboxed ? ['nsenter', [`--net=${machineNetwork}`, command, ...args]] : [command, args]
+  const settings = Object.entries(downloadSettings()).map(([name, value]) => `${name}=${value}`)
+  const enter = isSandboxed ? ['nsenter', `--net=${machineNetwork}`] : []
+  return ['env', [...settings, ...enter, command, ...args]]
+}
+
+/** The machine's environment variables that `runApart` keeps from all programs but those that download. */
+export function downloadSettings(): Readonly<Record<string, string>> {
+  const certificates = process.env['SKEP_TEST_EXTRA_CA_CERTS']
+  return certificates === undefined ? {} : { NODE_EXTRA_CA_CERTS: certificates }
 }
