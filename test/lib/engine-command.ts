@@ -49,7 +49,8 @@ export function engineCommand(kind: EngineKind, dir: string, args: readonly stri
         '0',
         socket,
       ],
-      env: { CONTAINERS_CONF: configuration },
+      // For each `info`, Podman asks dpkg for the packages of its helpers. Without a database, dpkg responds at once.
+      env: { CONTAINERS_CONF: configuration, DPKG_ADMINDIR: join(dir, 'no-packages') },
     }
   }
   const flags = {
