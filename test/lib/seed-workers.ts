@@ -1,5 +1,6 @@
 import { availableParallelism } from 'node:os'
 import { Worker } from 'node:worker_threads'
+import { isSoak } from '../sim/seeds.js'
 
 /** The seeds that one thread runs: every `step`th from `first` up to, but excluding, `end`. */
 export interface SeedShare {
@@ -9,16 +10,18 @@ export interface SeedShare {
 }
 
 /**
- * Runs `script` in one thread per core. Each finds its share of the seeds, and `data`, in `workerData`. Resolves with
- * the messages of all threads. Rejects with the first failure, which names its seed.
+ * Runs `script` in threads. Each finds its share of the seeds, and `data`, in `workerData`. Resolves with the messages
+ * of all threads. Rejects with the first failure, which names its seed.
+ * @param threads each loads and optimizes the code anew, which costs as much as a short run.
  */
 export async function playSeeds(
   script: URL,
   firstSeed: number,
   count: number,
   data: Readonly<Record<string, unknown>> = {},
+  threads = isSoak ? availableParallelism() : 1,
 ): Promise<readonly unknown[]> {
-  const step = Math.max(1, Math.min(availableParallelism(), count))
+  const step = Math.max(1, Math.min(threads, count))
   const messages: unknown[] = []
   const workers = Array.from({ length: step }, (_, share) => {
     const own: SeedShare = { first: firstSeed + share, end: firstSeed + count, step }

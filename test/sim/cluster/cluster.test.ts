@@ -12,8 +12,10 @@ async function play(first: number, count: number): Promise<readonly Outcome[]> {
   return (await playSeeds(script, first, count)) as readonly Outcome[]
 }
 
+const played = play(firstSeed, seeds)
+
 test(`${seeds} seeds break no invariant, and every swarm converges`, async (t) => {
-  const outcomes = await play(firstSeed, seeds)
+  const outcomes = await played
   const failures = outcomes.flatMap(({ seed, failure }) =>
     failure === undefined ? [] : `seed ${seed}: ${failure}`,
   )
@@ -42,9 +44,9 @@ test(`${seeds} seeds break no invariant, and every swarm converges`, async (t) =
 })
 
 test('one seed gives one trace, also in another thread and after other seeds', async () => {
-  const traceOf = (outcomes: readonly Outcome[], seed: number) =>
-    outcomes.find((one) => one.seed === seed)?.traceHash
-  const [alone, together] = [await play(3, 1), await play(1, 3)]
-  assert.equal(traceOf(alone, 3), traceOf(together, 3))
-  assert.notEqual(traceOf(together, 2), traceOf(together, 3))
+  const outcomes = await played
+  const last = outcomes.at(-1) ?? assert.fail('no outcome')
+  const [alone] = await play(last.seed, 1)
+  assert.equal(alone?.traceHash, last.traceHash)
+  assert.equal(new Set(outcomes.map(({ traceHash }) => traceHash)).size, seeds)
 })

@@ -7,7 +7,7 @@ import type { Share } from './seed-worker.js'
 
 const seeds = seedCount(160)
 
-/** Plays `count` seeds, split across the cores. Rejects with the first failure, which names its seed. */
+/** Plays `count` seeds. Rejects with the first failure, which names its seed. */
 async function playAll(kind: Share['kind'], count: number): Promise<void> {
   const played = await playSeeds(new URL('./seed-worker.js', import.meta.url), firstSeed, count, { kind })
   assert.equal(played.length, count)
