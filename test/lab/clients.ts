@@ -3,8 +3,6 @@ import { call, isRefusal, type Config } from './api.js'
 import { contest } from './contest.js'
 import type { History, Register, Shown } from './history.js'
 
-const pauseMs = 15
-
 const countLabel = 'count'
 
 /** Creates a config, and returns whether the write was acknowledged. */
@@ -118,6 +116,7 @@ export class Client {
   readonly #name: string
   readonly #contested: string
   readonly #random: () => number
+  readonly #pauseMs: number
   readonly #stopped = new AbortController()
   readonly #running: Promise<void>
 
@@ -127,12 +126,14 @@ export class Client {
     node: ClusterNode,
     names: { readonly own: string; readonly contested: string },
     random: () => number,
+    pauseMs: number,
   ) {
     this.#history = history
     this.#node = node
     this.#name = names.own
     this.#contested = names.contested
     this.#random = random
+    this.#pauseMs = pauseMs
     this.#running = this.#run()
   }
 
@@ -145,7 +146,7 @@ export class Client {
     for (let turn = 0; !this.#stopped.signal.aborted; turn++) {
       if (await this.#turn(turn)) this.responded++
       else this.refused++
-      await new Promise((resolve) => setTimeout(resolve, pauseMs))
+      await new Promise((resolve) => setTimeout(resolve, this.#pauseMs))
     }
   }
 

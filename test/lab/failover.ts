@@ -37,7 +37,7 @@ async function main(): Promise<boolean> {
   if (kinds.length === 0) throw new Error(`no fault is called ${values.faults}`)
   const random = seededRandom(Number(values.seed))
   console.log(`seed ${values.seed}, ${values.rounds} rounds of ${kinds.map(({ name }) => name).join(', ')}`)
-  const lab = await Lab.start({ random, isolated, holdMs: Number(values.hold) })
+  const lab = await Lab.start({ random, isolated, holdMs: Number(values.hold), pauseMs: 15 })
   const rounds: Round[] = []
   try {
     for (const fault of plan(kinds, Number(values.rounds), random)) {

@@ -35,6 +35,8 @@ export interface LabOptions extends Pick<ClusterOptions, 'program'> {
   readonly isolated: boolean
   /** The longest time for which a fault is held, in addition to waiting for recovery. */
   readonly holdMs: number
+  /** The time between two requests of a client. */
+  readonly pauseMs: number
 }
 
 interface ListedNode {
@@ -57,7 +59,7 @@ export class Lab {
   readonly rounds: Round[] = []
   readonly random: () => number
   readonly #hosts: Hosts | undefined
-  readonly #holdMs: number
+  readonly #options: LabOptions
   #leader: ClusterNode | undefined
   #clients: readonly Client[] = []
 
@@ -65,7 +67,7 @@ export class Lab {
     this.cluster = cluster
     this.#hosts = hosts
     this.random = options.random
-    this.#holdMs = options.holdMs
+    this.#options = options
   }
 
   static async start(options: LabOptions): Promise<Lab> {
@@ -164,7 +166,7 @@ export class Lab {
           own: `r${number}-${manager.name}-${index}`,
           contested: `r${number}-contested-${index}`,
         }
-        return new Client(this.history, manager, names, random)
+        return new Client(this.history, manager, names, random, this.#options.pauseMs)
       }),
     )
     this.#clients = clients
@@ -174,7 +176,7 @@ export class Lab {
     )
     const damage = await fault.strike(this)
     const times = await this.#recovery(number, damage)
-    await new Promise((resolve) => setTimeout(resolve, this.random() * this.#holdMs))
+    await new Promise((resolve) => setTimeout(resolve, this.random() * this.#options.holdMs))
     const note = await damage.mend()
     await this.#settled()
     await Promise.all(clients.map((client) => client.stop()))

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { seededRandom } from '../lib/simulated-env.js'
+import { isSoak } from '../sim/seeds.js'
 import { faults } from './faults.js'
 import type { History } from './history.js'
 import { Lab, type LabOptions } from './lab.js'
@@ -14,7 +15,7 @@ export async function surviveFaults(
 ): Promise<History> {
   const seed = Number(process.env['SKEP_SEED'] ?? Date.now() % 100_000)
   t.diagnostic(`SKEP_SEED=${seed}`)
-  const lab = await Lab.start({ ...options, random: seededRandom(seed), holdMs: 500 })
+  const lab = await Lab.start({ ...options, random: seededRandom(seed), holdMs: 500, pauseMs: isSoak ? 15 : 60 })
   t.after(() => lab.stop())
   for (const name of names) {
     const fault = faults.find((fault) => fault.name === name)

@@ -73,7 +73,7 @@ class Watcher {
     while (!this.#over) {
       const { text } = await this.#stage.request('GET', '/tasks')
       for (const task of JSON.parse(text) as TaskObject[]) this.#note(task)
-      await new Promise((resolve) => setTimeout(resolve, 15))
+      await new Promise((resolve) => setTimeout(resolve, 50))
     }
   }
 
