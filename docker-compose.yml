@@ -20,7 +20,8 @@ x-node: &node
       - CMD
       - node
       - --eval
-      - "fetch('http://127.0.0.1:2375/_ping').then((r) => process.exit(r.ok ? 0 : 1), () => process.exit(1))"
+      # `fetch` would take several times as much processor time.
+      - "http.get('http://127.0.0.1:2375/_ping', (r) => process.exit(r.statusCode === 200 ? 0 : 1))"
     interval: 3s
     timeout: 5s
     retries: 10

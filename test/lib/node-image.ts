@@ -1,12 +1,13 @@
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, realpathSync, rmSync, symlinkSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { dirname, join, relative } from 'node:path'
 import type { Dockerd } from './dockerd.js'
 import { ImageRoot } from './image.js'
 import { findProgram } from './needs.js'
 
-/** The packages that no build needs. They make up half of `node_modules`. */
-const notForBuilds = /node_modules\/(@oxlint|@oxlint-tsgolint|oxlint|prettier|typescript|@typescript)$/
+/** Large packages that neither the build nor the programs need. Docker copies `node_modules` several times. */
+const notForBuilds =
+  /^(@?oxlint|@?oxfmt|prettier|@?typescript|@stryker-mutator|@babel|playwright|axe|rxjs|zod|caniuse|better-sqlite3\/(deps|build\/Release\/(obj|sqlite3)))|\.(map|d\.[cm]?ts)$/
 
 /** The path at which the Dockerfile expects the build image's preinstalled dependencies. */
 const packagesPath = 'opt/skep/node_modules'
@@ -36,7 +37,7 @@ export async function importNodeImages(
     cpSync(packages, join(root.path, packagesPath), {
       recursive: true,
       verbatimSymlinks: true,
-      filter: (source) => !notForBuilds.test(source),
+      filter: (source) => !notForBuilds.test(relative(packages, source)),
     })
     importFolder(dockerd, root.path, tags.build)
   } finally {
