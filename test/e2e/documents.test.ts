@@ -14,7 +14,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { test } from 'node:test'
 import { DaemonProcess, endGroup } from '../lib/daemon-process.js'
-import { eventually } from '../lib/eventually.js'
+import { eventually, waitTimeoutMs } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
 import { enterOwnNetwork } from '../lib/own-network.js'
 import { commandsIn, showsOutput, type PageCommand } from '../lib/page-commands.js'
@@ -150,7 +150,6 @@ const isQuery = /^(curl|docker (service|node|stack|--context)|skep (status|expla
 const isForeground = /\bskep (sim|witness) /
 
 const socketPath = '/var/lib/skep/skepd.sock'
-const longestCommandMs = 60_000
 
 /** A sandbox for the pages' commands, with its own `/var/lib`, home folder and simulated engine. */
 class Reader {
@@ -197,7 +196,7 @@ class Reader {
     })
     if (child.pid !== undefined) this.#groups.push(child.pid)
     // Kill a command that does not end. Such a command belongs in `notRun`.
-    const cancel = setTimeout(() => endGroups(this.#groups), longestCommandMs)
+    const cancel = setTimeout(() => endGroups(this.#groups), waitTimeoutMs)
     const exited = new Promise<number | null>((done) => child.once('exit', done))
     if (readyLine !== undefined) {
       const hasEnded = () => child.exitCode !== null || child.signalCode !== null

@@ -8,6 +8,7 @@ import { describe, test, type TestContext } from 'node:test'
 import { silentLog } from '../../../src/env/log.js'
 import { systemEnv } from '../../../src/env/system.js'
 import { SwarmError } from '../../../src/model/errors.js'
+import { waitTimeoutMs } from '../../lib/eventually.js'
 import { testApp, type TestApp } from './fake-backend.js'
 
 describe("the engine's response", () => {
@@ -121,7 +122,7 @@ async function served(t: TestContext, bodyLimitBytes?: number): Promise<Served> 
       const timer = setTimeout(() => {
         socket.destroy()
         reject(new Error(`the response did not end: ${received}`))
-      }, 5000)
+      }, waitTimeoutMs)
       const done = () => {
         clearTimeout(timer)
         socket.destroy()

@@ -106,12 +106,12 @@ describe('networks of the cluster and of the host', () => {
   test('a slow regular expression is refused, and cannot block the daemon', async (t) => {
     const app = await networkApp(t)
     await app.control.createNetwork({ spec: { Name: 'a'.repeat(60), Driver: 'overlay' } })
-    const start = performance.now()
+    const before = process.cpuUsage()
     const { statusCode, body } = await app.app.inject(
       `/networks?filters=${encodeURIComponent('{"name":["^(a+)+$x"]}')}`,
     )
     assert.match(`${statusCode} ${body}`, /^400 .*invalid filter '.*': it takes too long to match/)
-    assert.ok(performance.now() - start < 5000)
+    assert.ok(process.cpuUsage(before).user < 5_000_000)
   })
 
   test('lists omit cluster networks without a manager, and host networks without an engine', async (t) => {

@@ -40,10 +40,10 @@ async function userApp(t: TestContext, role: UserRole = 'deploy') {
 
 test('a long name in a refusal does not stall the manager', async (t) => {
   const { post } = await userApp(t)
-  const startMs = performance.now()
+  const before = process.cpuUsage()
   const { statusCode } = await post('/services/create', shopService('-'.repeat(100_000)))
   assert.equal(statusCode, 403)
-  assert.ok(performance.now() - startMs < 3000)
+  assert.ok(process.cpuUsage(before).user < 3_000_000)
 })
 
 test('many patterns in a filter share one time limit', async (t) => {
