@@ -31,7 +31,7 @@ const faults = {
 
 /**
  * Runs all scenes side by side in one swarm. Each fault hits all daemons at once.
- * @param form `long`: each fault also hits each daemon alone, and the scenes' `changes` follow.
+ * @param form `long`: adds SIGKILL, each fault also hits each daemon alone, and the scenes' `changes` follow.
  */
 export function describeApps(title: string, form: 'short' | 'long', options: AppSwarmOptions): void {
   const ofSkep = form === 'long' && options.orchestrator === 'skep' ? [discovery] : []
@@ -82,8 +82,10 @@ export function describeApps(title: string, form: 'short' | 'long', options: App
       }
 
       const all = options.engines.map((_, index) => index + 1)
-      for (const name of ['a restart', 'SIGKILL', '8 s of SIGSTOP'] as const) testFault(name, all)
+      testFault('a restart', all)
+      testFault('8 s of SIGSTOP', all)
       if (form === 'short') return
+      testFault('SIGKILL', all)
       for (const number of all) {
         testFault('a restart', [number])
         testFault('8 s of SIGSTOP', [number])

@@ -1,7 +1,7 @@
 import { SimulatedEngine, SimWorld } from '../../src/worker/engine/index.js'
 import { silentLog } from '../../src/env/log.js'
 import { systemEnv } from '../../src/env/system.js'
-import { dockerVersions, needOf } from '../lib/docker-versions.js'
+import { needOf, usualDockerVersions } from '../lib/docker-versions.js'
 import { Dockerd } from '../lib/dockerd.js'
 import { EngineServer } from '../lib/engine-server.js'
 import { needs } from '../lib/needs.js'
@@ -26,7 +26,7 @@ const simulatedApi = async (): Promise<Bed> => {
 
 executorSuite('Docker’s API of the simulated engine', false, simulatedApi, { everyImageExists: true })
 
-for (const version of dockerVersions) {
+for (const version of usualDockerVersions) {
   executorSuite(`dockerd ${version}`, needs(needOf(version)), async () => {
     const dockerd = await Dockerd.start({ version })
     await dockerd.importBusybox(image)

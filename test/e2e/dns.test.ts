@@ -11,7 +11,9 @@ import { isSoak } from '../sim/seeds.js'
 
 const skip = needs('cli', 'engine', 'current-docker', 'podman', 'nftables')
 
-for (const engine of ['docker', 'docker-current', 'podman'] as const) {
+const engines: readonly EngineKind[] = ['docker-current', 'podman', ...(isSoak ? (['docker'] as const) : [])]
+
+for (const engine of engines) {
   test(`names in containers of ${engine}`, { skip }, (t) => checkNames(t, engine, 'skep'))
 }
 if (isSoak) test('names in Docker’s own swarm', { skip }, (t) => checkNames(t, 'docker-current', 'docker'))

@@ -4,9 +4,11 @@ import { Dockerd } from '../lib/dockerd.js'
 import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
 import { FaultyNode } from '../lib/faulty-node.js'
+import { isSoak } from '../sim/seeds.js'
 
 const inspect = /^GET \/containers\/[^/]+\/json$/
-const moments = ['before', 'after'] as const
+/** A kill after a call is the harder case: the engine has acted, and skepd does not know it. */
+const moments = isSoak ? (['before', 'after'] as const) : (['after'] as const)
 
 /** A command that exits with `code` as soon as it receives SIGTERM. */
 const endsWith = (code: number) => ['sh', '-c', `trap "exit ${code}" TERM; sleep 1000 & wait`]

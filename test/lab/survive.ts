@@ -15,7 +15,12 @@ export async function surviveFaults(
 ): Promise<History> {
   const seed = Number(process.env['SKEP_SEED'] ?? Date.now() % 100_000)
   t.diagnostic(`SKEP_SEED=${seed}`)
-  const lab = await Lab.start({ ...options, random: seededRandom(seed), holdMs: 500, pauseMs: isSoak ? 15 : 60 })
+  const lab = await Lab.start({
+    ...options,
+    random: seededRandom(seed),
+    holdMs: 500,
+    pauseMs: isSoak ? 15 : 60,
+  })
   t.after(() => lab.stop())
   for (const name of names) {
     const fault = faults.find((fault) => fault.name === name)

@@ -26,15 +26,25 @@ export const quickPaths = [
   'unit/',
 ]
 
-/** These take minutes. They start first, so that the run does not end with one of them alone. */
-const slowPaths = ['sdks/', 'isolation/', 'sim/cluster/']
-
-const isAmong = (starts: readonly string[], path: string) => starts.some((start) => path.startsWith(start))
+/** These take a minute or more. They start first and in this order, so that the run does not end with one of them alone. */
+const slowPaths = [
+  'sim/cluster/',
+  'apps/',
+  'isolation/',
+  'sdks/',
+  'e2e/compose',
+  'e2e/doctor-faults',
+  'e2e/network',
+  'e2e/standalone',
+  'e2e/volume-move',
+  // It uses images that `apps` has built by then.
+  'year/',
+]
 
 /** A file that calls `needs` is a system test, wherever it is. */
 export function tierOf({ path, text }: TestFile): Tier {
   if (path.endsWith('.soak.test.ts')) return 'soak'
-  return isAmong(quickPaths, path) && !/\bneeds\(/.test(text) ? 'quick' : 'system'
+  return quickPaths.some((start) => path.startsWith(start)) && !/\bneeds\(/.test(text) ? 'quick' : 'system'
 }
 
 /**
@@ -48,9 +58,9 @@ export function selectTests(
   parts: readonly string[] = [],
 ): readonly TestFile[] {
   const hasLongForm = ({ text }: TestFile) => /\/(seeds|docker-versions|fuzz)\.js/.test(text)
-  const rank = ({ path }: TestFile) => `${isAmong(slowPaths, path) ? 0 : 1} ${path}`
+  const rank = ({ path }: TestFile) => [...slowPaths, ''].findIndex((start) => path.startsWith(start))
   return files
     .filter((file) => tier === undefined || tierOf(file) === tier || (tier === 'soak' && hasLongForm(file)))
     .filter(({ path }) => parts.length === 0 || parts.some((part) => path.includes(part)))
-    .sort((a, b) => (rank(a) < rank(b) ? -1 : 1))
+    .sort((a, b) => rank(a) - rank(b) || (a.path < b.path ? -1 : 1))
 }

@@ -6,7 +6,13 @@ import type { Outcome } from './simulation.js'
 const [first = 1, count = 1] = process.argv.slice(2).map(Number)
 const script = new URL('seed-worker.js', import.meta.url)
 const options = { printsTrace: count === 1 }
-const outcomes = (await playSeeds(script, first, count, options, availableParallelism())) as readonly Outcome[]
+const outcomes = (await playSeeds(
+  script,
+  first,
+  count,
+  options,
+  availableParallelism(),
+)) as readonly Outcome[]
 const failed = outcomes.filter(({ failure }) => failure !== undefined).sort((a, b) => a.seed - b.seed)
 for (const { seed, failure = '' } of failed)
   console.log(`seed ${seed}: ${count === 1 ? failure : failure.split('\n')[0]}`)
