@@ -1,12 +1,12 @@
 import { request } from './http-client.js'
-import { ImageRoot } from './image.js'
+import { cachedRoot } from './image.js'
 
 /**
  * Imports images of the host's static busybox into the engine at `socketPath`, with all applets in `/bin` and the
  * default command `sh`. Each tag (default `busybox:latest`) is a separate image.
  */
 export async function importBusybox(socketPath: string, tags: readonly string[]): Promise<void> {
-  const archive = new ImageRoot().pack()
+  const archive = cachedRoot('busybox', [])
   for (const tag of tags.length === 0 ? ['busybox:latest'] : tags) {
     await importArchive(socketPath, archive, tag, ['CMD ["sh"]'])
   }

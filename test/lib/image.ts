@@ -5,6 +5,7 @@ import {
   copyFileSync,
   mkdirSync,
   mkdtempSync,
+  readFileSync,
   realpathSync,
   rmSync,
   symlinkSync,
@@ -12,6 +13,7 @@ import {
 } from 'node:fs'
 import { machine, tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
+import { cachedFile } from './cache.js'
 import { findProgram } from './needs.js'
 
 /** The member `config` of an image's configuration. */
@@ -105,6 +107,21 @@ export class ImageRoot {
     output('tar', '-C', folder, '-cf', path, ...Object.keys(files))
     return path
   }
+}
+
+/**
+ * Returns the packed root of a small image that many tests import. The first call on a machine builds it.
+ * @param inputs everything that `fill` depends on, besides its own code.
+ */
+export function cachedRoot(name: string, inputs: readonly string[], fill?: (root: ImageRoot) => void): Buffer {
+  const path = cachedFile(`${name}.tar`, [String(ImageRoot), String(fill), ...inputs], (scratch) => {
+    const root = new ImageRoot()
+    fill?.(root)
+    const archive = join(scratch, 'root.tar')
+    writeFileSync(archive, root.pack())
+    return archive
+  })
+  return readFileSync(path)
 }
 
 /** The paths of the libraries that a file loads; none if it is not a program. `folders` are searched first. */

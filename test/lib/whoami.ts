@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { ImageRoot } from './image.js'
+import { cachedRoot, type ImageRoot } from './image.js'
 
 /**
  * Responds to every connection and datagram on port $1 (IPv4 and IPv6) with its host name and the client's address.
@@ -55,13 +55,13 @@ while (1) {
 `
 
 /** An image of busybox that also has the server, as `/whoami`. */
-export function whoamiArchive(): Buffer {
-  const root = new ImageRoot()
+export const whoamiArchive = (): Buffer => cachedRoot('whoami', [whoamiScript], addWhoami)
+
+function addWhoami(root: ImageRoot): void {
   const files = 'use Socket qw(:all); Socket::getnameinfo(pack_sockaddr_in(1, INADDR_ANY)); '
   const list = 'print join "\\n", $^X, values %INC, @DynaLoader::dl_shared_objects'
   const done = spawnSync('perl', ['-Mstrict', '-e', files + list], { encoding: 'utf8' })
   if (done.status !== 0) throw new Error(`perl: ${done.stderr}`)
   for (const path of done.stdout.split('\n')) root.add(path)
   writeFileSync(join(root.path, 'whoami'), `#!/usr/bin/perl\n${whoamiScript}`, { mode: 0o755 })
-  return root.pack()
 }
