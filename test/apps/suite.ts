@@ -17,7 +17,9 @@ import { traefik } from './scenes/traefik.js'
 import { AppSwarm, type AppSwarmOptions } from './swarm.js'
 
 const chosen = process.env['SKEP_TEST_SCENES']?.split(',')
-const everywhere = [resolvers, traefik, nginx, compose, postgres, redis, etcd, haproxy]
+const usual = [resolvers, traefik, nginx, compose, postgres]
+/** These find tasks through DNS, as `resolvers` does. */
+const variants = [redis, etcd, haproxy]
 
 const faults = {
   'a restart': (skepd) => skepd.restart('SIGTERM'),
@@ -31,11 +33,13 @@ const faults = {
 
 /**
  * Runs all scenes side by side in one swarm. Each fault hits all daemons at once.
- * @param form `long`: adds SIGKILL, each fault also hits each daemon alone, and the scenes' `changes` follow.
+ * @param form `long`: adds the `variants` and SIGKILL, each fault also hits each daemon alone, and the scenes' `changes` follow.
  */
 export function describeApps(title: string, form: 'short' | 'long', options: AppSwarmOptions): void {
   const ofSkep = form === 'long' && options.orchestrator === 'skep' ? [discovery] : []
-  const scenes = [...everywhere, ...ofSkep].filter(({ name }) => chosen?.includes(name) ?? true)
+  const scenes = [...usual, ...variants, ...ofSkep].filter(
+    (scene) => chosen?.includes(scene.name) ?? (form === 'long' || usual.includes(scene)),
+  )
   const skip =
     needs('cli', 'current-docker', 'nftables', 'apt', 'conda', 'dnsmasq', 'musl', 'go') ||
     (options.engines.includes('podman') && needs('podman'))

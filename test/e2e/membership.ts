@@ -26,7 +26,7 @@ const invitation = (role: string, token: string, { clusterAddr }: ClusterNode) =
   `To add a ${role} to this swarm, run the following command:\n\n    docker swarm join --token ${token} ${clusterAddr}\n\n`
 
 /** Runs `swarm init` on the first node, and joins two managers and a worker. All expected texts are Docker's. */
-export async function initAndJoin(t: TestContext, cluster: TestCluster): Promise<void> {
+async function initAndJoin(t: TestContext, cluster: TestCluster): Promise<void> {
   const [one, two, three] = [cluster.node(1), cluster.node(2), cluster.node(3)]
 
   await t.test('init', async () => {

@@ -113,7 +113,11 @@ export class ImageRoot {
  * Returns the packed root of a small image that many tests import. The first call on a machine builds it.
  * @param inputs everything that `fill` depends on, besides its own code.
  */
-export function cachedRoot(name: string, inputs: readonly string[], fill?: (root: ImageRoot) => void): Buffer {
+export function cachedRoot(
+  name: string,
+  inputs: readonly string[],
+  fill?: (root: ImageRoot) => void,
+): Buffer {
   const path = cachedFile(`${name}.tar`, [String(ImageRoot), String(fill), ...inputs], (scratch) => {
     const root = new ImageRoot()
     fill?.(root)

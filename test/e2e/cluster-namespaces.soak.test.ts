@@ -2,8 +2,7 @@ import { test } from 'node:test'
 import { TestCluster } from '../lib/cluster.js'
 import { Hosts } from '../lib/hosts.js'
 import { needs } from '../lib/needs.js'
-import { isSoak } from '../sim/seeds.js'
-import { initAndJoin, membership } from './membership.js'
+import { membership } from './membership.js'
 
 test(
   'five nodes in separate networks detect their own addresses',
@@ -17,7 +16,6 @@ test(
       detectAddresses: true,
     })
     t.after(() => cluster.stop())
-    // The steps after the joins do not depend on addresses, and `cluster.test.ts` covers them.
-    await (isSoak ? membership : initAndJoin)(t, cluster)
+    await membership(t, cluster)
   },
 )
