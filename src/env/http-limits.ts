@@ -15,19 +15,35 @@ interface RequestLimits {
   readonly maxPipelined?: number
   /** If true, a client that half-closes the connection after its request still gets the response. */
   readonly allowHalfOpen?: boolean
+  /**
+   * Tells from a connection's first bytes that it needs no pacing, which makes a large upload 40 % more expensive. The
+   * server neither times out nor closes a connection that has sent nothing.
+   */
+  readonly isTrusted?: (firstBytes: Buffer) => boolean
 }
 
 /**
  * Protects the server from floods: it reads each connection through a `PacedSocket`, and applies `limitPipelining`.
  * Call this after adding the server's handlers for requests and upgrades, and before adding those for `connection`.
  */
-export function limitRequests(server: Server, { maxPipelined, allowHalfOpen }: RequestLimits = {}): void {
+export function limitRequests(server: Server, limits: RequestLimits = {}): void {
+  const { maxPipelined, allowHalfOpen, isTrusted } = limits
   const accept = takeListeners(server, 'connection')
+  const pace = (socket: Socket) => {
+    const paced: Duplex = new PacedSocket(socket, () => (allowHalfOpen ? lastResponse(paced) : undefined))
+    return paced
+  }
   server.on('connection', (socket: Socket | PacedSocket) => {
     // A connection arrives again after an upgrade that the server has declined.
     if (socket instanceof PacedSocket) return accept(socket)
-    const paced: Duplex = new PacedSocket(socket, () => (allowHalfOpen ? lastResponse(paced) : undefined))
-    accept(paced)
+    if (isTrusted === undefined) return accept(pace(socket))
+    const drop = () => socket.destroy()
+    socket.on('error', ignoreError).once('end', drop)
+    socket.once('data', (firstBytes: Buffer) => {
+      socket.off('end', drop).pause().unshift(firstBytes)
+      accept(isTrusted(firstBytes) ? socket : pace(socket))
+      socket.resume()
+    })
   })
   limitPipelining(server, maxPipelined)
 }

@@ -49,8 +49,11 @@ export interface NetworkInterface {
 export interface Files {
   /** The text of a small file, or undefined if it does not exist. */
   read(path: string): string | undefined
-  /** @param start the offset of the first byte. */
-  stream(path: string, start?: number): AsyncIterable<Buffer>
+  /**
+   * @param start the offset of the first byte.
+   * @param reused a buffer for all chunks, each of which is then valid only until the next one is requested.
+   */
+  stream(path: string, start?: number, reused?: Buffer): AsyncIterable<Buffer>
   /** The file's size in bytes, or undefined if it does not exist. */
   size(path: string): number | undefined
   /** The names in a folder. Empty if it does not exist. */

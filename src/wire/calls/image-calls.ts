@@ -4,6 +4,8 @@ import { defineCall, defineNodeCall, kilobytes, megabytes } from '../rpc/index.j
 
 /** A node answers `copy-image` after this time at the latest, and goes on copying. */
 export const copyPollMs = 2000
+/** With the default size of chunks, receiving a blob takes a quarter more CPU time. */
+export const blobChunkBytes = megabytes
 
 const NodeId = Type.String({ maxLength: 64 })
 const Bytes = Type.Integer({ minimum: 0, maximum: 2 ** 40 })
@@ -43,7 +45,7 @@ export const imageCalls = {
     reply: Type.Null(),
     // Far more than one node can use, so that slow nodes leave room for the others.
     limits: { ...small, timeoutMs: 20_000, perPeer: 128 },
-    streams: { output: true, stallMs: 60_000 },
+    streams: { output: true, stallMs: 60_000, chunkBytes: blobChunkBytes },
   }),
   /**
    * Removes the blobs of images that are not `used`, and the engine's images that are not `wanted`. `held` lists the
@@ -65,7 +67,7 @@ export const fetchBlobCall = defineCall({
   request: Type.Object({ image: Digest, blob: Digest, holder: NodeId }),
   reply: Type.Null(),
   limits: { ...small, timeoutMs: 30_000, perPeer: 12 },
-  streams: { output: true, stallMs: 90_000 },
+  streams: { output: true, stallMs: 90_000, chunkBytes: blobChunkBytes },
 })
 
 export type EngineImage = Omit<FoundImage, 'nodeId'>
@@ -93,6 +95,9 @@ export interface ImageSource {
    * @throws {SwarmError} InvalidArgument unless the archive has the whole image; as `find`.
    */
   receive(archive: AsyncIterable<Buffer>): Promise<string>
-  /** Streams a blob of an image that this node holds. @throws {SwarmError} NotFound. */
+  /**
+   * Streams a blob of an image that this node holds. Each chunk is valid only until the next one is requested.
+   * @throws {SwarmError} NotFound.
+   */
   readBlob(image: string, blob: string): AsyncIterable<Buffer>
 }

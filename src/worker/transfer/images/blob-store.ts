@@ -12,7 +12,8 @@ import { blobsOf, parseManifest, type BlobId, type ManifestFile } from './manife
 export type Chunks = AsyncIterable<Buffer> | Iterable<Buffer>
 export type ImageEnv = Env & Pick<IoEnv, 'files'>
 
-const batchBytes = 256 * 1024
+/** While it writes a blob, the store checks the room again after this many bytes. */
+const roomStepBytes = 256 * 1024
 /** A blob that was hashed this recently still comes from memory, so hashing it again would not test the disk. */
 const trustedForMs = 60_000
 
@@ -71,21 +72,27 @@ export class BlobStore {
     return [...this.#blobsOf(images)].reduce((sum, digest) => sum + (this.sizeOf(digest) ?? 0), 0)
   }
 
-  /** Streams a blob. The reader must verify it. */
-  read(digest: string): AsyncIterable<Buffer> {
+  /**
+   * Streams a blob. The reader must verify it.
+   * @param reused as of `Files.stream`.
+   */
+  read(digest: string, reused?: Buffer): AsyncIterable<Buffer> {
+    const chunks = this.#env.files.stream(this.#pathOf(digest), 0, reused)
     const ageMs = this.#env.monotonicMs() - (this.#hashedAtMs.get(digest) ?? -Infinity)
-    return ageMs < trustedForMs ? this.#env.files.stream(this.#pathOf(digest)) : this.#readHashing(digest)
+    return ageMs < trustedForMs ? chunks : this.#hashing(digest, chunks)
   }
 
   /** Deletes a blob that turns out to be damaged, so that the leader has the image copied again. */
-  async *#readHashing(digest: string): AsyncGenerator<Buffer> {
+  async *#hashing(digest: string, chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
     const hash = createHash('sha256')
+    let leftBytes = this.sizeOf(digest) ?? 0
     // The last chunk waits for the verdict. A reader that has all bytes may hang up before it.
     let last: Buffer | undefined
-    for await (const chunk of this.#env.files.stream(this.#pathOf(digest))) {
+    for await (const chunk of chunks) {
       hash.update(chunk)
-      if (last !== undefined) yield last
-      last = chunk
+      leftBytes -= chunk.length
+      if (leftBytes > 0) yield chunk
+      else last = Buffer.from(chunk)
     }
     if (hash.digest('hex') !== hexOf(digest)) {
       await this.#env.files.remove(this.#pathOf(digest))
@@ -132,14 +139,17 @@ export class BlobStore {
     const { files } = this.#env
     const hash = createHash('sha256')
     let size = 0
-    const note = (batch: Buffer) => {
+    let checkedBytes = 0
+    const note = (chunk: Buffer) => {
+      hash.update(chunk)
+      size += chunk.length
+      if (size <= checkedBytes) return
       // An engine does not announce a layer's size, and other programs write to this disk too.
-      this.requireRoom(batch.length)
-      hash.update(batch)
-      size += batch.length
+      this.requireRoom(chunk.length)
+      checkedBytes = size + roomStepBytes
     }
     const temporary = join(this.#blobs, `.${this.#env.randomBytes(8).toString('hex')}`)
-    await files.write(temporary, inBatches(content, note), 0o600)
+    await files.write(temporary, observed(content, note), 0o600)
     const digest = `sha256:${hash.digest('hex')}`
     await files.rename(temporary, this.#pathOf(digest))
     this.#hashedAtMs.set(digest, this.#env.monotonicMs())
@@ -174,22 +184,10 @@ export class BlobStore {
   }
 }
 
-/** Merges small chunks, because a system call for each would cost more than hashing it. */
-async function* inBatches(chunks: Chunks, onBatch: (batch: Buffer) => void): AsyncGenerator<Buffer> {
-  let waiting: Buffer[] = []
-  let size = 0
-  const take = () => {
-    const [only] = waiting
-    const batch = only?.length === size ? only : Buffer.concat(waiting)
-    waiting = []
-    size = 0
-    onBatch(batch)
-    return batch
-  }
+/** Passes chunks on, and shows each to `onChunk` first. */
+export async function* observed(chunks: Chunks, onChunk: (chunk: Buffer) => void): AsyncGenerator<Buffer> {
   for await (const chunk of chunks) {
-    waiting.push(chunk)
-    size += chunk.length
-    if (size >= batchBytes) yield take()
+    onChunk(chunk)
+    yield chunk
   }
-  if (size > 0) yield take()
 }

@@ -4,7 +4,7 @@ import { inTime } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import { SwarmError } from '../../../model/errors.js'
 import { copyPollMs, type CopyRequest, type CopyState } from '../../../wire/calls/image-calls.js'
-import type { BlobStore, Chunks } from './blob-store.js'
+import { observed, type BlobStore, type Chunks } from './blob-store.js'
 import type { EngineCache } from './engine-cache.js'
 import { blobsOf, maxManifestBytes, parseManifest, type BlobId, type ManifestFile } from './manifest.js'
 
@@ -126,22 +126,15 @@ export class CopyJob {
 
   async #fetch({ digest, size }: BlobId): Promise<AsyncIterable<Buffer>> {
     const { image, holder = '' } = this.request
-    return atMost(size, await this.#context.fetch({ image, blob: digest, holder }, this.#abort.signal))
+    const chunks = await this.#context.fetch({ image, blob: digest, holder }, this.#abort.signal)
+    let receivedBytes = 0
+    return observed(chunks, ({ length }) => {
+      receivedBytes += length
+      if (receivedBytes > size) throw new SwarmError('FailedPrecondition', 'the holder sent more than the blob')
+    })
   }
 
-  async *#counted(chunks: Chunks): AsyncGenerator<Buffer> {
-    for await (const chunk of chunks) {
-      this.#doneBytes += chunk.length
-      yield chunk
-    }
-  }
-}
-
-async function* atMost(maxBytes: number, chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
-  let size = 0
-  for await (const chunk of chunks) {
-    size += chunk.length
-    if (size > maxBytes) throw new SwarmError('FailedPrecondition', 'the holder sent more than the blob')
-    yield chunk
+  #counted(chunks: Chunks): AsyncIterable<Buffer> {
+    return observed(chunks, ({ length }) => (this.#doneBytes += length))
   }
 }

@@ -1,5 +1,6 @@
 import { isTransient, SwarmError } from '../../../model/errors.js'
 import {
+  blobChunkBytes,
   imageCalls,
   type CopyRequest,
   type CopyState,
@@ -9,7 +10,7 @@ import {
 } from '../../../wire/calls/image-calls.js'
 import { handle, handleStream, type Handler } from '../../../wire/rpc/index.js'
 import { SimulatedEngine, type HostEngine } from '../../engine/index.js'
-import { BlobStore, type Chunks, type ImageEnv } from './blob-store.js'
+import { BlobStore, observed, type ImageEnv } from './blob-store.js'
 import { CopyJob, type CopyContext, type FetchBlob } from './copy-job.js'
 import { EngineCache } from './engine-cache.js'
 import { EngineImages, type ImageDetails } from './engine-images.js'
@@ -119,7 +120,7 @@ export class NodeImages implements ImageSource {
     const manifest = blobs.manifestOf(image)
     const isPart =
       manifest !== undefined && [manifest, ...blobsOf(manifest)].some(({ digest }) => digest === blob)
-    if (isPart && blobs.sizeOf(blob) !== undefined) return blobs.read(blob)
+    if (isPart && blobs.sizeOf(blob) !== undefined) return blobs.read(blob, Buffer.allocUnsafe(blobChunkBytes))
     throw new SwarmError('NotFound', 'it no longer holds the image')
   }
 
@@ -146,16 +147,10 @@ export class NodeImages implements ImageSource {
   /** Has the engine push an image into the blob store. */
   async #store(image: ImageDetails, onProgress: FindOptions['onProgress']) {
     const { blobs } = this.#context
-    async function* counted(chunks: Chunks): AsyncGenerator<Buffer> {
-      for await (const chunk of chunks) {
-        onProgress?.(chunk.length)
-        yield chunk
-      }
-    }
     const fill = async () => {
       const pushed = await this.#push(image, {
         sizeOf: (digest) => blobs.sizeOf(digest),
-        put: (content) => blobs.put(counted(content)),
+        put: (content) => blobs.put(observed(content, ({ length }) => onProgress?.(length))),
       })
       const sizes = pushed.layers.map(async (layer) => measureLayer(layer, await blobs.lastBytes(layer, 4)))
       const manifest = writeManifest(pushed, await Promise.all(sizes))

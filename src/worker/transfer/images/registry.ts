@@ -96,6 +96,7 @@ export class LoopbackRegistry {
       await this.#changes.run(() => {
         if (this.#grants.size > 0) return
         this.#server?.close().closeAllConnections()
+        for (const socket of this.#strangers) socket.destroy()
         this.#server = undefined
       })
     }
@@ -105,7 +106,7 @@ export class LoopbackRegistry {
   async #listen(): Promise<Server> {
     const { files } = this.#env
     const server = createServer({ requestTimeout: 0 }, (request, response) => this.#admit(request, response))
-    limitRequests(server)
+    limitRequests(server, { isTrusted: (bytes) => this.#grants.has(keyOf(authorizationIn(bytes))) })
     server.on('connection', (socket: Socket) => {
       this.#strangers.add(socket.once('close', () => this.#strangers.delete(socket)))
       const [oldest] = this.#strangers
@@ -196,5 +197,6 @@ function isHangUp(error: unknown): boolean {
   return ['ECONNRESET', 'ERR_STREAM_PREMATURE_CLOSE', 'ERR_STREAM_UNABLE_TO_PIPE'].includes(code)
 }
 
+const authorizationIn = (bytes: Buffer) => /^Authorization: (.*)/m.exec(bytes.toString('latin1'))?.[1] ?? ''
 const keyOf = (authorization: string) => digestOf(Buffer.from(authorization))
 const portOf = (server: Server) => (server.address() as AddressInfo).port

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { connect } from 'node:net'
 import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
 import { memoryFiles } from '../../../../src/cli/sim/memory-files.js'
@@ -51,6 +53,16 @@ test('the password of a pull reads only its image, and only while the pull runs'
   await registry.serve(sourceOf('own'), (session) =>
     Promise.resolve(assert.equal(portOf(session), portOf(last))),
   )
+})
+
+test('the end of the last pull closes a connection that has sent nothing', async () => {
+  const { closed } = await newRegistry().serve(sourceOf('own'), async (session) => {
+    const silent = connect(portOf(session), '127.0.0.1').resume()
+    await once(silent, 'connect')
+    assert.equal((await send(session, 'GET', `blobs/${descriptorOf('own').digest}`)).text, 'own')
+    return { closed: once(silent, 'close') }
+  })
+  await closed
 })
 
 test("a source's error ends the pull at once", async () => {
