@@ -5,7 +5,7 @@ import { ImageLab } from '../test/lib/image-lab.js'
 import { Laptop } from '../test/lib/laptop.js'
 import { growthMb } from '../test/lib/memory.js'
 import { Registry } from '../test/lib/registry.js'
-import { below, quantile, type Row } from './lib/table.js'
+import { below, median, type Row } from './lib/table.js'
 
 export const imageFlags = {
   'image-mb': { type: 'string', default: '500' },
@@ -117,12 +117,8 @@ export async function measureImages(
       },
     )
     const compare = (name: string, samples: typeof rounds, timesDockerd: number) => {
-      const median = (at: 0 | 1) =>
-        quantile(
-          samples.map((pair) => pair[at].seconds).sort((a, b) => a - b),
-          0.5,
-        )
-      const figures = { skepd: 1000 * median(0), dockerd: { registry: 1000 * median(1) } }
+      const medianMs = (at: 0 | 1) => 1000 * median(samples.map((pair) => pair[at].seconds))
+      const figures = { skepd: medianMs(0), dockerd: { registry: medianMs(1) } }
       onRow({ name, unit: 'ms', lessIsBetter: true, goal: { timesDockerd }, ...figures })
     }
     const later = rounds.slice(1)

@@ -6,6 +6,8 @@ export interface ApiBenchmark {
   readonly unit: string
   /** The rate that skepd should reach, as a multiple of dockerd's rate. */
   readonly goal: number
+  /** How often the daemons take turns, if one measurement is too short to be reliable. The figure is the median. */
+  readonly rounds?: number
   readonly run: (target: Target) => Promise<number>
 }
 
@@ -89,6 +91,7 @@ export function measures(clockMs: () => number): readonly ApiBenchmark[] {
       name: 'service create, 1 client',
       unit: 'services/s',
       goal: 2,
+      rounds: 9,
       run: creation('one', 500, 1),
     },
     {

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import { startPrivateDaemons } from './daemons.js'
+import { startPrivateDaemons, type PrivateDaemon } from './daemons.js'
 import { measures, warmUp } from './measures.js'
-import type { Row } from '../lib/table.js'
+import { median, type Row } from '../lib/table.js'
 
 /** Memory is measured after each of these pauses. V8 releases unused memory only after a long idle time. */
 const rests = [
@@ -19,11 +19,13 @@ export async function measureApi(dockerdUsr: string | undefined, onRow: (row: Ro
     const names = dockerds.map(({ target }) => target.name).join(', ')
     console.error(without === undefined ? `beside ${names}:` : `without dockerd: ${without}`)
     for (const { target } of [skepd, ...dockerds]) await warmUp(target)
-    for (const { name, unit, goal, run } of measures(() => performance.now())) {
-      const figure = await run(skepd.target)
-      const dockerd: Record<string, number> = {}
-      for (const { target } of dockerds) dockerd[target.name] = await run(target)
-      onRow({ name, unit, skepd: figure, dockerd, goal: { timesDockerd: goal } })
+    for (const { name, unit, goal, rounds = 1, run } of measures(() => performance.now())) {
+      const samples = new Map([skepd, ...dockerds].map((daemon) => [daemon, new Array<number>()]))
+      for (let round = 0; round < rounds; round++)
+        for (const [{ target }, figures] of samples) figures.push(await run(target))
+      const figureOf = (daemon: PrivateDaemon) => median(samples.get(daemon) ?? [])
+      const dockerd = Object.fromEntries(dockerds.map((daemon) => [daemon.target.name, figureOf(daemon)]))
+      onRow({ name, unit, skepd: figureOf(skepd), dockerd, goal: { timesDockerd: goal } })
     }
     for (const { name, waitMs } of rests) {
       await delay(waitMs)

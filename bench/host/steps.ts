@@ -1,5 +1,5 @@
 import { setTimeout } from 'node:timers/promises'
-import { quantile } from '../lib/table.js'
+import { median } from '../lib/table.js'
 import { dnsPeer } from '../../test/lib/dns.js'
 import { eventually } from '../../test/lib/eventually.js'
 import { measureDns, resolveOwnService } from './dns.js'
@@ -18,12 +18,6 @@ const replicas = 31
 const networks = 30
 /** A pause that lets the daemons finish their work, and the kernel free the namespaces of removed containers. */
 export const restMs = 1000
-
-export const median = (figures: readonly number[]): number =>
-  quantile(
-    [...figures].sort((a, b) => a - b),
-    0.5,
-  )
 
 /**
  * Runs `work`, which must start `count` more containers.

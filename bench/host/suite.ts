@@ -1,9 +1,9 @@
-import type { Row } from '../lib/table.js'
+import { median, type Row } from '../lib/table.js'
 import type { EngineKind } from '../../test/lib/engine-command.js'
 import { findProgram, needs } from '../../test/lib/needs.js'
 import { formatHostRow, hostHeader, rowsOf, type Figures } from './figures.js'
 import { contenders, Lab, type Contender } from './lab.js'
-import { measureSteps, median, stepNames } from './steps.js'
+import { measureSteps, stepNames } from './steps.js'
 import { measureSampling } from './usage.js'
 import { measureEngineGrowth, measureWorkerGrowth, measureWorkerMemory } from './worker.js'
 

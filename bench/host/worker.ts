@@ -1,10 +1,11 @@
 import { setTimeout } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { eventually } from '../../test/lib/eventually.js'
+import { median } from '../lib/table.js'
 import type { Figures } from './figures.js'
 import { outsideAddress, type Lab } from './lab.js'
 import { cpuMs, measureIdle, memoryMb } from './processes.js'
-import { median, restMs, timeStarts } from './steps.js'
+import { restMs, timeStarts } from './steps.js'
 
 /** Measures a worker's memory, and how the cost of a task grows with the size of its host. */
 

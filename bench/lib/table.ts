@@ -95,3 +95,9 @@ function digits(figure: number): string {
 function line(name: string, cells: readonly string[]): string {
   return `${name.padEnd(nameWidth)}${cells.map((cell) => cell.padStart(11)).join('')}`.trimEnd()
 }
+
+export const median = (figures: readonly number[]): number =>
+  quantile(
+    [...figures].sort((a, b) => a - b),
+    0.5,
+  )

@@ -12,7 +12,9 @@ test('chunks of any size are written and read in order, although buffers are reu
   const folder = mkdtempSync(join(tmpdir(), 'skep-files-'))
   t.after(() => rmSync(folder, { recursive: true }))
   const [path, copy] = [join(folder, 'file'), join(folder, 'copy')]
-  const chunks = [300_000, 1, 200_000, 62_143, 7, 0, 262_144, 200_000, 100_000].map((size) => randomBytes(size))
+  const chunks = [300_000, 1, 200_000, 62_143, 7, 0, 262_144, 200_000, 100_000].map((size) =>
+    randomBytes(size),
+  )
   const whole = Buffer.concat(chunks)
   await systemFiles.write(path, Readable.from(chunks), 0o600)
   assert.ok(readFileSync(path).equals(whole))

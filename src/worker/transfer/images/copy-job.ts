@@ -130,7 +130,8 @@ export class CopyJob {
     let receivedBytes = 0
     return observed(chunks, ({ length }) => {
       receivedBytes += length
-      if (receivedBytes > size) throw new SwarmError('FailedPrecondition', 'the holder sent more than the blob')
+      if (receivedBytes > size)
+        throw new SwarmError('FailedPrecondition', 'the holder sent more than the blob')
     })
   }
 

@@ -120,7 +120,8 @@ export class NodeImages implements ImageSource {
     const manifest = blobs.manifestOf(image)
     const isPart =
       manifest !== undefined && [manifest, ...blobsOf(manifest)].some(({ digest }) => digest === blob)
-    if (isPart && blobs.sizeOf(blob) !== undefined) return blobs.read(blob, Buffer.allocUnsafe(blobChunkBytes))
+    if (isPart && blobs.sizeOf(blob) !== undefined)
+      return blobs.read(blob, Buffer.allocUnsafe(blobChunkBytes))
     throw new SwarmError('NotFound', 'it no longer holds the image')
   }
 
