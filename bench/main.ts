@@ -8,6 +8,7 @@ import { needs } from '../test/lib/needs.js'
 import { measureApi } from './api/suite.js'
 import { clusterFigures, idleFigures, type ClusterFigure } from './cluster-figures.js'
 import { hostFlags, measureHost } from './host/suite.js'
+import { measureHttps } from './https.js'
 import { imageFlags, measureImages } from './images.js'
 import { reportOf } from './lib/report.js'
 import { below, formatRow, header, type Row } from './lib/table.js'
@@ -53,6 +54,7 @@ const suites: Readonly<Record<string, () => Promise<void>>> = {
     await printThroughput()
   },
   images: () => measureImages(values, onRow),
+  https: () => measureHttps(onRow),
   users: () => measureUsers(onRow),
   migrate: () => measureMigration(onRow),
   // This suite prints its own table.

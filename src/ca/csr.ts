@@ -14,7 +14,7 @@ import {
   toDer,
   unsignedInteger,
 } from './der.js'
-import { distinguishedName, signedDer } from './issue.js'
+import { altNames, distinguishedName, signedDer } from './issue.js'
 import { publicKeyDer } from './keys.js'
 import { formatPem, parsePem } from './pem.js'
 
@@ -32,6 +32,16 @@ export function createCsr(key: KeyObject): string {
 }
 
 const extensionRequestOid = '1.2.840.113549.1.9.14'
+
+/** Creates a PKCS#10 request in DER for the certificate of a web server. */
+export function createHostCsr(key: KeyObject, host: string): Buffer {
+  return signedDer(algorithmOfKey(key), key, [
+    unsignedInteger(Buffer.of(0)),
+    distinguishedName({}),
+    fromDer(publicKeyDer(key)),
+    explicit(0, sequence(oid(extensionRequestOid), set(sequence(altNames([host]))))),
+  ])
+}
 
 /** Creates a PKCS#10 request in PEM with the same subject, key and extensions as `certificate`. */
 export function createRootCsr(certificate: Certificate, key: KeyObject): string {

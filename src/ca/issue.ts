@@ -149,7 +149,6 @@ function issueLeaf(
   spki: Uint8Array,
 ): string {
   const issuer = fromDer(signer.certificate.subjectDer)
-  const altNames = extension(extensionOids.subjectAltName, false, sequence(...names.map(altName)))
   const der = signedDer(signer.algorithm, signer.key, [
     ...head(env, signer.algorithm, issuer, dates, subject, spki),
     extensions(
@@ -158,10 +157,15 @@ function issueLeaf(
       extension(extensionOids.basicConstraints, true, sequence()),
       extension(extensionOids.subjectKeyIdentifier, false, octetString(keyIdOf(spki))),
       authorityKeyId(signer),
-      ...(names.length > 0 ? [altNames] : []),
+      ...(names.length > 0 ? [altNames(names)] : []),
     ),
   ])
   return formatPem('CERTIFICATE', der) + signer.intermediatesPem
+}
+
+/** Encodes the extension `subjectAltName`. */
+export function altNames(names: readonly string[]): Asn1 {
+  return extension(extensionOids.subjectAltName, false, sequence(...names.map(altName)))
 }
 
 /** Encodes a `dNSName` or an `iPAddress` of RFC 5280. */

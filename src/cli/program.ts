@@ -14,6 +14,7 @@ const loaders = new Map<string, () => Promise<CommandUnknownOpts>>([
   ['explain', async () => (await import('./explain/command.js')).explainCommand],
   ['grant', async () => (await import('./users/grant.js')).grantCommand],
   ['history', async () => (await import('./history/command.js')).historyCommand],
+  ['http', async () => (await import('./http/command.js')).httpCommand],
   ['label', async () => (await import('./label/command.js')).labelCommand],
   ['migrate', async () => (await import('./migrate/command.js')).migrateCommand],
   ['net', async () => (await import('./net/command.js')).netCommand],

@@ -33,6 +33,7 @@ export function hostNetwork(
       return { ...network.description, ...(faults.length > 0 && { faults }) }
     },
     setTables: (tables) => network.setTables(tables),
+    watchSilentPeers: (listener) => network.watchSilentPeers(listener),
     remove: () => network.remove(),
   }
 }

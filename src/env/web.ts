@@ -1,8 +1,11 @@
+import { Resolver } from 'node:dns/promises'
 import { request as httpRequest, type IncomingMessage } from 'node:http'
 import { request as httpsRequest } from 'node:https'
 
 /** Requests to servers outside the swarm. */
 export interface Web {
+  /** Returns the A and AAAA records of a name, and ignores `/etc/hosts`. @throws if the DNS server fails. */
+  addressesOf(name: string): Promise<readonly string[]>
   /** Follows no redirects. @throws if there is no complete response of a sensible size. */
   request(request: WebRequest, signal: AbortSignal): Promise<WebResponse>
 }
@@ -22,8 +25,19 @@ export interface WebResponse {
 }
 
 const maxBodyBytes = 256 * 1024
+const resolverLimits = { timeout: 2000, tries: 2 }
 
 export const systemWeb: Web = {
+  async addressesOf(name) {
+    const resolver = new Resolver(resolverLimits)
+    const orNone = (error: NodeJS.ErrnoException) => {
+      if (error.code === 'ENODATA' || error.code === 'ENOTFOUND') return []
+      throw error
+    }
+    const records = [resolver.resolve4(name).catch(orNone), resolver.resolve6(name).catch(orNone)]
+    return (await Promise.all(records)).flat()
+  },
+
   async request({ method, url, headers, body }, signal) {
     const send = url.startsWith('https:') ? httpsRequest : httpRequest
     const response = await new Promise<IncomingMessage>((resolve, reject) => {

@@ -43,6 +43,7 @@ import { nodesWithOtherRoles, presentRole } from './members/present-role.js'
 import { resign } from './members/resign.js'
 import { roleLoop } from './members/role-manager.js'
 import { rootRotationLoop, clusterTlsInfo, unconvergedNodes } from './ca/root-rotation.js'
+import { certificateLoop } from './certificates/certificate-loop.js'
 import type { TunnelRequest } from '../wire/calls/manager-calls.js'
 import type { CalleeOf } from '../wire/rpc/index.js'
 import { inspectThrough } from '../wire/calls/inspect-data.js'
@@ -406,6 +407,7 @@ export class Manager {
       schedulerLoop,
       rebalancerLoop,
       ...this.#transferLoops,
+      certificateLoop(this.#web),
       versionLoop,
       acknowledgementLoop((node) => this.managerStatus(node)),
       notifyLoop((node) => this.managerStatus(node), this.#web),

@@ -1,3 +1,4 @@
+import type { Route } from './labels/http.js'
 import type { PortConfig } from './spec/index.js'
 
 /**
@@ -81,6 +82,10 @@ export interface DataPathEndpoint {
    * not yet listening for connections. Absent once it is `serving`.
    */
   readonly phase?: 'starting' | 'started'
+  /** The task's label `skep.http`. Only in the proxy network. */
+  readonly routes?: readonly Route[]
+  /** Set for a task with the label `skep.http.proxy`. Only in the proxy network. */
+  readonly isProxy?: true
 }
 
 export interface DataPathService {

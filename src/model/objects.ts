@@ -19,6 +19,7 @@ import type { UserRole } from './access.js'
 import type { CronStatus } from './cron.js'
 import type { DataPathDescription } from './data-path.js'
 import type { Dependency } from './dependencies.js'
+import type { ChainAndKey, orderFailures } from './sites.js'
 import type { TaskState } from './task-state.js'
 import type { MoveState } from './volume-move.js'
 import type { DiskPressure } from './disk.js'
@@ -488,6 +489,8 @@ export interface Cluster extends Meta {
   readonly rootCa: RootCa
   /** Signs the certificates of users and of their port. It is not `rootCa`, so that no user can pose as a node. */
   readonly accessCa?: { readonly certPem: string; readonly keyPem: string }
+  /** The key of the swarm's account with every ACME server. Absent until the first order. */
+  readonly acmeKeyPem?: string
   readonly joinTokens: { readonly worker: string; readonly manager: string }
   /** The 32-byte key that encrypts the managers' keys at rest, in base64. Absent without autolock. */
   readonly unlockKey?: string
@@ -616,6 +619,35 @@ export interface AuditRecord extends Meta {
   readonly count: number
 }
 
+/** The certificate that the leader gets for a host name in a label `skep.http`. The ID is that name. */
+export interface HostCertificate extends Meta {
+  readonly issued?: ChainAndKey & {
+    /** The URL of the ACME directory that has issued it. */
+    readonly directory: string
+    readonly notBeforeMs: number
+    readonly notAfterMs: number
+    readonly renewAtMs: number
+    /** When to ask the authority again whether it wants an earlier renewal. */
+    readonly reviewAtMs: number
+  }
+  /** The order in progress, with the key of its certificate. */
+  readonly order?: { readonly directory: string; readonly url: string; readonly keyPem: string }
+  readonly failure?: OrderFailure
+}
+
+/** The failed attempts to get a certificate since the last success. */
+export interface OrderFailure {
+  readonly cause: (typeof orderFailures)[number]
+  /** Why the last attempt failed. */
+  readonly text: string
+  /** The swarm's ACME settings at that time, as JSON. The counts start again when they change. */
+  readonly settings: string
+  readonly count: number
+  readonly refusals: number
+  readonly sinceMs: number
+  readonly retryAtMs: number
+}
+
 /** Maps each table of the store to the type of its objects. */
 export interface Tables {
   readonly services: Service
@@ -631,6 +663,7 @@ export interface Tables {
   readonly localVolumes: LocalVolume
   readonly volumeMoves: VolumeMove
   readonly localImages: LocalImage
+  readonly certificates: HostCertificate
   readonly clusters: Cluster
   readonly users: User
   readonly stacks: StackAccess
@@ -649,6 +682,7 @@ export const tableNames = [
   'localVolumes',
   'volumeMoves',
   'localImages',
+  'certificates',
   'services',
   'revisions',
   'deployments',

@@ -1,7 +1,9 @@
 import type { FastifyInstance } from 'fastify'
+import type { Env } from '../env/env.js'
 import { findService } from '../manager/control/lookup.js'
 import type { Problems, ProblemScope } from '../manager/problems/index.js'
 import type { Problem, ProblemFacts } from '../manager/problems/problem.js'
+import type { SiteState } from '../manager/problems/sites.js'
 import { hasCode, SwarmError } from '../model/errors.js'
 import type { NodeState, Service } from '../model/objects.js'
 import { stackOf } from '../model/stack.js'
@@ -21,6 +23,7 @@ import type { Plain, RouteContext, WithId } from './context.js'
 import { sendJson } from './http/response.js'
 import { countManagers, type ManagerCount } from './manager-count.js'
 import { mixedVersionsText, nodeVersions } from './node-versions.js'
+import type { SiteResponse } from './schema/sites.js'
 import { statusOperations as operations } from './schema/status.js'
 import { cronStateOf } from './services/cron.js'
 import { revisionEntries } from './services/revision-entries.js'
@@ -35,10 +38,10 @@ export function statusRoutes(app: FastifyInstance, { backend, env }: RouteContex
     const { view } = manager
     const { name = '' } = query
     const versions = nodeVersions(view)
-    const facts = problemFacts(manager, hasLeader)
+    const facts = problemFacts(env, manager, hasLeader)
     const { nowMs } = facts
     const services = selectServices(view, name)
-    const { findProblems } = await loadProblems()
+    const { findProblems, siteStates } = await loadProblems()
     const found = findProblems(facts, name === '' ? undefined : scopeOf(view, name, services))
     const portProblem = name === '' ? backend.userPortProblem?.() : undefined
     const ofPort = portProblem === undefined ? [] : [{ text: portProblem, services: [] }]
@@ -49,7 +52,13 @@ export function statusRoutes(app: FastifyInstance, { backend, env }: RouteContex
         // Compute stability only if the request names a service or stack: it is too slow for a whole swarm.
         const stability = name !== '' && { stability: stabilityOf(view, service, state, nowMs) }
         const cron = cronStateOf(service, env.nowMs())
-        return { ...describe(view, service, state), ...stability, ...(cron && { cron }) }
+        const sites = siteStates(facts, service).map(describeSite)
+        return {
+          ...describe(view, service, state),
+          ...stability,
+          ...(cron && { cron }),
+          ...(sites.length > 0 && { sites }),
+        }
       })
       .sort(worstFirst)
     const managers = countManagers(manager)
@@ -82,7 +91,7 @@ export function statusRoutes(app: FastifyInstance, { backend, env }: RouteContex
     async ({ access, params: { id } }, reply) => {
       const manager = await access.manager()
       const { findProblems } = await loadProblems()
-      const { open, acknowledged } = findProblems(problemFacts(manager, true))
+      const { open, acknowledged } = findProblems(problemFacts(env, manager, true))
       const problem = [...open, ...acknowledged].find((other) => other.id === id)
       if (problem === undefined) {
         throw new SwarmError('NotFound', `problem ${id} not found: 'skep status' lists the current problems`)
@@ -97,9 +106,20 @@ export function statusRoutes(app: FastifyInstance, { backend, env }: RouteContex
   )
 }
 
-export function problemFacts(manager: ManagerReader, hasLeader: boolean): ProblemFacts {
-  const { view, clock } = manager
-  return { view, nowMs: clock.nowMs(), hasLeader, managerStatus: (node) => manager.managerStatus(node) }
+export function problemFacts(
+  env: Env,
+  manager: ManagerReader & Pick<ProblemFacts, 'wholeView'>,
+  hasLeader: boolean,
+): ProblemFacts {
+  const { view, wholeView = view, clock } = manager
+  return {
+    view,
+    wholeView,
+    nowMs: clock.nowMs(),
+    unixMs: env.nowMs(),
+    hasLeader,
+    managerStatus: (node) => manager.managerStatus(node),
+  }
 }
 
 /** A stack's scope includes its removed services, because they may have left data behind. */
@@ -162,6 +182,16 @@ function describe(view: View, service: Service, state: ServiceState) {
         changes: last.changes,
       },
     }),
+  }
+}
+
+function describeSite({ url, tasks, certificate, expiresAtMs, failure }: SiteState): SiteResponse {
+  return {
+    url,
+    tasks,
+    certificate,
+    ...(expiresAtMs !== undefined && { expiresAt: formatTime(expiresAtMs) }),
+    ...(failure && { cause: failure.cause, reason: failure.text }),
   }
 }
 

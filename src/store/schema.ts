@@ -15,6 +15,7 @@ import type {
   Task,
   Volume,
 } from '../model/objects.js'
+import { isProxy, isSite, joinsProxyNetwork, proxyNetwork } from '../model/sites.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { stackOf } from '../model/stack.js'
 import { indexBy, Table, type IndexRule, type ReadTable } from './table.js'
@@ -26,7 +27,9 @@ const byName = <T extends { readonly spec: { readonly Name?: string } }>() =>
 const byStack = <T extends Parameters<typeof stackOf>[0]>() => indexBy((object: T) => stackOf(object), itself)
 
 const targets = (spec: ServiceSpec) =>
-  [...(spec.TaskTemplate?.Networks ?? []), ...(spec.Networks ?? [])].flatMap(({ Target }) => Target ?? [])
+  [...(spec.TaskTemplate?.Networks ?? []), ...(spec.Networks ?? [])]
+    .flatMap(({ Target }) => Target ?? [])
+    .concat(joinsProxyNetwork(spec.Labels) ? proxyNetwork.id : [])
 
 /** Returns a service's published ports, both those requested in its spec and those assigned by the allocator. */
 const publishedPorts = ({ spec, endpoint }: Service) =>
@@ -64,6 +67,7 @@ const indexes = {
   },
   volumeMoves: {},
   localImages: {},
+  certificates: {},
   services: {
     name: byName<Service>(),
     stack: byStack<Service>(),
@@ -71,6 +75,11 @@ const indexes = {
     network: indexBy(({ spec }: Service) => spec, targets),
     /** Finds the services that mount a local volume or host path, by `volumeKey`. Templated mounts are not indexed. */
     localVolume: indexBy(({ spec }: Service) => spec, commonVolumeKeys),
+    /** Finds the services with the label `skep.http` by the key `site`, and the proxies by `proxy`. */
+    http: indexBy(
+      ({ spec }: Service) => spec.Labels,
+      (labels) => [...(isSite(labels) ? ['site'] : []), ...(isProxy(labels) ? ['proxy'] : [])],
+    ),
     /** Finds the services that publish a port, such as `8080/tcp`. */
     publishedPort: indexBy((service: Service) => service, publishedPorts),
     /** Finds the services whose current spec uses a secret, by secret ID. */
@@ -160,6 +169,7 @@ export function emptyTables(): TableSet {
     localVolumes: new Table(indexes.localVolumes),
     volumeMoves: new Table(indexes.volumeMoves),
     localImages: new Table(indexes.localImages),
+    certificates: new Table(indexes.certificates),
     services: new Table(indexes.services),
     revisions: new Table(indexes.revisions),
     deployments: new Table(indexes.deployments),

@@ -63,6 +63,7 @@ export class Draft implements Tx {
   readonly localVolumes: View['localVolumes']
   readonly volumeMoves: View['volumeMoves']
   readonly localImages: View['localImages']
+  readonly certificates: View['certificates']
   readonly services: View['services']
   readonly revisions: View['revisions']
   readonly deployments: View['deployments']
@@ -91,6 +92,7 @@ export class Draft implements Tx {
     this.localVolumes = head.localVolumes
     this.volumeMoves = head.volumeMoves
     this.localImages = head.localImages
+    this.certificates = head.certificates
     this.services = head.services
     this.revisions = head.revisions
     this.deployments = head.deployments

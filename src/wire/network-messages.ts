@@ -6,6 +6,7 @@ import type {
   DataPathNode,
   DataPathService,
 } from '../model/data-path.js'
+import type { Sites } from '../model/sites.js'
 import { PortConfigSchema } from '../model/spec/index.js'
 import { Id, Lines, WholeNumber } from './bounds.js'
 
@@ -65,6 +66,8 @@ const NetworkSchema = typed<DataPathNetwork>(
   }),
 )
 
+const place = { host: Type.String(), path: Type.String() }
+
 const EndpointSchema = typed<DataPathEndpoint>(
   Type.Object({
     id: Type.String(),
@@ -74,6 +77,8 @@ const EndpointSchema = typed<DataPathEndpoint>(
     names: Type.Array(Type.String()),
     serving: Type.Boolean(),
     phase: Type.Optional(Type.Enum(['starting', 'started'])),
+    routes: Type.Optional(Type.Array(Type.Object({ ...place, port: Type.Integer() }))),
+    isProxy: FlagSchema,
   }),
 )
 
@@ -124,8 +129,20 @@ const NetworkTablesSchema = Type.Object({
 })
 export type NetworkTablesMessage = Static<typeof NetworkTablesSchema>
 
+const SitesSchema = typed<Sites>(
+  Type.Object({
+    routes: Type.Array(Type.Object({ ...place, serviceId: Type.String(), tls: Type.String() })),
+    certificates: Type.Array(Type.Object({ chainPem: Type.String(), keyPem: Type.String() })),
+    thumbprint: Type.String(),
+  }),
+)
+
 /** The network messages from a manager to an agent. */
-export const networkManagerSchemas = { 'network-tables': NetworkTablesSchema }
+export const networkManagerSchemas = {
+  'network-tables': NetworkTablesSchema,
+  /** Replaces the routes and certificates for the node's proxies. It has none after the last proxy has stopped. */
+  sites: Type.Object({ type: Type.Literal('sites'), sites: Type.Optional(SitesSchema) }),
+}
 
 /** The network messages from an agent to a manager. */
 export const networkAgentSchemas = {

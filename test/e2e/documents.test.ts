@@ -56,6 +56,7 @@ const before: Readonly<Record<string, string>> = {
     sed -i s/1.27/1.28/ compose.yaml`,
   'docs/disks.md': 'docker swarm init',
   'docs/hosts.md': addNode2,
+  'docs/https.md': 'docker swarm init && docker service create -d --name shop_web busybox',
   'docs/metrics.md': 'docker swarm init && docker service create -d --name web --replicas 3 busybox',
   'docs/migrate-by-hand.md': `docker swarm init
     echo abc | docker config create site.yml -`,
@@ -134,6 +135,12 @@ const notRun: Readonly<Record<string, readonly string[]>> = {
   'e2e/deploy-example': ['skep deploy hello', 'sed -i s/Hello/', 'skep history hello'],
   'e2e/users-engines': ['DOCKER_CONTEXT=prod', 'curl --cacert'],
   'e2e/doctor-faults': ['skep doctor'],
+  'e2e/https': ['skep http ls'],
+  'e2e/https-faults': [
+    'docker network create --driver overlay --opt encrypted --subnet 10.200',
+    'cat fullchain.pem',
+    'docker service update --label-add skep.http.tls',
+  ],
   'e2e/local-images': ['docker build', 'docker service create --name app --label skep.image'],
   'e2e/network': ['docker stack deploy', 'wget'],
   'e2e/network-faults': ['skep net diff'],

@@ -91,6 +91,19 @@ export function newImportedRoot(
   return { certPem, keyPem: privateKeyPem(key) }
 }
 
+/** A web server's certificate that `issuer` has signed, followed by its key. */
+export function newServerPem(
+  issuer: Root,
+  hosts: readonly string[],
+  wish: Partial<CertificateWish> = {},
+): string {
+  const key = newKey('ec')
+  return (
+    signCertificate({ subject: {}, hosts, ...wish, publicKeyDer: publicKeyDer(key) }, issuer) +
+    privateKeyPem(key)
+  )
+}
+
 /** A CA that `issuer` has signed. */
 export function newIntermediate(issuer: Root, commonName: string): Root {
   const key = newKey('ec')

@@ -1,8 +1,8 @@
-// Programs from Debian and conda-forge, without installing them on the machine.
+// Programs from Debian, conda-forge and Go's modules, without installing them on the machine.
 import { execFileSync } from 'node:child_process'
-import { mkdirSync, readdirSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { cachedFile } from './cache.js'
+import { cachedFile, toolCaches } from './cache.js'
 import { online } from './sandbox.js'
 
 /**
@@ -33,5 +33,18 @@ export function condaProgram(name: string, version: string, program = name): str
     const folders = ['--root-prefix', scratch, '--prefix', prefix]
     execFileSync(...online('micromamba', 'create', ...flags, ...folders, `${name}=${version}`))
     return join(prefix, 'bin', program)
+  })
+}
+
+/**
+ * The path of a static program that Go builds. Needs `go`.
+ * @param source a package with its version, such as `example.org/tool@v1.0.0`, or the path of one file.
+ */
+export function goProgram(name: string, source: string): string {
+  const isFile = source.endsWith('.go')
+  return cachedFile(name, [isFile ? readFileSync(source, 'utf8') : source], (scratch) => {
+    const env = { ...process.env, ...toolCaches(), CGO_ENABLED: '0', GOBIN: scratch }
+    execFileSync(...online('go', 'install', source), { cwd: scratch, env })
+    return join(scratch, name)
   })
 }

@@ -64,7 +64,10 @@ export class SimulatedEnv implements IoEnv {
     return Buffer.from(Array.from({ length }, () => this.randomInt(256)))
   }
 
-  readonly web: Web = { request: () => Promise.reject(new Error('this test has no web')) }
+  readonly web: Web = {
+    addressesOf: () => Promise.resolve([]),
+    request: () => Promise.reject(new Error('this test has no web')),
+  }
 
   openDatabase(path: string, schema: readonly string[]): Promise<DatabaseThread> {
     return DatabaseThread.open(path, { schema, log: this.log })

@@ -89,6 +89,8 @@ function serviceWays({ secret, config, network }: OtherStack): Readonly<Record<s
     'a foreign container name': { ...label('skep.container-name', 'db'), task: shared },
     'a published port': { EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 443 }] } },
     'a domain': label('traefik.http.routers.shop_web.rule', 'Host(`bank.example.org`)'),
+    'a host name': label('skep.http', 'bank.example.org:80'),
+    'the keys of all sites': label('skep.http.proxy', 'true'),
     'a log driver': { task: { LogDriver: { Name: 'syslog' } } },
     'an option of the default log driver': {
       task: { LogDriver: { Options: { 'syslog-address': 'unix:///x' } } },

@@ -14,9 +14,16 @@ const layers: readonly (readonly string[])[] = [
   ['wire', 'raft', 'store', 'ca', 'worker/engine', 'worker/dataplane', 'cli/compose', 'systemd'],
   ['manager/loop', 'manager/policy', 'client'],
   [
-    ...['events', 'orchestrator', 'allocator', 'scheduler', 'dispatcher', 'transfer', 'csi'].map(
-      (name) => `manager/${name}`,
-    ),
+    ...[
+      'events',
+      'orchestrator',
+      'allocator',
+      'scheduler',
+      'dispatcher',
+      'transfer',
+      'csi',
+      'certificates',
+    ].map((name) => `manager/${name}`),
     ...['executor', 'doctor', 'transfer', 'csi'].map((name) => `worker/${name}`),
   ],
   ['worker/agent', 'manager'],

@@ -15,6 +15,7 @@ import { momentOf, momentOfRevision, timeline } from '../model/timeline.js'
 import { Charts } from '../parts/charts.js'
 import { ask, mayAct } from '../parts/dialog.js'
 import { showLogs } from '../parts/drawer.js'
+import { Sites } from '../parts/sites.js'
 import { Slots } from '../parts/slots.js'
 import { Timeline } from '../parts/timeline.js'
 import { Problems, ServiceMark } from '../parts/problems.js'
@@ -84,6 +85,7 @@ function Details({ service }: { readonly service: Service }) {
       <Problems
         matches={({ kind, services }) => kind !== 'service' && services.includes(serviceName(service))}
       />
+      <Sites of={[state]} />
       <Charts of={usageOfService.value.get(id)} limitName="limit" />
       <section aria-labelledby="tasks">
         <h2 id="tasks">Tasks</h2>

@@ -10,6 +10,7 @@ import { Dots } from '../parts/dots.js'
 import { Filter, matchesFilter } from '../parts/filter.js'
 import { ServiceMark } from '../parts/problems.js'
 import { usageColumns } from '../parts/meter.js'
+import { Sites } from '../parts/sites.js'
 import { Table, type Column } from '../parts/table.js'
 
 const stackLabel = 'com.docker.stack.namespace'
@@ -78,6 +79,7 @@ export function ServicesPage() {
         headingOf={(service) => stackOf(service) || 'Without a stack'}
         empty={services.value.length === 0 ? 'There are no services.' : 'No service matches.'}
       />
+      <Sites of={stacks.map(({ ID }) => stateOf.value.get(ID))} />
       <UsageWarnings />
     </>
   )

@@ -1,3 +1,4 @@
+import { tlsSecretOf } from '../../model/sites.js'
 import { findCycle } from '../../model/dependencies.js'
 import type { ComposeModel, Named, ServiceModel } from './model.js'
 import { ComposeError, type Positions } from './positions.js'
@@ -47,7 +48,10 @@ export function checkReferences(model: ComposeModel, all: Named<ServiceModel>, p
 
 /** Leaves out networks, volumes, configs and secrets that no service uses. */
 export function withoutUnused(model: ComposeModel): ComposeModel {
-  const used = Object.values(model.services).flatMap(references)
+  const services = Object.values(model.services)
+  const presented = services.flatMap(({ deploy }) => tlsSecretOf(deploy?.labels) ?? [])
+  const certificates = Object.entries(model.secrets).filter(([, { name }]) => presented.includes(name))
+  const used = [...services.flatMap(references), ...certificates.map(([key]) => ['secrets', key])]
   const keep = <T>(kind: Kind, resources: Named<T>): Named<T> =>
     Object.fromEntries(
       Object.entries(resources).filter(([key]) =>

@@ -1,5 +1,6 @@
 import { tolerating, type DaemonClient } from '../../client/daemon-client.js'
 import type { SwarmState } from '../../routes/schema/types.js'
+import { sitesIn } from '../status/sites.js'
 import { problemLines, warningLine } from '../status/text.js'
 import { logTail } from './log-tail.js'
 import { readTimeoutMs, type DeployTimeout } from './timeout.js'
@@ -8,7 +9,8 @@ import { DeployProgress, type Expected, type Outcome } from './progress.js'
 type Status = Pick<SwarmState, 'services' | 'problems' | 'warnings'>
 
 /**
- * Prints the progress of a deployment's services until all are stable or one has failed.
+ * Prints the progress of a deployment's services until all are stable or one has failed. Then it waits for
+ * their first certificates, and prints their URLs.
  * @param name the stack, or a single service.
  * @returns `troubled` if the services run, but a problem of theirs still needs a person.
  * @throws {OutOfTime} if the swarm is still unreachable at the timeout.
@@ -32,7 +34,8 @@ export async function follow(
         console.error(oneShotText(service))
     }
     if (outcome === 'failed') return outcome
-    if (outcome === 'converged') return conclude(name, expected, status)
+    const isOrdering = sitesIn(status.services).some(({ certificate }) => certificate === 'ordering')
+    if (outcome === 'converged' && !isOrdering) return conclude(name, expected, status, print)
   } while (!timeout.isOver)
   console.error(`${name} has not converged in time; 'skep status ${name}' says why`)
   return 'late'
@@ -47,12 +50,15 @@ function oneShotText(name: string): string {
   ].join('\n')
 }
 
-/** Prints the problems that remain after all services have become stable. */
+/** Prints the URLs that are served, and the problems that remain after all services have become stable. */
 function conclude(
   name: string,
   expected: readonly Expected[],
   { services, problems, warnings }: Status,
+  print: (line: string) => void,
 ): 'converged' | 'troubled' {
+  for (const { serviceName, url, certificate, cause } of sitesIn(services))
+    if (cause !== 'no-proxy' && ['valid', 'off'].includes(certificate)) print(`${serviceName} is at ${url}`)
   for (const warning of warnings) console.error(warningLine(warning))
   // The deployment has just seen these services stay up, while the status remembers a failure for a while.
   const isWatched = (service: string) =>

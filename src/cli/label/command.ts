@@ -26,19 +26,27 @@ ${labelLines.join('\n')}`,
   .addOption(hostOption())
   .addOption(formatOption('KEY=VALUE lines, or a JSON object with all labels'))
   .action(async (added, { rm, host, format }) => {
-    const api = new DaemonClient(host)
-    const inspect = async () => (await api.json('GET', '/swarm')) as SwarmResponse
-    if (added.length + rm.length > 0) {
-      const { Spec, Version } = await inspect()
-      // Send the whole spec, because the daemon would reset any missing setting.
-      const json = { ...Spec, Labels: changedLabels(Spec.Labels ?? {}, added, rm) }
-      await api.json('POST', `/swarm/update?version=${Version.Index}`, { json })
-    }
-    // Print what the swarm has stored, which hides the URL of skep.notify.
-    const labels = changedLabels((await inspect()).Spec.Labels ?? {}, [], [])
+    const labels = await relabelSwarm(new DaemonClient(host), added, rm)
     if (format === 'json') console.log(JSON.stringify(labels, undefined, 2))
     else for (const [key, value] of Object.entries(labels)) console.log(`${key}=${value}`)
   })
+
+/** Changes the swarm's labels as `changedLabels` does, and returns all of them. */
+export async function relabelSwarm(
+  api: DaemonClient,
+  added: readonly string[],
+  removed: readonly string[],
+): Promise<Labels> {
+  const inspect = async () => (await api.json('GET', '/swarm')) as SwarmResponse
+  if (added.length + removed.length > 0) {
+    const { Spec, Version } = await inspect()
+    // Send the whole spec, because the daemon would reset any missing setting.
+    const json = { ...Spec, Labels: changedLabels(Spec.Labels ?? {}, added, removed) }
+    await api.json('POST', `/swarm/update?version=${Version.Index}`, { json })
+  }
+  // Return what the swarm has stored, which hides the URL of skep.notify.
+  return changedLabels((await inspect()).Spec.Labels ?? {}, [], [])
+}
 
 /**
  * Removes and adds labels, and returns the result sorted by key.

@@ -3,10 +3,11 @@ import type { CronState } from '../../routes/schema/cron.js'
 import type { SwarmState } from '../../routes/schema/types.js'
 import { changeText, timeText } from '../change-text.js'
 import { table } from '../table.js'
+import { siteLines, sitesIn } from './sites.js'
 
 /**
- * Formats the status: a one-sentence summary, a row for each service that has not converged, the cron jobs, and the
- * problems with their advice.
+ * Formats the status: a one-sentence summary, a row for each service that has not converged, the cron jobs, the
+ * sites, and the problems with their advice.
  * @param all whether to list converged services too.
  */
 export function statusText(
@@ -32,11 +33,13 @@ export function statusText(
       return lastChange === undefined ? [first] : [first, ['', '', '', lastChangeText(lastChange)]]
     })
   const header = ['SERVICE', 'STATE', 'RUNNING', 'REASON, AND THE LAST CHANGE']
+  const sites = sitesIn(services)
   const accepted = acknowledged.map(({ acknowledgedAt, text }) => [timeText(acknowledgedAt), text])
   return [
     summary,
     ...(rows.length === 0 ? [] : ['', ...table([header, ...rows])]),
     ...cronLines(services),
+    ...(sites.length === 0 ? [] : ['', ...siteLines(sites)]),
     ...(accepted.length === 0 ? [] : ['', ...table([['ACKNOWLEDGED', 'PROBLEM'], ...accepted])]),
     ...(warnings.length === 0 ? [] : ['', ...warnings.map(warningLine)]),
     ...problemLines(problems),

@@ -6,6 +6,7 @@ import type { Backend } from '../../routes/backend.js'
 import { durationHistograms } from './durations.js'
 import { engineMetrics } from './engine.js'
 import { serviceSeries } from './service-series.js'
+import { siteMetrics } from './sites.js'
 import { cronMetrics, diskMetrics, nodeMetrics, problemMetrics, skepMetrics, subnetMetrics } from './skep.js'
 import { swarmMetrics } from './swarm.js'
 import { usageMetrics } from './usage.js'
@@ -31,6 +32,7 @@ export class Metrics {
       nodeMetrics,
       subnetMetrics,
       cronMetrics,
+      siteMetrics,
       problemMetrics,
       usageMetrics,
       diskMetrics,

@@ -151,11 +151,11 @@ export const problemMetrics: Collector = (gauge) => {
   const open = gauge('skep_problems', 'Problems that make skep status fail', ['kind'])
   const accepted = gauge('skep_acknowledged_problems', 'Problems that last, but were acknowledged', ['kind'])
 
-  return (_env, { swarm }) => {
+  return (env, { swarm }) => {
     const manager = swarm.localManager()
     if (manager === undefined) return
     const hasLeader = managersIn(manager).some(({ status }) => status.leader)
-    const problems = findProblems(problemFacts(manager, hasLeader))
+    const problems = findProblems(problemFacts(env, manager, hasLeader))
     for (const kind of problemKinds) {
       const count = (list: readonly Problem[]) => list.filter((problem) => problem.kind === kind).length
       open.set({ kind }, count(problems.open))

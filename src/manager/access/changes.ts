@@ -2,6 +2,7 @@ import { isNamedAfter, refusalError } from '../../model/access.js'
 import { SwarmError } from '../../model/errors.js'
 import { parseImageReference } from '../../model/image-reference.js'
 import type { Service, User } from '../../model/objects.js'
+import { proxyNetwork } from '../../model/sites.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel, stackOf } from '../../model/stack.js'
 import type { Change, Tx, View } from '../../store/store.js'
@@ -47,6 +48,8 @@ function isAllowed(write: UserWrite, change: Change): boolean {
     case 'networks':
     case 'secrets':
     case 'configs':
+      // The first site creates the proxy network.
+      if (change.id === proxyNetwork.id && write.tx.services.countBy('network', change.id) > 0) return true
       checkObject(write, kinds[change.table], change.before, change.after)
       return true
     case 'tasks':
@@ -64,6 +67,7 @@ function isAllowed(write: UserWrite, change: Change): boolean {
     case 'localImages':
       return true
     case 'audit':
+    case 'certificates':
     case 'clusters':
     case 'nodes':
     case 'users':

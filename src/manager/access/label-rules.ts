@@ -1,7 +1,9 @@
 import { isNamedAfter } from '../../model/access.js'
 import { affinityTerms } from '../../model/labels/affinity.js'
+import { routes, tls } from '../../model/labels/http.js'
 import type { LabelName, labelTable } from '../../model/labels/table.js'
 import { stackImageLabel, stackLabel } from '../../model/stack.js'
+import { certificateInSecret } from '../policy/sites.js'
 import {
   all,
   byGrant,
@@ -13,6 +15,7 @@ import {
   noVerdict,
   only,
   ownName,
+  ownOrGranted,
   type Rule,
 } from './rule.js'
 
@@ -29,6 +32,28 @@ const ownServices: Rule<string> = (text, scope) =>
         : never('selects services by a label', 'Name the services of the stack instead'),
     ),
   )(undefined, scope)
+
+/** Allows a host name that `skep grant` has opened to the stack. */
+const grantedHost = byGrant('host')
+
+const grantedRoutes: Rule<string> = (text, scope) =>
+  (routes.parse(text) ?? []).map(({ host }) => grantedHost(host, scope)).find(Boolean)
+
+/** A proxy presents a certificate for every name in it. So a stack's own may not name the hosts of others. */
+const ownCertificate: Rule<string> = (text, scope) => {
+  const value = tls.parse(text)
+  if (value?.mode !== 'secret' || granted(scope, 'secret').includes(value.secret)) return undefined
+  const certificate = certificateInSecret(scope.view, value.secret)
+  const hosts = granted(scope, 'host')
+  const other =
+    typeof certificate === 'string' ? undefined : certificate.names.find((name) => !hosts.includes(name))
+  return (
+    ownOrGranted('secret')(value.secret, scope) ??
+    (other === undefined
+      ? undefined
+      : `its certificate is also for ${JSON.stringify(other)}, which is not a host of the stack. ${howToGrant(scope, 'secret', value.secret)}`)
+  )
+}
 
 const reachesHost = never('gives the container a part of the host')
 
@@ -49,6 +74,9 @@ const skepLabelRules: Readonly<Record<SpecLabel, Rule<string>>> = {
   'skep.drain-delay': free,
   'skep.files': free,
   'skep.gpus': reachesHost,
+  'skep.http': grantedRoutes,
+  'skep.http.proxy': never('gives the container the keys of all sites'),
+  'skep.http.tls': ownCertificate,
   // `spec-rules.ts` checks that the image belongs to the stack.
   'skep.image': free,
   'skep.ingress': free,
@@ -75,9 +103,6 @@ const skepLabelRules: Readonly<Record<SpecLabel, Rule<string>>> = {
   'skep.volume-copies': free,
 }
 const skepRules = new Map<string, Rule<string>>(Object.entries(skepLabelRules))
-
-/** Allows a host name that `skep grant` has opened to the stack. */
-const grantedHost = byGrant('host')
 
 /** Allows a rule of Traefik that matches only granted hosts. */
 const traefikRule: Rule<string> = (rule, scope) =>

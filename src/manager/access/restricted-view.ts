@@ -74,14 +74,18 @@ export const restrictedView = memoize((user: User, view: View): View => {
     spec: redactService(object.spec),
   })
   const visible: View = {
-    clusters: table(view.clusters, ({ unlockKey: _key, accessCa: _ca, notify: _url, ...cluster }) => ({
-      ...cluster,
-      rootCa: { certPem: cluster.rootCa.certPem, lastForcedRotation: 0 },
-      joinTokens: { worker: '', manager: '' },
-    })),
+    clusters: table(
+      view.clusters,
+      ({ unlockKey: _key, accessCa: _ca, notify: _url, acmeKeyPem: _account, ...cluster }) => ({
+        ...cluster,
+        rootCa: { certPem: cluster.rootCa.certPem, lastForcedRotation: 0 },
+        joinTokens: { worker: '', manager: '' },
+      }),
+    ),
     nodes: view.nodes,
     // No route lists images. The status looks up those of visible services.
     localImages: view.localImages,
+    certificates: where(view.certificates, () => false),
     networks: where(view.networks, (one) => one.spec.Ingress === true || isUsable('network')(one)),
     secrets: where(view.secrets, isUsable('secret'), ({ spec, ...secret }) => ({
       ...secret,

@@ -9,6 +9,7 @@ import type {
   TaskNetwork,
   VirtualIP,
 } from '../../model/objects.js'
+import { joinsProxyNetwork, proxyNetwork } from '../../model/sites.js'
 import { TaskState } from '../../model/task-state.js'
 import type { NewObject } from '../../store/action.js'
 import type { View } from '../../store/store.js'
@@ -262,7 +263,10 @@ function taskNetworks(
   const usesIngress = (service?.endpoint?.ports ?? []).some(isIngress)
   const desired = new Map<string, readonly string[]>()
   if (usesIngress && ingressId !== undefined) desired.set(ingressId, [])
-  for (const { Target, Aliases } of configs) {
+  const implied: typeof configs = joinsProxyNetwork(task.serviceAnnotations.labels)
+    ? [{ Target: proxyNetwork.id }]
+    : []
+  for (const { Target, Aliases } of [...configs, ...implied]) {
     if (Target !== undefined && view.networks.get(Target) !== undefined && !desired.has(Target))
       desired.set(Target, Aliases ?? [])
   }

@@ -192,6 +192,7 @@ class Allocator implements Loop {
       case 'volumes':
       case 'volumeMoves':
       case 'localImages':
+      case 'certificates':
       case 'revisions':
       case 'deployments':
       case 'removedServices':

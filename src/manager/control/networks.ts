@@ -1,12 +1,14 @@
 import { newId } from '../../env/id.js'
 import { SwarmError, clusterError } from '../../model/errors.js'
 import { predefinedNetworkLabel, type Network } from '../../model/objects.js'
+import { proxyNetwork } from '../../model/sites.js'
 import { isDead, isLive } from '../../model/task-predicates.js'
 import type { Tx } from '../../store/store.js'
 import type { ControlContext } from './context.js'
 import type { Control } from './interface.js'
 import { findNetwork } from './lookup.js'
 import { normaliseNetworkSpec, validateNetworkSpec } from './network-spec.js'
+import { checkProxyNetwork } from './services/sites.js'
 import { ingressNetwork, needsIngress } from './services/validate-cluster.js'
 
 const predefinedNames: ReadonlySet<string> = new Set(['bridge', 'host', 'none', 'default'])
@@ -20,7 +22,7 @@ export async function createNetwork(
   { spec: sent, isPlugin = false }: Parameters<Control['createNetwork']>[0],
 ): Promise<{ readonly id: string }> {
   const spec = normaliseNetworkSpec(sent)
-  const id = newId(env)
+  const id = spec.Name === proxyNetwork.name ? proxyNetwork.id : newId(env)
   await store.update((tx) => addNetwork(tx, { id, spec }, isPlugin))
   return { id }
 }
@@ -35,6 +37,7 @@ export function addNetwork(tx: Tx, { id, spec }: Pick<Network, 'id' | 'spec'>, i
     throw new SwarmError('PermissionDenied', `${name} is a pre-defined network and cannot be created`)
   }
   validateNetworkSpec(spec, isPlugin)
+  if (id === proxyNetwork.id) checkProxyNetwork(spec)
   const ingress = spec.Ingress === true ? ingressNetwork(tx) : undefined
   if (ingress !== undefined) {
     throw clusterError('AlreadyExists', `ingress network (${ingress.id}) is already present`)

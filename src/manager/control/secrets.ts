@@ -13,6 +13,7 @@ import type { Tx } from '../../store/store.js'
 import { checkVersion, type ControlContext } from './context.js'
 import type { Control } from './interface.js'
 import { findConfig, findSecret } from './lookup.js'
+import { sitesWithSecret } from './services/sites.js'
 
 /**
  * Secrets and configs are both named data. Only their labels can change.
@@ -104,7 +105,9 @@ export async function removeSecret(
 ): Promise<void> {
   await store.update((tx) => {
     const { id, spec } = findSecret(tx, ref)
-    checkUnused('secret', spec.Name ?? '', tx.services.by('secret', id))
+    checkUnused('secret', spec.Name ?? '', [
+      ...new Set([...tx.services.by('secret', id), ...sitesWithSecret(tx, spec.Name ?? '')]),
+    ])
     // Refuses to remove a secret of a cluster volume, because the CSI plugin needs it to detach and delete the volume.
     const volume = tx.volumes.list().find((one) => one.spec.Secrets?.some(({ Secret }) => Secret === id))
     if (volume !== undefined)

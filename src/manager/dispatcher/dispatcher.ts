@@ -34,6 +34,7 @@ import { SessionRelay } from './relay/session-relay.js'
 import { neededImages, recordPruned } from './needed-images.js'
 import { SessionFacts, affectsSession } from './session-facts.js'
 import { Session, type SessionHost } from './session.js'
+import { SiteFeed } from './site-feed.js'
 import { StoreWriter } from './store-writer.js'
 import { reportedStatus } from './task-status.js'
 
@@ -167,6 +168,7 @@ export class Dispatcher {
 class Term implements SessionHost {
   readonly logs: LogBroker
   readonly networks: NetworkFeed
+  readonly sites: SiteFeed
   readonly #env: Env
   readonly #store: Store
   readonly #options: DispatcherOptions
@@ -210,6 +212,7 @@ class Term implements SessionHost {
       onTables: (nodeId) => this.#pushOpen(this.#sessions.get(nodeId)),
       onDrained: (taskId) => this.#pushTask(taskId, store.view.tasks.get(taskId)?.nodeId),
     })
+    this.sites = new SiteFeed(store.view)
     this.#liveness.start(this.#facts.heartbeatPeriodMs)
     this.#liveness.lostBefore(lost)
     this.#direct = new DirectSessions(env, () => options.hasRelays?.() === true)
@@ -447,6 +450,7 @@ class Term implements SessionHost {
     // Update the network state first: it decides whether a task's stop request must wait until other nodes have stopped
     // routing to the task.
     this.networks.onCommit(commit)
+    for (const nodeId of this.sites.onCommit(commit)) this.#pushOpen(this.#sessions.get(nodeId))
     for (const change of commit.changes) {
       if (change.table === 'tasks') {
         this.#measureStart(change)

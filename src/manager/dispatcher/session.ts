@@ -2,6 +2,7 @@ import { Budget } from '../../env/budget.js'
 import type { Env } from '../../env/env.js'
 import { newId } from '../../env/id.js'
 import { SwarmError } from '../../model/errors.js'
+import type { Sites } from '../../model/sites.js'
 import type { View } from '../../store/store.js'
 import {
   CloseCode,
@@ -17,6 +18,7 @@ import {
 import { AssignmentSet } from './assignment-set.js'
 import type { NetworkFeed } from './networks/network-feed.js'
 import type { NetworkSet } from './networks/network-set.js'
+import type { SiteFeed } from './site-feed.js'
 
 /** An agent that sends no `hello` within this time after connecting is disconnected. */
 export const helloTimeoutMs = 5000
@@ -29,6 +31,7 @@ const maxUnreadBytes = 128 * 1024 * 1024
 /** The callbacks that a session needs from the dispatcher. */
 export interface SessionHost {
   readonly networks: NetworkFeed
+  readonly sites: SiteFeed
   onMessage(session: Session, message: AgentMessage): void
   onLogFrame(session: Session, frame: LogFrame): void
   /** Called once, when either side closes the connection. */
@@ -64,6 +67,8 @@ export class Session {
   #wantsComplete = true
   /** Revision of the overlay network state that was last sent to the node. */
   #tablesRevision = 0
+  /** The sites that were last sent to the node. */
+  #sites: Sites | undefined
 
   constructor(
     env: Env,
@@ -128,7 +133,7 @@ export class Session {
     })
   }
 
-  /** Sends what changed since the last time: one message for the assignments, one for the network tables. */
+  /** Sends what changed since the last time: one message each for the sites, the assignments and the network tables. */
   pushChanges(): void {
     if (this.#closed || !this.isOpen || this.#cancelSlow !== undefined) return
     if (this.#connection.bufferedAmount > slowBytes) {
@@ -136,8 +141,16 @@ export class Session {
       this.#awaitDrain()
       return
     }
+    this.#pushSites()
     this.#pushAssignments()
     this.#pushTables()
+  }
+
+  /** The sites come first, so that a node knows of its proxies before it acknowledges any tables. */
+  #pushSites(): void {
+    const sites = this.#host.sites.of(this.nodeId, this.#sites)
+    if (sites !== this.#sites) this.send({ type: 'sites', ...(sites && { sites }) })
+    this.#sites = sites
   }
 
   #pushAssignments(): void {

@@ -56,6 +56,7 @@ export function toEvent(change: Change, nowMs: number): SwarmEvent | undefined {
     case 'volumes':
     case 'volumeMoves':
     case 'localImages':
+    case 'certificates':
     case 'revisions':
     case 'deployments':
     case 'removedServices':

@@ -34,7 +34,13 @@ export function notifyLoop(managerStatus: ProblemFacts['managerStatus'], web: We
     let unsent: Changes | undefined
 
     function lastingChanges({ announced }: NotifyState): Changes {
-      const facts = { view: store.view, nowMs: store.clock.nowMs(), hasLeader: true, managerStatus }
+      const facts = {
+        view: store.view,
+        nowMs: store.clock.nowMs(),
+        unixMs: env.nowMs(),
+        hasLeader: true,
+        managerStatus,
+      }
       const { open, acknowledged } = findProblems(facts)
       const present = new Set([...open, ...acknowledged].map(topicOf))
       const known = new Set(announced.map(({ topic }) => topic))

@@ -32,7 +32,7 @@ function dropEnded(tx: Tx, managerStatus: ProblemFacts['managerStatus']): void {
   if (cluster?.acknowledgements === undefined) return
   const names = new Set(cluster.acknowledgements.flatMap(({ services }) => services))
   const { acknowledged } = findProblems(
-    { view: tx, nowMs: tx.clusterMs, hasLeader: true, managerStatus },
+    { view: tx, nowMs: tx.clusterMs, unixMs: tx.nowMs, hasLeader: true, managerStatus },
     { hasService: (name) => names.has(name), hasSwarm: true },
   )
   const lasting = new Set(acknowledged.map(({ id }) => id))

@@ -11,6 +11,9 @@ import { networkProblems, nodeProblems, noLeader, simulatedNodeProblems } from '
 import { notifyProblems } from './notifications.js'
 import { problemKinds, type Problem, type ProblemFacts, type Warning } from './problem.js'
 import { serviceProblems } from './services.js'
+import { proxyPortProblems, siteProblems } from './sites.js'
+
+export { siteStates } from './sites.js'
 
 /** Which problems to find. A missing leader is a problem in every scope. */
 export interface ProblemScope {
@@ -35,6 +38,7 @@ const everything: ProblemScope = { hasService: () => true, hasSwarm: true }
 export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = everything): Problems {
   const { view, hasLeader } = facts
   const services = view.services.unsorted().filter(({ spec }) => hasService(spec.Name ?? ''))
+  const sites = services.map((service) => siteProblems(facts, service))
   const found = [
     ...nodeProblems(facts),
     ...simulatedNodeProblems(view),
@@ -45,6 +49,8 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
     ...clusterVolumeProblems(view),
     ...doubtedVolumeProblems(view),
     ...notifyProblems(view),
+    ...proxyPortProblems(view),
+    ...sites.flatMap(({ problems }) => problems),
     ...services.flatMap((service) => serviceProblems(facts, service)),
   ]
     .filter(({ services: names }) => (names.length === 0 ? hasSwarm : names.some(hasService)))
@@ -58,6 +64,7 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
     }),
     warnings: services
       .flatMap((service) => imageWarnings(view, service))
+      .concat(sites.flatMap(({ warnings }) => warnings))
       .sort((a, b) => (a.text < b.text ? -1 : 1)),
   }
 }

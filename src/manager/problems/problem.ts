@@ -19,6 +19,8 @@ export const problemKinds = [
   'image-missing',
   'cron-hung',
   'cron-skipped',
+  'proxy-port',
+  'site',
   'service',
   'notify-failed',
 ] as const
@@ -52,8 +54,12 @@ export type Warning = Pick<Problem, 'text' | 'services'>
 /** A manager's knowledge of the swarm. */
 export interface ProblemFacts {
   readonly view: View
+  /** The whole store, if `view` hides other stacks. No name from it may reach the user. */
+  readonly wholeView?: View
   /** Cluster time. */
   readonly nowMs: number
+  /** The wall clock, for the dates in certificates. */
+  readonly unixMs: number
   /** False if `view` may be stale. */
   readonly hasLeader: boolean
   /** Returns whether a manager responds to the leader. Undefined if it is not a Raft member. */

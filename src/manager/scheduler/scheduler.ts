@@ -125,6 +125,7 @@ class Scheduler implements Loop {
       case 'configs':
       case 'volumeMoves':
       case 'localImages':
+      case 'certificates':
       case 'revisions':
       case 'deployments':
       case 'removedServices':

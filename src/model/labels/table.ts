@@ -2,6 +2,7 @@ import { hostNames, listenAddress } from './access.js'
 import { affinityTerms } from './affinity.js'
 import * as option from './container-options.js'
 import { percentOrOff, sizeOrOff } from './disk.js'
+import { httpsUrl, routes, tls } from './http.js'
 import { webUrl } from './notify.js'
 import { anyText, duration, matching, oneOf, stringList, type LabelParser } from './parsers.js'
 import { publishAddrs } from './publish-addr.js'
@@ -72,6 +73,23 @@ export const labelTable = {
     value: percentOrOff,
     default: '80%',
     doc: 'The use of its disk above which a node [removes old images](disks.md#old-images)',
+  },
+  'skep.http.acme': {
+    ...ofSwarm,
+    value: httpsUrl,
+    default: 'https://acme-v02.api.letsencrypt.org/directory',
+    doc: 'The ACME directory of the [certificate authority](https.md#another-certificate-authority)',
+  },
+  'skep.http.check': {
+    ...ofSwarm,
+    value: oneOf('on', 'off'),
+    default: 'on',
+    doc: 'Whether the leader [checks a host name](https.md#certificates) before it orders a certificate',
+  },
+  'skep.http.email': {
+    ...ofSwarm,
+    value: matching(/^[\w.%+-]+@[\w.-]+$/, 'an address such as ops@example.org'),
+    doc: 'The contact for the [certificate authority](https.md#certificates)',
   },
   'skep.logs.limit': {
     ...ofSwarm,
@@ -159,6 +177,25 @@ export const labelTable = {
     ...ofNetworking,
     value: publishAddrs,
     doc: '[The addresses at which ports are published](networks.md#change-how-connections-are-spread)',
+  },
+
+  'skep.http': {
+    of: ['service'],
+    actsOn: 'containers',
+    value: routes,
+    doc: '[Serves the service over HTTPS](https.md)',
+  },
+  'skep.http.proxy': {
+    of: ['service'],
+    actsOn: 'containers',
+    value: oneOf('true'),
+    doc: 'The service is a [Traefik that gets the routes and certificates](https.md#your-own-traefik)',
+  },
+  'skep.http.tls': {
+    ...ofService,
+    value: tls,
+    default: 'auto',
+    doc: '[Where the certificate comes from](https.md#your-own-certificate)',
   },
 
   'skep.api': {

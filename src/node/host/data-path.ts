@@ -32,5 +32,6 @@ export function addressedDataPath(
       return { ...description, addr, ...(all.length > 0 && { warnings: all }) }
     },
     setTables: (tables) => dataPath.setTables(tables),
+    watchSilentPeers: (listener) => dataPath.watchSilentPeers?.(listener),
   }
 }

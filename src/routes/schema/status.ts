@@ -7,6 +7,7 @@ import { responseStruct, nullable, oneOf, optional, time } from './response.js'
 import { CronStateSchema } from './cron.js'
 import { SpecChangeSchema } from './history.js'
 import { operation } from './operation.js'
+import { SiteStateSchema } from './sites.js'
 
 const LastChangeSchema = responseStruct(
   'ServiceLastChange',
@@ -54,6 +55,7 @@ const ServiceStateSchema = responseStruct(
     ),
     lastChange: optional(LastChangeSchema),
     cron: optional(CronStateSchema),
+    sites: optional(list(SiteStateSchema, 'The routes in the label `skep.http`.')),
   },
   'State of a service.',
 )

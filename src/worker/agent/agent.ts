@@ -283,12 +283,13 @@ export class Agent {
         nodeId,
         consumer: network,
         storage: db,
-        onApplied: (revision) => {
-          session.send({ type: 'network-ack', revision })
+        onApplied: (revision, applied) => {
+          worker.proxies.setTables(applied, () => session.send({ type: 'network-ack', revision }))
           // Reports changes at once, for example that a program on the host is using a published port.
           if (!isDeepStrictEqual(network.description, this.#networkFacts)) this.redescribe()
         },
       })
+    network?.watchSilentPeers?.((nodeIds) => worker.proxies.setSilent(nodeIds))
     const session = new SessionClient(this.#env, dial, this.#facts, {
       onSession: (message) => {
         if (this.disk !== undefined) this.disk.cleanAbovePercent = message.cleanAbovePercent
@@ -439,6 +440,9 @@ export class Agent {
         break
       case 'network-tables':
         if (this.#parts?.tables?.take(message) === false) this.#parts.session.resync()
+        break
+      case 'sites':
+        this.#parts?.worker.proxies.setSites(message.sites)
         break
       case 'stopping-ack':
         this.#stopNotice?.acknowledged()

@@ -16,6 +16,8 @@ export interface NetworkConsumer {
   readonly description: DataPathDescription
   /** Replaces all network tables. Resolves when the kernel matches them. */
   setTables(tables: NetworkTables): Promise<void>
+  /** Reports the nodes that do not respond on the data path, now and after each change. */
+  watchSilentPeers?(listener: (nodeIds: ReadonlySet<string>) => void): void
 }
 
 /** A data path that does nothing, for simulated containers, which send no packets. */
@@ -38,7 +40,7 @@ export interface NetworkTablesOptions {
   readonly consumer: NetworkConsumer
   readonly storage: TableStorage
   /** Called once the overlay network state from the managers has been applied to the kernel, with its revision. */
-  readonly onApplied: (revision: number) => void
+  readonly onApplied: (revision: number, tables: NetworkTables) => void
 }
 
 /**
@@ -124,11 +126,11 @@ export class NetworkTablesKeeper {
     this.#isApplying = true
     while (this.#isNew && !signal.aborted) {
       this.#isNew = false
-      const revision = this.#revision
+      const [revision, tables] = [this.#revision, this.#tables]
       try {
-        await this.#options.consumer.setTables(this.#tables)
+        await this.#options.consumer.setTables(tables)
         failures = 0
-        if (revision !== undefined) this.#options.onApplied(revision)
+        if (revision !== undefined) this.#options.onApplied(revision, tables)
       } catch (error) {
         const delayMs = backoffMs(applyBackoff, ++failures)
         this.#env.log.error({ err: error, delayMs }, 'could not apply the network tables; retrying')

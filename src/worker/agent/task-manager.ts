@@ -27,7 +27,7 @@ export interface TaskManagerHost {
   onStatus(taskId: string, status: TaskStatus, isTransient: boolean): void
   /**
    * Resolves when the task's dependencies are available to `prepare` and `start`. Rejects if the signal aborts.
-   * @throws {TaskError} a temporary one if a cluster volume cannot be mounted.
+   * @throws {TaskError} a temporary one if a cluster volume cannot be mounted, or a proxy has no routes yet.
    */
   whenReady(task: AssignedTask, signal: AbortSignal): Promise<void>
 }

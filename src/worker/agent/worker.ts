@@ -9,10 +9,12 @@ import type { AssignedTask, Controller, Dependencies, Executor } from '../execut
 import { SwarmError } from '../../model/errors.js'
 import { hasDataMounts, userOf } from '../../model/local-volumes.js'
 import type { TaskStatus } from '../../model/objects.js'
+import { isProxy } from '../../model/sites.js'
 import { TaskState } from '../../model/task-state.js'
 import type { AssignmentsMessage } from '../../wire/index.js'
 import { DataGuard, type Inspector } from './data-guard.js'
 import { DependencyStore } from './dependency-store.js'
+import { Proxies } from './proxy/proxies.js'
 import type { TaskStorage } from './task-database.js'
 import { attachedVolumesOf, competeForVolume, mountVolumes, usesVolume } from './task-volumes.js'
 import { TaskManager, type TaskManagerHost } from './task-manager.js'
@@ -34,6 +36,7 @@ export interface WorkerListener {
  * Behaviour: moby/swarmkit agent/worker.go.
  */
 export class Worker implements TaskManagerHost {
+  readonly proxies: Proxies
   readonly #env: Env
   readonly #node: Dependencies['node']
   readonly #inspector: Inspector | undefined
@@ -75,6 +78,7 @@ export class Worker implements TaskManagerHost {
     this.#csi = parts.csi
     this.#listener = parts.listener
     this.#dependencies = new DependencyStore(parts.node)
+    this.proxies = new Proxies(env, () => this.#managers.values(), this.#closing.signal)
     this.#synced = new Promise((resolve) => (this.#onSynced = resolve))
   }
 
@@ -151,7 +155,8 @@ export class Worker implements TaskManagerHost {
 
   controller(task: AssignedTask): Controller {
     const volumePath = (volumeId: string) => this.#csi.hostPath(volumeId)
-    return this.#executor.controller(task, { ...this.#dependencies.of(task), volumePath })
+    const ofProxy = isProxy(task.serviceAnnotations.labels) && { proxyConfig: () => this.proxies.config }
+    return this.#executor.controller(task, { ...this.#dependencies.of(task), volumePath, ...ofProxy })
   }
 
   dataGuard(task: AssignedTask): DataGuard | undefined {
@@ -200,6 +205,7 @@ export class Worker implements TaskManagerHost {
   async whenReady(task: AssignedTask, signal: AbortSignal): Promise<void> {
     if (this.#lackRegistryAuth.has(task.id) || !this.#dependencies.has(task))
       await abortable(signal, this.#synced)
+    if (isProxy(task.serviceAnnotations.labels)) await this.proxies.ready(signal)
     if (task.volumes !== undefined) await mountVolumes(this.#csi, task, signal)
     // After a long partition, an old task may still be writing to this task's volumes. Wait for the pending removals of
     // its predecessors, and of tasks that use one of its single-writer cluster volumes.

@@ -21,12 +21,14 @@ export class NodeNetwork {
   /** Makes this host respond to the managers' probes. Undefined on a host without overlay networking. */
   readonly #responder: ProbeResponder | undefined
   #tables: NetworkTables | undefined
+  #onSilent: (nodeIds: ReadonlySet<string>) => void = () => undefined
 
   private constructor(env: Env, dataPath: DataPath, plugin: NetworkPlugin | undefined) {
     this.dataPath = dataPath
     this.#plugin = plugin
     if (plugin !== undefined) this.#responder = new ProbeResponder(env, hostKernel)
     this.#probes = new PeerProbes(env, probePeer, (silent) => {
+      this.#onSilent(silent)
       dataPath.setSilentPeers(silent).catch((error: unknown) => {
         env.log.warn(
           { err: error },
@@ -81,6 +83,12 @@ export class NodeNetwork {
     const hasIngress = [...tables.networks.values()].some(({ network }) => network.ingress)
     this.#probes.update(hasIngress ? tables : undefined)
     await Promise.all([this.dataPath.setTables(tables), this.#responder?.respondAs(tables)])
+  }
+
+  /** Reports the nodes that do not respond on the data path, now and after each change. Replaces the last listener. */
+  watchSilentPeers(listener: (nodeIds: ReadonlySet<string>) => void): void {
+    this.#onSilent = listener
+    listener(this.#probes.silent)
   }
 
   /** Removes all of the swarm's network state from the host. Call it when the node has left its swarm. */

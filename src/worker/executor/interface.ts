@@ -75,6 +75,8 @@ export interface Dependencies {
   ): { readonly name: string; readonly data: Buffer; readonly templating?: string } | undefined
   /** Returns where a cluster volume of the task is mounted on the host. */
   volumePath?(volumeId: string): string | undefined
+  /** Returns the newest configuration of a proxy, if the node has one. Absent for all other tasks. */
+  readonly proxyConfig?: () => ProxyConfig | undefined
   readonly node: {
     readonly id: string
     readonly hostname: string
@@ -84,6 +86,16 @@ export interface Dependencies {
     readonly name: string
     readonly labels: Readonly<Record<string, string>>
   }
+}
+
+/** The routes and certificates for a task with the label `skep.http.proxy`. */
+export interface ProxyConfig {
+  /** The content of Traefik's file. */
+  readonly text: string
+  /** A path that only this version of the file serves. */
+  readonly markerPath: string
+  /** See `Sites.thumbprint`. */
+  readonly thumbprint: string
 }
 
 /**
@@ -107,6 +119,8 @@ export interface Controller {
    * assumed to be listening.
    */
   listening?(signal: AbortSignal): Promise<void>
+  /** Gives a proxy its newest configuration. Resolves when the proxy uses it, or does not run. */
+  reloadProxy?(signal: AbortSignal): Promise<void>
   /** True if neither the image nor the spec names a port. Call it right after `start`. */
   namesNoPort?(): boolean
   /**

@@ -21,6 +21,8 @@ export class Cluster {
   readonly observers: (() => void)[] = []
   /** If set, each new machine gets its CSI plugin. */
   storage: SimulatedStorage | undefined
+  /** Changes each new machine before it starts. */
+  equip: (machine: Machine) => void = () => undefined
   /** The operator keeps every unlock key, as Docker's documentation advises. */
   readonly #unlockKeys = new Set<string>()
   #skippedMs = 0
@@ -64,6 +66,7 @@ export class Cluster {
     machine.clockErrorMs = this.#skippedMs
     machine.onEnding = () => this.observe()
     machine.csiPlugin = this.storage?.install(machine)
+    this.equip(machine)
     this.machines.push(machine)
     return machine
   }

@@ -94,6 +94,7 @@ export class Honesty {
     const { open } = leader.build.findProblems({
       view,
       nowMs: clock.nowMs(),
+      unixMs: leader.env?.nowMs() ?? 0,
       hasLeader: true,
       managerStatus: (node) => manager.managerStatus(node),
     })

@@ -8,6 +8,7 @@ import { simulatedNetwork } from '../../../src/worker/agent/index.js'
 import type { CsiPlugin } from '../../../src/worker/csi/plugin.js'
 import { SimulatedEngine } from '../../../src/worker/engine/sim/engine.js'
 import { SimWorld } from '../../../src/worker/engine/sim/world.js'
+import type { Executor } from '../../../src/worker/executor/interface.js'
 import { SimExecutor } from '../../../src/worker/executor/sim/executor.js'
 import { written } from '../../lib/log-fields.js'
 import type { Build } from './builds.js'
@@ -40,6 +41,7 @@ export class Machine {
   /** Makes this machine a witness. */
   witness: { readonly joinToken: string; readonly manager: string } | undefined
   csiPlugin: CsiPlugin | undefined
+  newExecutor = (): Executor => new SimExecutor(this.engine)
   /** Called just before the process ends. */
   onEnding: () => void = () => undefined
   readonly #world: World
@@ -140,7 +142,7 @@ export class Machine {
       defaultAdvertiseAddr: undefined,
       host: {
         hostname: this.name,
-        executor: whileAlive(life, new SimExecutor(this.engine)),
+        executor: whileAlive(life, this.newExecutor()),
         engine: whileAlive(life, new SimulatedEngine(env, this.engine)),
         csiPlugins: () => Promise.resolve(this.csiPlugin ? [whileAlive(life, this.csiPlugin)] : []),
         findLocalNetwork: () => Promise.resolve(undefined),

@@ -21,7 +21,10 @@ const synRetryMs = 1000
 /** The network between the machines. Each direction of a link can be cut or slowed. */
 export class SimulatedNetwork implements Links {
   /** The servers outside the swarm. A test replaces the methods. */
-  readonly web: Web = { request: () => Promise.reject(new Error('no such host')) }
+  web: Web = {
+    addressesOf: () => Promise.resolve([]),
+    request: () => Promise.reject(new Error('no such host')),
+  }
   /** Directions, as `FROM>TO`. */
   readonly cut = new Set<string>()
   /** Addresses of machines without power. */

@@ -35,7 +35,7 @@ async function play(cluster: Cluster): Promise<void> {
   const leader = () => cluster.leader ?? assert.fail('no leader')
   const problemKinds = () => {
     const { view, clock } = leader().manager ?? assert.fail()
-    const facts = { view, nowMs: clock.nowMs(), hasLeader: true, managerStatus: () => undefined }
+    const facts = { view, nowMs: clock.nowMs(), unixMs: 0, hasLeader: true, managerStatus: () => undefined }
     return findProblems(facts).open.map(({ kind }) => kind)
   }
   const create = (Name: string, exit: string) =>

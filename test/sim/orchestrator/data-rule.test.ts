@@ -296,9 +296,14 @@ test('an update that swaps a volume is a problem, and both ways out work', async
     const { world, db, home } = await database()
     const { view, clock } = world.store
     const problems = () =>
-      findProblems({ view, nowMs: clock.nowMs(), hasLeader: true, managerStatus: () => undefined }).open.map(
-        ({ text, advice }) =>
-          [text.replace(/ on node\d+$/, ''), ...advice.flatMap(({ command }) => command ?? [])].join('; '),
+      findProblems({
+        view,
+        nowMs: clock.nowMs(),
+        unixMs: 0,
+        hasLeader: true,
+        managerStatus: () => undefined,
+      }).open.map(({ text, advice }) =>
+        [text.replace(/ on node\d+$/, ''), ...advice.flatMap(({ command }) => command ?? [])].join('; '),
       )
     await world.settled(world.updateService(db, () => specOf('db', { sources: ['renamed'], task: on(home) })))
     assert.deepEqual(problems(), [
@@ -503,6 +508,7 @@ test('a run of a cron job that its node holds back is a problem, and forget give
   const { open } = findProblems({
     view,
     nowMs: clock.nowMs(),
+    unixMs: 0,
     hasLeader: true,
     managerStatus: () => undefined,
   })

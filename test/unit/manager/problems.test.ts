@@ -36,7 +36,14 @@ async function statusAfter(write: (tx: Tx) => unknown, more: Partial<ProblemFact
       tx.create('nodes', newObject(aNode({ id: `id-${Hostname}`, description: { Hostname } })))
     write(tx)
   })
-  return findProblems({ view: store.view, nowMs: 0, hasLeader: true, managerStatus: noManagers, ...more })
+  return findProblems({
+    view: store.view,
+    nowMs: 0,
+    unixMs: 0,
+    hasLeader: true,
+    managerStatus: noManagers,
+    ...more,
+  })
 }
 
 function addCopy(tx: Tx, nodeId: string, fields: Partial<LocalVolume>): void {
@@ -275,6 +282,7 @@ async function runningSwarm() {
     findProblems({
       view: h.store.view,
       nowMs: h.store.clock.nowMs(),
+      unixMs: 0,
       hasLeader: true,
       managerStatus: noManagers,
     })

@@ -12,6 +12,7 @@ import type { Control } from '../interface.js'
 import { scheduleJob } from './cron.js'
 import { normaliseServiceSpec } from './normalise.js'
 import { resolveNetworks } from './resolve-networks.js'
+import { admitSite } from './sites.js'
 import { checkIngressPresent, checkNoIngressAttachment, checkPortConflicts } from './validate-cluster.js'
 import { checkImageExists } from './validate-image.js'
 import { checkReferencesExist } from './validate-references.js'
@@ -39,6 +40,7 @@ export async function createService(
       named === resolved ? checked : { ...checked, Name: freeName(context, tx, checked.Name ?? '') }
     recordImages(tx, images)
     addService(tx, { id, spec, ...(registryAuth !== undefined && { registryAuth }) })
+    admitSite(tx, id)
   })
   return { id }
 }

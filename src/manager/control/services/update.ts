@@ -17,6 +17,7 @@ import { findService } from '../lookup.js'
 import { scheduleJob } from './cron.js'
 import { normaliseServiceSpec } from './normalise.js'
 import { resolveNetworks } from './resolve-networks.js'
+import { admitSite } from './sites.js'
 import { checkIngressPresent, checkNoIngressAttachment, checkPortConflicts } from './validate-cluster.js'
 import { checkImageExists } from './validate-image.js'
 import { checkReferencesExist } from './validate-references.js'
@@ -37,7 +38,10 @@ export async function updateService(context: ControlContext, args: Args): Promis
   const { id } = findService(store.view, args.id)
   registryAuthOf(findService(store.view, id), args)
   validateServiceSpec(spec)
-  await store.update((tx) => changeService(tx, { ...args, id, spec }))
+  await store.update((tx) => {
+    changeService(tx, { ...args, id, spec })
+    admitSite(tx, id)
+  })
 }
 
 /**
@@ -96,6 +100,7 @@ export async function rollbackService({ store }: ControlContext, args: RollbackA
     checkDataIsKept({ before, after: [spec], created: [], prune: false, leaveData: args.leaveData ?? [] })
     const message = `manually requested rollback to revision ${args.revision}`
     replace(tx, service, { ...rolledBack(tx, service, message), spec, specVersion }, 'rollback')
+    admitSite(tx, service.id)
     leaveUnmountedData(tx, args.leaveData ?? [])
   })
 }

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
 import { SwarmError } from '../../../model/errors.js'
+import { tlsSecretOf } from '../../../model/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
 import { recordImages } from '../../policy/local-images.js'
@@ -89,8 +90,12 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
 function withIds(tx: Tx, spec: ServiceSpec, configs: PlacedFiles, secrets: PlacedFiles): ServiceSpec {
   const { TaskTemplate: task = {} } = spec
   const { Configs = [], Secrets = [], ...container } = task.ContainerSpec ?? {}
+  const tlsSecret = tlsSecretOf(spec.Labels)
   return {
     ...spec,
+    ...(tlsSecret !== undefined && {
+      Labels: { ...spec.Labels, 'skep.http.tls': `secret:${secrets.find(tlsSecret).name}` },
+    }),
     TaskTemplate: {
       ...task,
       Networks: (task.Networks ?? []).map((network) => ({

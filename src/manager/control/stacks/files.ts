@@ -5,6 +5,7 @@ import { isNamedAfter } from '../../../model/access.js'
 import { clusterOf } from '../../../model/cluster-of.js'
 import { SwarmError } from '../../../model/errors.js'
 import type { Config, Secret } from '../../../model/objects.js'
+import { tlsSecretOf } from '../../../model/sites.js'
 import type { ConfigSpec, SecretSpec, ServiceSpec } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
 import type { Tx } from '../../../store/store.js'
@@ -106,8 +107,10 @@ export function* dropUnusedFiles(
     ...tx.deployments.list().flatMap(({ services }) => services),
   ]
   const kept = new Set(earlier.flatMap((spec) => filesOf(spec, kind)))
+  const specs = [...earlier, ...tx.services.by('http', 'site').map(({ spec }) => spec)]
+  const presented = new Set(specs.map(({ Labels }) => tlsSecretOf(Labels)))
   for (const { id, spec } of candidates) {
-    if (kept.has(id)) continue
+    if (kept.has(id) || presented.has(spec.Name ?? '')) continue
     tx.remove(table, id)
     yield { kind, name: spec.Name ?? '', action: 'remove' }
   }

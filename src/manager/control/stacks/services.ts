@@ -17,6 +17,7 @@ import type { Control, StackChange, StackSpec } from '../interface.js'
 import { findService } from '../lookup.js'
 import { addService } from '../services/create.js'
 import { normaliseServiceSpec } from '../services/normalise.js'
+import { admitSite } from '../services/sites.js'
 import { changeService } from '../services/update.js'
 import { checkPortConflicts } from '../services/validate-cluster.js'
 import { validateServiceSpec } from '../services/validate-spec.js'
@@ -48,12 +49,13 @@ export function applyServices(
     const registryAuth = registryAuths[registryOf(service.spec)]
     return naming(service.name, () => applyService(context, tx, desired, { dependsOn, registryAuth }))
   })
-  // Check for port conflicts only after all services are updated, because a port may move from one service to another.
+  // Check ports and routes only after all services are updated, because they may move from one service to another.
   // Retries come last too, because they depend on which services are awaited.
   return changes.map((change) => {
     const service = findService(tx, change.name)
     if (!isDeepStrictEqual(change.after?.EndpointSpec, change.before?.EndpointSpec))
       naming(change.name, () => checkPortConflicts(tx, service.spec, service.id))
+    naming(change.name, () => admitSite(tx, service.id))
     return { ...change, ...retrySlots(tx, service), revision: currentRevision(tx, service).number }
   })
 }

@@ -20,6 +20,7 @@ import {
 } from '../../../model/objects.js'
 import { statusAddress } from '../../../model/node-address.js'
 import { hostAddress } from '../../../model/peer-checks.js'
+import { isProxy, proxyNetwork, routesOf } from '../../../model/sites.js'
 import type { PortConfig } from '../../../model/spec/index.js'
 import { isDesired, isRunning, mayRun } from '../../../model/task-predicates.js'
 import { expandContainerSpec, taskTemplateContext, TemplateError } from '../../../model/template.js'
@@ -79,7 +80,7 @@ export function seenAddress(node: Node): string | undefined {
  */
 export function endpointRow(
   task: Task,
-  { addresses, aliases }: TaskNetwork,
+  { networkId, addresses, aliases }: TaskNetwork,
   node: Node | undefined,
 ): DataPathEndpoint | undefined {
   const { id, nodeId, serviceId, status } = task
@@ -95,7 +96,13 @@ export function endpointRow(
     names: task.spec.NetworkAttachmentSpec === undefined ? endpointNames(task, node) : aliases,
     serving,
     ...(isWanted && !serving && { phase: isRunning(task) ? 'started' : 'starting' }),
+    ...(networkId === proxyNetwork.id && inProxyNetwork(task)),
   }
+}
+
+/** All stacks share the proxy network, so it has no DNS names. */
+function inProxyNetwork({ serviceAnnotations: { labels } }: Task): Partial<DataPathEndpoint> {
+  return { names: [], routes: routesOf(labels), ...(isProxy(labels) && { isProxy: true }) }
 }
 
 /**

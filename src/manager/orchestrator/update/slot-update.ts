@@ -7,6 +7,7 @@ import { fillingTasks, isDrained, isLeaving, isReconnecting, blocksSuccessor } f
 import { isPaused, isUpdating, statusTimeMs, updateRules } from '../spec.js'
 import type { NewTaskOptions, Place } from '../task.js'
 import { isTaskDirty } from '../dirty.js'
+import { isSite } from '../../../model/sites.js'
 
 /** A slot and all its tasks. */
 export interface RolloutSlot {
@@ -154,8 +155,8 @@ export function planSlotUpdate(
     return { place, shutdownTaskIds: others.map(({ id }) => id) }
   }
   // An update normally waits for the new task to listen on a port. Skip that wait if the old tasks never listened,
-  // unless the service publishes ports. It is then a server, and its node may just be late to notice that it listens.
-  const isServer = (service.spec.EndpointSpec?.Ports ?? []).length > 0
+  // unless the service has ports or routes. It is then a server, and its node may just be late to notice that it listens.
+  const isServer = (service.spec.EndpointSpec?.Ports ?? []).length > 0 || isSite(service.spec.Labels)
   const isPortless = !isServer && live.length > 0 && live.every(({ status }) => status.portless === true)
   const past: Omit<NewTaskOptions, 'desiredState'> = {
     ...(isPortless && { replacesPortless: true }),

@@ -3,12 +3,10 @@ import { nodeAddress, probePort } from '../addresses.js'
 import { namespacePath } from '../apply/kernel.js'
 import { namespaceOf } from '../interface.js'
 import { gatewayNetworkId } from '../local-endpoint.js'
-import { AF_INET } from '../netlink/constants.js'
+import { AF_INET, SOCK_STREAM_NONBLOCK_CLOEXEC } from '../netlink/constants.js'
 import { libc } from '../../../env/libc.js'
 import { socketAddress } from '../netlink/messages.js'
 import type { Probe, ProbeState } from './peer-probes.js'
-
-const SOCK_STREAM_NONBLOCK_CLOEXEC = 1 | 0x800 | 0x8_0000
 
 /**
  * Checks whether a peer node is reachable. It connects to a TCP port on which the peer's firewall resets every

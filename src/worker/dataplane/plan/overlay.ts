@@ -1,12 +1,14 @@
 import { hostPrefix, isIpv6, nodeAddress, nodeAddress6, nodeMac } from '../addresses.js'
 import { namespaceOf } from '../interface.js'
 import type { DataPathEndpoint, DataPathNode } from '../../../model/data-path.js'
+import { proxyNetwork } from '../../../model/sites.js'
 import { broadcastRules } from './broadcast.js'
 import { dropForgedSource } from './firewall.js'
 import { routeTo, type MeshPeer } from './mesh-nodes.js'
 import { nftChain } from './nft.js'
 import type { OverlayInput } from './overlay-input.js'
 import { overlayRules } from './overlay-rules.js'
+import { proxyNetworkRules } from './proxy-network.js'
 import { hasIpv6, mtuOf, underlayOf } from './underlay.js'
 import { overlayDevice, vxlanReceiverRules } from './vxlan-senders.js'
 import type { DesiredNamespace } from './desired.js'
@@ -26,6 +28,9 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
   )
   const between = betweenNodes(input, usable)
   const { nftables, udpDestinations, targets } = overlayRules(input, gateways, usable)
+  const isForProxies = network.id === proxyNetwork.id
+  const guards = [sourceGuard, ...(isForProxies ? proxyNetworkRules([...input.endpoints.values()]) : [])]
+  const hasListeners = input.local.length > 1 && !isForProxies
   return {
     name: namespaceOf(network.id),
     links: [{ kind: 'bridge', name: gatewayDevice }, ...between.links],
@@ -45,10 +50,10 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
     neighbours: [...local, ...between.neighbours],
     forwarding: between.forwarding,
     rules: [],
-    nftables: [nftables, sourceGuard, ...vxlanReceiverRules(overlayDevice, network, between.peers)].join(''),
+    nftables: [nftables, ...guards, ...vxlanReceiverRules(overlayDevice, network, between.peers)].join(''),
     udpDestinations,
     targets,
-    ...(input.broadcast === true && { broadcast: input.local.length > 1 ? broadcastRules(input.local) : '' }),
+    ...(input.broadcast === true && { broadcast: hasListeners ? broadcastRules(input.local) : '' }),
   }
 }
 

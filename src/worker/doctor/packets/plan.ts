@@ -1,6 +1,7 @@
 // Chooses the probes between nodes and to services. Pure.
 import { groupBy } from '../../../env/group-by.js'
 import type { DataPathNode, DataPathService, NetworkTable, NetworkTables } from '../../../model/data-path.js'
+import { proxyNetwork } from '../../../model/sites.js'
 import { isIpv6, nodeAddress, probePort } from '../../dataplane/addresses.js'
 import { portOf } from '../../dataplane/encryption/slots.js'
 import type { LocalEndpoint } from '../../dataplane/local-endpoint.js'
@@ -104,10 +105,10 @@ function runningServices({ endpoints, services }: NetworkTable): readonly DataPa
   return [...services.values()].filter(({ id }) => ids.has(id))
 }
 
-/** Returns the networks that have a container on this node, each with the namespace of one. */
+/** Returns the networks that have a container on this node, each with the namespace of one. The proxy network would drop probes. */
 function sharedNetworks({ tables, endpoints }: ProbeScene) {
   return [...tables.networks.values()].flatMap((table) => {
     const namespace = endpoints.find(({ networkId }) => networkId === table.network.id)?.sandbox
-    return namespace === undefined ? [] : { ...table, namespace }
+    return namespace === undefined || table.network.id === proxyNetwork.id ? [] : { ...table, namespace }
   })
 }

@@ -6,6 +6,7 @@ import { apiLabel, devicePathOf, usesDiscovery } from '../../../model/discovery.
 import { errorText, SwarmError, hasCode } from '../../../model/errors.js'
 import type { LogMessage, LogOptions } from '../../../model/logs.js'
 import { taskName, type ContainerStatus } from '../../../model/objects.js'
+import { proxyNetwork, routesOf } from '../../../model/sites.js'
 import type { PortConfig } from '../../../model/spec/index.js'
 import {
   containerConfig,
@@ -46,6 +47,7 @@ import { checkMountOptions, withCreatedSources } from './old-engines.js'
 import { wasOomKilled } from './oom-kills.js'
 import { ownerLabel, type Owner } from './owner.js'
 import { forPodman } from './podman.js'
+import { ProxyLink } from './proxy-link.js'
 import { checkConfinedVolumes } from './confined-volumes.js'
 
 /** The services that all controllers of one executor share. */
@@ -72,6 +74,7 @@ export class DockerController implements Controller {
   readonly #host: ControllerHost
   readonly #dependencies: Dependencies
   readonly #watch: ContainerWatch
+  readonly #proxy: ProxyLink | undefined
   #task: AssignedTask
   /** The container's state after the last life cycle step. Cached to save an inspect call for each status report. */
   #outcome: ContainerInspect | undefined
@@ -83,6 +86,14 @@ export class DockerController implements Controller {
     this.#watch = new ContainerWatch(host, (signal) => this.#mustInspect(signal))
     this.#task = task
     this.#dependencies = dependencies
+    this.#proxy =
+      dependencies.proxyConfig &&
+      new ProxyLink(host.env, {
+        config: dependencies.proxyConfig,
+        taskFolder: () => host.files.folderOf(task.id),
+        endpoint: () =>
+          host.networks.endpoints(task.id).find(({ networkId }) => networkId === proxyNetwork.id),
+      })
   }
 
   update(task: AssignedTask): Promise<void> {
@@ -157,7 +168,13 @@ export class DockerController implements Controller {
           files: await fileBindTargets(this.#task.spec.ContainerSpec?.Mounts ?? []),
         }
       : undefined
-    return store.write(this.#task.id, files, api.engine.containerRoot ?? { uid: 0, gid: 0 }, mountPoints)
+    const mounts = await store.write(
+      this.#task.id,
+      files,
+      api.engine.containerRoot ?? { uid: 0, gid: 0 },
+      mountPoints,
+    )
+    return this.#proxy === undefined ? mounts : [...mounts, await this.#proxy.mount()]
   }
 
   /** Creates the volumes that have their own driver or labels. The engine creates the others with the container. */
@@ -253,8 +270,19 @@ export class DockerController implements Controller {
     // Use the namespace path that we recorded, if any. Podman reports no `SandboxKey` if we created the namespace.
     const own = this.#host.networks.endpoints(this.#task.id)[0]?.sandbox
     const sandbox = own ?? container.NetworkSettings.SandboxKey ?? ''
+    const routed = routesOf(this.#task.serviceAnnotations.labels).map(({ port }) => ({ TargetPort: port }))
     if (sandbox !== '' && !hasHealthCheck(container))
-      await untilListening(this.#host.env, sandbox, this.#task.endpoint?.ports ?? [], signal)
+      await untilListening(
+        this.#host.env,
+        sandbox,
+        [...(this.#task.endpoint?.ports ?? []), ...routed],
+        signal,
+      )
+    await this.reloadProxy(signal)
+  }
+
+  async reloadProxy(signal: AbortSignal): Promise<void> {
+    await this.#proxy?.reload(signal)
   }
 
   namesNoPort(): boolean {
@@ -321,6 +349,7 @@ export class DockerController implements Controller {
   async #ended(signal: AbortSignal): Promise<string | undefined> {
     signal.throwIfAborted()
     this.#outcome = undefined
+    await this.#proxy?.close()
     return this.#engineStep(signal, async () => {
       const container = await this.#inspect(signal)
       if (container === undefined) return undefined
@@ -340,6 +369,7 @@ export class DockerController implements Controller {
   }
 
   async removeFiles(): Promise<void> {
+    await this.#proxy?.close()
     await this.#host.files.remove(this.#task.id)
     await this.#host.socketMounts?.removeTaskSockets((id) => id === this.#task.id)
   }
@@ -428,8 +458,8 @@ export class DockerController implements Controller {
     }
   }
 
-  close(): Promise<void> {
-    return Promise.resolve()
+  async close(): Promise<void> {
+    await this.#proxy?.close()
   }
 
   /** Inspects the task's container, if it exists. Falls back to the task label, in case a user renamed it. */

@@ -40,14 +40,13 @@ export class FileStore {
     mountPoints: MountPoints = { folders: [], files: [] },
   ): Promise<readonly FileMount[]> {
     const mounts: FileMount[] = []
+    let folder: string | undefined
     for (const [index, file] of files.entries()) {
       try {
         const entries = file.isArchive
           ? withMountPoints(await unpackFiles(file.data), file.target, mountPoints.folders, mountPoints.files)
           : [{ ...file, path: '.', kind: 'file' } as const]
-        if (index === 0) await this.#tmpfs.mount()
-        const folder = join(this.#tmpfs.path, taskId)
-        await mkdir(folder, { recursive: true, mode: 0o700 })
+        folder ??= await this.folderOf(taskId)
         const source = join(folder, String(index))
         // Write and then rename, so that a container created at the same moment never sees a partial file.
         const temporary = `${source}.${this.#env.randomBytes(6).toString('hex')}`
@@ -64,6 +63,14 @@ export class FileStore {
       }
     }
     return mounts
+  }
+
+  /** Creates the task's folder, which only skepd's user can enter. @returns its path. */
+  async folderOf(taskId: string): Promise<string> {
+    await this.#tmpfs.mount()
+    const folder = join(this.#tmpfs.path, taskId)
+    await mkdir(folder, { recursive: true, mode: 0o700 })
+    return folder
   }
 
   async remove(taskId: string): Promise<void> {

@@ -1,0 +1,111 @@
+import { Command, InvalidArgumentError } from 'commander'
+import { DaemonClient } from '../../client/daemon-client.js'
+import { parseIp, parseIpSubnet } from '../../model/ip.js'
+import { isProxy } from '../../model/sites.js'
+import type { ServiceResponse, SwarmState } from '../../routes/schema/types.js'
+import { defaultTimeout, followService } from '../deploy/apply.js'
+import { formatOption, hostOption, nonEmpty, wholeNumber } from '../flags.js'
+import { relabelSwarm } from '../label/command.js'
+import { proxyName, proxyPorts, proxySpec } from './proxy-service.js'
+import { siteLines, sitesIn } from '../status/sites.js'
+
+export const httpCommand = new Command('http')
+  .summary('Serve the services with the label skep.http over HTTPS')
+  .description(
+    `Runs a proxy for the services with a label such as skep.http=shop.example.org:8080, and gets their certificates.
+'skep http COMMAND --help' explains each command and its options.`,
+  )
+  .addOption(hostOption())
+  .addOption(formatOption('Text for people, or JSON'))
+  .helpCommand(false)
+
+httpCommand
+  .command('on')
+  .summary('Start the proxy on ports 80 and 443 of all nodes')
+  .description(
+    `Creates the service ${proxyName}, which runs Traefik, and waits until it runs. Run it again to change an option.
+Ordering a certificate agrees to the terms of the certificate authority.`,
+  )
+  .option('--email <ADDRESS>', 'The contact for the certificate authority')
+  .option('--acme <URL>', "The ACME directory (default: Let's Encrypt)")
+  .option('--image <IMAGE>', 'Another image of Traefik 3', nonEmpty)
+  .option('--replicas <COUNT>', 'The number of proxies (default: 2)', wholeNumber(1))
+  .option(
+    '--trust <SUBNETS>',
+    'Believe X-Forwarded-For from these load balancers, separated by commas',
+    subnets,
+  )
+  .option('--force', 'Keep the proxy even if another program has its ports on some nodes', false)
+  .action(async ({ email, acme, force, ...options }) => {
+    const { host, format } = httpCommand.opts()
+    const api = new DaemonClient(host)
+    const services = await servicesOf(api)
+    checkPortsAreFree(services)
+    const settings = Object.entries({ email, acme }).filter(([, value]) => value !== undefined)
+    await relabelSwarm(
+      api,
+      settings.map(([name, value]) => `skep.http.${name}=${value}`),
+      [],
+    )
+    const existing = services.find(isOwnProxy)
+    const path = existing ? `${existing.ID}/update?version=${existing.Version.Index}` : 'create'
+    await api.json('POST', `/services/${path}`, { json: proxySpec(options, existing?.Spec) })
+    process.exitCode = await followService(api, proxyName, { timeout: defaultTimeout, format })
+    const { problems } = await statusOf(api)
+    if (existing === undefined && !force && problems.some(({ kind }) => kind === 'proxy-port')) {
+      await api.json('DELETE', `/services/${proxyName}`)
+      throw new Error('the proxy was removed again, because its ports are taken. Free them, or add --force')
+    }
+    if (process.exitCode !== 0) return
+    const text = 'The proxy runs. Give a service a label such as skep.http=shop.example.org:8080'
+    console.log(format === 'json' ? JSON.stringify({ service: proxyName }) : text)
+  })
+
+httpCommand
+  .command('off')
+  .summary('Remove the proxy')
+  .description(`Removes the service ${proxyName}. The labels and the certificates stay.`)
+  .action(async () => {
+    const { host, format } = httpCommand.opts()
+    const api = new DaemonClient(host)
+    const existing = (await servicesOf(api)).find(isOwnProxy)
+    if (existing !== undefined) await api.json('DELETE', `/services/${existing.ID}`)
+    const removed = existing !== undefined
+    const text = removed ? 'The proxy is removed.' : `The swarm has no service ${proxyName}.`
+    console.log(format === 'json' ? JSON.stringify({ removed }) : text)
+  })
+
+httpCommand
+  .command('ls')
+  .alias('list')
+  .summary('List the sites with their certificates')
+  .description('Lists each route with its service, its tasks and the state of its certificate.')
+  .action(async () => {
+    const { host, format } = httpCommand.opts()
+    const sites = sitesIn((await statusOf(new DaemonClient(host))).services)
+    console.log(format === 'json' ? JSON.stringify(sites, undefined, 2) : siteLines(sites).join('\n'))
+  })
+
+const servicesOf = async (api: DaemonClient) =>
+  (await api.json('GET', '/services')) as readonly ServiceResponse[]
+const statusOf = async (api: DaemonClient) => (await api.json('GET', '/skep/v1/status')) as SwarmState
+const isOwnProxy = ({ Spec }: ServiceResponse) => Spec.Name === proxyName && isProxy(Spec.Labels)
+
+/** @throws {Error} if another service publishes a port of the proxy. */
+function checkPortsAreFree(services: readonly ServiceResponse[]): void {
+  for (const { Spec } of services.filter((service) => !isOwnProxy(service))) {
+    const taken = Spec.EndpointSpec?.Ports?.find(
+      ({ PublishedPort = 0, Protocol = 'tcp' }) => Protocol === 'tcp' && proxyPorts.includes(PublishedPort),
+    )
+    if (taken !== undefined)
+      throw new Error(
+        `the service ${Spec.Name} publishes port ${taken.PublishedPort}, which the proxy needs. Remove that port. If the service is your own Traefik, it can get the routes instead: see docs/https.md`,
+      )
+  }
+}
+
+function subnets(text: string): string {
+  if (text !== '' && !text.split(',').every((item) => (parseIpSubnet(item) ?? parseIp(item)) !== undefined))
+    throw new InvalidArgumentError('It must be addresses or subnets, such as 192.0.2.7,10.1.0.0/16.')
+  return text
+}

@@ -1,0 +1,26 @@
+import type { SiteResponse } from '../../routes/schema/sites.js'
+import { timeText } from '../change-text.js'
+import { table } from '../table.js'
+
+export type ListedSite = SiteResponse & { readonly serviceName: string }
+
+/** Collects the routes of services in the status, sorted by host name and path. */
+export function sitesIn(
+  services: readonly { readonly serviceName: string; readonly sites?: readonly SiteResponse[] }[],
+): readonly ListedSite[] {
+  const place = ({ url }: SiteResponse) => url.replace(/^\w+/, '')
+  return services
+    .flatMap(({ serviceName, sites = [] }) => sites.map((site) => ({ ...site, serviceName })))
+    .sort((a, b) => (place(a) < place(b) ? -1 : 1))
+}
+
+export function siteLines(sites: readonly ListedSite[]): readonly string[] {
+  const rows = sites.map((site) => [site.url, site.serviceName, String(site.tasks), certificateText(site)])
+  return table([['URL', 'SERVICE', 'TASKS', 'CERTIFICATE'], ...rows])
+}
+
+function certificateText({ certificate, expiresAt, reason }: SiteResponse): string {
+  const date =
+    expiresAt === undefined ? '' : ` ${certificate === 'valid' ? 'until' : 'since'} ${timeText(expiresAt)}`
+  return `${certificate}${date}${reason === undefined ? '' : `: ${reason}`}`
+}

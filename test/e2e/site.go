@@ -1,0 +1,62 @@
+// A web application for the tests of HTTPS. It listens on ports 8080 and 9090, and finishes its requests at SIGTERM.
+package main
+
+import (
+	"context"
+	"crypto/sha1"
+	"encoding/base64"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/signal"
+	"syscall"
+)
+
+var name = os.Getenv("NAME")
+
+// Responds with the application's name, the client's address, the scheme, the path and the length of the body.
+func describe(w http.ResponseWriter, r *http.Request) {
+	length, err := io.Copy(io.Discard, r.Body)
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
+	fmt.Fprintln(w, name, r.Header.Get("X-Forwarded-For"), r.Header.Get("X-Forwarded-Proto"), r.URL.Path, length)
+}
+
+// Echoes the messages of a WebSocket, which must be shorter than 126 bytes.
+func echo(w http.ResponseWriter, r *http.Request) {
+	conn, stream, err := w.(http.Hijacker).Hijack()
+	if err != nil {
+		return
+	}
+	defer conn.Close()
+	accept := sha1.Sum([]byte(r.Header.Get("Sec-WebSocket-Key") + "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"))
+	fmt.Fprintf(conn, "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"+
+		"Sec-WebSocket-Accept: %s\r\n\r\n", base64.StdEncoding.EncodeToString(accept[:]))
+	for head := make([]byte, 6); ; {
+		if _, err := io.ReadFull(stream, head); err != nil {
+			return
+		}
+		data := make([]byte, head[1]&127)
+		if _, err := io.ReadFull(stream, data); err != nil {
+			return
+		}
+		for at := range data {
+			data[at] ^= head[2+at%4]
+		}
+		conn.Write(append([]byte{head[0], byte(len(data))}, data...))
+	}
+}
+
+func main() {
+	http.HandleFunc("/", describe)
+	http.HandleFunc("/echo", echo)
+	ended, _ := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	server := &http.Server{Addr: ":8080"}
+	go server.ListenAndServe()
+	go http.ListenAndServe(":9090", nil)
+	<-ended.Done()
+	server.Shutdown(context.Background())
+}
