@@ -27,7 +27,7 @@ export class WorkQueue implements Iterable<string> {
   >()
   #isStopped = false
 
-  /** @param onReady called when a key is added or its timer fires. It must not take the key at once. */
+  /** @param onReady called when a key is added or its timer fires. It runs within `add`. */
   constructor(env: Clock, onReady: () => void, backoff = defaultBackoff) {
     this.#env = env
     this.#onReady = onReady

@@ -23,6 +23,40 @@ export interface Connection {
   onClose(listener: (code: number, reason: string) => void): void
 }
 
+/** The receiving half of a connection. It keeps early messages and the close until their listeners are set. */
+export class Inbox<Message = string | Buffer> {
+  readonly #early: Message[] = []
+  #onMessage: ((data: Message) => void) | undefined
+  #onClose: ((code: number, reason: string) => void) | undefined
+  #closed: { readonly code: number; readonly reason: string } | undefined
+
+  get isClosed(): boolean {
+    return this.#closed !== undefined
+  }
+
+  onMessage(listener: (data: Message) => void): void {
+    this.#onMessage = listener
+    for (const data of this.#early.splice(0)) listener(data)
+  }
+
+  onClose(listener: (code: number, reason: string) => void): void {
+    this.#onClose = listener
+    if (this.#closed !== undefined) listener(this.#closed.code, this.#closed.reason)
+  }
+
+  arrived(data: Message): void {
+    if (this.#onMessage === undefined) this.#early.push(data)
+    else this.#onMessage(data)
+  }
+
+  /** Reports the close. Only the first call counts. */
+  ended(code: number, reason: string): void {
+    if (this.#closed !== undefined) return
+    this.#closed = { code, reason }
+    this.#onClose?.(code, reason)
+  }
+}
+
 /** Why a connection was closed. Numbers below 4000 are WebSocket's own. */
 export const CloseCode = {
   /** The process is shutting down gracefully. */

@@ -1,6 +1,5 @@
-import { withAnySignal } from '../../env/any-signal.js'
-import { backoffMs } from '../../env/backoff.js'
 import { sleep, type Env } from '../../env/env.js'
+import { WorkQueue } from '../../env/work-queue.js'
 import type { DataPathDescription, NetworkTable, NetworkTables } from '../../model/data-path.js'
 import {
   maxDataPathTextLength,
@@ -8,7 +7,7 @@ import {
   type NetworkChange,
   type NetworkTablesMessage,
 } from '../../wire/index.js'
-import type { TableStorage } from './table-database.js'
+import type { TableStorage } from './task-database.js'
 
 /** The interface through which the agent configures this node's data path. */
 export interface NetworkConsumer {
@@ -34,6 +33,8 @@ const restPerWrite = 10
  */
 const awaitManagersMs = 5000
 const applyBackoff = { firstMs: 1000, maxMs: 30_000 }
+/** The tables are applied as a whole, so their queue has only this key. */
+const key = 'tables'
 
 export interface NetworkTablesOptions {
   readonly nodeId: string
@@ -55,11 +56,9 @@ export class NetworkTablesKeeper {
   #tables: NetworkTables
   /** Revision of the network tables last received in this session. Undefined while waiting for a complete set. */
   #revision: number | undefined
-  #isApplying = false
-  #isNew = false
-  /** Skips the rest of the retry delay. */
-  #retryNow: () => void = () => undefined
-  #cancelFallback: () => void = () => undefined
+  readonly #queue: WorkQueue
+  /** The tables that the kernel matches. Undefined during an attempt, and after a failed one. */
+  #applied: NetworkTables | undefined
   /** The tables on disk, or those that are being written. */
   #saved: NetworkTables
   #saving: Promise<void> | undefined
@@ -67,6 +66,7 @@ export class NetworkTablesKeeper {
   constructor(env: Env, options: NetworkTablesOptions) {
     this.#env = env
     this.#options = options
+    this.#queue = new WorkQueue(env, () => this.#onReady(), applyBackoff)
     this.#tables = { nodeId: options.nodeId, port: 0, nodes: new Map(), networks: new Map() }
     this.#saved = this.#tables
   }
@@ -80,7 +80,7 @@ export class NetworkTablesKeeper {
     if (stored?.nodeId !== this.#options.nodeId) return
     this.#tables = stored
     this.#saved = stored
-    this.#cancelFallback = this.#env.after(awaitManagersMs, () => this.#apply())
+    this.#queue.addAfter(key, awaitManagersMs)
   }
 
   /** Call when the session ends. The next session starts with a complete set of tables. */
@@ -101,56 +101,36 @@ export class NetworkTablesKeeper {
     }
     this.#revision = message.revision
     this.#tables = changedTables(this.#tables, message)
-    this.#apply()
+    // An update does not wait for the retry of a failure: it may fix it, and other nodes wait for this node.
+    this.#queue.add(key)
     this.#saving ??= this.#saveAll()
     return true
   }
 
   async close(): Promise<void> {
     this.#closing.abort(new Error('the agent stops'))
-    this.#cancelFallback()
+    this.#queue.stop()
     await this.#saving
     if (this.#saved !== this.#tables) await this.#save()
   }
 
-  #apply(): void {
-    this.#cancelFallback()
-    this.#isNew = true
-    if (this.#isApplying) this.#retryNow()
-    else void this.#applyAll()
+  #onReady(): void {
+    this.#queue.delete(key)
+    if (this.#applied !== this.#tables) this.#queue.run(key, () => this.#apply())
   }
 
-  async #applyAll(): Promise<void> {
-    const { signal } = this.#closing
-    let failures = 0
-    this.#isApplying = true
-    while (this.#isNew && !signal.aborted) {
-      this.#isNew = false
-      const [revision, tables] = [this.#revision, this.#tables]
-      try {
-        await this.#options.consumer.setTables(tables)
-        failures = 0
-        if (revision !== undefined) this.#options.onApplied(revision, tables)
-      } catch (error) {
-        const delayMs = backoffMs(applyBackoff, ++failures)
-        this.#env.log.error({ err: error, delayMs }, 'could not apply the network tables; retrying')
-        this.#isNew = true
-        await this.#pause(delayMs)
-      }
+  async #apply(): Promise<void> {
+    const tables = this.#tables
+    const revision = this.#revision
+    this.#applied = undefined
+    try {
+      await this.#options.consumer.setTables(tables)
+    } catch (error) {
+      this.#env.log.error({ err: error }, 'could not apply the network tables; retrying')
+      throw error
     }
-    this.#isApplying = false
-  }
-
-  /**
-   * Waits before the next attempt to apply the network tables. An update from the managers cuts the wait short, because
-   * it may fix the failure, and other nodes are waiting for this node to apply it.
-   */
-  async #pause(delayMs: number): Promise<void> {
-    const pause = new AbortController()
-    this.#retryNow = () => pause.abort()
-    await withAnySignal([this.#closing.signal, pause.signal], (ended) =>
-      sleep(this.#env, delayMs, ended).catch(() => undefined),
-    )
+    this.#applied = tables
+    if (revision !== undefined) this.#options.onApplied(revision, tables)
   }
 
   /**

@@ -1,5 +1,6 @@
 import { Condition } from '../../env/condition.js'
 import type { Env } from '../../env/env.js'
+import { WorkQueue } from '../../env/work-queue.js'
 import type { TaskStatus } from '../../model/objects.js'
 import { TaskState } from '../../model/task-state.js'
 import { maxUpdatesPerReport, type AgentMessage } from '../../wire/index.js'
@@ -27,25 +28,20 @@ type Send = (message: AgentMessage) => void
 export class Reporter {
   readonly #env: Env
   readonly #pending = new Map<string, TaskStatus>()
-  /**
-   * Tasks whose status we delay because a newer one should follow shortly, oldest first. The value is the monotonic
-   * time (ms) at which to send the status anyway.
-   */
-  readonly #held = new Map<string, number>()
-  /** Tasks whose latest status has not been sent in this session. */
-  readonly #unsent = new Set<string>()
+  /** Tasks whose latest status has not been sent in this session. A delayed status waits for its task's timer. */
+  readonly #unsent: WorkQueue
   /** The statuses in each unacknowledged report, by report number. */
   readonly #inFlight = new Map<number, ReadonlyMap<string, TaskStatus>>()
   readonly #settled = new Condition()
   #send: Send | undefined
   #nextReport = 1
   #scheduled = false
-  #isTimerSet = false
   /** True if an unsent status reports that a task has ended. */
   #hasEnded = false
 
   constructor(env: Env) {
     this.#env = env
+    this.#unsent = new WorkQueue(env, () => this.#schedule())
   }
 
   /**
@@ -60,15 +56,13 @@ export class Reporter {
       return
     }
     this.#unsent.delete(taskId)
-    if (!this.#held.has(taskId)) this.#held.set(taskId, this.#env.monotonicMs() + transientMs)
-    this.#releaseLater(transientMs)
+    this.#unsent.addAfter(taskId, transientMs)
   }
 
   /** Drops the pending status of a task that no longer belongs to this node. */
   forget(taskId: string): void {
     this.#pending.delete(taskId)
-    this.#held.delete(taskId)
-    this.#unsent.delete(taskId)
+    this.#unsent.forget(taskId)
     this.#settled.notify()
   }
 
@@ -76,8 +70,7 @@ export class Reporter {
   connected(send: Send): void {
     this.#send = send
     this.#inFlight.clear()
-    for (const taskId of this.#pending.keys()) if (!this.#held.has(taskId)) this.#unsent.add(taskId)
-    this.#schedule()
+    for (const taskId of this.#pending.keys()) if (!this.#unsent.isWaiting(taskId)) this.#unsent.add(taskId)
   }
 
   disconnected(): void {
@@ -104,35 +97,14 @@ export class Reporter {
 
   /** Sends all remaining statuses. Resolves when they are acknowledged or `signal` aborts. */
   idle(signal: AbortSignal): Promise<void> {
-    for (const taskId of this.#held.keys()) this.#release(taskId)
+    for (const taskId of this.#pending.keys()) if (this.#unsent.isWaiting(taskId)) this.#release(taskId)
     return this.#settled.until(() => this.#pending.size === 0, signal)
   }
 
-  /** Queues the task's status for sending. */
+  /** Queues the task's status for sending, and ends its delay. */
   #release(taskId: string): void {
-    this.#held.delete(taskId)
+    this.#unsent.forget(taskId)
     this.#unsent.add(taskId)
-    this.#schedule()
-  }
-
-  /**
-   * Sets a timer to send the delayed statuses. One timer serves all tasks, because most of these statuses are replaced
-   * by a newer one before they are due.
-   */
-  #releaseLater(delayMs: number): void {
-    if (this.#isTimerSet) return
-    this.#isTimerSet = true
-    this.#env.after(delayMs, () => {
-      this.#isTimerSet = false
-      const nowMs = this.#env.monotonicMs()
-      for (const [taskId, untilMs] of this.#held) {
-        if (untilMs > nowMs) {
-          this.#releaseLater(untilMs - nowMs)
-          return
-        }
-        this.#release(taskId)
-      }
-    })
   }
 
   #schedule(): void {

@@ -1,4 +1,8 @@
+import { abortable } from '../../env/abortable.js'
+import { withAnySignal } from '../../env/any-signal.js'
 import { backoffMs } from '../../env/backoff.js'
+import { Condition } from '../../env/condition.js'
+import { withDeadline } from '../../env/deadline.js'
 import { sleep, type Env } from '../../env/env.js'
 import { packageVersion } from '../../env/package-version.js'
 import { latestClusterVersion } from '../../model/cluster-version.js'
@@ -84,13 +88,11 @@ export class SessionClient {
   readonly #stopping = new AbortController()
   #facts: NodeFacts
   #live: Live | undefined
-  /** Cancels the current connection attempt or session. */
-  #cancelConnect: (() => void) | undefined
   #running: Promise<void> | undefined
   /** The window over which nodes spread their reconnects after losing their manager. The manager sets it. */
   #reconnectSpreadMs = 0
   #connectTimeoutMs = responseTimeoutMs
-  #whenOpen: () => void = () => undefined
+  readonly #opening = new Condition()
   #isRemoved = false
 
   constructor(
@@ -111,11 +113,7 @@ export class SessionClient {
 
   /** Waits until a session is open. Also resolves if no session can ever open again, or if `signal` aborts. */
   opened(signal: AbortSignal): Promise<void> {
-    if (this.isOpen || this.#isRemoved) return Promise.resolve()
-    return new Promise((resolve) => {
-      this.#whenOpen = resolve
-      signal.addEventListener('abort', () => resolve(), { once: true })
-    })
+    return this.#opening.until(() => this.isOpen || this.#isRemoved, signal)
   }
 
   start(): void {
@@ -125,7 +123,7 @@ export class SessionClient {
   /** Closes the session gracefully and stops reconnecting. */
   async stop(): Promise<void> {
     this.#stopping.abort(new Error('the agent stops'))
-    this.#cancelConnect?.()
+    this.#live?.close(CloseCode.GoingAway, 'the agent stops')
     await this.#running
   }
 
@@ -216,9 +214,8 @@ export class SessionClient {
         resolve({ wasOpen, code, reason })
       }
       this.#live = live
-      this.#cancelConnect = () => live.close(CloseCode.GoingAway, 'the agent stops')
       if (this.#stopping.signal.aborted) {
-        this.#cancelConnect()
+        live.close(CloseCode.GoingAway, 'the agent stops')
         return
       }
       connection.onClose(end)
@@ -271,7 +268,7 @@ export class SessionClient {
     if (isOtherLeader || live.greeting !== this.#facts) this.describe(this.#facts)
     this.#sendHeartbeat(live)
     this.#listener.onOpen()
-    this.#whenOpen()
+    this.#opening.notify()
   }
 
   #assign(live: Live, message: AssignmentsMessage): void {
@@ -296,28 +293,15 @@ export class SessionClient {
   }
 
   /** Dials a manager with a timeout. Closes a connection that opens after the timeout. */
-  #connect(): Promise<Connection> {
-    return new Promise((resolve, reject) => {
-      let isLate = false
-      const giveUp = (text: string) => {
-        isLate = true
-        cancelTimer()
-        reject(new Error(text))
-      }
-      const timeoutMs = this.#connectTimeoutMs
-      const cancelTimer = this.#env.after(timeoutMs + dialGraceMs, () => giveUp('no manager answers'))
-      this.#cancelConnect = () => giveUp('the agent stops')
-      this.#dial(timeoutMs).then(
-        (connection) => {
-          cancelTimer()
-          if (isLate) connection.close(CloseCode.GoingAway, 'too late')
-          else resolve(connection)
-        },
-        (error: unknown) => {
-          cancelTimer()
-          reject(error)
-        },
+  async #connect(): Promise<Connection> {
+    const dialed = this.#dial(this.#connectTimeoutMs)
+    try {
+      return await withDeadline(this.#env, this.#connectTimeoutMs + dialGraceMs, (late) =>
+        withAnySignal([late, this.#stopping.signal], (signal) => abortable(signal, dialed)),
       )
-    })
+    } catch (error) {
+      dialed.then((connection) => connection.close(CloseCode.GoingAway, 'too late')).catch(() => undefined)
+      throw error
+    }
   }
 }

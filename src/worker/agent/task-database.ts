@@ -1,10 +1,44 @@
-import { RestingDatabase, textColumn, numberColumn, type SqlOp } from '../../env/db/index.js'
+import { numberColumn, RestingDatabase, textColumn, type SqlOp } from '../../env/db/index.js'
 import type { IoEnv } from '../../env/io.js'
 import { reserveShares } from '../../env/reserve.js'
 import type { AssignedTask } from '../executor/interface.js'
-import type { NetworkTables } from '../../model/data-path.js'
+import type {
+  DataPathEndpoint,
+  DataPathNetwork,
+  DataPathNode,
+  DataPathService,
+  NetworkTables,
+} from '../../model/data-path.js'
 import type { TaskStatus } from '../../model/objects.js'
-import { TableDatabase, tableSchema, type TableStorage } from './table-database.js'
+
+/** Persists the agent's overlay network state (nodes, networks, endpoints and services) across restarts. */
+export interface TableStorage {
+  loadTables(): Promise<NetworkTables | undefined>
+  putTables(tables: NetworkTables): Promise<void>
+}
+
+/**
+ * Each overlay network has one row. An extra row with an empty `id` holds the data that all networks share: this node's
+ * ID, the data path's UDP port and the list of nodes.
+ */
+const tableSchema = `CREATE TABLE IF NOT EXISTS networks (
+    id TEXT PRIMARY KEY, data TEXT NOT NULL
+  ) WITHOUT ROWID`
+
+interface HeadRow {
+  readonly nodeId: string
+  readonly port: number
+  readonly nodes: readonly DataPathNode[]
+}
+
+interface NetworkRow {
+  readonly network: DataPathNetwork
+  readonly endpoints: readonly DataPathEndpoint[]
+  readonly services: readonly DataPathService[]
+}
+
+const byId = <T extends { readonly id: string }>(items: readonly T[]): ReadonlyMap<string, T> =>
+  new Map(items.map((item) => [item.id, item]))
 
 /** A task as it was when the agent stopped. */
 export interface StoredTask {
@@ -49,11 +83,11 @@ export interface TaskStorage extends TableStorage {
 /** Stores the agent's tasks and overlay network state in a SQLite file. */
 export class TaskDatabase implements TaskStorage {
   readonly #db: RestingDatabase
-  readonly #tables: TableDatabase
+  /** The state that was last loaded or saved. `putTables` compares against it by identity to skip unchanged rows. */
+  #stored: NetworkTables | undefined
 
   private constructor(db: RestingDatabase) {
     this.#db = db
-    this.#tables = new TableDatabase(db)
   }
 
   /** @throws {DatabaseError} when the file cannot be opened. */
@@ -103,16 +137,49 @@ export class TaskDatabase implements TaskStorage {
     return this.#db.write([{ sql: 'DELETE FROM tasks WHERE id = ?', params: [taskId] }])
   }
 
-  loadTables(): Promise<NetworkTables | undefined> {
-    return this.#tables.loadTables()
+  async loadTables(): Promise<NetworkTables | undefined> {
+    const rows = await this.#db.read('SELECT id, data FROM networks ORDER BY id')
+    const [head, ...networks] = rows.map((row) => textColumn(row, 'data'))
+    if (head === undefined) return undefined
+    const { nodeId, port, nodes } = JSON.parse(head) as HeadRow
+    this.#stored = {
+      nodeId,
+      port,
+      nodes: byId(nodes),
+      networks: new Map(
+        networks.map((text) => {
+          const { network, endpoints, services } = JSON.parse(text) as NetworkRow
+          return [network.id, { network, endpoints: byId(endpoints), services: byId(services) }]
+        }),
+      ),
+    }
+    return this.#stored
   }
 
-  putTables(tables: NetworkTables): Promise<void> {
-    return this.#tables.putTables(tables)
+  async putTables(tables: NetworkTables): Promise<void> {
+    const known = this.#stored?.networks ?? new Map()
+    const { nodeId, port, nodes, networks } = tables
+    const isHeadSame =
+      this.#stored?.nodes === nodes && this.#stored.nodeId === nodeId && this.#stored.port === port
+    const ops = isHeadSame ? [] : [put('', { nodeId, port, nodes: [...nodes.values()] })]
+    for (const id of known.keys())
+      if (!networks.has(id)) ops.push({ sql: 'DELETE FROM networks WHERE id = ?', params: [id] })
+    for (const [id, table] of networks) {
+      if (known.get(id) === table) continue
+      const { network, endpoints, services } = table
+      const row: NetworkRow = {
+        network,
+        endpoints: [...endpoints.values()],
+        services: [...services.values()],
+      }
+      ops.push(put(id, row))
+    }
+    await this.#db.write(ops)
+    this.#stored = tables
   }
 
   clear(): Promise<void> {
-    this.#tables.cleared()
+    this.#stored = undefined
     return this.#db.write([
       { sql: 'DELETE FROM tasks', params: [] },
       { sql: 'DELETE FROM networks', params: [] },
@@ -122,4 +189,10 @@ export class TaskDatabase implements TaskStorage {
   close(): Promise<void> {
     return this.#db.close()
   }
+}
+
+function put(id: string, row: HeadRow | NetworkRow): SqlOp {
+  const sql =
+    'INSERT INTO networks (id, data) VALUES (?, ?) ON CONFLICT (id) DO UPDATE SET data = excluded.data'
+  return { sql, params: [id, JSON.stringify(row)] }
 }

@@ -1,4 +1,5 @@
 import type { Env } from '../../../env/env.js'
+import { WorkQueue } from '../../../env/work-queue.js'
 
 /**
  * How long nodes get to remove a container from their load balancing. A busy node needs seconds, and connections are
@@ -24,15 +25,19 @@ export interface DrainingTask {
 /** Delays stopping containers, up to a timeout, while other nodes still open connections to them. */
 export class Drains {
   readonly #env: Env
-  readonly #onDrained: (taskId: string) => void
   readonly #waves = new Set<Wave>()
   readonly #held = new Set<string>()
-  /** Cancel functions for the drain delay timers. Each timer starts once its container gets no new connections. */
-  readonly #delays = new Set<() => void>()
+  /** The tasks that may stop. Each drain delay starts once its container gets no new connections. */
+  readonly #drained: WorkQueue
 
   constructor(env: Env, onDrained: (taskId: string) => void) {
     this.#env = env
-    this.#onDrained = onDrained
+    this.#drained = new WorkQueue(env, () => {
+      for (const taskId of this.#drained.take()) {
+        this.#held.delete(taskId)
+        onDrained(taskId)
+      }
+    })
   }
 
   holds(taskId: string): boolean {
@@ -76,9 +81,8 @@ export class Drains {
 
   stop(): void {
     for (const { cancelTimer } of this.#waves) cancelTimer()
-    for (const cancel of this.#delays) cancel()
     this.#waves.clear()
-    this.#delays.clear()
+    this.#drained.stop()
   }
 
   /**
@@ -89,21 +93,8 @@ export class Drains {
     wave.cancelTimer()
     this.#waves.delete(wave)
     for (const { id, delayMs } of wave.tasks) {
-      if (delayMs === 0) this.#release(id)
-      else this.#releaseLater(id, delayMs)
+      if (delayMs === 0) this.#drained.add(id)
+      else this.#drained.addAfter(id, delayMs)
     }
-  }
-
-  #releaseLater(taskId: string, delayMs: number): void {
-    const cancel = this.#env.after(delayMs, () => {
-      this.#delays.delete(cancel)
-      this.#release(taskId)
-    })
-    this.#delays.add(cancel)
-  }
-
-  #release(taskId: string): void {
-    this.#held.delete(taskId)
-    this.#onDrained(taskId)
   }
 }

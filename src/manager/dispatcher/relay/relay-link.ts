@@ -1,5 +1,6 @@
 import type { Env } from '../../../env/env.js'
 import { SwarmError } from '../../../model/errors.js'
+import { Inbox } from '../../../wire/connection.js'
 import {
   CloseCode,
   decodeRelayFrame,
@@ -83,17 +84,14 @@ export class RelayLink {
 }
 
 /** One node's connection on the leader, carried by a channel of a relay link. */
-class RelayedConnection implements Connection {
+class RelayedConnection extends Inbox implements Connection {
   readonly #link: Connection
   readonly #channel: number
   readonly #forget: () => void
   #unsentBytes = 0
-  #early: (string | Buffer)[] = []
-  #onMessage: ((data: string | Buffer) => void) | undefined
-  #onClose: ((code: number, reason: string) => void) | undefined
-  #closed: { readonly code: number; readonly reason: string } | undefined
 
   constructor(link: Connection, channel: number, forget: () => void) {
+    super()
     this.#link = link
     this.#channel = channel
     this.#forget = forget
@@ -104,7 +102,7 @@ class RelayedConnection implements Connection {
   }
 
   send(data: string | Uint8Array): void {
-    if (this.#closed !== undefined) return
+    if (this.isClosed) return
     const message = typeof data === 'string' ? data : Buffer.from(data.buffer, data.byteOffset, data.length)
     const frame = encodeRelayFrame({ kind: 'message', channel: this.#channel, data: message })
     // If the message is too large, close only this node's channel. Sending it would close the whole relay link, and
@@ -118,24 +116,9 @@ class RelayedConnection implements Connection {
   }
 
   close(code: number, reason: string): void {
-    if (this.#closed !== undefined) return
+    if (this.isClosed) return
     this.#link.send(encodeRelayFrame({ kind: 'close', channel: this.#channel, code, reason }))
     this.ended(code, reason)
-  }
-
-  onMessage(listener: (data: string | Buffer) => void): void {
-    this.#onMessage = listener
-    for (const data of this.#early.splice(0)) listener(data)
-  }
-
-  onClose(listener: (code: number, reason: string) => void): void {
-    this.#onClose = listener
-    if (this.#closed !== undefined) listener(this.#closed.code, this.#closed.reason)
-  }
-
-  arrived(data: string | Buffer): void {
-    if (this.#onMessage === undefined) this.#early.push(data)
-    else this.#onMessage(data)
   }
 
   /** Records how many bytes the relaying manager still has to send to the node. */
@@ -143,10 +126,8 @@ class RelayedConnection implements Connection {
     this.#unsentBytes = bytes
   }
 
-  ended(code: number, reason: string): void {
-    if (this.#closed !== undefined) return
-    this.#closed = { code, reason }
+  override ended(code: number, reason: string): void {
     this.#forget()
-    this.#onClose?.(code, reason)
+    super.ended(code, reason)
   }
 }
