@@ -34,7 +34,7 @@ function imageChangeText(before: string, after: string): string {
 }
 
 /** Removes the fractions of a second from a timestamp. */
-export function timeText(time: string): string {
+export function timeText(time = ''): string {
   return time.replace(/\.\d+/, '')
 }
 

@@ -2,7 +2,7 @@ import { join } from 'node:path'
 import { inTime } from '../env/deadline.js'
 import { newId } from '../env/id.js'
 import { SerialQueue } from '../env/serial-queue.js'
-import { errorText, SwarmError } from '../model/errors.js'
+import { errorText, wrongState } from '../model/errors.js'
 import { Shape } from '../model/shape.js'
 import { readHiddenData } from './docker-state/raft-data.js'
 import type { HostContext } from './host/context.js'
@@ -178,19 +178,20 @@ export class Coordinator {
     const known = readJsonFile(env.files, this.#path, orderShape) ?? readJournal(env.files, settings.folder)
     if (known === undefined) {
       if (request.goal === 'switch') return this.#surveySwitch(head, request)
-      throw refusal('this host is not part of a migration')
+      throw wrongState('this host is not part of a migration')
     }
     const { plan } = known
     const nameOf = (id: string) => plan.hosts.find(({ nodeId }) => nodeId === id)?.hostname ?? id
     if (request.goal === 'switch') {
       const command = `skep migrate${plan.goal === 'switch' ? '' : ` --${plan.goal}`}`
-      throw refusal(
+      throw wrongState(
         `a migration has begun: "${command}" on ${nameOf(plan.coordinatorId)} shows and continues it`,
       )
     }
-    if (request.goal === 'undo' && plan.goal === 'finish') throw refusal('"skep migrate --finish" has begun')
+    if (request.goal === 'undo' && plan.goal === 'finish')
+      throw wrongState('"skep migrate --finish" has begun')
     if (!plan.hosts.some((host) => host.nodeId === coordinatorId && isManager(host)))
-      throw refusal(
+      throw wrongState(
         `run this command on a manager: ${plan.hosts
           .filter(isManager)
           .map(({ hostname }) => hostname)
@@ -229,7 +230,7 @@ export class Coordinator {
   ): Promise<Survey> {
     const { env, dockerd, folders } = this.#host
     if (skip.length > 0)
-      throw refusal('a new switch cannot skip a host: remove it with "docker node rm --force"')
+      throw wrongState('a new switch cannot skip a host: remove it with "docker node rm --force"')
     const node = await dockerNodeOf(this.#host)
     const objects = await readSwarmObjects(dockerd)
     const paths = idleData(objects).flatMap(({ volume }) => (volume.type === 'bind' ? volume.source : []))
@@ -298,13 +299,11 @@ export class Coordinator {
     const ownId = await this.#peers.ownNodeId()
     return skip.map((name) => {
       const [host, ...others] = hosts.filter(({ hostname, nodeId }) => [hostname, nodeId].includes(name))
-      if (host === undefined) throw refusal(`cannot skip ${name}: the migration has no such host`)
+      if (host === undefined) throw wrongState(`cannot skip ${name}: the migration has no such host`)
       if (others.length > 0)
-        throw refusal(`cannot skip ${name}: several hosts have this name. Use the node's ID`)
-      if (host.nodeId === ownId) throw refusal(`cannot skip ${name}: it is this host`)
+        throw wrongState(`cannot skip ${name}: several hosts have this name. Use the node's ID`)
+      if (host.nodeId === ownId) throw wrongState(`cannot skip ${name}: it is this host`)
       return host.nodeId
     })
   }
 }
-
-const refusal = (text: string) => new SwarmError('FailedPrecondition', text)

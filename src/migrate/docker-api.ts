@@ -1,5 +1,5 @@
 import type { Static, TSchema } from 'typebox'
-import { SwarmError } from '../model/errors.js'
+import { wrongState } from '../model/errors.js'
 import type { Shape } from '../model/shape.js'
 import { decodeBody } from '../routes/decode/body.js'
 import type { EngineRequest } from '../worker/engine/interface.js'
@@ -29,7 +29,7 @@ export function apiAt(socketPath: () => string): DockerApi {
       const body = await client().send('GET', path, { signal: AbortSignal.timeout(defaultTimeoutMs) })
       const value = decodeBody(shape.schema, body)
       if (shape.validate(value)) return value
-      throw new SwarmError('FailedPrecondition', `GET ${path} has an unknown format${shape.errors(value)}`)
+      throw wrongState(`GET ${path} has an unknown format${shape.errors(value)}`)
     },
     send: (method, path, json, timeoutMs = defaultTimeoutMs) =>
       client().json(method, path, { json, signal: AbortSignal.timeout(timeoutMs) }),

@@ -1,7 +1,7 @@
 import { dirname } from 'node:path'
 import type { Static, TSchema } from 'typebox'
 import { replaceFile, type Files } from '../env/io.js'
-import { SwarmError } from '../model/errors.js'
+import { wrongState } from '../model/errors.js'
 import { tryParseJson } from '../model/json.js'
 import type { Shape } from '../model/shape.js'
 
@@ -19,7 +19,7 @@ export function readJsonFile<S extends TSchema>(
   const value = tryParseJson(text)
   if (shape.validate(value)) return value
   const reason = value === undefined ? ': it is not JSON' : shape.errors(value)
-  throw new SwarmError('FailedPrecondition', `${path} has an unknown format${reason}`)
+  throw wrongState(`${path} has an unknown format${reason}`)
 }
 
 /** Replaces a file atomically. The file and its folder survive a power loss. */

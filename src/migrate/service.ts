@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { certificateIdentity, parseCertificate, type NodeCredentials } from '../ca/index.js'
 import { inTime } from '../env/deadline.js'
 import { SerialQueue } from '../env/serial-queue.js'
-import { hasCode, SwarmError } from '../model/errors.js'
+import { hasCode, wrongState } from '../model/errors.js'
 import type { ClusterServer } from '../node/cluster-port/cluster-server.js'
 import { Coordinator } from './coordinator.js'
 import { readDockerAddresses } from './docker-state/node-files.js'
@@ -156,7 +156,7 @@ export class MigrationService {
     if (typeof this.#credentials === 'object') return this.#credentials
     const reason =
       this.#credentials === 'locked' ? 'is locked: run "skep migrate" to give it the key' : 'is in no swarm'
-    throw new SwarmError('FailedPrecondition', `this host ${reason}`)
+    throw wrongState(`this host ${reason}`)
   }
 
   async #ownNodeId(): Promise<string> {

@@ -34,3 +34,17 @@ export interface AssignedTask extends Pick<
     readonly aliases: readonly string[]
   }[]
 }
+
+/** A secret or config that a task uses. */
+export interface FileRef {
+  readonly kind: 'secret' | 'config'
+  readonly id: string
+}
+
+export function fileRefs({ spec }: Pick<Task, 'spec'>): FileRef[] {
+  const { Secrets: secrets = [], Configs: configs = [] } = spec.ContainerSpec ?? {}
+  return [
+    ...secrets.flatMap(({ SecretID: id }) => (id === undefined ? [] : { kind: 'secret' as const, id })),
+    ...configs.flatMap(({ ConfigID: id }) => (id === undefined ? [] : { kind: 'config' as const, id })),
+  ]
+}

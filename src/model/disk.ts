@@ -1,5 +1,5 @@
 import type { DiskSpace } from '../env/io.js'
-import { SwarmError } from './errors.js'
+import { wrongState } from './errors.js'
 import { readLabel } from './labels/index.js'
 import { byteText } from './units.js'
 
@@ -78,8 +78,7 @@ export function roomBytes({ freeBytes, totalBytes, freeInodes, totalInodes }: Di
 export function requireRoom(space: DiskSpace, bytes: number, path: string): void {
   const room = roomBytes(space)
   if (bytes <= room) return
-  throw new SwarmError(
-    'FailedPrecondition',
+  throw wrongState(
     `the disk of ${path} has room for ${byteText(room)}, but ${byteText(bytes)} are needed: run 'skep prune', or enlarge the disk`,
   )
 }

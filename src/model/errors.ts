@@ -45,6 +45,11 @@ export function badSpec(description: string): SwarmError {
   return clusterError('InvalidArgument', description)
 }
 
+/** Creates the error for a request that the current state does not allow. */
+export function wrongState(message: string, cause?: unknown): SwarmError {
+  return new SwarmError('FailedPrecondition', message, cause === undefined ? undefined : { cause })
+}
+
 /** Returns the message of any thrown value. */
 export function errorText(error: unknown): string {
   return error instanceof Error ? error.message : String(error)

@@ -7,7 +7,7 @@ import { newId } from '../env/id.js'
 import type { IoEnv } from '../env/io.js'
 import { SerialQueue } from '../env/serial-queue.js'
 import type { Manager } from '../manager/manager.js'
-import { SwarmError, errorText, hasCode } from '../model/errors.js'
+import { errorText, hasCode, SwarmError, wrongState } from '../model/errors.js'
 import type { StopScope } from '../model/node-absence.js'
 import type { SwarmInitRequest, SwarmJoinRequest } from '../model/spec/index.js'
 import type { Callee } from '../wire/rpc/index.js'
@@ -396,7 +396,7 @@ export class Node {
     const known: SavedNodeState | undefined = saved === undefined ? addresses : { ...saved, ...addresses }
     if (known === undefined) {
       const text = `${this.#directory.path} has no node-state.json: set --advertise-addr and --listen-addr`
-      throw new SwarmError('FailedPrecondition', text)
+      throw wrongState(text)
     }
     const { managers: _former, ...state } = { raftMemberId: newId(this.#env), ...known, newCluster: true }
     await this.#stop()

@@ -1,8 +1,9 @@
 import type { Env } from '../env/env.js'
 import { checkMove, mayMount, specOfUser } from '../manager/control/volume-moves.js'
 import { explainTask, obstaclesOn } from '../manager/scheduler/index.js'
-import { SwarmError } from '../model/errors.js'
+import { SwarmError, wrongState } from '../model/errors.js'
 import { dataMountsOf, isCurrent, isTemplate, userOf, volumeKey } from '../model/local-volumes.js'
+import { acceptsTasks } from '../model/node-absence.js'
 import { hostnameOf, taskName, type LocalVolume, type Node, type Task } from '../model/objects.js'
 import { isActiveTask, isLive } from '../model/task-predicates.js'
 import { TaskState } from '../model/task-state.js'
@@ -94,11 +95,7 @@ export class DrainPlanner {
   /** Returns the other nodes that take tasks: first those without a copy of the volume, then those with few tasks. */
   #candidatesFor(copy: LocalVolume): readonly Node[] {
     const view = this.#view
-    const takesTasks = ({ id, witness, status, spec }: Node) =>
-      id !== this.#node.id &&
-      !witness &&
-      status.state === 'ready' &&
-      (spec.Availability ?? 'active') === 'active'
+    const takesTasks = (node: Node) => node.id !== this.#node.id && !node.witness && acceptsTasks(node)
     return view.nodes
       .list()
       .filter(takesTasks)
@@ -119,12 +116,11 @@ export class DrainPlanner {
   /** @throws {SwarmError} FailedPrecondition unless all users of the volumes can run on `node` with all their data. */
   async #checkTarget(volumes: readonly string[], node: Node): Promise<Target> {
     const [view, hostname] = [this.#view, hostnameOf(node)]
-    const refusal = (text: string) => new SwarmError('FailedPrecondition', text)
     let replace = false
     for (const volume of volumes.map(namedVolume)) {
       const there = copyOn(view, volume, node.id)
       const [user] = [...(there?.users ?? []), ...tasksUsing(view, volume, node.id).map(userOf)]
-      if (user !== undefined) throw refusal(`${user} uses its own ${volumeKey(volume)} on ${hostname}`)
+      if (user !== undefined) throw wrongState(`${user} uses its own ${volumeKey(volume)} on ${hostname}`)
       // Replace only files that Skep knows to be outdated. The node refuses the move if it has others.
       replace ||= there !== undefined && !isCurrent(there)
     }
@@ -133,14 +129,14 @@ export class DrainPlanner {
         .by('user', user)
         .find((copy) => ![this.#node.id, node.id].includes(copy.nodeId) && mayMount(view, user, copy))
       if (apart !== undefined)
-        throw refusal(`${user} also uses ${volumeKey(apart)} on ${hostnameOfCopy(view, apart)}`)
+        throw wrongState(`${user} also uses ${volumeKey(apart)} on ${hostnameOfCopy(view, apart)}`)
     }
     const tasks = this.#tasksOf(volumes, node.id)
     for (const task of tasks) {
       const assumed = [...this.#assumed, ...tasks]
       const obstacles = await obstaclesOn(this.#env, view, task, node.id, this.#signal, assumed)
       if (obstacles.length > 0)
-        throw refusal(`${userOf(task)} cannot run on ${hostname}: ${obstacles.join(', ')}`)
+        throw wrongState(`${userOf(task)} cannot run on ${hostname}: ${obstacles.join(', ')}`)
     }
     return { nodeId: node.id, hostname, replace }
   }

@@ -22,7 +22,7 @@ import { pathRoutes } from './path.js'
 import { placementRoutes } from './placement.js'
 import { pruneRoutes } from './prune.js'
 import { recoveryRoutes } from './recovery.js'
-import { configRoutes, secretRoutes } from './secrets.js'
+import { secretRoutes } from './secrets.js'
 import { runRoute } from './services/cron.js'
 import { historyRoutes } from './services/history.js'
 import { serviceRoutes } from './services/index.js'
@@ -94,7 +94,6 @@ export function dockerRoutes(app: FastifyInstance, context: RouteContext): void 
   runRoute(app)
   taskRoutes(app, context)
   secretRoutes(app)
-  configRoutes(app)
   networkRoutes(app, context)
   networkDiffRoute(app, context)
   volumeRoutes(app, context)

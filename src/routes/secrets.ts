@@ -5,114 +5,91 @@ import { isOlderThan } from '../model/api-version.js'
 import { badRequest } from '../model/errors.js'
 import type { Config, Secret } from '../model/objects.js'
 import type { ConfigSpec, SecretSpec } from '../model/spec/index.js'
+import type { View } from '../store/store.js'
 import type { Plain, WithId } from './context.js'
 import { encodeConfig, encodeSecret } from './convert/secret.js'
 import { sendJson, sendList, sendNothing, sendObject } from './http/response.js'
 import { Filters } from '../model/filters.js'
 import { dataVersion } from './http/query.js'
-import { configOperations, secretOperations } from './schema/secrets.js'
+import { configOperations, secretOperations, type DataOperations } from './schema/secrets.js'
 
-/** The API versions that introduced secrets, configs and templating. */
-const secretsSince = '1.25'
-const configsSince = '1.30'
+/** The API version that introduced templating. */
 const templatingSince = '1.37'
 
-/** Behaviour: moby daemon/server/router/swarm, daemon/cluster/secrets.go. */
-export function secretRoutes(app: FastifyInstance): void {
-  const operations = secretOperations
-  const config = { since: secretsSince }
-
-  app.get<Plain>('/secrets', { schema: operations.list, config }, async (request, reply) => {
-    const filters = Filters.parse(request.query, ['id', 'name', 'names', 'label'])
-    const { view } = await request.access.manager()
-    return sendList(reply, selectByName(view.secrets.list(), filters), encodeSecret)
-  })
-
-  app.get<WithId>('/secrets/:id', { schema: operations.inspect, config }, async (request, reply) => {
-    const { view } = await request.access.manager()
-    return sendObject(reply, findSecret(view, request.params.id), encodeSecret)
-  })
-
-  app.post<{ Body: SecretSpec }>(
-    '/secrets/create',
-    { schema: operations.create, config },
-    async ({ access, body, apiVersion }, reply) => {
-      checkTemplating('secret', body, apiVersion)
-      const { control } = await access.manager()
-      const { id } = await control.createSecret({ spec: body })
-      return sendJson(reply, { ID: id }, 201)
-    },
-  )
-
-  app.post<WithId & { Body: SecretSpec }>(
-    '/secrets/:id/update',
-    { schema: operations.update, config },
-    async ({ access, params, query, body }, reply) => {
-      const version = dataVersion(query, 'secret')
-      const { control } = await access.manager()
-      await control.updateSecret({ id: params.id, version, spec: body })
-      return sendNothing(reply)
-    },
-  )
-
-  app.delete<WithId>(
-    '/secrets/:id',
-    { schema: operations.remove, config },
-    async ({ access, params }, reply) => {
-      const { control } = await access.manager()
-      await control.removeSecret({ id: params.id })
-      return sendNothing(reply, 204)
-    },
-  )
+interface WithSpec {
+  Body: SecretSpec | ConfigSpec
 }
 
-/** Behaviour: moby daemon/server/router/swarm, daemon/cluster/configs.go. */
-export function configRoutes(app: FastifyInstance): void {
-  const operations = configOperations
-  const config = { since: configsSince }
+/** The differences between the routes of secrets and those of configs. */
+interface DataKind<T extends Secret | Config> {
+  readonly kind: 'secret' | 'config'
+  /** The API version that introduced the routes. */
+  readonly since: string
+  readonly operations: DataOperations
+  readonly filters: readonly string[]
+  readonly list: (view: View) => readonly T[]
+  readonly find: (view: View, ref: string) => T
+  readonly encode: (object: T) => Buffer
+}
 
-  app.get<Plain>('/configs', { schema: operations.list, config }, async (request, reply) => {
-    const filters = Filters.parse(request.query, ['id', 'name', 'label'])
+/** Behaviour: moby daemon/server/router/swarm, daemon/cluster/secrets.go and configs.go. */
+export function secretRoutes(app: FastifyInstance): void {
+  dataRoutes(app, {
+    kind: 'secret',
+    since: '1.25',
+    operations: secretOperations,
+    filters: ['id', 'name', 'names', 'label'],
+    list: (view) => view.secrets.list(),
+    find: findSecret,
+    encode: encodeSecret,
+  })
+  dataRoutes(app, {
+    kind: 'config',
+    since: '1.30',
+    operations: configOperations,
+    filters: ['id', 'name', 'label'],
+    list: (view) => view.configs.list(),
+    find: findConfig,
+    encode: encodeConfig,
+  })
+}
+
+function dataRoutes<T extends Secret | Config>(app: FastifyInstance, data: DataKind<T>): void {
+  const { kind, since, operations, list, find, encode } = data
+  const path = `/${kind}s`
+  const noun = kind === 'secret' ? 'Secret' : 'Config'
+  const options = (name: keyof DataOperations) => ({ schema: operations[name], config: { since } })
+
+  app.get<Plain>(path, options('list'), async (request, reply) => {
+    const filters = Filters.parse(request.query, data.filters)
     const { view } = await request.access.manager()
-    return sendList(reply, selectByName(view.configs.list(), filters), encodeConfig)
+    return sendList(reply, selectByName(list(view), filters), encode)
   })
 
-  app.get<WithId>('/configs/:id', { schema: operations.inspect, config }, async (request, reply) => {
+  app.get<WithId>(`${path}/:id`, options('inspect'), async (request, reply) => {
     const { view } = await request.access.manager()
-    return sendObject(reply, findConfig(view, request.params.id), encodeConfig)
+    return sendObject(reply, find(view, request.params.id), encode)
   })
 
-  app.post<{ Body: ConfigSpec }>(
-    '/configs/create',
-    { schema: operations.create, config },
-    async ({ access, body, apiVersion }, reply) => {
-      checkTemplating('config', body, apiVersion)
-      const { control } = await access.manager()
-      const { id } = await control.createConfig({ spec: body })
-      return sendJson(reply, { ID: id }, 201)
-    },
-  )
+  app.post<WithSpec>(`${path}/create`, options('create'), async ({ access, body, apiVersion }, reply) => {
+    checkTemplating(kind, body, apiVersion)
+    const { control } = await access.manager()
+    const { id } = await control[`create${noun}`]({ spec: body })
+    return sendJson(reply, { ID: id }, 201)
+  })
 
-  app.post<WithId & { Body: ConfigSpec }>(
-    '/configs/:id/update',
-    { schema: operations.update, config },
-    async ({ access, params, query, body }, reply) => {
-      const version = dataVersion(query, 'config')
-      const { control } = await access.manager()
-      await control.updateConfig({ id: params.id, version, spec: body })
-      return sendNothing(reply)
-    },
-  )
+  app.post<WithId & WithSpec>(`${path}/:id/update`, options('update'), async (request, reply) => {
+    const version = dataVersion(request.query, kind)
+    const { control } = await request.access.manager()
+    await control[`update${noun}`]({ id: request.params.id, version, spec: request.body })
+    return sendNothing(reply)
+  })
 
-  app.delete<WithId>(
-    '/configs/:id',
-    { schema: operations.remove, config },
-    async ({ access, params }, reply) => {
-      const { control } = await access.manager()
-      await control.removeConfig({ id: params.id })
-      return sendNothing(reply, 204)
-    },
-  )
+  app.delete<WithId>(`${path}/:id`, options('remove'), async ({ access, params }, reply) => {
+    const { control } = await access.manager()
+    await control[`remove${noun}`]({ id: params.id })
+    return sendNothing(reply, 204)
+  })
 }
 
 function checkTemplating(kind: 'secret' | 'config', spec: SecretSpec | ConfigSpec, apiVersion: string): void {

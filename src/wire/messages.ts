@@ -29,12 +29,10 @@ export const maxImageNames = 3000
 
 /** A schema that accepts any object as a `T`. Used for data that the sender has already validated. */
 const opaque = <T>() => Type.Unsafe<T>({ type: 'object' })
-/** Attaches the TypeScript type `T` to `schema`, without changing what the schema validates. */
-const typed = <T>(schema: TSchema) => Type.Unsafe<T>(schema)
 
 const TaskStateSchema = Type.Unsafe<TaskState>({ enum: Object.values(TaskState) })
 
-const TaskStatusSchema = typed<TaskStatus>(
+const TaskStatusSchema = Type.Unsafe<TaskStatus>(
   Type.Object({
     state: TaskStateSchema,
     timestampMs: Time,
@@ -61,7 +59,7 @@ const TaskStatusSchema = typed<TaskStatus>(
   }),
 )
 
-const TaskAssignmentSchema = typed<AssignedTask>(
+const TaskAssignmentSchema = Type.Unsafe<AssignedTask>(
   Type.Object({
     id: Type.String(),
     version: Type.Integer(),
@@ -131,7 +129,7 @@ const SessionSchema = Type.Object({
   sessionId: Type.String(),
   /** Time between two heartbeats of this node. */
   heartbeatPeriodMs: Type.Number({ minimum: 1 }),
-  node: typed<SessionNode>(Type.Object({ id: Type.String(), spec: opaque(), role: Type.String() })),
+  node: Type.Unsafe<SessionNode>(Type.Object({ id: Type.String(), spec: opaque(), role: Type.String() })),
   /** The managers' addresses. */
   managers: Type.Array(Type.Object({ nodeId: Type.String(), addr: Type.String(), weight: Type.Number() })),
   /** Nodes that lose their manager reconnect at a random time within this period, to spread the load. */
@@ -211,11 +209,11 @@ export const managerMessageSchemas = {
 
 /** Large enough for a few certificates. */
 const TrustRootSchema = Lines(64 * 1024)
-const DescriptionSchema = typed<NodeDescription>(
+const DescriptionSchema = Type.Unsafe<NodeDescription>(
   bounded(NodeDescriptionSchema, { Hostname: Type.String({ maxLength: 255 }), TrustRoot: TrustRootSchema }),
 )
 
-const DiskPressureSchema = typed<DiskPressure>(
+const DiskPressureSchema = Type.Unsafe<DiskPressure>(
   Type.Object({
     level: Type.Unsafe({ enum: ['almost full', 'full'] }),
     path: Type.String({ maxLength: 4096 }),

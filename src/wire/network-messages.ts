@@ -1,4 +1,4 @@
-import { Type, type Static, type TSchema } from 'typebox'
+import { Type, type Static } from 'typebox'
 import type {
   DataPathDescription,
   DataPathEndpoint,
@@ -12,9 +12,6 @@ import { Id, Lines, WholeNumber } from './bounds.js'
 
 /** The messages in which managers and agents exchange overlay network state. `model/data-path.ts` defines the types. */
 
-/** Casts `schema` so that its static type is `T`, the corresponding type in `src/model`. */
-const typed = <T>(schema: TSchema) => Type.Unsafe<T>(schema)
-
 /** Size limits for the strings and warnings in a `DataPathDescription`. Agents truncate their reports to fit. */
 export const maxDataPathTextLength = 1024
 export const maxDataPathWarnings = 20
@@ -26,7 +23,7 @@ const PublicKeysSchema = Type.Optional(
 )
 const FlagSchema = Type.Optional(Type.Literal(true))
 
-export const DataPathDescriptionSchema = typed<DataPathDescription>(
+export const DataPathDescriptionSchema = Type.Unsafe<DataPathDescription>(
   Type.Object({
     addr: Type.Union([Type.Literal(''), AddressSchema]),
     problem: Type.Optional(Lines(maxDataPathTextLength)),
@@ -42,7 +39,7 @@ export const DataPathDescriptionSchema = typed<DataPathDescription>(
   }),
 )
 
-const NodeSchema = typed<DataPathNode>(
+const NodeSchema = Type.Unsafe<DataPathNode>(
   Type.Object({
     id: Type.String(),
     index: Type.Integer({ minimum: 1, maximum: 65535 }),
@@ -53,7 +50,7 @@ const NodeSchema = typed<DataPathNode>(
   }),
 )
 
-const NetworkSchema = typed<DataPathNetwork>(
+const NetworkSchema = Type.Unsafe<DataPathNetwork>(
   Type.Object({
     id: Type.String(),
     name: Type.String(),
@@ -68,7 +65,7 @@ const NetworkSchema = typed<DataPathNetwork>(
 
 const place = { host: Type.String(), path: Type.String() }
 
-const EndpointSchema = typed<DataPathEndpoint>(
+const EndpointSchema = Type.Unsafe<DataPathEndpoint>(
   Type.Object({
     id: Type.String(),
     nodeId: Type.String(),
@@ -82,7 +79,7 @@ const EndpointSchema = typed<DataPathEndpoint>(
   }),
 )
 
-const ServiceSchema = typed<DataPathService>(
+const ServiceSchema = Type.Unsafe<DataPathService>(
   Type.Object({
     id: Type.String(),
     names: Type.Array(Type.String()),
@@ -129,7 +126,7 @@ const NetworkTablesSchema = Type.Object({
 })
 export type NetworkTablesMessage = Static<typeof NetworkTablesSchema>
 
-const SitesSchema = typed<Sites>(
+const SitesSchema = Type.Unsafe<Sites>(
   Type.Object({
     routes: Type.Array(Type.Object({ ...place, serviceId: Type.String(), tls: Type.String() })),
     certificates: Type.Array(Type.Object({ chainPem: Type.String(), keyPem: Type.String() })),

@@ -1,5 +1,5 @@
 import type { ComposeModel } from './model.js'
-import { isMapping, mappingAt, mapValues, type Mapping, type Value } from './tree.js'
+import { asMapping, isMapping, mappingAt, mapValues, type Mapping } from './tree.js'
 
 /** Adds Compose's defaults: resource names, the default network, and dependencies that other keys imply. */
 export function completeModel(tree: Mapping, project: string): ComposeModel {
@@ -19,10 +19,6 @@ export function completeModel(tree: Mapping, project: string): ComposeModel {
   }
   // The cast is safe because every file was validated against the schema, and all short syntax has been expanded.
   return model as ComposeModel
-}
-
-function asMapping(value: Value): Mapping {
-  return isMapping(value) ? value : {}
 }
 
 function completeService({ network_mode: mode = '', ...others }: Mapping): Mapping {

@@ -9,15 +9,15 @@ import { ComposeError, located, Positions } from './positions.js'
 import { checkSchema } from './schema.js'
 import { shellWords } from './shell-words.js'
 import {
+  asMapping,
   isList,
   isMapping,
   mappingAt,
   mapValues,
   textsOf,
   without,
-  type Mapping,
-  type Rewrite,
   type PathRules,
+  type Rewrite,
   type Value,
 } from './tree.js'
 import { resolveVariables } from './variables.js'
@@ -125,10 +125,6 @@ function mergeLayers(below: Layer, above: Layer): Layer {
     positions,
     resets: below.resets,
   }
-}
-
-function asMapping(value: Value): Mapping {
-  return isMapping(value) ? value : {}
 }
 
 /** Resolves `extends` by merging each service over its base service. */

@@ -61,3 +61,7 @@ export function textOf(value: Value | undefined): string | undefined {
 export function textsOf(value: Value | undefined): readonly string[] {
   return (isList(value) ? value : [value]).flatMap((item) => textOf(item) ?? [])
 }
+
+export function asMapping(value: Value): Mapping {
+  return isMapping(value) ? value : {}
+}

@@ -5,7 +5,7 @@ import { socketOf } from '../../env/paced-socket.js'
 import { refusedUpgrade } from '../../worker/engine/docker/upgrade-request.js'
 import { errorText, SwarmError } from '../../model/errors.js'
 import type { ConnectionCounter } from '../../node/cluster-port/connection-limits.js'
-import { BrowserGuard } from '../../routes/http/browsers.js'
+import { BrowserGuard, pageHeaders } from '../../routes/http/browsers.js'
 import { httpStatus } from '../../routes/http/errors.js'
 import type { DashboardFiles } from './dashboard-files.js'
 import { enterPage, enterPath, enterScript, enterScriptPath, sessionName } from './enter-page.js'
@@ -27,13 +27,7 @@ export interface BrowserProxyOptions {
   readonly onEnter: () => void
 }
 
-const headers = {
-  'Content-Security-Policy': "default-src 'self'; frame-ancestors 'none'",
-  'X-Content-Type-Options': 'nosniff',
-  'Cross-Origin-Resource-Policy': 'same-origin',
-  'Referrer-Policy': 'no-referrer',
-  'Cache-Control': 'no-store',
-}
+const headers = { ...pageHeaders, 'Cache-Control': 'no-store' }
 
 /** Generates 256 random bits, encoded for use in a URL. */
 export const newSecret = (): string => randomBytes(32).toString('base64url')

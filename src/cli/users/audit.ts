@@ -1,9 +1,9 @@
 import { Command } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
 import type { AuditResponse } from '../../routes/schema/access.js'
+import { timeText } from '../change-text.js'
 import { formatOption, hostOption, wholeNumber } from '../flags.js'
 import { table } from '../table.js'
-import { shortTime } from './user.js'
 
 export const auditCommand = new Command('audit')
   .summary('Show who has changed what')
@@ -22,7 +22,7 @@ export const auditCommand = new Command('audit')
       `/skep/v1/audit?${query}`,
     )) as readonly AuditResponse[]
     const rows = records.map((one) => [
-      shortTime(one.time),
+      timeText(one.time),
       one.user,
       one.from,
       one.action,

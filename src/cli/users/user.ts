@@ -5,6 +5,7 @@ import { DaemonClient } from '../../client/daemon-client.js'
 import { userRoles } from '../../model/access.js'
 import { durationMs } from '../../model/labels/parsers.js'
 import type { CredentialResponse, UserResponse } from '../../routes/schema/access.js'
+import { timeText } from '../change-text.js'
 import { formatOption, hostOption, repeated } from '../flags.js'
 import { table } from '../table.js'
 import { checkOutput, isContextFile, probe, writeCredential } from './credential.js'
@@ -55,7 +56,7 @@ The role view reads state and logs. deploy also changes its stacks, and runs com
     console.log(
       format === 'json'
         ? JSON.stringify({ ...added.user, host: added.host })
-        : `User ${name} may connect to ${added.host} until ${shortTime(added.user.expiresAt)}. Keep ${output} secret. To use it, run:\n  ${usage}`,
+        : `User ${name} may connect to ${added.host} until ${timeText(added.user.expiresAt)}. Keep ${output} secret. To use it, run:\n  ${usage}`,
     )
   })
 
@@ -70,7 +71,7 @@ const listCommand = new Command('ls')
       name,
       role,
       stacks.join(', ') || '(all)',
-      `${shortTime(expiresAt)}${Date.parse(expiresAt) <= new Date().getTime() ? ' (expired)' : ''}`,
+      `${timeText(expiresAt)}${Date.parse(expiresAt) <= new Date().getTime() ? ' (expired)' : ''}`,
     ])
     const text = table([['NAME', 'ROLE', 'STACKS', 'EXPIRES'], ...rows]).join('\n')
     console.log(format === 'json' ? JSON.stringify(users, undefined, 2) : text)
@@ -95,10 +96,6 @@ export const userCommand = new Command('user')
   .addCommand(addCommand)
   .addCommand(listCommand)
   .addCommand(removeCommand)
-
-export function shortTime(time = ''): string {
-  return time.replace(/\.\d+/, '')
-}
 
 function seconds(text: string): number {
   const ms = /^\d+d$/.test(text) ? Number.parseInt(text) * 86_400_000 : durationMs(text)

@@ -4,6 +4,7 @@ import { clusterError } from '../../model/errors.js'
 import type { Task } from '../../model/objects.js'
 import { isRunning } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
+import { awaitState } from '../../store/await-state.js'
 import type { Store, View } from '../../store/store.js'
 import { findNetwork } from './lookup.js'
 
@@ -117,23 +118,12 @@ export class Attachments {
   }
 
   /** Waits until the allocator has assigned the task's addresses or reported an error, or until the timeout expires. */
-  #allocated(id: string): Promise<Task | undefined> {
+  async #allocated(id: string): Promise<Task | undefined> {
     const { view } = this.#store
     const isSettled = (task: Task | undefined) =>
       task === undefined || isRunning(task) || task.status.err !== undefined
-    if (isSettled(view.tasks.get(id))) return Promise.resolve(view.tasks.get(id))
-    return new Promise((resolve) => {
-      const end = () => {
-        unwatch()
-        cancelTimer()
-        resolve(view.tasks.get(id))
-      }
-      const cancelTimer = this.#env.after(timeoutMs, end)
-      const unwatch = this.#store.watch(({ changes }) => {
-        if (changes.some((change) => change.table === 'tasks' && change.id === id && isSettled(change.after)))
-          end()
-      })
-    })
+    await awaitState(this.#env, this.#store, timeoutMs, () => isSettled(view.tasks.get(id)))
+    return view.tasks.get(id)
   }
 }
 

@@ -1,4 +1,4 @@
-import { SwarmError } from '../../model/errors.js'
+import { wrongState } from '../../model/errors.js'
 import { placementOf } from '../../model/placement.js'
 import {
   leaveDataFlags,
@@ -42,8 +42,7 @@ export function checkDataIsKept(change: DataChange): void {
   )
   if (dropped.length === 0) return
   const flags = leaveDataFlags(dropped.map(({ name }) => name))
-  throw new SwarmError(
-    'FailedPrecondition',
+  throw wrongState(
     `${dropped.map(({ text }) => text).join('. ')}. To keep using the data, mount it as before. To go on without it, add ${flags}, which deletes nothing`,
   )
 }
@@ -82,8 +81,7 @@ function mustNotRunTwice({ spec, isRemoved, data }: ServiceData, change: DataCha
     const old = mountAt(spec, stored.target)
     const twin = change.created.find((other) => isSameData(mountAt(other, stored.target), old))
     if (twin === undefined) continue
-    throw new SwarmError(
-      'FailedPrecondition',
+    throw wrongState(
       `${spec.Name} is no longer in the stack, but would keep writing to ${describe(stored)} beside the new service ${twin.Name}. To replace it, add --prune. To run both, list both`,
     )
   }

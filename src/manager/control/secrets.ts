@@ -9,7 +9,6 @@ import {
   type ConfigSpec,
   type SecretSpec,
 } from '../../model/spec/index.js'
-import type { Tx } from '../../store/store.js'
 import { checkVersion, type ControlContext } from './context.js'
 import type { Control } from './interface.js'
 import { findConfig, findSecret } from './lookup.js'
@@ -28,24 +27,22 @@ export async function createSecret(
   context: ControlContext,
   { spec: sent }: Parameters<Control['createSecret']>[0],
 ): Promise<{ readonly id: string }> {
-  const spec = checkedSecret(sent)
-  const id = newId(context.env)
-  await context.store.update((tx) => {
-    checkNameIsFree(tx, 'secret', spec.Name ?? '')
-    tx.create('secrets', { id, spec })
-  })
-  return { id }
+  return create(context, 'secret', checkedSecret(sent))
 }
 
 export async function createConfig(
   context: ControlContext,
   { spec: sent }: Parameters<Control['createConfig']>[0],
 ): Promise<{ readonly id: string }> {
-  const spec = checkedConfig(sent)
-  const id = newId(context.env)
-  await context.store.update((tx) => {
-    checkNameIsFree(tx, 'config', spec.Name ?? '')
-    tx.create('configs', { id, spec })
+  return create(context, 'config', checkedConfig(sent))
+}
+
+async function create({ env, store }: ControlContext, kind: Kind, spec: SecretSpec | ConfigSpec) {
+  const id = newId(env)
+  await store.update((tx) => {
+    if (tx[tables[kind]].by('name', spec.Name?.toLowerCase()).length > 0)
+      throw clusterError('AlreadyExists', `${kind} ${spec.Name} already exists`)
+    tx.create(tables[kind], { id, spec })
   })
   return { id }
 }
@@ -131,12 +128,6 @@ function checkSize(kind: Kind, base64 = ''): void {
   const size = Buffer.byteLength(base64, 'base64')
   if (size === 0 || size >= limitBytes[kind]) {
     throw badSpec(`${kind} data must be larger than 0 and less than ${limitBytes[kind]} bytes`)
-  }
-}
-
-function checkNameIsFree(tx: Tx, kind: Kind, name: string): void {
-  if (tx[tables[kind]].by('name', name.toLowerCase()).length > 0) {
-    throw clusterError('AlreadyExists', `${kind} ${name} already exists`)
   }
 }
 

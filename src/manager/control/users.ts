@@ -2,7 +2,7 @@ import { createRootCa, createSigner, fingerprintOf, issueApiCertificate, parseCs
 import type { Env } from '../../env/env.js'
 import { grantForms, isNamedAfter, localCallerName } from '../../model/access.js'
 import { existingCluster } from '../../model/cluster-of.js'
-import { badRequest, SwarmError } from '../../model/errors.js'
+import { badRequest, SwarmError, wrongState } from '../../model/errors.js'
 import { readLabel } from '../../model/labels/index.js'
 import type { Cluster, StackAccess } from '../../model/objects.js'
 import { stackOf } from '../../model/stack.js'
@@ -39,7 +39,7 @@ export async function addUser(
   return store.update((tx) => {
     if (readLabel(existingCluster(tx).spec.Labels, 'skep.access.listen') === undefined) {
       const text = "the managers have no port for users: open it with 'skep label skep.access.listen=:2376'"
-      throw new SwarmError('FailedPrecondition', text)
+      throw wrongState(text)
     }
     if (tx.users.get(name) !== undefined) {
       if (!replace)
@@ -109,8 +109,7 @@ export function checkNoOverlap(stack: string, others: readonly string[]): void {
   const covers = (a: string, b: string) => isNamedAfter(a.toLowerCase(), `${b.toLowerCase()}_`)
   const rival = others.find((other) => other !== stack && (covers(stack, other) || covers(other, stack)))
   if (rival === undefined) return
-  throw new SwarmError(
-    'FailedPrecondition',
+  throw wrongState(
     `the stacks ${stack} and ${rival} could have objects with the same name, so a user of one could reach the other: rename one of them, for example with - in place of _`,
   )
 }

@@ -1,4 +1,4 @@
-import { badRequest, SwarmError } from '../../model/errors.js'
+import { badRequest, SwarmError, wrongState } from '../../model/errors.js'
 import {
   isCurrent,
   parseVolumeName,
@@ -8,6 +8,7 @@ import {
   volumeKey,
   type VolumeName,
 } from '../../model/local-volumes.js'
+import { acceptsTasks } from '../../model/node-absence.js'
 import type { LocalVolume, MoveEnd, Task } from '../../model/objects.js'
 import { placementOf } from '../../model/placement.js'
 import { isDesired, isRunning } from '../../model/task-predicates.js'
@@ -22,7 +23,6 @@ import { mustNotBeMoving, specOfUser } from './volume-moves.js'
 
 /** The user's word about data: `skep volume use` names the right copy, and `skep volume forget` gives one up. */
 
-const refusal = (message: string) => new SwarmError('FailedPrecondition', message)
 const endOf = ({ nodeId, hostname }: LocalVolume): MoveEnd => ({ nodeId, hostname })
 
 export function useVolume(
@@ -37,7 +37,7 @@ export function useVolume(
     const target = ensureCopy(tx, volume, nodeId)
     const wasEmpty = known?.isFound !== true && known?.stamp?.hasFiles === false
     if (stamp.hasFiles === false && !wasEmpty && sources.some((copy) => copy.stamp?.hasFiles !== false)) {
-      throw refusal(
+      throw wrongState(
         `${volumeKey(volume)} on ${target.hostname} is empty: copy the data there first, or run 'skep volume forget ${name}' to start without it`,
       )
     }
@@ -79,7 +79,7 @@ function defaultSources(
   const sources = used.length > 1 && lost.length === 1 ? lost : used
   if (sources.length <= 1) return sources
   const hostnames = used.map(({ hostname }) => hostname).toSorted()
-  throw refusal(
+  throw wrongState(
     `${volumeKey(volume)} is in use on ${hostnames.join(', ')}: name the copy to replace with --from`,
   )
 }
@@ -95,7 +95,7 @@ function switchTo(tx: Tx, target: LocalVolume, sources: readonly LocalVolume[]):
     for (const user of source.users.filter((one) => !staying.includes(one))) {
       const resident = target.users.find((other) => keepApart(tx, user, other))
       if (resident !== undefined && !target.leftBy.includes(user))
-        throw refusal(
+        throw wrongState(
           `${resident} has its own data in ${volumeKey(target)} on ${target.hostname}: choose another node`,
         )
       users.add(user)
@@ -156,7 +156,7 @@ export function forgetVolume(
         continue
       }
       if (task !== undefined && keepsTasks(tx, copy)) {
-        throw refusal(
+        throw wrongState(
           `${volumeKey(volume)} is in use by ${task.serviceAnnotations.name} on ${copy.hostname}: stop the service first, or name another copy with --node`,
         )
       }
@@ -212,7 +212,7 @@ function namedCopies(view: View, volume: VolumeName, node: string): readonly Loc
 
 function takesTasks(view: View, { nodeId }: LocalVolume): boolean {
   const node = view.nodes.get(nodeId)
-  return node?.status.state === 'ready' && (node.spec.Availability ?? 'active') === 'active'
+  return node !== undefined && acceptsTasks(node)
 }
 
 /** Whether the node that holds this copy of a volume still runs tasks: it is not removed, down or drained. */

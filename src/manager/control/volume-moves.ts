@@ -1,6 +1,6 @@
 import { newId } from '../../env/id.js'
 import { nodeMatches, tryParseConstraints } from '../../model/constraint.js'
-import { badRequest, SwarmError } from '../../model/errors.js'
+import { badRequest, SwarmError, wrongState } from '../../model/errors.js'
 import {
   declaredDataMounts,
   isCurrent,
@@ -31,7 +31,6 @@ import { findNode } from './lookup.js'
 /** Number of finished moves kept in the store, so that clients can read their outcome. */
 const keptMoves = 50
 
-const refusal = (message: string) => new SwarmError('FailedPrecondition', message)
 const isActive = ({ spec }: Node) => (spec.Availability ?? 'active') === 'active'
 
 export function moveVolume(
@@ -50,7 +49,7 @@ export function moveVolume(
     }
     mustNotBeMoving(tx, name)
     const source = chosen ?? nodeOfOnlyCopy(tx, name)
-    if (source.id === target.id) throw refusal(`volume ${name} is already on ${hostnameOf(target)}`)
+    if (source.id === target.id) throw wrongState(`volume ${name} is already on ${hostnameOf(target)}`)
     const volumes = checkMove(tx, name, source, target)
     removeOldMoves(tx)
     const { id } = tx.create('volumeMoves', {
@@ -98,7 +97,7 @@ export function cancelVolumeMove(
 ): Promise<{ id: string }> {
   return store.update((tx) => {
     const move = findMove(tx, ref)
-    if (hasEnded(move)) throw refusal(`move ${move.id} has already ended: its state is ${move.state}`)
+    if (hasEnded(move)) throw wrongState(`move ${move.id} has already ended: its state is ${move.state}`)
     abandonMove(tx, move)
     return { id: move.id }
   })
@@ -113,7 +112,8 @@ export function mustNotBeMoving(view: View, name: string): void {
     )
   }
   const [hold] = copiesOf(view, namedVolume(name)).flatMap((copy) => copy.hold ?? [])
-  if (hold !== undefined) throw refusal(`${hold}: wait for that, or remove the node if it is gone for good`)
+  if (hold !== undefined)
+    throw wrongState(`${hold}: wait for that, or remove the node if it is gone for good`)
 }
 
 /**
@@ -128,7 +128,7 @@ export function onlyCopy<Copy extends { readonly hostname: string }>(
   if (copy === undefined) throw new SwarmError('NotFound', `volume ${name} not found on any reachable node`)
   if (others.length === 0) return copy
   const nodes = copies.map(({ hostname }) => hostname).toSorted()
-  throw refusal(`volume ${name} exists on ${nodes.join(', ')}: choose the source with --from`)
+  throw wrongState(`volume ${name} exists on ${nodes.join(', ')}: choose the source with --from`)
 }
 
 /** Returns the copies that replicas use, or else those that are not known to be old. */
@@ -141,21 +141,23 @@ function nodeOfOnlyCopy(view: View, name: string): Node {
   const { nodeId, hostname } = onlyCopy(name, newestCopiesOf(view, namedVolume(name)))
   const node = view.nodes.get(nodeId)
   if (node !== undefined) return node
-  throw refusal(
+  throw wrongState(
     `volume ${name} is on ${hostname}, which has left the swarm: if another node has the data, run 'skep volume use ${name} NODE'`,
   )
 }
 
 function checkNodes(source: Node, target: Node): void {
   for (const node of [source, target]) {
-    if (node.witness === true) throw refusal(`node ${hostnameOf(node)} is a witness, which has no volumes`)
+    if (node.witness === true) throw wrongState(`node ${hostnameOf(node)} is a witness, which has no volumes`)
     if (node.status.state !== 'ready') {
-      throw refusal(`node ${hostnameOf(node)} is ${node.status.state}: a move needs both nodes`)
+      throw wrongState(`node ${hostnameOf(node)} is ${node.status.state}: a move needs both nodes`)
     }
   }
   if (isActive(target)) return
   const name = hostnameOf(target)
-  throw refusal(`node ${name} takes no tasks: run \`docker node update --availability active ${name}\` first`)
+  throw wrongState(
+    `node ${name} takes no tasks: run \`docker node update --availability active ${name}\` first`,
+  )
 }
 
 /** Returns the volume and all volumes that must move with it, because a replica needs all its volumes on one node. */
@@ -167,7 +169,7 @@ function withCompanions(view: View, name: string, source: Node, target: Node): r
       for (const copy of view.localVolumes.by('user', user)) {
         if (copy.nodeId !== source.id || !mayMount(view, user, copy)) continue
         if (copy.type === 'bind' || isTemplate(copy)) {
-          throw refusal(
+          throw wrongState(
             `${user} also uses ${volumeKey(copy)}, which Skep cannot move: scale the service to 0, copy the files to ${hostnameOf(target)}, and run 'skep volume use ${copy.source} ${hostnameOf(target)} --from ${copy.hostname}'`,
           )
         }
@@ -215,7 +217,7 @@ function mustNotMergeReplicas(view: View, name: string, source: Node, target: No
       arriving.length > 0 && (slotOfUser(user) ?? 0) > 0 && !arriving.includes(user) && !isMerged(user),
   )
   if (resident === undefined) return
-  throw refusal(
+  throw wrongState(
     `${resident} has its own data in volume ${name} on ${hostnameOf(target)}: choose another node. If that data is no longer needed, run 'skep volume forget ${name} --node ${hostnameOf(target)}'`,
   )
 }
@@ -232,7 +234,7 @@ function checkUsers(view: View, name: string, source: Node, target: Node): void 
   for (const service of view.services.list().filter(({ spec }) => names.has(spec.Name ?? ''))) {
     const obstacle = obstacleOf(view, service, target)
     if (obstacle !== undefined) {
-      throw refusal(`service ${service.spec.Name ?? ''} cannot follow volume ${name}: ${obstacle}`)
+      throw wrongState(`service ${service.spec.Name ?? ''} cannot follow volume ${name}: ${obstacle}`)
     }
   }
 }

@@ -4,16 +4,9 @@ import type { Config, Secret, Task } from '../../model/objects.js'
 import { isAssigned, isDead } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import type { View } from '../../store/store.js'
-import type { AssignedTask } from '../../model/assigned-task.js'
+import { fileRefs, type AssignedTask, type FileRef } from '../../model/assigned-task.js'
 import type { AssignmentChange, FileAssignment } from '../../wire/index.js'
 import { csiVolumeOf, doubtAbout, publishStatusOn } from '../policy/cluster-volumes.js'
-
-type FileKind = 'secret' | 'config'
-
-interface FileRef {
-  readonly kind: FileKind
-  readonly id: string
-}
 
 /**
  * The assignments that one node has received: its tasks, and their secrets and configs. Changes are computed by
@@ -163,14 +156,6 @@ function isAlreadySent(sent: Task, task: Task): boolean {
     sent.assignedGenericResources === task.assignedGenericResources &&
     sent.registryAuth === task.registryAuth
   )
-}
-
-function fileRefs(task: Task): FileRef[] {
-  const { Secrets: secrets = [], Configs: configs = [] } = task.spec.ContainerSpec ?? {}
-  return [
-    ...secrets.flatMap(({ SecretID: id }) => (id === undefined ? [] : { kind: 'secret' as const, id })),
-    ...configs.flatMap(({ ConfigID: id }) => (id === undefined ? [] : { kind: 'config' as const, id })),
-  ]
 }
 
 /** Returns undefined for a missing secret or config. The task then fails on its node, with an error that names it. */

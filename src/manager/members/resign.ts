@@ -1,3 +1,4 @@
+import { awaitState } from '../../store/await-state.js'
 import type { RaftMembers } from '../control/context.js'
 import type { Env } from '../../env/env.js'
 import { clusterError } from '../../model/errors.js'
@@ -37,18 +38,6 @@ export async function resign(
   })
   if (nodeId === ownId) throw clusterError('Unavailable', `node ${nodeId} is handing its leadership over`)
   const isDone = () => store.view.nodes.get(nodeId)?.role !== 'manager'
-  if (isDone()) return
-  await new Promise<void>((resolve, reject) => {
-    const end = (settle: () => void) => {
-      cancelTimer()
-      unwatch()
-      settle()
-    }
-    const cancelTimer = env.after(responseTimeoutMs, () =>
-      end(() => reject(clusterError('DeadlineExceeded', `node ${nodeId} is still a manager`))),
-    )
-    const unwatch = store.watch(() => {
-      if (isDone()) end(resolve)
-    })
-  })
+  await awaitState(env, store, responseTimeoutMs, isDone)
+  if (!isDone()) throw clusterError('DeadlineExceeded', `node ${nodeId} is still a manager`)
 }

@@ -1,7 +1,7 @@
 import { withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
 import type { Web } from '../../env/web.js'
-import { errorText, SwarmError } from '../../model/errors.js'
+import { errorText, SwarmError, wrongState } from '../../model/errors.js'
 import type { Cluster } from '../../model/objects.js'
 import type { Problem } from '../problems/problem.js'
 
@@ -41,8 +41,7 @@ export async function postNotification(
   { id: swarmId, notify }: Cluster,
   notification: Notification,
 ): Promise<string> {
-  if (notify === undefined)
-    throw new SwarmError('FailedPrecondition', "the swarm notifies nobody: run 'skep label skep.notify=URL'")
+  if (notify === undefined) throw wrongState("the swarm notifies nobody: run 'skep label skep.notify=URL'")
   const { id, begun, ended } = notification
   const body = JSON.stringify({
     text: textOf(swarmId, notification),

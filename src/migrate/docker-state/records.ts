@@ -1,6 +1,6 @@
 import { secretbox } from '@noble/ciphers/salsa.js'
 import protobuf from 'protobufjs'
-import { errorText, SwarmError } from '../../model/errors.js'
+import { errorText, wrongState, type SwarmError } from '../../model/errors.js'
 
 /**
  * Protobuf definitions for the fields that Docker stores but its API does not return. The decoder skips other fields.
@@ -80,7 +80,7 @@ const algorithms = { none: 0, secretbox: 1, fernet: 2 } as const
 
 /** Creates the error for a Docker state file whose format this version of Skep cannot read. */
 export function unknownFormat(what: string, cause?: unknown): SwarmError {
-  return new SwarmError('FailedPrecondition', `Docker's swarm data has an unknown format: ${what}`, { cause })
+  return wrongState(`Docker's swarm data has an unknown format: ${what}`, cause)
 }
 
 /** Decodes a protobuf message. @throws {SwarmError} FailedPrecondition if the bytes are not a valid `name`. */

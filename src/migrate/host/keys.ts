@@ -1,6 +1,6 @@
 import { parseCertificate, parseUnlockKey, type NodeCredentials } from '../../ca/index.js'
 import type { IoEnv } from '../../env/io.js'
-import { hasCode, SwarmError } from '../../model/errors.js'
+import { hasCode, wrongState } from '../../model/errors.js'
 import type { DockerApi } from '../docker-api.js'
 import { readDockerKeys, type DockerKeys } from '../docker-state/node-files.js'
 import { readUnlockKey } from '../swarm-objects.js'
@@ -45,7 +45,7 @@ export class HostKeys {
     const keys = await this.docker()
     if (typeof keys === 'object') return keys
     const reason = keys === 'locked' ? 'is locked: run "skep migrate" there' : "has no key of Docker's swarm"
-    throw new SwarmError('FailedPrecondition', `the host ${reason}`)
+    throw wrongState(`the host ${reason}`)
   }
 
   /**

@@ -3,7 +3,7 @@
 import { certificateIdentity, parseCertificate } from '../../ca/index.js'
 import { inTime } from '../../env/deadline.js'
 import { sleep } from '../../env/env.js'
-import { errorText, SwarmError } from '../../model/errors.js'
+import { errorText, wrongState } from '../../model/errors.js'
 import { Iptables } from '../../worker/dataplane/apply/iptables.js'
 import { HostPrograms } from '../../worker/dataplane/apply/programs.js'
 import { namespaceOf } from '../../worker/dataplane/interface.js'
@@ -173,8 +173,7 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
 /** @throws {SwarmError} FailedPrecondition if this host is not in Docker's swarm, or is locked. */
 export async function dockerNodeOf({ env, folders, keys }: HostContext): Promise<DockerNode> {
   const addresses = readDockerAddresses(env.files, folders.ofDockerSwarm)
-  if (addresses === undefined)
-    throw new SwarmError('FailedPrecondition', "this host is not in Docker's swarm")
+  if (addresses === undefined) throw wrongState("this host is not in Docker's swarm")
   return { keys: await keys.mustOpenDocker(), addresses }
 }
 
@@ -269,8 +268,7 @@ async function begin(
 
 function journalOf({ env, settings }: HostContext): HostJournal {
   const journal = readJournal(env.files, settings.folder)
-  if (journal === undefined)
-    throw new SwarmError('FailedPrecondition', `${journalPath(settings.folder)} is missing`)
+  if (journal === undefined) throw wrongState(`${journalPath(settings.folder)} is missing`)
   return journal
 }
 

@@ -1,7 +1,7 @@
 import type { CreateBody, PortBinding } from '../../worker/engine/types.js'
+import { portsOfBindings } from '../../worker/executor/container-config.js'
 import type { AssignedTask, NetworkPlan } from '../../worker/executor/interface.js'
 import { badRequest } from '../../model/errors.js'
-import type { PortConfig } from '../../model/spec/index.js'
 import type { SplitEndpoints } from './create-body.js'
 import { requestLabel, type ContainerRequest } from './requests.js'
 
@@ -57,21 +57,8 @@ export function namespaceTask(
   return {
     ...attachment,
     id: namespaceId ?? attachment.id,
-    endpoint: { spec: {}, ports: publishedPorts(host), virtualIPs: [] },
+    endpoint: { spec: {}, ports: portsOfBindings(host.PortBindings), virtualIPs: [] },
   }
-}
-
-/** Converts bindings such as `{ '80/tcp': [{ HostPort: '8080' }] }` to host-mode ports. Port 0 means any free port. */
-function publishedPorts({ PortBindings }: ContainerRequest['host']): readonly PortConfig[] {
-  return Object.entries(PortBindings).flatMap(([key, bindings]) => {
-    const [target, protocol = 'tcp'] = key.split('/')
-    return (bindings ?? []).map(({ HostPort = '' }) => ({
-      Protocol: protocol,
-      TargetPort: Number(target),
-      PublishedPort: Number(HostPort),
-      PublishMode: 'host',
-    }))
-  })
 }
 
 /** Whether a `--publish` binding is simple enough for a swarm port: no specific host address and no port range. */

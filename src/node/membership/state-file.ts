@@ -3,7 +3,7 @@ import Type, { type Static } from 'typebox'
 import Value from 'typebox/value'
 import { KeyReadWriter } from '../../ca/index.js'
 import { replaceFile, type Files } from '../../env/io.js'
-import { SwarmError } from '../../model/errors.js'
+import { SwarmError, wrongState } from '../../model/errors.js'
 import { damagedFiles, missingFile } from './damage.js'
 
 /** Schema of `swarm/node-state.json`. The node's ID, role and cluster are in its certificate instead. */
@@ -92,8 +92,7 @@ export class SwarmDirectory {
 
   /** The error for a swarm directory without `node-state.json`. */
   withoutState(): SwarmError {
-    return new SwarmError(
-      'FailedPrecondition',
+    return wrongState(
       `${this.path} holds the data of a swarm, but its node-state.json is missing: continue that swarm with "docker swarm init --force-new-cluster", or delete the data with "docker swarm leave --force"`,
     )
   }

@@ -10,7 +10,7 @@ import {
 import type { IoEnv } from '../../env/io.js'
 import { EventLog, eventSchema } from '../../manager/events/event-log.js'
 import { epoch, formatProblem } from '../../model/data-format.js'
-import { SwarmError } from '../../model/errors.js'
+import { wrongState } from '../../model/errors.js'
 import { raftLogSchema, SqliteLog } from '../../raft/index.js'
 import { loadObjects, objectSchema, type StoredState } from '../../store/persistence.js'
 import { databaseFailure, missingFile } from '../membership/damage.js'
@@ -84,7 +84,7 @@ async function checkStructure(db: Database, mayBeNew: boolean): Promise<boolean>
   const isNew = mayBeNew && dataEpoch === 0
   // Development builds wrote 0 or 1. Any other number is a damaged one.
   if (!isNew && [0, 1].includes(dataEpoch))
-    throw new SwarmError('FailedPrecondition', `cannot use ${db.path}: ${formatProblem(dataEpoch)}`)
+    throw wrongState(`cannot use ${db.path}: ${formatProblem(dataEpoch)}`)
   if (!isNew && dataEpoch !== epoch) throw new Error(`its header names the epoch ${dataEpoch}, not ${epoch}`)
 
   const tables = await db.read("SELECT sql FROM sqlite_schema WHERE type = 'table'")

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
 import type { NetworkInterface } from '../../env/io.js'
 import { clusterOf } from '../../model/cluster-of.js'
-import { badRequest, SwarmError } from '../../model/errors.js'
+import { badRequest, SwarmError, wrongState } from '../../model/errors.js'
 import { mergedSwarmSpec } from '../../model/cluster-defaults.js'
 import { predefinedNetworkLabel } from '../../model/objects.js'
 import type { SwarmInitRequest } from '../../model/spec/index.js'
@@ -91,8 +91,7 @@ export async function refuseIfLed(env: Env, manager: Manager | undefined): Promi
     env.log.info({ err: error }, 'the swarm has no leader')
     return
   }
-  throw new SwarmError(
-    'FailedPrecondition',
+  throw wrongState(
     'This swarm has a leader, so it needs no recovery. To make this manager the only one anyway, use `--force`.',
   )
 }

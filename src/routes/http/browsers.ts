@@ -97,3 +97,11 @@ export class BrowserGuard {
     return origin === undefined || origin.replace(/^[^/]*\/\//, '') === host
   }
 }
+
+/** Security headers: the page loads nothing from other origins, and other sites cannot frame it. */
+export const pageHeaders = {
+  'Content-Security-Policy': "default-src 'self'; frame-ancestors 'none'",
+  'X-Content-Type-Options': 'nosniff',
+  'Cross-Origin-Resource-Policy': 'same-origin',
+  'Referrer-Policy': 'no-referrer',
+}

@@ -4,7 +4,7 @@ import { askNodes, findingOf, type Answer } from '../../manager/scheduler/local-
 import { ambiguousText, twinText, unsearchedText } from '../../manager/scheduler/local-data/texts.js'
 import { nodeMatches, tryParseConstraints } from '../../model/constraint.js'
 import { mayHaveData, mismatchText, writerText } from '../../model/data-check.js'
-import { SwarmError } from '../../model/errors.js'
+import { wrongState } from '../../model/errors.js'
 import {
   declaredDataMounts,
   isCurrent,
@@ -57,7 +57,7 @@ export async function checkStackData(
       : verdict
   })
   const refusals = verdicts.flatMap((verdict) => verdict.refusals)
-  if (refusals.length > 0) throw new SwarmError('FailedPrecondition', refusals.join('\n'))
+  if (refusals.length > 0) throw wrongState(refusals.join('\n'))
   return verdicts.flatMap(({ notes }) => notes)
 }
 

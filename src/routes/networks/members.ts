@@ -4,6 +4,7 @@ import { withoutPrefix } from '../../model/ip.js'
 import { taskName, type Network, type Node, type Task } from '../../model/objects.js'
 import { isRunning } from '../../model/task-predicates.js'
 import type { View } from '../../store/store.js'
+import { isIpv6, macOf } from '../../worker/dataplane/addresses.js'
 
 /** The containers, peers and services that `docker network inspect` shows for a cluster network. */
 export interface NetworkMembers {
@@ -68,7 +69,7 @@ function endpointOf(task: Task, network: Network) {
   return {
     Name: containerNameOf(task),
     EndpointID: '',
-    MacAddress: macOf(address4),
+    MacAddress: address4 === '' ? '' : macOf(withoutPrefix(address4)),
     IPv4Address: address4,
     IPv6Address: address6,
   }
@@ -113,15 +114,5 @@ function taskInfo(view: View, task: Task, network: Network) {
 /** Returns the task's IPv4 and IPv6 addresses in a network. A missing address is an empty string. */
 function addressesOf({ networks }: Task, { id }: Network): readonly [string, string] {
   const addresses = networks.find(({ networkId }) => networkId === id)?.addresses ?? []
-  const isIPv6 = (address: string) => address.includes(':')
-  return [addresses.find((address) => !isIPv6(address)) ?? '', addresses.find(isIPv6) ?? '']
-}
-
-/** Derives a container's MAC address in an overlay network from its IPv4 address. */
-function macOf(address: string): string {
-  if (address === '') return ''
-  const bytes = withoutPrefix(address)
-    .split('.')
-    .map((byte) => Number(byte).toString(16).padStart(2, '0'))
-  return ['02', '42', ...bytes].join(':')
+  return [addresses.find((address) => !isIpv6(address)) ?? '', addresses.find(isIpv6) ?? '']
 }

@@ -1,5 +1,6 @@
 import type { FastifyInstance, FastifyReply } from 'fastify'
 import { errorText, SwarmError } from '../../model/errors.js'
+import { pageHeaders } from '../http/browsers.js'
 import { readPage, type Asset, type Page } from './page.js'
 
 /** In `read` mode, the dashboard hides all actions and `skep ui` rejects them. The API itself is not restricted. */
@@ -9,14 +10,6 @@ export interface UiOptions {
   readonly mode: UiMode
   /** The directory that contains the dashboard, as built by scripts/bundle.mjs. */
   readonly folder: string
-}
-
-/** Security headers: the page loads nothing from other origins, and other sites cannot frame it. */
-const headers = {
-  'Content-Security-Policy': "default-src 'self'; frame-ancestors 'none'",
-  'X-Content-Type-Options': 'nosniff',
-  'Cross-Origin-Resource-Policy': 'same-origin',
-  'Referrer-Policy': 'no-referrer',
 }
 
 /** Serves the dashboard. Every path under `/ui` that is not an asset returns the page, which does its own routing. */
@@ -33,14 +26,14 @@ export function uiRoutes(app: FastifyInstance, { mode, folder }: UiOptions): voi
   }
   const send = (reply: FastifyReply, { type, compressed, plain }: Asset, cache: string) => {
     const isCompressed = /\bgzip\b/.test(String(reply.request.headers['accept-encoding']))
-    reply.headers({ ...headers, 'Content-Type': type, 'Cache-Control': cache, Vary: 'Accept-Encoding' })
+    reply.headers({ ...pageHeaders, 'Content-Type': type, 'Cache-Control': cache, Vary: 'Accept-Encoding' })
     if (isCompressed) reply.header('Content-Encoding', 'gzip')
     return reply.send(isCompressed ? compressed : plain())
   }
   app.get<{ Params: { name: string } }>('/ui/assets/:name', ({ params }, reply) => {
     const asset = page().assets.get(params.name)
     // An unknown asset means that the page is from another build. The browser must reload it.
-    if (asset === undefined) return reply.code(404).headers(headers).send('')
+    if (asset === undefined) return reply.code(404).headers(pageHeaders).send('')
     return send(reply, asset, 'public, max-age=31536000, immutable')
   })
   for (const url of ['/ui', '/ui/*']) {

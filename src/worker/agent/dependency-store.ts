@@ -1,7 +1,8 @@
+import { fileRefs, type FileRef } from '../../model/assigned-task.js'
 import type { AssignedTask, Dependencies } from '../executor/interface.js'
 import type { FileAssignment } from '../../wire/index.js'
 
-type Kind = 'secret' | 'config'
+type Kind = FileRef['kind']
 type File = NonNullable<ReturnType<Dependencies['secret']>>
 
 /** Holds the secrets and configs of this node's tasks, in memory only. */
@@ -49,9 +50,5 @@ export class DependencyStore {
 }
 
 function references(task: AssignedTask): ReadonlySet<string> {
-  const { Secrets: secrets = [], Configs: configs = [] } = task.spec.ContainerSpec ?? {}
-  return new Set([
-    ...secrets.flatMap(({ SecretID: id }) => (id === undefined ? [] : `secret/${id}`)),
-    ...configs.flatMap(({ ConfigID: id }) => (id === undefined ? [] : `config/${id}`)),
-  ])
+  return new Set(fileRefs(task).map(({ kind, id }) => `${kind}/${id}`))
 }

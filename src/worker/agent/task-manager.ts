@@ -128,25 +128,24 @@ export class TaskManager {
 
   /** Stops managing the task and leaves its container as it is. */
   async close(): Promise<void> {
-    this.#closed = true
-    this.#listening.stop()
-    this.#data?.stop()
-    this.#abort.abort(new Error('the agent gives the task up'))
-    this.#wake()
-    await this.#running
+    await this.#halt('the agent gives the task up')
     await this.#controller?.close()
   }
 
   /** Stops managing the task and removes its container and other resources from the node. */
   async remove(signal: AbortSignal): Promise<void> {
+    await this.#halt('the task is to be removed')
+    await this.resolve()?.remove(signal)
+    await this.#controller?.close()
+  }
+
+  async #halt(reason: string): Promise<void> {
     this.#closed = true
     this.#listening.stop()
     this.#data?.stop()
-    this.#abort.abort(new Error('the task is to be removed'))
+    this.#abort.abort(new Error(reason))
     this.#wake()
     await this.#running
-    await this.resolve()?.remove(signal)
-    await this.#controller?.close()
   }
 
   #nextStep(): Step {

@@ -1,6 +1,6 @@
 import { join, relative } from 'node:path'
 import { Type } from 'typebox'
-import { errorText, SwarmError } from '../../model/errors.js'
+import { errorText, SwarmError, wrongState } from '../../model/errors.js'
 import { Shape } from '../../model/shape.js'
 import type { Spec } from '../../model/spec/schema.js'
 import { bodyOf } from '../engine/client.js'
@@ -53,8 +53,7 @@ function managedPlugin(engine: Engine, { Id, Name, Config }: Spec<typeof PluginS
     async hostPath(path) {
       const inside = relative(Config.PropagatedMount, path)
       if (Config.PropagatedMount === '' || inside.startsWith('..')) {
-        throw new SwarmError(
-          'FailedPrecondition',
+        throw wrongState(
           `plugin ${Name} hides its mounts from the host: its config.json needs "propagatedMount": "/data/published"`,
         )
       }

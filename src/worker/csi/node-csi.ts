@@ -4,7 +4,7 @@ import { withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { isPluginOf, type AttachedVolume, type CsiVolume } from '../../model/cluster-volumes.js'
-import { SwarmError } from '../../model/errors.js'
+import { wrongState } from '../../model/errors.js'
 import type { NodeDescription } from '../../model/spec/index.js'
 import { handle, type Handler } from '../../wire/rpc/index.js'
 import { csiCalls } from '../../wire/calls/csi-calls.js'
@@ -175,10 +175,7 @@ export class NodeCsi {
     const plugin = await this.#pluginOf(volume, role)
     if (plugin !== undefined) return new VolumeCalls(plugin, volume, signal)
     const where = role === 'node' ? 'this node' : 'every manager'
-    throw new SwarmError(
-      'FailedPrecondition',
-      `there is no CSI plugin ${volume.spec.Driver.Name}; install and enable it on ${where}`,
-    )
+    throw wrongState(`there is no CSI plugin ${volume.spec.Driver.Name}; install and enable it on ${where}`)
   }
 
   /**

@@ -1,4 +1,5 @@
-import { formatIp, formatIpSubnet, parseIpSubnet, sizeOf } from '../../model/ip.js'
+import { badRequest } from '../../model/errors.js'
+import { formatIp, formatIpSubnet, parseIp, parseIpSubnet, sizeOf } from '../../model/ip.js'
 import { reservedPrefix6 as prefix6 } from '../../model/reserved-ranges.js'
 
 /**
@@ -72,4 +73,13 @@ export function halvesOf(text: string): readonly string[] {
   if (subnet === undefined) return []
   const lower = { ...subnet, prefixLength: subnet.prefixLength + 1 }
   return [lower, { ...lower, base: lower.base + sizeOf(lower) }].map(formatIpSubnet)
+}
+
+/** Returns the MAC address that Docker derives from an IPv4 address. */
+export function macOf(address: string): string {
+  if (parseIp(address)?.family !== 4) {
+    throw badRequest(`${address} is not an IPv4 address`)
+  }
+  const bytes = address.split('.').map((byte) => Number(byte).toString(16).padStart(2, '0'))
+  return ['02', '42', ...bytes].join(':')
 }

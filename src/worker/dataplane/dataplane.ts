@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import type { DataPathDescription, DataPathNetwork, NetworkTables } from '../../model/data-path.js'
-import { errorText, SwarmError } from '../../model/errors.js'
+import { errorText, wrongState } from '../../model/errors.js'
 import { forgetUnaccepted } from './apply/connections.js'
 import { Firewalld } from './apply/firewalld.js'
 import { findUnderlay, isIpv6Enabled } from './apply/host-addresses.js'
@@ -176,7 +176,7 @@ export class KernelDataPath implements DataPath {
       await this.#applyGateway(isNew)
     } catch (error) {
       const reason = `network ${gatewayNetworkName}: ${firstError(error)}`
-      throw new SwarmError('FailedPrecondition', reason, { cause: error })
+      throw wrongState(reason, error)
     }
     return gateway
   }
@@ -266,7 +266,7 @@ export class KernelDataPath implements DataPath {
       if (!wasOpen) await Promise.allSettled([this.closeNetwork(network.id)])
       const reason = `network ${network.name}: ${firstError(error)}`
       if (!wasOpen && !this.#hasSharedFailure) this.#reportFailedOpen(network.id, reason)
-      throw new SwarmError('FailedPrecondition', reason, { cause: error })
+      throw wrongState(reason, error)
     }
   }
 
@@ -292,7 +292,7 @@ export class KernelDataPath implements DataPath {
     await this.#awaitTable(endpoint)
     const { id, networkId, device } = endpoint
     if (networkId === gatewayNetworkId ? this.gateway === undefined : !this.#networks.has(networkId)) {
-      throw new SwarmError('FailedPrecondition', `network ${networkId} is not open on this node`)
+      throw wrongState(`network ${networkId} is not open on this node`)
     }
     this.#endpoints.set(id, endpoint)
     this.#parts.expect(networkId, device)
@@ -302,7 +302,7 @@ export class KernelDataPath implements DataPath {
       : (this.#portProblem(endpoint) ?? this.#dns?.problem(endpoint.sandbox))
     if (problem === undefined) return
     await this.detach(id)
-    throw new SwarmError('FailedPrecondition', problem)
+    throw wrongState(problem)
   }
 
   /** Returns the reason why a container cannot get one of its host ports, or undefined if it can get them all. */

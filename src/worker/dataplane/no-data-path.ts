@@ -1,5 +1,5 @@
 import type { DataPathDescription, DataPathNetwork } from '../../model/data-path.js'
-import { SwarmError } from '../../model/errors.js'
+import { wrongState, type SwarmError } from '../../model/errors.js'
 import { gatewayNetworkName, type Gateway } from './gateway.js'
 import type { DataPath, Drift } from './interface.js'
 import type { LocalEndpoint } from './local-endpoint.js'
@@ -68,6 +68,6 @@ export class NoDataPath implements DataPath {
   async remove(): Promise<void> {}
 
   #error(what: string): SwarmError {
-    return new SwarmError('FailedPrecondition', `${what}: ${this.#problem}`)
+    return wrongState(`${what}: ${this.#problem}`)
   }
 }

@@ -193,6 +193,21 @@ export function hostPorts(task: Pick<AssignedTask, 'endpoint'>): readonly PortCo
   return (task.endpoint?.ports ?? []).filter(({ PublishMode }) => PublishMode === 'host')
 }
 
+/** Converts bindings such as `{ '80/tcp': [{ HostPort: '8080' }] }` to host-mode ports. Port 0 means any free port. */
+export function portsOfBindings(
+  all: Readonly<Record<string, readonly PortBinding[] | null>>,
+): readonly PortConfig[] {
+  return Object.entries(all).flatMap(([key, bindings]) => {
+    const [target, protocol = 'tcp'] = key.split('/')
+    return (bindings ?? []).map(({ HostPort = '' }) => ({
+      Protocol: protocol,
+      TargetPort: Number(target),
+      PublishedPort: Number(HostPort),
+      PublishMode: 'host',
+    }))
+  })
+}
+
 function portKey({ TargetPort, Protocol }: PortConfig): string {
   return `${TargetPort ?? 0}/${Protocol === undefined || Protocol === '' ? 'tcp' : Protocol}`
 }

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { newId } from '../../../env/id.js'
 import { isNamedAfter } from '../../../model/access.js'
-import { SwarmError } from '../../../model/errors.js'
+import { wrongState } from '../../../model/errors.js'
 import type { Network } from '../../../model/objects.js'
 import type { NetworkSpec } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
@@ -60,8 +60,7 @@ function checkSameSettings({ spec: existing }: Network, desired: NetworkSpec): v
       : `${key}: ${JSON.stringify(before[key])} -> ${JSON.stringify(value)}`,
   )
   if (changed.length === 0) return
-  throw new SwarmError(
-    'FailedPrecondition',
+  throw wrongState(
     `network ${existing.Name} cannot change (${changed.join(', ')}): give it a new \`name\`, and its services move to the new network. Or remove the network and its services first`,
   )
 }

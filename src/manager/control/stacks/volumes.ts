@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { isNamedAfter } from '../../../model/access.js'
-import { SwarmError } from '../../../model/errors.js'
+import { wrongState } from '../../../model/errors.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { stackLabel } from '../../../model/stack.js'
 import { servicesWithData } from '../../policy/service-data.js'
@@ -32,8 +32,7 @@ export function checkVolumes(view: View, stack: string, services: readonly Servi
     }
     if (own.length === 0 || own.some((volume) => isDeepStrictEqual(volume.settings, settings))) continue
     // The options may hold a password, so the text does not show them.
-    throw new SwarmError(
-      'FailedPrecondition',
+    throw wrongState(
       `volume ${name} cannot get another driver or other driver_opts: give it a new \`name\`. Or remove its services, and then run 'docker volume rm ${name}' on each node that has it`,
     )
   }

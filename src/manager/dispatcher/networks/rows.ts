@@ -21,7 +21,6 @@ import {
 import { statusAddress } from '../../../model/node-address.js'
 import { hostAddress } from '../../../model/peer-checks.js'
 import { isProxy, proxyNetwork, routesOf } from '../../../model/sites.js'
-import type { PortConfig } from '../../../model/spec/index.js'
 import { isDesired, isRunning, mayRun } from '../../../model/task-predicates.js'
 import { expandContainerSpec, taskTemplateContext, TemplateError } from '../../../model/template.js'
 
@@ -145,7 +144,7 @@ export function serviceRow(
   { id: networkId, ingress }: DataPathNetwork,
 ): DataPathService | undefined {
   if (endpoint === undefined) return undefined
-  const ports = ingress ? endpoint.ports.filter(isPublishedEverywhere) : []
+  const ports = ingress ? endpoint.ports.filter(({ PublishMode }) => PublishMode !== 'host') : []
   if (ingress && ports.length === 0) return undefined
   const aliases = joinedNetworks(spec).flatMap(({ Target, Aliases = [] }) =>
     Target === networkId ? Aliases : [],
@@ -163,8 +162,4 @@ export function serviceRow(
     ports,
     options,
   }
-}
-
-function isPublishedEverywhere({ PublishMode }: PortConfig): boolean {
-  return PublishMode !== 'host'
 }

@@ -78,11 +78,6 @@ export class SessionRelay {
     this.#leaderlessMs = env.monotonicMs()
   }
 
-  /** The number of relayed sessions. */
-  get size(): number {
-    return this.#agents.size
-  }
-
   /** Relays a node's connection until it closes or this manager becomes the leader. */
   accept(connection: Connection, peer: RelayedPeer): void {
     if (this.#stopping.signal.aborted || this.#isLeaderless()) {

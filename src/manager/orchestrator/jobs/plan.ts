@@ -1,4 +1,5 @@
 import { nodeMatches, tryParseConstraints } from '../../../model/constraint.js'
+import { acceptsTasks } from '../../../model/node-absence.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
 import { modeOf } from '../../../model/service-mode.js'
 import {
@@ -153,7 +154,7 @@ function planGlobalJob(view: JobView, tasks: readonly Task[], jobIteration: numb
     if (!isInvalidNode(nodeOf(nodeId))) replacements.push(...replacementOf(outcome, { nodeId }))
   }
   for (const node of nodes) {
-    if (node.status.state !== 'ready' || (node.spec.Availability ?? 'active') !== 'active') continue
+    if (!acceptsTasks(node)) continue
     const nodeTasks = byNode.get(node.id)
     const isOpen = nodeTasks === undefined || planSlot(nodeTasks, view, jobIteration).state === 'empty'
     if (!isOpen || !nodeMatches(constraints, node)) continue

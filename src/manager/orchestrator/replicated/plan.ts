@@ -1,4 +1,5 @@
 import { groupBy } from '../../../env/group-by.js'
+import { acceptsTasks } from '../../../model/node-absence.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
 import { spreadDescriptors, spreadValue, type Strategy } from '../../../model/placement.js'
 import { isMarkedForRemoval, runsAsDesired } from '../../../model/task-predicates.js'
@@ -141,8 +142,7 @@ function inTurns(
 }
 
 function takesTasks(node: Node | undefined): boolean {
-  if (node === undefined) return true
-  return node.status.state === 'ready' && (node.spec.Availability ?? 'active') === 'active'
+  return node === undefined || acceptsTasks(node)
 }
 
 function countByNode(slots: readonly PlacedSlot[]): ReadonlyMap<string | undefined, number> {

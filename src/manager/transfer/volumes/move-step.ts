@@ -2,7 +2,7 @@ import type { TSchema } from 'typebox'
 import { inTime } from '../../../env/deadline.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { isDockerSocket } from '../../../model/docker-socket.js'
-import { SwarmError, errorText, hasCode } from '../../../model/errors.js'
+import { errorText, hasCode, SwarmError, wrongState } from '../../../model/errors.js'
 import { isTemplate, serviceOfUser, userOf, volumeKey } from '../../../model/local-volumes.js'
 import type { MoveEnd, Task, VolumeMove } from '../../../model/objects.js'
 import { TaskState } from '../../../model/task-state.js'
@@ -98,10 +98,7 @@ export class MoveStep {
       if (task.desiredState > TaskState.Running || !users.includes(userOf(task))) continue
       const obstacles = await obstaclesOn(env, store.view, task, to.nodeId, this.#signal)
       if (obstacles.length === 0) continue
-      throw new SwarmError(
-        'FailedPrecondition',
-        `${userOf(task)} cannot run on ${to.hostname}: ${obstacles.join('; ')}`,
-      )
+      throw wrongState(`${userOf(task)} cannot run on ${to.hostname}: ${obstacles.join('; ')}`)
     }
   }
 
@@ -124,8 +121,7 @@ export class MoveStep {
     const [before, after] = [await ask(from), await ask(to)]
     const missing = args.find((_, at) => before[at]?.exists === true && after[at]?.exists === false)
     if (missing === undefined) return
-    throw new SwarmError(
-      'FailedPrecondition',
+    throw wrongState(
       `${to.hostname} lacks the path ${missing.source}, which is mounted beside volume ${name}: copy it there first`,
     )
   }
@@ -225,7 +221,7 @@ export class MoveStep {
 
   #mustBeReady({ nodeId, hostname }: MoveEnd): void {
     const state = this.#context.store.view.nodes.get(nodeId)?.status.state
-    if (state === undefined) throw new SwarmError('FailedPrecondition', `${hostname} has left the swarm`)
+    if (state === undefined) throw wrongState(`${hostname} has left the swarm`)
     if (state !== 'ready') throw new SwarmError('Unavailable', `${hostname} is ${state}`)
   }
 

@@ -1,8 +1,9 @@
-import { closeSync, openSync, readFileSync, write, writeSync } from 'node:fs'
+import { closeSync, openSync, write, writeSync } from 'node:fs'
 import { promisify } from 'node:util'
 import { chunksOf } from '../../../env/chunks.js'
 import { libc, SystemCallError } from '../../../env/libc.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
+import { systemFiles } from '../../../env/system-files.js'
 import {
   operationText,
   ownProtocol,
@@ -173,12 +174,8 @@ async function requestDeletion(namespace: string | undefined, name: string, onGo
 
 /** Returns no entry if the sysctl's device has been deleted. */
 function readSysctl(key: string) {
-  try {
-    return [sysctlEntry(key, readFileSync(sysctlPath(key), 'utf8').trim())]
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return []
-    throw error
-  }
+  const value = systemFiles.read(sysctlPath(key))
+  return value === undefined ? [] : [sysctlEntry(key, value.trim())]
 }
 
 async function writeSysctl(namespace: string | undefined, key: string, value: string): Promise<void> {

@@ -1,5 +1,5 @@
 import { systemFiles } from '../../../env/system-files.js'
-import { SwarmError } from '../../../model/errors.js'
+import { wrongState, type SwarmError } from '../../../model/errors.js'
 import type { NetworkEntry } from '../netlink/entries.js'
 import type { Kernel } from './kernel.js'
 
@@ -41,8 +41,7 @@ export async function freeVxlanId(
 }
 
 function taken(vxlanId: number, owner: string): SwarmError {
-  return new SwarmError(
-    'FailedPrecondition',
+  return wrongState(
     `VXLAN id ${vxlanId} is in use by ${owner}: remove it, or create the network with another id`,
   )
 }

@@ -3,6 +3,7 @@ import { SerialQueue } from '../../../env/serial-queue.js'
 import type { DataPathNetwork } from '../../../model/data-path.js'
 import { badRequest, SwarmError } from '../../../model/errors.js'
 import { withoutPrefix } from '../../../model/ip.js'
+import { macOf } from '../addresses.js'
 import { gatewayNetworkName, type Gateway } from '../gateway.js'
 import { namespaceOf, type DataPath } from '../interface.js'
 import { gatewayNetworkId, type PortMapping, type LocalEndpoint } from '../local-endpoint.js'
@@ -21,7 +22,7 @@ import {
 import { chooseHostPorts, type DesiredHostPort } from './host-ports.js'
 import { purposeOf, type NetworkPurpose, type NetworkRecords } from './network-records.js'
 import { gatewayRoutes, overlayRoutes, type ContainerRoute } from './routes.js'
-import { macOf, createVeth, vethNames } from './veth.js'
+import { createVeth, vethNames } from './veth.js'
 
 /** Endpoint option with the ID of the container's task. The engine passes endpoint options to the driver. */
 export const taskOption = 'skep.task'

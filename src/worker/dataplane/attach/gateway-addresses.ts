@@ -1,5 +1,5 @@
 import type { Env } from '../../../env/env.js'
-import { SwarmError } from '../../../model/errors.js'
+import { wrongState } from '../../../model/errors.js'
 import { addressIn, withPrefixOf, type Gateway } from '../gateway.js'
 
 /**
@@ -24,5 +24,5 @@ export function chooseGatewayAddresses(
     if (subnets.every(({ subnet }) => !used.has(addressIn(subnet, offset))))
       return subnets.map(({ subnet }) => withPrefixOf(subnet, addressIn(subnet, offset)))
   }
-  throw new SwarmError('FailedPrecondition', `this node has no address left in ${subnet4} for a container`)
+  throw wrongState(`this node has no address left in ${subnet4} for a container`)
 }

@@ -2,7 +2,7 @@ import type { Env } from '../../../env/env.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import type { DataPathNetwork } from '../../../model/data-path.js'
 import { withoutPrefix } from '../../../model/ip.js'
-import { isIpv6 } from '../addresses.js'
+import { isIpv6, macOf } from '../addresses.js'
 import type { GatewaySettings } from '../gateway.js'
 import { changeAll, type Kernel } from '../apply/kernel.js'
 import { ProgramError } from '../apply/programs.js'
@@ -13,7 +13,7 @@ import { gatewayNetworkId, type LocalEndpoint } from '../local-endpoint.js'
 import { chooseHostPorts, type DesiredHostPort } from './host-ports.js'
 import { chooseGatewayAddresses } from './gateway-addresses.js'
 import { gatewayRoutes, overlayRoutes, type ContainerRoute } from './routes.js'
-import { macOf, createVeth, vethNames } from './veth.js'
+import { createVeth, vethNames } from './veth.js'
 
 /** Describes the network namespace in which a task's container starts. */
 export interface NamespaceSpec {

@@ -4,7 +4,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { dirname } from 'node:path'
 import { isListening } from '../../../env/detached.js'
 import { limitRequests } from '../../../env/http-limits.js'
-import { badRequest, errorText, SwarmError } from '../../../model/errors.js'
+import { badRequest, errorText, SwarmError, wrongState } from '../../../model/errors.js'
 import { hostKernel } from '../apply/host-kernel.js'
 import type { Kernel } from '../apply/kernel.js'
 import { NetworkDriver, type DriverOptions } from './driver.js'
@@ -56,8 +56,7 @@ export class NetworkPlugin {
     // At boot, skepd creates `/run/docker` before dockerd does, and dockerd keeps the mode that it finds.
     await mkdir(dirname(socketPath), { recursive: true, mode: 0o700 })
     if (await isListening(socketPath)) {
-      throw new SwarmError(
-        'FailedPrecondition',
+      throw wrongState(
         `another process serves ${socketPath}: stop it, or start skepd with --engine simulated`,
       )
     }

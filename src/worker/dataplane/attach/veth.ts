@@ -1,6 +1,4 @@
 import { createHash } from 'node:crypto'
-import { badRequest } from '../../../model/errors.js'
-import { parseIp } from '../../../model/ip.js'
 import { KernelError, type Kernel } from '../apply/kernel.js'
 import type { Link } from '../netlink/entries.js'
 
@@ -19,15 +17,6 @@ export interface VethPair {
 export function vethNames(endpointId: string, isGatewayEndpoint: boolean): VethPair {
   const hash = createHash('sha256').update(endpointId).digest('hex').slice(0, 12)
   return { inner: `skc${hash}`, outer: `${isGatewayEndpoint ? 'skg' : 'sko'}${hash}` }
-}
-
-/** Returns the MAC address that Docker derives from an IPv4 address. */
-export function macOf(address: string): string {
-  if (parseIp(address)?.family !== 4) {
-    throw badRequest(`${address} is not an IPv4 address`)
-  }
-  const bytes = address.split('.').map((byte) => Number(byte).toString(16).padStart(2, '0'))
-  return ['02', '42', ...bytes].join(':')
 }
 
 /** Creates a veth pair with its outer end up in `namespace`. Replaces a pair that an interrupted call left behind. */

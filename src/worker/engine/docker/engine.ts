@@ -188,7 +188,7 @@ export class DockerEngine implements HostEngine {
       await this.#refresh()
       return await send()
     } catch (error) {
-      if (isUnavailable(error)) this.#isStale = true
+      if (hasCode(error, 'Unavailable')) this.#isStale = true
       throw error
     }
   }
@@ -241,7 +241,9 @@ export class DockerEngine implements HostEngine {
       if (this.#isExpected && !(error instanceof SwarmModeError))
         throw new SwarmError('Unavailable', this.#expectedText(error), { cause: error })
       // Report every failure as Unavailable, so that tasks wait until the engine is fixed.
-      throw isUnavailable(error) ? error : new SwarmError('Unavailable', errorText(error), { cause: error })
+      throw hasCode(error, 'Unavailable')
+        ? error
+        : new SwarmError('Unavailable', errorText(error), { cause: error })
     }
     if (this.description !== before) {
       this.#env.log.info(
@@ -302,5 +304,3 @@ export class DockerEngine implements HostEngine {
     return Promise.resolve()
   }
 }
-
-const isUnavailable = (error: unknown): boolean => hasCode(error, 'Unavailable')

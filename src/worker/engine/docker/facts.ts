@@ -1,5 +1,5 @@
 import Type, { type Static } from 'typebox'
-import { SwarmError } from '../../../model/errors.js'
+import { SwarmError, wrongState } from '../../../model/errors.js'
 import type { EngineResponse, HostIds } from '../interface.js'
 import { readResponse, versionShape, type EngineInfo, type EngineVersion } from '../responses.js'
 import { compareVersions } from '../../../model/api-version.js'
@@ -83,8 +83,7 @@ function factsOf(
   headers: EngineResponse['headers'],
 ): Omit<EngineFacts, 'containerRoot'> {
   if (version.Components?.some(({ Name }) => Name === 'Skep')) {
-    throw new SwarmError(
-      'FailedPrecondition',
+    throw wrongState(
       `unix://${socketPath} is the socket of a skepd, not of a container engine: name the engine's own socket with --engine, or use --engine simulated`,
     )
   }
@@ -92,15 +91,13 @@ function factsOf(
   const minApiVersion = version.MinAPIVersion || '1.12'
   const description = `${isPodman ? 'Podman' : 'Docker'} ${version.Version ?? ''} at unix://${socketPath}`
   if (compareVersions(apiVersion, oldestUsableApi) < 0) {
-    throw new SwarmError(
-      'FailedPrecondition',
+    throw wrongState(
       `${description} is too old: it supports Docker's API up to version ${apiVersion}, and Skep needs ` +
         `${oldestUsableApi} or newer (Docker 1.13): upgrade that engine, or start skepd with another --engine`,
     )
   }
   if (compareVersions(minApiVersion, newestKnownApi) > 0) {
-    throw new SwarmError(
-      'FailedPrecondition',
+    throw wrongState(
       `${description} is too new: it supports Docker's API from version ${minApiVersion}, and this ` +
         `skepd up to version ${newestKnownApi}: upgrade skepd, or start it with another --engine`,
     )
@@ -142,10 +139,6 @@ function readVersion(socketPath: string, body: Buffer): EngineVersion {
   try {
     return readResponse(versionShape, 'GET /version', body)
   } catch (error) {
-    throw new SwarmError(
-      'FailedPrecondition',
-      `unix://${socketPath} is not the socket of a container engine`,
-      { cause: error },
-    )
+    throw wrongState(`unix://${socketPath} is not the socket of a container engine`, error)
   }
 }

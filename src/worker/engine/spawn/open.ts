@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs'
 import { createServer, type AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import type { Env } from '../../../env/env.js'
-import { errorText, SwarmError } from '../../../model/errors.js'
+import { errorText, SwarmError, wrongState } from '../../../model/errors.js'
 import { engineCommand, type SpawnSettings } from './command.js'
 import { SystemEngineHost } from './host.js'
 import { EngineSupervisor } from './supervisor.js'
@@ -66,8 +66,7 @@ export async function openSpawnedEngine(
 function refuseDockerSwarm(engineRoot: string): void {
   const state = join(engineRoot, 'swarm/docker-state.json')
   if (!existsSync(state)) return
-  throw new SwarmError(
-    'FailedPrecondition',
+  throw wrongState(
     `this engine belongs to a Docker swarm (${state}), and Skep replaces Docker's swarm mode: ` +
       'start Docker\'s own dockerd on it and run "docker swarm leave" there first',
   )

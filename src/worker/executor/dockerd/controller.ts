@@ -12,6 +12,7 @@ import {
   containerConfig,
   containerSpecOf,
   engineImageOf,
+  portsOfBindings,
   stopTimeoutSeconds,
   taskIdLabel,
   type FileMount,
@@ -403,32 +404,18 @@ export class DockerController implements Controller {
 
   async portStatus(): Promise<readonly PortConfig[]> {
     const container = this.#outcome ?? (await this.#inspect())
-    const ports = new Map<string, PortConfig>()
-    for (const [key, bindings] of Object.entries(container?.NetworkSettings.Ports ?? {})) {
-      const [target, protocol = 'tcp'] = key.split('/')
-      for (const { HostPort = '' } of bindings ?? []) {
-        // Engines list a port once for each address family.
-        ports.set(`${key} ${HostPort}`, {
+    const ports = [...portsOfBindings(container?.NetworkSettings.Ports ?? {})]
+    // Add the ports that Skep publishes. The engine lists only the ports that it publishes itself.
+    for (const { hostPorts = [] } of this.#host.networks.endpoints(this.#task.id))
+      for (const { protocol, hostPort, containerPort } of hostPorts)
+        ports.push({
           Protocol: protocol,
-          TargetPort: Number(target),
-          PublishedPort: Number(HostPort),
+          TargetPort: containerPort,
+          PublishedPort: hostPort,
           PublishMode: 'host',
         })
-      }
-    }
-    // Add the ports that Skep publishes. The engine lists only the ports that it publishes itself.
-    const endpoints = this.#host.networks.endpoints(this.#task.id)
-    for (const { protocol, hostPort, containerPort } of endpoints.flatMap(
-      ({ hostPorts = [] }) => hostPorts,
-    )) {
-      ports.set(`${containerPort}/${protocol} ${hostPort}`, {
-        Protocol: protocol,
-        TargetPort: containerPort,
-        PublishedPort: hostPort,
-        PublishMode: 'host',
-      })
-    }
-    return [...ports.values()]
+    // Engines list a port once for each address family.
+    return [...new Map(ports.map((port) => [JSON.stringify(port), port])).values()]
   }
 
   async *logs(

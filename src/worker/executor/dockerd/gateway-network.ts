@@ -6,7 +6,7 @@ import type { DataPath } from '../../dataplane/interface.js'
 import type { NetworkCreateBody } from '../../engine/types.js'
 import type { NetworkSummary } from '../../engine/responses.js'
 import type { Env } from '../../../env/env.js'
-import { errorText, hasCode, SwarmError } from '../../../model/errors.js'
+import { errorText, hasCode, wrongState } from '../../../model/errors.js'
 import { withoutPrefix } from '../../../model/ip.js'
 import type { EngineApi } from '../../engine/api.js'
 import { isUnavailable } from './engine-errors.js'
@@ -247,8 +247,7 @@ export function namespaceGateway(
   ]
   const Subnet = dockerPools.find((subnet) => !used.some((other) => doOverlap(subnet, other)))
   if (Subnet !== undefined) return { ...defaults, Config: [{ Subnet }] }
-  throw new SwarmError(
-    'FailedPrecondition',
+  throw wrongState(
     `no private subnet is free on this host: choose one with podman network create --subnet SUBNET ${gatewayNetworkName}`,
   )
 }

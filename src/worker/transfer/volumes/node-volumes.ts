@@ -4,7 +4,7 @@ import type { HostEngine } from '../../engine/index.js'
 import { withDeadline } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import { isPlainVolume } from '../../../model/local-volumes.js'
-import { SwarmError } from '../../../model/errors.js'
+import { SwarmError, wrongState } from '../../../model/errors.js'
 import { byteText } from '../../../model/units.js'
 import { handle, handleStream, type CallContext, type Handler } from '../../../wire/rpc/index.js'
 import { EngineVolumes } from './engine-volumes.js'
@@ -18,7 +18,6 @@ type Copy = ArgsOf<'send'>
 
 const stagingName = ({ moveId, name }: Copy) => `skep-move-${moveId.slice(0, 12)}-${name}`
 const backupName = ({ moveId, name }: Copy) => `${name}-before-${moveId.slice(0, 12)}`
-const refusal = (message: string) => new SwarmError('FailedPrecondition', message)
 
 /**
  * Handles the leader's RPCs to list and move this node's volumes. The only files it ever deletes are those in staging
@@ -80,7 +79,7 @@ export class NodeVolumes {
     await this.#mustBeUnused(name, { exceptByTasks: true })
     const [size] = await this.#files.measure([Mountpoint], signal)
     if (size === undefined) {
-      throw refusal(`cannot read ${Mountpoint}: skepd must run as root, on the same host as the engine`)
+      throw wrongState(`cannot read ${Mountpoint}: skepd must run as root, on the same host as the engine`)
     }
     return { size, labels: Labels ?? {}, userMapping: await this.#volumes.userMapping() }
   }
@@ -89,7 +88,7 @@ export class NodeVolumes {
   async #checkTarget(args: ArgsOf<'checkTarget'>): Promise<null> {
     const mapping = await this.#volumes.userMapping()
     if (mapping !== args.userMapping || mapping === 'rootless') {
-      throw refusal(
+      throw wrongState(
         `the files would get wrong owners (user mapping of the source: ${args.userMapping}; of the target: ${mapping})`,
       )
     }
@@ -98,9 +97,9 @@ export class NodeVolumes {
     const staging = await this.#volumes.ensure(stagingName(args), args.labels)
     const [{ bytes, inodes }, room] = [args.size, this.#files.room(staging.Mountpoint)]
     if (room.bytes < bytes)
-      throw refusal(`the move needs ${byteText(bytes)}, but the disk has room for ${byteText(room.bytes)}`)
+      throw wrongState(`the move needs ${byteText(bytes)}, but the disk has room for ${byteText(room.bytes)}`)
     if (room.inodes < inodes)
-      throw refusal(
+      throw wrongState(
         `the move needs ${inodes} inodes, but the disk has room for ${room.inodes}: remove files there`,
       )
     return null
@@ -122,7 +121,7 @@ export class NodeVolumes {
     const staging = await this.#staging(args)
     const state = await this.#files.stateOf(staging.Mountpoint)
     const backup = backupName(args)
-    if (state === 'incomplete') throw refusal(`volume ${staging.Name} has no verified copy`)
+    if (state === 'incomplete') throw wrongState(`volume ${staging.Name} has no verified copy`)
     if (state === 'verified') {
       await this.#mustBeUnused(args.name)
       const old = await this.#volumeToReplace(args)
@@ -135,7 +134,7 @@ export class NodeVolumes {
         await this.#files.move(Mountpoint, (await this.#volumes.ensure(backup, {})).Mountpoint)
       await this.#files.install(staging.Mountpoint, Mountpoint)
     } else if ((await this.#volumes.find(args.name)) === undefined) {
-      throw refusal(`volume ${args.name} was removed during the move`)
+      throw wrongState(`volume ${args.name} was removed during the move`)
     }
     return (await this.#volumes.find(backup)) === undefined ? {} : { backup }
   }
@@ -164,7 +163,7 @@ export class NodeVolumes {
     if (isSetAside) {
       const { Mountpoint } = await this.#volumes.ensure(name, {})
       if (!(await this.#files.isEmpty(Mountpoint))) {
-        throw refusal(
+        throw wrongState(
           `its former files are in volume ${backup.Name}, but it has new ones: remove the volume that you do not need`,
         )
       }
@@ -182,20 +181,22 @@ export class NodeVolumes {
   async #source(name: string): Promise<EngineVolume> {
     const volume = await this.#findPlain(name)
     if (volume === undefined)
-      throw refusal(`no such volume: ${name}. If you removed it, run \`skep volume forget ${name}\``)
+      throw wrongState(`no such volume: ${name}. If you removed it, run \`skep volume forget ${name}\``)
     return volume
   }
 
   async #staging(copy: Copy): Promise<EngineVolume> {
     const volume = await this.#findPlain(stagingName(copy))
-    if (volume === undefined) throw refusal(`volume ${stagingName(copy)} was removed during the move`)
+    if (volume === undefined) throw wrongState(`volume ${stagingName(copy)} was removed during the move`)
     return volume
   }
 
   async #findPlain(name: string): Promise<EngineVolume | undefined> {
     const volume = await this.#volumes.find(name)
     if (volume === undefined || isPlainVolume(volume)) return volume
-    throw refusal(`volume ${name} has another driver than local, or driver options, so Skep cannot copy it`)
+    throw wrongState(
+      `volume ${name} has another driver than local, or driver options, so Skep cannot copy it`,
+    )
   }
 
   /**
@@ -206,7 +207,7 @@ export class NodeVolumes {
     const volume = await this.#findPlain(name)
     if (volume === undefined || (await this.#files.isEmpty(volume.Mountpoint))) return undefined
     if (replace) return volume
-    throw refusal(
+    throw wrongState(
       `volume ${name} already exists and has files: add --replace, which keeps them under another name`,
     )
   }
@@ -221,7 +222,7 @@ export class NodeVolumes {
     // If only tasks use the volume, the error is temporary, because the agent is about to stop them. A standalone
     // container has to be stopped by the user.
     if (users.every(({ taskId }) => taskId !== undefined)) throw new SwarmError('Unavailable', message)
-    throw refusal(`${message}: stop it first`)
+    throw wrongState(`${message}: stop it first`)
   }
 
   /**
