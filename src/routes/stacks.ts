@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
+import { Type } from 'typebox'
 import { localCallerName } from '../model/access.js'
 import type { StackChange, StackSpec } from '../manager/control/interface.js'
 import { stackHistory } from '../manager/control/stack-history.js'
@@ -7,21 +8,27 @@ import type { Env } from '../env/env.js'
 import { dependencyConditions, type Dependency } from '../model/dependencies.js'
 import { badRequest, SwarmError } from '../model/errors.js'
 import type { Task } from '../model/objects.js'
-import type { ServiceSpec } from '../model/spec/index.js'
+import { Shape } from '../model/shape.js'
+import type { NetworkSpec, ServiceSpec } from '../model/spec/index.js'
 import { TaskState } from '../model/task-state.js'
 import { formatTime } from '../model/time.js'
 import type { View } from '../store/store.js'
+import { registryAuthHeader } from '../worker/executor/registry/credentials.js'
 import type { CallerManager } from './access/request-access.js'
 import type { RouteContext, WithId } from './context.js'
+import { localNetworks } from './local-networks.js'
 import { inspectorOf } from './local-volumes/inspector.js'
 import { sendJson } from './http/response.js'
 import { lines, strictBoolean, type Query } from './http/query.js'
-import { registryAuths } from './registry-auths.js'
+import { takenNames } from './networks/create.js'
+import { isNetworkPlugin } from './networks/plugins.js'
 import { stackOperations as operations, type StackBody } from './schema/stacks.js'
 import { specChanges } from './services/spec-changes.js'
 import { reachWarning } from './networks/reach.js'
-import { checkNewNetworks } from './stack-networks.js'
 import { volumeNotes } from './stack-volumes.js'
+
+const LoginsSchema = Type.Record(Type.String(), Type.Object({}))
+const loginsShape = new Shape(LoginsSchema)
 
 const longestAuthor = 100
 
@@ -224,4 +231,46 @@ function nextTask(
     ...(service !== undefined && { serviceId: service.id }),
   }
   return { ...(running ?? fresh), spec, status: fresh.status }
+}
+
+/**
+ * Checks that this manager's engine allows a stack's new networks to be created, as `docker network create` does.
+ * @returns the names of the network drivers that are provided by plugins.
+ * @throws {SwarmError} AlreadyExists if the engine has a network of the same name, or any error from `isNetworkPlugin`.
+ */
+async function checkNewNetworks(
+  { env, backend: { engine } }: RouteContext,
+  view: View,
+  networks: readonly NetworkSpec[],
+): Promise<readonly string[]> {
+  const fresh = networks.filter(({ Name = '' }) => view.networks.by('name', Name.toLowerCase()).length === 0)
+  if (fresh.length === 0) return []
+  const taken = takenNames(await localNetworks(env, engine), view).engine
+  const plugins = []
+  for (const { Name: name = '', Driver: driver = '' } of fresh) {
+    if (taken.includes(name)) {
+      throw new SwarmError(
+        'AlreadyExists',
+        `network with name ${name} already exists on this host: remove it with 'docker compose down' or 'docker network rm ${name}', or choose another name`,
+      )
+    }
+    if (await isNetworkPlugin(engine, driver)) plugins.push(driver)
+  }
+  return plugins
+}
+
+/**
+ * Parses the `X-Registry-Config` header into one `X-Registry-Auth` value per registry.
+ * @throws {SwarmError} InvalidArgument if the header is malformed.
+ */
+function registryAuths(header: string | string[] = ''): Readonly<Record<string, string>> {
+  if (header.length === 0) return {}
+  const logins = loginsShape.parse(Buffer.from(String(header), 'base64url').toString())
+  if (logins === undefined)
+    throw badRequest(
+      'invalid X-Registry-Config header: must be a JSON object with one object per registry, in URL-safe base64',
+    )
+  return Object.fromEntries(
+    Object.entries(logins).map(([registry, login]) => [registry, registryAuthHeader(login)]),
+  )
 }

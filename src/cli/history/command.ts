@@ -1,10 +1,12 @@
 import { Command } from 'commander'
-import { DaemonClient } from '../../client/daemon-client.js'
-import type { History } from '../../routes/schema/types.js'
+import { DaemonClient, tolerating } from '../../client/daemon-client.js'
+import type { History, StackHistory } from '../../routes/schema/types.js'
+import type { Stack } from '../compose/stack/stack.js'
 import { applyStack, defaultTimeout, followService } from '../deploy/apply.js'
+import { changeRows } from '../deploy/text.js'
 import { formatOption, hostOption, leaveDataOption, wholeNumber } from '../flags.js'
-import { findStackHistory, stackAt, stackHistoryText } from './stack.js'
-import { historyText } from '../change-text.js'
+import { historyText, timeText } from '../change-text.js'
+import { table } from '../table.js'
 
 export const historyCommand = new Command('history')
   .summary('List the specs of a service or the deployments of a stack, or go back to one')
@@ -62,3 +64,36 @@ services, and has the exit codes of 'skep deploy'.`,
     print(response, `service ${name} goes back to revision ${number}`)
     if (!values.detach) process.exitCode = await followService(api, response.serviceId, values)
   })
+
+/** Fetches a stack's history. Returns undefined if the stack does not exist. */
+async function findStackHistory(api: DaemonClient, name: string): Promise<StackHistory | undefined> {
+  const path = `/skep/v1/stacks/${encodeURIComponent(name)}/history`
+  return (await tolerating([404], api.json('GET', path))) as StackHistory | undefined
+}
+
+/**
+ * Returns the stack as it was after the given deployment.
+ * @throws {Error} if the deployment is unknown, or is the current one.
+ */
+function stackAt({ stackName, deployments }: StackHistory, number: number): Omit<Stack, 'unused'> {
+  const found = deployments.find(({ deployment }) => deployment === number)
+  if (found === undefined) {
+    const known = deployments.map(({ deployment }) => deployment).join(', ')
+    throw new Error(`stack ${stackName} has no deployment ${number}: it has ${known}`)
+  }
+  if (found.current) throw new Error(`stack ${stackName} is at deployment ${number} already`)
+  // The schema also describes requests, so its fields are optional. A stored stack has all of them.
+  return found.stack as Omit<Stack, 'unused'>
+}
+
+/** Formats a stack's history as a table, with one line per service change. */
+function stackHistoryText({ deployments }: StackHistory): string {
+  const rows = deployments.flatMap(({ deployment, current, setAt, author, changes }) => {
+    // Omit the object type column, because every row of the history is a service.
+    const lines = changeRows(changes).map(([sign = '', , name = '', what = '']) => [`${sign} ${name}`, what])
+    const [first = [], ...more] = lines
+    const number = `${deployment}${current ? ' (now)' : ''}`
+    return [[number, timeText(setAt), author ?? '', ...first], ...more.map((line) => ['', '', '', ...line])]
+  })
+  return table([['DEPLOYMENT', 'SINCE', 'BY', 'CHANGES'], ...rows]).join('\n')
+}

@@ -1,8 +1,9 @@
 import { Command } from 'commander'
+import { byteText } from '../../model/units.js'
 import type { PruneResult } from '../../routes/schema/prune.js'
 import { DaemonClient } from '../../client/daemon-client.js'
 import { formatOption, hostOption, nonEmpty } from '../flags.js'
-import { pruneText } from './text.js'
+import { table } from '../table.js'
 
 export const pruneCommand = new Command('prune')
   .summary('Remove the images that Skep pulled or stored and no service needs')
@@ -26,3 +27,38 @@ containers, and the build cache. On a manager it prunes all nodes, and on a work
     for (const error of result.errors) console.error(`skep: ${error}`)
     if (result.errors.length > 0) process.exitCode = 1
   })
+
+/** Formats a row for each node, and then the images. Digests are cut to 12 digits. */
+function pruneText({ nodes }: PruneResult, dryRun: boolean): string {
+  const header = [
+    'NODE',
+    'USED',
+    'STORED BUILDS',
+    'IMAGES',
+    'ENDED TASKS',
+    dryRun ? 'WOULD FREE' : 'FREED',
+    "NOT SKEP'S TO REMOVE",
+  ]
+  const rows = nodes.map(
+    ({ hostname, usedPercent, storedBytes, images, builds, containers, freedBytes, kept }) => [
+      hostname,
+      usedPercent === undefined ? '-' : `${usedPercent} %`,
+      byteText(storedBytes),
+      String(images.length + builds.length),
+      String(containers),
+      freedBytes === undefined ? '-' : byteText(freedBytes),
+      kept === undefined
+        ? '-'
+        : `volumes ${byteText(kept.volumeBytes)}, build cache ${byteText(kept.buildCacheBytes)}`,
+    ],
+  )
+  const images = nodes.flatMap(({ hostname, images: names, builds }) =>
+    [...names, ...builds.map((digest) => `stored build ${digest}`)].map((name) => [
+      hostname,
+      name.replace(/(?<=sha256:[0-9a-f]{12}).*/, ''),
+    ]),
+  )
+  const list =
+    images.length === 0 ? [] : ['', ...table([['NODE', dryRun ? 'WOULD REMOVE' : 'REMOVED'], ...images])]
+  return [...table([header, ...rows]), ...list].join('\n')
+}

@@ -1,6 +1,6 @@
 import Type, { type Static } from 'typebox'
 import Value from 'typebox/value'
-import { errorText } from '../../model/errors.js'
+import { parseJsonInput } from '../../model/json.js'
 
 const chaosFields = {
   /**
@@ -34,7 +34,7 @@ export type NodePresence = 'up' | 'crashed' | 'disconnected'
  * @throws {Error} with the first invalid step and the reason.
  */
 export function parseChaos(text: string, names: readonly string[]): readonly ChaosStep[] {
-  const json = parseJson(text)
+  const json = parseJsonInput(text)
   if (!Array.isArray(json)) throw new Error('it must be a JSON list of steps')
   const bad = json.findIndex((step) => !Value.Check(ChaosStepSchema, step))
   if (bad >= 0 || !Value.Check(ChaosPlanSchema, json)) {
@@ -51,20 +51,12 @@ export function parseChaos(text: string, names: readonly string[]): readonly Cha
  * @throws {Error} if the line is invalid or names unknown nodes.
  */
 export function parseChaosLine(text: string, names: readonly string[]): Chaos {
-  const json = parseJson(text)
+  const json = parseJsonInput(text)
   if (!Value.Check(ChaosSchema, json)) {
     throw new Error(`not {"action": "crash" | "disconnect" | "return", "nodes": N | ["sim-1", …]}`)
   }
   checkNodes(json.nodes, names)
   return json
-}
-
-function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch (error) {
-    throw new Error(`invalid JSON: ${errorText(error)}`, { cause: error })
-  }
 }
 
 function checkNodes(nodes: Chaos['nodes'], names: readonly string[]): void {

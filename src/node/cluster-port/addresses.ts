@@ -1,6 +1,7 @@
 import { isIP } from 'node:net'
 import type { NetworkInterface } from '../../env/io.js'
 import { badRequest, SwarmError } from '../../model/errors.js'
+import { isWildcard } from '../../worker/dataplane/addresses.js'
 
 /**
  * Chooses the addresses that a node listens on and advertises, from the user's flags and the machine's interfaces.
@@ -225,10 +226,6 @@ function detectAddress(interfaces: readonly NetworkInterface[]): string {
     }
   }
   throw badRequest("could not find the system's IP address")
-}
-
-function isWildcard(host: string): boolean {
-  return host === '0.0.0.0' || host === '::'
 }
 
 function isLinkLocal(address: string): boolean {

@@ -1,10 +1,14 @@
 import type { FastifyInstance } from 'fastify'
-import type { RouteContext } from '../context.js'
-import { createRoute } from './create.js'
+import type { CreateBody } from '../../worker/engine/types.js'
+import type { Plain, RouteContext, WithId } from '../context.js'
+import { handOver, handOverWithBody } from '../engine.js'
+import { parseForEngine, readBody } from '../http/body.js'
+import { relay } from '../http/engine.js'
 import { hostPortRewriter } from './host-ports.js'
 import { inspectRoutes } from './inspect.js'
-import { lifeCycleRoutes } from './life-cycle.js'
 import { networkRewriter } from './networks.js'
+import { createContainer, needsEmulation } from './old-engines.js'
+import { rewrite, type ContainerRewriter } from './rewriter.js'
 import { socketMountRewriter } from './socket-mounts.js'
 
 /** Registers the container routes whose requests or responses Skep modifies. */
@@ -14,4 +18,62 @@ export function containerRoutes(app: FastifyInstance, context: RouteContext): vo
   createRoute(app, context, rewriters)
   inspectRoutes(app, context, rewriters)
   lifeCycleRoutes(app, context)
+}
+
+/** Handles `docker create`: passes the request body through each `ContainerRewriter`, then sends it to the engine. */
+function createRoute(
+  app: FastifyInstance,
+  { env, backend: { engine, swarm } }: RouteContext,
+  rewriters: readonly ContainerRewriter[],
+): void {
+  app.post<Plain>(
+    '/containers/create',
+    {
+      schema: { hide: true },
+      onRequest: async (request, reply) => {
+        const bytes = await readBody(env, request.raw, request.routeOptions.bodyLimit)
+        const asked = parseForEngine<CreateBody>(bytes)
+        const body = await rewrite(rewriters, asked, (rewriter, value) => rewriter.create?.(value) ?? value)
+        const create = (final: CreateBody) => createContainer(engine, request, final)
+        const response = await swarm.attachments?.create(body, create)
+        if (response !== undefined) return relay(reply, response)
+        if (body === asked && !needsEmulation(engine, body))
+          return handOverWithBody(engine, request, reply, bytes)
+        return relay(reply, await create(body))
+      },
+    },
+    (_request, reply) => reply,
+  )
+}
+
+/** The routes to intercept, as [HTTP method, path, `ContainerAttachments` method that wraps the engine call]. */
+const routes = [
+  ['POST', '/containers/:id/start', 'start'],
+  ['POST', '/containers/:id/restart', 'start'],
+  ['POST', '/containers/:id/stop', 'update'],
+  ['POST', '/containers/:id/kill', 'update'],
+  ['POST', '/containers/:id/rename', 'update'],
+  ['DELETE', '/containers/:id', 'update'],
+] as const
+
+/**
+ * Handles requests that change a container's addresses or names in swarm networks. Requests for containers outside
+ * these networks go straight to the engine.
+ */
+function lifeCycleRoutes(app: FastifyInstance, { backend: { engine, swarm } }: RouteContext): void {
+  for (const [method, url, around] of routes) {
+    app.route<WithId>({
+      method,
+      url,
+      schema: { hide: true },
+      onRequest: async (request, reply) => {
+        const { params, url: path, apiVersion } = request
+        const response = await swarm.attachments?.[around](params.id, () =>
+          engine.call({ method, path, apiVersion }),
+        )
+        return response === undefined ? handOver(engine, request, reply) : relay(reply, response)
+      },
+      handler: (_request, reply) => reply,
+    })
+  }
 }

@@ -13,7 +13,6 @@ import { timestampNs } from '../http/timestamps.js'
 import { systemOperations } from '../schema/system.js'
 import { withEngineNetworks } from '../swarm-filters.js'
 import { engineEvents } from './engine.js'
-import { matchesEventFilters, wantsTasks } from './filter.js'
 import { networkEventRewriter } from './networks.js'
 import { LineQueue } from './queue.js'
 import { taskHealth } from './task-health.js'
@@ -146,4 +145,49 @@ const legacyFields = /^\{(?:"(?:status|id|from)":"(?:[^"\\]|\\.)*",)+/
 /** Edits the JSON as text, because parsing it would round the nanosecond timestamp. */
 function withoutLegacyFields(line: string): string {
   return line.replace(legacyFields, '{')
+}
+
+/** Event filters such as `service=web`, whose value matches a prefix of the object's ID or name. */
+const objectKeys = [
+  'daemon',
+  'container',
+  'plugin',
+  'volume',
+  'network',
+  'node',
+  'service',
+  'secret',
+  'config',
+  'task',
+]
+
+/** Task events are sent only if the filter asks for them, because Docker's clients do not know this event type. */
+function wantsTasks(filters: Filters): boolean {
+  return filters.get('type').includes('task')
+}
+
+/**
+ * True if the event matches the filters. Unknown keys are ignored. Task events also match by their node and service.
+ * Behaviour: moby daemon/events/filter.go.
+ */
+function matchesEventFilters(event: SwarmEvent, filters: Filters): boolean {
+  return (
+    filters.allows('event', event.action) &&
+    filters.allows('type', event.type) &&
+    filters.allows('scope', 'swarm') &&
+    filters.allows('image', event.id) &&
+    objectKeys.every(
+      (key) =>
+        filters.allowsPrefixOf(key, event.id) ||
+        filters.allowsPrefixOf(key, event.attributes.name ?? '') ||
+        (event.type === 'task' && isOf(key, event, filters)),
+    ) &&
+    filters.allowsLabels('label', event.attributes)
+  )
+}
+
+function isOf(key: string, { attributes }: SwarmEvent, filters: Filters): boolean {
+  return [attributes[key], attributes[`${key}.name`]].some(
+    (value) => value !== undefined && filters.allowsPrefixOf(key, value),
+  )
 }

@@ -6,7 +6,8 @@ import { anySignal } from '../../env/any-signal.js'
 import { closeWhenGone, onHalfClose } from '../../env/half-close.js'
 import { withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
-import { badRequest, errorText, hasCode, SwarmError } from '../../model/errors.js'
+import { errorText, hasCode, SwarmError } from '../../model/errors.js'
+import { parseJsonInput } from '../../model/json.js'
 import { stackLabel } from '../../model/stack.js'
 import { mustAllowRemoteAccess } from '../../model/remote-access.js'
 import { taskName } from '../../model/objects.js'
@@ -193,7 +194,7 @@ export class RemoteContainers {
     }
     try {
       restriction.mustAllowExec(task)
-      const confined = confinedExecBody(caller.name, parseBody(json))
+      const confined = confinedExecBody(caller.name, parseJsonInput(json))
       await access.note(caller, { ...attempt, result: 'ok' })
       return confined
     } catch (error) {
@@ -292,16 +293,7 @@ function decode(reference: string): string {
 
 /** Returns the command in the JSON of an exec. */
 function commandOf(json: string): string {
-  const body = parseBody(json)
+  const body = parseJsonInput(json)
   const command: unknown = typeof body === 'object' && body !== null && 'Cmd' in body ? body.Cmd : undefined
   return Array.isArray(command) ? command.join(' ') : ''
-}
-
-/** @throws {SwarmError} InvalidArgument if it is not JSON. */
-function parseBody(json: string): unknown {
-  try {
-    return JSON.parse(json)
-  } catch (error) {
-    throw badRequest(`invalid JSON: ${errorText(error)}`, error)
-  }
 }

@@ -1,7 +1,8 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { findService } from '../../manager/control/lookup.js'
+import { second } from '../../model/duration.js'
 import { badRequest, SwarmError } from '../../model/errors.js'
-import type { ServiceSpec } from '../../model/spec/index.js'
+import type { ContainerSpec, ServiceSpec, UpdateConfig } from '../../model/spec/index.js'
 import type { Plain, RouteContext, WithId } from '../context.js'
 import { encodeService, encodeServiceWithSpec } from '../convert/service.js'
 import { gateServiceSpec } from '../decode/gates.js'
@@ -9,9 +10,16 @@ import { sendJson, sendNothing, sendObject } from '../http/response.js'
 import { objectVersion, strictBoolean, type Query } from '../http/query.js'
 import { serviceReachWarnings } from '../networks/reach.js'
 import { serviceOperations as operations } from '../schema/services.js'
-import { withDefaults } from './defaults.js'
 import { listServices } from './list.js'
 import { streamLogs } from './logs.js'
+
+const updateDefaults: UpdateConfig = {
+  Parallelism: 1,
+  FailureAction: 'pause',
+  Monitor: 5 * second,
+  MaxFailureRatio: 0,
+  Order: 'stop-first',
+}
 
 /** Behaviour: moby daemon/server/router/swarm, daemon/cluster/services.go. */
 export function serviceRoutes(app: FastifyInstance, context: RouteContext): void {
@@ -98,4 +106,29 @@ function rollbackOption({ rollback: value = '' }: Query): 'none' | 'previous' {
   if (value === '' || value === 'none') return 'none'
   if (value === 'previous') return value
   throw new SwarmError('Unknown', `unrecognized rollback option ${value}`)
+}
+
+/** Returns the spec with Docker's defaults for unset fields. Source: moby/swarmkit api/defaults/service.go. */
+function withDefaults(spec: ServiceSpec): ServiceSpec {
+  const { TaskTemplate: task = {} } = spec
+  return {
+    ...spec,
+    TaskTemplate: {
+      ...task,
+      ...(task.ContainerSpec !== undefined && { ContainerSpec: containerWithDefaults(task.ContainerSpec) }),
+      Resources: task.Resources ?? {},
+      RestartPolicy: { Condition: 'any', Delay: 5 * second, MaxAttempts: 0, ...task.RestartPolicy },
+      Placement: task.Placement ?? {},
+    },
+    UpdateConfig: updateWithDefaults(spec.UpdateConfig),
+    RollbackConfig: updateWithDefaults(spec.RollbackConfig),
+  }
+}
+
+function containerWithDefaults(container: ContainerSpec): ContainerSpec {
+  return { StopGracePeriod: 10 * second, DNSConfig: {}, ...container }
+}
+
+function updateWithDefaults(config: UpdateConfig | undefined): UpdateConfig {
+  return config === undefined ? updateDefaults : { Monitor: 5 * second, ...config }
 }

@@ -6,12 +6,8 @@ import type { Task } from '../../../model/objects.js'
 import { isAssigned } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import type { Commit, View } from '../../../store/store.js'
-import { logMessageBytes, type LogFrame, type ManagerMessage } from '../../../wire/index.js'
+import { logMessageBytes, type LogFrame } from '../../../wire/index.js'
 import { LogSubscription, type LogNodes } from './log-subscription.js'
-
-interface NodeSession {
-  send(message: ManagerMessage): void
-}
 
 /**
  * Connects log readers to the nodes that run the selected tasks.
@@ -24,7 +20,7 @@ export class LogBroker {
   readonly #subscriptions = new Map<string, LogSubscription>()
 
   /** @param session returns the open session of a node. */
-  constructor(env: Env, view: View, session: (nodeId: string) => NodeSession | undefined) {
+  constructor(env: Env, view: View, session: LogNodes['session']) {
     this.#env = env
     this.#view = view
     this.#nodes = {

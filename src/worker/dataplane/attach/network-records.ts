@@ -1,4 +1,3 @@
-import { readFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import Type from 'typebox'
 import type { Env } from '../../../env/env.js'
@@ -72,10 +71,7 @@ export class NetworkRecords {
   }
 
   static async open(env: Env, path: string): Promise<NetworkRecords> {
-    const text = await readFile(path, 'utf8').catch((error: unknown) => {
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return '{}'
-      throw error
-    })
+    const text = systemFiles.read(path) ?? '{}'
     const records = recordsShape.parse(text)
     if (records === undefined) {
       env.log.error({ path }, 'cannot read the list of the engine’s networks; containers cannot join them')

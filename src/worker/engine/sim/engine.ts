@@ -3,7 +3,8 @@ import type { Duplex } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { anySignal } from '../../../env/any-signal.js'
 import type { Env } from '../../../env/env.js'
-import { badRequest, errorText, SwarmError } from '../../../model/errors.js'
+import { SwarmError } from '../../../model/errors.js'
+import { parseJsonInput } from '../../../model/json.js'
 import { DaemonError, refusal } from '../client.js'
 import { readWhole } from '../docker/connection.js'
 import { refusedUpgrade } from '../docker/upgrade-request.js'
@@ -122,11 +123,7 @@ async function readJson(request: IncomingMessage): Promise<unknown> {
     chunks.push(chunk)
   }
   if (size === 0 || !(request.headers['content-type'] ?? '').startsWith('application/json')) return undefined
-  try {
-    return JSON.parse(Buffer.concat(chunks).toString('utf8')) as unknown
-  } catch (error) {
-    throw badRequest(`invalid JSON: ${errorText(error)}`, error)
-  }
+  return parseJsonInput(Buffer.concat(chunks).toString('utf8'))
 }
 
 async function* chunksOf({ body, stream }: SimResponse, onEnd: () => void): AsyncGenerator<Buffer> {

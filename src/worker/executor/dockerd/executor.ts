@@ -8,7 +8,7 @@ import type { DataPath } from '../../dataplane/interface.js'
 import type { DockerEngine } from '../../engine/index.js'
 import type { Env } from '../../../env/env.js'
 import { systemFiles } from '../../../env/system-files.js'
-import { hasCode } from '../../../model/errors.js'
+import { errorText, hasCode } from '../../../model/errors.js'
 import type { GenericResource, NodeDescription } from '../../../model/spec/index.js'
 import { nodeIdLabel, taskIdLabel } from '../container-config.js'
 import type { AssignedTask, Controller, Dependencies, Executor, NetworkPlan } from '../interface.js'
@@ -17,7 +17,6 @@ import { EngineApi } from '../../engine/api.js'
 import type { Attacher } from './attacher.js'
 import { ContainerEvents } from './container-events.js'
 import { DockerController, type ControllerHost } from './controller.js'
-import { removeDamagedContainers } from './damaged-containers.js'
 import { FileStore } from './file-store.js'
 import { HealthRunner } from './health-runner.js'
 import { ImageCache } from './image-cache.js'
@@ -244,4 +243,24 @@ function plugins(info: EngineInfo): { Type: string; Name: string }[] {
     ...names('Network', ['overlay']),
     ...names('Volume', ['local']),
   ]
+}
+
+/**
+ * Removes the containers with `label` that a power loss has damaged. Podman 4.3 does not flush a new container's layer,
+ * and then fails every list that would include the container. Only that error names it.
+ * @throws {SwarmError} the engine's other errors.
+ */
+async function removeDamagedContainers(env: Env, api: EngineApi, label: string): Promise<void> {
+  for (const removed = new Set<string>(); ;) {
+    try {
+      await api.listContainers(label)
+      return
+    } catch (error) {
+      const [, container] = /getting graph driver info \W*([0-9a-f]{64})/.exec(errorText(error)) ?? []
+      if (container === undefined || removed.has(container)) throw error
+      env.log.warn({ container, err: error }, 'removing a damaged container')
+      await api.removeContainer(container)
+      removed.add(container)
+    }
+  }
 }

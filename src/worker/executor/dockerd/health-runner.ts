@@ -1,3 +1,4 @@
+import { withDeadline } from '../../../env/deadline.js'
 import type { ContainerInspect } from '../../engine/responses.js'
 import { withAnySignal } from '../../../env/any-signal.js'
 import { sleep, type Env } from '../../../env/env.js'
@@ -126,20 +127,17 @@ export class HealthRunner {
   }
 
   /** Runs the health check once. @returns false if it timed out. */
-  async #check(id: string, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
-    const late = new AbortController()
-    const cancel = this.#env.after(timeoutMs, () => late.abort(new Error('the check hangs')))
-    try {
-      await withAnySignal([signal, late.signal], (ended) => this.#api.runHealthCheck(id, ended))
+  #check(id: string, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
+    return withDeadline(this.#env, timeoutMs, async (late) => {
+      try {
+        await withAnySignal([signal, late], (ended) => this.#api.runHealthCheck(id, ended))
+      } catch (error) {
+        if (signal.aborted) throw error
+        if (late.aborted) return false
+        this.#env.log.debug({ containerId: id, err: error }, 'could not run a health check')
+      }
       return true
-    } catch (error) {
-      if (signal.aborted) throw error
-      if (late.signal.aborted) return false
-      this.#env.log.debug({ containerId: id, err: error }, 'could not run a health check')
-      return true
-    } finally {
-      cancel()
-    }
+    })
   }
 
   /** Inspects the container, and retries while the engine is down. */

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { ProgramError } from '../../../../src/worker/dataplane/apply/programs.js'
-import { chooseGatewayAddresses } from '../../../../src/worker/dataplane/attach/gateway-addresses.js'
 import { chooseHostPorts, type DesiredHostPort } from '../../../../src/worker/dataplane/attach/host-ports.js'
 import {
+  chooseGatewayAddresses,
   NamedNamespaces,
   type NamespaceSpec,
 } from '../../../../src/worker/dataplane/attach/named-namespaces.js'

@@ -1,5 +1,6 @@
-import { existsSync } from 'node:fs'
+import { existsSync, watch } from 'node:fs'
 import type { AddressInfo } from 'node:net'
+import { basename, dirname } from 'node:path'
 import type { Env } from '../../../../env/env.js'
 import { errorText } from '../../../../model/errors.js'
 import { resolverAddress } from '../../addresses.js'
@@ -9,7 +10,6 @@ import type { NetlinkRequest } from '../../netlink/messages.js'
 import type { Channel } from '../channel.js'
 import type { DnsSandbox } from '../config.js'
 import type { DnsServerRequest } from '../protocol.js'
-import { awaitFile } from './await-file.js'
 import { commitNftables } from './nftables.js'
 import { redirectRules, removeRedirect } from './redirect.js'
 import { bindUdp, isLoopbackUp, listenTcp } from './sockets.js'
@@ -148,4 +148,22 @@ export class ServedSandbox {
   #commit(batch: readonly NetlinkRequest[]): void {
     if (this.#tools.mayChangeRules()) commitNftables(this.path, batch)
   }
+}
+
+/**
+ * Watches for a file to appear, and calls `listener` whenever it may have been created.
+ * @returns a function that stops watching, or undefined if the file already exists or its folder cannot be watched.
+ */
+function awaitFile(path: string, listener: () => void): (() => void) | undefined {
+  if (existsSync(path)) return undefined
+  try {
+    const watcher = watch(dirname(path), (_event, name) => {
+      if (name === basename(path)) listener()
+    }).on('error', listener)
+    if (!existsSync(path)) return () => watcher.close()
+    watcher.close()
+  } catch {
+    // The folder is missing too, or the host has run out of inotify watches. The caller falls back to polling.
+  }
+  return undefined
 }

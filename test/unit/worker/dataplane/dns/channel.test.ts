@@ -3,7 +3,7 @@ import { ChildProcess } from 'node:child_process'
 import { Socket } from 'node:net'
 import { test } from 'node:test'
 import { Channel } from '../../../../../src/worker/dataplane/dns/channel.js'
-import { upstreamsOf } from '../../../../../src/worker/dataplane/dns/monitor/upstreams.js'
+import { upstreamsOf } from '../../../../../src/worker/dataplane/dns/monitor/monitor.js'
 
 /** Returns both ends of an IPC channel. */
 function connected(): readonly [ChildProcess, ChildProcess] {
