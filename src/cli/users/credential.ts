@@ -1,6 +1,7 @@
 import { once } from 'node:events'
 import { accessSync, constants, existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { setTimeout as wait } from 'node:timers/promises'
 import { connect } from 'node:tls'
 import { tarEnd, tarHeader, tarPadding } from '../../env/tar.js'
 import { errorText } from '../../model/errors.js'
@@ -12,6 +13,7 @@ export interface Credential extends CredentialResponse {
 }
 
 const probeTimeoutMs = 3000
+const probeRetryMs = 100
 
 export const isContextFile = (output: string): boolean => output.endsWith('.dockercontext')
 
@@ -39,17 +41,24 @@ export function writeCredential(output: string, { user, host, ca, certificate, k
   writePrivate(output, Buffer.concat([...entry('meta.json', JSON.stringify(meta)), ...tls, tarEnd]))
 }
 
-/** Returns why this machine cannot reach the port with the credential, or undefined if it can. */
+/**
+ * Returns why this machine cannot reach the port with the credential, or undefined if it can. It waits for a port that
+ * is still closed, because each manager opens it up to a second after the label is set.
+ */
 export async function probe({ host, ca, certificate: cert, key }: Credential): Promise<string | undefined> {
   const { hostname, port } = new URL(host)
-  const socket = connect({ host: hostname.replace(/^\[|\]$/g, ''), port: Number(port), ca, cert, key })
-  try {
-    await once(socket, 'secureConnect', { signal: AbortSignal.timeout(probeTimeoutMs) })
-    return undefined
-  } catch (error) {
-    return errorText(error)
-  } finally {
-    socket.destroy()
+  for (let attempt = 1; ; attempt++) {
+    const socket = connect({ host: hostname.replace(/^\[|\]$/g, ''), port: Number(port), ca, cert, key })
+    try {
+      await once(socket, 'secureConnect', { signal: AbortSignal.timeout(probeTimeoutMs) })
+      return undefined
+    } catch (error) {
+      const isClosed = (error as NodeJS.ErrnoException).code === 'ECONNREFUSED'
+      if (!isClosed || attempt * probeRetryMs > probeTimeoutMs) return errorText(error)
+    } finally {
+      socket.destroy()
+    }
+    await wait(probeRetryMs)
   }
 }
 
