@@ -34,7 +34,7 @@ export interface ChainAndKey {
   readonly keyPem: string
 }
 
-/** What a node with a proxy needs besides the network table, which has the tasks' addresses and ports. */
+/** The routes and certificates for a node with a proxy. The network table has the tasks' addresses and ports. */
 export interface Sites {
   readonly routes: readonly (Omit<Route, 'port'> & {
     readonly serviceId: string

@@ -72,7 +72,10 @@ const before: Readonly<Record<string, string>> = {
   'docs/simulated.md': 'docker swarm init',
   'docs/status.md': `docker swarm init
     docker service create -d --name web busybox && docker service create -d --name db busybox
-    docker service create -d --name big --reserve-memory 100g busybox`,
+    docker service create -d --name big --reserve-memory 100g busybox
+    rm -f chat.log
+    ${process.execPath} -e "http.createServer((_, reply) => reply.end()).listen(8065, () => console.log(1))" >chat.log &
+    until [ -s chat.log ]; do sleep 0.1; done`,
   'docs/updates.md': `docker swarm init && docker service create -d --name web busybox
     docker service update -d --env-add COLOR=blue web`,
   'docs/users.md': 'docker swarm init',
@@ -93,6 +96,7 @@ const replaced: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   'docs/deploy.md': { 'alice@laptop': '…@…', '0783c60a': '…' },
   'docs/hosts.md': { NODE: 'node-2' },
   'docs/simulated.md': { ' 500 ': ' 5 ', '500 nodes': '5 nodes' },
+  'docs/status.md': { 'https://chat.example.org': 'http://127.0.0.1:8065' },
   'docs/witness.md': {
     '$ skep': '$ nsenter --net=/run/netns/witness skep',
     TOKEN: '$(docker swarm join-token -q manager)',
@@ -144,7 +148,6 @@ const notRun: Readonly<Record<string, readonly string[]>> = {
   'e2e/local-images': ['docker build', 'docker service create --name app --label skep.image'],
   'e2e/network': ['docker stack deploy', 'wget'],
   'e2e/network-faults': ['skep net diff'],
-  'e2e/problems': ['skep label skep.notify'],
   'e2e/registry': ['docker login', 'docker service ps --no-trunc'],
   'e2e/remote-containers': ['docker exec'],
   'e2e/dashboard, and never ends': ['skep ui', 'curl --no-buffer'],

@@ -12,7 +12,7 @@ export interface SeedShare {
 /**
  * Runs `script` in threads. Each finds its share of the seeds, and `data`, in `workerData`. Resolves with the messages
  * of all threads. Rejects with the first failure, which names its seed.
- * @param threads each loads and optimizes the code anew, which costs as much as a short run.
+ * @param threads the number of threads. Each one loads and optimizes the code again, which costs as much as a short run.
  */
 export async function playSeeds(
   script: URL,

@@ -45,7 +45,12 @@ export function writeCredential(output: string, { user, host, ca, certificate, k
  * Returns why this machine cannot reach the port with the credential, or undefined if it can. It waits for a port that
  * is still closed, because each manager opens it up to a second after the label is set.
  */
-export async function probe({ host, ca, certificate: cert, key }: Credential): Promise<string | undefined> {
+export async function probe({
+  host,
+  ca,
+  certificate: cert,
+  key,
+}: Omit<Credential, 'user'>): Promise<string | undefined> {
   const { hostname, port } = new URL(host)
   for (let attempt = 1; ; attempt++) {
     const socket = connect({ host: hostname.replace(/^\[|\]$/g, ''), port: Number(port), ca, cert, key })
