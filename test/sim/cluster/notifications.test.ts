@@ -57,6 +57,18 @@ async function play(cluster: Cluster): Promise<void> {
   await remove('brief')
   assert.deepEqual(await heardIn(45), ['Problem: service crashes is'])
 
+  // A new spec gives the problem a new ID, but the trouble is the same.
+  const relabelled = await cluster.call('relabel', ({ view, control }) => {
+    const { id, version, spec } = view.services.by('name', 'crashes')[0] ?? assert.fail()
+    return control.updateService({
+      id,
+      version,
+      spec: { ...spec, Labels: { team: 'shop' } },
+      registryAuthFrom: 'spec',
+      rollback: 'none',
+    })
+  })
+  assert.ok(relabelled)
   const first = leader()
   first.kill()
   await pause(world, 10_000)

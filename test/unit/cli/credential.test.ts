@@ -12,6 +12,7 @@ test('the probe of a new credential waits for a port that is still closed', asyn
   await once(server.close(), 'close')
   const failure = probe({ host: `tcp://127.0.0.1:${port}`, ca: '', certificate: '', key: '' })
   // The probe's timers are on the same event loop, so load cannot make this one too late.
-  setTimeout(() => server.listen(port, '127.0.0.1'), 150)
+  const opening = setTimeout(() => server.listen(port, '127.0.0.1'), 150)
+  t.after(() => clearTimeout(opening))
   assert.match((await failure) ?? '', /SSL routines/)
 })
