@@ -6,6 +6,7 @@ import { systemEnv } from '../src/env/system.js'
 import { currentDockerUsr } from '../test/lib/current-docker.js'
 import { needs } from '../test/lib/needs.js'
 import { measureApi } from './api/suite.js'
+import { backupFlags, measureBackups } from './backups.js'
 import { clusterFigures, idleFigures, type ClusterFigure } from './cluster-figures.js'
 import { hostFlags, measureHost } from './host/suite.js'
 import { measureHttps } from './https.js'
@@ -32,6 +33,7 @@ const { values } = parseArgs({
     output: { type: 'string' },
     ...hostFlags,
     ...imageFlags,
+    ...backupFlags,
   },
 })
 const rows: Row[] = []
@@ -55,6 +57,7 @@ const suites: Readonly<Record<string, () => Promise<void>>> = {
   },
   images: () => measureImages(values, onRow),
   https: () => measureHttps(onRow),
+  backups: () => measureBackups(values, onRow),
   users: () => measureUsers(onRow),
   migrate: () => measureMigration(onRow),
   // This suite prints its own table.

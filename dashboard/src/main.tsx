@@ -6,6 +6,7 @@ import calmIcon from './icons/skep.svg'
 import { listenToKeys, Help } from './keys.js'
 import { pages } from './menu.js'
 import { count } from './model/format.js'
+import { BackupsPage } from './pages/backups.js'
 import { ChangesPage } from './pages/changes.js'
 import { NetworkPage, NetworksPage } from './pages/networks.js'
 import { NodePage } from './pages/node.js'
@@ -43,6 +44,8 @@ function Page() {
       return <NetworkPage key={id} id={id ?? ''} />
     case 'objects':
       return <ObjectsPage />
+    case 'backups':
+      return <BackupsPage />
     case 'swarm':
       return <SwarmPage />
     default:

@@ -6,5 +6,6 @@ export const pages = [
   { title: 'Changes', path: '/ui/changes', key: 'c' },
   { title: 'Networks', path: '/ui/networks', key: 'w' },
   { title: 'Objects', path: '/ui/objects', key: 'b' },
+  { title: 'Backups', path: '/ui/backups', key: 'k' },
   { title: 'Swarm', path: '/ui/swarm', key: 'm' },
 ] as const

@@ -72,7 +72,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The last backup of the swarm is {{ $value | humanizeDuration }} old.'
-          action: Run `skep backup --output FILE` every day, and keep the file on another machine.
+          action: Give the swarm a bucket with `skep backup target`, or see `skep backup ls`.
 
       - alert: NetworkShortOfAddresses
         expr: >-

@@ -6,7 +6,7 @@ import { fullName, helpStyle } from './help.js'
 /** Maps each subcommand to a function that loads it. The help lists the subcommands in this order. */
 const loaders = new Map<string, () => Promise<CommandUnknownOpts>>([
   ['audit', async () => (await import('./users/audit.js')).auditCommand],
-  ['backup', async () => (await import('./recovery/backup.js')).backupCommand],
+  ['backup', async () => (await import('./backup/command.js')).backupCommand],
   ['completion', async () => (await import('./completion/command.js')).completionCommand],
   ['deploy', async () => (await import('./deploy/command.js')).deployCommand],
   ['doctor', async () => (await import('./doctor/command.js')).doctorCommand],

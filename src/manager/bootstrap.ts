@@ -4,6 +4,7 @@ import { managerAddressPatch } from '../model/node-address.js'
 import { predefinedNetworkLabel, type Cluster, type NodeCertificate } from '../model/objects.js'
 import type { NodeSpec } from '../model/spec/index.js'
 import { doubtVolumes } from './policy/cluster-volumes.js'
+import { doubtLocalData } from './policy/local-volumes.js'
 import type { Store, Tx } from '../store/store.js'
 
 /** The initial state that the first leader writes to a new cluster. */
@@ -20,7 +21,10 @@ export interface Recovery {
 
 /** Runs on the first leader after a recovery, before it acts on what the store says. */
 export async function completeRecovery(store: Store, { isFromBackup, finish }: Recovery): Promise<void> {
-  await store.update((tx) => doubtVolumes(tx, isFromBackup))
+  await store.update((tx) => {
+    doubtVolumes(tx, isFromBackup)
+    if (isFromBackup) doubtLocalData(tx)
+  })
   await finish()
 }
 

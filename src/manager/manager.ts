@@ -21,9 +21,16 @@ import { SwarmError } from '../model/errors.js'
 import type { LogBatch, LogOptions, LogRequest, LogSelector } from '../model/logs.js'
 import { hostnameOf, type Cluster, type Node } from '../model/objects.js'
 import { NoLeaderError, type RaftDriver } from '../raft/index.js'
-import { dataSearchLoop, obstaclesOn, rebalancerLoop, schedulerLoop } from './scheduler/index.js'
+import {
+  dataConfirmLoop,
+  dataSearchLoop,
+  obstaclesOn,
+  rebalancerLoop,
+  schedulerLoop,
+} from './scheduler/index.js'
 import { LoopRunner, type LoopFactory } from './loop/loop.js'
 import type { Store, View } from '../store/store.js'
+import { backupLoop } from './transfer/backups/backup-loop.js'
 import { imageLoop } from './transfer/images/image-loop.js'
 import type { ImageSource } from '../wire/calls/image-calls.js'
 import { volumeMoverLoop } from './transfer/volumes/mover.js'
@@ -146,8 +153,10 @@ export class Manager {
     this.#transferLoops = [
       dataSearchLoop(inspectThrough(env, options.calleeOf)),
       volumeMoverLoop(obstaclesOn, options.calleeOf),
-      imageLoop(options.calleeOf),
+      imageLoop(options.calleeOf, own.nodeId),
       csiLoop({ ownNodeId: own.nodeId, calleeOf: options.calleeOf }),
+      dataConfirmLoop(inspectThrough(env, options.calleeOf)),
+      backupLoop(options.calleeOf, own.nodeId),
     ]
     this.events = options.events
     this.images = options.images

@@ -51,7 +51,11 @@ export function mismatchText(
   return `${subject} ${fault}: put the right data back, or run ${use} to accept what is there, or ${forget} to start without the data`
 }
 
-function faultOf(facts: DataFacts, { stamp, mayBeReplaced, mayBeEmptied }: ExpectedData): string | undefined {
+/** Says how the data differs from its record, such as `no longer exists`. */
+export function faultOf(
+  facts: DataFacts,
+  { stamp, mayBeReplaced, mayBeEmptied }: ExpectedData,
+): string | undefined {
   if (stamp === undefined) return undefined
   if (!facts.exists) return 'no longer exists'
   const isSameFolder = stamp.id === undefined || facts.stamp?.id === stamp.id

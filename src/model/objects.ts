@@ -392,6 +392,8 @@ export interface LocalVolume extends Meta {
   readonly oldSinceMs?: number
   /** Set if only a search of the nodes has seen this copy. No task has used it, and no user has chosen it. */
   readonly isFound?: true
+  /** Set after a restore of the swarm, until the node shows these files. Meanwhile, their tasks start nowhere else. */
+  readonly isUnconfirmed?: true
   /** The newest stamp that the node has reported. Absent if the data may never have existed. */
   readonly stamp?: Stamp
   /**
@@ -450,6 +452,68 @@ export interface VolumeMove extends Meta {
   readonly needsUndo?: true
   /** True once the move has ended and the target node has removed the temporary volumes that it used for the copy. */
   readonly isCleanedUp: boolean
+  /** Set if the files come from a backup. `volumes` may then be host paths, and `from` may be `to`, or gone. */
+  readonly restore?: VolumeRestore
+}
+
+export interface VolumeRestore {
+  /** `bytes` is the size of the requested files, or 0 if they are only a part of the snapshot. */
+  readonly snapshot: {
+    readonly repository: string
+    readonly id: string
+    readonly atMs: number
+    readonly bytes: number
+  }
+  /** The volumes and paths to fill, each with its path in the snapshot, and its labels in case it is new. */
+  readonly sources: readonly {
+    readonly name: string
+    readonly path: string
+    readonly labels: Readonly<Record<string, string>>
+  }[]
+  /** The replica that gets the files, and its names for them. Absent for a copy beside the original. */
+  readonly replica?: string
+  readonly names?: readonly string[]
+}
+
+/** The place of the swarm's backups, and the secrets that open it. */
+export interface BackupTarget {
+  /** As restic writes it. The repositories lie below it. */
+  readonly url: string
+  /** The text of the user's file. See `variablesOf`. */
+  readonly credentials: string
+  /** The main key, as `SWMKEY-1-…`. Each repository's password is derived from it. */
+  readonly key: string
+  /** The image that has restic. */
+  readonly image: string
+  readonly setAtMs?: number
+}
+
+/** The state of one `BackupPlan`. The ID is a replica, such as `db.1`, or a name in parentheses. */
+export interface BackupJob extends Meta {
+  /** The repository of its last backup, below the target's URL. */
+  readonly repository: string
+  /** The names of the volumes and paths that it has ever saved. */
+  readonly volumes: readonly string[]
+  /** The schedule's times until this moment are handled. */
+  readonly scheduledAfterMs: number
+  /** Set while a run must still start. */
+  readonly isRequested?: true
+  /** When the first request since the last success came, in cluster time. */
+  readonly dueSinceMs?: number
+  readonly run?: BackupRun
+  /** Set from a failure until the next success. `retryAtMs` is in cluster time. */
+  readonly failure?: { readonly error: string; readonly count: number; readonly retryAtMs?: number }
+  /** The last success. `stoppedMs` is the time from the stop request until the replica ran again. */
+  readonly last?: { readonly atMs: number; readonly bytes: number; readonly stoppedMs?: number }
+}
+
+/** The steps of a running job, in their order. Only `skep.backup.mode=stop` has the third and the fourth. */
+export const backupSteps = ['preparing', 'copying', 'stopping', 'copying changes', 'finishing'] as const
+
+export interface BackupRun extends CopyProgress {
+  readonly step: (typeof backupSteps)[number]
+  /** The IDs of the `LocalVolume` records that this run has put on hold. */
+  readonly held: readonly string[]
 }
 
 export type MoveEnd = Pick<LocalVolume, 'nodeId' | 'hostname'>
@@ -502,6 +566,8 @@ export interface Cluster extends Meta {
   readonly blacklistedCertificates: Readonly<Record<string, number>>
   /** When a complete backup was last taken from a manager. */
   readonly lastBackupMs?: number
+  /** Not in Docker's API. */
+  readonly backupTarget?: BackupTarget
   /** The problems that a user has accepted. Never empty. Not in Docker's API. */
   readonly acknowledgements?: readonly Acknowledgement[]
   /** Present while the swarm has the label `skep.notify`. Not in Docker's API. */
@@ -662,6 +728,7 @@ export interface Tables {
   readonly volumes: Volume
   readonly localVolumes: LocalVolume
   readonly volumeMoves: VolumeMove
+  readonly backups: BackupJob
   readonly localImages: LocalImage
   readonly certificates: HostCertificate
   readonly clusters: Cluster
@@ -681,6 +748,7 @@ export const tableNames = [
   'volumes',
   'localVolumes',
   'volumeMoves',
+  'backups',
   'localImages',
   'certificates',
   'services',

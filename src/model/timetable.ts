@@ -38,13 +38,16 @@ export function timetableOf({ schedule, timezone }: Pick<CronRules, 'schedule' |
 }
 
 /** @throws {SwarmError} InvalidArgument for an unknown time zone, or a schedule that is malformed or never due. */
-export function checkTimetable({ schedule, timezone }: Pick<CronRules, 'schedule' | 'timezone'>): void {
+export function checkTimetable(
+  { schedule, timezone }: Pick<CronRules, 'schedule' | 'timezone'>,
+  label = cronLabel,
+): void {
   const invalid = (text: string) => badRequest(`invalid label ${text}`)
   // The croner library treats an empty time zone as the host's, and a schedule with a colon as a date. Reject both.
   if (timezone === '' || !Cron.validate('@daily', { timezone }).valid)
     throw invalid(`${timezoneLabel}=${timezone}: want an IANA time zone, such as Europe/Berlin`)
   if (schedule.includes(':') || !Cron.validate(schedule, options).valid)
-    throw invalid(`${cronLabel}=${schedule}: want minute, hour, day, month and weekday, such as "0 3 * * *"`)
+    throw invalid(`${label}=${schedule}: want minute, hour, day, month and weekday, such as "0 3 * * *"`)
   if (timetableOf({ schedule, timezone }).after(0) === lastTimeMs)
-    throw invalid(`${cronLabel}=${schedule}: this day does not exist; want a schedule such as "0 3 * * *"`)
+    throw invalid(`${label}=${schedule}: this day does not exist; want a schedule such as "0 3 * * *"`)
 }

@@ -7,10 +7,13 @@ import { newId } from '../env/id.js'
 import type { IoEnv } from '../env/io.js'
 import { SerialQueue } from '../env/serial-queue.js'
 import type { Manager } from '../manager/manager.js'
+import { accessTo, swarmRepository } from '../model/backups.js'
 import { errorText, hasCode, SwarmError, wrongState } from '../model/errors.js'
 import type { StopScope } from '../model/node-absence.js'
+import type { BackupTarget } from '../model/objects.js'
 import type { SwarmInitRequest, SwarmJoinRequest } from '../model/spec/index.js'
 import type { Callee } from '../wire/rpc/index.js'
+import { NodeBackups } from '../worker/transfer/index.js'
 import { currentAddresses } from './cluster-port/addresses.js'
 import type { ContainerAttachments } from './attachments/container-attachments.js'
 import type { Backup } from './backup/backup.js'
@@ -68,6 +71,7 @@ export class Node {
   readonly #options: NodeOptions
   readonly #directory: SwarmDirectory
   readonly #cleanup: HostCleanup
+  readonly #backups: NodeBackups
   readonly #changes = new SerialQueue()
   #state: LocalNodeState = 'inactive'
   /** The reason for the state `error` or `locked`. */
@@ -83,6 +87,12 @@ export class Node {
     this.#options = options
     this.#directory = new SwarmDirectory(env.files, options.dataRoot)
     this.#cleanup = new HostCleanup(env, options.host, options.dataRoot)
+    this.#backups = new NodeBackups(env, {
+      ...options.host,
+      swarmFolder: this.#directory.path,
+      archiveState: async (unlockKey) =>
+        (await this.backup({ unlockKey, stale: false, ignoresAutolock: true })).content,
+    })
   }
 
   status(): NodeStatus {
@@ -283,7 +293,7 @@ export class Node {
    * @throws {SwarmError} Unknown if there is no leader and `stale` is not set; InvalidArgument for a bad or missing
    * unlock key.
    */
-  async backup({ unlockKey, stale }: BackupRequest): Promise<Backup> {
+  async backup({ unlockKey, stale, ignoresAutolock }: BackupRequest): Promise<Backup> {
     const key = unlockKey === '' ? undefined : parseUnlockKey(unlockKey)
     if (!stale) await this.manager()
     const { createBackup } = await import('./manager/manager-code.js')
@@ -292,7 +302,12 @@ export class Node {
     const { keys, state } = membership
     const { hostname } = this.#options.host
     const copyDatabase = (path: string) => replica.copyDatabase(path)
-    return createBackup(this.#env, { directory: this.#directory, keys, state, hostname, copyDatabase }, key)
+    return createBackup(
+      this.#env,
+      { directory: this.#directory, keys, state, hostname, copyDatabase },
+      key,
+      ignoresAutolock,
+    )
   }
 
   /**
@@ -324,6 +339,21 @@ export class Node {
     })
     await this.#awaitSession()
     return manifest
+  }
+
+  /**
+   * Restores and unlocks the newest backup of a swarm that a target has until `atMs`, with its built images.
+   * @throws {SwarmError} as `restore` does, also if the target cannot be read.
+   */
+  async restoreFrom(target: BackupTarget, atMs: number, request: RestoreRequest): Promise<BackupManifest> {
+    const archive = this.#backups.fetchSwarm(accessTo(target, swarmRepository), atMs)
+    try {
+      const manifest = await this.restore(archive, request)
+      await this.unlock(target.key)
+      return manifest
+    } finally {
+      await archive.return(undefined)
+    }
   }
 
   /**
@@ -434,6 +464,7 @@ export class Node {
       keys,
       state,
       bootstrap,
+      backups: this.#backups,
       onRemoved: (reason) => this.#onRemoved(reason),
       onUnsupported: (error) => this.#onUnsupported(error),
     }).catch((error: unknown) => {

@@ -7,7 +7,7 @@ import type { ChangeFeed } from '../manager/events/change-feed.js'
 import type { EventLog } from '../manager/events/event-log.js'
 import type { SocketMounts } from '../worker/executor/socket-mounts/index.js'
 import type { LogBatch, LogOptions, LogSelector } from '../model/logs.js'
-import type { Node } from '../model/objects.js'
+import type { BackupTarget, Node } from '../model/objects.js'
 import type { SwarmInitRequest, SwarmJoinRequest } from '../model/spec/index.js'
 import type { ContainerAttachments } from '../node/attachments/container-attachments.js'
 import type { Backup } from '../node/backup/backup.js'
@@ -73,6 +73,8 @@ export interface SwarmBackend {
    * @throws {SwarmError} InvalidArgument if the archive is incomplete, or was created for another address.
    */
   restore(archive: AsyncIterable<Uint8Array>, request: RestoreRequest): Promise<BackupManifest>
+  /** Restores and unlocks the newest backup of a swarm that a target has until `atMs`. Throws as `restore` does. */
+  restoreFrom(target: BackupTarget, atMs: number, request: RestoreRequest): Promise<BackupManifest>
   /**
    * Returns this node's manager API, after waiting for its `view` to include all writes committed before this call.
    * @throws {SwarmError} Unavailable, with Docker's message, if this node is not a manager or is locked; Unknown if

@@ -2,7 +2,14 @@ import type { Env } from '../env/env.js'
 import { checkMove, mayMount, specOfUser } from '../manager/control/volume-moves.js'
 import { explainTask, obstaclesOn } from '../manager/scheduler/index.js'
 import { SwarmError, wrongState } from '../model/errors.js'
-import { dataMountsOf, isCurrent, isTemplate, userOf, volumeKey } from '../model/local-volumes.js'
+import {
+  dataMountsOf,
+  isCurrent,
+  isTemplate,
+  parseVolumeName,
+  userOf,
+  volumeKey,
+} from '../model/local-volumes.js'
 import { acceptsTasks } from '../model/node-absence.js'
 import { hostnameOf, taskName, type LocalVolume, type Node, type Task } from '../model/objects.js'
 import { isActiveTask, isLive } from '../model/task-predicates.js'
@@ -10,7 +17,7 @@ import { TaskState } from '../model/task-state.js'
 import { copyOn, tasksUsing } from '../manager/policy/local-volumes.js'
 import type { View } from '../store/schema.js'
 import { hostnameOfCopy } from '../manager/policy/stickiness.js'
-import { activeMoveOf, namedVolume } from '../manager/policy/volume-moves.js'
+import { activeMoveOf } from '../manager/policy/volume-moves.js'
 import type { DrainPlan } from './schema/drain.js'
 
 type Move = DrainPlan['moves'][number]
@@ -117,7 +124,7 @@ export class DrainPlanner {
   async #checkTarget(volumes: readonly string[], node: Node): Promise<Target> {
     const [view, hostname] = [this.#view, hostnameOf(node)]
     let replace = false
-    for (const volume of volumes.map(namedVolume)) {
+    for (const volume of volumes.map(parseVolumeName)) {
       const there = copyOn(view, volume, node.id)
       const [user] = [...(there?.users ?? []), ...tasksUsing(view, volume, node.id).map(userOf)]
       if (user !== undefined) throw wrongState(`${user} uses its own ${volumeKey(volume)} on ${hostname}`)
@@ -147,14 +154,18 @@ export class DrainPlanner {
   }
 
   #usersOf(volumes: readonly string[]): readonly string[] {
-    const users = volumes.flatMap((name) => copyOn(this.#view, namedVolume(name), this.#node.id)?.users ?? [])
+    const users = volumes.flatMap(
+      (name) => copyOn(this.#view, parseVolumeName(name), this.#node.id)?.users ?? [],
+    )
     return [...new Set(users)].sort()
   }
 
   /** Returns the tasks that follow the volumes, as if they already ran on another node. */
   #tasksOf(volumes: readonly string[], nodeId: string): readonly Task[] {
     const users = this.#usersOf(volumes)
-    const tasks = volumes.flatMap((name) => this.#view.tasks.by('localVolume', volumeKey(namedVolume(name))))
+    const tasks = volumes.flatMap((name) =>
+      this.#view.tasks.by('localVolume', volumeKey(parseVolumeName(name))),
+    )
     return [...new Set(tasks)]
       .filter((task) => isLive(task) && isActiveTask(task) && users.includes(userOf(task)))
       .map((task) => placedOn(task, nodeId))

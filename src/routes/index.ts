@@ -7,6 +7,7 @@ import type { RouteContext } from './context.js'
 import { checkContentType } from './decode/body.js'
 import { diskUsageRoute } from './disk-usage.js'
 import { doctorRoute } from './doctor.js'
+import { backupRoutes } from './backups.js'
 import { buildRoute } from './build.js'
 import { engineRoutes } from './engine.js'
 import { containerRoutes } from './containers/index.js'
@@ -99,6 +100,7 @@ export function dockerRoutes(app: FastifyInstance, context: RouteContext): void 
   volumeRoutes(app, context)
   placementRoutes(app, context)
   localVolumeRoutes(app, context)
+  backupRoutes(app, context)
   stackRoutes(app, context)
   statusRoutes(app, context)
   userRoutes(app, context)

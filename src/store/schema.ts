@@ -66,6 +66,7 @@ const indexes = {
     ),
   },
   volumeMoves: {},
+  backups: {},
   localImages: {},
   certificates: {},
   services: {
@@ -168,6 +169,7 @@ export function emptyTables(): TableSet {
     volumes: new Table(indexes.volumes),
     localVolumes: new Table(indexes.localVolumes),
     volumeMoves: new Table(indexes.volumeMoves),
+    backups: new Table(indexes.backups),
     localImages: new Table(indexes.localImages),
     certificates: new Table(indexes.certificates),
     services: new Table(indexes.services),

@@ -62,6 +62,7 @@ export class Draft implements Tx {
   readonly volumes: View['volumes']
   readonly localVolumes: View['localVolumes']
   readonly volumeMoves: View['volumeMoves']
+  readonly backups: View['backups']
   readonly localImages: View['localImages']
   readonly certificates: View['certificates']
   readonly services: View['services']
@@ -91,6 +92,7 @@ export class Draft implements Tx {
     this.volumes = head.volumes
     this.localVolumes = head.localVolumes
     this.volumeMoves = head.volumeMoves
+    this.backups = head.backups
     this.localImages = head.localImages
     this.certificates = head.certificates
     this.services = head.services

@@ -94,6 +94,7 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
       ['/changes', 'created'],
       ['/networks', 'ingress'],
       ['/objects', 'Secrets'],
+      ['/backups', 'The swarm makes no backups'],
       ['/swarm', 'certificate'],
     ] as const
     const found: string[] = []

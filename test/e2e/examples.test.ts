@@ -7,6 +7,7 @@ import { test, type TestContext } from 'node:test'
 import { promisify } from 'node:util'
 import type { SwarmState } from '../../src/routes/schema/types.js'
 import type { Usage } from '../../src/routes/schema/usage.js'
+import { BackupLab } from '../lib/backup-lab.js'
 import { TestCluster } from '../lib/cluster.js'
 import { Dockerd } from '../lib/dockerd.js'
 import { DocumentedProxy } from '../lib/documented-proxy.js'
@@ -15,6 +16,7 @@ import { needs } from '../lib/needs.js'
 import { Registry } from '../lib/registry.js'
 import { Skepd } from '../lib/skepd.js'
 import { skep } from '../lib/skep-cli.js'
+import { isSoak } from '../sim/seeds.js'
 import { startWebhook } from '../lib/webhook.js'
 
 interface Operation {
@@ -58,6 +60,11 @@ const engineSession = words(`
   ContainerKill ContainerWait ContainerRename SystemDataUsage ContainerDelete
   ImageTag ImagePush ImageDelete ImageBuild ImageGet ImageLoad
   ContainerPrune ImagePrune VolumePrune
+`)
+
+/** The operations that need restic, in the order in which they run. */
+const backupSession = words(`
+  BackupTargetSet BackupRun BackupList BackupSnapshotList BackupRestoreVolumes BackupRestoreSwarm BackupTargetDelete
 `)
 
 async function operationsOf(skepd: Skepd): Promise<ReadonlyMap<string, Operation>> {
@@ -132,7 +139,10 @@ test('the examples of the API work when they are pasted into a shell in their or
   t.after(() => cluster.stop())
   const [one, two] = [cluster.node(1), cluster.node(2)]
   const operations = await operationsOf(one.skepd)
-  assert.deepEqual([...operations.keys()].sort(), [...new Set([...session, ...engineSession])].sort())
+  assert.deepEqual(
+    [...operations.keys()].sort(),
+    [...new Set([...session, ...engineSession, ...backupSession])].sort(),
+  )
   const run = await terminal(t, operations)
   const get = async (path: string) => (await one.skepd.request('GET', path)).json()
   const tasks = async () => (await get('/tasks')) as { readonly Status: { readonly State: string } }[]
@@ -245,6 +255,30 @@ test('the examples that need real containers work', { skip: needs('engine', 'reg
     // A failed pull, push or build also has status 200.
     assert.doesNotMatch(response, /errorDetail/, id)
     return response
+  })
+  assert.deepEqual(promisedTooMuch, {})
+})
+
+const skipBackups = isSoak ? needs('cli', 'engine', 'nftables', 'conda') : 'only in the long form'
+test('the examples of backups work', { skip: skipBackups }, async (t) => {
+  const lab = new BackupLab()
+  t.after(() => lab.stop())
+  await lab.boot([{ engine: 'docker' }])
+  await lab.cluster.init()
+  const { skepd } = lab.cluster.node(1)
+  const labels = '-l skep.backup=@daily -l skep.backup.mode=live'
+  await lab.run(
+    `docker service create -q --name db ${labels} --stop-signal KILL --mount src=db_data,dst=/d whoami`,
+  )
+  const operations = await operationsOf(skepd)
+  const run = await terminal(t, operations)
+  const isIdle = async (name: string) => (await lab.state(name)).activity === 'idle'
+  const promisedTooMuch = await play(operations, backupSession, async (id) => {
+    if (id === 'BackupList')
+      await eventually('the backups', async () => (await isIdle('db.1')) && isIdle('(swarm)'))
+    if (id === 'BackupRun') await eventually('the first backup', () => isIdle('(swarm)'))
+    if (id === 'BackupRestoreSwarm') await lab.run('docker swarm leave --force')
+    return run(skepd, id, ['/mnt/backups', lab.bucket.folder])
   })
   assert.deepEqual(promisedTooMuch, {})
 })

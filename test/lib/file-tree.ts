@@ -41,15 +41,15 @@ export async function fillTree(root: string, randomMb: number): Promise<void> {
   if (process.getuid?.() === 0) writeAttribute(`${root}/setuid`, 'security.capability', capability)
 }
 
-/** Describes a tree with find and GNU tar, which share no code with Skep's archive. */
-export function describeTree(root: string): Promise<string> {
+/** Describes a tree with find and GNU tar, which share no code with Skep's archive. @param ignored a pattern of attributes. */
+export function describeTree(root: string, ignored = 'none'): Promise<string> {
   return bash(
     root,
     String.raw`
     set -o pipefail
     find . -printf '%p %M %U:%G %n %T@ %l\n' | sort
     du -m sparse zeros
-    tar -c --sort=name --numeric-owner --xattrs --xattrs-include='*' \
+    tar -c --sort=name --numeric-owner --xattrs --xattrs-include='*' --xattrs-exclude='${ignored}' \
       --pax-option=exthdr.name=header,delete=atime,delete=ctime . | cksum`,
   )
 }

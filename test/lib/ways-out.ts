@@ -75,6 +75,7 @@ function serviceWays({ secret, config, network }: OtherStack): Readonly<Record<s
     'the network of the host': { task: { Networks: [{ Target: 'host' }] } },
     'the default bridge': { task: { Networks: [{ Target: 'bridge' }] } },
     'a capability': { container: { CapabilityAdd: ['CAP_SYS_ADMIN'] } },
+    'a backup': { Labels: { 'skep.backup': '@daily', 'skep.backup.mode': 'live' } },
     'a device': label('skep.devices', '/dev/sda'),
     'a GPU': label('skep.gpus', 'all'),
     privileged: label('skep.privileged', 'true'),

@@ -16,7 +16,7 @@ const shared = [
   /^src\/manager\/orchestrator\/(status\/|(completion|equal|node|slot|spec|restart-policy|dirty)\.)/,
   /^src\/manager\/problems\/problem\./,
   /^src\/raft\/transport\/connection\./,
-  /^src\/manager\/policy\/(cluster-volumes|local-images|local-volumes|revisions|stickiness|volume-moves)\./,
+  /^src\/manager\/policy\/(backups|cluster-volumes|local-images|local-volumes|revisions|stickiness|stop-task|volume-moves)\./,
 ]
 
 /** Returns the source files of a bundle and of its static imports. */

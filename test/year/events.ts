@@ -251,11 +251,54 @@ export const events = {
     await lab.run(`sleep ${scene.pick([0, 0.3, 0.8])}; skep volume move ${service.source} --cancel`)
     await move
   },
+
+  /** The leader or the node dies at some point of a backup. The next backup must work. */
+  async 'interrupted-backup'(scene) {
+    const { lab, pick } = scene
+    await labelForBackups(scene)
+    const backup = lab.run(`skep backup now ${scene.service.name}`)
+    await lab.run(`sleep ${pick([1, 3, 5, 7])}`)
+    await pick(lab.servers).skepd.restart('SIGKILL')
+    await backup
+    for (const server of lab.servers) await lab.untilNodeIs('ready', server)
+    await lab.ok(`skep backup now ${scene.service.name}`)
+  },
+
+  /** Goes back to a backup, on any node. It must have every entry from before its start. */
+  async 'restore-backup'(scene) {
+    const { lab, service, pick } = scene
+    await labelForBackups(scene)
+    const kept = service.ledger.last?.n ?? 0
+    await lab.ok(`skep backup now ${service.name}`)
+    await lab.untilWrites(service)
+    service.ledger.lose(kept)
+    service.ledger.acceptLoss()
+    await lab.ok(`skep volume restore ${service.source} --node ${pick(lab.servers).name}`)
+  },
+
+  /** The disk loses the data of a stopped service. Its backup has all entries. */
+  async 'restore-lost-data'(scene) {
+    const { lab, service, home } = scene
+    await labelForBackups(scene)
+    await whileScaledTo0(scene, async () => {
+      await lab.ok(`skep backup now ${service.name}`)
+      await home.sh(`find ${service.folder} -mindepth 1 -delete`)
+      await lab.ok(`skep volume restore ${service.source}`)
+    })
+  },
 } satisfies Record<string, (scene: Scene) => Promise<void>>
 
 export type EventName = keyof typeof events
 
 const renamed = (name: string) => (name.endsWith('2') ? name.slice(0, -1) : `${name}2`)
+
+/** The labels stay until the next deployment. */
+async function labelForBackups({ lab, service }: Scene): Promise<void> {
+  await lab.ensureBucket()
+  await lab.ok(
+    `docker service update --detach --label-add skep.backup=@yearly --label-add skep.backup.mode=stop ${service.name}`,
+  )
+}
 
 function untilStatusFails(lab: Lab): Promise<void> {
   return lab.until('skep status to fail', async () => (await lab.status())?.converged === false)

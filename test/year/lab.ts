@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { defaultResticImage } from '../../src/model/backups.js'
 import { importAppImage } from '../lib/app-images.js'
+import { Bucket, importRestic } from '../lib/bucket.js'
 import type { CliResult } from '../lib/docker-cli.js'
 import { waitTimeoutMs } from '../lib/eventually.js'
 import { Hosts } from '../lib/hosts.js'
@@ -35,6 +37,7 @@ export class Lab {
   readonly #hosts: Hosts
   readonly registry: Registry
   #clones = 0
+  #bucket: Bucket | undefined
 
   private constructor(hosts: Hosts, registry: Registry) {
     this.#hosts = hosts
@@ -64,7 +67,20 @@ export class Lab {
     await Promise.all(this.stacks.map((stack) => this.deploy(stack)))
   }
 
+  /** Gives the swarm a target for backups, unless it has one. Only the long form needs it. */
+  async ensureBucket(): Promise<void> {
+    if (this.#bucket !== undefined) return
+    const bucket = (this.#bucket = new Bucket())
+    await bucket.start(this.#hosts.outside)
+    const [{ host }, image] = [this.manager, `${registryHost}/restic`]
+    await importRestic(host.socketPath)
+    for (const line of [`tag ${defaultResticImage} ${image}`, `push ${image}`]) await host.docker.ok(line)
+    const flags = `--image ${image} --credentials /srv/aws.ini --key-file /srv/backup.key`
+    await this.ok(`printf '${bucket.credentials}' >/srv/aws.ini && skep backup target ${bucket.url} ${flags}`)
+  }
+
   async stop(): Promise<void> {
+    await this.#bucket?.remove()
     await Promise.all(this.servers.map((server) => server.stop()))
     await this.registry.stop()
     await this.#hosts.stop()

@@ -6,7 +6,7 @@ import { silentLog } from '../../env/log.js'
 import { systemEnv } from '../../env/system.js'
 import { DaemonClient, DaemonError } from '../../client/daemon-client.js'
 import { formatOption, repeated } from '../flags.js'
-import { readKeyFile } from '../recovery/backup.js'
+import { readKeyFile } from '../backup/target.js'
 import {
   migrationSocket,
   type Goal,

@@ -4,8 +4,8 @@ import { parseKeyFile, parseUnlockKey } from '../../ca/index.js'
 import { collect, readBackup, type BackupManifest } from '../../node/backup/format.js'
 import { DaemonClient } from '../../client/daemon-client.js'
 import type { UserResponse } from '../../routes/schema/access.js'
+import { backupsPath, credentialsOption, imageOption, readKeyFile, readTarget } from '../backup/target.js'
 import { formatOption, hostOption } from '../flags.js'
-import { readKeyFile } from './backup.js'
 
 export const restoreCommand = new Command('restore')
   .summary('Restore a swarm from a backup')
@@ -13,7 +13,11 @@ export const restoreCommand = new Command('restore')
     `Makes this daemon the only manager of the swarm in the backup. The daemon must not be in a swarm. Stop the managers
 of the old swarm first, because workers could follow either.`,
   )
-  .argument('<FILE>')
+  .argument('[FILE]')
+  .option('--from <URL>', "Restore from the target of 'skep backup target' instead of a FILE")
+  .option('--at <TIME>', 'With --from, the newest backup until this time or day', '')
+  .addOption(credentialsOption())
+  .addOption(imageOption())
   .option('--key-file <FILE>', "File with the key of the backup, or with the swarm's unlock key of that time")
   .option('--advertise-addr <ADDR>', 'Address for other nodes (default: as in the backup)', '')
   .option(
@@ -23,21 +27,16 @@ of the old swarm first, because workers could follow either.`,
   )
   .addOption(hostOption())
   .addOption(formatOption('What to print'))
-  .action(async (file, { keyFile, advertiseAddr, listenAddr, host, format }) => {
+  .action(async (file, { from, at, keyFile, advertiseAddr, listenAddr, host, format, ...flags }, command) => {
+    if ((file === undefined) === (from === undefined))
+      command.error('error: name either a FILE or --from URL')
+    if (from !== undefined && keyFile === undefined) command.error('error: --from needs --key-file')
     const key = keyFile === undefined ? undefined : readKeyFile(keyFile)
-    await check(file, key)
-    const daemon = new DaemonClient(host)
-    const query = new URLSearchParams({ advertiseAddr, listenAddr })
-    const stream = createReadStream(file)
-    const manifest = (await daemon.json('POST', `/skep/v1/restore?${query.toString()}`, {
-      upload: stream,
-      headers: { 'Content-Type': 'application/x-tar' },
-    })) as BackupManifest
-    if (key !== undefined) {
-      await daemon.json('POST', '/swarm/unlock', { json: { UnlockKey: key } })
-      // This request waits until the restored manager has become the leader.
-      await daemon.json('GET', '/swarm')
-    }
+    const [daemon, addresses] = [new DaemonClient(host), { advertiseAddr, listenAddr }]
+    const json = from !== undefined && { ...readTarget(from, flags), key, at, ...addresses }
+    const manifest = json
+      ? ((await daemon.json('POST', `${backupsPath}/restore-swarm`, { json })) as BackupManifest)
+      : await restoreFile(daemon, file ?? '', key, new URLSearchParams(addresses))
     const isLocked = key === undefined
     const revived = isLocked ? [] : ((await daemon.json('GET', '/skep/v1/users')) as readonly UserResponse[])
     if (revived.length > 0) {
@@ -50,6 +49,25 @@ of the old swarm first, because workers could follow either.`,
       format === 'json' ? JSON.stringify({ ...manifest, locked: isLocked }) : describe(manifest, isLocked),
     )
   })
+
+async function restoreFile(
+  daemon: DaemonClient,
+  file: string,
+  key: string | undefined,
+  query: URLSearchParams,
+) {
+  await check(file, key)
+  const manifest = (await daemon.json('POST', `/skep/v1/restore?${query.toString()}`, {
+    upload: createReadStream(file),
+    headers: { 'Content-Type': 'application/x-tar' },
+  })) as BackupManifest
+  if (key !== undefined) {
+    await daemon.json('POST', '/swarm/unlock', { json: { UnlockKey: key } })
+    // This request waits until the restored manager has become the leader.
+    await daemon.json('GET', '/swarm')
+  }
+  return manifest
+}
 
 /**
  * Verifies the whole backup before the daemon receives any of it.

@@ -1,3 +1,4 @@
+import { parseVolumeName, volumeKey } from '../../model/local-volumes.js'
 import { byteText } from '../../model/units.js'
 import type { NodeVolumeList, UsedVolume, VolumeMoveResponse } from '../../routes/schema/local-volumes.js'
 import { table } from '../table.js'
@@ -35,35 +36,42 @@ export function progressText({
   copiedBytes,
   totalBytes,
   waiting,
+  restoredFrom,
 }: VolumeMoveResponse): string {
-  if (error !== '') return `Retrying (--cancel gives up): ${error}`
-  if (state === 'checking') return 'Checking both nodes'
+  if (error !== '') return `Retrying (${restoredFrom ? 'skep volume move ' : ''}--cancel gives up): ${error}`
+  if (state === 'checking') return restoredFrom ? `Checking ${to.hostname}` : 'Checking both nodes'
   if (state === 'stopping') return 'Stopping the tasks'
   if (state === 'installing') return `Switching to ${to.hostname}`
   if (state === 'done') return `Starting ${waiting.join(', ')}`
   const copied = Math.min(copiedBytes, totalBytes)
-  const share = totalBytes === 0 ? 1 : copied / totalBytes
+  const share = totalBytes === 0 ? Number(!restoredFrom) : copied / totalBytes
   const bar = '='.repeat(Math.floor(share * barWidth)).padEnd(barWidth)
   return `Copying and verifying [${bar}] ${Math.floor(share * 100)}% ${byteText(copied)} of ${byteText(totalBytes)}`
 }
 
-export function outcomeText({
-  volumes,
-  from,
-  to,
-  state,
-  error,
-  totalBytes,
-  backups,
-  waiting,
-}: VolumeMoveResponse): string {
+export function outcomeText(move: VolumeMoveResponse): string {
+  const { to, backups, waiting } = move
+  return [
+    move.restoredFrom === undefined ? moveText(move) : restoreText(move),
+    ...backups.map(
+      (name) => `The files that ${to.hostname} had before are in ${volumeKey(parseVolumeName(name))}.`,
+    ),
+    ...(move.state === 'done' ? waiting : []).map((user) => `${user} does not run yet: see \`skep status\`.`),
+  ].join('\n')
+}
+
+function moveText({ volumes, from, to, state, error, totalBytes }: VolumeMoveResponse): string {
   const subject = `${volumes.join(', ')} from ${from.hostname} to ${to.hostname}`
   if (state === 'failed') return `Could not move ${subject}. The data stays on ${from.hostname}.\n${error}`
   if (state === 'cancelled') return `Cancelled the move of ${subject}. The data stays on ${from.hostname}.`
   if (state !== 'done') return `Moving ${subject}.`
-  return [
-    `Moved ${subject}: ${byteText(totalBytes)}, verified. The old copy stays on ${from.hostname}.`,
-    ...backups.map((backup) => `The files that ${to.hostname} had before are in volume ${backup}.`),
-    ...waiting.map((user) => `${user} does not run yet: see \`skep status\`.`),
-  ].join('\n')
+  return `Moved ${subject}: ${byteText(totalBytes)}, verified. The old copy stays on ${from.hostname}.`
+}
+
+function restoreText({ volumes, to, state, error, totalBytes, restoredFrom }: VolumeMoveResponse): string {
+  const subject = `${volumes.join(', ')} on ${to.hostname}`
+  if (state === 'failed') return `Could not restore ${subject}. Nothing was replaced.\n${error}`
+  if (state === 'cancelled') return `Cancelled the restore of ${subject}. Nothing was replaced.`
+  if (state !== 'done') return `Restoring ${subject} from the backup of ${restoredFrom}.`
+  return `Restored ${subject}: ${byteText(totalBytes)}, verified.`
 }

@@ -7,7 +7,15 @@ import { durationHistograms } from './durations.js'
 import { engineMetrics } from './engine.js'
 import { serviceSeries } from './service-series.js'
 import { siteMetrics } from './sites.js'
-import { cronMetrics, diskMetrics, nodeMetrics, problemMetrics, skepMetrics, subnetMetrics } from './skep.js'
+import {
+  backupMetrics,
+  cronMetrics,
+  diskMetrics,
+  nodeMetrics,
+  problemMetrics,
+  skepMetrics,
+  subnetMetrics,
+} from './skep.js'
 import { swarmMetrics } from './swarm.js'
 import { usageMetrics } from './usage.js'
 
@@ -33,6 +41,7 @@ export class Metrics {
       subnetMetrics,
       cronMetrics,
       siteMetrics,
+      backupMetrics,
       problemMetrics,
       usageMetrics,
       diskMetrics,

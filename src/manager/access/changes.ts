@@ -73,6 +73,7 @@ function isAllowed(write: UserWrite, change: Change): boolean {
     case 'users':
     case 'volumes':
     case 'volumeMoves':
+    case 'backups':
       return false
     default:
       return change satisfies never

@@ -11,6 +11,7 @@ interface Names {
   readonly id?: string
   readonly ref?: string
   readonly name?: string
+  readonly names?: readonly string[]
   readonly stack?: string | object
   readonly spec?: Labelled
   readonly options?: Labelled
@@ -36,7 +37,20 @@ const finders: Readonly<Record<string, (view: View, ref: string) => Labelled>> =
  * @param view the state before the write.
  */
 export function describeWrite(view: View, write: keyof Control, args: unknown): Omit<AuditEntry, 'result'> {
-  const { id, ref, name, stack, spec, options, rollback, add, remove, role, digest } = args as Names
+  const {
+    id,
+    ref,
+    name,
+    names = [],
+    stack,
+    spec,
+    options,
+    rollback,
+    add,
+    remove,
+    role,
+    digest,
+  } = args as Names
   const [verb, ...nouns] = write.split(/(?=[A-Z])/).map((word) => word.toLowerCase())
   const object = (id === undefined ? undefined : tryFind(view, nouns.join(), id)) ?? spec ?? options
   const named = typeof stack === 'string' ? stack : undefined
@@ -45,6 +59,7 @@ export function describeWrite(view: View, write: keyof Control, args: unknown): 
     rollback === 'previous' ? 'rollback' : verb,
     ...nouns,
     write === 'updateSwarm' ? undefined : (object?.Name ?? name ?? named ?? id ?? ref),
+    ...names,
     role && `as ${role}`,
     digest,
     ...(add ?? []).map((grant) => `+${grant}`),

@@ -1,4 +1,5 @@
 import { isNamedAfter } from '../../model/access.js'
+import { backupLabel } from '../../model/backups.js'
 import { affinityTerms } from '../../model/labels/affinity.js'
 import { routes, tls } from '../../model/labels/http.js'
 import type { LabelName, labelTable } from '../../model/labels/table.js'
@@ -57,11 +58,18 @@ const ownCertificate: Rule<string> = (text, scope) => {
 
 const reachesHost = never('gives the container a part of the host')
 
+/** Backups fill the swarm's bucket, and delay those of other stacks. */
+const backsUp: Rule<string> = (_value, scope) => byGrant('label')(backupLabel, scope)
+
 /** A deployer's rights for each `skep.*` label. The compiler demands a verdict for a new label. */
 const skepLabelRules: Readonly<Record<SpecLabel, Rule<string>>> = {
   'skep.affinity': ownServices,
   'skep.anti-affinity': ownServices,
   'skep.api': never('shows the services of all stacks'),
+  'skep.backup': backsUp,
+  'skep.backup.before': backsUp,
+  'skep.backup.max-stop': backsUp,
+  'skep.backup.mode': backsUp,
   'skep.confined': only('true'),
   // `spec-rules.ts` checks the name if the service joins a network of others.
   'skep.container-name': free,

@@ -76,10 +76,11 @@ export const restrictedView = memoize((user: User, view: View): View => {
   const visible: View = {
     clusters: table(
       view.clusters,
-      ({ unlockKey: _key, accessCa: _ca, notify: _url, acmeKeyPem: _account, ...cluster }) => ({
+      ({ unlockKey: _key, accessCa: _ca, backupTarget, notify: _url, acmeKeyPem: _account, ...cluster }) => ({
         ...cluster,
         rootCa: { certPem: cluster.rootCa.certPem, lastForcedRotation: 0 },
         joinTokens: { worker: '', manager: '' },
+        ...(backupTarget && { backupTarget: { url: hidden, credentials: '', key: '', image: '' } }),
       }),
     ),
     nodes: view.nodes,
@@ -105,7 +106,15 @@ export const restrictedView = memoize((user: User, view: View): View => {
       const isVisible = users.length + leftBy.length > 0 || seesName(view, user, 'volume', copy.source)
       return isVisible ? { ...copy, users, leftBy } : undefined
     }),
-    volumeMoves: where(view.volumeMoves, ({ volumes }) => volumes.every(isNamed)),
+    // An error may name the target, and quote the output of a command.
+    volumeMoves: table(view.volumeMoves, (move) => {
+      if (!move.volumes.every(isNamed)) return undefined
+      return move.restore && move.error !== undefined ? { ...move, error: hidden } : move
+    }),
+    backups: table(view.backups, (job) => {
+      if (!isNamed(job.id)) return undefined
+      return job.failure ? { ...job, failure: { ...job.failure, error: hidden } } : job
+    }),
     services: where(view.services, isOwn, ({ previousSpec, ...service }: Service) => ({
       ...withSpec(service),
       ...(previousSpec && { previousSpec: redactService(previousSpec) }),

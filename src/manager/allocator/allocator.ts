@@ -191,6 +191,7 @@ class Allocator implements Loop {
       case 'configs':
       case 'volumes':
       case 'volumeMoves':
+      case 'backups':
       case 'localImages':
       case 'certificates':
       case 'revisions':

@@ -1,4 +1,5 @@
 import type { Env } from '../../env/env.js'
+import { restoreVolume, setBackupTarget, startBackup } from './backups.js'
 import { membersInStore, type ControlContext } from './context.js'
 import type { Control } from './interface.js'
 import { createNetwork, removeNetwork } from './networks.js'
@@ -69,6 +70,9 @@ export function createControl(
     deployStack: (args) => deployStack(context, args),
     acknowledgeProblem: (args) => acknowledgeProblem(context, args),
     noteBackup: () => noteBackup(context),
+    setBackupTarget: (args) => setBackupTarget(context, args),
+    startBackup: (args) => startBackup(context, args),
+    restoreVolume: (args) => restoreVolume(context, args),
     addUser: (args) => addUser(context, args),
     removeUser: (args) => removeUser(context, args),
     changeGrants: (args) => changeGrants(context, args),

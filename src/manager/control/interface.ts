@@ -1,7 +1,14 @@
 import type { UserRole } from '../../model/access.js'
 import type { Dependency } from '../../model/dependencies.js'
 import type { FoundImage } from '../../model/local-images.js'
-import type { Acknowledgement, Cluster, MoveEnd, Stamp } from '../../model/objects.js'
+import type {
+  Acknowledgement,
+  BackupTarget,
+  Cluster,
+  MoveEnd,
+  Stamp,
+  VolumeRestore,
+} from '../../model/objects.js'
 import type {
   ConfigSpec,
   NetworkSpec,
@@ -314,6 +321,36 @@ export interface Control {
   acknowledgeProblem(args: Omit<Acknowledgement, 'atMs'>): Promise<void>
   /** Records that a backup has just completed. Docker has no such call. */
   noteBackup(args: Readonly<Record<string, never>>): Promise<void>
+  /**
+   * Sets the target of backups, and requests one of the swarm. Without `target`, ends all backups. The caller must have
+   * tried the target. `isEmpty` says that it has none of the earlier backups.
+   */
+  setBackupTarget(args: { readonly target?: BackupTarget; readonly isEmpty?: boolean }): Promise<void>
+  /**
+   * Requests the backups of a service or stack, or all if `name` is empty. With `check`, requests the checks of their
+   * repositories instead.
+   * @returns the IDs of the jobs that will run.
+   * @throws {SwarmError} NotFound; FailedPrecondition without a target, and while the swarm is being rebuilt.
+   */
+  startBackup(args: {
+    readonly name: string
+    readonly check: boolean
+  }): Promise<{ readonly ids: readonly string[] }>
+  /**
+   * Starts a move that fills volumes or paths of one replica from a snapshot. The caller must have found them in it.
+   * @returns the ID of the move, which is the existing one if the same restore is already running.
+   * @throws {SwarmError} InvalidArgument for a bad name; NotFound for an unknown node; AlreadyExists during another
+   *   move; FailedPrecondition if no node fits, if other data would be replaced, or the replica's data would be split.
+   */
+  restoreVolume(args: {
+    readonly names: readonly string[]
+    /** Unless empty, the new volume or path that gets the only name's files. No task stops then. */
+    readonly as: string
+    /** If empty, the leader chooses. */
+    readonly node: string
+    readonly replica: string
+    readonly snapshot: VolumeRestore['snapshot']
+  }): Promise<{ readonly id: string }>
 
   /**
    * Creates a user, and signs the key in `csrPem`. `replace` ends the credential of a user with this name.

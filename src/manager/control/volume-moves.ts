@@ -5,6 +5,7 @@ import {
   declaredDataMounts,
   isCurrent,
   isTemplate,
+  parseVolumeName,
   serviceOfUser,
   slotOfUser,
   userOf,
@@ -23,7 +24,7 @@ import { hasEnded, volumeNamePattern } from '../../model/volume-move.js'
 import type { Tx, View } from '../../store/store.js'
 import { copiesOf, copyOn, tasksUsing } from '../policy/local-volumes.js'
 import { stickinessOfService } from '../policy/stickiness.js'
-import { abandonMove, activeMoveOf, namedVolume } from '../policy/volume-moves.js'
+import { abandonMove, activeMoveOf } from '../policy/volume-moves.js'
 import type { ControlContext } from './context.js'
 import type { Control } from './interface.js'
 import { findNode } from './lookup.js'
@@ -51,22 +52,23 @@ export function moveVolume(
     const source = chosen ?? nodeOfOnlyCopy(tx, name)
     if (source.id === target.id) throw wrongState(`volume ${name} is already on ${hostnameOf(target)}`)
     const volumes = checkMove(tx, name, source, target)
-    removeOldMoves(tx)
-    const { id } = tx.create('volumeMoves', {
+    return createMove(tx, {
       id: newId(env),
       volumes,
       from: { nodeId: source.id, hostname: hostnameOf(source) },
       to: { nodeId: target.id, hostname: hostnameOf(target) },
       replace,
-      state: 'checking',
-      totalBytes: 0,
-      copiedBytes: 0,
-      placeholders: [],
-      backups: [],
-      isCleanedUp: false,
     })
-    return { id }
   })
+}
+
+export function createMove(
+  tx: Tx,
+  move: Pick<VolumeMove, 'id' | 'volumes' | 'from' | 'to' | 'replace' | 'restore'>,
+): { id: string } {
+  removeOldMoves(tx)
+  const progress = { totalBytes: 0, copiedBytes: 0, placeholders: [], backups: [], isCleanedUp: false }
+  return { id: tx.create('volumeMoves', { ...move, ...progress, state: 'checking' }).id }
 }
 
 /**
@@ -74,7 +76,8 @@ export function moveVolume(
  * @throws {SwarmError} FailedPrecondition or AlreadyExists if the store shows an obstacle.
  */
 export function checkMove(view: View, name: string, source: Node, target: Node): readonly string[] {
-  checkNodes(source, target)
+  checkReady(source)
+  checkTarget(target)
   const volumes = withCompanions(view, name, source, target)
   for (const volume of volumes) {
     mustNotBeMoving(view, volume)
@@ -108,10 +111,10 @@ export function mustNotBeMoving(view: View, name: string): void {
   if (move !== undefined) {
     throw new SwarmError(
       'AlreadyExists',
-      `volume ${name} is being moved to ${move.to.hostname}: wait, or run \`skep volume move ${name} --cancel\``,
+      `volume ${name} is being ${move.restore ? 'restored on' : 'moved to'} ${move.to.hostname}: wait, or run \`skep volume move ${name} --cancel\``,
     )
   }
-  const [hold] = copiesOf(view, namedVolume(name)).flatMap((copy) => copy.hold ?? [])
+  const [hold] = copiesOf(view, parseVolumeName(name)).flatMap((copy) => copy.hold ?? [])
   if (hold !== undefined)
     throw wrongState(`${hold}: wait for that, or remove the node if it is gone for good`)
 }
@@ -138,7 +141,7 @@ function newestCopiesOf(view: View, volume: VolumeName): readonly LocalVolume[] 
 }
 
 function nodeOfOnlyCopy(view: View, name: string): Node {
-  const { nodeId, hostname } = onlyCopy(name, newestCopiesOf(view, namedVolume(name)))
+  const { nodeId, hostname } = onlyCopy(name, newestCopiesOf(view, parseVolumeName(name)))
   const node = view.nodes.get(nodeId)
   if (node !== undefined) return node
   throw wrongState(
@@ -146,13 +149,17 @@ function nodeOfOnlyCopy(view: View, name: string): Node {
   )
 }
 
-function checkNodes(source: Node, target: Node): void {
-  for (const node of [source, target]) {
-    if (node.witness === true) throw wrongState(`node ${hostnameOf(node)} is a witness, which has no volumes`)
-    if (node.status.state !== 'ready') {
-      throw wrongState(`node ${hostnameOf(node)} is ${node.status.state}: a move needs both nodes`)
-    }
-  }
+function checkReady(node: Node): void {
+  if (node.witness === true) throw wrongState(`node ${hostnameOf(node)} is a witness, which has no volumes`)
+  if (node.status.state !== 'ready')
+    throw wrongState(
+      `node ${hostnameOf(node)} is ${node.status.state}: a move needs both nodes, and a restore its target`,
+    )
+}
+
+/** @throws {SwarmError} FailedPrecondition unless the node can get files, and run their tasks. */
+export function checkTarget(target: Node): void {
+  checkReady(target)
   if (isActive(target)) return
   const name = hostnameOf(target)
   throw wrongState(
@@ -164,8 +171,8 @@ function checkNodes(source: Node, target: Node): void {
 function withCompanions(view: View, name: string, source: Node, target: Node): readonly string[] {
   const names = new Set([name])
   for (const known of names) {
-    for (const user of copyOn(view, namedVolume(known), source.id)?.users ?? []) {
-      if (!mayMount(view, user, namedVolume(known))) continue
+    for (const user of copyOn(view, parseVolumeName(known), source.id)?.users ?? []) {
+      if (!mayMount(view, user, parseVolumeName(known))) continue
       for (const copy of view.localVolumes.by('user', user)) {
         if (copy.nodeId !== source.id || !mayMount(view, user, copy)) continue
         if (copy.type === 'bind' || isTemplate(copy)) {
@@ -201,7 +208,7 @@ export function mayMount(view: View, user: string, volume: VolumeName): boolean 
  * would share the files.
  */
 function mustNotMergeReplicas(view: View, name: string, source: Node, target: Node): void {
-  const volume = namedVolume(name)
+  const volume = parseVolumeName(name)
   const { users = [], leftBy = [] } = copyOn(view, volume, source.id) ?? {}
   const arriving = [...users, ...leftBy]
   const residents = [
@@ -227,7 +234,7 @@ function mustNotMergeReplicas(view: View, name: string, source: Node, target: No
  * keep using the old copy.
  */
 function checkUsers(view: View, name: string, source: Node, target: Node): void {
-  const volume = namedVolume(name)
+  const volume = parseVolumeName(name)
   const running = tasksUsing(view, volume, source.id).map(({ serviceAnnotations }) => serviceAnnotations.name)
   const recorded = copyOn(view, volume, source.id)?.users.map(serviceOfUser) ?? []
   const names = new Set([...running, ...recorded])

@@ -55,6 +55,7 @@ export function toEvent(change: Change, nowMs: number): SwarmEvent | undefined {
     case 'clusters':
     case 'volumes':
     case 'volumeMoves':
+    case 'backups':
     case 'localImages':
     case 'certificates':
     case 'revisions':

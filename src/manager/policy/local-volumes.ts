@@ -44,7 +44,20 @@ export function isUnknown(view: Pick<View, 'localVolumes'>, volume: VolumeName):
 
 /** Takes a copy away from its replicas. The record stays, so that no task starts on these old files by accident. */
 export function retireCopy(tx: Tx, { id, oldSinceMs = tx.nowMs }: LocalVolume): void {
-  tx.update('localVolumes', id, { users: [], leftBy: [], oldSinceMs, isFound: undefined, hold: undefined })
+  tx.update('localVolumes', id, {
+    users: [],
+    leftBy: [],
+    oldSinceMs,
+    isFound: undefined,
+    isUnconfirmed: undefined,
+    hold: undefined,
+  })
+}
+
+/** Marks all local data of a swarm that was restored from a backup. Its hosts may be new, and empty. */
+export function doubtLocalData(tx: Tx): void {
+  for (const { id, users } of tx.localVolumes.list())
+    if (users.length > 0) tx.update('localVolumes', id, { isUnconfirmed: true })
 }
 
 /** Keeps the stamps that a task's node has reported, if they are newer than the recorded ones. */

@@ -21,7 +21,14 @@ import type { View } from '../../store/schema.js'
 export function stickinessOf(view: View, task: Task): Stickiness {
   const spec = view.services.get(task.serviceId)?.spec
   if (task.slot === 0 && spec?.Mode?.ReplicatedJob === undefined) return 'off'
-  return stickinessOfService(view, spec ?? { Labels: task.serviceAnnotations.labels }, dataMountsOf(task))
+  const usual = stickinessOfService(
+    view,
+    spec ?? { Labels: task.serviceAnnotations.labels },
+    dataMountsOf(task),
+  )
+  const isInDoubt =
+    usual === 'prefer' && view.localVolumes.by('user', userOf(task)).some((copy) => copy.isUnconfirmed)
+  return isInDoubt ? 'require' : usual
 }
 
 /**

@@ -1,12 +1,12 @@
-import type { VolumeName } from '../../model/local-volumes.js'
+import { isWithin, parseVolumeName, volumeKey } from '../../model/local-volumes.js'
 import type { VolumeMove } from '../../model/objects.js'
+import { isActiveTask } from '../../model/task-predicates.js'
 import { hasEnded } from '../../model/volume-move.js'
 import type { Tx, View } from '../../store/store.js'
 import { copyOn, ensureCopy, retireCopy } from './local-volumes.js'
+import { stopTask } from './stop-task.js'
 
 /** Updates the `localVolumes` records at each step of moving volumes from one node to another. */
-
-export const namedVolume = (source: string): VolumeName => ({ type: 'volume', source })
 
 export function activeMoveOf(view: View, name: string): VolumeMove | undefined {
   return view.volumeMoves.list().find((move) => !hasEnded(move) && move.volumes.includes(name))
@@ -16,13 +16,13 @@ export function activeMoveOf(view: View, name: string): VolumeMove | undefined {
  * Puts the volumes on hold on both the source and the target node. Tasks that use them are stopped, and their
  * replacements wait until the hold is lifted.
  */
-export function holdVolumes(tx: Tx, { id, volumes, from, to }: VolumeMove): void {
+export function holdVolumes(tx: Tx, { id, volumes, from, to, restore }: VolumeMove): void {
   const placeholders: string[] = []
   for (const name of volumes) {
-    const hold = `volume ${name} is being moved to ${to.hostname}`
+    const hold = `${volumeKey(parseVolumeName(name))} is being ${restore ? 'restored on' : 'moved to'} ${to.hostname}`
     for (const { nodeId } of [from, to]) {
-      const isNew = copyOn(tx, namedVolume(name), nodeId) === undefined
-      const copy = tx.update('localVolumes', ensureCopy(tx, namedVolume(name), nodeId).id, { hold })
+      const isNew = copyOn(tx, parseVolumeName(name), nodeId) === undefined
+      const copy = tx.update('localVolumes', ensureCopy(tx, parseVolumeName(name), nodeId).id, { hold })
       if (isNew) placeholders.push(copy.id)
     }
   }
@@ -32,16 +32,18 @@ export function holdVolumes(tx: Tx, { id, volumes, from, to }: VolumeMove): void
 /** Completes a volume move: records that the replicas' data is now on the target node, and lets their tasks start. */
 export function completeMove(
   tx: Tx,
-  { id, volumes, from, to }: VolumeMove,
+  { id, volumes, from, to, restore }: VolumeMove,
   backups: readonly string[],
 ): void {
-  for (const volume of volumes.map(namedVolume)) {
+  for (const volume of volumes.map(parseVolumeName)) {
     const source = ensureCopy(tx, volume, from.nodeId)
     const target = ensureCopy(tx, volume, to.nodeId)
-    const users = [...new Set([...target.users, ...source.users])]
+    const heirs = restore?.names?.includes(volume.source) === true ? [restore.replica ?? []].flat() : []
+    const users = [...new Set([...target.users, ...source.users, ...heirs])]
     const leftBy = source.leftBy.filter((user) => !users.includes(user))
     // The stamp travels with the files. An old copy stays old, unless it replaces the files of a replica.
-    const { stamp, oldSinceMs } = source
+    // Restored files have no stamp yet.
+    const { stamp, oldSinceMs } = restore ? { stamp: { atMs: 0 }, oldSinceMs: undefined } : source
     retireCopy(tx, source)
     tx.update('localVolumes', target.id, {
       users,
@@ -49,10 +51,22 @@ export function completeMove(
       stamp,
       oldSinceMs: users.length > 0 ? undefined : oldSinceMs,
       isFound: undefined,
+      isUnconfirmed: undefined,
       hold: undefined,
     })
   }
+  const paths = volumes.filter((name) => name.startsWith('/'))
+  if (paths.length > 0) replaceReaders(tx, to.nodeId, paths)
   tx.update('volumeMoves', id, { state: 'done', backups, error: undefined })
+}
+
+/** No hold stops a task that mounts a path read-only. It would keep seeing the files that a restore has replaced. */
+function replaceReaders(tx: Tx, nodeId: string, paths: readonly string[]): void {
+  for (const task of tx.tasks.by('node', nodeId).filter(isActiveTask)) {
+    const binds = task.spec.ContainerSpec?.Mounts?.filter(({ Source }) => Source?.startsWith('/')) ?? []
+    const path = paths.find((one) => binds.some(({ Source = '' }) => isWithin(Source, one)))
+    if (path !== undefined) stopTask(tx, task.id, 'volume enforcer', `path ${path} was restored`)
+  }
 }
 
 /**
@@ -72,14 +86,14 @@ export function abandonMove(tx: Tx, move: VolumeMove, error?: string): void {
 export function holdForRestore(tx: Tx, { volumes, to }: VolumeMove, obstacle?: string): void {
   for (const name of volumes) {
     const hold = `${to.hostname} must restore volume ${name} after an unfinished move${obstacle === undefined ? '' : ` (${obstacle})`}`
-    const copy = ensureCopy(tx, namedVolume(name), to.nodeId)
+    const copy = ensureCopy(tx, parseVolumeName(name), to.nodeId)
     if (copy.hold !== hold) tx.update('localVolumes', copy.id, { hold })
   }
 }
 
 /** Lifts the holds of an aborted move on one of its nodes. */
 export function releaseVolumes(tx: Tx, { volumes, placeholders }: VolumeMove, nodeId: string): void {
-  for (const volume of volumes.map(namedVolume)) {
+  for (const volume of volumes.map(parseVolumeName)) {
     const copy = copyOn(tx, volume, nodeId)
     if (copy?.hold === undefined) continue
     // Delete the placeholder record that this move created, unless it is now in use. Otherwise the scheduler would

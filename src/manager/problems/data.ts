@@ -3,6 +3,7 @@ import {
   dataMountsOf,
   declaredDataMounts,
   isTemplate,
+  parseVolumeName,
   serviceOfUser,
   userOf,
   volumeKey,
@@ -16,12 +17,12 @@ import {
 } from '../../model/objects.js'
 import { isRunning } from '../../model/task-predicates.js'
 import { hasEnded } from '../../model/volume-move.js'
+import { backupsOf } from '../policy/backups.js'
 import { doubtAbout } from '../policy/cluster-volumes.js'
 import { copiesOf } from '../policy/local-volumes.js'
 import type { View } from '../../store/schema.js'
 import { unmountedData } from '../policy/service-data.js'
 import { copyUsedBy, dataLeftBy, hostnameOfCopy, stickinessOf } from '../policy/stickiness.js'
-import { namedVolume } from '../policy/volume-moves.js'
 import { nodeArgument, problemId, shell, type Advice, type Problem } from './problem.js'
 
 type Copy = Pick<LocalVolume, 'type' | 'source' | 'nodeId' | 'hostname'>
@@ -95,7 +96,7 @@ export function unreachableDataProblems(view: View, { spec }: Service): readonly
       id: problemId('unreachable', name, copy.id, node?.status.sinceMs),
       kind: 'data-unreachable',
       text: `${name} has its data in ${volumeKey(copy)} on ${hostname}, which ${fate}`,
-      advice: [keep, forget(view, { ...copy, hostname })],
+      advice: [keep, ...restoreBackup(view, copy), forget(view, { ...copy, hostname })],
       services: [name],
     }
   })
@@ -141,6 +142,7 @@ export function dataFaultAdvice(view: View, task: Task): readonly Advice[] {
     return [use, { text: `To start empty, move these files away on ${hostname}.` }]
   return [
     { text: `Put the right data back on ${hostname}. The task then starts by itself.` },
+    ...restoreBackup(view, copy),
     use,
     forget(view, copy),
   ]
@@ -165,6 +167,11 @@ function rejoin(view: View, { source, hostname }: Copy): Advice {
   }
 }
 
+function restoreBackup(view: View, { source }: Copy): readonly Advice[] {
+  if (backupsOf(view, source).length === 0) return []
+  return [{ text: 'Restore its last backup.', command: shell`skep volume restore ${source}` }]
+}
+
 function forget(view: View, { source, nodeId, hostname }: Copy): Advice {
   return {
     text: 'If you do not need that data, let Skep forget it. This deletes no files.',
@@ -175,25 +182,43 @@ function forget(view: View, { source, nodeId, hostname }: Copy): Advice {
 /** Finds the volume moves that must retry a step or have lost a node, and those that failed and were not tried again. */
 export function moveProblems(view: View): readonly Problem[] {
   const moves = view.volumeMoves.unsorted()
-  const hasLostNode = ({ from, to }: VolumeMove) => [from, to].some(({ nodeId }) => !view.nodes.get(nodeId))
+  const neededNodes = ({ from, to, restore }: VolumeMove) => (restore ? [to] : [from, to])
+  const hasLostNode = (move: VolumeMove) => neededNodes(move).some(({ nodeId }) => !view.nodes.get(nodeId))
   const isRetried = ({ volumes, createdAtMs }: VolumeMove) =>
     moves.some((other) => other.createdAtMs > createdAtMs && other.volumes.some((v) => volumes.includes(v)))
   return moves.flatMap((move): Problem | readonly [] => {
-    const { id, volumes, from, to, state, replace } = move
-    const lost = [from, to].find(({ nodeId }) => (view.nodes.get(nodeId)?.status.state ?? 'down') === 'down')
+    const { id, volumes, from, to, state, replace, restore } = move
+    const lost = neededNodes(move).find(
+      ({ nodeId }) => (view.nodes.get(nodeId)?.status.state ?? 'down') === 'down',
+    )
     const error = move.error ?? (lost && `node ${lost.hostname} is down`)
     const isStuck = !hasEnded(move) && error !== undefined
     if (!isStuck && (state !== 'failed' || isRetried(move) || hasLostNode(move))) return []
     const [name = ''] = volumes
     const users = volumes
-      .flatMap((volume) => copiesOf(view, namedVolume(volume)))
+      .flatMap((volume) => copiesOf(view, parseVolumeName(volume)))
       .flatMap(({ users }) => users)
+    const services = [...new Set(users.map(serviceOfUser))]
+    const base = {
+      id: problemId('move', id, isStuck ? 'stuck' : state),
+      kind: isStuck ? 'move-stuck' : 'move-failed',
+      services,
+    } as const
+    const outcome = `${isStuck ? 'is stuck' : 'failed'}: ${error}`
+    if (restore !== undefined) {
+      const advice = isStuck
+        ? {
+            text: 'Remove the cause, or cancel the restore.',
+            command: shell`skep volume move ${name} --cancel`,
+          }
+        : { text: 'Nothing was replaced. Remove the cause, and restore it again.' }
+      return { ...base, text: `the restore of ${name} on ${to.hostname} ${outcome}`, advice: [advice] }
+    }
     const [source, target] = [from, to].map(({ nodeId, hostname }) => nodeArgument(view, nodeId, hostname))
     const again = shell`skep volume move ${name} ${target ?? ''} --from ${source ?? ''}`
     return {
-      id: problemId('move', id, isStuck ? 'stuck' : state),
-      kind: isStuck ? 'move-stuck' : 'move-failed',
-      text: `the move of volume ${name} from ${from.hostname} to ${to.hostname} ${isStuck ? 'is stuck' : 'failed'}: ${error}`,
+      ...base,
+      text: `the move of volume ${name} from ${from.hostname} to ${to.hostname} ${outcome}`,
       advice: isStuck
         ? [
             {
@@ -208,7 +233,6 @@ export function moveProblems(view: View): readonly Problem[] {
               command: replace || error?.includes('add --replace') ? `${again} --replace` : again,
             },
           ],
-      services: [...new Set(users.map(serviceOfUser))],
     }
   })
 }

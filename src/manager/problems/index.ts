@@ -1,4 +1,5 @@
 import { clusterOf } from '../../model/cluster-of.js'
+import { backupProblems } from './backups.js'
 import {
   clusterVolumeProblems,
   doubtedVolumeProblems,
@@ -46,6 +47,7 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
     ...leftDataProblems(view),
     ...unmountedDataProblems(view),
     ...moveProblems(view),
+    ...backupProblems(facts),
     ...clusterVolumeProblems(view),
     ...doubtedVolumeProblems(view),
     ...notifyProblems(view),

@@ -15,6 +15,7 @@ export const problemKinds = [
   'data-unreachable',
   'move-stuck',
   'move-failed',
+  'backup',
   'cluster-volume',
   'image-missing',
   'cron-hung',

@@ -124,6 +124,7 @@ class Scheduler implements Loop {
       case 'secrets':
       case 'configs':
       case 'volumeMoves':
+      case 'backups':
       case 'localImages':
       case 'certificates':
       case 'revisions':

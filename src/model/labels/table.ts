@@ -234,6 +234,28 @@ export const labelTable = {
     doc: '[How long an update may make no progress](updates.md#limit-how-long-an-update-may-wait)',
   },
 
+  'skep.backup': {
+    ...ofService,
+    value: anyText('a schedule such as "0 3 * * *"'),
+    doc: "[Saves the service's local data on a schedule](backups.md#back-up-a-service), in UTC",
+  },
+  'skep.backup.mode': {
+    ...ofService,
+    value: oneOf('live', 'stop'),
+    doc: '[Whether the service stops for the last part of a backup](backups.md#back-up-a-service). Required',
+  },
+  'skep.backup.before': {
+    ...ofService,
+    value: matching(/\S/, 'a shell command'),
+    doc: "[Runs in the task's container before a backup](backups.md#back-up-a-service)",
+  },
+  'skep.backup.max-stop': {
+    ...ofService,
+    value: duration('1s', '24h'),
+    default: '10m',
+    doc: '[How long a backup may keep the service stopped](backups.md#back-up-a-service)',
+  },
+
   'skep.cron': {
     ...ofService,
     value: anyText('a schedule such as "0 3 * * *"'),

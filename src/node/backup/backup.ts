@@ -27,12 +27,14 @@ export interface Backup {
  * Creates a backup from which a manager of the same cluster can be restored on another machine. Objects stay encrypted
  * with the data key. The data key and the node's private key are encrypted with the swarm's unlock key or, without
  * autolock, with `backupKey`.
+ * @param ignoresAutolock uses `backupKey` in any case.
  * @throws {SwarmError} InvalidArgument if autolock is off and `backupKey` is undefined.
  */
 export async function createBackup(
   env: IoEnv,
   source: BackupSource,
   backupKey: Buffer | undefined,
+  ignoresAutolock = false,
 ): Promise<Backup> {
   const { directory, keys, hostname } = source
   if (keys.unlockKey === undefined && backupKey === undefined) {
@@ -42,9 +44,10 @@ export async function createBackup(
     )
   }
   const { nodeId, clusterId } = certificateIdentity(keys.certificate)
+  const ownKey = keys.unlockKey === undefined || ignoresAutolock ? backupKey : undefined
   const copy = directory.backupCopy(newId(env))
   try {
-    const certificates = await copyTogether(env.files, source, copy, backupKey)
+    const certificates = await copyTogether(env.files, source, copy, ownKey)
     const manifest: BackupManifest = {
       format: 'skep-backup',
       version: epoch,
@@ -53,7 +56,7 @@ export async function createBackup(
       clusterId,
       nodeId,
       hostname,
-      lockedBy: keys.unlockKey === undefined ? 'backupKey' : 'unlockKey',
+      lockedBy: ownKey === undefined ? 'unlockKey' : 'backupKey',
     }
     const { managers: _others, ...state } = source.state
     const files: readonly BackupFile[] = [
@@ -117,17 +120,17 @@ function certificateFiles(
     { name: 'certificates/swarm-node.crt', content: Buffer.from(credentials.certificatePem) },
     {
       name: 'certificates/swarm-node.key',
-      content: Buffer.from(unlockKey === undefined ? relocked(keyText, backupKey) : keyText),
+      content: Buffer.from(unlockKey && !backupKey ? keyText : relocked(keyText, unlockKey, backupKey)),
     },
   ]
 }
 
 /**
- * Encrypts a plaintext key file with `key`. Also resets `kekVersion`, the version of the unlock key that protects the
+ * Encrypts the key file with `key` instead of `unlockKey`. Also resets `kekVersion`, the version of the unlock key that protects the
  * file. After a restore, any unlock key of the cluster then counts as newer than `key`, and replaces it.
  */
-function relocked(keyText: string, key: Buffer | undefined): string {
-  const file = parseKeyFile(keyText, undefined)
+function relocked(keyText: string, unlockKey: Buffer | undefined, key: Buffer | undefined): string {
+  const file = parseKeyFile(keyText, unlockKey)
   if ('locked' in file || key === undefined) {
     throw new SwarmError('Unavailable', 'the key file is being locked: try again')
   }

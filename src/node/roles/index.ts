@@ -4,6 +4,7 @@ import type { IoEnv } from '../../env/io.js'
 import { errorText, SwarmError } from '../../model/errors.js'
 import type { StopScope } from '../../model/node-absence.js'
 import { TaskDatabase } from '../../worker/agent/task-database.js'
+import type { NodeBackups } from '../../worker/transfer/index.js'
 import { attachmentClient } from '../attachments/calls.js'
 import { ContainerAttachments } from '../attachments/container-attachments.js'
 import type { Bootstrap } from '../setup/bootstrap.js'
@@ -28,6 +29,7 @@ interface StartOptions {
   readonly keys: KeyReadWriter
   readonly state: SavedNodeState
   readonly bootstrap: Bootstrap | undefined
+  readonly backups: NodeBackups
   /** Called when the managers have removed this node from the swarm. */
   readonly onRemoved: (reason: string) => void
   /** Called when the manager cannot continue because the swarm's data requires a newer version of skepd. */
@@ -42,7 +44,7 @@ export async function startRoles(
   env: IoEnv,
   host: Host,
   directory: SwarmDirectory,
-  { keys, state, bootstrap, onRemoved, onUnsupported }: StartOptions,
+  { keys, state, bootstrap, backups, onRemoved, onUnsupported }: StartOptions,
 ): Promise<Roles> {
   const membership = new Membership(env, keys, state, (next) => directory.writeState(next))
   const worker = new WorkerRole(env, membership, {
@@ -51,6 +53,7 @@ export async function startRoles(
     ownDisk: { ...env, dataRoot: dirname(directory.path) },
     openStorage: () => openTaskDatabase(env, directory),
     imageFolder: directory.images,
+    backups,
     onRemoved,
   })
   const manager = new ManagerRole(env, membership, {

@@ -6,7 +6,7 @@ import { fetchBlobCall } from '../../wire/calls/image-calls.js'
 import type { TunnelMessage } from '../../wire/index.js'
 import { CallServer, handle } from '../../wire/rpc/index.js'
 import { Agent, EngineProxy, type AgentOptions } from '../../worker/agent/index.js'
-import { DataInspector, NodeImages, NodeVolumes } from '../../worker/transfer/index.js'
+import { DataInspector, NodeImages, NodeVolumes, type NodeBackups } from '../../worker/transfer/index.js'
 import { defaultClusterPort, parseHostPort } from '../cluster-port/addresses.js'
 import type { Host } from '../host/host.js'
 import type { Membership } from '../membership/membership.js'
@@ -15,6 +15,7 @@ type WorkerRoleOptions = Pick<Host, 'hostname' | 'executor' | 'engine' | 'examin
   Pick<AgentOptions, 'network' | 'openStorage' | 'onRemoved'> &
   Partial<Pick<AgentOptions, 'dial'>> & {
     readonly imageFolder: string
+    readonly backups?: NodeBackups
     readonly ownDisk?: Omit<NonNullable<AgentOptions['ownDisk']>, 'stored'>
   }
 
@@ -81,12 +82,14 @@ export class WorkerRole {
 
   /** Returns the server of all calls that managers may make to this node. */
   #callServer(): CallServer {
-    const { engine, examine } = this.#options
+    const { engine, examine, backups } = this.#options
+    const volumes = new NodeVolumes(this.#env, engine)
     return new CallServer(this.#env, [
       ...new EngineProxy(this.#env, engine, (containerId) => this.agent.taskOfContainer(containerId))
         .handlers,
       handle(doctorCall, () => examine()),
-      ...new NodeVolumes(this.#env, engine).handlers,
+      ...volumes.handlers,
+      ...(backups?.handlers(volumes) ?? []),
       this.#inspector.handler,
       ...this.images.handlers,
       this.agent.usage.handler,

@@ -33,6 +33,8 @@ export interface BackupRequest {
   readonly unlockKey: string
   /** Back up this manager's data as it is, without first catching up with the leader. */
   readonly stale: boolean
+  /** Use `unlockKey` even if the swarm has its own. */
+  readonly ignoresAutolock?: boolean
 }
 
 /** The addresses for the restored manager. An address left empty is taken from the backup. */

@@ -16,7 +16,7 @@ export const operationsByRole: Readonly<Record<ApiRole, readonly string[]>> = {
   view: words(`
     GET /info, GET /events, GET /services/:id, GET /services/:id/logs, GET /tasks/:id, GET /tasks/:id/logs,
     GET /networks/, GET /networks/*, GET /secrets, GET /secrets/:id, GET /configs, GET /configs/:id,
-    GET /volumes, GET /volumes/*, GET /skep/v1/volumes,
+    GET /volumes, GET /volumes/*, GET /skep/v1/volumes, GET /skep/v1/backups,
     GET /skep/v1/status, GET /skep/v1/usage, GET /skep/v1/watch, WS /skep/v1/watch, GET /skep/v1/tasks/:id/explain,
     GET /skep/v1/services/:id/history, GET /skep/v1/stacks/:id/history,
     GET /skep/v1/whoami, GET /skep/v1/grants, GET /skep/v1/audit,
@@ -40,6 +40,8 @@ export const operationsByRole: Readonly<Record<ApiRole, readonly string[]>> = {
     POST /volumes/create, POST /volumes/prune, POST /volumes/*, PUT /volumes/*, DELETE /volumes/*,
     POST /skep/v1/volumes/use, POST /skep/v1/volumes/forget,
     POST /skep/v1/volume-moves, GET /skep/v1/volume-moves/:id, POST /skep/v1/volume-moves/:id/cancel,
+    POST /skep/v1/backups/target, DELETE /skep/v1/backups/target, POST /skep/v1/backups/run,
+    GET /skep/v1/backups/snapshots, POST /skep/v1/backups/restore-volumes, POST /skep/v1/backups/restore-swarm,
     GET /skep/v1/doctor, GET /skep/v1/path, GET /skep/v1/paths, POST /skep/v1/prune, POST /skep/v1/rebalance,
     POST /skep/v1/problems/:id/acknowledge, POST /skep/v1/notify/test, POST /skep/v1/images/store,
     GET /containers/json, POST /containers/create, DELETE /containers/:id, POST /containers/:id/start,

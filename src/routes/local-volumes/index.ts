@@ -9,7 +9,6 @@ import { TaskState } from '../../model/task-state.js'
 import { volumeNamePattern } from '../../model/volume-move.js'
 import { copiesOf } from '../../manager/policy/local-volumes.js'
 import type { View } from '../../store/schema.js'
-import { namedVolume } from '../../manager/policy/volume-moves.js'
 import type { Plain, RouteContext, WithId } from '../context.js'
 import { sendJson } from '../http/response.js'
 import { strictBoolean, type Query } from '../http/query.js'
@@ -89,7 +88,7 @@ function required(query: Query, name: string): string {
 }
 
 /** Finds a node like `findNode`. If a host has joined again, its hostname means the new node. */
-function findReadyNode(view: View, ref: string): Node {
+export function findReadyNode(view: View, ref: string): Node {
   const [node, ...others] = view.nodes
     .by('name', ref.toLowerCase())
     .filter(({ status }) => status.state === 'ready')
@@ -117,7 +116,7 @@ async function stampOn(context: RouteContext, node: Node, volume: VolumeName): P
  * @returns the node's ID, or undefined if the store already knows the volume or the name is invalid.
  */
 async function findUnrecorded(context: RouteContext, view: View, name: string): Promise<string | undefined> {
-  if (!volumeNamePattern.test(name) || copiesOf(view, namedVolume(name)).length > 0) return undefined
+  if (!volumeNamePattern.test(name) || copiesOf(view, parseVolumeName(name)).length > 0) return undefined
   const { volumes } = await listVolumes(context, view)
   return onlyCopy(
     name,
@@ -125,13 +124,25 @@ async function findUnrecorded(context: RouteContext, view: View, name: string): 
   ).nodeId
 }
 
-function moveResponse(view: View, ref: string): VolumeMoveResponse {
-  const { id, volumes, from, to, state, totalBytes, copiedBytes, error = '', backups } = findMove(view, ref)
+export function moveResponse(view: View, ref: string): VolumeMoveResponse {
+  const {
+    id,
+    volumes,
+    from,
+    to,
+    state,
+    totalBytes,
+    copiedBytes,
+    error = '',
+    backups,
+    restore,
+  } = findMove(view, ref)
   const tasks = volumes
-    .flatMap((name) => view.tasks.by('localVolume', volumeKey(namedVolume(name))))
+    .flatMap((name) => view.tasks.by('localVolume', volumeKey(parseVolumeName(name))))
     .filter(
       ({ desiredState, status }) => desiredState <= TaskState.Running && status.state !== TaskState.Running,
     )
   const waiting = [...new Set(tasks.map(userOf))].toSorted()
-  return { id, volumes, from, to, state, totalBytes, copiedBytes, error, backups, waiting }
+  const restored = restore && { restoredFrom: secondOf(restore.snapshot.atMs) }
+  return { id, volumes, from, to, state, totalBytes, copiedBytes, error, backups, waiting, ...restored }
 }

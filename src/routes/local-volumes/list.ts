@@ -1,10 +1,10 @@
 import { errorText } from '../../model/errors.js'
 import { secondOf } from '../../model/data-check.js'
-import { isCurrent, isTemplate, userOf, type VolumeName } from '../../model/local-volumes.js'
+import { isCurrent, isTemplate, parseVolumeName, userOf, type VolumeName } from '../../model/local-volumes.js'
 import { hostnameOf, type LocalVolume, type Node } from '../../model/objects.js'
 import { copyOn, isUnknown, tasksUsing } from '../../manager/policy/local-volumes.js'
 import type { View } from '../../store/schema.js'
-import { activeMoveOf, namedVolume } from '../../manager/policy/volume-moves.js'
+import { activeMoveOf } from '../../manager/policy/volume-moves.js'
 import { volumeCalls, type NodeVolume } from '../../wire/calls/volume-calls.js'
 import type { RouteContext } from '../context.js'
 import { inTurns } from '../../env/in-turns.js'
@@ -32,7 +32,7 @@ export async function listVolumes(context: RouteContext, view: View): Promise<No
       ...volume,
       nodeId,
       hostname,
-      ...useOf(view, namedVolume(volume.name), nodeId),
+      ...useOf(view, parseVolumeName(volume.name), nodeId),
     })),
   )
   const unconfirmed = view.localVolumes.list().flatMap((copy): Row[] => {
@@ -86,7 +86,8 @@ function useOf(view: View, volume: VolumeName, nodeId: string) {
   const move = activeMoveOf(view, volume.source)
   const recorded = copy !== undefined && isCurrent(copy) && copy.isFound !== true
   let status = ''
-  if (move?.from.nodeId === nodeId) status = `moving to ${move.to.hostname}`
+  if (move?.restore !== undefined) status = `being restored on ${move.to.hostname}`
+  else if (move?.from.nodeId === nodeId) status = `moving to ${move.to.hostname}`
   else if (move?.to.nodeId === nodeId) status = `arriving from ${move.from.hostname}`
   else if (leftBy.length > 0) status = `left behind by ${leftBy.join(', ')}`
   else if (copy?.oldSinceMs !== undefined) status = `old copy from ${secondOf(copy.oldSinceMs)}`

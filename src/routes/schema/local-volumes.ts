@@ -1,7 +1,7 @@
 import { Type } from 'typebox'
 import { example, flag, int64, list, text, type Spec } from '../../model/spec/schema.js'
 import { moveStates } from '../../model/volume-move.js'
-import { responseStruct, oneOf, optional } from './response.js'
+import { responseStruct, oneOf, optional, time } from './response.js'
 import { nodeId } from './objects.js'
 import { flagArgument, operation } from './operation.js'
 
@@ -36,7 +36,7 @@ const NodeVolumeListSchema = responseStruct(
 )
 export type NodeVolumeList = Spec<typeof NodeVolumeListSchema>
 
-const VolumeMoveSchema = responseStruct(
+export const VolumeMoveSchema = responseStruct(
   'VolumeMove',
   {
     id: text('ID of the move.'),
@@ -49,6 +49,9 @@ const VolumeMoveSchema = responseStruct(
     error: text('Why the move failed, or why its step is being retried. Otherwise empty.'),
     backups: names('Volumes on the target that keep the replaced files.'),
     waiting: names('Users of the volumes that should run, but do not run yet.'),
+    restoredFrom: optional(
+      time('Set for a restore: the time of the backup. `from` is the node that had the data.'),
+    ),
   },
   'A move of volumes from one node to another.',
 )

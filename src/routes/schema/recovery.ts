@@ -9,6 +9,11 @@ const listenAddr = (otherwise: string) =>
 const advertiseAddr = (otherwise: string) =>
   text(`Address at which other nodes reach this one. If empty, ${otherwise}.`)
 
+export const restoreAddresses = {
+  listenAddr: listenAddr('the one in the backup'),
+  advertiseAddr: advertiseAddr('the one in the backup, which this host must then have'),
+}
+
 export const RecoverRequestSchema = struct(
   'RecoverRequest',
   {
@@ -53,7 +58,7 @@ const RecoveredSchema = responseStruct(
   'The recovered swarm, whose only manager is this node.',
 )
 
-const BackupManifestSchema = responseStruct(
+export const BackupManifestSchema = responseStruct(
   'BackupManifest',
   {
     format: text('Always `skep-backup`.'),
@@ -100,10 +105,7 @@ export const recoveryOperations = {
     summary: 'Restore a swarm from a backup',
     description:
       'The body is the backup. This node becomes a locked manager, and the only one of the swarm: unlock it with the key of the backup. Refused if the node is in a swarm.',
-    query: {
-      listenAddr: listenAddr('the one in the backup'),
-      advertiseAddr: advertiseAddr('the one in the backup, which this host must then have'),
-    },
+    query: restoreAddresses,
     responses: { 200: { description: 'The backup has been restored.', schema: BackupManifestSchema } },
     errors: [400, 500, 503],
   }),

@@ -1,15 +1,18 @@
 import { Type } from 'typebox'
 import type { Spec } from '../../model/spec/index.js'
-import { volumeNamePattern } from '../../model/volume-move.js'
+import { restoredNamePattern, volumeNamePattern } from '../../model/volume-move.js'
 import { ContainerName, Id, Time, WholeNumber } from '../bounds.js'
 import { defineNodeCall, kilobytes, megabytes } from '../rpc/index.js'
 
 const Name = Type.String({ pattern: volumeNamePattern.source })
-const Bytes = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER })
+const NameOrPath = Type.String({ pattern: restoredNamePattern.source })
+export const Bytes = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER })
 const Size = Type.Object({ bytes: Bytes, inodes: WholeNumber })
 const Labels = Type.Record(Type.String(), Type.String())
 const Nothing = Type.Null()
-const copy = { moveId: Name, name: Name }
+/** Names one staging volume. */
+export const moveCopy = { moveId: Name, name: NameOrPath }
+export const DataName = Type.Object({ type: Type.Enum(['volume', 'bind']), source: Type.String() })
 
 const NodeVolumeSchema = Type.Object({
   name: Type.String(),
@@ -48,7 +51,7 @@ export const volumeCalls = {
   }),
   inspect: defineNodeCall({
     name: 'inspect-data',
-    request: Type.Array(Type.Object({ type: Type.Enum(['volume', 'bind']), source: Type.String() })),
+    request: Type.Array(DataName),
     reply: Type.Array(DataFactsSchema),
     limits: { requestBytes: 4 * megabytes, replyBytes: megabytes, timeoutMs: 10_000, perPeer: 8 },
   }),
@@ -61,38 +64,39 @@ export const volumeCalls = {
   checkTarget: defineNodeCall({
     name: 'check-volume-target',
     request: Type.Object({
-      ...copy,
+      ...moveCopy,
       labels: Labels,
       replace: Type.Boolean(),
       size: Size,
-      userMapping: Type.String(),
+      /** Absent for a restore. */
+      userMapping: Type.Optional(Type.String()),
     }),
     reply: Nothing,
     limits: { ...moveLimits, timeoutMs: 60_000 },
   }),
   send: defineNodeCall({
     name: 'send-volume',
-    request: Type.Object(copy),
+    request: Type.Object({ moveId: Name, name: Name }),
     reply: Nothing,
     limits: { ...moveLimits, timeoutMs: 60_000 },
     streams: { output: true, stallMs },
   }),
   receive: defineNodeCall({
     name: 'receive-volume',
-    request: Type.Object(copy),
+    request: Type.Object({ moveId: Name, name: Name }),
     reply: Nothing,
     limits: moveLimits,
     streams: { input: true, stallMs },
   }),
   install: defineNodeCall({
     name: 'install-volume',
-    request: Type.Object({ ...copy, replace: Type.Boolean() }),
-    reply: Type.Object({ backup: Type.Optional(Name) }),
+    request: Type.Object({ ...moveCopy, replace: Type.Boolean() }),
+    reply: Type.Object({ backup: Type.Optional(NameOrPath) }),
     limits: moveLimits,
   }),
   cleanUp: defineNodeCall({
     name: 'clean-up-volume',
-    request: Type.Object({ ...copy, undo: Type.Boolean() }),
+    request: Type.Object({ ...moveCopy, undo: Type.Boolean() }),
     reply: Nothing,
     limits: moveLimits,
   }),

@@ -83,6 +83,7 @@ export interface HostConfig {
   readonly ShmSize?: number
   readonly PidMode?: string
   readonly IpcMode?: string
+  readonly UsernsMode?: string
   readonly Devices?: readonly object[] | null
   readonly DeviceRequests?: readonly object[] | null
   readonly MaskedPaths?: readonly string[] | null

@@ -130,8 +130,10 @@ export class Invariants {
   }
 
   #followMoves(view: View): void {
-    for (const { id, state, from, to } of view.volumeMoves.list().toSorted((a, b) => a.version - b.version)) {
-      if (state !== 'done' || this.#finishedMoves.has(id)) continue
+    for (const { id, state, from, to, volumes } of view.volumeMoves
+      .list()
+      .toSorted((a, b) => a.version - b.version)) {
+      if (state !== 'done' || !volumes.includes(volumeName) || this.#finishedMoves.has(id)) continue
       this.#finishedMoves.add(id)
       this.#cluster.world.count('volume moves')
       assert.equal(from.hostname, this.#dataHost ?? from.hostname, 'a move has copied old data')

@@ -11,6 +11,7 @@ import { SimWorld } from '../../../src/worker/engine/sim/world.js'
 import type { Executor } from '../../../src/worker/executor/interface.js'
 import { SimExecutor } from '../../../src/worker/executor/sim/executor.js'
 import { written } from '../../lib/log-fields.js'
+import type { SimulatedBucket } from './bucket.js'
 import type { Build } from './builds.js'
 import { SimulatedDisk } from './disk.js'
 import type { SimulatedNetwork } from './network.js'
@@ -42,6 +43,7 @@ export class Machine {
   witness: { readonly joinToken: string; readonly manager: string } | undefined
   csiPlugin: CsiPlugin | undefined
   newExecutor = (): Executor => new SimExecutor(this.engine)
+  bucket: SimulatedBucket | undefined
   /** Called just before the process ends. */
   onEnding: () => void = () => undefined
   readonly #world: World
@@ -145,6 +147,7 @@ export class Machine {
         executor: whileAlive(life, this.newExecutor()),
         engine: whileAlive(life, new SimulatedEngine(env, this.engine)),
         csiPlugins: () => Promise.resolve(this.csiPlugin ? [whileAlive(life, this.csiPlugin)] : []),
+        ...(this.bucket && { resticPlace: this.bucket.placeOn(this, env) }),
         findLocalNetwork: () => Promise.resolve(undefined),
         network: { ...simulatedNetwork, remove: () => Promise.resolve() },
         examine: () => Promise.resolve([]),

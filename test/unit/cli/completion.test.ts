@@ -34,7 +34,7 @@ test('completion offers commands, then their arguments', async () => {
 })
 
 test('completion offers the subcommands of skep volume, each with its own flags and the common ones', async () => {
-  assert.deepEqual(await values('volume', ''), ['ls', 'move', 'use', 'forget'])
+  assert.deepEqual(await values('volume', ''), ['ls', 'move', 'restore', 'use', 'forget'])
   assert.deepEqual(await values('volume', '-H', 'ls', 'm'), ['move'])
   assert.deepEqual(await values('volume', 'forget', '--'), ['--node', '--help', '--host', '--format'])
   assert.deepEqual(await values('volume', 'list', '--format', ''), ['text', 'json'])

@@ -247,6 +247,7 @@ export function testApp(
       calls.push({ name: 'restore', argument: { ...request, archive: Buffer.concat(pieces).toString() } })
       return manifest
     },
+    restoreFrom: () => Promise.resolve(manifest),
     manager: () =>
       swarm.refusal === undefined ? Promise.resolve(managerBackend) : Promise.reject(swarm.refusal),
     localManager: () => (swarm.state.controlAvailable ? managerBackend : undefined),

@@ -6,6 +6,7 @@ import type { MemberContext } from '../../../src/raft/index.js'
 import type { Frame } from '../../../src/raft/transport/frames.js'
 import type { Action } from '../../../src/store/action.js'
 import type { ArchiveRecord } from '../../../src/worker/transfer/archive/format.js'
+import type { backupCalls } from '../../../src/wire/calls/backup-calls.js'
 import type { csiCalls } from '../../../src/wire/calls/csi-calls.js'
 import type { fetchBlobCall, imageCalls } from '../../../src/wire/calls/image-calls.js'
 import type { usageCall } from '../../../src/wire/calls/usage-call.js'
@@ -46,6 +47,7 @@ export interface Roots {
     attachments: NodeCalls<typeof attachmentCalls>
     nodes: NodeCalls<{ doctor: typeof doctorCall; engine: typeof engineCalls.request }>
     volumes: { calls: NodeCalls<typeof volumeCalls>; archive: ArchiveRecord }
+    backups: NodeCalls<typeof backupCalls>
     images: NodeCalls<typeof imageCalls & { fetchBlob: typeof fetchBlobCall }>
     usage: NodeCalls<{ read: typeof usageCall }>
     disk: NodeCalls<{ prune: typeof pruneCall }>

@@ -1,8 +1,9 @@
+import { backupLabel, backupRulesOf } from '../../../model/backups.js'
 import { checkDiscovery } from '../../../model/discovery.js'
 import { cronLabel, cronRulesOf } from '../../../model/cron.js'
 import { badRequest, badSpec } from '../../../model/errors.js'
 import { checkServiceOrNetworkName } from '../../../model/names.js'
-import { isJob } from '../../../model/service-mode.js'
+import { isGlobal, isJob } from '../../../model/service-mode.js'
 import { checkLabels } from '../../../model/labels/index.js'
 import type { ServiceSpec, UpdateConfig } from '../../../model/spec/index.js'
 import { checkTimetable } from '../../../model/timetable.js'
@@ -34,6 +35,17 @@ export function validateServiceSpec(spec: ServiceSpec): void {
   checkLabels('container', task.ContainerSpec?.Labels)
   checkDiscovery(spec)
   validateCron(spec)
+  validateBackup(spec)
+}
+
+function validateBackup(spec: ServiceSpec): void {
+  const rules = backupRulesOf(spec.Labels)
+  if (rules === undefined) return
+  checkTimetable({ schedule: rules.schedule, timezone: 'UTC' }, backupLabel)
+  if (isGlobal(spec) || spec.Labels?.['skep.sticky'] === 'off')
+    throw badRequest(
+      `label ${backupLabel} needs a service that follows its data: it must not be global, or have skep.sticky=off`,
+    )
 }
 
 function validateCron(spec: ServiceSpec): void {

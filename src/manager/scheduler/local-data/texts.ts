@@ -1,6 +1,7 @@
 import { secondOf } from '../../../model/data-check.js'
 import { volumeKey, type VolumeName } from '../../../model/local-volumes.js'
 import { hostnameOf, type LocalVolume, type Node, type Service } from '../../../model/objects.js'
+import { backupsOf } from '../../policy/backups.js'
 import { copyOn } from '../../policy/local-volumes.js'
 import type { View } from '../../../store/schema.js'
 import { hostnameOfCopy } from '../../policy/stickiness.js'
@@ -87,7 +88,9 @@ function useCommand(view: View, copy: LocalVolume, target: string): string {
 }
 
 function forgetText(view: View, copy: LocalVolume): string {
-  return `run 'skep volume forget ${copy.source}${nodeFlag(view, copy, '--node')}' to start without the data`
+  const restore =
+    backupsOf(view, copy.source).length > 0 ? `run 'skep volume restore ${copy.source}', or ` : ''
+  return `${restore}run 'skep volume forget ${copy.source}${nodeFlag(view, copy, '--node')}' to start without the data`
 }
 
 /** Returns the option that picks a copy in a command, such as ` --from node-2`, if replicas use several. */

@@ -6,7 +6,7 @@ import { acceptsImageCalls, awaitedDigest, setPresence } from '../../policy/loca
 import { wholeCluster, type Loop, type LoopContext, type LoopFactory } from '../../loop/loop.js'
 import type { Change, Tx } from '../../../store/store.js'
 import { endCopy, ImageCopy, type ImageContext } from './copy.js'
-import { imageUse, desiredCopies, type DesiredCopy, type ImageUse } from './plan.js'
+import { copiesForBackups, imageUse, desiredCopies, type DesiredCopy, type ImageUse } from './plan.js'
 import { Sweeper } from './sweeper.js'
 
 /** Two copies at a time let a small image pass a large one. */
@@ -40,13 +40,15 @@ const tickEveryMs = 1000
 class ImageLoop implements Loop {
   readonly name = 'local images'
   readonly #context: ImageContext
+  readonly #ownNodeId: string
   readonly #sweeper: Sweeper
   /** The copies, by `keyOf`. A copy waits for a timer after a failure, and also after a success. */
   readonly #queue: WorkQueue
   readonly #copies = new Set<ImageCopy>()
   #use: ImageUse | undefined
 
-  constructor(context: ImageContext, newQueue: LoopContext['newQueue']) {
+  constructor(context: ImageContext, ownNodeId: string, newQueue: LoopContext['newQueue']) {
+    this.#ownNodeId = ownNodeId
     this.#context = context
     this.#queue = newQueue(copyBackoff)
     this.#sweeper = new Sweeper(context, newQueue())
@@ -88,7 +90,8 @@ class ImageLoop implements Loop {
     const slow = new Set(
       toHolders.flatMap(({ desired, startedAtMs }) => (nowMs - startedAtMs > slowMs ? desired.nodeId : [])),
     )
-    for (const desired of desiredCopies(store.view, use, failuresOf, slow)) {
+    const copies = desiredCopies(store.view, use, failuresOf, slow)
+    for (const desired of [...copies, ...copiesForBackups(store.view, this.#ownNodeId)]) {
       if (room <= 0) return
       const newHolders = toHolders.filter((copy) => copy.desired.image === desired.image)
       if (desired.into !== 'engine' && newHolders.length >= maxNewHolders) continue
@@ -198,6 +201,6 @@ function rejectTasks(tx: Tx, digest: string, nodeId: string, reason: string): vo
   }
 }
 
-export function imageLoop(calleeOf: ImageContext['calleeOf']): LoopFactory {
-  return ({ env, store, newQueue }) => new ImageLoop({ env, store, calleeOf }, newQueue)
+export function imageLoop(calleeOf: ImageContext['calleeOf'], ownNodeId: string): LoopFactory {
+  return ({ env, store, newQueue }) => new ImageLoop({ env, store, calleeOf }, ownNodeId, newQueue)
 }

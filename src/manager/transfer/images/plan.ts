@@ -3,6 +3,7 @@ import { cleanAbovePercent } from '../../../model/disk.js'
 import { localDigestOf, minHolders } from '../../../model/local-images.js'
 import type { LocalImage, Node } from '../../../model/objects.js'
 import { isJob } from '../../../model/service-mode.js'
+import { imagesToSave } from '../../policy/backups.js'
 import {
   acceptsImageCalls,
   awaitedDigest,
@@ -106,6 +107,14 @@ export function desiredCopies(
     urgent.some(({ image, nodeId }) => image === copy.image && nodeId === copy.nodeId)
   const both = spare.filter(isNeeded).map((copy): DesiredCopy => ({ ...copy, into: 'both' }))
   return [...both, ...urgent, ...spare]
+}
+
+/** Returns the copies that the leader needs, because it saves the built images with the swarm's state. */
+export function copiesForBackups(view: View, nodeId: string): readonly DesiredCopy[] {
+  if (view.nodes.get(nodeId)?.status.state !== 'ready') return []
+  return imagesToSave(view)
+    .filter((image) => !image.holders.includes(nodeId) && holdersOf(view, image).some(acceptsImageCalls))
+    .map(({ id }) => ({ image: id, nodeId, into: 'store' }))
 }
 
 /**

@@ -1,13 +1,21 @@
 import type { TSchema } from 'typebox'
 import { inTime } from '../../../env/deadline.js'
 import { sleep, type Env } from '../../../env/env.js'
+import { accessTo } from '../../../model/backups.js'
 import { isDockerSocket } from '../../../model/docker-socket.js'
 import { errorText, hasCode, SwarmError, wrongState } from '../../../model/errors.js'
-import { isTemplate, serviceOfUser, userOf, volumeKey } from '../../../model/local-volumes.js'
-import type { MoveEnd, Task, VolumeMove } from '../../../model/objects.js'
+import {
+  isTemplate,
+  parseVolumeName,
+  serviceOfUser,
+  userOf,
+  volumeKey,
+} from '../../../model/local-volumes.js'
+import type { CopyProgress, MoveEnd, Task, VolumeMove, VolumeRestore } from '../../../model/objects.js'
 import { TaskState } from '../../../model/task-state.js'
 import { hasEnded } from '../../../model/volume-move.js'
 import type { Spec } from '../../../model/spec/index.js'
+import { requiredTarget } from '../../policy/backups.js'
 import { copyOn, tasksUsing } from '../../policy/local-volumes.js'
 import type { Store, Tx, View } from '../../../store/store.js'
 import {
@@ -15,11 +23,12 @@ import {
   completeMove,
   holdForRestore,
   holdVolumes,
-  namedVolume,
   releaseVolumes,
 } from '../../policy/volume-moves.js'
 import type { Call, Callee, CalleeOf, CallOptions } from '../../../wire/rpc/index.js'
+import { backupCalls } from '../../../wire/calls/backup-calls.js'
 import { volumeCalls } from '../../../wire/calls/volume-calls.js'
+import { withProgress } from '../backups/progress.js'
 
 const progressEveryMs = 1000
 const stopPollMs = 100
@@ -58,9 +67,9 @@ export class MoveStep {
     const move = this.#move
     if (hasEnded(move)) return this.#cleanUp()
     try {
-      if (move.state === 'checking') await this.#check()
+      if (move.state === 'checking') await (move.restore ? this.#checkRestore(move.restore) : this.#check())
       else if (move.state === 'stopping') await this.#awaitStop()
-      else if (move.state === 'copying') await this.#copy()
+      else if (move.state === 'copying') await (move.restore ? this.#fetch(move.restore) : this.#copy())
       else await this.#install()
     } catch (cause) {
       const error = errorText(cause)
@@ -86,6 +95,42 @@ export class MoveStep {
     await this.#write((tx) => holdVolumes(tx, tx.update('volumeMoves', moveId, { totalBytes: size.bytes })))
   }
 
+  async #checkRestore({ snapshot, sources }: VolumeRestore): Promise<void> {
+    const { id: moveId, from, to } = this.#move
+    const size = { bytes: snapshot.bytes, inodes: 0 }
+    for (const { name, labels } of sources) {
+      if (from.nodeId !== to.nodeId) await this.#checkUsersFit(name)
+      await this.#call(to, volumeCalls.checkTarget, { moveId, name, labels, replace: true, size })
+    }
+    await this.#write((tx) =>
+      tx.update('volumeMoves', moveId, { state: 'copying', totalBytes: size.bytes, error: undefined }),
+    )
+  }
+
+  /** Gets the files of a restore. The tasks keep running until all are verified. */
+  async #fetch({ snapshot, sources }: VolumeRestore): Promise<void> {
+    const { env, store } = this.#context
+    const { id: moveId, to } = this.#move
+    const repository = accessTo(requiredTarget(store.view), snapshot.repository)
+    const watch = { env, callee: this.#callee(to), job: moveId, signal: this.#signal }
+    let bytes = 0
+    const report = ({ doneBytes, totalBytes }: CopyProgress) => {
+      const progress = {
+        copiedBytes: bytes + doneBytes,
+        totalBytes: Math.max(snapshot.bytes, bytes + totalBytes),
+      }
+      return this.#write((tx) => tx.update('volumeMoves', moveId, { ...progress, error: undefined }))
+    }
+    for (const { name, path } of sources) {
+      const args = { job: moveId, repository, moveId, name, id: snapshot.id, path }
+      const fetched = await withProgress(watch, this.#call(to, backupCalls.fetch, args), report)
+      bytes += fetched.bytes
+    }
+    await this.#write((tx) =>
+      holdVolumes(tx, tx.update('volumeMoves', moveId, { copiedBytes: bytes, totalBytes: bytes })),
+    )
+  }
+
   /**
    * Checks that every task using the volume can run on the target node. Otherwise, after the move, a task would stay
    * pending or start elsewhere without its data.
@@ -93,8 +138,8 @@ export class MoveStep {
   async #checkUsersFit(name: string): Promise<void> {
     const { env, store, obstaclesOn } = this.#context
     const { from, to } = this.#move
-    const users = copyOn(store.view, namedVolume(name), from.nodeId)?.users ?? []
-    for (const task of store.view.tasks.by('localVolume', volumeKey(namedVolume(name)))) {
+    const users = copyOn(store.view, parseVolumeName(name), from.nodeId)?.users ?? []
+    for (const task of store.view.tasks.by('localVolume', volumeKey(parseVolumeName(name)))) {
       if (task.desiredState > TaskState.Running || !users.includes(userOf(task))) continue
       const obstacles = await obstaclesOn(env, store.view, task, to.nodeId, this.#signal)
       if (obstacles.length === 0) continue
@@ -106,7 +151,7 @@ export class MoveStep {
   async #checkPaths(name: string): Promise<void> {
     const { view } = this.#context.store
     const { from, to } = this.#move
-    const users = copyOn(view, namedVolume(name), from.nodeId)?.users ?? []
+    const users = copyOn(view, parseVolumeName(name), from.nodeId)?.users ?? []
     const args = [...new Set(users.map(serviceOfUser))]
       .flatMap((service) => view.services.by('name', service.toLowerCase()))
       .flatMap(({ spec }) => spec.TaskTemplate?.ContainerSpec?.Mounts ?? [])
@@ -128,14 +173,19 @@ export class MoveStep {
 
   async #awaitStop(): Promise<void> {
     const { env, store } = this.#context
-    const { id, volumes, from, to } = this.#move
-    for (const end of [from, to]) {
-      while (volumes.some((name) => tasksUsing(store.view, namedVolume(name), end.nodeId).length > 0)) {
+    const { id, volumes, from, to, restore } = this.#move
+    // A restore reads nothing from the old node, so it does not wait for a dead one.
+    const isGone =
+      restore !== undefined && (store.view.nodes.get(from.nodeId)?.status.state ?? 'down') === 'down'
+    for (const end of isGone ? [to] : [from, to]) {
+      while (volumes.some((name) => tasksUsing(store.view, parseVolumeName(name), end.nodeId).length > 0)) {
         this.#mustBeReady(end)
         await sleep(env, stopPollMs, this.#signal)
       }
     }
-    await this.#write((tx) => tx.update('volumeMoves', id, { state: 'copying', error: undefined }))
+    await this.#write((tx) =>
+      tx.update('volumeMoves', id, { state: restore ? 'installing' : 'copying', error: undefined }),
+    )
   }
 
   async #copy(): Promise<void> {
@@ -172,9 +222,9 @@ export class MoveStep {
   }
 
   async #install(): Promise<void> {
-    const { id: moveId, volumes, to, replace } = this.#move
+    const { id: moveId, to, replace } = this.#move
     const backups: string[] = []
-    for (const name of volumes) {
+    for (const name of this.#filled) {
       const args = { moveId, name, replace }
       const { backup } = await this.#call(to, volumeCalls.install, args)
       if (backup !== undefined) backups.push(backup)
@@ -184,10 +234,10 @@ export class MoveStep {
 
   async #cleanUp(): Promise<void> {
     const move = this.#move
-    const { id: moveId, volumes, to } = move
+    const { id: moveId, to } = move
     const undo = move.needsUndo === true
     try {
-      for (const name of this.#context.store.view.nodes.get(to.nodeId) === undefined ? [] : volumes) {
+      for (const name of this.#context.store.view.nodes.get(to.nodeId) === undefined ? [] : this.#filled) {
         const args = { moveId, name, undo }
         await this.#call(to, volumeCalls.cleanUp, args)
       }
@@ -199,6 +249,11 @@ export class MoveStep {
       if (undo) releaseVolumes(tx, move, to.nodeId)
       tx.update('volumeMoves', moveId, { isCleanedUp: true })
     })
+  }
+
+  /** The volumes and paths that get a staging volume. A restored folder brings its subfolders along. */
+  get #filled(): readonly string[] {
+    return this.#move.restore?.sources.map(({ name }) => name) ?? this.#move.volumes
   }
 
   #call<Request extends TSchema, Reply extends TSchema>(

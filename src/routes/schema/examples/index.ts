@@ -1,4 +1,5 @@
 import { accessExamples } from './access.js'
+import { backupExamples } from './backups.js'
 import { containerExamples, containerStreamExamples, execExamples } from './containers.js'
 import type { Examples } from './example.js'
 import { diskUsageExamples, imageExamples, registryExamples } from './images.js'
@@ -23,6 +24,7 @@ export const examples: Examples = {
   ...systemExamples,
   ...skepExamples,
   ...accessExamples,
+  ...backupExamples,
   ...registryExamples,
   ...containerExamples,
   ...containerStreamExamples,

@@ -28,7 +28,7 @@ const webUsage = {
   nanoCpus: { used: 120_000_000, reserved: 0 },
   memoryBytes: { used: 54_525_952, reserved: 0 },
 }
-const aMove = {
+export const aMove = {
   id: 'k3v9q1xw7m2c5t8h0b4n6r1yd',
   volumes: ['db_data'],
   from: node1,
@@ -39,6 +39,16 @@ const aMove = {
   error: '',
   backups: [],
   waiting: ['db.1'],
+}
+
+export const aManifest = {
+  format: 'skep-backup',
+  version: 1,
+  createdAt: at('09:30:12.56'),
+  clusterId: ids.swarm,
+  nodeId: ids.node,
+  hostname: 'node-1',
+  lockedBy: 'backupKey',
 }
 
 export const skepExamples: Examples = {
@@ -329,15 +339,7 @@ export const skepExamples: Examples = {
   },
   SwarmRestore: {
     upload: 'backup.tar',
-    response: {
-      format: 'skep-backup',
-      version: 1,
-      createdAt: at('09:30:12.56'),
-      clusterId: ids.swarm,
-      nodeId: ids.node,
-      hostname: 'node-1',
-      lockedBy: 'backupKey',
-    },
+    response: aManifest,
   },
   SwarmRecover: {
     body: { force: true },

@@ -128,6 +128,6 @@ export const managerChecks = [
     if (days < 1)
       return ok(lastMs === undefined ? `${measured}, but the swarm is less than a day old` : measured)
     const age = lastMs === undefined ? `, though the swarm is ${days} days old` : ` (${days} days ago)`
-    return warn(measured + age, 'Back up the swarm every day: `skep backup --output FILE`')
+    return warn(measured + age, 'Back up the swarm every day: `skep backup target URL`')
   }),
 ]

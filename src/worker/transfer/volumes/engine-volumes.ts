@@ -15,6 +15,9 @@ export interface VolumeUser {
   readonly writable: readonly string[]
 }
 
+/** Marks the containers that run restic. They only read a service's data, so they do not count as its users. */
+export const helperLabel = 'com.docker.skep.backup'
+
 const stoppedStates = new Set(['created', 'configured', 'exited', 'stopped', 'removing', 'dead'])
 
 /** The engine's volumes, as the data rule and moves need them. Methods throw as those of `EngineApi` do. */
@@ -48,8 +51,11 @@ export class EngineVolumes {
   }
 
   async users(): Promise<readonly VolumeUser[]> {
+    const containers = (await this.#api.listContainers()).filter(
+      ({ Labels }) => Labels?.[helperLabel] === undefined,
+    )
     // A container that is linked to another one also has names such as `/web/db`.
-    return (await this.#api.listContainers()).map((container) => ({
+    return containers.map((container) => ({
       name: container.Names?.map((name) => name.slice(1)).find((name) => !name.includes('/')) ?? container.Id,
       taskId: container.Labels?.['com.docker.swarm.task.id'],
       nodeId: container.Labels?.['com.docker.swarm.node.id'],

@@ -7,7 +7,7 @@ import { isPlainVolume } from '../../../model/local-volumes.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
 import { byteText } from '../../../model/units.js'
 import { handle, handleStream, type CallContext, type Handler } from '../../../wire/rpc/index.js'
-import { EngineVolumes } from './engine-volumes.js'
+import { stagingPath, VolumesAndPaths } from './restored-paths.js'
 import { volumeCalls, type ArgsOf, type NodeVolume } from '../../../wire/calls/volume-calls.js'
 import { hostFiles, simulatedFiles, type VolumeFiles } from './volume-files.js'
 
@@ -16,7 +16,8 @@ const measureTimeoutMs = 10_000
 
 type Copy = ArgsOf<'send'>
 
-const stagingName = ({ moveId, name }: Copy) => `skep-move-${moveId.slice(0, 12)}-${name}`
+const stagingName = ({ moveId, name }: Copy) =>
+  name.startsWith('/') ? stagingPath(name, moveId.slice(0, 12)) : `skep-move-${moveId.slice(0, 12)}-${name}`
 const backupName = ({ moveId, name }: Copy) => `${name}-before-${moveId.slice(0, 12)}`
 
 /**
@@ -25,7 +26,7 @@ const backupName = ({ moveId, name }: Copy) => `${name}-before-${moveId.slice(0,
  */
 export class NodeVolumes {
   readonly #env: Env
-  readonly #volumes: EngineVolumes
+  readonly #volumes: VolumesAndPaths
   readonly #files: VolumeFiles
   /** The most recent RPC for each staging volume (the temporary copy made during a move), by volume name. */
   readonly #calls = new Map<string, { readonly abort: AbortController; readonly done: Promise<unknown> }>()
@@ -49,8 +50,19 @@ export class NodeVolumes {
 
   constructor(env: Env, engine: HostEngine) {
     this.#env = env
-    this.#volumes = new EngineVolumes(engine)
+    this.#volumes = new VolumesAndPaths(engine)
     this.#files = engine.kind === 'simulated' ? simulatedFiles : hostFiles
+  }
+
+  /**
+   * Lets a restore fill a staging volume, in place of `receive`.
+   * @param restore gets the name of the staging volume, and returns the path of the verified files in it.
+   */
+  fill(copy: Copy, signal: AbortSignal, restore: (staging: string, signal: AbortSignal) => Promise<string>) {
+    return this.#alone(copy, { signal }, async (until) => {
+      const { Name, Mountpoint } = await this.#staging(copy)
+      await this.#files.adopt(Mountpoint, () => restore(Name, until), copy.name.startsWith('/'))
+    })
   }
 
   async #list(): Promise<NodeVolume[]> {
@@ -87,7 +99,7 @@ export class NodeVolumes {
   /** Checks that a volume can be moved to this node, and creates the staging volume with the source's labels. */
   async #checkTarget(args: ArgsOf<'checkTarget'>): Promise<null> {
     const mapping = await this.#volumes.userMapping()
-    if (mapping !== args.userMapping || mapping === 'rootless') {
+    if (args.userMapping !== undefined && (mapping !== args.userMapping || mapping === 'rootless')) {
       throw wrongState(
         `the files would get wrong owners (user mapping of the source: ${args.userMapping}; of the target: ${mapping})`,
       )
@@ -214,8 +226,8 @@ export class NodeVolumes {
 
   async #mustBeUnused(name: string, { exceptByTasks = false } = {}): Promise<void> {
     const users = (await this.#volumes.users()).filter(
-      ({ isRunning, taskId, volumes }) =>
-        isRunning && volumes.includes(name) && !(taskId !== undefined && exceptByTasks),
+      ({ isRunning, taskId, volumes, writable }) =>
+        isRunning && [...volumes, ...writable].includes(name) && !(taskId !== undefined && exceptByTasks),
     )
     if (users.length === 0) return
     const message = `volume ${name} is in use by container ${users.map((user) => user.name).join(', ')}`
@@ -231,7 +243,7 @@ export class NodeVolumes {
    */
   async #alone<T>(
     copy: Copy,
-    { signal }: CallContext,
+    { signal }: Pick<CallContext, 'signal'>,
     work: (signal: AbortSignal) => Promise<T>,
   ): Promise<T> {
     const key = stagingName(copy)

@@ -1,8 +1,9 @@
-import { existsSync } from 'node:fs'
+import { existsSync, lstatSync } from 'node:fs'
 import { chmod, mkdir, opendir, readdir, rename, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { Readable } from 'node:stream'
 import { systemFiles } from '../../../env/system-files.js'
+import { wrongState } from '../../../model/errors.js'
 import { roomOn } from '../archive/limits.js'
 import { measureDirectories, packDirectory, unpackDirectory } from '../archive/process.js'
 
@@ -14,6 +15,8 @@ export interface VolumeFiles {
   readonly room: typeof roomOn
   /** Unpacks and verifies an archive in a staging volume, replacing any earlier attempt. */
   stage(archive: Readable, staging: string, signal: AbortSignal): Promise<void>
+  /** Like `stage`, for files that `restore` puts into the staging volume. It returns their relative path. */
+  adopt(staging: string, restore: () => Promise<string>, mayBeFile: boolean): Promise<void>
   stateOf(staging: string): Promise<'incomplete' | 'verified' | 'installed'>
   /** Moves the verified copy into an empty volume, in one atomic step. */
   install(staging: string, path: string): Promise<void>
@@ -50,7 +53,8 @@ export const hostFiles: VolumeFiles = {
       return true
     } catch (error) {
       // While a volume's contents are being replaced, its directory is briefly missing. Treat that as empty.
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return true
+      const { code } = error as NodeJS.ErrnoException
+      if (code === 'ENOENT' || code === 'ENOTDIR') return code === 'ENOENT'
       throw error
     }
   },
@@ -60,6 +64,18 @@ export const hostFiles: VolumeFiles = {
     await chmod(staging, 0o700)
     await hostFiles.invalidate(staging)
     await unpackDirectory(archive, join(staging, copyName), signal)
+    await mkdirDurably(join(staging, verifiedMarker))
+  },
+  async adopt(staging, restore, mayBeFile) {
+    await chmod(staging, 0o700)
+    await hostFiles.invalidate(staging)
+    await rm(join(staging, copyName), { recursive: true, force: true })
+    const restored = join(staging, await restore())
+    // A hostile node could have saved a link, which would lead a task to the host's files.
+    const file = lstatSync(restored, { throwIfNoEntry: false })
+    if (file?.isDirectory() !== true && !(mayBeFile && file?.isFile() === true))
+      throw wrongState('the backup has no folder there: restore a single file to a path')
+    await renameDurably(restored, join(staging, copyName))
     await mkdirDurably(join(staging, verifiedMarker))
   },
   async stateOf(staging) {
@@ -88,6 +104,7 @@ export const simulatedFiles: VolumeFiles = {
   isEmpty: () => Promise.resolve(true),
   room: () => nothing,
   stage: () => Promise.resolve(),
+  adopt: async (_staging, restore) => void (await restore()),
   stateOf: () => Promise.resolve('verified'),
   install: () => Promise.resolve(),
   uninstall: () => Promise.resolve(),
@@ -99,7 +116,7 @@ export const simulatedFiles: VolumeFiles = {
 }
 
 async function mkdirDurably(path: string): Promise<void> {
-  await mkdir(path, { recursive: true, mode: 0o755 })
+  if (!existsSync(path)) await mkdir(path, { recursive: true, mode: 0o755 })
   await systemFiles.syncFolder(dirname(path))
 }
 

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { parseVolumeName } from '../../../../src/model/local-volumes.js'
 import type { LocalVolume, Service, Task, VolumeMove } from '../../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/task-state.js'
@@ -26,7 +27,6 @@ import {
   activeMoveOf,
   completeMove,
   holdVolumes,
-  namedVolume,
 } from '../../../../src/manager/policy/volume-moves.js'
 import { aCluster, aNode, aService, aTask, newObject } from '../../../lib/builders.js'
 import { instantStore } from '../../../lib/instant-store.js'
@@ -247,7 +247,7 @@ test('an abandoned move releases the volume, and deletes the unused records that
 
   const { store, move, records } = await aMove({})
   await store.update((tx) => {
-    tx.update('localVolumes', ensureCopy(tx, namedVolume('data'), 'a').id, { users: ['db.1'] })
+    tx.update('localVolumes', ensureCopy(tx, parseVolumeName('data'), 'a').id, { users: ['db.1'] })
     tx.remove('localVolumes', ensureCopy(tx, data, 'b').id)
     abandonMove(tx, move())
   })

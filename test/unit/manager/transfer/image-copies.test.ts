@@ -74,7 +74,7 @@ async function setUp(t: TestContext) {
           request,
           signal,
         )
-  const leader = new LoopRunner(env, store, [imageLoop(calleeOf)])
+  const leader = new LoopRunner(env, store, [imageLoop(calleeOf, 'leader')])
   t.after(() => leader.stop())
   await store.update((tx) => {
     for (const id of Object.keys(nodes)) tx.create('nodes', newObject(aNode({ id })))

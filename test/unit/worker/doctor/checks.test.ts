@@ -270,7 +270,7 @@ const faults: Readonly<
     [{ backup: { nowMs: 0.9 * day, swarmCreatedMs: 0 } }, []],
     [
       { backup: { nowMs: 3.5 * day, swarmCreatedMs: 0 } },
-      [/^warn backup: none yet, though the swarm is 3 days old -> .*`skep backup --output FILE`$/],
+      [/^warn backup: none yet, though the swarm is 3 days old -> .*`skep backup target URL`$/],
     ],
     [
       { backup: { nowMs: 3.5 * day, swarmCreatedMs: 0, lastMs: 1 * day } },

@@ -1,0 +1,60 @@
+import { randomBytes } from 'node:crypto'
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { Option } from 'commander'
+import { formatUnlockKey, parseUnlockKey } from '../../ca/index.js'
+import { DaemonError, type DaemonClient } from '../../client/daemon-client.js'
+import { defaultResticImage } from '../../model/backups.js'
+
+export const backupsPath = '/skep/v1/backups'
+
+export const credentialsOption = () =>
+  new Option(
+    '--credentials <FILE>',
+    "For S3, a file with AWS's variables. For SFTP, one with a private key and host keys",
+  )
+export const imageOption = () =>
+  new Option('--image <IMAGE>', `The image with restic (default: ${defaultResticImage})`)
+
+export const newKey = (): string => formatUnlockKey(randomBytes(32))
+
+/**
+ * Reads an unlock key or backup key from a file.
+ * @throws {Error} if the file cannot be read, or does not contain a key.
+ */
+export function readKeyFile(path: string): string {
+  const text = readFileSync(path, 'utf8').trim()
+  try {
+    parseUnlockKey(text)
+  } catch (error) {
+    throw new Error(`${path} holds no key: it should be SWMKEY-1- and 43 characters`, { cause: error })
+  }
+  return text
+}
+
+interface TargetFlags {
+  readonly credentials?: string | undefined
+  readonly image?: string | undefined
+}
+
+/** Returns a target as the API takes it, without its key. */
+export function readTarget(url: string, { credentials, image }: TargetFlags) {
+  return { url, image, credentials: credentials === undefined ? '' : readFileSync(credentials, 'utf8') }
+}
+
+/** Sets the target. A new key is on disk before the swarm uses it, and is deleted if the daemon refuses. */
+export async function setTarget(
+  client: DaemonClient,
+  url: string,
+  keyFile: string,
+  flags: TargetFlags,
+): Promise<void> {
+  const target = readTarget(url, flags)
+  const isNew = !existsSync(keyFile)
+  if (isNew) writeFileSync(keyFile, `${newKey()}\n`, { mode: 0o600, flag: 'wx', flush: true })
+  await client
+    .json('POST', `${backupsPath}/target`, { json: { ...target, key: readKeyFile(keyFile) } })
+    .catch((error: unknown) => {
+      if (isNew && error instanceof DaemonError && error.status < 500) rmSync(keyFile)
+      throw error
+    })
+}

@@ -1,0 +1,82 @@
+import { backupLabel } from '../../model/backups.js'
+import { clusterOf } from '../../model/cluster-of.js'
+import { serviceOfUser } from '../../model/local-volumes.js'
+import { isRunning } from '../../model/task-predicates.js'
+import type { View } from '../../store/schema.js'
+import {
+  awaitedRestores,
+  backupFault,
+  backupPlans,
+  isRebuilding,
+  type BackupPlan,
+} from '../policy/backups.js'
+import { isUnrecorded } from '../policy/stickiness.js'
+import { problemId, shell, type Problem, type ProblemFacts } from './problem.js'
+
+/** Finds the backups that have failed, are overdue, cannot run at all, or wait for the end of a rebuild. */
+export function backupProblems({ view, nowMs }: ProblemFacts): readonly Problem[] {
+  const plans = backupPlans(view)
+  if (isRebuilding(view, plans)) return plans.flatMap((plan) => missingRestore(view, plan))
+  return [...idleLabels(view, plans), ...plans.flatMap((plan) => faultOfJob(view, plan, nowMs))]
+}
+
+function missingRestore(view: View, plan: BackupPlan): readonly Problem[] {
+  return awaitedRestores(view, plan).map((name) => ({
+    id: problemId('restore', plan.id, name),
+    kind: 'backup',
+    text: `the swarm was restored, and all backups are paused until ${plan.id} has ${name} again`,
+    advice: [
+      { text: 'Restore all data that was lost with its node.', command: 'skep volume restore --lost' },
+      { text: "If a node still has the files, start it, or name it with 'skep volume use'." },
+    ],
+    services: [serviceOfUser(plan.id)],
+  }))
+}
+
+function faultOfJob(view: View, { id, kind, repository }: BackupPlan, nowMs: number): readonly Problem[] {
+  const job = view.backups.get(id)
+  const fault = backupFault(job, nowMs)
+  if (fault === undefined) return []
+  const [subject, command] = {
+    data: [`backup of ${id}`, shell`skep backup now ${serviceOfUser(id)}`] as const,
+    swarm: ['backup of the swarm', 'skep backup now'] as const,
+    check: [`check of the repository ${repository}`, 'skep backup now --check'] as const,
+  }[kind]
+  return [
+    {
+      id: problemId('backup', id, job?.dueSinceMs),
+      topic: problemId('backup', id),
+      kind: 'backup',
+      text: `the ${subject} ${fault}`,
+      advice: [{ text: 'Remove the cause, and try again.', command }],
+      services: kind === 'data' ? [serviceOfUser(id)] : [],
+    },
+  ]
+}
+
+/** Finds the services whose label promises a backup that nothing will make. */
+function idleLabels(view: View, plans: readonly BackupPlan[]): readonly Problem[] {
+  const planned = new Set(plans.map(({ id }) => serviceOfUser(id)))
+  const hasTarget = clusterOf(view)?.backupTarget !== undefined
+  return view.services.unsorted().flatMap(({ id, spec: { Name = '', Labels } }): Problem | readonly [] => {
+    if (Labels?.[backupLabel] === undefined || planned.has(Name)) return []
+    if (
+      hasTarget &&
+      !view.tasks.by('service', id).some((task) => isRunning(task) && !isUnrecorded(view, task))
+    )
+      return []
+    const [reason, advice] = hasTarget
+      ? [
+          'Skep knows no local data of it',
+          'Data on a network file system, or with skep.sticky=off, needs another backup.',
+        ]
+      : ['the swarm has no backup target', "Set one with 'skep backup target'."]
+    return {
+      id: problemId('no-backup', id, reason),
+      kind: 'backup',
+      text: `${Name} has the label ${backupLabel}, but ${reason}`,
+      advice: [{ text: advice }],
+      services: [Name],
+    }
+  })
+}

@@ -1,0 +1,239 @@
+import { createHash } from 'node:crypto'
+import { withAnySignal } from '../../../env/any-signal.js'
+import { withDeadline } from '../../../env/deadline.js'
+import { sleep, type Env } from '../../../env/env.js'
+import { accessTo, replicaTag, snapshotPath } from '../../../model/backups.js'
+import { existingCluster } from '../../../model/cluster-of.js'
+import { faultOf } from '../../../model/data-check.js'
+import { formatDuration, nanosPerMs } from '../../../model/duration.js'
+import { serviceOfUser, userOf, volumeKey, volumeOn } from '../../../model/local-volumes.js'
+import type { BackupRun, BackupTarget, LocalVolume, Task } from '../../../model/objects.js'
+import { isActiveTask, isRunning } from '../../../model/task-predicates.js'
+import type { Store, Tx } from '../../../store/store.js'
+import { backupCalls, type Repository } from '../../../wire/calls/backup-calls.js'
+import { volumeCalls } from '../../../wire/calls/volume-calls.js'
+import type { Callee, CalleeOf } from '../../../wire/rpc/index.js'
+import { imagesToSave, type BackupPlan } from '../../policy/backups.js'
+import { tasksUsing } from '../../policy/local-volumes.js'
+import { activeMoveOf } from '../../policy/volume-moves.js'
+import { withProgress } from './progress.js'
+
+const pollMs = 50
+const beforeTimeoutMs = 3 * 3600_000
+/** The longest wait for built images to reach the leader, and for a stopped replica to run again. */
+const patienceMs = 120_000
+
+export interface BackupContext {
+  readonly env: Env
+  readonly store: Store
+  readonly calleeOf: CalleeOf
+  readonly ownNodeId: string
+}
+
+type DataPlan = Extract<BackupPlan, { kind: 'data' }>
+
+export interface AttemptResult {
+  readonly bytes: number
+  readonly stoppedMs?: number
+  /** Set if the snapshot was published, but lacks something. */
+  readonly error?: string
+}
+
+/** Lets the tasks start again that a job has stopped. */
+export function releaseHolds(tx: Tx, jobId: string): void {
+  const run = tx.backups.get(jobId)?.run
+  if (run === undefined || run.held.length === 0) return
+  for (const id of run.held) tx.update('localVolumes', id, { hold: undefined })
+  tx.update('backups', jobId, { run: { ...run, held: [] } })
+}
+
+/** One attempt of a backup job. It does not survive the leader: the next one releases its holds, and starts again. */
+export class BackupAttempt {
+  /** Whether this attempt has stopped tasks. */
+  hasStopped = false
+  readonly #context: BackupContext
+  readonly #plan: BackupPlan
+  readonly #nodeId: string
+  readonly #callee: Callee
+  readonly #target: BackupTarget
+  readonly #task: { readonly job: string; readonly repository: Repository }
+  readonly #signal: AbortSignal
+
+  constructor(
+    context: BackupContext,
+    plan: BackupPlan,
+    nodeId: string,
+    target: BackupTarget,
+    signal: AbortSignal,
+  ) {
+    this.#context = context
+    this.#plan = plan
+    this.#nodeId = nodeId
+    this.#callee = context.calleeOf(nodeId)
+    this.#target = target
+    this.#task = { job: plan.id, repository: accessTo(target, plan.repository) }
+    this.#signal = signal
+  }
+
+  /** @throws {Error} with the reason why there is no new backup. The caller must then release the holds. */
+  async run(): Promise<AttemptResult> {
+    const plan = this.#plan
+    const options = { signal: this.#signal }
+    if (plan.kind === 'check')
+      return this.#callee.call(backupCalls.tidy, this.#task, options).then(() => ({ bytes: 0 }))
+    const { id, ...result } = await (plan.kind === 'data' ? this.#saveData(plan) : this.#saveSwarm())
+    await this.#callee.call(backupCalls.publish, { ...this.#task, id }, options)
+    return result
+  }
+
+  async #saveSwarm() {
+    const { view } = this.#context.store
+    const missing = () => imagesToSave(view).filter(({ holders }) => !holders.includes(this.#nodeId))
+    const args = { ...this.#task, swarmId: existingCluster(view).id, key: this.#target.key }
+    for (;;) {
+      await this.#waitAWhile(() => missing().every(({ holders }) => holders.length === 0))
+      const [known, [lacking]] = [imagesToSave(view).map(({ id }) => id), missing()]
+      const draft = await this.#copy('copying', this.#signal, (options) =>
+        this.#callee.call(backupCalls.saveSwarm, args, options),
+      )
+      // After a deployment during the copy, the saved state may name an image that the snapshot lacks.
+      if (imagesToSave(view).some(({ id }) => !known.includes(id))) continue
+      return {
+        ...draft,
+        ...(lacking && { error: `it lacks the built image ${lacking.id}, which has not reached the leader` }),
+      }
+    }
+  }
+
+  async #saveData(plan: DataPlan) {
+    const { env, store } = this.#context
+    const { rules, copies } = plan
+    for (const copy of copies) {
+      const location = `${volumeKey(copy)} is on ${copy.hostname}`
+      if (copy.nodeId !== this.#nodeId) throw new Error(`${location}, apart from the replica's other data`)
+      if (store.view.nodes.get(copy.nodeId)?.status.state !== 'ready')
+        throw new Error(`${location}, which is down`)
+    }
+    if (rules.before !== undefined) await this.#runBefore(plan, rules.before)
+    // With `stop`, this copy is only a base for the next one, which then has little to do.
+    const first = await this.#saveCopies(plan, 'copying', this.#signal)
+    if (rules.mode === 'live') return first
+
+    const stoppedAtMs = env.monotonicMs()
+    const draft = await this.#within(
+      rules.maxStopMs,
+      'the service was stopped for skep.backup.max-stop',
+      async (signal) => {
+        this.hasStopped = true
+        await this.#update({ step: 'stopping', held: copies.map(({ id }) => id) }, (tx) => hold(tx, copies))
+        while (this.#tasksOn(copies).length > 0) await sleep(env, pollMs, signal)
+        return this.#saveCopies(plan, 'copying changes', signal)
+      },
+    )
+    // This write succeeds only for the leader that set the holds. So they have lasted for the whole copy.
+    await this.#update({ step: 'finishing' }, (tx) => releaseHolds(tx, plan.id))
+    // The next replica of the service must not stop before this one is back.
+    await this.#waitAWhile(() => this.#activeTasks(plan).every(isRunning))
+    return { ...draft, stoppedMs: Math.round(env.monotonicMs() - stoppedAtMs) }
+  }
+
+  /** A replica that is scaled away needs no preparation, because nothing changes its files. */
+  async #runBefore(plan: DataPlan, command: string): Promise<void> {
+    const isOwn = (task: Task) => task.serviceAnnotations.name === serviceOfUser(plan.id) && isRunning(task)
+    const containerId = this.#tasksOn(plan.copies).find(isOwn)?.status.container?.containerId
+    if (containerId === undefined && this.#activeTasks(plan).length === 0) return
+    if (containerId === undefined) throw new Error(`skep.backup.before needs a running task of ${plan.id}`)
+    await this.#within(beforeTimeoutMs, 'the command of skep.backup.before took too long', (signal) =>
+      this.#callee.call(backupCalls.prepare, { containerId, command }, { signal }),
+    )
+  }
+
+  /** Checks that the node has the data that the replica last wrote, and saves it as a draft. */
+  async #saveCopies({ id, copies, repository }: DataPlan, step: BackupRun['step'], signal: AbortSignal) {
+    const { view } = this.#context.store
+    const { Hostname: hostname = '', Platform: platform = {} } =
+      view.nodes.get(this.#nodeId)?.description ?? {}
+    const names = copies.map((copy) => volumeOn(copy, { id: this.#nodeId, hostname, platform }))
+    const stamps = copies.map((copy) => view.localVolumes.get(copy.id)?.stamp)
+    const facts = await this.#callee.call(volumeCalls.inspect, names, { signal })
+    const volumes = copies.map((copy, at) => {
+      const found = facts[at] ?? { isLocal: true, exists: false }
+      const fault =
+        step === 'copying changes' && found.writer !== undefined
+          ? `is being written by container ${found.writer}`
+          : faultOf(found, { stamp: stamps[at] ?? { atMs: 0 }, mayBeEmptied: true })
+      if (fault !== undefined) throw new Error(`${volumeKey(copy)} on ${copy.hostname} ${fault}`)
+      return { type: copy.type, source: names[at]?.source ?? copy.source, path: snapshotPath(copy) }
+    })
+    // Retention counts within one set of tags. So copies of a new or empty folder never push out those of the old one.
+    const folders = facts
+      .map(({ stamp, hasFiles }) => (hasFiles === false ? 'empty' : (stamp?.id ?? '')))
+      .toSorted()
+    const tags = [
+      replicaTag(id),
+      `data=${createHash('sha256').update(folders.join()).digest('hex').slice(0, 12)}`,
+    ]
+    const mayCreate = !view.backups
+      .unsorted()
+      .some((job) => job.repository === repository && (job.last?.atMs ?? 0) > (this.#target.setAtMs ?? 0))
+    const draft = await this.#copy(step, signal, (options) =>
+      this.#callee.call(backupCalls.save, { ...this.#task, volumes, tags, mayCreate }, options),
+    )
+    if (draft.bytes > 0 || (view.backups.get(id)?.last?.bytes ?? 0) === 0) return draft
+    throw new Error('its data is empty, so the last backup with files stays the newest')
+  }
+
+  async #copy<T>(
+    step: BackupRun['step'],
+    signal: AbortSignal,
+    call: (options: { signal: AbortSignal }) => Promise<T>,
+  ) {
+    await this.#update({ step, doneBytes: 0, totalBytes: 0 })
+    const watch = { env: this.#context.env, callee: this.#callee, job: this.#plan.id, signal }
+    return withProgress(watch, call({ signal }), (progress) => this.#update(progress))
+  }
+
+  #tasksOn(copies: readonly LocalVolume[]): readonly Task[] {
+    return copies.flatMap((copy) => tasksUsing(this.#context.store.view, copy, copy.nodeId))
+  }
+
+  /** Lists the replica's tasks that should run, including one that has no node yet. */
+  #activeTasks({ id, copies }: DataPlan): readonly Task[] {
+    const tasks = copies.flatMap((copy) => this.#context.store.view.tasks.by('localVolume', volumeKey(copy)))
+    return tasks.filter((task) => userOf(task) === id && isActiveTask(task))
+  }
+
+  async #waitAWhile(condition: () => boolean): Promise<void> {
+    const { env } = this.#context
+    const untilMs = env.monotonicMs() + patienceMs
+    while (!condition() && env.monotonicMs() < untilMs) await sleep(env, pollMs, this.#signal)
+  }
+
+  #within<T>(limitMs: number, reason: string, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    return withDeadline(this.#context.env, limitMs, (late) =>
+      withAnySignal([late, this.#signal], work).catch((cause: unknown) => {
+        throw late.aborted
+          ? new Error(`${reason} (${formatDuration(limitMs * nanosPerMs)})`, { cause })
+          : cause
+      }),
+    )
+  }
+
+  async #update(change: Partial<BackupRun>, alsoWrite?: (tx: Tx) => void): Promise<void> {
+    await this.#context.store.update((tx) => {
+      this.#signal.throwIfAborted()
+      alsoWrite?.(tx)
+      const run = tx.backups.get(this.#plan.id)?.run
+      if (run === undefined) throw new Error('the run has ended')
+      tx.update('backups', this.#plan.id, { run: { ...run, ...change } })
+    })
+  }
+}
+
+function hold(tx: Tx, copies: readonly LocalVolume[]): void {
+  for (const copy of copies) {
+    if (tx.localVolumes.get(copy.id)?.hold !== undefined || activeMoveOf(tx, copy.source) !== undefined)
+      throw new Error(`${volumeKey(copy)} is being moved or restored`)
+    tx.update('localVolumes', copy.id, { hold: `${volumeKey(copy)} is being backed up` })
+  }
+}

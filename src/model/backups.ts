@@ -1,0 +1,91 @@
+import { createHmac } from 'node:crypto'
+import { posix } from 'node:path'
+import { badRequest } from './errors.js'
+import { readLabel } from './labels/index.js'
+import type { VolumeName } from './local-volumes.js'
+import type { BackupTarget } from './objects.js'
+
+/** The names, settings and secrets of backups. See "Backups" in `src/worker/transfer/DESIGN.md`. */
+
+export const backupLabel = 'skep.backup'
+export const defaultResticImage = 'docker.io/restic/restic:0.18.1'
+/** The repository with the swarm's state and built images. Only managers get its password. */
+export const swarmRepository = 'swarm'
+/** The ID of the job that fills it. No service can have this name. */
+export const swarmJobId = '(swarm)'
+
+/** The backup settings of a service, from its labels. */
+export interface BackupRules {
+  readonly schedule: string
+  readonly mode: 'live' | 'stop'
+  /** A shell command for the task's container. */
+  readonly before: string | undefined
+  readonly maxStopMs: number
+}
+
+/**
+ * Parses the backup labels of a service. `checkTimetable` checks the schedule.
+ * @returns undefined if the service has no schedule.
+ * @throws {SwarmError} InvalidArgument for a malformed label, a missing mode, or a setting without a schedule.
+ */
+export function backupRulesOf(labels: Readonly<Record<string, string>> = {}): BackupRules | undefined {
+  const schedule = labels[backupLabel]
+  if (schedule === undefined) {
+    const stray = Object.keys(labels).find((name) => name.startsWith(`${backupLabel}.`))
+    if (stray === undefined) return undefined
+    throw badRequest(`label ${stray} needs a schedule, such as ${backupLabel}=@daily`)
+  }
+  const mode = readLabel(labels, 'skep.backup.mode')
+  if (mode === undefined) {
+    throw badRequest(
+      `label ${backupLabel} needs a mode: set skep.backup.mode=stop to stop the service while its last changes are copied, as databases need, or skep.backup.mode=live to copy files while they change`,
+    )
+  }
+  const [before, maxStopMs] = [labels['skep.backup.before'], readLabel(labels, 'skep.backup.max-stop')]
+  return { schedule, mode, before, maxStopMs }
+}
+
+/** Returns the repository of a service's data. The result is a safe path, whatever the stack's name is. */
+export function repositoryOf(service: string, stack: string | undefined): string {
+  const safe = (name: string) => name.replace(/[^\w-]/gu, (char) => `=${Buffer.from(char).toString('hex')}`)
+  return stack ? `stacks/${safe(stack)}` : `services/${safe(service)}`
+}
+
+/** Returns the settings that open one repository. Its password reveals neither the key nor other passwords. */
+export function accessTo({ url, credentials, image, key }: BackupTarget, path: string) {
+  return { url, credentials, image, path, password: createHmac('sha256', key).update(path).digest('hex') }
+}
+
+/** Returns where a snapshot has a volume or host path. */
+export function snapshotPath({ type, source }: VolumeName): string {
+  return type === 'volume' ? `/volumes/${source}` : `/paths${posix.normalize(source)}`
+}
+
+/** These tags select the snapshots of one job. */
+export const swarmTag = (swarmId: string): string => `swarm=${swarmId}`
+export const replicaTag = (jobId: string): string => `replica=${jobId}`
+
+/**
+ * Converts a target's credentials to environment variables: `AWS_…` for S3, and `SSH_KEY` and `SSH_HOSTS` for SFTP.
+ * @throws {SwarmError} InvalidArgument if the URL is not supported, or the credentials do not fit it.
+ */
+export function variablesOf({ url, credentials }: Pick<BackupTarget, 'url' | 'credentials'>): string[] {
+  if (/^\/[^\0]*[^/]$/.test(url)) return []
+  if (/^s3:[^@\s]+[^/]$/.test(url)) {
+    const settings = [...credentials.matchAll(/^(?:export )?(aws_\w+) *= *["']?([^"'\s]*)/gim)]
+    const variables = settings.map(([, name = '', value]) => `${name.toUpperCase()}=${value}`)
+    const keys = variables.filter((one) => one.startsWith('AWS_SECRET_ACCESS_KEY='))
+    // Without credentials, restic uses the role of a cloud instance.
+    if (credentials === '' || keys.length === 1) return variables
+    throw badRequest('the credentials must set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, each once')
+  }
+  if (/^sftp:\w\S*[^/]$|^sftp:\/\/\w\S*[^/]$/.test(url)) {
+    const [key = ''] = /-----BEGIN [A-Z ]*PRIVATE KEY-----.*?-----END [A-Z ]+-----/s.exec(credentials) ?? []
+    const hosts = credentials.replace(key, '').trim()
+    if (key !== '' && hosts !== '') return [`SSH_KEY=${key}`, `SSH_HOSTS=${hosts}`]
+    throw badRequest("the credentials must hold a private SSH key, and the output of 'ssh-keyscan HOST'")
+  }
+  throw badRequest(
+    'invalid backup target: want s3:https://HOST/BUCKET, sftp:USER@HOST:/FOLDER or /FOLDER, without a password and without a final slash',
+  )
+}

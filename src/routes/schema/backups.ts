@@ -1,0 +1,155 @@
+import { backupSteps } from '../../model/objects.js'
+import { example, int64, list, struct, text, texts, type Spec } from '../../model/spec/schema.js'
+import { VolumeMoveSchema } from './local-volumes.js'
+import { flagArgument, operation } from './operation.js'
+import { BackupManifestSchema, restoreAddresses } from './recovery.js'
+import { oneOf, optional, responseStruct, time } from './response.js'
+
+const target = {
+  url: text('`s3:https://HOST/BUCKET`, `sftp:USER@HOST:/FOLDER`, or a folder that all nodes share.'),
+  credentials: text(
+    'For S3, lines such as `AWS_ACCESS_KEY_ID=…`. For SFTP, a private key and the host’s keys.',
+  ),
+  key: text('The main key, in the form `SWMKEY-1-…`.'),
+  image: text('An image with restic 0.18 or newer and a shell. If empty, restic’s own.'),
+}
+const at = text('Chooses the newest backup until this time (RFC 3339), or until the end of this day in UTC.')
+const replica = text('The replica, such as `db.2`. Needed if several have their own copy.')
+
+export const BackupTargetSchema = struct('BackupTarget', target, { description: 'The place for backups.' })
+
+export const SwarmRestoreRequestSchema = struct(
+  'SwarmRestoreRequest',
+  { ...target, at, ...restoreAddresses },
+  { description: 'Where the backup of a swarm is, and how its manager is reached from now on.' },
+)
+
+export const VolumeRestoreRequestSchema = struct(
+  'VolumeRestoreRequest',
+  {
+    names: texts('Volumes and host paths of one replica.'),
+    at,
+    node: text(
+      'ID or name of the node that gets the files. If empty, the node that had them, or another if it is gone.',
+    ),
+    as: text('Restores the only name into this new volume or path, and stops no task.'),
+    replica,
+  },
+  { description: 'What to restore, and where.' },
+)
+
+const BackupStateSchema = responseStruct(
+  'BackupState',
+  {
+    name: example('db.1', text('A replica, `(swarm)`, or `(check of REPOSITORY)`.')),
+    volumes: texts('The replica’s volumes and host paths.'),
+    lost: texts('Those of `volumes` whose node is gone, or lacks them after a restore of the swarm.'),
+    hostname: text('The node with the replica’s data. Otherwise empty.'),
+    schedule: text('A cron schedule in UTC. Empty if this data has no backup.'),
+    activity: oneOf(['idle', 'waiting', ...backupSteps], 'The current step.'),
+    doneBytes: int64('Progress of a step that copies.'),
+    totalBytes: int64('The goal of `doneBytes`, or 0.'),
+    problem: text('Says that the backup has failed or is overdue, and why. Otherwise empty.'),
+    lastSuccessAt: optional(time('End of the last success.')),
+    sizeBytes: optional(int64('Size of the files at the last success.')),
+    stoppedMs: optional(int64('How long the last success kept the replica down.')),
+  },
+  'The state of one backup, or data without one.',
+)
+export type BackupState = Spec<typeof BackupStateSchema>
+
+const BackupListSchema = responseStruct(
+  'Backups',
+  {
+    target: text('URL of the target. Empty if there is none. Only administrators see it.'),
+    backups: list(BackupStateSchema, 'The replicas by name, then the swarm and the checks.'),
+  },
+  'All local data, and the state of its backups.',
+)
+export type BackupList = Spec<typeof BackupListSchema>
+
+const BackupSnapshotSchema = responseStruct(
+  'BackupSnapshot',
+  {
+    id: text('ID of the snapshot in restic.'),
+    repository: example('stacks/shop', text('Path of its repository below the target.')),
+    time: time('When the copy began.'),
+    sizeBytes: int64('Size of all files of the replica.'),
+  },
+  'One complete copy.',
+)
+export type BackupSnapshot = Spec<typeof BackupSnapshotSchema>
+
+const StartedBackupsSchema = responseStruct(
+  'StartedBackups',
+  { names: texts('Their names in the list of backups. They have ended when all are `idle`.') },
+  'The backups that will run.',
+)
+
+export const backupOperations = {
+  list: operation({
+    tag: 'Skep',
+    id: 'BackupList',
+    summary: 'List the local data and its backups',
+    responses: { 200: { description: 'The backups.', schema: BackupListSchema } },
+    errors: [500, 503],
+  }),
+  setTarget: operation({
+    tag: 'Skep',
+    id: 'BackupTargetSet',
+    summary: 'Set the target of backups',
+    description: 'This manager first writes to the target, and reads it. If that fails, nothing changes.',
+    body: BackupTargetSchema,
+    responses: { 204: 'The target is set, and a backup of the swarm will start.' },
+    errors: [400, 500, 503],
+  }),
+  removeTarget: operation({
+    tag: 'Skep',
+    id: 'BackupTargetDelete',
+    summary: 'End all backups',
+    responses: { 204: 'The swarm has forgotten the target and its key. The backups there stay.' },
+    errors: [500, 503],
+  }),
+  run: operation({
+    tag: 'Skep',
+    id: 'BackupRun',
+    summary: 'Start backups now',
+    query: {
+      name: text('Name of a service or stack. If absent, all backups start.'),
+      check: flagArgument('Checks the repositories and deletes old backups instead.'),
+    },
+    responses: { 202: { description: 'The backups are requested.', schema: StartedBackupsSchema } },
+    errors: [400, 404, 500, 503],
+  }),
+  snapshots: operation({
+    tag: 'Skep',
+    id: 'BackupSnapshotList',
+    summary: 'List the backups of a volume',
+    query: { name: text('Name of a volume, a host path, or `(swarm)`.'), replica },
+    required: ['name'],
+    responses: {
+      200: { description: 'The copies in the target, oldest first.', schema: list(BackupSnapshotSchema) },
+    },
+    errors: [400, 404, 500, 503],
+  }),
+  restoreVolumes: operation({
+    tag: 'Skep',
+    id: 'BackupRestoreVolumes',
+    summary: 'Restore volumes from a backup',
+    description:
+      'Starts a move whose files come from the target. The tasks stop only after the files are verified. Replaced files stay under another name.',
+    body: VolumeRestoreRequestSchema,
+    responses: { 202: { description: 'The move.', schema: VolumeMoveSchema } },
+    errors: [400, 404, 409, 500, 503],
+  }),
+  restoreSwarm: operation({
+    tag: 'Skep',
+    id: 'BackupRestoreSwarm',
+    summary: 'Restore a swarm from its target',
+    description:
+      'This node becomes the only manager of the swarm, with its built images. Tasks wait for their data. Refused if the node is in a swarm.',
+    body: SwarmRestoreRequestSchema,
+    responses: { 200: { description: 'The swarm has been restored.', schema: BackupManifestSchema } },
+    errors: [400, 500, 503],
+  }),
+}

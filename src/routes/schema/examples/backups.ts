@@ -1,0 +1,27 @@
+import type { Examples } from './example.js'
+import { at } from './objects.js'
+import { aManifest, aMove } from './skep.js'
+
+const target = { url: '/mnt/backups', key: 'SWMKEY-1-7ol7WBUpAjzyqLRBYzBAzHC4wRvCK2tR0mJJ2VUXNXA' }
+const idle = { activity: 'idle', doneBytes: 0, totalBytes: 0, problem: '', lastSuccessAt: at('09:30:12') }
+const ofDatabase = { name: 'db.1', volumes: ['db_data'], lost: [], hostname: 'node-1', schedule: '@daily' }
+
+export const backupExamples: Examples = {
+  BackupTargetSet: { body: target },
+  BackupRun: { query: { name: 'db' }, response: { names: ['db.1', '(swarm)'] } },
+  BackupList: {
+    response: { target: target.url, backups: [{ ...ofDatabase, ...idle, sizeBytes: 2_147_483_648 }] },
+  },
+  BackupSnapshotList: {
+    query: { name: 'db_data' },
+    response: [
+      { id: '5f3a9c1e'.repeat(8), repository: 'services/db', time: at('09:30:02'), sizeBytes: 2_147_483_648 },
+    ],
+  },
+  BackupRestoreVolumes: {
+    body: { names: ['db_data'] },
+    response: { ...aMove, to: aMove.from, restoredFrom: at('09:30:02') },
+  },
+  BackupRestoreSwarm: { body: target, response: aManifest },
+  BackupTargetDelete: {},
+}

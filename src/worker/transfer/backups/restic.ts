@@ -1,0 +1,182 @@
+import { posix } from 'node:path'
+import Type from 'typebox'
+import { SwarmError } from '../../../model/errors.js'
+import type { CopyProgress } from '../../../model/objects.js'
+import { Shape } from '../../../model/shape.js'
+import { parseTime } from '../../../model/time.js'
+import type { Repository } from '../../../wire/calls/backup-calls.js'
+import { readResponse } from '../../engine/responses.js'
+import { targetFolder, type RunCommand } from './container.js'
+
+/**
+ * A snapshot starts as a draft, and counts only once it is published. The host name tells them apart, because restic
+ * can change it beside other backups, while a change of tags needs an exclusive lock.
+ */
+const [draftHost, publishedHost] = ['unfinished', 'skep']
+const retention = '--keep-within 48h --keep-daily 7 --keep-weekly 4 --keep-monthly 6'
+const exitCodes = { noRepository: 10, locked: 11, wrongPassword: 12 } as const
+/** restic retries a request for 15 minutes, with growing pauses. Skep gives up at a pause of this many seconds. */
+const patience = { brief: 2, usual: 20 } as const
+
+const count = Type.Optional(Type.Number())
+const texts = Type.Optional(Type.Array(Type.String()))
+const messageShape = new Shape(
+  Type.Object({
+    total_bytes: count,
+    bytes_done: count,
+    bytes_restored: count,
+    total_bytes_processed: count,
+    snapshot_id: Type.Optional(Type.String()),
+  }),
+)
+const summary = Type.Optional(Type.Object({ total_bytes_processed: count }))
+const snapshotsShape = new Shape(
+  Type.Array(Type.Object({ id: Type.String(), time: Type.String(), paths: texts, tags: texts, summary })),
+)
+
+class ResticError extends SwarmError {
+  readonly exitCode: number
+
+  constructor(message: string, exitCode = 1) {
+    super('FailedPrecondition', message)
+    this.exitCode = exitCode
+  }
+}
+
+const endedWith = (error: unknown, exitCode: number) =>
+  error instanceof ResticError && error.exitCode === exitCode
+
+interface ResticOptions {
+  readonly patienceS?: number
+  readonly onOutput?: (line: string) => void
+}
+
+/** Restic's commands for one repository. Methods throw `SwarmError`: FailedPrecondition if restic fails. */
+export class Restic {
+  /** The progress of the running `save` or `restore`. */
+  progress: CopyProgress = { doneBytes: 0, totalBytes: 0 }
+  readonly #repository: Repository
+  readonly #run: RunCommand
+  readonly #signal: AbortSignal
+
+  constructor(repository: Repository, run: RunCommand, signal: AbortSignal) {
+    this.#repository = repository
+    this.#run = run
+    this.#signal = signal
+  }
+
+  /** Creates the repository unless it exists. Otherwise writes a lock, to show that it can be written. */
+  async open(): Promise<void> {
+    await this.#restic(['cat', 'config'], { patienceS: patience.brief }).catch((error: unknown) => {
+      if (!endedWith(error, exitCodes.noRepository)) throw error
+      return this.#restic(['init'], { patienceS: patience.brief })
+    })
+  }
+
+  /** Lists the published snapshots, oldest first. It takes no lock, so a dead host's lock cannot delay a restore. */
+  async list() {
+    let json = ''
+    const args = ['snapshots', '--no-lock', '--host', publishedHost]
+    await this.#restic(args, { patienceS: patience.brief, onOutput: (line) => (json += line) })
+    return readResponse(snapshotsShape, 'restic snapshots', json)
+      .map(({ id, time, paths = [], tags = [], summary }) => {
+        return { id, timeMs: parseTime(time) ?? 0, paths, tags, bytes: summary?.total_bytes_processed ?? 0 }
+      })
+      .sort((a, b) => a.timeMs - b.timeMs)
+  }
+
+  /**
+   * Saves a draft. It fails if a file is unreadable.
+   * @param paths must be absolute, or restic drops the owner of their roots.
+   * @param mayCreate false if the repository must exist, because it has had backups.
+   */
+  async save(paths: readonly string[], tags: readonly string[], mayCreate: boolean) {
+    const { url } = this.#repository
+    const args = ['backup', '--host', draftHost, '--group-by', 'paths,tags', '--tag', tags.join(), ...paths]
+    const result = await this.#copy(args).catch(async (error: unknown) => {
+      if (!mayCreate || !endedWith(error, exitCodes.noRepository)) throw error
+      if (url.startsWith('/') && !(await this.#succeeds('test', '-e', `${targetFolder}/swarm/config`)))
+        throw new ResticError(`${url} is not the folder that the managers use: mount it on all nodes`)
+      await this.#restic(['init'])
+      return this.#copy(args)
+    })
+    return { id: result.snapshot_id ?? '', bytes: result.total_bytes_processed ?? 0 }
+  }
+
+  publish(draftId: string): Promise<void> {
+    return this.#restic(['rewrite', '--new-host', publishedHost, draftId])
+  }
+
+  /**
+   * Restores one file or folder of a snapshot into `folder`, verifies it, and flushes it.
+   * @returns its size in bytes.
+   */
+  async restore(id: string, path: string, folder: string): Promise<number> {
+    // As the root of a restore, the folder would lose its owner.
+    const [parent, pattern] = [posix.dirname(path), posix.basename(path).replace(/[[\]*?\\]/g, '\\$&')]
+    const flags = ['--no-lock', '--sparse', '--verify', '--include', `/${pattern}`, '--target', folder]
+    const { total_bytes: bytes = 0 } = await this.#copy(['restore', `${id}:${parent}`, ...flags])
+    if (await this.#succeeds('sync', '-f', folder)) return bytes
+    throw new ResticError('cannot flush the restored files: check the disk')
+  }
+
+  /** Checks the repository, and then deletes the drafts and the snapshots that are too old. */
+  async tidy(): Promise<void> {
+    for (const line of [
+      'check --read-data-subset 5%',
+      `forget --host ${draftHost} --unsafe-allow-remove-all`,
+      `forget --host ${publishedHost} --group-by paths,tags ${retention}`,
+      'prune',
+    ])
+      await this.#restic(line.split(' '))
+  }
+
+  async #succeeds(...command: readonly string[]): Promise<boolean> {
+    return (await this.#run(command, { signal: this.#signal })) === 0
+  }
+
+  /** Runs a command that reports its progress, and returns its summary. */
+  async #copy(args: readonly string[]) {
+    let last = '{}'
+    const read = () => readResponse(messageShape, `restic ${args[0]}`, last)
+    const onOutput = (line: string) => {
+      if (!line.startsWith('{')) return
+      last = line
+      const { total_bytes: totalBytes, bytes_done, bytes_restored } = read()
+      if (totalBytes !== undefined)
+        this.progress = { doneBytes: bytes_done ?? bytes_restored ?? 0, totalBytes }
+    }
+    await this.#restic(args, { onOutput })
+    return read()
+  }
+
+  /** Runs a command. If the repository is locked, removes the locks that have expired, and tries once more. */
+  async #restic(args: readonly string[], options: ResticOptions = {}): Promise<void> {
+    await this.#once(args, options).catch(async (error: unknown) => {
+      if (!endedWith(error, exitCodes.locked)) throw error
+      await this.#once(['unlock'], {})
+      await this.#once([...args, '--retry-lock', '10s'], options)
+    })
+  }
+
+  async #once(args: readonly string[], { patienceS = patience.usual, onOutput }: ResticOptions) {
+    const name = `${this.#repository.url}/${this.#repository.path}`
+    let errors: readonly string[] = []
+    const onError = (line: string) => {
+      const [, minutes, seconds, reason] = /retrying after (\d+m)?([\d.]+)s: (.*)/.exec(line) ?? []
+      if (minutes !== undefined || Number(seconds) >= patienceS)
+        throw new ResticError(`cannot use ${name}: ${reason}`)
+      const [, message = line] = /"message":"((?:[^"\\]|\\.)*)"/.exec(line) ?? []
+      if (message.trim() !== '') errors = [...errors.slice(-2), message.replaceAll('\\n', ' ').trim()]
+    }
+    const command = ['restic', '--json', '--cleanup-cache', ...args]
+    const exitCode = await this.#run(command, { signal: this.#signal, onError, onOutput })
+    if (exitCode === 0) return
+    const reasons: Readonly<Record<number, string>> = {
+      [exitCodes.wrongPassword]: `the key does not open ${name}: use the key file that created it`,
+      [exitCodes.noRepository]: `there is no repository at ${name}: check the URL, or start a new one with 'skep backup target'`,
+    }
+    const reason = `restic ${args[0]} on ${name} ended with code ${exitCode}: ${errors.join('; ')}`
+    throw new ResticError(reasons[exitCode] ?? reason, exitCode)
+  }
+}

@@ -1,0 +1,64 @@
+import assert from 'node:assert/strict'
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, before, suite, test } from 'node:test'
+import { BackupLab, describeData, fillData } from '../lib/backup-lab.js'
+import { eventually } from '../lib/eventually.js'
+import { needs } from '../lib/needs.js'
+
+// The soak tests `backup-faults` and `backup-rebuild` have three hosts. `sim/cluster/backups` has the races.
+
+suite('backups with real restic and S3', { skip: needs('cli', 'engine', 'nftables', 'conda') }, () => {
+  const lab = new BackupLab()
+  const site = join(lab.folder, 'site')
+  let tree: string
+  const dataPath = async () =>
+    (await lab.hosts.host(1).docker.ok('volume inspect -f {{.Mountpoint}} shop_data')).trim()
+
+  before(async () => {
+    await lab.boot([{ engine: 'docker' }])
+    await lab.cluster.init(1, ['--autolock'])
+    await lab.hosts.host(1).docker.ok('volume create shop_data')
+    await fillData(await dataPath(), 1)
+    tree = await describeData(await dataPath())
+    mkdirSync(site)
+    const labels = `-l com.docker.stack.namespace=shop -l skep.backup=@yearly -l skep.backup.mode=stop -l 'skep.backup.before=echo dumped >/site/dump'`
+    const mounts = `--mount src=shop_data,dst=/data --mount type=bind,src=${site},dst=/site`
+    await lab.run(
+      `docker service create -d --no-resolve-image --name shop_db --stop-signal KILL ${labels} ${mounts} busybox sleep 9999`,
+    )
+  })
+  after(() => lab.stop())
+
+  test('a wrong key changes nothing, and plain restic restores what Skep has saved', async () => {
+    await lab.follow('skep backup target')
+    const target = `skep backup target ${lab.bucket.url} --credentials aws.ini`
+    assert.match(
+      await lab.run(`${target} --key-file other.key`, 1),
+      /the key does not open s3:\S+: use the key file that created it/,
+    )
+    assert.equal(existsSync(join(lab.folder, 'other.key')), false)
+
+    const { id } = await lab.task('shop_db')
+    await eventually('the record', () => lab.state('shop_db.1'))
+    assert.match(await lab.follow('skep backup now'), /^shop_db.1 .*\d s +ok\n\(swarm\) .* ok$/m)
+    assert.notEqual((await lab.task('shop_db')).id, id)
+    await lab.follow('restic restore')
+    assert.equal(await describeData(join(lab.folder, 'restored/volumes/shop_data')), tree)
+    assert.equal(readFileSync(join(lab.folder, 'restored/paths', site, 'dump'), 'utf8'), 'dumped\n')
+  })
+
+  test('bucket and key bring back the swarm, a lost volume and a replaced folder', async () => {
+    await lab.run('docker swarm leave --force && docker volume rm shop_data')
+    rmSync(site, { recursive: true })
+    mkdirSync(site)
+    writeFileSync(join(site, 'other'), '')
+    await lab.follow('skep restore --from')
+    assert.match(await lab.run('skep backup now', 1), /paused until all data is restored/)
+    const output = await lab.run('skep volume restore --lost')
+    assert.equal(await describeData(await dataPath()), tree)
+    assert.equal(await lab.inTask('shop_db', 'ls /site'), 'dump')
+    const [, kept = ''] = /had before are in path (\S+)\.$/m.exec(output) ?? []
+    assert.ok(existsSync(join(kept, 'other')), output)
+  })
+})

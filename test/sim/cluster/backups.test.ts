@@ -1,0 +1,307 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { formatUnlockKey } from '../../../src/ca/index.js'
+import { findProblems } from '../../../src/manager/problems/index.js'
+import { accessTo, swarmJobId, swarmRepository } from '../../../src/model/backups.js'
+import { existingCluster } from '../../../src/model/cluster-of.js'
+import { latestClusterVersion } from '../../../src/model/cluster-version.js'
+import { backupSteps } from '../../../src/model/objects.js'
+import { stackLabel } from '../../../src/model/stack.js'
+import { backupCalls } from '../../../src/wire/calls/backup-calls.js'
+import { firstSeed, isSoak, seedCount } from '../seeds.js'
+import { SimulatedBucket } from './bucket.js'
+import type { Cluster } from './cluster.js'
+import { unfinishedWork } from './convergence.js'
+import { faults } from './faults.js'
+import { Invariants } from './invariants.js'
+import type { Machine } from './machine.js'
+import { Operator } from './operator.js'
+import * as program from './program.js'
+import { simulateHistory } from './simulation.js'
+import { pause } from './world.js'
+
+const build = { ...program, clusterVersion: latestClusterVersion }
+const target = {
+  url: 's3:https://s3/backups',
+  credentials: '',
+  key: formatUnlockKey(Buffer.alloc(32, 1)),
+  image: 'restic',
+}
+const [volume, replica, repository] = ['shop_data', 'shop_db.1', 'stacks/shop']
+const maxStopMs = 15_000
+/** The time for an election. */
+const marginMs = 10_000
+const hourMs = 3600_000
+
+/** A swarm with a bucket, and a database that stops for its backups. It fails the seed if the database loses data. */
+class Shop {
+  readonly cluster: Cluster
+  readonly operator: Operator
+  readonly bucket: SimulatedBucket
+  /** The machine with the database's data, as the finished moves and restores say. */
+  #home: Machine | undefined
+  readonly #seenMoves = new Set<string>()
+
+  constructor(cluster: Cluster) {
+    this.cluster = cluster
+    this.operator = new Operator(cluster, new Invariants(cluster))
+    this.bucket = new SimulatedBucket(cluster.world)
+    cluster.equip = (machine) => (machine.bucket = this.bucket)
+    this.bucket.onPublish = ({ paths, isTorn, machine }) => {
+      if (paths.includes('/swarm')) return
+      if (isTorn) cluster.world.fail(new Error('a backup was published that was made while the database ran'))
+      if (machine !== this.home.name) cluster.world.fail(new Error(`a backup has the old copy on ${machine}`))
+    }
+  }
+
+  get view() {
+    return this.cluster.leader?.manager?.view
+  }
+
+  get job() {
+    return this.view?.backups.get(replica)
+  }
+
+  get home(): Machine {
+    for (const { id, state, to } of this.cluster.managers.flatMap(({ view }) => view.volumeMoves.list())) {
+      if (state !== 'done' || this.#seenMoves.has(id)) continue
+      this.#seenMoves.add(id)
+      this.#home = this.cluster.machines.find(({ name }) => name === to.hostname)
+    }
+    return this.#home ?? assert.fail('the database has not started')
+  }
+
+  async start(
+    roles: readonly ('manager' | 'worker')[],
+    labels: Readonly<Record<string, string>>,
+  ): Promise<void> {
+    const { cluster, operator } = this
+    await operator.init(build)
+    for (const role of roles) assert.ok(await operator.join(build, role))
+    for (const machine of cluster.machines) this.watch(machine)
+    const Labels = {
+      [stackLabel]: 'shop',
+      'skep.backup.mode': 'stop',
+      'skep.backup.max-stop': `${maxStopMs}ms`,
+      ...labels,
+    }
+    const Mounts = [{ Type: 'volume', Source: volume, Target: '/data' }]
+    const ContainerSpec = { Image: 'app:1', Mounts, Labels: { 'skep.sim.stop': '500ms' } }
+    const spec = {
+      Name: 'shop_db',
+      Labels,
+      Mode: { Replicated: { Replicas: 1 } },
+      TaskTemplate: { ContainerSpec },
+    }
+    const { control, view, calleeOf } = cluster.leader?.manager ?? assert.fail('no leader')
+    const request = { repository: accessTo(target, swarmRepository), swarmId: existingCluster(view).id }
+    await calleeOf(view.nodes.list()[0]?.id ?? '').call(backupCalls.open, request)
+    await control.setBackupTarget({ target })
+    await control.createService({ spec })
+    await this.settle()
+  }
+
+  watch(machine: Machine): void {
+    machine.engine.onStart(() => {
+      this.#home ??= machine
+      if (this.home !== machine)
+        this.cluster.world.fail(new Error(`the database starts without its data on ${machine.name}`))
+    })
+  }
+
+  problems(): string {
+    const manager = this.cluster.leader?.manager ?? assert.fail('no leader')
+    const facts = { view: manager.view, nowMs: manager.clock.nowMs(), unixMs: 0, hasLeader: true }
+    const { open } = findProblems({ ...facts, managerStatus: (node) => manager.managerStatus(node) })
+    return open.flatMap(({ kind, text }) => (kind === 'backup' ? text : [])).join('\n')
+  }
+
+  async until(what: string, condition: () => boolean, timeoutMs = 300_000, everyMs = 100): Promise<void> {
+    const isMet = await this.cluster.until(timeoutMs, condition, everyMs)
+    assert.ok(
+      isMet,
+      `waited in vain for ${what}: ${unfinishedWork(this.cluster).join()} ${JSON.stringify(this.job)}`,
+    )
+  }
+
+  settle(): Promise<void> {
+    const isIdle = () =>
+      this.view?.backups.list().every(({ run, isRequested }) => !run && !isRequested) === true
+    return this.until('the swarm to rest', () => isIdle() && unfinishedWork(this.cluster).length === 0)
+  }
+
+  async request(check = false): Promise<void> {
+    await (this.cluster.leader?.manager ?? assert.fail('no leader')).control.startBackup({
+      name: 'shop',
+      check,
+    })
+  }
+
+  async backUp(): Promise<void> {
+    const { length } = this.bucket.published(repository)
+    await this.request()
+    await this.settle()
+    assert.equal(this.job?.failure, undefined)
+    assert.ok(this.bucket.published(repository).length > length)
+  }
+
+  async restore(node = ''): Promise<string> {
+    const { id = '', time = '' } = this.bucket.published(repository).at(-1) ?? {}
+    const snapshot = { repository, id, atMs: Date.parse(time), bytes: 0 }
+    const { control } = this.cluster.leader?.manager ?? assert.fail('no leader')
+    return (await control.restoreVolume({ names: [volume], as: '', node, replica, snapshot })).id
+  }
+
+  /** Breaks the leader, the database's node or the bucket. @returns what repairs it. */
+  harm(victim: (typeof victims)[number]): () => unknown {
+    const { cluster, bucket } = this
+    if (victim === 'bucket') {
+      bucket.isDown = true
+      return () => (bucket.isDown = false)
+    }
+    const fault = faults[cluster.world.chance.pick(['kill', 'power loss', 'isolation'])] ?? assert.fail()
+    return fault(cluster, (victim === 'leader' ? cluster.leader : undefined) ?? this.home)
+  }
+}
+
+const victims = ['leader', 'node', 'bucket'] as const
+
+function history(name: string, play: (shop: Shop) => Promise<void>): void {
+  test(name, async () => {
+    for (let seed = firstSeed; seed < firstSeed + seedCount(1); seed++) {
+      const { failure } = await simulateHistory(seed, (cluster) => play(new Shop(cluster)))
+      assert.equal(failure, undefined, `seed ${seed}: ${failure}`)
+    }
+  })
+}
+
+history('a fault in any step ends the stop in time, and publishes no partial copy', async (shop) => {
+  const { cluster } = shop
+  await shop.start(['manager', 'manager'], { 'skep.backup': '@yearly' })
+  for (const [at, step] of backupSteps.entries()) {
+    for (const victim of isSoak || step === 'copying changes'
+      ? victims
+      : [cluster.world.chance.pick(victims)]) {
+      await shop.request()
+      await shop.until(
+        step,
+        () => backupSteps.findIndex((one) => one === shop.job?.run?.step) >= at,
+        60_000,
+        1,
+      )
+      const repair = shop.harm(victim)
+      await pause(cluster.world, maxStopMs + marginMs)
+      const held = cluster.leader?.manager?.view.localVolumes.list().filter(({ hold }) => hold !== undefined)
+      assert.deepEqual(
+        held,
+        [],
+        `the database is still stopped after a fault of the ${victim} in the step ${step}`,
+      )
+      await repair()
+      await shop.settle()
+    }
+  }
+  await shop.backUp()
+})
+
+history('backups follow moves, and restores end under faults', async (shop) => {
+  const { cluster } = shop
+  const { chance } = cluster.world
+  await shop.start(['manager', 'manager'], { 'skep.backup': '@yearly' })
+  await shop.backUp()
+  const other = () => chance.pick(cluster.machines.filter((machine) => machine !== shop.home))
+  await shop.request()
+  await shop.until('the first copy', () => shop.job?.run?.step === 'copying')
+  const to = other()
+  await cluster.leader?.manager?.control.moveVolume({ name: volume, to: to.name, replace: true })
+  await shop.settle()
+  assert.equal(shop.bucket.published(repository).at(-1)?.machine, to.name)
+
+  for (const victim of victims) {
+    const home = chance.pick(cluster.machines)
+    const id = await shop.restore(home.name)
+    await pause(cluster.world, chance.below(3500))
+    const repair = shop.harm(victim)
+    await pause(cluster.world, chance.below(20_000))
+    await repair()
+    await shop.settle()
+    assert.equal(shop.view?.volumeMoves.get(id)?.state, 'done')
+    assert.equal(shop.home, home)
+  }
+
+  const lost = shop.home
+  const lostId = lost.membership?.identity.nodeId
+  lost.losePower()
+  await shop.until('the loss', () => shop.view?.nodes.get(lostId)?.status.state === 'down')
+  await shop.request()
+  await shop.until('the failure', () =>
+    /shop_db.1 failed: volume shop_data is on host., which is down/.test(shop.problems()),
+  )
+  await shop.restore()
+  await shop.until('the database', () =>
+    shop.home.engine.containers().some(({ state }) => state === 'running'),
+  )
+  await cluster.start(lost)
+  await shop.until('a retry', () => shop.cluster.leader !== undefined && shop.job?.failure === undefined)
+  await shop.settle()
+  assert.notEqual(shop.home, lost)
+})
+
+history('schedules run by themselves, and the status notices a backup that hangs', async (shop) => {
+  const { cluster, bucket } = shop
+  await shop.start([], { 'skep.backup': '0 3 * * *' })
+  const counts = () => [repository, swarmRepository].map((name) => bucket.published(name).length)
+  const after = async (durationMs: number) => {
+    cluster.skip(durationMs)
+    await pause(cluster.world, 11_000)
+    await shop.settle()
+    return counts()
+  }
+  assert.deepEqual(await after(2 * hourMs), [0, 1])
+  assert.deepEqual(await after(2 * hourMs), [1, 2])
+  assert.deepEqual(await after(9 * hourMs), [1, 3])
+  // The first of January is a Thursday.
+  assert.equal((await after(3 * 24 * hourMs))[0], 2)
+  assert.notEqual(shop.view?.backups.get(`(check of ${repository})`)?.last, undefined)
+
+  bucket.isDown = true
+  await shop.request()
+  await pause(cluster.world, 5000)
+  const [manager = assert.fail()] = cluster.machines
+  manager.kill()
+  cluster.skip(7 * hourMs)
+  await cluster.start(manager)
+  await pause(cluster.world, 20_000)
+  assert.match(shop.problems(), /^the backup of shop_db.1 is overdue/)
+  bucket.isDown = false
+  await shop.settle()
+  assert.equal(shop.problems(), '')
+})
+
+history('a rebuilt swarm starts nothing and saves nothing until its data is back', async (shop) => {
+  const { cluster, bucket } = shop
+  await shop.start(['worker'], { 'skep.backup': '* * * * *', 'skep.sticky': 'prefer' })
+  await shop.backUp()
+  for (const machine of cluster.machines) machine.losePower()
+  const fresh = cluster.add(build)
+  // The restored Raft log has other entries at the same indexes.
+  cluster.observers.length = 0
+  cluster.machines.splice(0, 2)
+  shop.watch(fresh)
+  await cluster.start(fresh)
+  const node = fresh.node ?? assert.fail()
+  const addresses = { listenAddr: '', advertiseAddr: fresh.address }
+  const wrong = { ...target, key: formatUnlockKey(Buffer.alloc(32, 2)) }
+  await assert.rejects(node.restoreFrom(wrong, Infinity, addresses), /the key does not open/)
+  await node.restoreFrom(target, Infinity, addresses)
+  const saved = JSON.stringify([...bucket.repositories])
+  await pause(cluster.world, 150_000)
+  assert.equal(JSON.stringify([...bucket.repositories]), saved)
+  assert.match(shop.problems(), /all backups are paused until shop_db.1 has shop_data again/)
+  await shop.operator.tidy()
+  await shop.restore()
+  await shop.settle()
+  assert.equal(shop.home, fresh)
+  await shop.backUp()
+  assert.equal(shop.view?.backups.get(swarmJobId)?.failure, undefined)
+})

@@ -1,0 +1,103 @@
+import assert from 'node:assert/strict'
+import { sleep } from '../../../src/env/env.js'
+import type { IoEnv } from '../../../src/env/io.js'
+import { formatTime } from '../../../src/model/time.js'
+import type { SimWorld } from '../../../src/worker/engine/sim/world.js'
+import type { EngineMount } from '../../../src/worker/engine/types.js'
+import type { ResticPlace } from '../../../src/worker/transfer/index.js'
+import type { World } from './world.js'
+
+export interface SimulatedSnapshot {
+  readonly id: string
+  readonly time: string
+  readonly host: string
+  readonly paths: readonly string[]
+  readonly tags: readonly string[]
+  readonly machine: string
+  /** Whether a container had the volume during the copy. */
+  readonly isTorn: boolean
+  readonly archive: string | undefined
+}
+
+const archivePath = '/data/swarm/state/swarm.backup'
+const exitCodes = { noRepository: 10, wrongPassword: 12 }
+
+/** Stands in for restic and its target. It understands the commands that Skep runs, and takes time for each. */
+export class SimulatedBucket {
+  readonly repositories = new Map<string, { readonly password: string; snapshots: SimulatedSnapshot[] }>()
+  /** While true, all commands hang. */
+  isDown = false
+  /** Gets each snapshot that becomes a backup. */
+  onPublish: (snapshot: SimulatedSnapshot) => void = () => undefined
+  readonly #world: World
+  #serial = 0
+
+  constructor(world: World) {
+    this.#world = world
+  }
+
+  published(repository: string): readonly SimulatedSnapshot[] {
+    return this.repositories.get(repository)?.snapshots.filter(({ host }) => host === 'skep') ?? []
+  }
+
+  placeOn(machine: { readonly name: string; readonly engine: SimWorld }, env: IoEnv): ResticPlace {
+    const writersOf = (mounts: readonly EngineMount[]) =>
+      machine.engine
+        .containers()
+        .filter(
+          ({ spec, state }) =>
+            state === 'running' && mounts.some(({ Source = '' }) => spec.volumes.includes(Source)),
+        )
+    return ({ path, password }, mounts, _signal, work) =>
+      work(async (command, { signal, onOutput }) => {
+        const [verb = '', ...args] = command.filter(
+          (word) => !['restic', '--json', '--cleanup-cache'].includes(word),
+        )
+        const option = (name: string) => args[args.indexOf(name) + 1] ?? ''
+        const time = formatTime(env.nowMs())
+        let isTorn = false
+        for (
+          let steps = this.#world.chance.between(5, verb === 'backup' ? 50 : 10);
+          steps > 0 || this.isDown;
+          steps--
+        ) {
+          isTorn ||= writersOf(mounts).length > 0
+          await sleep(env, 100, signal)
+        }
+        if (verb === 'sync') return 0
+        if (verb === 'init') this.repositories.set(path, { password, snapshots: [] })
+        const repository = this.repositories.get(path)
+        if (repository === undefined) return exitCodes.noRepository
+        if (repository.password !== password) return exitCodes.wrongPassword
+        const { snapshots } = repository
+        const find = (id = '') =>
+          snapshots.find((one) => id.startsWith(one.id)) ?? assert.fail(`${verb} of a deleted snapshot`)
+        const id = String(++this.#serial).padStart(64, '0')
+        const host = option(verb === 'rewrite' ? '--new-host' : '--host')
+        if (verb === 'backup') {
+          const [paths, tags] = [args.filter((word) => word.startsWith('/')), option('--tag').split(',')]
+          snapshots.push({
+            id,
+            time,
+            host,
+            paths,
+            tags,
+            machine: machine.name,
+            isTorn,
+            archive: env.files.read(archivePath),
+          })
+          onOutput?.(JSON.stringify({ snapshot_id: id, total_bytes_processed: 1 }))
+        } else if (verb === 'rewrite') {
+          snapshots.push({ ...find(args.at(-1)), id, host })
+          this.onPublish(find(id))
+        } else if (verb === 'snapshots') onOutput?.(JSON.stringify(this.published(path)))
+        else if (verb === 'restore' && option('--include') === '/state') {
+          env.files.makeFolder('/data/swarm/state')
+          await env.files.write(archivePath, find(args[0]).archive ?? '', 0o600)
+        } else if (verb === 'forget' && host !== 'skep')
+          repository.snapshots = snapshots.filter((one) => one.host !== host)
+        this.#world.count(`restic ${verb}`)
+        return 0
+      })
+  }
+}
