@@ -9,13 +9,13 @@ import type { Duplex } from 'node:stream'
 import type { Env } from '../../../env/env.js'
 import { closeWhenGone, onHalfClose } from '../../../env/half-close.js'
 import { engineUnreachable, keepOpen } from './connection.js'
-import { refusedUpgrade, requestForEngine } from './upgrade-request.js'
+import { bodyOfUpgrade, refusedUpgrade, serialized } from './upgrade-request.js'
 
 /**
  * Proxies a client's request to the engine, and the engine's response to the client, unchanged.
  *
  * Plain requests go through Node's HTTP parser on both sides, because the client's connection may also carry requests
- * for Skep. Upgraded connections are piped as raw bytes, and only the response status is parsed.
+ * for Skep. Upgraded connections are piped as raw bytes, once the response's head shows a hijack.
  */
 
 const hopByHop = new Set([
@@ -167,11 +167,10 @@ function pipeUpgrade(env: Env, engine: Duplex, { request, socket, head, path }: 
     engine.destroy()
     return
   }
-  void requestForEngine(request, socket, head, path).then((whole) => {
+  void bodyOfUpgrade(request, socket, head).then(({ body, rest }) => {
     // Write headers and body together, because dockerd passes a body that arrives late to the container's stdin.
-    engine.write(whole)
-    socket.pipe(engine)
-    relayUpgrade(engine, socket)
+    engine.write(serialized(request, path, body))
+    relayUpgrade(engine, socket, rest)
   }, fail)
   // When one side has closed completely, close the other too.
   socket.once('close', () => engine.destroy())
@@ -181,21 +180,30 @@ function pipeUpgrade(env: Env, engine: Duplex, { request, socket, head, path }: 
 }
 
 /**
- * Pipes the engine's output to the client. If the engine refuses the upgrade, stops forwarding the client's bytes,
- * because its next request would bypass Skep's routes.
+ * Pipes the engine's output to the client. The client's input, which starts with `rest`, waits until the engine has
+ * hijacked the connection. The engine would otherwise read it as further requests, which bypass Skep's routes.
  */
-function relayUpgrade(engine: Duplex, socket: Duplex): void {
-  let seen = Buffer.alloc(0)
+function relayUpgrade(engine: Duplex, socket: Duplex, rest: Buffer): void {
+  let seen = ''
   const onHead = (chunk: Buffer) => {
-    seen = Buffer.concat([seen, chunk.subarray(0, 16)])
-    if (seen.length < 12) return
+    seen += chunk.toString('latin1')
+    const end = seen.indexOf('\r\n\r\n')
+    if (end === -1) return
     engine.off('data', onHead)
-    const status = seen.toString('latin1', 9, 12)
-    if (status === '101' || status === '200') return
-    socket.unpipe(engine)
-    socket.resume()
-    engine.end()
+    if (isHijack(seen.slice(0, end))) {
+      engine.write(rest)
+      socket.pipe(engine)
+    } else {
+      socket.resume()
+      engine.end()
+    }
   }
   engine.on('data', onHead)
   engine.pipe(socket)
+}
+
+/** Some engines hijack with the status 200. Unlike the response to a detached exec, that one announces no end. */
+function isHijack(head: string): boolean {
+  const [, status] = head.split(' ')
+  return status === '101' || (status === '200' && !/^(content-length|transfer-encoding):/im.test(head))
 }

@@ -33,23 +33,12 @@ export async function bodyOfUpgrade(
   return { body: Buffer.concat([parsed, rest.subarray(0, missing)]), rest: rest.subarray(missing) }
 }
 
-/** Serializes an upgrade request for the engine, with its body and what followed it. Throws as `bodyOfUpgrade` does. */
-export async function requestForEngine(
-  request: IncomingMessage,
-  socket: Duplex,
-  head: Buffer,
-  path: string,
-): Promise<Buffer> {
-  const { body, rest } = await bodyOfUpgrade(request, socket, head)
-  return Buffer.concat([headOf(request, path, body), body, rest])
-}
-
 const offers = ['upgrade', 'connection', 'http2-settings']
 
 /** Serializes the request without its upgrade headers, so that the same server can handle it as a plain request. */
 export async function ordinaryRequest(request: IncomingMessage, head: Buffer): Promise<Buffer> {
   const parsed = await readAll(request)
-  return Buffer.concat([headOf(request, request.url ?? '/', parsed, offers), parsed, head])
+  return Buffer.concat([serialized(request, request.url ?? '/', parsed, offers), head])
 }
 
 /** A complete HTTP response that refuses an upgrade. @param status such as `403 Forbidden` */
@@ -61,10 +50,11 @@ export function refusedUpgrade(status: string, message: string): string {
   )
 }
 
-function headOf(
+/** Serializes a request with its body, but `without` the headers that have these lower-case names. */
+export function serialized(
   request: IncomingMessage,
   path: string,
-  parsed: Buffer,
+  body: Buffer,
   without: readonly string[] = [],
 ): Buffer {
   const lines = [`${request.method ?? 'POST'} ${path} HTTP/${request.httpVersion}`]
@@ -72,9 +62,9 @@ function headOf(
     const name = request.rawHeaders[index] ?? ''
     if (without.includes(name.toLowerCase())) continue
     // Node.js has already decoded the chunked body, so send its length instead of `Transfer-Encoding`.
-    if (parsed.length > 0 && name.toLowerCase() === 'transfer-encoding')
-      lines.push(`Content-Length: ${parsed.length}`)
+    if (body.length > 0 && name.toLowerCase() === 'transfer-encoding')
+      lines.push(`Content-Length: ${body.length}`)
     else lines.push(`${name}: ${request.rawHeaders[index + 1] ?? ''}`)
   }
-  return Buffer.from(`${lines.join('\r\n')}\r\n\r\n`, 'latin1')
+  return Buffer.concat([Buffer.from(`${lines.join('\r\n')}\r\n\r\n`, 'latin1'), body])
 }

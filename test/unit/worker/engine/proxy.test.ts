@@ -302,29 +302,29 @@ describe('pass-through', () => {
     assert.equal((await read(socket)).toString(), 'echo')
   })
 
-  it('closes the connection after a refused upgrade, so that no request bypasses the routes', async () => {
-    await open()
-    const paths: (string | undefined)[] = []
-    rig.handler = (request, response) => {
-      paths.push(request.url)
-      response.end('should not be')
-    }
-    onUpgrade((request, socket) => {
-      paths.push(request.url)
-      socket.write('HTTP/1.1 404 Not Found\r\nContent-Length: 2\r\n\r\nno')
-      // Acts like a server that keeps the connection open for the next request.
-      socket.once('end', () => socket.end())
-      socket.resume()
+  for (const [what, response] of Object.entries({
+    'a refused upgrade': '404 Not Found\r\nContent-Length: 2\r\n\r\nno',
+    'a detached exec': '200 OK\r\nContent-Length: 0\r\n\r\n',
+    'a chunked response': '200 OK\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n',
+  })) {
+    it(`closes the connection after ${what}, so that no request bypasses the routes`, async () => {
+      await open()
+      let smuggled = ''
+      onUpgrade((_request, socket, first) => {
+        smuggled += String(first)
+        // Acts like a server that keeps the connection open for the next request.
+        socket.write(`HTTP/1.1 ${response}`)
+        socket.on('data', (chunk) => (smuggled += String(chunk))).once('end', () => socket.end())
+      })
+      const next = 'GET /v1.41/services HTTP/1.1\r\nHost: x\r\n\r\n'
+      const socket = connect({ path: socketPath, allowHalfOpen: true })
+      socket.write(upgradeHead('/exec/a/start') + next)
+      await until(socket, response)
+      socket.end(next)
+      assert.equal((await read(socket)).toString(), '')
+      assert.equal(smuggled, '')
     })
-    const socket = connect({ path: socketPath, allowHalfOpen: true })
-    socket.write(upgradeHead('/containers/a/attach'))
-    const received = await until(socket, '\r\n\r\nno')
-    assert.match(received, /^HTTP\/1\.1 404/)
-    socket.write('GET /v1.41/services HTTP/1.1\r\nHost: x\r\n\r\n')
-    assert.equal((await read(socket)).toString(), '')
-    socket.destroy()
-    assert.deepEqual(paths, ['/v1.41/containers/a/attach'])
-  })
+  }
 
   it('closes the connection to the engine when an upgraded client disconnects', async () => {
     await open()
