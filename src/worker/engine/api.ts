@@ -1,7 +1,7 @@
 import { SwarmError } from '../../model/errors.js'
 import { filtersQuery, type ListFilters } from '../../model/filters.js'
 import type { PullEvent, PullProgress } from '../../model/pull-progress.js'
-import { bodyOf, DockerClient, tolerating, type SendOptions } from './client.js'
+import { bodyOf, DaemonError, DockerClient, tolerating, type SendOptions } from './client.js'
 import { readLines } from './docker/multiplexed.js'
 import type { HostEngine } from './interface.js'
 import {
@@ -14,6 +14,7 @@ import {
   imageShape,
   infoShape,
   networksShape,
+  podmanRemovalShape,
   readProgress,
   readResponse,
   volumeShape,
@@ -102,9 +103,16 @@ export class EngineApi extends DockerClient {
     return this.read(imageListShape, 'GET', '/images/json')
   }
 
-  /** Removes a name or an image, without force. Its untagged parents stay, because they may be a user's. */
+  /**
+   * Removes a name, and the image too if that was its last name. Never forces the removal. Untagged parents stay, because
+   * they may be a user's, or the cache of a builder.
+   */
   async removeImage(image: string): Promise<void> {
-    await this.send('DELETE', `/images/${image}?noprune=1`)
+    if (this.engine.kind !== 'podman') return void (await this.send('DELETE', `/images/${image}?noprune=1`))
+    // Podman 4.3 ignores `noprune` in Docker's call. Its own call reports a refusal with status 200.
+    const path = `/libpod/images/remove?images=${encodeURIComponent(image)}&noprune=true`
+    const { Errors, ExitCode } = await this.read(podmanRemovalShape, 'DELETE', path)
+    if (Errors?.[0] !== undefined) throw new DaemonError(ExitCode === 1 ? 404 : 409, Errors[0])
   }
 
   diskUsage(signal: AbortSignal): Promise<EngineDiskUsage> {

@@ -231,6 +231,9 @@ export const imageShape = new Shape(
 )
 export type ImageInspect = Spec<typeof imageShape.schema>
 
+/** `DELETE /libpod/images/remove`. The exit code is that of `podman rmi`: 1 if the image does not exist. */
+export const podmanRemovalShape = new Shape(Type.Object({ Errors: texts, ExitCode: Type.Integer() }))
+
 /** The response to `GET /system/df`. A size of -1 is unknown. */
 export const diskUsageShape = new Shape(
   Type.Object({

@@ -1,19 +1,12 @@
-import { Type } from 'typebox'
 import type { Env } from '../../../env/env.js'
 import { filtersQuery } from '../../../model/filters.js'
 import { EngineApi, fullId, imageQuery, transferImage } from '../../engine/api.js'
 import { infoShape, type EngineInfo } from '../../engine/responses.js'
 import type { HostEngine } from '../../engine/index.js'
-import { SwarmError } from '../../../model/errors.js'
-import { Shape } from '../../../model/shape.js'
 import type { Platform } from '../../../model/spec/index.js'
 
 /** `/info` is slow, because dockerd runs programs to answer it. Its folders and store change only with a restart. */
 const infoKeptMs = 60_000
-
-const podmanRemovalShape = new Shape(
-  Type.Object({ Errors: Type.Optional(Type.Union([Type.Array(Type.String()), Type.Null()])) }),
-)
 
 export interface ImageDetails {
   /** The image ID, in the form `sha256:…`. */
@@ -99,16 +92,8 @@ export class EngineImages {
     await this.#api.send('POST', `/images/${reference}/tag?${imageQuery('repo', name)}`)
   }
 
-  /**
-   * Removes a tag, and the image too if that was its last tag. Never forces the removal. Untagged parents stay, because
-   * they are the cache of Podman and of Docker's legacy builder.
-   */
-  async remove(reference: string): Promise<void> {
-    if (this.#api.engine.kind !== 'podman') return this.#api.removeImage(reference)
-    // Podman 4.3 ignores `noprune` in Docker's call. Its own call reports a refusal with status 200.
-    const path = `/libpod/images/remove?${query({ images: reference, noprune: 'true' })}`
-    const { Errors } = await this.#api.read(podmanRemovalShape, 'DELETE', path)
-    if (Errors?.[0] !== undefined) throw new SwarmError('Unknown', Errors[0])
+  remove(reference: string): Promise<void> {
+    return this.#api.removeImage(reference)
   }
 
   /** Docker accepts plain HTTP on loopback by itself. Podman needs `tlsVerify`. */

@@ -1,0 +1,20 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { EngineApi } from '../../../../src/worker/engine/api.js'
+import { FakeEngine } from '../../routes/fake-backend.js'
+
+test("Podman removes an image through its own call, which keeps the image's parents", async () => {
+  const engine = new FakeEngine()
+  engine.kind = 'podman'
+  const remove = (ExitCode: number, Errors: readonly string[] | null) => {
+    engine.respond = () => ({ status: 200, json: { ExitCode, Errors } })
+    return new EngineApi(engine).removeImage('app:1')
+  }
+  await remove(0, null)
+  assert.deepEqual(
+    engine.calls.map(({ path }) => path),
+    ['/libpod/images/remove?images=app%3A1&noprune=true'],
+  )
+  await assert.rejects(remove(1, ['app:1: image not known']), { status: 404 })
+  await assert.rejects(remove(2, ['image is in use by a container']), { status: 409 })
+})
