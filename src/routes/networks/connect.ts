@@ -1,4 +1,5 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import { EngineApi } from '../../worker/engine/api.js'
 import { connectBodyShape } from '../../worker/engine/responses.js'
 import { SwarmError } from '../../model/errors.js'
 import type { RouteContext, WithId } from '../context.js'
@@ -12,19 +13,25 @@ import { localNetworks } from '../local-networks.js'
 
 /** `docker network connect` and `disconnect`. The engine handles its own networks, and rejects malformed requests. */
 export function connectRoutes(app: FastifyInstance, { env, backend: { engine, swarm } }: RouteContext): void {
-  /**
-   * If `ref` names a swarm network, returns the ID of the engine network that backs it on this host. Otherwise returns
-   * undefined, and the request is left to the engine.
-   */
-  const carrierOf = async (ref: string): Promise<string | undefined> => {
-    if (swarm.attachments === undefined) return undefined
+  /** Returns the IDs of the engine's networks that back the swarm network `ref`. Any other network has none. */
+  const carriersOf = async (ref: string): Promise<readonly string[]> => {
+    if (swarm.attachments === undefined) return []
     try {
-      const { owner, engineId } = findNetworkToInspect(await localNetworks(env, engine), undefined, ref, '')
-      return owner === 'swarm' ? engineId : undefined
+      const local = await localNetworks(env, engine)
+      const { owner, network } = findNetworkToInspect(local, undefined, ref, '')
+      return local.flatMap((one) => (owner === 'swarm' && one.network.Id === network.Id ? one.engineId : []))
     } catch (error) {
-      if (error instanceof SwarmError) return undefined
+      if (error instanceof SwarmError) return []
       throw error
     }
+  }
+
+  /** Finds the container's one among several carriers. A fallback bridge stays for as long as containers are on it. */
+  const carrierOf = async (container: string, carriers: readonly string[]): Promise<string | undefined> => {
+    if (carriers.length === 1) return undefined
+    const api = new EngineApi(engine)
+    const joined = (await api.findContainer(container))?.NetworkSettings.Networks ?? {}
+    return (await api.listNetworks()).find(({ Id, Name }) => carriers.includes(Id) && Name in joined)?.Id
   }
 
   const connect = async (request: FastifyRequest<WithId>, reply: FastifyReply) => {
@@ -37,14 +44,13 @@ export function connectRoutes(app: FastifyInstance, { env, backend: { engine, sw
   }
 
   const disconnect = async (request: FastifyRequest<WithId>, reply: FastifyReply) => {
-    const carrier = await carrierOf(request.params.id)
-    if (carrier === undefined) return handOver(engine, request, reply)
+    const carriers = await carriersOf(request.params.id)
+    if (carriers.length === 0) return handOver(engine, request, reply)
     const body = parseForEngine(await readBody(env, request.raw, request.routeOptions.bodyLimit))
-    const path = `/networks/${carrier}/disconnect`
-    const call = () => engine.call({ method: 'POST', path, body })
-    const response = connectBodyShape.validate(body)
-      ? await swarm.attachments?.update(body.Container, call)
-      : undefined
+    const container = connectBodyShape.validate(body) ? body.Container : undefined
+    const carrier = (container && (await carrierOf(container, carriers))) || carriers.at(-1)
+    const call = () => engine.call({ method: 'POST', path: `/networks/${carrier}/disconnect`, body })
+    const response = container === undefined ? undefined : await swarm.attachments?.update(container, call)
     return relay(reply, response ?? (await call()))
   }
 

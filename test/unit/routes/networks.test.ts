@@ -3,6 +3,7 @@ import { describe, test, type TestContext } from 'node:test'
 import { SwarmError } from '../../../src/model/errors.js'
 import { predefinedNetworkLabel } from '../../../src/model/objects.js'
 import { TaskState } from '../../../src/model/task-state.js'
+import { driverName } from '../../../src/worker/dataplane/attach/index.js'
 import { aNetwork, aNode, aService, aTask, newObject } from '../../lib/builders.js'
 import { activeManager, inactive, testApp, type TestApp } from './fake-backend.js'
 
@@ -383,6 +384,30 @@ describe('networks of the cluster and of the host', () => {
       assert.deepEqual([path, body], [`/networks/${carrier.Id}/disconnect`, { Container: 'box' }], ref)
     }
     assert.deepEqual(told, ['update box', 'update box', 'update box'])
+  })
+
+  test('a container is disconnected from the fallback bridge that it is still on, not from its successor', async (t) => {
+    const app = await networkApp(t)
+    attachTo(app)
+    const Labels = { 'skep.network.id': 'net1', 'skep.network.name': 'web' }
+    const carriers = [
+      local(localId('7'), 'web', { Labels }),
+      local(localId('8'), 'web.net1', { Labels, Driver: driverName }),
+    ]
+    for (const { Id, Name } of carriers) {
+      const container = {
+        Id: 'box',
+        State: { Status: 'running', Running: true, Pid: 7, ExitCode: 0, Error: '', StartedAt: '' },
+        Config: { Image: 'busybox', Tty: false },
+        NetworkSettings: { Networks: { bridge: {}, [Name]: {} } },
+      }
+      app.engine.respond = ({ method, path }) => ({
+        status: 200,
+        json: method !== 'GET' ? undefined : path.startsWith('/networks') ? [bridge, ...carriers] : container,
+      })
+      assert.equal(await outcome(app, 'POST', '/networks/web/disconnect', { Container: 'box' }), '200')
+      assert.equal(app.engine.calls.at(-1)?.path, `/networks/${Id}/disconnect`)
+    }
   })
 
   test('a manager shows the members of a cluster network on all nodes', async (t) => {
