@@ -61,7 +61,8 @@ export class RegistryLink implements EngineLink {
     })
     if (isPushed) return
     const archive = Readable.from(await this.#images.save(id, signal))
-    await storeArchive(archive, target).finally(() => archive.destroy())
+    const manifest = await storeArchive(archive, target).finally(() => archive.destroy())
+    target.addManifest(Buffer.from(JSON.stringify(manifest)))
   }
 
   async pull(

@@ -1,12 +1,16 @@
 import { createHash } from 'node:crypto'
 import { posix } from 'node:path'
-import { buffer } from 'node:stream/consumers'
+import { buffer, text } from 'node:stream/consumers'
+import { pipeline } from 'node:stream/promises'
+import { createGunzip } from 'node:zlib'
 import { Type } from 'typebox'
+import { memoize } from '../../../env/memoize.js'
 import { readTar, tarEnd, tarHeader, tarPadding, type TarEntry } from '../../../env/tar.js'
-import { SwarmError } from '../../../model/errors.js'
+import { errorText, SwarmError } from '../../../model/errors.js'
 import { hexOf } from '../../../model/local-images.js'
 import { Shape } from '../../../model/shape.js'
-import { blobsOf, maxManifestBytes, type Descriptor } from './manifest.js'
+import type { BlobStore } from './blob-store.js'
+import { blobsOf, maxManifestBytes, writeManifest, type BlobId, type Descriptor, type ImageManifest, type ManifestFile } from './manifest.js'
 import type { PullSource, PushTarget } from './registry.js'
 
 /** Converts between blobs and the archives of `docker save`. Behaviour: moby/docker-image-spec, v1.3. */
@@ -17,36 +21,41 @@ const listingShape = new Shape(
 )
 /** Matches the configs and layers: in OCI's layout since Docker 25, and in the older ones of Docker and Podman. */
 const blobName = /^blobs\/sha256\/(?<hex>[0-9a-f]{64})$|^[0-9a-f]{64}(\.json|\.tar|\/layer\.tar)$/
-const maxEntries = 10_000
+const limits = { files: 2000, layers: 128, configBytes: 1024 * 1024 }
+const configShape = new Shape(
+  Type.Object({ rootfs: Type.Object({ diff_ids: Type.Array(Type.String(), { maxItems: limits.layers }) }) }),
+)
 const compressions = { '1f8b': '+gzip', '28b52ffd': '+zstd' }
 
+type BlobTarget = Pick<PushTarget, 'sizeOf' | 'put'>
+
 /**
- * Hands the image in an archive to `target`, as a push would. If `target` has a blob, the archive's name for it counts,
+ * Hands the blobs of an archive to `target`, and returns its image. If `target` has a blob, the archive's name for it counts,
  * and its content is not checked.
  * @throws {Error} if the archive has no image.
  */
-export async function storeArchive(archive: AsyncIterable<Buffer>, target: PushTarget): Promise<void> {
+export async function storeArchive(archive: AsyncIterable<Buffer>, target: BlobTarget): Promise<ImageManifest> {
   const blobs = new Map<string, Descriptor>()
   /** A layer that occurs twice is a link the second time. */
   const links = new Map<string, string>()
   let listing: Buffer = Buffer.alloc(0)
   for await (const entry of readTar(archive)) {
     const { name, linkTarget } = entry
-    if (blobs.size + links.size > maxEntries) throw new Error('the archive has too many files')
+    if (blobs.size + links.size > limits.files) throw new Error('the archive has too many files')
     if (name === listingName && entry.sizeBytes <= maxManifestBytes) listing = await buffer(entry.content)
     else if (linkTarget !== '') links.set(name, posix.join(posix.dirname(name), linkTarget))
     else if (blobName.test(name)) blobs.set(name, await storeBlob(entry, target))
   }
   const [image] = listingShape.parse(listing.toString()) ?? []
-  const [config, ...layers] = [image?.Config ?? listingName, ...(image?.Layers ?? [])].map((name) => {
+  const blobOf = (name: string) => {
     const blob = blobs.get(links.get(name) ?? name)
     if (blob === undefined) throw new Error(`the archive of the image lacks ${name}`)
     return blob
-  })
-  target.addManifest(Buffer.from(JSON.stringify({ config, layers })))
+  }
+  return { config: blobOf(image?.Config ?? listingName), layers: (image?.Layers ?? []).map(blobOf) }
 }
 
-async function storeBlob({ name, sizeBytes, content }: TarEntry, target: PushTarget): Promise<Descriptor> {
+async function storeBlob({ name, sizeBytes, content }: TarEntry, target: BlobTarget): Promise<Descriptor> {
   let head = ''
   async function* watched(): AsyncGenerator<Buffer> {
     for await (const chunk of content) {
@@ -60,6 +69,59 @@ async function storeBlob({ name, sizeBytes, content }: TarEntry, target: PushTar
   const blob = isKnown ? { digest: `sha256:${hex}`, size: sizeBytes } : await target.put(watched())
   const [, suffix = ''] = Object.entries(compressions).find(([magic]) => head.startsWith(magic)) ?? []
   return { ...blob, mediaType: `application/vnd.oci.image.layer.v1.tar${suffix}` }
+}
+
+/**
+ * Stores the image in an untrusted archive. Each layer must be in it, with the content that the config names. So the
+ * sender can neither claim an image that it lacks, nor spoil one that another stack will use. Call it within
+ * `BlobStore.add`.
+ * @throws {SwarmError} InvalidArgument; FailedPrecondition if the disk has no room.
+ */
+export async function receiveUpload(archive: AsyncIterable<Buffer>, blobs: BlobStore): Promise<ManifestFile> {
+  try {
+    const image = await storeArchive(archive, { sizeOf: () => undefined, put: (content) => blobs.put(content) })
+    const diffIds = await diffIdsOf(image.config, blobs)
+    if (diffIds.length !== image.layers.length) throw new Error('its config names other layers')
+    const unpackOnce = memoize(unpack)
+    const sizes: number[] = []
+    for (const [at, layer] of image.layers.entries()) {
+      const { digest, size } = await unpackOnce(layer, blobs)
+      if (digest !== diffIds[at]) throw new Error(`it lacks the layer ${diffIds[at]}`)
+      sizes.push(size)
+    }
+    return writeManifest(image, sizes)
+  } catch (error) {
+    if (error instanceof SwarmError) throw error
+    throw new SwarmError('InvalidArgument', `invalid archive of an image: ${errorText(error)}`, { cause: error })
+  }
+}
+
+/** Returns the digests that a config demands of its layers, without their compression. */
+async function diffIdsOf({ digest, size }: BlobId, blobs: BlobStore): Promise<readonly string[]> {
+  const config = size > limits.configBytes ? undefined : configShape.parse(await text(blobs.read(digest)))
+  if (config === undefined) throw new Error('its config is too large, or names no layers')
+  // Engines ignore the case of keys, so they could read another value than the one that was checked.
+  const isAmbiguous = (object: object, upperCaseKey: string) =>
+    Object.keys(object).filter((key) => key.toUpperCase() === upperCaseKey).length > 1
+  if (isAmbiguous(config, 'ROOTFS') || isAmbiguous(config.rootfs, 'DIFF_IDS'))
+    throw new Error('its config names its layers twice')
+  return config.rootfs.diff_ids
+}
+
+/** Returns the digest and size of a layer without its compression. */
+async function unpack(layer: Descriptor, blobs: BlobStore): Promise<BlobId> {
+  if (layer.mediaType.endsWith('zstd')) throw new Error('its layers must be plain, or compressed with gzip')
+  if (!layer.mediaType.endsWith('gzip')) return layer
+  const hash = createHash('sha256')
+  let size = 0
+  const gunzip = createGunzip({ chunkSize: 256 * 1024 })
+  await pipeline(blobs.read(layer.digest), gunzip, async (chunks: AsyncIterable<Buffer>) => {
+    for await (const chunk of chunks) {
+      hash.update(chunk)
+      blobs.requireRoom((size += chunk.length))
+    }
+  })
+  return { digest: `sha256:${hash.digest('hex')}`, size }
 }
 
 /**

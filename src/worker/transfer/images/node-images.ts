@@ -15,10 +15,10 @@ import { CopyJob, type CopyContext, type FetchBlob } from './copy-job.js'
 import { EngineCache } from './engine-cache.js'
 import { EngineImages, type ImageDetails } from './engine-images.js'
 import { RegistryLink, type EngineLink } from './engine-link.js'
+import { receiveUpload } from './image-archive.js'
 import { blobsOf, measureLayer, pushedImage, writeManifest, type ImageManifest } from './manifest.js'
 import type { PushTarget } from './registry.js'
 import { SimulatedLink } from './simulated-link.js'
-import { receiveUpload } from './upload.js'
 
 /** How long an image stays without a service, by its last use. The leader's list may predate a deployment. */
 const graceMs = { deploy: 30_000, stage: 60 * 60_000 }

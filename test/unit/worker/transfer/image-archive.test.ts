@@ -1,39 +1,74 @@
 import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
+import { silentLog } from '../../../../src/env/log.js'
+import { systemFiles } from '../../../../src/env/system-files.js'
+import { systemEnv } from '../../../../src/env/system.js'
 import { tarEnd, tarHeader, tarPadding } from '../../../../src/env/tar.js'
 import { hexOf } from '../../../../src/model/local-images.js'
-import { archiveOf, storeArchive } from '../../../../src/worker/transfer/images/image-archive.js'
-import { digestOf, parseManifest, writeManifest } from '../../../../src/worker/transfer/images/manifest.js'
+import { BlobStore } from '../../../../src/worker/transfer/images/blob-store.js'
+import { archiveOf, receiveUpload, storeArchive } from '../../../../src/worker/transfer/images/image-archive.js'
+import { digestOf, writeManifest } from '../../../../src/worker/transfer/images/manifest.js'
 
 const blobOf = (bytes: Buffer) => ({ mediaType: '', digest: digestOf(bytes), size: bytes.length })
 
-test("an engine's archive gives its layers with their compression, and a known blob is not stored again", async () => {
-  const [config, plain, packed] = [Buffer.from('{}'), Buffer.from('layer'), gzipSync('layer')]
+/** Returns an archive as Docker 25 saves it. */
+function saved(config: Buffer, layers: readonly Buffer[]): Readable {
   const nameOf = (bytes: Buffer) => `blobs/sha256/${hexOf(digestOf(bytes))}`
-  const listing = [{ Config: nameOf(config), Layers: [packed, plain].map(nameOf) }]
+  const listing = [{ Config: nameOf(config), Layers: layers.map(nameOf) }]
   const files = [
-    ...[config, plain, packed].map((bytes) => [nameOf(bytes), bytes] as const),
+    ...[config, ...layers].map((bytes) => [nameOf(bytes), bytes] as const),
     ['manifest.json', Buffer.from(JSON.stringify(listing))] as const,
   ].flatMap(([name, bytes]) => [tarHeader(name, bytes.length, 0o600, 0), bytes, tarPadding(bytes.length)])
+  return Readable.from([...files, tarEnd])
+}
+
+test("an engine's archive gives its layers with their compression, and a known blob is not stored again", async () => {
+  const [config, plain, packed] = [Buffer.from('{}'), Buffer.from('layer'), gzipSync('layer')]
   const stored: Buffer[] = []
-  const types: string[] = []
-  await storeArchive(Readable.from([...files, tarEnd]), {
+  const { layers } = await storeArchive(saved(config, [packed, plain]), {
     sizeOf: (digest) => (digest === digestOf(packed) ? packed.length : undefined),
     put: async (content) => {
       const bytes = await buffer(Readable.from(content))
       stored.push(bytes)
       return blobOf(bytes)
     },
-    addManifest: (bytes) => types.push(...(parseManifest(bytes)?.layers ?? []).map((one) => one.mediaType)),
   })
   assert.deepEqual(stored, [config, plain])
   assert.deepEqual(
-    types.map((type) => type.split('.').at(-1)),
+    layers.map(({ mediaType }) => mediaType.split('.').at(-1)),
     ['tar+gzip', 'tar'],
   )
+})
+
+test('an upload must have the layers that its config names', async (context) => {
+  const folder = mkdtempSync(join(tmpdir(), 'skep-upload-'))
+  context.after(() => rmSync(folder, { recursive: true }))
+  const blobs = new BlobStore({ ...systemEnv(silentLog), files: systemFiles }, folder)
+  const upload = (config: object, layers = [Buffer.from('own')]) =>
+    blobs.add(() => receiveUpload(saved(Buffer.from(JSON.stringify(config)), layers), blobs))
+  const [own, foreign] = [digestOf(Buffer.from('own')), digestOf(Buffer.from('foreign'))]
+  const naming = (...diff_ids: string[]) => ({ rootfs: { diff_ids } })
+  const { layers } = await upload(naming(foreign, own), [gzipSync('foreign'), Buffer.from('own')])
+  assert.deepEqual(
+    layers.map(({ annotations }) => annotations?.['skep.unpacked-size']),
+    ['7', '3'],
+  )
+  await assert.rejects(upload(naming(foreign)), /lacks the layer/)
+  await assert.rejects(upload(naming(own, foreign)), /names other layers/)
+  const zstd = Buffer.from('28b52ffd', 'hex')
+  await assert.rejects(upload(naming(digestOf(zstd)), [zstd]), /must be plain/)
+  // Only Go reads these keys.
+  for (const config of [
+    { ...naming(own), RootFS: { diff_ids: [foreign] } },
+    { rootfs: { diff_ids: [own], DIFF_IDS: [foreign] } },
+  ])
+    await assert.rejects(upload(config), /names its layers twice/)
 })
 
 test('an archive for an engine breaks off if a holder sends other content', async () => {
