@@ -1,4 +1,5 @@
 import { SwarmError } from './errors.js'
+import type { ServiceSpec } from './spec/index.js'
 
 /** The roles of users, weakest first. Each may do everything that those before it may. */
 export const userRoles = ['view', 'deploy', 'admin'] as const
@@ -19,6 +20,10 @@ export const localCallerName = 'local'
 
 /** The service label with which nodes know that a deployer has written a spec. */
 export const confinedLabel = 'skep.confined'
+
+export function confined(spec: ServiceSpec): ServiceSpec {
+  return { ...spec, Labels: { ...spec.Labels, [confinedLabel]: 'true' } }
+}
 
 /** The kinds of grants, each with the form of its value. */
 export const grantForms = {

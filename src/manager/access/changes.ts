@@ -1,4 +1,4 @@
-import { isNamedAfter, refusalError } from '../../model/access.js'
+import { confined, confinedLabel, isNamedAfter, refusalError } from '../../model/access.js'
 import { SwarmError } from '../../model/errors.js'
 import { parseImageReference } from '../../model/image-reference.js'
 import type { Service, User } from '../../model/objects.js'
@@ -34,7 +34,13 @@ export function checkChanges(write: UserWrite): void {
   for (const change of changes) {
     if (!isAllowed(write, change))
       throw new SwarmError('PermissionDenied', `${user.id} may not change ${change.table} outside its stacks`)
-    if (change.table === 'services') dropLoginOfOthers(tx, change.before, change.after, sentLogins)
+    if (change.table !== 'services') continue
+    const { before, after } = change
+    if (before === undefined || after === undefined) continue
+    if (hasLoginOfOthers(before, after, sentLogins)) tx.update('services', after.id, { registryAuth: undefined })
+    // A rollback can restore an administrator's spec, whose volumes and image no node would check.
+    if (after.spec !== before.spec && after.spec.Labels?.[confinedLabel] === undefined)
+      tx.update('services', after.id, { spec: confined(after.spec) })
   }
 }
 
@@ -133,22 +139,15 @@ function tasksOf(tx: Tx, { spec: { Mode: { Replicated, ReplicatedJob: job } = {}
  * A service keeps its registry login through updates. With another image, a deployer could send an administrator's login
  * to its own registry, or pull the private images of others. So a stored login stays only with its repository.
  */
-function dropLoginOfOthers(
-  tx: Tx,
-  before: Service | undefined,
-  after: Service | undefined,
-  sentLogins: readonly unknown[],
-): void {
-  if (before === undefined || after?.registryAuth === undefined || sentLogins.includes(after.registryAuth))
-    return
+function hasLoginOfOthers(before: Service, after: Service, sentLogins: readonly unknown[]): boolean {
+  if (after.registryAuth === undefined || sentLogins.includes(after.registryAuth)) return false
   const repositoryOf = (spec?: ServiceSpec) => {
     const { domain, path } = parseImageReference(spec?.TaskTemplate?.ContainerSpec?.Image ?? '') ?? {}
     return `${domain}/${path}`
   }
   const isFor = (login: string | undefined, spec?: ServiceSpec) =>
     login === after.registryAuth && repositoryOf(spec) === repositoryOf(after.spec)
-  if (!isFor(before.registryAuth, before.spec) && !isFor(before.previousRegistryAuth, before.previousSpec))
-    tx.update('services', after.id, { registryAuth: undefined })
+  return !isFor(before.registryAuth, before.spec) && !isFor(before.previousRegistryAuth, before.previousSpec)
 }
 
 /** @throws {SwarmError} FailedPrecondition if an administrator starts a stack whose volumes another stack's user could reach. */

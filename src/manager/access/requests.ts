@@ -1,4 +1,4 @@
-import { confinedLabel, isNamedAfter, refusalError } from '../../model/access.js'
+import { confined, isNamedAfter, refusalError } from '../../model/access.js'
 import { SwarmError } from '../../model/errors.js'
 import type { User } from '../../model/objects.js'
 import type { NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec/index.js'
@@ -39,10 +39,7 @@ function confinersOf(user: User, view: View): Confiners {
   }
   const service = (sent: ServiceSpec, declared?: Set<string>) => {
     const scope = scopeOf('service', sent, declared)
-    const spec = withoutAutomaticNames(
-      { ...sent, Labels: { ...sent.Labels, [confinedLabel]: 'true' } },
-      scope,
-    )
+    const spec = withoutAutomaticNames(confined(sent), scope)
     mustAllowSpec(user, scope, 'service', spec, isNew('service', spec))
     return spec
   }
