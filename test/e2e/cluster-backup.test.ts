@@ -9,6 +9,7 @@ import { eventually } from '../lib/eventually.js'
 import { fill, inventory } from '../lib/inventory.js'
 import { needs } from '../lib/needs.js'
 import { skep } from '../lib/skep-cli.js'
+import { addUser, callAs, ok } from '../lib/users.js'
 
 /** A short heartbeat, so that a lost node is marked as down after four periods. */
 const quickHeartbeats = ['--dispatcher-heartbeat', '1s']
@@ -52,12 +53,16 @@ test(
     await cluster.init(1, quickHeartbeats)
     await cluster.join(3, 'worker')
     await fill(one)
+    const port = cluster.port + 8
+    await skep(one, ['label', `skep.access.listen=:${port}`])
+    const ci = await addUser(one.skepd, 'ci', 'deploy', ['shop'])
     const before = await inventory(one)
 
     const made = await skep(one, ['backup', '-o', backup, '--key-file', keyFile, '--format', 'json'])
     assert.equal(made.code, 0, made.stderr)
     assert.equal((JSON.parse(made.stdout) as { lockedBy: string }).lockedBy, 'backupKey')
     assert.match((await skep(one, ['doctor'])).stdout, /^ {2}ok {4}backup +the last one is from \d/m)
+    assert.equal((await skep(one, ['user', 'rm', 'ci'])).code, 0)
     await one.docker.ok('config create after-the-backup -', 'x')
     assertSealed(backup, await unsealed(one))
     assert.match((await skep(one, ['backup', '-o', backup])).stderr, /exists already/)
@@ -87,6 +92,8 @@ test(
     )
     const restored = await restore('--key-file', keyFile)
     assert.equal(restored.code, 0, restored.stderr)
+    assert.match(restored.stderr, /The backup has these users: ci\. Run 'skep user rm'/)
+    await eventually('the revived user', () => ok(callAs(ci, { host: two.address, port }), 'GET', '/services'))
     assert.deepEqual(await inventory(two), before)
     assert.equal((await cluster.list(2)).length, 2)
     assert.match(await two.docker.ok('info --format {{.Swarm.NodeAddr}}'), new RegExp(two.address))
@@ -118,7 +125,7 @@ test(
     await back.docker.ok('swarm leave')
     const where = ['--advertise-addr', back.address, '--listen-addr', back.clusterAddr]
     const again = await skep(back, ['restore', locked, ...where])
-    assert.match(again.stdout, /Its manager is locked: docker swarm unlock/)
+    assert.match(again.stdout, /Its manager is locked: docker swarm unlock\. Then check with 'skep user ls'/)
     assert.match(await back.docker.fails('node ls'), /Swarm is encrypted and needs to be unlocked/)
     await back.docker.ok('swarm unlock', `${unlockKey}\n`)
     assert.deepEqual(await inventory(back), before)

@@ -5,6 +5,8 @@ import { existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
+import { connect } from 'node:tls'
+import { WebSocket } from 'ws'
 import { unpackDebian } from '../lib/debian-packages.js'
 import { eventually } from '../lib/eventually.js'
 import { ImageLab, imageStores } from '../lib/image-lab.js'
@@ -12,7 +14,7 @@ import { needs } from '../lib/needs.js'
 import { condaProgram } from '../lib/packages.js'
 import { skepPath } from '../lib/programs.js'
 import { skep } from '../lib/skep-cli.js'
-import { addUser, callAs, callAsRoot } from '../lib/users.js'
+import { addUser, callAs, callAsRoot, ok, type UserTls } from '../lib/users.js'
 import { assertNoWayOut, createOtherStack } from '../lib/ways-out.js'
 import { isSoak } from '../sim/seeds.js'
 
@@ -170,6 +172,42 @@ test('a deployer on real engines', { skip }, async (t) => {
     for (const host of lab.hosts.all) assert.doesNotMatch(await host.docker.ok('volume ls'), /stolen/)
   })
 
+  const relays = lab.cluster.nodes.map(({ address }) => {
+    const socketPath = join(home, `${address}.sock`)
+    outside.spawn('relay', process.execPath, ['-e', relay, socketPath, address])
+    return socketPath
+  })
+  await eventually('the relays', () => relays.every(existsSync))
+
+  await t.test('an exec works over a WebSocket, only for its creator, and until that user is removed', async () => {
+    const task = (await taskOf('shop_web')).trim()
+    const colleague = await addUser(leader.skepd, 'colleague', 'deploy', ['shop'])
+    const owner = await addUser(leader.skepd, 'owner', 'deploy', ['shop'])
+    const shells = relays.map(async (path) => {
+      const body = { AttachStdin: true, AttachStdout: true, Tty: true, Cmd: ['sh'] }
+      const { Id } = await ok<{ Id: string }>(callAs(owner, { socketPath: path }), 'POST', `/containers/${task}/exec`, body)
+      const open = async (user: UserTls) => {
+        const createConnection = () => connect({ ...user, path, servername: 'localhost' })
+        const socket = new WebSocket(`wss://localhost/skep/v1/exec/${Id}/ws`, { createConnection })
+        const terminal = { socket, screen: '' }
+        socket.on('message', (data: Buffer) => (terminal.screen += data.toString()))
+        await once(socket, 'open')
+        return terminal
+      }
+      const stolen = await open(colleague)
+      await eventually('the refusal', () => stolen.screen.includes('No such exec instance'))
+      const own = await open(owner)
+      own.socket.send('echo $((6 * 7))\n')
+      await eventually('the answer of the shell', () => own.screen.includes('42'))
+      return own.socket
+    })
+    const sockets = await Promise.all(shells)
+    await ok(admin, 'DELETE', '/skep/v1/users/owner')
+    await eventually('the shells to end', () => sockets.every(({ readyState }) => readyState === WebSocket.CLOSED))
+    const { stdout } = await skep(leader, ['audit', '--stack', 'shop', '--user', 'owner'])
+    assert.equal(stdout.match(/exec shop_web\S+ +ok/g)?.length, 2, stdout)
+  })
+
   await t.test('curl works with the files', async () => {
     await succeeds(`skep user add eve --role view --output eve -H ${leader.skepd.host}`)
     const files = '--cacert eve/ca.pem --cert eve/cert.pem --key eve/key.pem'
@@ -182,14 +220,7 @@ test('a deployer on real engines', { skip }, async (t) => {
   await t.test('no way leads out of the stack', { skip: !isSoak && 'only in the long form' }, async () => {
     await lab.on(1, 'service rm shop_web shop_idle shop_thief shop_cached shop_control')
     const user = await addUser(leader.skepd, 'mallory', 'deploy', ['shop'])
-    const deployers = await Promise.all(
-      lab.cluster.nodes.map(async ({ address }) => {
-        const socketPath = join(home, `${address}.sock`)
-        outside.spawn('relay', process.execPath, ['-e', relay, socketPath, address])
-        await eventually('the relay', () => existsSync(socketPath))
-        return callAs(user, { socketPath })
-      }),
-    )
+    const deployers = relays.map((socketPath) => callAs(user, { socketPath }))
     await assertNoWayOut(admin, deployers, await createOtherStack(admin, 0))
   })
 })

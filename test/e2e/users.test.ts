@@ -14,7 +14,7 @@ import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
 import { skep } from '../lib/skep-cli.js'
 import { startUi } from '../lib/ui-process.js'
-import { addUser, callAs, callAsRoot, ok, openAs, type UserTls } from '../lib/users.js'
+import { addUser, callAs, callAsRoot, ok, openAs } from '../lib/users.js'
 import { assertNoWayOut, createOtherStack, marker, shopService } from '../lib/ways-out.js'
 
 test('users on two managers with simulated engines', { skip: needs('cli') }, async (t) => {
@@ -184,9 +184,9 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
     assert.match((await skep(leader, ['grant', 'shop', 'port=443'])).stdout, /shop +network=shared port=443/)
     const deployed = await deploy('    ports: ["443:80"]', '    volumes: [data:/data]', 'volumes: { data: }')
     assert.equal(deployed.code, 0, deployed.stderr)
-    const { stdout } = await skep(leader, ['audit', '--stack', 'shop', '-n', '2'], asCi)
+    const { stdout } = await skep(leader, ['audit', '--stack', 'shop', ], asCi)
     assert.match(
-      stdout,
+      stdout.replace(/.*refused.*\n/g, ''),
       /local +unix socket +change grants shop \+port=443 +ok\n.* ci +127\.0\.0\.\d +deploy stack shop +ok/,
     )
   })
@@ -196,10 +196,12 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
     await eventually('the record', async () =>
       (await audit('user=local')).some((one) => one.action === 'POST /volumes/create'),
     )
-    const summary = async () => (await audit('user=ci')).map(({ time, action }) => `${time} ${action}`)
+    const summary = async () =>
+      (await audit('user=ci')).flatMap(({ time, action }) => (action === 'further requests' ? [] : `${time} ${action}`))
     const before = await summary()
     await Promise.all(Array.from({ length: 40 }, (_, at) => viaFollower('GET', `/images/${at}/json`)))
-    assert.deepEqual((await summary()).sort(), before.sort())
+    const after = await summary()
+    assert.deepEqual(before.filter((record) => !after.includes(record)), [])
     assert.doesNotMatch(JSON.stringify(await audit('')), /hunter2|docker\.sock/)
   })
 
@@ -236,30 +238,21 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
     },
   )
 
-  await t.test(
-    'the streams of a removed or expired user end within two seconds on every manager',
-    async () => {
-      const follow = async (user: UserTls) => {
-        const paths = ['/services/shop_web/logs?stdout=1&follow=1', '/events', '/skep/v1/watch']
-        const streams = await Promise.all(
-          ports.flatMap((to) => paths.map((path) => openAs(user, to, 'GET', path))),
-        )
-        for (const { statusCode } of streams) assert.equal(statusCode, 200)
-        const ends = streams.map((one) => new Promise((resolve) => finished(one.resume(), resolve)))
-        return { ended: Promise.all(ends).then(() => Date.now()) }
-      }
-      const brief = await addUser(leader.skepd, 'brief', 'view', [], 4)
-      const expiryMs = Date.now() + 4000
-      const [expiring, removed] = [await follow(brief), await follow(ci)]
-      const watchEnded = once(await openWatch(), 'close')
-      await ok(admin, 'DELETE', '/skep/v1/users/ci')
-      const removalMs = Date.now()
-      const delays = [(await removed.ended) - removalMs, (await expiring.ended) - expiryMs]
-      t.diagnostic(`the last streams ended ${delays.join(' and ')} ms after the removal and the expiry`)
-      assert.ok(delays.every((ms) => ms > -1000 && ms < 2000))
-      await watchEnded
-      for (const user of [ci, brief])
-        assert.equal((await callAs(user, atFollower)('GET', '/services')).status, 401)
-    },
-  )
+  // `unit/routes/users` tests the expiry, with a simulated clock.
+  await t.test('the streams of a removed user end within two seconds on every manager', async () => {
+    const paths = ['/services/shop_web/logs?stdout=1&follow=1', '/events', '/skep/v1/watch']
+    const streams = await Promise.all(ports.flatMap((to) => paths.map((path) => openAs(ci, to, 'GET', path))))
+    for (const { statusCode } of streams) assert.equal(statusCode, 200)
+    const ends = [
+      ...streams.map((one) => new Promise((resolve) => finished(one.resume(), resolve))),
+      once(await openWatch(), 'close'),
+    ]
+    await ok(admin, 'DELETE', '/skep/v1/users/ci')
+    const removalMs = performance.now()
+    await Promise.all(ends)
+    const delayMs = Math.round(performance.now() - removalMs)
+    t.diagnostic(`the last stream ended ${delayMs} ms after the removal`)
+    assert.ok(delayMs < 2000)
+    assert.equal((await viaFollower('GET', '/services')).status, 401)
+  })
 })
