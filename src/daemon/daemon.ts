@@ -313,7 +313,11 @@ async function start(
       .discoveryUpstreamPath()
       .then(async (path) => {
         const { serveDiscovery } = await import('./discovery.js')
-        cleanup.add('the discovery socket', await serveDiscovery(env, node, version, path))
+        const close = await serveDiscovery(env, node, path, (socket, task) => {
+          guard.trust(socket)
+          listeners.serve(socket, task)
+        })
+        cleanup.add('the discovery socket', close)
       })
       .catch((error: unknown) => env.log.error({ err: error }, 'cannot serve the discovery socket'))
   }

@@ -7,22 +7,22 @@ import { SwarmError } from '../model/errors.js'
 import { DiscoveryCopy } from '../node/discovery/copy.js'
 import type { ManagerClient } from '../node/membership/manager-client.js'
 import type { Node } from '../node/node.js'
-import { discoveryApi } from '../routes/discovery.js'
+import type { TaskCaller } from '../routes/access/task-requests.js'
 
 /**
- * Serves the read-only API for this node's tasks that have the label `skep.api=discover`.
+ * Passes the connections of this node's tasks that have the label `skep.api=discover` to `serve`.
  * @param path the socket that the relays connect to.
  * @returns a function that stops listening.
  */
 export async function serveDiscovery(
   env: Env,
   node: Node,
-  version: string,
   path: string,
+  serve: (socket: Socket, caller: TaskCaller) => void,
 ): Promise<() => void> {
   // Start a new cache each time the node joins a swarm, so that it never serves data from its previous swarm.
   const copyOf = memoize((managers: ManagerClient) => new DiscoveryCopy(env, managers))
-  const serve = discoveryApi(env, version, () => {
+  const read = () => {
     const managers = node.membership?.managers
     if (managers === undefined)
       throw new SwarmError(
@@ -30,10 +30,10 @@ export async function serveDiscovery(
         `this node cannot ask a manager, because its state is ${node.status().state}`,
       )
     return copyOf(managers).read()
-  })
+  }
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     socket.on('error', () => socket.destroy())
-    readTaskId(socket, (taskId) => serve(socket, taskId))
+    readTaskId(socket, (taskId) => serve(socket, { taskId, read }))
   })
   await rm(path, { force: true })
   await once(server.listen(path), 'listening')

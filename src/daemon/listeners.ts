@@ -6,8 +6,8 @@ import { createServer as createTlsServer, TLSSocket } from 'node:tls'
 import type { Logger } from '../env/log.js'
 import { systemFiles } from '../env/system-files.js'
 import { anonymousCounter, type ConnectionCounter } from '../node/cluster-port/connection-limits.js'
-import { localCallerName, type ApiCaller } from '../model/access.js'
-import type { Callers } from '../routes/access/entrance.js'
+import { localCallerName } from '../model/access.js'
+import type { Caller, Callers } from '../routes/access/entrance.js'
 import type { BrowserGuard } from '../routes/http/browsers.js'
 import { peerUidsOf, type PeerUid } from '../worker/dataplane/netlink/peer-uid.js'
 import { formatAddress } from './banner.js'
@@ -69,7 +69,7 @@ export class Listeners {
   }
 
   /** Passes a connection to the HTTP server. */
-  serve(socket: Socket, caller: ApiCaller): void {
+  serve(socket: Socket, caller: Caller): void {
     this.#options.callers?.set(socket, caller)
     this.#http.emit('connection', socket)
   }

@@ -4,15 +4,17 @@ import type { Duplex } from 'node:stream'
 import { PacedSocket } from './paced-socket.js'
 
 /** The limit of pipelined requests per connection. Docker's clients and browsers send one request at a time. */
-const defaultMaxPipelined = 16
+const maxPipelined = 16
 const maxUpgradeDelayMs = 2000
 
 /** The unfinished responses of each connection, oldest first. */
 const pending = new WeakMap<Duplex, Set<ServerResponse>>()
 const lastResponse = (socket: Duplex) => [...(pending.get(socket) ?? [])].at(-1)
 
+/** Returns the number of requests on a connection whose responses are unfinished. */
+export const unansweredOn = (socket: Duplex): number => pending.get(socket)?.size ?? 0
+
 interface RequestLimits {
-  readonly maxPipelined?: number
   /** If true, a client that half-closes the connection after its request still gets the response. */
   readonly allowHalfOpen?: boolean
   /**
@@ -26,8 +28,7 @@ interface RequestLimits {
  * Protects the server from floods: it reads each connection through a `PacedSocket`, and applies `limitPipelining`.
  * Call this after adding the server's handlers for requests and upgrades, and before adding those for `connection`.
  */
-export function limitRequests(server: Server, limits: RequestLimits = {}): void {
-  const { maxPipelined, allowHalfOpen, isTrusted } = limits
+export function limitRequests(server: Server, { allowHalfOpen, isTrusted }: RequestLimits = {}): void {
   const accept = takeListeners(server, 'connection')
   const pace = (socket: Socket) => {
     const paced: Duplex = new PacedSocket(socket, () => (allowHalfOpen ? lastResponse(paced) : undefined))
@@ -45,14 +46,14 @@ export function limitRequests(server: Server, limits: RequestLimits = {}): void 
       socket.resume()
     })
   })
-  limitPipelining(server, maxPipelined)
+  limitPipelining(server)
 }
 
 /**
  * Closes connections that pipeline too many requests. Node.js would otherwise start all those requests at once, and
  * keep them in memory. Call this after adding the server's handlers.
  */
-export function limitPipelining(server: Server, maxPipelined = defaultMaxPipelined): void {
+export function limitPipelining(server: Server): void {
   const admit = (request: IncomingMessage, response: ServerResponse): boolean => {
     const { socket } = request
     const responses = pending.get(socket) ?? new Set()

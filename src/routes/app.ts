@@ -101,7 +101,7 @@ export function createApp(env: Env, backend: Backend, options: AppOptions = {}):
       request.access = access
       done()
     }
-    const entered = entrance.enter(request.raw, `${request.method} ${request.routeOptions.url}`, reply.raw)
+    const entered = entrance.enter(request.raw, `${request.method} ${request.routeOptions.url}`, reply)
     if (entered instanceof Promise) entered.then(admit, done)
     else admit(entered)
   })

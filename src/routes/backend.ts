@@ -125,7 +125,7 @@ export interface ManagerBackend extends ManagerReader {
     readonly CertIssuerPublicKey: string
   }
   /** Routes use it through `request.access`. */
-  readonly access: Pick<AccessControl, 'restrictionOf' | 'controlAs' | 'note' | 'noteRefusal'>
+  readonly access: Pick<AccessControl, 'restrictionOf' | 'controlAs' | 'note' | 'tryToNote' | 'noteFailure'>
   /** See `Manager.testNotification`. */
   testNotification(): Promise<string>
   /** The images of this manager's own node. */

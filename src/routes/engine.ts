@@ -76,7 +76,7 @@ export function handOverWithBody(
 
 /** A second line of defence, in case a route that reaches the engine is opened to other roles by mistake. */
 function mustBeAdministrator({ access }: FastifyRequest): void {
-  if (access.restriction !== undefined)
+  if (access.role !== 'admin')
     throw new SwarmError('PermissionDenied', 'only an administrator may use the engine')
 }
 

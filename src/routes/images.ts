@@ -44,7 +44,8 @@ export function uploadImageRoute(app: FastifyInstance): void {
         if (body === undefined || Buffer.isBuffer(body))
           throw badRequest(`the body must be the output of docker save, as ${archiveType}`)
         const { images, control } = await access.manager()
-        await access.mustDeploy(stack, `upload image ${stack}`)
+        access.attempt = { action: `upload image ${stack}`, stack }
+        await access.check(() => access.restriction?.mustDeploy(stack))
         // Read what is left before the response, because a client that still sends would get EPIPE.
         const digest = await images
           .receive(body.iterator({ destroyOnReturn: false }))

@@ -17,12 +17,12 @@ const filterKeys = ['id', 'name', 'role', 'membership', 'label', 'node.label']
 export function nodeRoutes(app: FastifyInstance): void {
   app.get<Plain>('/nodes', { schema: operations.list }, async (request, reply) => {
     const filters = Filters.parse(request.query, filterKeys)
-    const manager = await request.access.manager()
+    const manager = await request.access.read()
     return sendList(reply, selectNodes(manager.view.nodes.list(), filters), encoder(manager))
   })
 
   app.get<WithId>('/nodes/:id', { schema: operations.inspect }, async (request, reply) => {
-    const manager = await request.access.manager()
+    const manager = await request.access.read()
     return sendObject(reply, findNode(manager.view, request.params.id), encoder(manager))
   })
 
@@ -44,11 +44,11 @@ export function nodeRoutes(app: FastifyInstance): void {
   })
 }
 
-function encoder(manager: ManagerReader): (node: Node) => Buffer {
+function encoder(manager: Pick<ManagerReader, 'managerStatus'>): (node: Node) => Buffer {
   return (node) => encodeNode(node, manager.managerStatus(node))
 }
 
-export function selectNodes(nodes: readonly Node[], filters: Filters): readonly Node[] {
+function selectNodes(nodes: readonly Node[], filters: Filters): readonly Node[] {
   const roles = filters.words('role', ['worker', 'manager'])
   const memberships = filters.words('membership', ['accepted', 'pending'])
   const selected = nodes.filter((node) => {

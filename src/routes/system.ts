@@ -24,8 +24,8 @@ export function systemRoutes(app: FastifyInstance, { backend }: RouteContext): v
     return pingHeaders(backend, reply).send()
   })
 
-  app.get('/version', { schema: operations.version }, async (_request, reply) =>
-    sendJson(reply, await version(backend)),
+  app.get('/version', { schema: operations.version }, async ({ access }, reply) =>
+    sendJson(reply, await version(backend, access.role !== 'discover')),
   )
 
   app.get('/info', { schema: operations.info }, async ({ access }, reply) =>
@@ -48,8 +48,8 @@ function swarmHeader({ state, controlAvailable }: NodeStatus): string {
   return controlAvailable ? 'active/manager' : 'active/worker'
 }
 
-async function version({ engine, daemon }: Backend): Promise<Json> {
-  const latest = await latestResponse(engine, '/version')
+async function version({ engine, daemon }: Backend, asksEngine: boolean): Promise<Json> {
+  const latest = asksEngine ? await latestResponse(engine, '/version') : undefined
   const response =
     latest === undefined ? { Version: daemon.version, Os: 'linux' } : (contentOf(latest) as Json)
   const versions = { ApiVersion: maxApiVersion, MinAPIVersion: minApiVersion }

@@ -23,14 +23,19 @@ export function taskRoutes(app: FastifyInstance, context: RouteContext): void {
   const wholeLists = new WholeLists()
 
   app.get<Plain>('/tasks', { schema: operations.list }, async (request, reply) => {
-    const { view } = await request.access.manager()
+    const { view } = await request.access.read()
     const filters = Filters.parse(request.query, filterKeys)
     if (filters.isEmpty) {
       // Task JSON embeds networks, so a change to either list must invalidate the cached response.
       const sources = [view.tasks.list(), view.networks.list()] as const
       return wholeLists.send(reply, sources, () => selectTasks(view, filters), encoder(view))
     }
-    return sendList(reply, selectTasks(view, filters), encoder(view))
+    // Discovery hides a task's copy of its service's labels.
+    const labelsOf =
+      request.access.role === 'discover'
+        ? (task: Task) => view.services.get(task.serviceId)?.spec.Labels
+        : undefined
+    return sendList(reply, selectTasks(view, filters, labelsOf), encoder(view))
   })
 
   app.get<WithId>('/tasks/:id', { schema: operations.inspect }, async ({ access, params }, reply) => {
@@ -49,7 +54,7 @@ function encoder(view: View): (task: Task) => Buffer {
 }
 
 /** Returns the tasks that match the filters. @param labelsOf returns the labels to match `label` filters against. */
-export function selectTasks(
+function selectTasks(
   view: View,
   filters: Filters,
   labelsOf = (task: Task): ServiceSpec['Labels'] => task.serviceAnnotations.labels,

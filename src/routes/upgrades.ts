@@ -39,6 +39,7 @@ export function acceptUpgrades(env: Env, server: Server, context: UpgradeContext
     socket.off('error', onError).on('error', onError)
     try {
       context.guard?.check(request, true)
+      context.entrance.mustAllowUpgrades(request)
     } catch (error) {
       socket.end(refusedUpgrade('403 Forbidden', errorText(error)))
       return
@@ -73,8 +74,10 @@ async function prepare(
   checkVersionRange(version)
   const access = await entrance.enter(request, `${request.method} ${route}`)
   const call = remote.find(access, request.method ?? '', path)
+  if (call !== undefined) remote.mustBeAllowed()
+  // An exec got its record when it was created.
+  if (route !== '/exec/:id/start') entrance.note(access, request, 'ok')
   if (call === undefined) return () => engine.upgrade(request, socket, head, path, version)
-  remote.mustBeAllowed()
   return () => remote.upgrade(call, request, socket, head, version)
 }
 

@@ -7,6 +7,7 @@ import { readLabel } from '../model/labels/index.js'
 import type { AuditRecord, User } from '../model/objects.js'
 import type { Spec } from '../model/spec/index.js'
 import { formatTime } from '../model/time.js'
+import { oldestFirst } from '../store/audit.js'
 import type { View } from '../store/store.js'
 import type { Plain, RouteContext, WithId } from './context.js'
 import { wholeNumber } from './http/query.js'
@@ -82,7 +83,7 @@ export function userRoutes(app: FastifyInstance, { backend: { swarm } }: RouteCo
     const records = (await access.manager()).view.audit
       .unsorted()
       .filter((record) => (stack === '' || record.stack === stack) && (user === '' || record.user === user))
-      .sort((a, b) => a.version - b.version)
+      .sort(oldestFirst)
     return sendList(reply, records.slice(Math.max(0, records.length - limit)), encodeRecord)
   })
 }

@@ -94,9 +94,9 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
   }
 
   /** Returns a view of the store, or undefined if this node cannot read it or the API version is too old. */
-  async function viewFor({ apiVersion }: FastifyRequest): Promise<View | undefined> {
+  async function viewFor({ access, apiVersion }: FastifyRequest): Promise<View | undefined> {
     const mayConcern = !isOlderThan(apiVersion, since) && swarm.status().controlAvailable
-    return mayConcern ? viewIfManager(swarm) : undefined
+    return mayConcern ? viewIfManager(access) : undefined
   }
 }
 

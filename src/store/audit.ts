@@ -5,11 +5,13 @@ import type { AuditRecord } from '../model/objects.js'
 import type { Tx } from './transaction.js'
 
 /** An action that a caller has done or tried. */
-export type AuditEntry = Pick<AuditRecord, 'action' | 'stack' | 'result'>
+export type AuditAttempt = Pick<AuditRecord, 'action' | 'stack'>
+/** `count` is the number of requests that the entry stands for. Default: 1. */
+export type AuditEntry = AuditAttempt & { readonly result: string; readonly count?: number }
 
 /**
- * Each user has two logs, so that no flood erases another user's records, and no flood of refusals erases a write. These
- * are the numbers of records that a log keeps.
+ * Each user has two logs, so that no flood erases another user's records, and no flood of refusals erases a write.
+ * Failures count as refusals. These are the numbers of records that a log keeps.
  */
 const auditLimits = { writes: 2000, refusals: 500 } as const
 /** A full log loses this many records at once, because finding the oldest means sorting it. */
@@ -18,19 +20,15 @@ const trimStep = 100
 /** Within this time, equal refusals from one address share a record. Beyond `maxDistinctRefusals`, all others share one. */
 const mergeMs = 3_600_000
 const maxDistinctRefusals = 20
-const furtherRefusals = { action: 'further requests', result: 'refused' }
+export const furtherRefusals = { action: 'further requests', result: 'refused or failed' }
 
 const maxTextLength = 200
 
 export const oldestFirst = (a: AuditRecord, b: AuditRecord): number => a.version - b.version
 
-export function isRefusal({ result }: AuditEntry): boolean {
-  return result.startsWith('refused')
-}
-
 /** Adds a record to the audit log. Call it in the transaction of the write that it describes. */
 export function addAuditRecord(env: Env, tx: Tx, { name: user, from }: ApiCaller, given: AuditEntry): void {
-  const kind = isRefusal(given) ? 'refusals' : 'writes'
+  const kind = given.result === 'ok' ? 'writes' : 'refusals'
   const log = `${user}/${kind}`
   let entry: AuditEntry = { ...given, action: printable(given.action), result: printable(given.result) }
   if (kind === 'refusals') {
@@ -46,7 +44,7 @@ export function addAuditRecord(env: Env, tx: Tx, { name: user, from }: ApiCaller
     const same = findSame()
     if (same !== undefined) {
       tx.update('audit', same.id, {
-        count: same.count + 1,
+        count: same.count + (entry.count ?? 1),
         from: same.from === from ? from : 'several addresses',
       })
       return

@@ -93,7 +93,9 @@ test(
     const restored = await restore('--key-file', keyFile)
     assert.equal(restored.code, 0, restored.stderr)
     assert.match(restored.stderr, /The backup has these users: ci\. Run 'skep user rm'/)
-    await eventually('the revived user', () => ok(callAs(ci, { host: two.address, port }), 'GET', '/services'))
+    await eventually('the revived user', () =>
+      ok(callAs(ci, { host: two.address, port }), 'GET', '/services'),
+    )
     assert.deepEqual(await inventory(two), before)
     assert.equal((await cluster.list(2)).length, 2)
     assert.match(await two.docker.ok('info --format {{.Swarm.NodeAddr}}'), new RegExp(two.address))

@@ -179,34 +179,44 @@ test('a deployer on real engines', { skip }, async (t) => {
   })
   await eventually('the relays', () => relays.every(existsSync))
 
-  await t.test('an exec works over a WebSocket, only for its creator, and until that user is removed', async () => {
-    const task = (await taskOf('shop_web')).trim()
-    const colleague = await addUser(leader.skepd, 'colleague', 'deploy', ['shop'])
-    const owner = await addUser(leader.skepd, 'owner', 'deploy', ['shop'])
-    const shells = relays.map(async (path) => {
-      const body = { AttachStdin: true, AttachStdout: true, Tty: true, Cmd: ['sh'] }
-      const { Id } = await ok<{ Id: string }>(callAs(owner, { socketPath: path }), 'POST', `/containers/${task}/exec`, body)
-      const open = async (user: UserTls) => {
-        const createConnection = () => connect({ ...user, path, servername: 'localhost' })
-        const socket = new WebSocket(`wss://localhost/skep/v1/exec/${Id}/ws`, { createConnection })
-        const terminal = { socket, screen: '' }
-        socket.on('message', (data: Buffer) => (terminal.screen += data.toString()))
-        await once(socket, 'open')
-        return terminal
-      }
-      const stolen = await open(colleague)
-      await eventually('the refusal', () => stolen.screen.includes('No such exec instance'))
-      const own = await open(owner)
-      own.socket.send('echo $((6 * 7))\n')
-      await eventually('the answer of the shell', () => own.screen.includes('42'))
-      return own.socket
-    })
-    const sockets = await Promise.all(shells)
-    await ok(admin, 'DELETE', '/skep/v1/users/owner')
-    await eventually('the shells to end', () => sockets.every(({ readyState }) => readyState === WebSocket.CLOSED))
-    const { stdout } = await skep(leader, ['audit', '--stack', 'shop', '--user', 'owner'])
-    assert.equal(stdout.match(/exec shop_web\S+ +ok/g)?.length, 2, stdout)
-  })
+  await t.test(
+    'an exec works over a WebSocket, only for its creator, and until that user is removed',
+    async () => {
+      const task = (await taskOf('shop_web')).trim()
+      const colleague = await addUser(leader.skepd, 'colleague', 'deploy', ['shop'])
+      const owner = await addUser(leader.skepd, 'owner', 'deploy', ['shop'])
+      const shells = relays.map(async (path) => {
+        const body = { AttachStdin: true, AttachStdout: true, Tty: true, Cmd: ['sh'] }
+        const { Id } = await ok<{ Id: string }>(
+          callAs(owner, { socketPath: path }),
+          'POST',
+          `/containers/${task}/exec`,
+          body,
+        )
+        const open = async (user: UserTls) => {
+          const createConnection = () => connect({ ...user, path, servername: 'localhost' })
+          const socket = new WebSocket(`wss://localhost/skep/v1/exec/${Id}/ws`, { createConnection })
+          const terminal = { socket, screen: '' }
+          socket.on('message', (data: Buffer) => (terminal.screen += data.toString()))
+          await once(socket, 'open')
+          return terminal
+        }
+        const stolen = await open(colleague)
+        await eventually('the refusal', () => stolen.screen.includes('No such exec instance'))
+        const own = await open(owner)
+        own.socket.send('echo $((6 * 7))\n')
+        await eventually('the answer of the shell', () => own.screen.includes('42'))
+        return own.socket
+      })
+      const sockets = await Promise.all(shells)
+      await ok(admin, 'DELETE', '/skep/v1/users/owner')
+      await eventually('the shells to end', () =>
+        sockets.every(({ readyState }) => readyState === WebSocket.CLOSED),
+      )
+      const { stdout } = await skep(leader, ['audit', '--stack', 'shop', '--user', 'owner'])
+      assert.equal(stdout.match(/exec shop_web\S+ +ok/g)?.length, 2, stdout)
+    },
+  )
 
   await t.test('curl works with the files', async () => {
     await succeeds(`skep user add eve --role view --output eve -H ${leader.skepd.host}`)

@@ -184,7 +184,7 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
     assert.match((await skep(leader, ['grant', 'shop', 'port=443'])).stdout, /shop +network=shared port=443/)
     const deployed = await deploy('    ports: ["443:80"]', '    volumes: [data:/data]', 'volumes: { data: }')
     assert.equal(deployed.code, 0, deployed.stderr)
-    const { stdout } = await skep(leader, ['audit', '--stack', 'shop', ], asCi)
+    const { stdout } = await skep(leader, ['audit', '--stack', 'shop'], asCi)
     assert.match(
       stdout.replace(/.*refused.*\n/g, ''),
       /local +unix socket +change grants shop \+port=443 +ok\n.* ci +127\.0\.0\.\d +deploy stack shop +ok/,
@@ -197,11 +197,16 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
       (await audit('user=local')).some((one) => one.action === 'POST /volumes/create'),
     )
     const summary = async () =>
-      (await audit('user=ci')).flatMap(({ time, action }) => (action === 'further requests' ? [] : `${time} ${action}`))
+      (await audit('user=ci')).flatMap(({ time, action }) =>
+        action === 'further requests' ? [] : `${time} ${action}`,
+      )
     const before = await summary()
     await Promise.all(Array.from({ length: 40 }, (_, at) => viaFollower('GET', `/images/${at}/json`)))
     const after = await summary()
-    assert.deepEqual(before.filter((record) => !after.includes(record)), [])
+    assert.deepEqual(
+      before.filter((record) => !after.includes(record)),
+      [],
+    )
     assert.doesNotMatch(JSON.stringify(await audit('')), /hunter2|docker\.sock/)
   })
 

@@ -30,7 +30,6 @@ const rowsByCall: Readonly<Record<string, readonly (readonly string[])[]>> = {
   ],
   'src/worker/transfer/images/registry.ts': [['registry for the engine']],
   'src/worker/executor/dockerd/challenge-server.ts': [['challenge port']],
-  'src/routes/discovery.ts': [['discovery socket']],
   'src/routes/web-sockets.ts': [['API over a unix socket']],
   // This server never listens. Its one connection is in memory.
   'src/worker/agent/engine-proxy.ts': [[]],

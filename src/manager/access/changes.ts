@@ -37,7 +37,8 @@ export function checkChanges(write: UserWrite): void {
     if (change.table !== 'services') continue
     const { before, after } = change
     if (before === undefined || after === undefined) continue
-    if (hasLoginOfOthers(before, after, sentLogins)) tx.update('services', after.id, { registryAuth: undefined })
+    if (hasLoginOfOthers(before, after, sentLogins))
+      tx.update('services', after.id, { registryAuth: undefined })
     // A rollback can restore an administrator's spec, whose volumes and image no node would check.
     if (after.spec !== before.spec && after.spec.Labels?.[confinedLabel] === undefined)
       tx.update('services', after.id, { spec: confined(after.spec) })

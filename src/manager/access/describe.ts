@@ -1,5 +1,5 @@
 import { stackOf } from '../../model/stack.js'
-import type { AuditEntry } from '../../store/audit.js'
+import type { AuditAttempt } from '../../store/audit.js'
 import type { View } from '../../store/store.js'
 import type { Control } from '../control/interface.js'
 import { findConfig, findNetwork, findNode, findSecret, findService, findVolume } from '../control/lookup.js'
@@ -36,7 +36,7 @@ const finders: Readonly<Record<string, (view: View, ref: string) => Labelled>> =
  * Describes a write for the audit log, such as `update service shop_web`. It names the object, but never its content.
  * @param view the state before the write.
  */
-export function describeWrite(view: View, write: keyof Control, args: unknown): Omit<AuditEntry, 'result'> {
+export function describeWrite(view: View, write: keyof Control, args: unknown): AuditAttempt {
   const {
     id,
     ref,

@@ -29,16 +29,15 @@ export function guardedControl(env: Env, store: Store, options: ControlOptions, 
       if (entry !== undefined) addAuditRecord(env, tx, caller, entry)
       isRecorded = true
     }
-    const verify = (tx: Tx) => {
-      const user = userOf(tx, caller, tx.nowMs)
-      if (user === undefined || user.role === 'admin') return () => checkNewStacks(tx)
-      const sentLogins = [registryAuth, ...Object.values(registryAuths)]
-      return () => checkChanges({ tx, committed: store.view, user, sentLogins })
-    }
     let checkResult: () => void = () => undefined
     const update: Store['update'] = (write) =>
       store.update((tx) => {
-        checkResult = verify(tx)
+        const user = userOf(tx, caller, tx.nowMs)
+        const sentLogins = [registryAuth, ...Object.values(registryAuths)]
+        checkResult = () =>
+          user === undefined || user.role === 'admin'
+            ? checkNewStacks(tx)
+            : checkChanges({ tx, committed: store.view, user, sentLogins })
         entry ??= { ...describeWrite(tx, name, args), result: 'ok' }
         const result = write(tx)
         checkResult()

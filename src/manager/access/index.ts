@@ -1,10 +1,10 @@
+import { Budget } from '../../env/budget.js'
 import type { Env } from '../../env/env.js'
-import { SerialQueue } from '../../env/serial-queue.js'
 import { memoize } from '../../env/memoize.js'
 import { parseRefusal, type ApiCaller } from '../../model/access.js'
 import { errorText, hasCode, SwarmError } from '../../model/errors.js'
 import type { Task, User } from '../../model/objects.js'
-import { printable, type AuditEntry } from '../../store/audit.js'
+import { furtherRefusals, printable, type AuditAttempt, type AuditEntry } from '../../store/audit.js'
 import type { View } from '../../store/store.js'
 import type { Control, StackPlan } from '../control/interface.js'
 import type { SwarmEvent } from '../events/event.js'
@@ -32,13 +32,19 @@ export interface Restriction {
   readonly mustAllowExec: (task: Task) => void
 }
 
+/** How many refusals and failures of one credential get their own Raft write. The others share one every `sumUpMs`. */
+const refusalShare = { perSecond: 0.1, burst: 50 }
+const sumUpMs = 10_000
+
 /** A manager's access control for the callers of its API. See DESIGN.md. */
 export class AccessControl {
   readonly #env: Env
   readonly #view: View
   readonly #controlOf: (caller: ApiCaller) => Control
-  /** A user's refusals are recorded one at a time, so that a flood crowds out neither writes nor other users. */
-  readonly #refusalsOf = memoize((_user: string) => new SerialQueue())
+  readonly #refusalsOf = memoize((_credential: string) => ({
+    budget: new Budget(this.#env, refusalShare),
+    skipped: 0,
+  }))
 
   /** @param controlAs returns a `Control` that sends a caller's writes to the leader's `guardedControl`. */
   constructor(env: Env, view: View, controlAs: (caller: ApiCaller) => Control) {
@@ -56,22 +62,25 @@ export class AccessControl {
     return user === undefined || user.role === 'admin' ? undefined : restrictionOf(user, this.#view)
   }
 
-  /** Returns the write API of a caller. It records the writes that are refused. */
+  /** Returns the write API of a caller. It records the writes that fail, too. */
   readonly controlAs = memoize((caller: ApiCaller): Control =>
     controlOf(async (name, args) => {
       const write = writeOf(this.#controlOf(caller), name)
       const restriction = this.restrictionOf(caller)
-      if (restriction === undefined) return write(args)
-      const { user, view } = restriction
+      const view = restriction?.view ?? this.#view
       try {
-        const result = await write(confineRequest(user, view, name, args))
+        if (restriction === undefined) return await write(args)
+        const result = await write(confineRequest(restriction.user, view, name, args))
         return name === 'deployStack' ? withNotes(result as StackPlan, restriction.hideOthers(args)) : result
       } catch (error) {
-        if (!(error instanceof SwarmError)) throw error
-        const shown = new SwarmError(error.code, restriction.hideOthers(args)(error.message), {
-          cause: error,
-        })
-        await this.noteRefusal(caller, describeWrite(view, name, args), shown)
+        const shown =
+          restriction !== undefined && error instanceof SwarmError
+            ? new SwarmError(error.code, restriction.hideOthers(args)(error.message), { cause: error })
+            : error
+        const note = () => this.noteFailure(caller, describeWrite(view, name, args), shown)
+        if (hasCode(shown, 'PermissionDenied')) await note()
+        // The write may have failed for lack of a quorum, so the response does not wait for this record.
+        else if ((args as { readonly dryRun?: boolean }).dryRun !== true) void note()
         throw shown
       }
     }),
@@ -82,27 +91,50 @@ export class AccessControl {
     return this.#controlOf(caller).noteRequest(entry)
   }
 
-  /** Records `error` if it refuses the caller. Never rejects. */
-  async noteRefusal(caller: ApiCaller, attempt: Omit<AuditEntry, 'result'>, error: unknown): Promise<void> {
-    const isUnknown = hasCode(error, 'Unauthenticated')
-    if (!isUnknown && !hasCode(error, 'PermissionDenied')) return
-    // The text of an error may quote the request, so the record has only the field.
-    const reason = isUnknown ? 'invalid credential' : (parseRefusal(errorText(error))?.field ?? 'role')
-    // The attempt may name any stack. Its record belongs to the user's own, because their users can read it.
-    const { stacks = [] } = this.#view.users.get(caller.name) ?? {}
-    const stack = stacks.find((own) => own === attempt.stack || stacks.length === 1)
-    const entry = {
-      // A replaced credential shares its successor's log, which it must not fill with different records.
-      action: isUnknown ? 'any request' : printable(attempt.action),
-      ...(stack !== undefined && { stack }),
-      result: printable(`refused: ${reason}`),
-    }
-    await this.#refusalsOf(caller.name)
-      .run(() => this.note(caller, entry))
-      .catch((failure: unknown) =>
-        this.#env.log.warn({ ...caller, ...entry, err: failure }, 'audit: cannot store a record'),
+  /** Like `note`, but limits the writes for refusals and failures. Logs a record that it cannot store. Never rejects. */
+  async tryToNote(caller: ApiCaller, entry: AuditEntry): Promise<void> {
+    const store = (one: AuditEntry) =>
+      this.note(caller, one).catch((error: unknown) =>
+        this.#env.log.info(
+          { user: caller.name, from: caller.from, ...one, notStored: errorText(error) },
+          'audit',
+        ),
       )
+    if (entry.result === 'ok') return store(entry)
+    const refusals = this.#refusalsOf(caller.fingerprint ?? caller.name)
+    if (refusals.budget.waitMs === 0) {
+      refusals.budget.spend(1)
+      return store(entry)
+    }
+    if (refusals.skipped++ > 0) return
+    this.#env.after(sumUpMs, () => {
+      void store({ ...entry, ...furtherRefusals, count: refusals.skipped })
+      refusals.skipped = 0
+    })
   }
+
+  /** Records that an attempt has ended with `error`. Never rejects. */
+  noteFailure(caller: ApiCaller, attempt: AuditAttempt, error: unknown): Promise<void> {
+    // The attempt may name any stack. Its record belongs to the user's own, because their users can read it.
+    const { role, stacks = [] } =
+      caller.fingerprint === undefined ? { role: 'admin' } : (this.#view.users.get(caller.name) ?? {})
+    const stack =
+      role === 'admin' ? attempt.stack : stacks.find((own) => own === attempt.stack || stacks.length === 1)
+    return this.tryToNote(caller, {
+      // A replaced credential shares its successor's log, which it must not fill with different records.
+      action: hasCode(error, 'Unauthenticated') ? 'any request' : printable(attempt.action),
+      ...(stack !== undefined && { stack: printable(stack) }),
+      result: printable(resultOf(error)),
+    })
+  }
+}
+
+/** The text of an error may quote the request, so a record has only its code, or the field that was refused. */
+function resultOf(error: unknown): string {
+  const code = error instanceof SwarmError ? error.code : 'Unknown'
+  if (code === 'Unauthenticated') return 'refused: invalid credential'
+  if (code !== 'PermissionDenied') return `failed: ${code}`
+  return `refused: ${parseRefusal(errorText(error))?.field ?? 'not allowed'}`
 }
 
 const restrictionOf = memoize((user: User, whole: View): Restriction => {

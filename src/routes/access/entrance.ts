@@ -1,22 +1,25 @@
-import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
+import type { FastifyReply } from 'fastify'
 import type { Env } from '../../env/env.js'
 import { socketOf } from '../../env/paced-socket.js'
 import { localCallerName, type ApiCaller } from '../../model/access.js'
-import { errorText, SwarmError } from '../../model/errors.js'
-import type { AuditEntry } from '../../store/audit.js'
+import { SwarmError } from '../../model/errors.js'
 import type { SwarmBackend } from '../backend.js'
 import { OpenRequests } from './open-requests.js'
 import { RequestAccess } from './request-access.js'
 import { mayCall, roleFor } from './roles.js'
+import { refusalOfTask, TaskRequests, type TaskCaller } from './task-requests.js'
 
+export type Caller = ApiCaller | TaskCaller
 /** The caller of each connection. A listener enters it before it passes the connection to the HTTP server. */
-export type Callers = WeakMap<Duplex, ApiCaller>
+export type Callers = WeakMap<Duplex, Caller>
 
 const inProcess: ApiCaller = { name: localCallerName, from: 'this process' }
 
 /** Requests that change nothing, although they are not a GET, and those that continue a recorded exec. */
-const unrecorded = /^(GET|HEAD|OPTIONS) |^POST \/exec\/|^POST \/(auth|containers\/[^/]+\/(wait|resize))$/
+const unrecorded =
+  /^(GET|HEAD|OPTIONS) |^POST \/exec\/|^POST \/(auth|containers\/[^/]+\/(wait|resize)|skep\/v1\/stacks\/[^/]+\/plan)$/
 
 /** Every request and every upgrade passes here first. It learns who calls, and whether that role may. */
 export class Entrance {
@@ -24,6 +27,7 @@ export class Entrance {
   readonly #swarm: SwarmBackend
   readonly #callers: Callers | undefined
   readonly #open: OpenRequests
+  #tasks: TaskRequests | undefined
 
   /** @param callers if omitted, every client is an administrator. */
   constructor(env: Env, swarm: SwarmBackend, callers: Callers | undefined) {
@@ -36,18 +40,28 @@ export class Entrance {
   /**
    * Admits a request. An administrator of the host passes at once, so that it needs no quorum.
    * @param operation as in `roles.ts`.
-   * @param response undefined for an upgrade. If that is refused, serve it as a plain request, which gets the record.
+   * @param reply undefined for an upgrade. If that is refused, serve it as a plain request, which gets the record.
    * @throws {SwarmError} Unauthenticated; PermissionDenied; the errors of `SwarmBackend.manager`.
    */
   enter(
     request: IncomingMessage,
     operation: string,
-    response?: ServerResponse,
+    reply?: FastifyReply,
   ): RequestAccess | Promise<RequestAccess> {
-    const caller = this.#callers === undefined ? inProcess : this.#callers.get(socketOf(request))
-    if (caller === undefined) throw new SwarmError('Unauthenticated', 'this connection has no caller')
-    if (caller.fingerprint !== undefined) return this.#enterAsUser(caller, request, operation, response)
-    return this.#recorded(new RequestAccess(this.#swarm, caller), request, response)
+    const caller = this.#callerOf(request)
+    if ('taskId' in caller) {
+      if (reply === undefined) throw refusalOfTask()
+      this.#tasks ??= new TaskRequests(this.#env)
+      const admitted = this.#tasks.admit(caller, operation, reply)
+      return admitted.then((discovered) => RequestAccess.ofTask(caller.taskId, discovered))
+    }
+    if (caller.fingerprint !== undefined) return this.#enterAsUser(caller, request, operation, reply)
+    return this.#recorded(new RequestAccess(this.#swarm, caller), reply)
+  }
+
+  /** @throws {SwarmError} PermissionDenied for a task. */
+  mustAllowUpgrades(request: IncomingMessage): void {
+    if ('taskId' in this.#callerOf(request)) throw refusalOfTask()
   }
 
   /** Lets a connection in memory act for the caller of a request. */
@@ -55,50 +69,53 @@ export class Entrance {
     this.#callers?.set(socket, caller)
   }
 
+  /** Records a request that is not a write of `Control`. A worker can only log the record. */
+  note({ caller, attempt }: RequestAccess, request: IncomingMessage, result: string): void {
+    const entry = { action: actionOf(request), ...attempt, result }
+    const manager = this.#swarm.localManager()
+    if (manager === undefined) this.#env.log.info({ user: caller.name, from: caller.from, ...entry }, 'audit')
+    else void manager.access.tryToNote(caller, entry)
+  }
+
+  #callerOf(request: IncomingMessage): Caller {
+    const caller = this.#callers === undefined ? inProcess : this.#callers.get(socketOf(request))
+    if (caller === undefined) throw new SwarmError('Unauthenticated', 'this connection has no caller')
+    return caller
+  }
+
   async #enterAsUser(
     caller: ApiCaller,
     request: IncomingMessage,
     operation: string,
-    response: ServerResponse | undefined,
+    reply: FastifyReply | undefined,
   ): Promise<RequestAccess> {
     const manager = await this.#swarm.manager()
     try {
       const access = new RequestAccess(this.#swarm, caller, manager)
-      const role = access.restriction?.user.role ?? 'admin'
-      if (!mayCall(role, operation)) {
-        const text = `${caller.name} may not call ${actionOf(request)}: that needs the role ${roleFor(operation)}, not ${role}`
+      if (!mayCall(access.role, operation)) {
+        const text = `${caller.name} may not call ${actionOf(request)}: that needs the role ${roleFor(operation)}, not ${access.role}`
         throw new SwarmError('PermissionDenied', text)
       }
-      this.#open.add({ access, socket: request.socket, response })
-      return role === 'admin' ? this.#recorded(access, request, response) : access
+      this.#open.add({ access, socket: request.socket, response: reply?.raw })
+      return access.role === 'admin' ? this.#recorded(access, reply) : access
     } catch (error) {
-      if (response !== undefined)
-        await manager.access.noteRefusal(caller, { action: actionOf(request) }, error)
+      if (reply !== undefined) await manager.access.noteFailure(caller, { action: actionOf(request) }, error)
       throw error
     }
   }
 
-  /** Records an administrator's change that is not a write of `Control`, such as a call to the engine, when it ends. */
-  #recorded(access: RequestAccess, request: IncomingMessage, response?: ServerResponse): RequestAccess {
-    if (request.method === 'GET') return access
-    const action = actionOf(request)
-    if (unrecorded.test(action)) return access
-    if (response === undefined) this.#note(access.caller, { action, result: 'ok' })
-    response?.once('close', () => {
+  /** Records an administrator's change when it ends, unless it has a record by then. */
+  #recorded(access: RequestAccess, reply: FastifyReply | undefined): RequestAccess {
+    if (reply === undefined || reply.request.method === 'GET') return access
+    const { raw: response } = reply
+    if (unrecorded.test(actionOf(response.req))) return access
+    response.once('close', () => {
       const { headersSent, statusCode } = response
       const failure = headersSent ? `failed: status ${statusCode}` : 'failed: the client hung up'
-      const result = headersSent && statusCode < 400 ? 'ok' : failure
-      if (!access.usesControl) this.#note(access.caller, { action, result })
+      if (!access.isRecorded)
+        this.note(access, response.req, headersSent && statusCode < 400 ? 'ok' : failure)
     })
     return access
-  }
-
-  /** A worker, and a manager without a quorum, can only log the record. */
-  #note(caller: ApiCaller, entry: AuditEntry): void {
-    const line = { user: caller.name, from: caller.from, ...entry }
-    const noted = this.#swarm.localManager()?.access.note(caller, entry)
-    if (noted === undefined) this.#env.log.info(line, 'audit')
-    noted?.catch((error: unknown) => this.#env.log.info({ ...line, notStored: errorText(error) }, 'audit'))
   }
 }
 

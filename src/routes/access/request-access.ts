@@ -1,8 +1,13 @@
 import type { Restriction } from '../../manager/access/index.js'
 import type { Control } from '../../manager/control/interface.js'
+import { controlOf, writeOf } from '../../manager/forwarding-control.js'
 import type { ApiCaller } from '../../model/access.js'
+import type { Discovered } from '../../node/discovery/copy.js'
+import type { AuditAttempt } from '../../store/audit.js'
 import type { View } from '../../store/store.js'
 import type { ManagerBackend, ManagerReader, SwarmBackend } from '../backend.js'
+import type { ApiRole } from './roles.js'
+import { refusalOfTask } from './task-requests.js'
 
 /** A manager as one caller may use it. For a viewer or deployer, `view` lacks the other stacks. */
 export interface CallerManager extends ManagerReader, Pick<ManagerBackend, 'images' | 'logs'> {
@@ -12,22 +17,46 @@ export interface CallerManager extends ManagerReader, Pick<ManagerBackend, 'imag
   readonly wholeView: View
 }
 
+type Managers = Pick<SwarmBackend, 'manager' | 'localManager'>
+const noManagers: Managers = { manager: () => Promise.reject(refusalOfTask()), localManager: () => undefined }
+
 /** The caller of one request, and its way to the swarm. */
 export class RequestAccess {
   readonly caller: ApiCaller
-  /** Undefined for an administrator. */
+  /** Set for a viewer or deployer. */
   readonly restriction: Restriction | undefined
-  /** Whether the route has taken `control`, which then makes the audit record. */
-  usesControl = false
-  readonly #swarm: SwarmBackend
+  /** Describes the request in its audit record, if the route knows more than the URL shows. */
+  attempt: AuditAttempt | undefined
+  /** Whether `control` or `check` has taken care of the audit record. */
+  isRecorded = false
+  readonly #swarm: Managers
   #current: ManagerBackend | undefined
+  #discovered: Discovered | undefined
 
   /** @param current the manager, if the entrance has just waited for it to catch up. */
-  constructor(swarm: SwarmBackend, caller: ApiCaller, current?: ManagerBackend) {
+  constructor(swarm: Managers, caller: ApiCaller, current?: ManagerBackend) {
     this.#swarm = swarm
     this.caller = caller
     this.#current = current
     this.restriction = current?.access.restrictionOf(caller)
+  }
+
+  /** A task reaches no manager, even if it runs on one. */
+  static ofTask(taskId: string, discovered: Discovered | undefined): RequestAccess {
+    const access = new RequestAccess(noManagers, { name: taskId, from: 'discovery socket' })
+    access.#discovered = discovered
+    return access
+  }
+
+  get role(): ApiRole {
+    return this.#swarm === noManagers ? 'discover' : (this.restriction?.user.role ?? 'admin')
+  }
+
+  /** Like `manager`, for the routes that tasks may call too. A task gets the node's copy of the redacted objects. */
+  async read(): Promise<Pick<ManagerReader, 'view' | 'managerStatus'>> {
+    if (this.#discovered === undefined) return this.manager()
+    const { view, managers } = this.#discovered
+    return { view, managerStatus: ({ id }) => managers.find(({ nodeId }) => nodeId === id) }
   }
 
   /** See `SwarmBackend.manager`. */
@@ -43,12 +72,13 @@ export class RequestAccess {
     return manager && this.#forCaller(manager)
   }
 
-  /** @throws {SwarmError} PermissionDenied unless the caller deploys the stack. The refusal of `action` gets a record. */
-  async mustDeploy(stack: string, action: string): Promise<void> {
+  /** Returns the result of `mustAllow`. If that throws, `attempt` gets a record. */
+  async check<T>(mustAllow: () => T): Promise<T> {
     try {
-      this.restriction?.mustDeploy(stack)
+      return mustAllow()
     } catch (error) {
-      await this.#swarm.localManager()?.access.noteRefusal(this.caller, { action }, error)
+      this.isRecorded = this.attempt !== undefined
+      if (this.attempt) await this.#swarm.localManager()?.access.noteFailure(this.caller, this.attempt, error)
       throw error
     }
   }
@@ -67,9 +97,9 @@ export class RequestAccess {
   }
 
   #forCaller(manager: ManagerBackend): CallerManager {
-    const takeControl = () => {
-      this.usesControl = true
-      return manager.access.controlAs(this.caller)
+    const write = (name: keyof Control, args: unknown) => {
+      this.isRecorded = true
+      return writeOf(manager.access.controlAs(this.caller), name)(args)
     }
     return {
       view: this.restriction?.view ?? manager.view,
@@ -80,7 +110,7 @@ export class RequestAccess {
       managerStatus: (node) => manager.managerStatus(node),
       logs: (...args) => manager.logs(...args),
       get control() {
-        return takeControl()
+        return controlOf(write)
       },
     }
   }

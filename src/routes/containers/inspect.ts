@@ -49,7 +49,7 @@ export function inspectRoutes(
       }
       return sendJson(
         reply,
-        withTaskNetworking(container, request.access.localManager()?.view, call.container.taskId),
+        withTaskNetworking(container, request.access.localManager()?.view, call.container.task.id),
       )
     }
     if (active().length === 0) return handOver(engine, request, reply)

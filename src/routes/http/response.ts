@@ -66,10 +66,7 @@ export async function assembleList<T>(objects: readonly T[], encode: (object: T)
 }
 
 /** Encodes a JSON array, one slice in each turn of the event loop. */
-export async function* listSlices<T>(
-  objects: readonly T[],
-  encode: (object: T) => Buffer,
-): AsyncGenerator<Buffer> {
+async function* listSlices<T>(objects: readonly T[], encode: (object: T) => Buffer): AsyncGenerator<Buffer> {
   for (let start = 0; start === 0 || start < objects.length; start += sliceLength) {
     if (start > 0) await nextTurn()
     yield Buffer.concat(slice(objects, start, encode))

@@ -29,7 +29,9 @@ export class WholeLists {
     select: () => readonly T[],
     encode: (object: T) => Buffer,
   ): Promise<FastifyReply> {
-    if (sources[0].length > maxCachedLength) return sendList(reply, select(), encode)
+    // A task that does not read could hold another version of a whole list on each of its connections.
+    if (sources[0].length > maxCachedLength || reply.request.access.role === 'discover')
+      return sendList(reply, select(), encode)
     const known = this.#kept.get(sources[0])
     const isFresh = known?.sources.every((source, at) => source === sources[at])
     if (known !== undefined && isFresh === true) return sendEncoded(reply, await known.body)

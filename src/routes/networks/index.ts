@@ -30,8 +30,8 @@ export function networkRoutes(app: FastifyInstance, context: RouteContext): void
   const { env, backend } = context
   const { engine, swarm } = backend
   /** Only an administrator sees the networks of the host, and the containers in them. */
-  const localOf = async ({ restriction }: RequestAccess, query?: string) =>
-    restriction === undefined ? localNetworks(env, engine, query) : []
+  const localOf = async ({ role }: RequestAccess, query?: string) =>
+    role === 'admin' ? localNetworks(env, engine, query) : []
 
   for (const url of ['/networks', '/networks/']) {
     app.get<Plain>(

@@ -42,6 +42,8 @@ async function pruneSwarm(
   for (const network of visibleNetworks(manager.view)) {
     const { spec, createdAtMs } = network
     if (spec.Ingress === true || createdAtMs > untilMs || !filters.selectsLabels(spec.Labels)) continue
+    // Each removal that fails gets an audit record.
+    if (manager.view.services.countBy('network', network.id) > 0) continue
     try {
       await manager.control.removeNetwork({ id: network.id })
       deleted.push(network.spec.Name ?? '')

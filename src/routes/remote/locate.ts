@@ -4,7 +4,7 @@ import type { View } from '../../store/store.js'
 /** The container of a task, on any node. */
 export interface TaskContainer {
   readonly nodeId: string
-  readonly taskId: string
+  readonly task: Task
   /** The full container ID, never a prefix. */
   readonly containerId: string
 }
@@ -28,7 +28,8 @@ export function locate(view: View, reference: string): TaskContainer | undefined
   return task !== undefined && found.length === 1 ? containerOf(task) : undefined
 }
 
-function containerOf({ id, nodeId, status }: Task): TaskContainer | undefined {
+function containerOf(task: Task): TaskContainer | undefined {
+  const { nodeId, status } = task
   const containerId = status.container?.containerId
-  return nodeId === undefined || !containerId ? undefined : { nodeId, taskId: id, containerId }
+  return nodeId === undefined || !containerId ? undefined : { nodeId, task, containerId }
 }

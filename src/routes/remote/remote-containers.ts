@@ -64,7 +64,8 @@ export class RemoteContainers {
   }
 
   /**
-   * Works out whether a request targets a container on another node, and returns undefined if it does not.
+   * Works out whether a request targets a container on another node, and returns undefined if it does not. Sets
+   * `access.attempt` if the container belongs to a task, also on this node.
    * A deployer's requests take this way even to this node, so that they never reach the engine unchecked.
    * @param path the request path without the API version prefix.
    * @throws {SwarmError} NotFound if a deployer names another stack's container, or an exec that it has not created.
@@ -88,6 +89,10 @@ export class RemoteContainers {
     const view = containerVerbs[method]?.includes(verb) === true ? access.localManager()?.view : undefined
     const container = view && locate(view, decode(reference))
     if (container === undefined) return absent(`No such container: ${reference}`)
+    const { task } = container
+    const stack = task.serviceAnnotations.labels[stackLabel]
+    const action = `${verb === 'json' ? 'inspect' : verb} ${taskName(task)}`
+    access.attempt = { action, ...(stack !== undefined && { stack }) }
     if (restriction === undefined && container.nodeId === this.#swarm.status().nodeId) return undefined
     return { access, container, verb, path: `/containers/${container.containerId}/${verb}${query}` }
   }
@@ -166,7 +171,7 @@ export class RemoteContainers {
   }
 
   async #send(call: RemoteCall, { request, raw }: FastifyReply, ...deadline: AbortSignal[]) {
-    this.mustBeAllowed()
+    await call.access.check(() => this.mustBeAllowed())
     if (isFollowed(call.verb)) onHalfClose(raw, () => raw.destroy())
     else if (isProcess(call.verb)) closeWhenGone(this.#env, request.raw)
     const { signal } = anySignal([closingOf(raw), ...deadline])
@@ -180,27 +185,15 @@ export class RemoteContainers {
   }
 
   /** Checks and records a deployer's exec before it exists. Returns the JSON for the engine. */
-  async #admitExec(
-    { access: { restriction, caller }, container }: RemoteCall,
-    json: string,
-  ): Promise<string> {
+  async #admitExec({ access, container }: RemoteCall, json: string): Promise<string> {
+    const { caller, attempt, restriction } = access
     if (restriction === undefined) return json
-    const { access } = await this.#swarm.manager()
-    const task = restriction.view.tasks.get(container.taskId)
-    if (task === undefined) throw new SwarmError('NotFound', `No such container: ${container.containerId}`)
-    const attempt = {
-      action: `exec ${taskName(task)}`,
-      stack: task.serviceAnnotations.labels[stackLabel] ?? '',
-    }
-    try {
-      restriction.mustAllowExec(task)
-      const confined = confinedExecBody(caller.name, parseJsonInput(json))
-      await access.note(caller, { ...attempt, result: 'ok' })
-      return confined
-    } catch (error) {
-      await access.noteRefusal(caller, attempt, error)
-      throw error
-    }
+    const confined = await access.check(() => {
+      restriction.mustAllowExec(container.task)
+      return confinedExecBody(caller.name, parseJsonInput(json))
+    })
+    await (await this.#swarm.manager()).access.note(caller, { action: 'exec', ...attempt, result: 'ok' })
+    return confined
   }
 
   /** Calls the container's node. Each exec and attach is logged for audit, here and on that node. */
@@ -216,7 +209,7 @@ export class RemoteContainers {
       const client = `${call.access.caller.name} (${call.access.caller.from})`
       const command = verb === 'exec' ? commandOf(relayed.body) : ''
       this.#env.log.info(
-        { client, node: container.nodeId, task: container.taskId, command },
+        { client, node: container.nodeId, task: container.task.id, command },
         `${verb} on another node`,
       )
       purpose = `${verb} by ${client}: ${command}`

@@ -27,7 +27,7 @@ export async function listServices(
 ): Promise<FastifyReply> {
   const filters = Filters.parse(query, filterKeys)
   const withStatus = !isOlderThan(apiVersion, statusSince) && strictBoolean(query, 'status')
-  const { view } = await access.manager()
+  const { view } = await access.read()
   const all = view.services.list()
   if (!withStatus && filters.isEmpty)
     return wholeLists.send(reply, [all], () => selectServices(all, filters), encodeService)
@@ -45,7 +45,7 @@ function encodeWithStatus(service: Service, view: View): Buffer {
   return encodeOnce(view.tasks.by('service', service.id), service, view, view.nodes.list())
 }
 
-export function selectServices(services: readonly Service[], filters: Filters): readonly Service[] {
+function selectServices(services: readonly Service[], filters: Filters): readonly Service[] {
   const runtimes = filters.has('runtime') ? filters.get('runtime') : ['container']
   const selected = services.filter(
     ({ id, spec }) =>

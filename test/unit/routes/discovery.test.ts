@@ -13,7 +13,7 @@ import {
   type DiscoveryRequest,
 } from '../../../src/node/discovery/calls.js'
 import { DiscoveryCopy } from '../../../src/node/discovery/copy.js'
-import { discoveryApi } from '../../../src/routes/discovery.js'
+import type { Callers } from '../../../src/routes/access/entrance.js'
 import { aNetwork, aNode, aService, aTask, newObject } from '../../lib/builders.js'
 import { documented } from '../../lib/documented-responses.js'
 import { runFor } from '../../lib/run-for.js'
@@ -43,7 +43,11 @@ function withNewFields<T>(value: T): T {
 /** The discovery socket of the node `worker`, and a manager whose objects have `hidden` wherever a secret can be. */
 async function setUp() {
   const env = new SimulatedEnv()
-  const { app, store, swarm } = testApp(env)
+  const callers: Callers = new WeakMap()
+  const { app, store, swarm, engine } = testApp(env, undefined, undefined, callers)
+  const urls: string[] = []
+  app.addHook('onRoute', ({ url }) => void urls.push(url))
+  await app.ready()
   const ports = [{ Protocol: 'tcp', TargetPort: 80, PublishedPort: 8080, PublishMode: 'ingress' }]
   const TaskTemplate = {
     ContainerSpec: {
@@ -129,7 +133,6 @@ async function setUp() {
     env,
     managersReplying((name, args) => link.call(name, args)),
   )
-  const serve = discoveryApi(env, '0.1.0', () => copy.read())
 
   /** Sends bytes on a new connection, and returns all that the server sends until it closes the connection. */
   function exchange(bytes: string, taskId = 'task'): Promise<string> {
@@ -141,7 +144,9 @@ async function setUp() {
         done()
       },
     })
-    serve(socket, taskId)
+    Object.defineProperty(socket, 'bytesWritten', { get: () => received.length })
+    callers.set(socket, { taskId, read: () => copy.read() })
+    app.server.emit('connection', socket)
     socket.push(bytes)
     socket.push(null)
     return new Promise((resolve) => socket.once('close', () => resolve(received)))
@@ -155,7 +160,7 @@ async function setUp() {
     assert.equal(status, 200, text)
     return (JSON.parse(text) as { ID?: string; Id?: string }[]).map(({ ID, Id }) => ID ?? Id ?? '')
   }
-  return { env, app, store, manager, link, exchange, send, ids }
+  return { env, urls, engine, store, manager, link, exchange, send, ids }
 }
 
 const open = [
@@ -170,12 +175,10 @@ const open = [
 ]
 
 test('every route of the API is closed, with every method and as an upgrade, except the reads for discovery', async () => {
-  const { env, app, send } = await setUp()
+  const { env, urls, engine, send } = await setUp()
   // The document has the engine's operations, and the app has those that the document hides.
   const { paths } = JSON.parse(readFileSync('openapi/openapi.json', 'utf8')) as { paths: object }
-  const urls = [...Object.keys(paths), '/ui', '/skep/v1/exec/:id/ws']
-  app.addHook('onRoute', ({ url }) => void urls.push(url))
-  await app.ready()
+  urls.push(...Object.keys(paths), '/ui', '/skep/v1/exec/:id/ws')
   assert.ok(urls.includes('/grpc') && urls.includes('/containers/{id}/archive'))
   const served: string[] = []
   for (const path of new Set(urls.map((url) => url.replaceAll(/\{\w+\}|:\w+|\*/g, 'worker')))) {
@@ -196,30 +199,29 @@ test('every route of the API is closed, with every method and as an upgrade, exc
     env.advance(100)
   }
   assert.deepEqual(served.sort(), open.map((line) => `${line}: 200`).sort())
+  assert.deepEqual([engine.calls, engine.passed, engine.upgraded], [[], [], []])
 })
 
-test('other spellings of a path are closed, and so are requests behind a body or an upgrade', async () => {
+test('other spellings of a path open nothing more, and requests behind a body or an upgrade are closed', async () => {
   const { send, exchange } = await setUp()
   const paths = [
     '/services/../secrets',
-    '/nodes/..',
-    '/nodes/%2e%2e%2fswarm',
     '/nodes/worker/update',
-    '/nodes/',
     '/services/',
-    '/%73ervices',
     '//services',
     '/Services',
     '/services;a',
-    '/services#a',
     '/v1.44/v1.44/services',
-    '/v../services',
     '/swarm?/services',
-    'http://a/services',
     '*',
   ]
   for (const path of paths) assert.equal((await send(`GET ${path}`)).status, 403, path)
-  assert.equal((await send('GET /v9.9/services')).status, 400)
+  for (const path of ['/nodes/..', '/nodes/%2e%2e%2fswarm', '/nodes/'])
+    assert.equal((await send(`GET ${path}`)).status, 404, path)
+  for (const path of ['/%73ervices', '/services#a', 'http://a/services'])
+    assert.deepEqual(await send(`GET ${path}`), await send('GET /services'), path)
+  for (const path of ['/v9.9/services', '/v../services'])
+    assert.equal((await send(`GET ${path}`)).status, 400)
   const statuses = async (bytes: string) => (await exchange(bytes)).match(/(?<=HTTP\/1.1 )\d+/g) ?? []
   const get = (path: string, more = '') => `GET ${path} HTTP/1.1\r\nHost: a\r\n${more}\r\n`
   assert.deepEqual(await statuses(get('/_ping') + get('/swarm')), ['200', '403'])
@@ -237,11 +239,13 @@ test('a manager sends only the allowed fields, in lists and in changes', async (
   const { env, store, link, send } = await setUp()
   const shown = async (path: string) => {
     const response = await send(`GET ${path}`)
+    assert.doesNotMatch(response.text, new RegExp(hidden))
     documented('GET', path, { ...response, headers: { 'content-type': 'application/json' } })
     return response.text
   }
   assert.match(await shown('/services'), /"Labels":\{"rule":"shop"\}.*"Image":"nginx".*"Addr":"10.0.1.2\/24"/)
   assert.match(await shown('/tasks'), /"tier":"front".*"PublishedPort":8080.*"Addresses":\["10.0.1.3\/24"\]/)
+  assert.match(await shown('/services?status=true'), /"RunningTasks":1/)
   assert.match(await shown('/networks'), /"Name":"net".*"Scope":"swarm","Driver":"overlay"/)
   assert.match(await shown('/nodes/manager'), /"Addr":"10.99.0.2"\},"ManagerStatus":\{"Leader":true/)
   await store.update((tx) => {
@@ -267,6 +271,7 @@ test('filters select as in the API, but cannot see hidden fields or run for long
   for (const url of [
     '/tasks?filters={"_up-to-date":["true"]}',
     '/networks?filters={"name":["(a*)*b"]}',
+    '/networks#filters={"name":["(a*)*b"]}',
     `/tasks?filters={"label":${many}}`,
   ])
     assert.equal((await send(`GET ${url}`)).status, 400, url)

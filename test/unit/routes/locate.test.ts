@@ -24,9 +24,9 @@ test('task containers are found by name or by a long ID prefix', async () => {
     tx.create('tasks', newObject(aTask({ id: 'waits' })))
   })
   const { view } = store
-  const found = { nodeId: 'n2', taskId: 't2', containerId: 'c'.repeat(64) }
   const task = view.tasks.get('t2')
   assert.ok(task !== undefined)
+  const found = { nodeId: 'n2', task, containerId: 'c'.repeat(64) }
   assert.deepEqual(locate(view, taskName(task)), found)
   assert.deepEqual(locate(view, `/${taskName(task)}`), found)
   assert.deepEqual(locate(view, 'c'.repeat(64)), found)

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { duplexPair } from 'node:stream'
 import { test, type TestContext } from 'node:test'
 import { AccessControl, guardedControl } from '../../../src/manager/access/index.js'
 import { controlOf } from '../../../src/manager/forwarding-control.js'
@@ -7,10 +9,15 @@ import { SwarmError } from '../../../src/model/errors.js'
 import { stackLabel } from '../../../src/model/stack.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { oldestFirst } from '../../../src/store/audit.js'
+import type { Store } from '../../../src/store/store.js'
+import { aCluster, aTask, newObject } from '../../lib/builders.js'
+import { runFor } from '../../lib/run-for.js'
+import { settle, SimulatedEnv } from '../../lib/simulated-env.js'
 import { shopService } from '../../lib/ways-out.js'
 import { testApp } from './fake-backend.js'
 
 const ci = { name: 'ci', from: '203.0.113.7', fingerprint: 'key' }
+const root = { name: 'local', from: 'unix socket' }
 const foreign = { [stackLabel]: 'zebra' }
 
 /** Every connection has the same caller, which a test may change. */
@@ -25,7 +32,8 @@ class OneCaller extends WeakMap<object, ApiCaller> {
 /** Returns an app whose caller is a user of `shop`, beside the services `zebra_web` and `web` of another stack. */
 async function userApp(t: TestContext, role: UserRole = 'deploy') {
   const callers = new OneCaller()
-  const { app, env, store, control } = testApp(undefined, undefined, undefined, callers)
+  const env = new SimulatedEnv(1)
+  const { app, store, control, swarm } = testApp(env, undefined, undefined, callers)
   t.after(() => app.close())
   const { fingerprint } = ci
   await store.update((tx) =>
@@ -35,7 +43,35 @@ async function userApp(t: TestContext, role: UserRole = 'deploy') {
     await control.createService({ spec: shopService(name, { Labels: foreign }) })
   const post = (url: string, payload: object) => app.inject({ method: 'POST', url, payload })
   const records = () => store.view.audit.list().toSorted(oldestFirst)
-  return { app, env, store, control, callers, post, records }
+  const summary = async () => {
+    await settle()
+    return records().map(({ action, stack, result }) => `${action} (${stack}): ${result}`)
+  }
+  /** Sends a request on a new connection, and returns the client's end after the first bytes of the response. */
+  const open = async (line: string, ...headers: string[]) => {
+    await app.ready()
+    const [near, far] = duplexPair()
+    app.server.emit('connection', far)
+    near.write([`${line} HTTP/1.1`, 'Host: a', ...headers, '\r\n'].join('\r\n'))
+    return { head: String((await once(near, 'data'))[0]), isOpen: () => !far.destroyed }
+  }
+  return { app, env, store, control, swarm, callers, post, records, summary, open }
+}
+
+/** Adds the task `shop_web.1.own` on a node, and a swarm whose remote access is off. */
+function addTask(store: Store, nodeId: string) {
+  return store.update((tx) => {
+    tx.create('clusters', newObject(aCluster({ spec: { Labels: { 'skep.remote-access': 'off' } } })))
+    const container = { containerId: 'c'.repeat(64), pid: 1, exitCode: 0 }
+    const task = aTask({
+      id: 'own',
+      slot: 1,
+      nodeId,
+      serviceAnnotations: { name: 'shop_web', labels: { [stackLabel]: 'shop' } },
+      status: { state: TaskState.Running, message: '', timestampMs: 0, container },
+    })
+    tx.create('tasks', newObject(task))
+  })
 }
 
 test('a long name in a refusal does not stall the manager', async (t) => {
@@ -108,7 +144,7 @@ test("the scheduler's reason in a task names no other stack", async (t) => {
 
 test("a viewer's stack must not overlap with another, whose volumes and events it would see", async (t) => {
   const { env, store } = await userApp(t, 'view')
-  const admin = guardedControl(env, store, {}, { name: 'local', from: 'unix socket' })
+  const admin = guardedControl(env, store, {}, root)
   const spec = shopService('shop_eu_db', { Labels: { [stackLabel]: 'shop_eu' } })
   await assert.rejects(admin.createService({ spec }), /shop_eu and shop could have/)
 })
@@ -168,7 +204,99 @@ test("one user's refusals do not wait for another's, and carry no long text to t
     controlOf(async (_write, entry) => (name === 'ci' ? sent.push(entry) : new Promise(() => undefined))),
   )
   const error = new SwarmError('PermissionDenied', 'no')
-  void access.noteRefusal({ ...ci, name: 'flood' }, { action: 'GET /swarm' }, error)
-  await access.noteRefusal(ci, { action: 'x'.repeat(9999) }, error)
-  assert.deepEqual(sent, [{ action: 'x'.repeat(200), stack: 'shop', result: 'refused: role' }])
+  void access.noteFailure({ ...ci, name: 'flood' }, { action: 'GET /swarm' }, error)
+  await access.noteFailure(ci, { action: 'x'.repeat(9999) }, error)
+  assert.deepEqual(sent, [{ action: 'x'.repeat(200), stack: 'shop', result: 'refused: not allowed' }])
+})
+
+test("a removed user's flood costs few writes, and its records still count every request", async (t) => {
+  const { app, env, store, records } = await userApp(t)
+  await store.update((tx) => tx.remove('users', 'ci'))
+  const before = store.appliedIndex
+  for (let at = 0; at < 200; at++) assert.equal((await app.inject('/services')).statusCode, 401)
+  await runFor(env, 10_000)
+  assert.equal(store.appliedIndex - before, 52)
+  assert.deepEqual(
+    records().map(({ action, count }) => `${action} ${count}`),
+    ['any request 51', 'further requests 149'],
+  )
+})
+
+test("each of an administrator's failed writes has one record, and a plan has none", async (t) => {
+  const { callers, post, summary } = await userApp(t)
+  callers.caller = root
+  await post('/services/create', shopService('web'))
+  await post('/skep/v1/services/absent/run', {})
+  await post('/skep/v1/stacks/shop/plan', { services: [shopService('web')] })
+  await post('/skep/v1/stacks/shop/plan', { services: [shopService('shop_web')] })
+  assert.deepEqual(await summary(), [
+    'create service web (shop): failed: AlreadyExists',
+    'POST /skep/v1/services/absent/run (undefined): failed: status 404',
+  ])
+})
+
+test("an administrator's exec and attach have one record each, with the stack", async (t) => {
+  const { store, swarm, callers, post, open, summary } = await userApp(t)
+  callers.caller = root
+  await addTask(store, swarm.status().nodeId ?? assert.fail())
+  const attach = () => open('POST /containers/shop_web.1.own/attach', 'Connection: Upgrade', 'Upgrade: tcp')
+  await post('/containers/shop_web.1.own/exec', { Cmd: ['id'] })
+  assert.match((await attach()).head, / 101 /)
+  await store.update((tx) => tx.update('tasks', 'own', { nodeId: 'other' }))
+  assert.match((await attach()).head, / 403 /)
+  assert.deepEqual(await summary(), [
+    'exec shop_web.1.own (shop): ok',
+    'attach shop_web.1.own (shop): ok',
+    'attach shop_web.1.own (shop): refused: not allowed',
+  ])
+})
+
+for (const caller of [ci, root]) {
+  test(`an exec of ${caller.name} has a record if remote access is off`, async (t) => {
+    const { app, store, callers, post, summary } = await userApp(t)
+    callers.caller = caller
+    await addTask(store, 'other')
+    // Docker's CLI inspects the container first, and gets no further.
+    assert.equal((await app.inject('/containers/shop_web.1.own/json')).statusCode, 403)
+    assert.match(
+      (await post('/containers/shop_web.1.own/exec', { Cmd: ['id'] })).body,
+      /remote-access is off/,
+    )
+    assert.deepEqual(await summary(), [
+      'inspect shop_web.1.own (shop): refused: not allowed',
+      'exec shop_web.1.own (shop): refused: not allowed',
+    ])
+  })
+}
+
+test("nodes check an administrator's spec that a deployer has rolled back to", async (t) => {
+  const { store, control, post } = await userApp(t)
+  const { id } = await control.createService({ spec: shopService('shop_web') })
+  const service = () => store.view.services.get(id) ?? assert.fail()
+  const update = (query = '') =>
+    post(
+      `/services/${id}/update?version=${service().version}${query}`,
+      shopService('shop_web', { container: { Image: 'new' } }),
+    )
+  for (const rollBack of [
+    () => update('&rollback=previous'),
+    () => post(`/skep/v1/services/${id}/rollback?revision=1`, {}),
+  ]) {
+    await update()
+    assert.equal((await rollBack()).statusCode, 200)
+    const { Labels, TaskTemplate } = service().spec
+    assert.notEqual(TaskTemplate?.ContainerSpec?.Image, 'new')
+    assert.equal(Labels?.['skep.confined'], 'true')
+  }
+})
+
+test('the stream of a user ends within two seconds after its expiry, and not before', async (t) => {
+  const { app, env, store, open } = await userApp(t, 'view')
+  await store.update((tx) => tx.update('users', 'ci', { expiresAtMs: env.nowMs() + 5000 }))
+  const stream = await open('GET /events')
+  await runFor(env, 4900)
+  assert.ok(stream.isOpen())
+  await runFor(env, 2100)
+  assert.ok(!stream.isOpen())
+  assert.match((await app.inject('/services')).body, /the credential of ci expired/)
 })

@@ -10,7 +10,15 @@ import { errorText, SwarmError } from '../../../model/errors.js'
 import { hexOf } from '../../../model/local-images.js'
 import { Shape } from '../../../model/shape.js'
 import type { BlobStore } from './blob-store.js'
-import { blobsOf, maxManifestBytes, writeManifest, type BlobId, type Descriptor, type ImageManifest, type ManifestFile } from './manifest.js'
+import {
+  blobsOf,
+  maxManifestBytes,
+  writeManifest,
+  type BlobId,
+  type Descriptor,
+  type ImageManifest,
+  type ManifestFile,
+} from './manifest.js'
 import type { PullSource, PushTarget } from './registry.js'
 
 /** Converts between blobs and the archives of `docker save`. Behaviour: moby/docker-image-spec, v1.3. */
@@ -34,7 +42,10 @@ type BlobTarget = Pick<PushTarget, 'sizeOf' | 'put'>
  * and its content is not checked.
  * @throws {Error} if the archive has no image.
  */
-export async function storeArchive(archive: AsyncIterable<Buffer>, target: BlobTarget): Promise<ImageManifest> {
+export async function storeArchive(
+  archive: AsyncIterable<Buffer>,
+  target: BlobTarget,
+): Promise<ImageManifest> {
   const blobs = new Map<string, Descriptor>()
   /** A layer that occurs twice is a link the second time. */
   const links = new Map<string, string>()
@@ -79,7 +90,10 @@ async function storeBlob({ name, sizeBytes, content }: TarEntry, target: BlobTar
  */
 export async function receiveUpload(archive: AsyncIterable<Buffer>, blobs: BlobStore): Promise<ManifestFile> {
   try {
-    const image = await storeArchive(archive, { sizeOf: () => undefined, put: (content) => blobs.put(content) })
+    const image = await storeArchive(archive, {
+      sizeOf: () => undefined,
+      put: (content) => blobs.put(content),
+    })
     const diffIds = await diffIdsOf(image.config, blobs)
     if (diffIds.length !== image.layers.length) throw new Error('its config names other layers')
     const unpackOnce = memoize(unpack)
@@ -92,7 +106,9 @@ export async function receiveUpload(archive: AsyncIterable<Buffer>, blobs: BlobS
     return writeManifest(image, sizes)
   } catch (error) {
     if (error instanceof SwarmError) throw error
-    throw new SwarmError('InvalidArgument', `invalid archive of an image: ${errorText(error)}`, { cause: error })
+    throw new SwarmError('InvalidArgument', `invalid archive of an image: ${errorText(error)}`, {
+      cause: error,
+    })
   }
 }
 

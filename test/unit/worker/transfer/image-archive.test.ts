@@ -12,7 +12,11 @@ import { systemEnv } from '../../../../src/env/system.js'
 import { tarEnd, tarHeader, tarPadding } from '../../../../src/env/tar.js'
 import { hexOf } from '../../../../src/model/local-images.js'
 import { BlobStore } from '../../../../src/worker/transfer/images/blob-store.js'
-import { archiveOf, receiveUpload, storeArchive } from '../../../../src/worker/transfer/images/image-archive.js'
+import {
+  archiveOf,
+  receiveUpload,
+  storeArchive,
+} from '../../../../src/worker/transfer/images/image-archive.js'
 import { digestOf, writeManifest } from '../../../../src/worker/transfer/images/manifest.js'
 
 const blobOf = (bytes: Buffer) => ({ mediaType: '', digest: digestOf(bytes), size: bytes.length })
