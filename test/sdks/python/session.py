@@ -3,8 +3,12 @@
 import base64
 import json
 import os
+import ssl
+import subprocess
 import time
+from pathlib import Path
 
+import httpx
 from skep_client import Client
 from skep_client.api.network import network_create
 from skep_client.api.secret import secret_create, secret_delete
@@ -16,6 +20,7 @@ from skep_client.api.service import (
     service_logs,
     service_update,
 )
+from skep_client.api.skep import user_whoami
 from skep_client.api.swarm import swarm_init
 from skep_client.api.task import task_list
 from skep_client.models import (
@@ -80,3 +85,25 @@ while b"hello" not in call(service_logs, created.id, stdout=True, tail="1").payl
 call(service_delete, created.id)
 call(secret_delete, secret.id)
 assert call(service_list) == []
+
+# The same client works with the credential of a user.
+http = skep.get_httpx_client()
+swarm = http.get("/swarm").json()
+spec = {**swarm["Spec"], "Labels": {"skep.access.listen": "127.0.0.77:2376"}}
+http.post("/swarm/update", params={"version": swarm["Version"]["Index"]}, json=spec).raise_for_status()
+new_key = "openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key.pem -subj /CN=eve"
+csr = subprocess.check_output(new_key.split(), text=True)
+user = {"name": "eve", "role": "view", "lifetimeSeconds": 3600, "csr": csr}
+credential = http.post("/skep/v1/users", json=user).raise_for_status().json()
+Path("cert.pem").write_text(credential["certificate"])
+tls = ssl.create_default_context(cadata=credential["ca"])
+tls.load_cert_chain("cert.pem", "key.pem")
+skep = Client(base_url="https://127.0.0.77:2376", verify_ssl=tls, httpx_args={"trust_env": False})
+while True:
+    try:
+        assert call(user_whoami).name == "eve"
+        break
+    except httpx.ConnectError as error:
+        assert "refused" in str(error), error
+        time.sleep(0.1)
+assert secret_delete.sync_detailed("password", client=skep).status_code == 403
