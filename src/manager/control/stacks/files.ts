@@ -108,9 +108,9 @@ export function* dropUnusedFiles(
   ]
   const kept = new Set(earlier.flatMap((spec) => filesOf(spec, kind)))
   const specs = [...earlier, ...tx.services.by('http', 'site').map(({ spec }) => spec)]
-  const presented = new Set(specs.map(({ Labels }) => tlsSecretOf(Labels)))
+  const presented = new Set(specs.map(({ Labels }) => tlsSecretOf(Labels)?.toLowerCase()))
   for (const { id, spec } of candidates) {
-    if (kept.has(id) || presented.has(spec.Name ?? '')) continue
+    if (kept.has(id) || presented.has(spec.Name?.toLowerCase())) continue
     tx.remove(table, id)
     yield { kind, name: spec.Name ?? '', action: 'remove' }
   }

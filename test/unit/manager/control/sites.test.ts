@@ -154,6 +154,16 @@ test("each deployment presents the current data of the stack's secret", async ()
   assert.equal(f.store.view.secrets.size, 2, 'a rollback needs the old one')
 })
 
+// A deployer could otherwise create a secret with that name, and the proxy would present it for any host.
+test('a deployment keeps an old certificate that a site names in upper case', async () => {
+  const { f, deploy } = await swarm()
+  await deploy([], [certificate('shop_cert', 'a.test')])
+  const name = f.store.view.secrets.list()[0]?.spec.Name ?? assert.fail()
+  await f.addService(site('shop_web', 'a.test:80', `secret:${name.toUpperCase()}`))
+  await deploy([], [certificate('shop_cert', 'a.test')])
+  assert.equal(f.store.view.secrets.countBy('name', name), 1)
+})
+
 test('a deployer needs a grant for each name in its routes and in its certificate', async () => {
   const { f } = await swarm()
   await f.write((tx) => {
