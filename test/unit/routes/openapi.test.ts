@@ -19,6 +19,7 @@ interface OpenApiOperation {
   readonly operationId?: string
   readonly tags?: readonly string[]
   readonly summary?: string
+  readonly 'x-skep-role'?: string
   readonly parameters?: readonly {
     readonly name: string
     readonly in: string
@@ -61,6 +62,14 @@ describe('the OpenAPI document', async () => {
   )
 
   const names = operations.map(({ path, method }) => `${method.toUpperCase()} ${path}`)
+
+  test('gives each operation its role, and the statuses 401 and 403', () => {
+    for (const { method, path, operation } of operations) {
+      assert.match(operation['x-skep-role'] ?? '', /^(view|deploy|admin)$/, `${method} ${path}`)
+      assert.ok('401' in operation.responses && '403' in operation.responses, `${method} ${path}`)
+    }
+    assert.equal(document.paths['/services/create']?.['post']?.['x-skep-role'], 'deploy')
+  })
 
   test('includes the routes that Skep passes to the engine', () => {
     const passed = Object.keys(engineOperations)

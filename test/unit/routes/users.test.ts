@@ -5,12 +5,16 @@ import { test, type TestContext } from 'node:test'
 import { AccessControl, guardedControl } from '../../../src/manager/access/index.js'
 import { controlOf } from '../../../src/manager/forwarding-control.js'
 import type { ApiCaller, UserRole } from '../../../src/model/access.js'
+import { existingCluster } from '../../../src/model/cluster-of.js'
 import { SwarmError } from '../../../src/model/errors.js'
+import { proxyNetwork } from '../../../src/model/sites.js'
 import { stackLabel } from '../../../src/model/stack.js'
 import { TaskState } from '../../../src/model/task-state.js'
-import { oldestFirst } from '../../../src/store/audit.js'
+import { operationsByRole } from '../../../src/routes/access/roles.js'
+import { addAuditRecord, oldestFirst } from '../../../src/store/audit.js'
 import type { Store } from '../../../src/store/store.js'
 import { aCluster, aTask, newObject } from '../../lib/builders.js'
+import { newImportedRoot } from '../../lib/certificates.js'
 import { runFor } from '../../lib/run-for.js'
 import { settle, SimulatedEnv } from '../../lib/simulated-env.js'
 import { shopService } from '../../lib/ways-out.js'
@@ -220,6 +224,29 @@ test("a removed user's flood costs few writes, and its records still count every
     records().map(({ action, count }) => `${action} ${count}`),
     ['any request 51', 'further requests 149'],
   )
+  for (let at = 0; at < 200; at++) {
+    await app.inject(`/services/${at}`)
+    await runFor(env, 500)
+  }
+  assert.ok(store.appliedIndex - before <= 52 + 21, 'more than two writes in ten seconds')
+})
+
+test("a flood of refusals that fills its log erases neither a write nor another user's refusal", async (t) => {
+  const { env, store, records } = await userApp(t)
+  const refusal = (at: number) => ({ action: `GET /${at}`, result: 'refused: not allowed' })
+  await store.update((tx) => {
+    addAuditRecord(env, tx, ci, { action: 'deploy stack shop', result: 'ok' })
+    addAuditRecord(env, tx, root, refusal(0))
+  })
+  const before = records()
+  for (let hour = 0; hour < 40; hour++) {
+    await store.update((tx) => {
+      for (let at = 0; at < 30; at++) addAuditRecord(env, tx, ci, refusal(at))
+    })
+    await runFor(env, 3_600_000)
+  }
+  assert.deepEqual(records().slice(0, 2), before)
+  assert.ok(records().length > 500 && records().length <= 602, `${records().length} records`)
 })
 
 test("each of an administrator's failed writes has one record, and a plan has none", async (t) => {
@@ -299,4 +326,114 @@ test('the stream of a user ends within two seconds after its expiry, and not bef
   await runFor(env, 2100)
   assert.ok(!stream.isOpen())
   assert.match((await app.inject('/services')).body, /the credential of ci expired/)
+})
+
+test('without a quorum, only the unix socket works, and the streams of users end', async (t) => {
+  const { app, env, swarm, callers, open } = await userApp(t, 'admin')
+  const stream = await open('GET /events')
+  swarm.refusal = new SwarmError('Unknown', 'The swarm does not have a leader')
+  await runFor(env, 2000)
+  assert.ok(!stream.isOpen())
+  for (const path of ['/skep/v1/status', '/images/json']) {
+    callers.caller = ci
+    assert.match((await app.inject(path)).body, /does not have a leader/)
+    callers.caller = root
+    assert.equal((await app.inject(path)).statusCode, 200)
+  }
+})
+
+const site = (host: string, labels = {}) => ({ Labels: { 'skep.http': `${host}:80`, ...labels } })
+
+for (const [role, stacks] of [
+  ['view', []],
+  ['deploy', ['shop']],
+] as const) {
+  test(`the role ${role} sees neither the receiver of notifications nor a key`, async (t) => {
+    const { app, store, control, callers } = await userApp(t, role)
+    const origin = 'https://chat.hunter2.test'
+    await store.update((tx) => {
+      tx.update('users', 'ci', { stacks })
+      const cluster = aCluster({
+        spec: { Labels: { 'skep.notify': `${origin}/(hidden)` } },
+        notify: {
+          url: `${origin}/hook`,
+          count: 0,
+          announced: [],
+          error: `${origin} responded with status 500`,
+        },
+        acmeKeyPem: 'hunter2',
+        accessCa: { certPem: '', keyPem: 'hunter2' },
+      })
+      tx.create('clusters', newObject(cluster))
+      const times = { notBeforeMs: 0, notAfterMs: tx.nowMs + 1e9, renewAtMs: 0, reviewAtMs: 0 }
+      const issued = { chainPem: '', keyPem: 'hunter2', directory: '', ...times }
+      tx.create('certificates', { id: 'shop.test', issued })
+    })
+    await control.createService({ spec: shopService('shop_web', site('shop.test')) })
+    const operations = Object.values(operationsByRole).flat()
+    // The last two are streams, of objects that the lists show too.
+    for (const name of operations.filter((one) =>
+      /^GET (?!\/(ui|docs|openapi|events|skep\/v1\/watch))/.test(one),
+    )) {
+      const url = name.slice('GET '.length).replace(/:id|\*/, 'shop_web')
+      assert.doesNotMatch((await app.inject(url)).body, /hunter2/, url)
+    }
+    assert.match((await app.inject('/skep/v1/status')).body, /"certificate":"valid"/)
+    callers.caller = root
+    assert.match((await app.inject('/skep/v1/status')).body, /hunter2.test responded/)
+  })
+}
+
+test('only an administrator sets and tests the receiver, and no record has its URL', async (t) => {
+  const { store, callers, post, summary } = await userApp(t)
+  const rootCa = { ...newImportedRoot(), lastForcedRotation: 0 }
+  await store.update((tx) => tx.create('clusters', newObject(aCluster({ rootCa }))))
+  const { version } = existingCluster(store.view)
+  const statuses = []
+  for (const caller of [ci, root]) {
+    callers.caller = caller
+    const Labels = { 'skep.notify': 'https://chat.example.org/hunter2' }
+    statuses.push((await post(`/swarm/update?version=${version}`, { Labels })).statusCode)
+    statuses.push((await post('/skep/v1/notify/test', {})).statusCode)
+  }
+  assert.deepEqual(statuses, [403, 403, 200, 200])
+  assert.deepEqual(await summary(), [
+    'POST /swarm/update (shop): refused: not allowed',
+    'POST /skep/v1/notify/test (shop): refused: not allowed',
+    'update swarm (undefined): ok',
+    'POST /skep/v1/notify/test (undefined): ok',
+  ])
+})
+
+test("a deployer cannot take another stack's host name, even with a grant", async (t) => {
+  const { store, control, post, summary } = await userApp(t)
+  await control.createService({ spec: shopService('zebra_bank', site('bank.test', foreign)) })
+  const take = async () => (await post('/services/create', shopService('shop_web', site('bank.test/a')))).body
+  assert.match(await take(), /skep grant shop host=bank.test/)
+  await store.update((tx) => tx.create('stacks', { id: 'shop', grants: ['host=bank.test'], images: [] }))
+  assert.match(await take(), /bank.test belongs to another stack: .* of \(hidden\)/)
+  assert.deepEqual(await summary(), [
+    'create service shop_web (shop): refused: Labels[skep.http]',
+    'create service shop_web (shop): failed: InvalidArgument',
+  ])
+})
+
+test('a deployer with a site can neither read nor change the proxy and its network', async (t) => {
+  const { app, store, control, post } = await userApp(t)
+  await store.update((tx) => tx.create('stacks', { id: 'shop', grants: ['host=shop.test'], images: [] }))
+  assert.equal((await post('/services/create', shopService('shop_web', site('shop.test')))).statusCode, 201)
+  const Labels = { 'skep.http.proxy': 'true' }
+  await control.createService({ spec: { ...shopService('skep-http'), Labels } })
+  for (const [method, url] of [
+    ['GET', '/services/skep-http'],
+    ['GET', '/services/skep-http/logs?stdout=1'],
+    ['POST', '/skep/v1/services/skep-http/rollback?revision=1'],
+    ['DELETE', '/services/skep-http'],
+    ['GET', '/networks/skep-http'],
+    ['DELETE', '/networks/skep-http'],
+  ] as const)
+    assert.equal((await app.inject({ method, url })).statusCode, 404, `${method} ${url}`)
+  assert.equal((await post('/services/skep-http/update?version=1', shopService('skep-http'))).statusCode, 404)
+  const joining = shopService('shop_spy', { task: { Networks: [{ Target: proxyNetwork.id }] } })
+  assert.equal((await post('/services/create', joining)).statusCode, 403)
 })
