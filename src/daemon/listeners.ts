@@ -7,7 +7,7 @@ import type { Logger } from '../env/log.js'
 import { systemFiles } from '../env/system-files.js'
 import { anonymousCounter, type ConnectionCounter } from '../node/cluster-port/connection-limits.js'
 import { localCallerName } from '../model/access.js'
-import type { Caller, Callers } from '../routes/access/entrance.js'
+import type { ConnectionCaller, Callers } from '../routes/access/entrance.js'
 import type { BrowserGuard } from '../routes/http/browsers.js'
 import { peerUidsOf, type PeerUid } from '../worker/dataplane/netlink/peer-uid.js'
 import { formatAddress } from './banner.js'
@@ -69,7 +69,7 @@ export class Listeners {
   }
 
   /** Passes a connection to the HTTP server. */
-  serve(socket: Socket, caller: Caller): void {
+  serve(socket: Socket, caller: ConnectionCaller): void {
     this.#options.callers?.set(socket, caller)
     this.#http.emit('connection', socket)
   }

@@ -11,9 +11,9 @@ import { RequestAccess } from './request-access.js'
 import { mayCall, roleFor } from './roles.js'
 import { refusalOfTask, TaskRequests, type TaskCaller } from './task-requests.js'
 
-export type Caller = ApiCaller | TaskCaller
+export type ConnectionCaller = ApiCaller | TaskCaller
 /** The caller of each connection. A listener enters it before it passes the connection to the HTTP server. */
-export type Callers = WeakMap<Duplex, Caller>
+export type Callers = WeakMap<Duplex, ConnectionCaller>
 
 const inProcess: ApiCaller = { name: localCallerName, from: 'this process' }
 
@@ -77,7 +77,7 @@ export class Entrance {
     else void manager.access.tryToNote(caller, entry)
   }
 
-  #callerOf(request: IncomingMessage): Caller {
+  #callerOf(request: IncomingMessage): ConnectionCaller {
     const caller = this.#callers === undefined ? inProcess : this.#callers.get(socketOf(request))
     if (caller === undefined) throw new SwarmError('Unauthenticated', 'this connection has no caller')
     return caller
