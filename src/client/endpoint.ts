@@ -32,6 +32,15 @@ export function dockerEnvironment(flag: string | undefined, environment: Environ
   return { ...environment, DOCKER_CONTEXT: undefined, DOCKER_HOST: findEndpoint(flag, environment).url }
 }
 
+/**
+ * Returns the Unix socket that the user has chosen with DOCKER_HOST or a context, if any.
+ * @throws {Error} as `findEndpoint`.
+ */
+export function chosenSocket(environment: Environment): string | undefined {
+  if (!environment['DOCKER_HOST'] && contextName(environment) === 'default') return undefined
+  return /^unix:\/\/(.*)/.exec(findEndpoint(undefined, environment).url)?.[1]
+}
+
 function endpointOf(url: string, tls: TlsFiles): DaemonEndpoint {
   const { protocol, hostname, port, username, pathname } = parseUrl(url)
   if (protocol === 'unix:') {

@@ -29,6 +29,7 @@ import { hostNetwork, networkBackend, openNetwork } from './network.js'
 import { claimDataFormat } from './data-format.js'
 import { lockDataRoot, makeRoomToStart, writePidfile } from './data-root.js'
 import {
+  engineSockets,
   engineToOpen,
   followDockerSocket,
   readEngineOfTasks,
@@ -138,7 +139,7 @@ export async function cleanHost(config: DaemonConfig, invocation: Invocation): P
 }
 
 interface Prepared {
-  readonly engine: EngineChoice
+  readonly engine: EngineChoice & { readonly sockets: readonly string[] }
   readonly network: NodeNetwork | undefined
   readonly socketMounts: SocketMounts | undefined
   /** Set only with `--engine spawn`. */
@@ -160,7 +161,11 @@ async function prepare(
   if (config.pidfile !== undefined) base.add('the pid file', writePidfile(config.pidfile))
   const isInSwarm = directory.holdsCertificate
   const known = isInSwarm ? await readEngineOfTasks(env, config.dataRoot) : undefined
-  const choice = followDockerSocket(engineToOpen(env, config.engine, known), config.ownsDockerSocket)
+  const sockets = config.engine === 'auto' ? engineSockets(env, ownSockets(config)) : []
+  const choice = {
+    ...followDockerSocket(engineToOpen(env, config.engine, known, { sockets }), config.ownsDockerSocket),
+    sockets,
+  }
   const network = await openNetwork(env, choice.engine, config.dataRoot)
   if (network !== undefined) base.add('the network', () => network.close())
   const socketMounts = await openSocketMounts(env, choice.engine, config)
@@ -194,8 +199,12 @@ async function openSocketMounts(
   config: DaemonConfig,
 ): Promise<SocketMounts | undefined> {
   if (engine === 'simulated' || process.platform !== 'linux') return undefined
-  const paths = config.listeners.flatMap((address) => (address.kind === 'unix' ? address.path : []))
-  return SocketMounts.open(env, config.dataRoot, config.ownsDockerSocket ? [...paths, dockerSocket] : paths)
+  return SocketMounts.open(env, config.dataRoot, ownSockets(config))
+}
+
+function ownSockets({ listeners, ownsDockerSocket }: DaemonConfig): readonly string[] {
+  const paths = listeners.flatMap((address) => (address.kind === 'unix' ? address.path : []))
+  return ownsDockerSocket ? [...paths, dockerSocket] : paths
 }
 
 /** Opens the engine and creates this node. The caller starts the node. */

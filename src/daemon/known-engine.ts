@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import Type from 'typebox'
+import { chosenSocket } from '../client/endpoint.js'
 import { isSystemService } from '../env/detached.js'
 import { replaceFile } from '../env/io.js'
 import { systemFiles } from '../env/system-files.js'
@@ -9,7 +10,6 @@ import { Shape } from '../model/shape.js'
 import {
   DockerEngine,
   KnownEngineSchema,
-  usualSockets,
   type HostEngine,
   type KnownEngine,
 } from '../worker/engine/index.js'
@@ -87,20 +87,48 @@ export function followDockerSocket({ engine, known }: EngineChoice, isMoved: boo
 }
 
 /**
+ * Returns the sockets at which `--engine auto` finds engines, in order. The user's Docker context comes first, because
+ * rootless Docker, Colima and Docker Desktop each create one. A system service belongs to no user, and ignores it.
+ * @param own the sockets of this skepd, which the context may name too.
+ */
+export function engineSockets(
+  env: Env,
+  own: readonly string[],
+  { environment = process.env, isService = isSystemService(), exists = existsSync } = {},
+): readonly string[] {
+  const chosen = () => {
+    try {
+      const path = chosenSocket(environment)
+      if (path === undefined || own.includes(path)) return []
+      if (!exists(path)) env.log.warn({ path }, "the engine of Docker's context does not run; looking for another")
+      return [path]
+    } catch (error) {
+      env.log.warn({ err: error }, "cannot read Docker's context; looking for an engine without it")
+      return []
+    }
+  }
+  const runtimeDir = environment['XDG_RUNTIME_DIR']
+  const ofUser = runtimeDir ? ['docker.sock', 'podman/podman.sock'].map((name) => join(runtimeDir, name)) : []
+  const all = [...(isService ? [] : chosen()), dockerSocket, '/run/podman/podman.sock', ...ofUser]
+  return [...new Set(all)].filter((path) => exists(path))
+}
+
+/**
  * Chooses the engine to open. With `--engine auto`, a node that has used the simulated engine keeps using it,
  * unless skepd is a system service.
  * @param asked the value of `--engine`.
+ * @param sockets from `engineSockets`.
  */
 export function engineToOpen(
   env: Env,
   asked: string,
   known: EngineOfTasks | undefined,
-  { sockets = usualSockets(process.env['XDG_RUNTIME_DIR']), isService = isSystemService() } = {},
+  { sockets = [], isService = isSystemService() }: { sockets?: readonly string[]; isService?: boolean } = {},
 ): EngineChoice {
   if (known === undefined) return { engine: asked }
   if ('facts' in known) return { engine: asked, known }
   if (asked !== 'auto' || isService) return { engine: asked }
-  const found = sockets.find((path) => existsSync(path))
+  const [found] = sockets
   if (found !== undefined) {
     env.log.warn(
       {},

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
@@ -57,6 +58,11 @@ test('docs/cli.md names every command of skep', async () => {
     commands.filter((name) => !new RegExp(`\`(skep )?${name}\\b`).test(page)),
     [],
   )
+})
+
+test("the folder that the README puts on the PATH has skep", () => {
+  assert.match(readFileSync('README.md', 'utf8'), /PATH="\$PWD\/bin:\$PATH"/)
+  assert.match(execFileSync('bin/skep', ['--help'], { encoding: 'utf8' }), /^Usage: +skep /m)
 })
 
 test('docs/settings.md follows the table of labels', () => {

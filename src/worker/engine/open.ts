@@ -1,6 +1,4 @@
-import { existsSync } from 'node:fs'
 import { cpus, totalmem } from 'node:os'
-import { join } from 'node:path'
 import type { Env } from '../../env/env.js'
 import { badRequest, hasCode } from '../../model/errors.js'
 import { dockerSocket, isDockerSocket, movedDockerSocket } from '../../model/docker-socket.js'
@@ -15,6 +13,8 @@ import { installedEngine, startingEngine } from './starting.js'
 export interface OpenEngineOptions {
   /** `auto`, `simulated` or `unix:///path`. */
   readonly engine: string
+  /** The existing sockets that `auto` tries, in order. */
+  readonly sockets?: readonly string[]
   readonly hostname: string
   /** Labels of the simulated engine, as `key=value`. */
   readonly labels: readonly string[]
@@ -39,7 +39,7 @@ export async function openEngine(env: Env, options: OpenEngineOptions): Promise<
   if (engine === 'simulated') return openSimulatedEngine(env, options)
   if (engine === 'auto' && known !== undefined) return openNamed(env, known, awaitsMigration)
   if (engine === 'auto') {
-    const found = await findEngine(env, awaitsMigration)
+    const found = await findEngine(env, options)
     if (found !== undefined) return found
     const starting = await startingEngine()
     if (starting !== undefined) return DockerEngine.expect(env, unknownEngine(starting))
@@ -69,9 +69,8 @@ async function openNamed(env: Env, known: KnownEngine, awaitsMigration: boolean)
   }
 }
 
-async function findEngine(env: Env, awaitsMigration: boolean): Promise<HostEngine | undefined> {
-  for (const path of usualSockets(process.env['XDG_RUNTIME_DIR'])) {
-    if (!existsSync(path)) continue
+async function findEngine(env: Env, { sockets = [], awaitsMigration }: OpenEngineOptions): Promise<HostEngine | undefined> {
+  for (const path of sockets) {
     try {
       return await DockerEngine.open(env, path, unknownEngine(path), awaitsMigration)
     } catch (error) {
@@ -80,15 +79,6 @@ async function findEngine(env: Env, awaitsMigration: boolean): Promise<HostEngin
     }
   }
   return undefined
-}
-
-/** The usual socket paths of engines, in the order in which they are tried. */
-export function usualSockets(runtimeDir: string | undefined): readonly string[] {
-  return [
-    dockerSocket,
-    '/run/podman/podman.sock',
-    ...(runtimeDir === undefined || runtimeDir === '' ? [] : [join(runtimeDir, 'podman/podman.sock')]),
-  ]
 }
 
 async function openSimulatedEngine(env: Env, options: OpenEngineOptions): Promise<SimulatedEngine> {

@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { createHash } from 'node:crypto'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import {
+  engineSockets,
   engineToOpen,
   followDockerSocket,
   readEngineOfTasks,
@@ -44,11 +46,37 @@ test('a node that started on the simulated engine stays on it, and logs how to s
   const known = await readEngineOfTasks(env, dataRoot)
 
   const socket = join(dataRoot, 'docker.sock')
-  assert.deepEqual(engineToOpen(env, 'auto', known, { sockets: [socket] }), { engine: 'simulated' })
+  assert.deepEqual(engineToOpen(env, 'auto', known, { sockets: [] }), { engine: 'simulated' })
   assert.deepEqual(said, [])
-  writeFileSync(socket, '')
   assert.deepEqual(engineToOpen(env, 'auto', known, { sockets: [socket] }), { engine: 'simulated' })
   assert.match(said.join(), new RegExp(`stay on the simulated engine.*skepd with --engine unix://${socket}`))
   assert.deepEqual(engineToOpen(env, `unix://${socket}`, known), { engine: `unix://${socket}` })
   assert.deepEqual(engineToOpen(env, 'auto', known, { isService: true }), { engine: 'auto' })
+})
+
+test("the engine of the user's Docker context comes first, unless it is skepd itself or does not run", (t) => {
+  const config = mkdtempSync(join(tmpdir(), 'skep-context-'))
+  t.after(() => rmSync(config, { recursive: true }))
+  const [colima, usual] = ['/home/ann/.colima/default/docker.sock', '/var/run/docker.sock']
+  const folder = join(config, 'contexts/meta', createHash('sha256').update('colima').digest('hex'))
+  mkdirSync(folder, { recursive: true })
+  writeFileSync(join(folder, 'meta.json'), JSON.stringify({ Endpoints: { docker: { Host: `unix://${colima}` } } }))
+  writeFileSync(join(config, 'config.json'), '{"currentContext":"colima"}')
+  const said: string[] = []
+  const log = { ...new SimulatedEnv().log, warn: (_fields: object, text: string) => void said.push(text) }
+  const found = (variables: object, own: readonly string[] = [], isService = false) =>
+    engineSockets(new SimulatedEnv(1, { log }), own, {
+      environment: { DOCKER_CONFIG: config, ...variables },
+      isService,
+      exists: (path) => [colima, usual, '/run/user/1/docker.sock'].includes(String(path)),
+    })
+  assert.deepEqual(found({}), [colima, usual])
+  assert.deepEqual(found({}, [colima]), [usual])
+  assert.deepEqual(found({}, [], true), [usual])
+  assert.deepEqual(found({ DOCKER_HOST: 'tcp://127.0.0.1:2375' }), [usual])
+  assert.deepEqual(found({ DOCKER_CONTEXT: 'default', XDG_RUNTIME_DIR: '/run/user/1' }), [usual, '/run/user/1/docker.sock'])
+  assert.deepEqual(said, [])
+  assert.deepEqual(found({ DOCKER_HOST: 'unix:///stopped.sock' }), [usual])
+  assert.deepEqual(found({ DOCKER_CONTEXT: 'gone' }), [usual])
+  assert.match(said.join('\n'), /context does not run.*\ncannot read Docker's context/)
 })
