@@ -9,12 +9,10 @@ export const helpStyle: HelpConfiguration = {
   commandUsage: (command) => {
     const required = command.options.filter(({ mandatory }) => mandatory).map(optionTerm)
     const operands = command.commands.length > 0 ? ['COMMAND'] : command.registeredArguments.map(argumentTerm)
-    return [
-      fullName(command),
-      ...operands,
-      ...required.map((term) => term.replace(/^-\w, /, '')),
-      '[OPTIONS]',
-    ].join(' ')
+    const words = [...operands, ...required.map((term) => term.replace(/^-\w, /, ''))]
+    // All words after the start of another program's command line belong to that program.
+    const isWrapper = operands.at(-1) === 'COMMAND...'
+    return [fullName(command), ...(isWrapper ? ['[OPTIONS]', ...words] : [...words, '[OPTIONS]'])].join(' ')
   },
   subcommandTerm: (command) => command.name(),
   optionTerm,

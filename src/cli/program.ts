@@ -11,6 +11,7 @@ const loaders = new Map<string, () => Promise<CommandUnknownOpts>>([
   ['deploy', async () => (await import('./deploy/command.js')).deployCommand],
   ['doctor', async () => (await import('./doctor/command.js')).doctorCommand],
   ['drain', async () => (await import('./drain/command.js')).drainCommand],
+  ['exec', async () => (await import('./exec/command.js')).execCommand],
   ['explain', async () => (await import('./explain/command.js')).explainCommand],
   ['grant', async () => (await import('./users/grant.js')).grantCommand],
   ['history', async () => (await import('./history/command.js')).historyCommand],

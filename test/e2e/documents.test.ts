@@ -158,7 +158,7 @@ const notRun: Readonly<Record<string, readonly string[]>> = {
   'e2e/network': ['docker stack deploy', 'wget'],
   'e2e/network-faults': ['skep net diff'],
   'e2e/registry': ['docker login', 'docker service ps --no-trunc'],
-  'e2e/remote-containers': ['docker exec'],
+  'e2e/remote-containers': ['docker exec', 'skep exec'],
   'e2e/dashboard, and never ends': ['skep ui', 'curl --no-buffer'],
   'npm run sdks': ['export SKEP_URL', 'go run', 'mvn'],
 }

@@ -10,6 +10,7 @@ import { eventually } from '../lib/eventually.js'
 import { growthMb } from '../lib/memory.js'
 import { findProgram, needs } from '../lib/needs.js'
 import { commandsOf } from '../lib/page-commands.js'
+import { skepPath } from '../lib/programs.js'
 import { assertOpensShell } from '../lib/terminal.js'
 
 const megabyte = 1024 * 1024
@@ -59,6 +60,17 @@ test('containers of tasks on other nodes', { skip: needs('cli', 'engine') }, asy
       const [{ text }] = commandsOf('docs/cli.md', 'docker exec')
       await assertOpensShell(text.replace(/web\.1\.\w+/, name), skepd.host)
     }
+  })
+
+  await t.test('skep exec finds the container, and passes on input, exit code and terminal', async () => {
+    const { host } = follower.skepd
+    const program = `${process.execPath} ${skepPath}`
+    const line = `echo in | ${program} exec -H ${host} --node node-3 -e A=a -w /bin web sh -c 'cat; echo $A $PWD; exit 7'`
+    const piped = new DaemonProcess('sh', 'sh', ['-c', line])
+    assert.equal(await piped.exit(), 7, piped.log())
+    assert.match(piped.log(), /^in\na \/bin$/m)
+    const [{ text }] = commandsOf('docs/cli.md', 'skep exec')
+    await assertOpensShell(text.replace('skep', program), host)
   })
 
   await t.test('a WebSocket is a terminal', async () => {

@@ -105,7 +105,7 @@ test('a deployer on real engines', { skip }, async (t) => {
         await as('skep deploy --build-on own')
         assert.match(await as('docker service logs shop_web'), new RegExp(`build ${at}`))
         const task = (await taskOf('shop_web', version)).trim()
-        assert.equal(await as(`echo hello | docker exec -i ${task} cat`), 'hello\n')
+        assert.equal(await as('echo hello | skep exec web cat'), 'hello\n')
         const privileged = await run(`docker -c ci${manager} exec --privileged ${task} true`, version)
         assert.match(privileged.output, /may not set Privileged/)
 

@@ -29,13 +29,9 @@ export interface Project {
 export function loadProject(source: ProjectSource): Project {
   const { files, readFile } = source
   const warnings = new Set<string>()
-  const directory = source.directory ?? posix.dirname(files[0] ?? '')
+  const directory = directoryOf(source)
   const variables = projectEnvironment(directory, source.envFiles, source.environment, readFile)
-  const name =
-    source.name ??
-    projectName(
-      variables['COMPOSE_PROJECT_NAME'] || writtenName(source, variables) || posix.basename(directory),
-    )
+  const name = source.name ?? projectNameOf(source)
   const environment = { ...variables, COMPOSE_PROJECT_NAME: name }
   // The empty name counts as a profile, so a service with `profiles: ['', a]` runs when no profile is selected.
   const listed = (variables['COMPOSE_PROFILES'] ?? '').split(',').map((one) => one.trim())
@@ -58,11 +54,25 @@ export function loadProject(source: ProjectSource): Project {
   return { model: withoutUnused(model), directory, positions, environment, warnings: [...warnings], inactive }
 }
 
+type ProjectFiles = Omit<ProjectSource, 'name' | 'profiles'>
+
+const directoryOf = ({ directory, files }: ProjectFiles) => directory ?? posix.dirname(files[0] ?? '')
+
+/** Returns the name that a project has by default, without loading its services. @throws {ComposeError} */
+export function projectNameOf(source: ProjectFiles): string {
+  const directory = directoryOf(source)
+  const variables = projectEnvironment(directory, source.envFiles, source.environment, source.readFile)
+  return (variables['COMPOSE_PROJECT_NAME'] || writtenName(source, variables) || posix.basename(directory))
+    .toLowerCase()
+    .replace(/[^a-z0-9_-]/g, '')
+    .replace(/^[_-]+/, '')
+}
+
 /**
  * Returns the top-level `name` from the last Compose file that sets one. It is read before the rest of the project,
  * because other values can refer to it through interpolation.
  */
-function writtenName({ files, readFile }: ProjectSource, environment: Environment): string | undefined {
+function writtenName({ files, readFile }: ProjectFiles, environment: Environment): string | undefined {
   const { tree, positions } =
     files
       .flatMap((file) => parseDocuments(file, readFile(file)?.toString('utf8') ?? ''))
@@ -71,13 +81,6 @@ function writtenName({ files, readFile }: ProjectSource, environment: Environmen
     positions &&
     located(['name'], positions, () => interpolate(textOf(tree?.['name']) ?? '', lookupIn(environment)))
   )
-}
-
-function projectName(text: string): string {
-  return text
-    .toLowerCase()
-    .replace(/[^a-z0-9_-]/g, '')
-    .replace(/^[_-]+/, '')
 }
 
 /** Whether the selected profiles enable the service. A service without profiles is always enabled. */

@@ -10,7 +10,7 @@ const tail = 20
 
 /** @param filters those of `GET /tasks`. */
 export async function listTasks(
-  api: Api,
+  api: Pick<Api, 'json'>,
   filters: Readonly<Record<string, readonly string[]>>,
 ): Promise<readonly TaskResponse[]> {
   const signal = AbortSignal.timeout(readTimeoutMs)

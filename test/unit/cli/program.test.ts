@@ -60,6 +60,12 @@ test('skep volume accepts its common flags before and after the subcommand', asy
   assert.deepEqual(await parse('volume forget --node n data -H tcp://a --format=json'), expected)
 })
 
+test('skep exec leaves the flags after the service to the command', async () => {
+  const { options } = await parse('exec -it -u root web ls -u --help')
+  assert.deepEqual(options, { i: true, t: true, tty: true, user: 'root' })
+  assert.match((await parse('exec -h')).output ?? '', /^Usage: skep exec \[OPTIONS\] SERVICE COMMAND\.\.\.\n/)
+})
+
 test('skep migrate collects the hosts to skip', async () => {
   const skipped = async (flags: string) => (await parse(`migrate ${flags}`)).options?.['skip']
   assert.deepEqual(await skipped('--skip a'), ['a'])

@@ -1,0 +1,72 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { constants } from 'node:os'
+import { Command } from 'commander'
+import { DaemonClient } from '../../client/daemon-client.js'
+import { dockerEnvironment } from '../../client/endpoint.js'
+import type { Environment } from '../compose/env-file.js'
+import { locateProject } from '../compose/locate.js'
+import { ComposeError } from '../compose/positions.js'
+import { projectNameOf } from '../compose/project.js'
+import { readIfThere } from '../deploy/files.js'
+import { hostOption, repeated, wholeNumber } from '../flags.js'
+import { findContainer } from './container.js'
+
+export const execCommand = new Command('exec')
+  .summary('Run a command in a container of a service, on any node')
+  .description(
+    `Runs a command in the first running replica of a service, and exits with the command's exit code. In the folder of a
+Compose project, SERVICE may be the name in the file. The command gets your standard input, and a terminal if you have
+one. Needs the docker CLI.`,
+  )
+  .argument('<SERVICE>')
+  .argument('<COMMAND...>', '', repeated)
+  .option('--index <N>', 'The replica to use', wholeNumber(1))
+  .option('--node <NAME>', 'Use a replica on this node')
+  .option('-e, --env <NAME=VALUE>', 'Set a variable', repeated)
+  .option('-u, --user <USER>', 'Run as this user')
+  .option('-w, --workdir <PATH>', 'Run in this folder of the container')
+  .option('-T, --no-tty', 'Give the command no terminal')
+  .option('-t', 'Has no effect, as in Docker Compose')
+  .option('-i', 'Has no effect, as in Docker Compose')
+  .addOption(hostOption())
+  .passThroughOptions()
+  .action(async (service, command, { host, index, node, env = [], user, workdir, tty }) => {
+    const container = await findContainer(new DaemonClient(host), service, {
+      project: projectHere(),
+      index,
+      node,
+    })
+    const flags = [
+      '--interactive',
+      ...(tty && process.stdin.isTTY && process.stdout.isTTY ? ['--tty'] : []),
+      ...env.map((variable) => `--env=${variable}`),
+      ...(user === undefined ? [] : [`--user=${user}`]),
+      ...(workdir === undefined ? [] : [`--workdir=${workdir}`]),
+    ]
+    process.exitCode = await runDocker(['exec', ...flags, container, ...command], host)
+  })
+
+/** Returns the name of the working directory's Compose project. A full service name works without a readable one. */
+function projectHere(): string | undefined {
+  const invocation = { workingDirectory: process.cwd(), files: [], envFiles: [], readFile: readIfThere }
+  try {
+    return projectNameOf(locateProject({ ...invocation, environment: { ...process.env } as Environment }))
+  } catch (error) {
+    if (error instanceof ComposeError) return undefined
+    throw error
+  }
+}
+
+/**
+ * Runs the docker CLI against the daemon of `skep`, and returns its exit code. The CLI already handles raw terminals,
+ * their size, and the end of the input.
+ */
+async function runDocker(args: readonly string[], host: string | undefined): Promise<number> {
+  const docker = spawn('docker', args, { stdio: 'inherit', env: dockerEnvironment(host, process.env) })
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => docker.kill(signal))
+  await once(docker, 'exit').catch((error: NodeJS.ErrnoException) => {
+    throw error.code === 'ENOENT' ? new Error('needs the docker CLI on this machine: install it') : error
+  })
+  return docker.signalCode === null ? (docker.exitCode ?? 1) : 128 + constants.signals[docker.signalCode]
+}

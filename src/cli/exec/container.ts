@@ -1,0 +1,44 @@
+import type { DaemonClient } from '../../client/daemon-client.js'
+import type { ServiceResponse, TaskResponse } from '../../routes/schema/types.js'
+import { serviceNameOf } from '../compose/stack/adapt/swarm-names.js'
+import { listTasks } from '../deploy/log-tail.js'
+
+interface Choice {
+  /** The Compose project whose short names count. They win over the full names of other services. */
+  readonly project?: string | undefined
+  /** The slot of the replica. */
+  readonly index?: number | undefined
+  /** The name or ID of a node. */
+  readonly node?: string | undefined
+}
+
+/**
+ * Returns the container name of a service's first running replica. A container that is not healthy yet comes last, but
+ * counts, because users want to find out why.
+ * @throws {Error} if there is no such service or replica.
+ */
+export async function findContainer(
+  api: Pick<DaemonClient, 'json'>,
+  wanted: string,
+  { project, index, node }: Choice,
+): Promise<string> {
+  // The daemon would also accept the prefix of an ID, and `db` is a valid one.
+  const services = (await api.json('GET', '/services')) as readonly ServiceResponse[]
+  const names = services.map(({ Spec }) => Spec.Name ?? '')
+  const name = [serviceNameOf(project ?? '', wanted), wanted].find((one) => names.includes(one))
+  if (name === undefined) {
+    const similar = names.filter((one) => one.endsWith(`_${wanted}`)).sort()
+    const hint = similar.length > 0 ? `Did you mean ${similar.join(' or ')}?` : "See 'docker service ls'"
+    throw new Error(`no such service: ${wanted}. ${hint}`)
+  }
+  const filters = { service: [name], 'desired-state': ['running'], ...(node !== undefined && { node: [node] }) }
+  const tasks = (await listTasks(api, filters))
+    .filter(({ Slot }) => index === undefined || Slot === index)
+    .sort((a, b) => (a.Slot ?? 0) - (b.Slot ?? 0))
+  const inState = (state: TaskResponse['Status']['State']) => tasks.find(({ Status }) => Status.State === state)
+  const task = inState('running') ?? inState('starting')
+  // The name leads to the task's own node, whereas a hostile worker could report the ID of any container.
+  if (task !== undefined) return `${name}.${task.Slot ?? task.NodeID}.${task.ID}`
+  const which = `${index === undefined ? '' : ` ${index}`}${node === undefined ? '' : ` on ${node}`}`
+  throw new Error(`${name} has no running replica${which}: see 'docker service ps ${name}'`)
+}
