@@ -3,7 +3,7 @@ import { basename } from 'node:path'
 import { CommanderError } from 'commander'
 import { packageVersion } from '../env/package-version.js'
 import { stackTrace } from '../env/stack-trace.js'
-import { errorText } from '../model/errors.js'
+import { errorText, withoutRpcPrefix } from '../model/errors.js'
 import { metadataCommand, pluginMetadata, readPluginCall } from './docker-plugin.js'
 import { handleOutputErrors } from './output.js'
 import { expandHelp, loadProgram } from './program.js'
@@ -24,7 +24,7 @@ async function main(line: readonly string[]): Promise<void> {
     const isBug = [TypeError, ReferenceError, RangeError].some((type) => error instanceof type)
     // Commander has already printed its own errors.
     if (!(error instanceof CommanderError))
-      console.error(`skep ${name}: ${isBug ? stackTrace(error) : errorText(error)}`)
+      console.error(`skep ${name}: ${isBug ? stackTrace(error) : withoutRpcPrefix(errorText(error))}`)
     process.exitCode = error instanceof CommanderError ? error.exitCode : 1
   }
 }

@@ -1,4 +1,5 @@
-import { DockerClient, refusal } from '../worker/engine/client.js'
+import { withoutRpcPrefix } from '../model/errors.js'
+import { DaemonError, DockerClient, refusal } from '../worker/engine/client.js'
 import { DaemonConnection } from '../worker/engine/docker/connection.js'
 import type { EngineResponse } from '../worker/engine/interface.js'
 import { findEndpoint } from './endpoint.js'
@@ -23,8 +24,8 @@ export class DaemonClient extends DockerClient {
   }
 
   protected override errorOf(response: EngineResponse): Error {
-    const error = refusal(response)
-    if (error.status !== 404 || error.message !== 'page not found') return error
+    const { status, message } = refusal(response)
+    if (status !== 404 || message !== 'page not found') return new DaemonError(status, withoutRpcPrefix(message))
     return new Error(`the daemon at ${this.#url} is not skepd: name yours with --host or DOCKER_HOST`)
   }
 }

@@ -35,6 +35,11 @@ export function clusterError(code: ErrorCode, description: string, options?: Err
   return new SwarmError(code, `rpc error: code = ${code} desc = ${description}`, options)
 }
 
+/** Removes the prefixes of `clusterError`, which only Docker's clients need. */
+export function withoutRpcPrefix(message: string): string {
+  return message.replace(/rpc error: code = \w+ desc = /g, '')
+}
+
 /** Creates the error for a bad request. */
 export function badRequest(message: string, cause?: unknown): SwarmError {
   return new SwarmError('InvalidArgument', message, cause === undefined ? undefined : { cause })

@@ -20,3 +20,8 @@ export function parseBytes(text: string): number | undefined {
   const bytes = Math.trunc(Number(digits) * 1024 ** ['', 'k', 'm', 'g', 't', 'p'].indexOf(unit.toLowerCase()))
   return Number.isSafeInteger(bytes) ? bytes : undefined
 }
+
+/** Formats a number with its noun: `1 task`, `2 tasks`. */
+export function counted(number: number, noun: string): string {
+  return `${number} ${noun}${number === 1 ? '' : 's'}`
+}

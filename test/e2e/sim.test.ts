@@ -168,7 +168,7 @@ test('a fleet of 50 workers in one process', { skip: needs('cli') }, async (t) =
     // On a busy machine, the command also prints progress lines.
     assert.equal(
       refused.log().replaceAll('0 of 20 nodes have joined\n', ''),
-      'skep sim: rpc error: code = InvalidArgument desc = A valid join token is necessary to join this cluster\n',
+      'skep sim: A valid join token is necessary to join this cluster\n',
     )
     assert.equal((await cluster.list()).length, 51)
   })

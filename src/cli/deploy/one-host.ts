@@ -3,7 +3,9 @@ import type { DeployedService } from '../compose/files/facts.js'
 import { keepsVolumes } from '../compose/files/kept-volumes.js'
 import { usesDiscovery } from '../../model/discovery.js'
 import { isDockerSocket } from '../../model/docker-socket.js'
+import type { PinCause } from '../../model/labels/pins.js'
 import { commonVolumeKeys, declaredDataMounts } from '../../model/local-volumes.js'
+import { pinReason, withPin } from '../../model/pins.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stack.js'
 
@@ -23,9 +25,9 @@ export function onOneHost(
   const free = services.filter(
     (spec) => spec.Mode?.Replicated !== undefined && constraintsOf(spec).length === 0,
   )
-  const hostBound = free.filter((spec) => hostReasonOf(spec, free) !== undefined)
-  const reasonOf = (spec: ServiceSpec) =>
-    hostReasonOf(spec, free) ?? "another service finds it through the engine's socket"
+  const hostBound = free.filter((spec) => hostCauseOf(spec, free) !== undefined)
+  const causeOf = (spec: ServiceSpec) => hostCauseOf(spec, free) ?? 'proxy'
+  const reasonOf = (spec: ServiceSpec) => pinReason(causeOf(spec))
   const deployedOf = (specs: readonly ServiceSpec[]) =>
     deployed.map(({ spec }) => spec).filter(({ Name }) => specs.some((spec) => spec.Name === Name))
   const known = deployedOf(hostBound)
@@ -48,7 +50,7 @@ export function onOneHost(
 
   return {
     services: services.map((spec) =>
-      members.includes(spec) && isMovable(spec) ? withConstraint(spec, constraint) : spec,
+      members.includes(spec) && isMovable(spec) ? withPin(spec, causeOf(spec), [constraint]) : spec,
     ),
     notes: members.map((spec) =>
       isMovable(spec)
@@ -58,25 +60,17 @@ export function onOneHost(
   }
 }
 
-export function withConstraint(
-  { TaskTemplate: task, ...spec }: ServiceSpec,
-  constraint: string,
-): ServiceSpec {
-  return { ...spec, TaskTemplate: { ...task, Placement: { ...task?.Placement, Constraints: [constraint] } } }
-}
-
 /** Returns why a service must run on the stack's shared node, or undefined if it has no such need of its own. */
-function hostReasonOf(spec: ServiceSpec, services: readonly ServiceSpec[]): string | undefined {
+function hostCauseOf(spec: ServiceSpec, services: readonly ServiceSpec[]): PinCause | undefined {
   const { Mode, TaskTemplate: task } = spec
   const inMemory = mountsOf(spec).filter(
     ({ VolumeOptions }) => VolumeOptions?.DriverConfig?.Options?.['type'] === 'tmpfs',
   )
   const others = services.filter((other) => other !== spec).flatMap(mountsOf)
-  const shared = inMemory.find(({ Source }) => others.some((mount) => mount.Source === Source))
-  if (shared !== undefined) return `it shares the volume ${shared.Source}, which is in memory`
+  if (inMemory.some(({ Source }) => others.some((mount) => mount.Source === Source))) return 'memory-volume'
   if ((Mode?.Replicated?.Replicas ?? 1) > 1) return undefined
-  if (readsSocket(spec)) return "it mounts the engine's socket"
-  return task?.Networks?.some(({ Target }) => Target === 'host') ? "it uses the host's network" : undefined
+  if (readsSocket(spec)) return 'socket'
+  return task?.Networks?.some(({ Target }) => Target === 'host') ? 'host-network' : undefined
 }
 
 /**

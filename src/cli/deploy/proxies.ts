@@ -3,10 +3,11 @@
 import { constraintsOf } from '../compose/files/binds.js'
 import type { DeployedService } from '../compose/files/facts.js'
 import { declaredDataMounts } from '../../model/local-volumes.js'
+import { withPin } from '../../model/pins.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stack.js'
 import type { DaemonClient } from '../../client/daemon-client.js'
-import { hasDataIn, isDiscoverable, readsSocket, withConstraint } from './one-host.js'
+import { hasDataIn, isDiscoverable, readsSocket } from './one-host.js'
 
 /** The swarm around a stack. */
 export interface Surroundings {
@@ -68,7 +69,7 @@ export function besideProxies(
     notes.push(
       `${spec.Name}: stays on ${hostnames.get(home)}, because ${proxy?.Name} finds it through the engine's socket there`,
     )
-    return withConstraint(spec, `node.id==${home}`)
+    return withPin(spec, 'proxy', [`node.id==${home}`])
   })
 
   const warnIfApart = (proxy: ServiceSpec, spec: ServiceSpec) => {

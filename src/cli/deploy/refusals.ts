@@ -23,11 +23,14 @@ export function withPosition(error: unknown, { model, positions }: Project): unk
     }
   }
   const [, name, reason = ''] =
-    /^service (\S+): (?:rpc error: code = \w+ desc = )?(.*)/s.exec(error.message) ?? []
+    /^service (\S+): (.*)/s.exec(error.message) ?? []
   const key = Object.keys(model.services).find((one) => serviceNameOf(model.name, one) === name)
   if (key === undefined) return error
   const isPortTaken = /^port .* is already in use/.test(reason)
-  const path = ['services', key, ...(isPortTaken ? ['ports'] : [])]
+  const label = /skep\.[\w.-]+/.exec(reason)?.[0] ?? ''
+  const { labels = {}, deploy } = model.services[key] ?? {}
+  const labelPath = label in labels ? ['labels'] : label in (deploy?.labels ?? {}) ? ['deploy', 'labels'] : []
+  const path = ['services', key, ...(isPortTaken ? ['ports'] : labelPath)]
   return new ComposeError(isPortTaken ? `${reason}; publish another port` : reason, path, positions.at(path))
 }
 

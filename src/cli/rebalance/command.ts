@@ -1,4 +1,5 @@
 import { Command } from 'commander'
+import { counted } from '../../model/units.js'
 import { DaemonClient } from '../../client/daemon-client.js'
 import type { RebalanceResponse } from '../../routes/schema/types.js'
 import { formatOption, hostOption } from '../flags.js'
@@ -35,12 +36,11 @@ export function rebalanceText({ dryRun, moves, obstacles }: RebalanceResponse): 
     move.reason,
   ]
   const moved = new Set(moves.map(({ serviceName }) => serviceName)).size
-  const count = (amount: number, what: string) => `${amount} ${what}${amount === 1 ? '' : 's'}`
   const verb = dryRun ? 'would move' : 'will move'
   return [
     moves.length === 0
       ? 'Nothing to move.'
-      : `${count(moves.length, 'task')} of ${count(moved, 'service')} ${verb}:`,
+      : `${counted(moves.length, 'task')} of ${counted(moved, 'service')} ${verb}:`,
     ...(moves.length === 0 ? [] : ['', ...table([['TASK', 'FROM', 'TO', 'WHY'], ...moves.map(cells)])]),
     ...(obstacles.length === 0 ? [] : ['', 'Not moved:']),
     ...obstacles.map(

@@ -92,6 +92,7 @@ const skepLabelRules: Readonly<Record<SpecLabel, Rule<string>>> = {
   'skep.lb': free,
   'skep.lb.idle': free,
   'skep.pid': reachesHost,
+  'skep.pinned': free,
   'skep.placement.strategy': free,
   'skep.privileged': only('false'),
   'skep.project-paths': never("chooses the paths that an administrator's next deployment mounts"),

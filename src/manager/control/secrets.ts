@@ -57,8 +57,9 @@ export function checkedSecret(sent: SecretSpec): SecretSpec {
   if (spec.Driver !== undefined) {
     const name = spec.Driver.Name ?? ''
     if (name === '') throw badSpec('secret driver must have a name')
-    // Skep does not support secret drivers (engine plugins on the managers), so it reports the plugin as missing.
-    throw clusterError('Unknown', `plugin ${JSON.stringify(name)} not found`)
+    // The text starts as Docker's does for a missing plugin.
+    const text = 'Skep does not support secret drivers. Create the secret from a file or from standard input'
+    throw clusterError('Unknown', `plugin ${JSON.stringify(name)} not found: ${text}`)
   }
   checkSize('secret', spec.Data)
   return spec

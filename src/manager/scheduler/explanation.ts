@@ -1,3 +1,4 @@
+import { constraints } from './filters/constraints.js'
 import { failingFilter, filters, type Filter } from './filters/index.js'
 import { volumes } from './filters/volumes.js'
 import type { NodeInfo } from './node-info.js'
@@ -50,7 +51,8 @@ export function volumeReasons(nodes: Iterable<NodeInfo>, requirements: Requireme
 }
 
 /** `Status.Err` of a task that fits on no node. */
-export function noSuitableNode(counts: FilterCounts): string {
+export function noSuitableNode(counts: FilterCounts, { pins }: Requirements): string {
   const why = explain(counts)
-  return why === '' ? 'no suitable node' : `no suitable node (${why})`
+  const text = why === '' ? 'no suitable node' : `no suitable node (${why})`
+  return counts.has(constraints) && pins.length > 0 ? `${text}: ${pins.join('; ')}` : text
 }

@@ -410,7 +410,7 @@ export class Planner {
   #findReason(requirements: Requirements): string {
     for (const { services } of requirements.affinity) this.nodes.watchServices(services)
     const reason =
-      noSuitableNode(countFilters(this.nodes.nodes(), requirements)) +
+      noSuitableNode(countFilters(this.nodes.nodes(), requirements), requirements) +
       volumeReasons(this.nodes.nodes(), requirements)
     if (this.#infeasibleAt !== this.nodes.improvements) this.#infeasible.clear()
     this.#infeasibleAt = this.nodes.improvements

@@ -6,6 +6,7 @@ import { hasDataMounts } from '../../model/local-volumes.js'
 import { acceptsTasks } from '../../model/node-absence.js'
 import type { Node, Task } from '../../model/objects.js'
 import type { AffinityTerm } from '../../model/labels/affinity.js'
+import { pinTexts } from '../../model/pins.js'
 import { placementOf, spreadDescriptors, type Strategy } from '../../model/placement.js'
 import { isGlobal } from '../../model/service-mode.js'
 import type { Platform } from '../../model/spec/index.js'
@@ -42,6 +43,8 @@ export interface Requirements {
   readonly generics: ReadonlyMap<string, number>
   readonly plugins: readonly RequiredPlugin[]
   readonly constraints: readonly Constraint[]
+  /** Explanations of the constraints that `skep deploy` has added. */
+  readonly pins: readonly string[]
   /** The node must have one of these platforms. Empty allows all. */
   readonly platforms: readonly Platform[]
   /** Features that the node's skepd must have. */
@@ -100,6 +103,7 @@ export function requirementsOf(task: Task, facts: ClusterFacts): Requirements {
     generics: genericsOf(task),
     plugins: requiredPlugins(task, facts),
     constraints,
+    pins: pinTexts(task.serviceAnnotations.labels, constraints, (id) => facts.view.nodes.get(id)?.description?.Hostname ?? id),
     platforms: Placement?.Platforms ?? [],
     features: featuresOf(task),
     overlay: overlayOf(task, facts),

@@ -4,7 +4,7 @@ import { validateNetworkSpec } from '../../manager/control/network-spec.js'
 import { normaliseServiceSpec } from '../../manager/control/services/normalise.js'
 import { validateServiceSpec } from '../../manager/control/services/validate-spec.js'
 import { latestClusterVersion } from '../../model/cluster-version.js'
-import { errorText } from '../../model/errors.js'
+import { errorText, withoutRpcPrefix } from '../../model/errors.js'
 import { checkLabels } from '../../model/labels/index.js'
 import type { Inventory, MigrationObstacle } from '../protocol.js'
 import {
@@ -60,7 +60,7 @@ function refusal(what: string, cure: string, check: () => unknown): Found {
     return []
   } catch (error) {
     return [
-      { problem: `Skep refuses ${what}: ${errorText(error).replace(/^rpc error: .*? desc = /, '')}`, cure },
+      { problem: `Skep refuses ${what}: ${withoutRpcPrefix(errorText(error))}`, cure },
     ]
   }
 }

@@ -62,12 +62,23 @@ function parse(name: string, { value }: LabelDefinition, text: string): unknown 
 const owners = { swarm: 'the swarm', service: 'services', container: 'containers' } as const
 const places = {
   swarm: "set it with 'skep label'",
-  service: 'set it with --label, or move it to deploy.labels in a Compose file',
-  container: 'set it with --container-label, or move it to labels in a Compose file',
+  service: 'move it to deploy.labels in a Compose file, or set it with --label',
+  container: 'move it to labels in a Compose file, or set it with --container-label',
 } as const
 
 function refusalOf(name: string, scope: LabelScope, rightScope: LabelScope | undefined): string {
-  return rightScope === undefined
-    ? `unknown label ${name}; known labels of ${owners[scope]}: ${labelNamesOf(scope).join(', ')}`
-    : `${name} is a label of ${owners[rightScope]}: ${places[rightScope]}`
+  if (rightScope !== undefined) return `${name} is a label of ${owners[rightScope]}: ${places[rightScope]}`
+  const [closest] = [...labelDefinitions.keys()]
+    .map((known) => ({ known, score: similarity(name, known) }))
+    .filter(({ score }) => score >= 0.5)
+    .sort((a, b) => b.score - a.score)
+  const hint = closest === undefined ? '' : ` Did you mean ${closest.known}?`
+  return `unknown label ${name}.${hint} docs/settings.md lists the labels of ${owners[scope]}`
+}
+
+/** Returns the share of letter pairs that two labels have in common after `skep`, from 0 to 1. */
+function similarity(a: string, b: string): number {
+  const pairsOf = (name: string) => new Set(Array.from(name.slice(4, 100), (_, at) => name.slice(at + 4, at + 6)))
+  const [left, right] = [pairsOf(a), pairsOf(b)]
+  return (2 * [...left].filter((pair) => right.has(pair)).length) / (left.size + right.size)
 }

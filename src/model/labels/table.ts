@@ -5,6 +5,7 @@ import { percentOrOff, sizeOrOff } from './disk.js'
 import { httpsUrl, routes, tls } from './http.js'
 import { webUrl } from './notify.js'
 import { anyText, duration, matching, oneOf, stringList, type LabelParser } from './parsers.js'
+import { pinCauses } from './pins.js'
 import { publishAddrs } from './publish-addr.js'
 import * as simulated from './simulation.js'
 
@@ -215,6 +216,11 @@ export const labelTable = {
     actsOn: 'workers',
     value: oneOf('local'),
     doc: '[Nodes get the image from each other](images.md#without-a-registry), not from a registry',
+  },
+  'skep.pinned': {
+    ...ofService,
+    value: pinCauses,
+    doc: 'Set by `skep deploy`: why it has added a constraint. Errors about placement explain it',
   },
   'skep.project-paths': {
     ...ofService,

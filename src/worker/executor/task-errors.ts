@@ -16,6 +16,15 @@ export function outOfMemoryText(limitBytes = 0): string {
   return `out of memory (${limitBytes > 0 ? `limit ${byteText(limitBytes)}` : 'no limit: the node ran out'})`
 }
 
+const longestCheckOutput = 200
+
+/** Quotes the end of a health check's output on one line, to follow an error. Returns nothing if there is no output. */
+export function lastCheckText(output: string | null | undefined): string {
+  const line = (output ?? '').replace(/[\s\p{C}]+/gu, ' ').trim()
+  const end = line.length > longestCheckOutput ? `…${line.slice(-longestCheckOutput)}` : line
+  return end === '' ? '' : ` (last check: ${end})`
+}
+
 export const interruptedText = 'the container stopped while its engine or its host restarted'
 
 /**
@@ -25,14 +34,14 @@ export const interruptedText = 'the container stopped while its engine or its ho
  * @param cause the reason for the exit, if known, such as `dockerexec: unhealthy container`.
  */
 export function exitError(exitCode: number, cause = ''): TaskError | undefined {
-  if (exitCode === 0) return cause === unhealthyText ? new TaskError(cause, { exitCode }) : undefined
+  if (exitCode === 0) return cause.startsWith(unhealthyText) ? new TaskError(cause, { exitCode }) : undefined
   const text = `task: non-zero exit (${exitCode})`
   return new TaskError(cause === '' ? text : `${text}: ${cause}`, { exitCode })
 }
 
 /** Tells the user why a task with a protected start is still starting. The agent then repeats the step. */
-export function notHealthyYet(): TaskError {
-  return new TaskError(`the container is unhealthy, and keeps running because of ${protectStartLabel}`, {
+export function notHealthyYet(lastCheck = ''): TaskError {
+  return new TaskError(`the container is unhealthy, and keeps running because of ${protectStartLabel}${lastCheck}`, {
     temporary: true,
   })
 }

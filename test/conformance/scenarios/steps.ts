@@ -21,7 +21,7 @@ const messages: readonly (readonly [state: string, messages: readonly string[]])
 const errors: Readonly<Record<string, RegExp>> = {
   pending:
     /^(no suitable node \((1 node not available for new tasks|scheduling constraints not satisfied on 1 node)\))?$/,
-  failed: /^task: non-zero exit \(\d+\)(: dockerexec: unhealthy container)?$/,
+  failed: /^task: non-zero exit \(\d+\)(: dockerexec: unhealthy container( \(last check: .*\))?)?$/,
   rejected: /^No such image: nosuch:image( \(.+\))?$/,
 }
 

@@ -5,6 +5,8 @@ import { checkExternals } from '../../../src/cli/deploy/externals.js'
 import { servicesWithFoundData } from '../../../src/cli/compose/files/found-data.js'
 import { onOneHost } from '../../../src/cli/deploy/one-host.js'
 import { checkPrune, withPosition } from '../../../src/cli/deploy/refusals.js'
+import { errorText } from '../../../src/model/errors.js'
+import { checkLabels } from '../../../src/model/labels/index.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { projectOfText, stackOfText } from './compose/stack-of.js'
 
@@ -26,6 +28,11 @@ test('a service that reads the socket shares a node with the services that it di
   assert.deepEqual(nodesOf(specsOf(`${socket}, deploy: { mode: global }`, ...others)), ['', '', '', ''])
   const limited = `${socket}, deploy: { labels: [skep.api=discover] }`
   assert.deepEqual(nodesOf(specsOf(limited, ...others)), ['', '', '', ''])
+})
+
+test('each pinned service records why', () => {
+  const { services } = onOneHost(specsOf(socket, 'labels: [a=b]', 'network_mode: host', ''), [], 'here')
+  assert.deepEqual(services.map(({ Labels }) => Labels?.['skep.pinned']), ['socket', 'proxy', 'host-network', undefined])
 })
 
 test("services in the host's network share a node, unless the file places them", () => {
@@ -133,7 +140,7 @@ test('a refused service is reported with its line', () => {
   const refusal = (name: string, text: string) =>
     String(
       withPosition(
-        new DaemonError(400, `service ${name}: rpc error: code = InvalidArgument desc = ${text}`),
+        new DaemonError(400, `service ${name}: ${text}`),
         project,
       ),
     )
@@ -144,6 +151,17 @@ test('a refused service is reported with its line', () => {
   assert.match(
     refusal('shop_b-c', "port '80' is already in use by service 'x'"),
     /compose.yaml:5: services.b.c.ports: port '80' .* publish another port$/,
+  )
+})
+
+test('a misplaced label is reported with its line, and with the key that it belongs under', () => {
+  const project = projectOfText('services:\n  a:\n    image: a\n    labels: [skep.cron=@daily]')
+  assert.throws(
+    () => checkLabels('container', { 'skep.cron': '@daily' }),
+    (error) =>
+      /compose.yaml:4: services.a.labels: skep.cron is a label of services: move it to deploy.labels/.test(
+        String(withPosition(new DaemonError(400, `service shop_a: ${errorText(error)}`), project)),
+      ),
   )
 })
 

@@ -16,10 +16,12 @@ test('known skep labels and other labels are accepted', () => {
 test('unknown and malformed labels are refused, and a misplaced one is told where it belongs', () => {
   assert.throws(() => checkLabels('container', { 'skep.sim.exitt': '1@2s' }), {
     code: 'InvalidArgument',
-    message: /^unknown label skep\.sim\.exitt; known labels of containers: .*skep\.sim\.exit, /,
+    message: /^unknown label skep\.sim\.exitt\. Did you mean skep\.sim\.exit\? /,
   })
+  for (const [typo, meant] of Object.entries({ chron: 'cron', stiky: 'sticky', cron_timezone: 'cron.timezone' }))
+    assert.throws(() => checkLabels('service', { [`skep.${typo}`]: '' }), new RegExp(`mean skep.${meant}\\?`))
   assert.throws(() => checkLabels('container', { 'skep.cron': '@daily' }), {
-    message: /^skep\.cron is a label of services: .* move it to deploy\.labels /,
+    message: /^skep\.cron is a label of services: move it to deploy\.labels /,
   })
   assert.throws(() => checkLabels('container', { 'skep.sim.exit': 'never' }), { code: 'InvalidArgument' })
 })

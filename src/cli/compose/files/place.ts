@@ -1,4 +1,5 @@
 import { isWithin } from '../../../model/local-volumes.js'
+import { withPin } from '../../../model/pins.js'
 import { mountName } from '../../../model/service-data.js'
 import { shippedFilesLabel } from '../../../model/shipped-files.js'
 import type { SecretSpec, ServiceSpec } from '../../../model/spec/index.js'
@@ -6,7 +7,6 @@ import type { Project } from '../project.js'
 import { archiveLimits, toArchive } from './archives.js'
 import {
   bindsOf,
-  constraintsOf,
   isWritable,
   mountsOf,
   nodeMount,
@@ -266,8 +266,6 @@ function applied(service: ServiceSpec, decisions: readonly BindDecision[]): Serv
 }
 
 function constrained(service: ServiceSpec, added: readonly string[]): ServiceSpec {
-  if (added.length === 0) return service
-  const { TaskTemplate: task } = service
-  const Constraints = [...new Set([...constraintsOf(service), ...added])]
-  return { ...service, TaskTemplate: { ...task, Placement: { ...task?.Placement, Constraints } } }
+  const [avoided, required] = [added.filter((text) => text.includes('!=')), added.filter((text) => text.includes('=='))]
+  return withPin(withPin(service, 'files', required), 'missing-path', avoided)
 }

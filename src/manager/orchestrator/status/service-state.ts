@@ -4,6 +4,7 @@ import { localDigestOf } from '../../../model/local-images.js'
 import type { Service, Task } from '../../../model/objects.js'
 import { isGlobal, isJob, modeOf } from '../../../model/service-mode.js'
 import { isActiveTask, isDesired, isRunning } from '../../../model/task-predicates.js'
+import { counted } from '../../../model/units.js'
 import { imageWaitText } from '../../policy/local-images.js'
 import { revisionsOf } from '../../policy/revisions.js'
 import type { View } from '../../../store/store.js'
@@ -142,8 +143,11 @@ function judge(
   const outdated = slots.filter(({ isOutdated }) => isOutdated).length
   // Ignore a job's update status: jobs have no rolling updates, so after a rollback it stays `rollback_started`.
   if ((isUpdating(service) && !isJob(service.spec)) || outdated > 0) {
-    const done = isRollingBack(service) ? 'rolled back' : 'updated'
-    return underWay(`${desired - Math.min(outdated, desired)} of ${desired} replicas are ${done}`, trouble)
+    // `running` counts old and new tasks, so a second "N of M" beside it would look like a contradiction.
+    const [noun, verb] = isRollingBack(service) ? ['rollback', 'roll back'] : ['update', 'update']
+    const left = Math.min(outdated, desired)
+    if (left > 0) return underWay(`${counted(left, 'replica')} left to ${verb}`, trouble)
+    return underWay(`the ${noun} ${running < desired ? 'waits for' : 'monitors'} its new tasks`, trouble)
   }
   if (desired === 0 && isGlobal(service.spec))
     return { state: 'pending', reason: 'no active node meets its constraints' }

@@ -7,12 +7,13 @@ export const constraints: Filter = {
   dependsOn: 'node',
   concerns: ({ constraints: requirements }) => requirements.length > 0,
   passes: ({ node }, { constraints: requirements }) => nodeMatches(requirements, node),
-  key: ({ constraints: requirements }) => requirements,
+  key: ({ constraints: requirements, pins }) => [requirements, pins],
   summary: (nodes) => `scheduling constraints not satisfied on ${nodes}`,
-  explain: ({ node }, { constraints: requirements }) =>
-    requirements
-      .filter((constraint) => !constraintHolds(constraint, node))
-      .map((constraint) => mismatch(constraint, node)),
+  explain: ({ node }, { constraints: requirements, pins }) => {
+    const failed = requirements.filter((constraint) => !constraintHolds(constraint, node))
+    const isPin = ({ key }: Constraint) => key === 'node.id' && pins.length > 0
+    return [...failed.filter((one) => !isPin(one)).map((one) => mismatch(one, node)), ...(failed.some(isPin) ? pins : [])]
+  },
 }
 
 /** Describes a failed constraint, such as `label zone is eu, wanted us`. */

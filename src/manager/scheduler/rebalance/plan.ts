@@ -1,3 +1,4 @@
+import { counted } from '../../../model/units.js'
 import { hostnameOf, taskName, type Service, type Task } from '../../../model/objects.js'
 import { runsAsDesired } from '../../../model/task-predicates.js'
 import type { ClusterFacts } from '../cluster-facts.js'
@@ -175,7 +176,7 @@ class ServiceView {
         return {
           level: at,
           amount: a - b,
-          reason: `${inFrom} runs ${count(a)} of the service, ${inTo} runs ${b}`,
+          reason: `${inFrom} runs ${counted(a, 'task')} of the service, ${inTo} runs ${b}`,
         }
       // If the source group has no more tasks than the target group, a move would make the spread worse. If it has
       // exactly one more, a move makes no difference here, so go on to the next criterion.
@@ -187,7 +188,7 @@ class ServiceView {
       return {
         level,
         amount: a - b,
-        reason: `${nameOf(from)} runs ${count(a)} of the service, ${nameOf(to)} runs ${b}`,
+        reason: `${nameOf(from)} runs ${counted(a, 'task')} of the service, ${nameOf(to)} runs ${b}`,
       }
     if (a - b < 1) return undefined
     return this.#loadGain(from, to, level + 1)
@@ -197,7 +198,7 @@ class ServiceView {
     if (this.#requirements.strategy !== 'spread') {
       const [a, b] = [from.active, to.active]
       if (a - b < Math.max(leastTasks, Math.ceil(a * leastPart))) return undefined
-      return { level, amount: a - b, reason: `${nameOf(from)} runs ${count(a)}, ${nameOf(to)} runs ${b}` }
+      return { level, amount: a - b, reason: `${nameOf(from)} runs ${counted(a, 'task')}, ${nameOf(to)} runs ${b}` }
     }
     const [a, b] = [from.reservedShare, to.reservedShare]
     // Skip the move if the nodes' reserved fractions are nearly equal, or if it would leave the target fuller than the
@@ -253,10 +254,6 @@ class BestOf {
 
 function branchKey(path: readonly string[], length: number): string {
   return JSON.stringify(path.slice(0, length))
-}
-
-function count(tasks: number): string {
-  return tasks === 1 ? '1 task' : `${tasks} tasks`
 }
 
 function nameOf({ node }: NodeInfo): string {

@@ -23,6 +23,7 @@ import {
   destroyedText,
   exitError,
   interruptedText,
+  lastCheckText,
   noSuchImage,
   notHealthyYet,
   outOfMemoryText,
@@ -236,7 +237,7 @@ export class DockerController implements Controller {
     }
     if (isUnhealthy(started) && protectsStart(this.#task.serviceAnnotations.labels)) {
       this.#outwaitsChecks = true
-      throw notHealthyYet()
+      throw notHealthyYet(lastCheckOf(started))
     }
     this.#outcome = started
     if (started.State.Running && !isUnhealthy(started)) return
@@ -323,7 +324,7 @@ export class DockerController implements Controller {
     const { ExitCode, Error: text } = ended.State
     const isOutOfMemory = await wasOomKilled(this.#host.env, ended)
     const cause = isOutOfMemory ? outOfMemoryText(this.#task.spec.Resources?.Limits?.MemoryBytes) : text
-    const error = exitError(ExitCode, unhealthy ? unhealthyText : cause)
+    const error = exitError(ExitCode, unhealthy ? unhealthyText + lastCheckOf(container) : cause)
     if (error !== undefined) throw error
     if (await this.#wasInterrupted(ended, signal)) throw new TaskError(interruptedText, { exitCode: 0 })
   }
@@ -489,3 +490,5 @@ export class DockerController implements Controller {
 }
 
 const wholeSeconds = (ms: number | undefined): number | undefined => ms && Math.floor(ms / 1000) * 1000
+
+const lastCheckOf = ({ State }: ContainerInspect) => lastCheckText(State.Health?.Log?.at(-1)?.Output)

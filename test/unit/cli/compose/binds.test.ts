@@ -338,6 +338,7 @@ test('a mount on the node keeps its options, and the service keeps its placement
     Constraints: ['node.role==manager', pinned],
     MaxReplicas: 3,
   })
+  assert.equal(placed.services[0]?.Labels?.['skep.pinned'], 'files')
 })
 
 test('a service without bind mounts is not changed', async () => {

@@ -101,7 +101,7 @@ for (const { kind, limit, create, update, remove, get, reference } of kinds) {
   })
 }
 
-test('a secret’s driver needs a name and an installed plugin', async () => {
+test('a secret with a driver is refused, and the error says that drivers are unsupported', async () => {
   const f = new Fixture()
   await assertRpcFails(
     f.control.createSecret({ spec: { Name: 'x', Driver: {} } }),
@@ -111,6 +111,6 @@ test('a secret’s driver needs a name and an installed plugin', async () => {
   await assertRpcFails(
     f.control.createSecret({ spec: { Name: 'x', Driver: { Name: 'nosuch' } } }),
     'Unknown',
-    'plugin "nosuch" not found',
+    'plugin "nosuch" not found: Skep does not support secret drivers. Create the secret from a file or from standard input',
   )
 })

@@ -3,7 +3,6 @@ import { test } from 'node:test'
 import type { ErrorCode } from '../../../../src/model/errors.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { Fixture, aSpec, assertFails, assertRpcFails } from './fixture.js'
-import { labelNamesOf } from '../../../../src/model/labels/index.js'
 
 interface Case {
   readonly spec: ServiceSpec
@@ -102,7 +101,7 @@ const engineCases: readonly Case[] = [
   },
   {
     spec: aSpec({ Labels: { 'skep.nonsense': '1' } }),
-    text: `unknown label skep.nonsense; known labels of services: ${labelNamesOf('service').join(', ')}`,
+    text: 'unknown label skep.nonsense. docs/settings.md lists the labels of services',
   },
   {
     spec: aSpec({}, { Labels: { 'skep.sim.stop': 'soon' } }),

@@ -39,7 +39,7 @@ test("an update starts after its dependency's update, and the old tasks run unti
     () => shop.running('db').includes('db:2'),
     () => {
       assert.deepEqual(shop.running('web'), ['web:1'])
-      assert.match(shop.state('web').reason, /^0 of 1 replicas are updated; waits for db to be healthy$/)
+      assert.match(shop.state('web').reason, /^1 replica left to update; waits for db to be healthy$/)
     },
   )
   await shop.until('web', 'web:2')

@@ -108,11 +108,15 @@ test('a service is updating from the start of an update until all replicas have 
   await h.updateService(id, withImage('app:2'))
   assert.deepEqual(now(), {
     state: 'updating',
-    reason: '0 of 3 replicas are updated',
+    reason: '3 replicas left to update',
     running: 3,
     desired: 3,
   })
-  await h.until('one is updated', () => now().reason.startsWith('1 of 3'))
+  await h.until('one is updated', () => now().reason.startsWith('2 replicas left'))
+  await h.until('the last one starts', () => now().reason.startsWith('the update waits for its new tasks; web.'))
+  assert.equal(now().running, 2)
+  await h.until('the last one runs', () => now().reason === 'the update monitors its new tasks')
+  assert.equal(now().running, 3)
   await becomes('converged')
   assert.ok(h.running(id).every(({ spec }) => spec.ContainerSpec?.Image === 'app:2'))
   await h.stop()

@@ -361,6 +361,21 @@ test('9.14 a task that must not run gets no node', () => {
   assert.deepEqual(decideAll(planner(manyNodes(2), tasks)), [{ kind: 'shut down', taskId: 'a' }])
 })
 
+test('the error explains a constraint that skep deploy has added, as long as the task has it', () => {
+  const reasonWith = (cause: string, ...Constraints: string[]) => {
+    const serviceAnnotations = { name: 'web', labels: { 'skep.pinned': cause } }
+    const tasks = manyTasks(1, { spec: { Placement: { Constraints } }, serviceAnnotations })
+    return reasons(decideAll(planner(manyNodes(1), tasks))).join()
+  }
+  const usual = 'no suitable node (scheduling constraints not satisfied on 1 node)'
+  assert.equal(
+    reasonWith('socket', 'node.id==gone'),
+    `${usual}: skep deploy keeps it on gone, because it mounts the engine's socket. To move it, give it your own deploy.placement.constraints, and deploy again`,
+  )
+  assert.match(reasonWith('missing-path', 'node.id!=n00000'), /keeps it off n00000, because a path .* Create the path/)
+  assert.equal(reasonWith('socket', 'node.labels.a==b'), usual)
+})
+
 test('9.1 waiting tasks are placed when a new label makes a node fit', () => {
   const spec = { Placement: { Constraints: ['node.labels.disk == ssd'] } }
   const made = planner(manyNodes(2), manyTasks(1, { spec }))

@@ -48,10 +48,10 @@ describe('labels of the simulated engine', () => {
     })
   }
 
-  it('are refused when unknown, with a list of the known ones', () => {
+  it('are refused when unknown', () => {
     assert.throws(
       () => parseSimLabels({ 'skep.sim.speed': '1' }),
-      /unknown label skep\.sim\.speed.*skep\.sim\.exit, /,
+      /unknown label skep\.sim\.speed\. .* lists the labels of containers/,
     )
   })
 })
