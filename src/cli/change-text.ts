@@ -1,20 +1,69 @@
+import { isDeepStrictEqual } from 'node:util'
+import { groupBy } from '../env/group-by.js'
+import { isKeptVolume } from '../model/local-volumes.js'
+import { pinnedLabel } from '../model/pins.js'
+import { projectPathsLabel } from '../model/service-data.js'
+import { shippedFilesLabel } from '../model/shipped-files.js'
+import { stackImageLabel } from '../model/stack.js'
 import type { History, SpecChange } from '../routes/schema/types.js'
 import { table } from './table.js'
 
 const longestValue = 60
 
+/** The project's paths, such as `./nginx.conf`, by the name of the secret that carries them, without its hash. */
+export type ShippedPaths = ReadonlyMap<string, string>
+
+/** Labels that only record what another change already shows. */
+const records = [stackImageLabel, pinnedLabel, projectPathsLabel, shippedFilesLabel]
+
 /** Formats a service's history as a table, with a line for each change. */
 export function historyText({ revisions }: Pick<History, 'revisions'>): string {
   const rows = revisions.flatMap(({ revision, current, setAt, cause, changes }) => {
-    const [first = '', ...more] = changes === null ? [''] : changes.map(changeText)
+    const [first = '', ...more] = changes === null ? [''] : changeTexts(changes)
     const number = `${revision}${current ? ' (now)' : ''}`
     return [[number, timeText(setAt), cause ?? '', first], ...more.map((text) => ['', '', '', text])]
   })
   return table([['REVISION', 'SINCE', 'CAUSE', 'CHANGES'], ...rows]).join('\n')
 }
 
+/** Formats the changes of a service, in the user's own names and paths. */
+export function changeTexts(changes: readonly SpecChange[], shipped?: ShippedPaths): readonly string[] {
+  return changes.flatMap((change) => {
+    if (records.some((label) => change.path.endsWith(`Labels[${label}]`))) return []
+    const files = /\.(Secrets|Configs)$/.test(change.path) ? fileChangeTexts(change, shipped) : []
+    return files.length > 0 ? files : changeText(change)
+  })
+}
+
+/** Removes the hash of the data from the name of a stack's config or secret. */
+export const withoutHash = (name: string): string => name.replace(/\.[0-9a-f]{8}$/, '')
+
+interface FileReference {
+  readonly ConfigName?: string
+  readonly SecretName?: string
+  readonly File?: { readonly Name?: string }
+}
+
+/** Says which configs, secrets and shipped files differ, such as `./nginx.conf has changed`. */
+function fileChangeTexts(
+  { before, after }: SpecChange,
+  shipped: ShippedPaths | undefined,
+): readonly string[] {
+  const nameOf = ({ ConfigName, SecretName = '', File }: FileReference) => {
+    if (ConfigName !== undefined) return `config ${withoutHash(ConfigName)}`
+    // A history does not know the project's paths, so it names the path in the container.
+    const target = /-[0-9a-f]{6}\.[0-9a-f]{8}$/.test(SecretName) ? File?.Name : undefined
+    return shipped?.get(withoutHash(SecretName)) ?? target ?? `secret ${withoutHash(SecretName)}`
+  }
+  const byName = (list: unknown) => groupBy((list ?? []) as readonly FileReference[], nameOf)
+  const [old, now] = [byName(before), byName(after)]
+  return [...new Set([...old.keys(), ...now.keys()])]
+    .filter((name) => !isDeepStrictEqual(old.get(name), now.get(name)))
+    .map((name) => `${name} ${!old.has(name) ? 'is added' : now.has(name) ? 'has changed' : 'is removed'}`)
+}
+
 /** Formats the change of one field, such as `Image: nginx:1.27 -> nginx:1.28`. */
-export function changeText({ path, before, after }: SpecChange): string {
+function changeText({ path, before, after }: SpecChange): string {
   // Shorten the path, but keep `ContainerSpec.` on container labels to tell them apart from service labels.
   const field = path.replace(/^TaskTemplate\.(?:ContainerSpec\.(?!Labels))?/, '')
   const textOf = (value: unknown) => valueText(value, /^(?:Args|Command)$/.test(field) ? ' ' : ', ')
@@ -59,6 +108,7 @@ function itemText(item: unknown): string {
   } = known
   if (config !== undefined || secret !== undefined) return String(config ?? secret)
   if (target !== undefined) return `${port ?? ''}:${target}`
+  if (Target !== undefined && isKeptVolume(String(Source))) return String(Target)
   if (Source !== undefined && Target !== undefined) return `${Source}:${Target}`
   if (OS !== undefined) return `${OS}/${Architecture}`
   return JSON.stringify(item)

@@ -25,7 +25,8 @@ export class DaemonClient extends DockerClient {
 
   protected override errorOf(response: EngineResponse): Error {
     const { status, message } = refusal(response)
-    if (status !== 404 || message !== 'page not found') return new DaemonError(status, withoutRpcPrefix(message))
+    if (status !== 404 || message !== 'page not found')
+      return new DaemonError(status, withoutRpcPrefix(message))
     return new Error(`the daemon at ${this.#url} is not skepd: name yours with --host or DOCKER_HOST`)
   }
 }

@@ -7,12 +7,7 @@ import { replaceFile } from '../env/io.js'
 import { systemFiles } from '../env/system-files.js'
 import { dockerSocket, isDockerSocket, movedDockerSocket } from '../model/docker-socket.js'
 import { Shape } from '../model/shape.js'
-import {
-  DockerEngine,
-  KnownEngineSchema,
-  type HostEngine,
-  type KnownEngine,
-} from '../worker/engine/index.js'
+import { DockerEngine, KnownEngineSchema, type HostEngine, type KnownEngine } from '../worker/engine/index.js'
 import type { Env } from '../env/env.js'
 import { SerialQueue } from '../env/serial-queue.js'
 
@@ -100,7 +95,8 @@ export function engineSockets(
     try {
       const path = chosenSocket(environment)
       if (path === undefined || own.includes(path)) return []
-      if (!exists(path)) env.log.warn({ path }, "the engine of Docker's context does not run; looking for another")
+      if (!exists(path))
+        env.log.warn({ path }, "the engine of Docker's context does not run; looking for another")
       return [path]
     } catch (error) {
       env.log.warn({ err: error }, "cannot read Docker's context; looking for an engine without it")

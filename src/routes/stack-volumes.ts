@@ -3,17 +3,31 @@ import {
   commonVolumeKeys,
   declaredDataMounts,
   isCurrent,
+  isKeptVolume,
   isTemplate,
   isWithin,
   volumeKey,
+  type DataMount,
 } from '../model/local-volumes.js'
 import { placementOf } from '../model/placement.js'
 import type { Mount, ServiceSpec } from '../model/spec/index.js'
 import { hostnameOfCopy, isNonLocal } from '../manager/policy/stickiness.js'
 import type { View } from '../store/store.js'
 
-/** Returns notes for a deployment plan that explain how the stack's local volumes constrain where its services run. */
+/**
+ * Returns notes for a deployment plan that explain how the stack's local volumes constrain where its services run.
+ * Leaves out those that already hold for the deployed services.
+ */
 export function volumeNotes(view: View, services: readonly ServiceSpec[]): readonly string[] {
+  const deployed = services.flatMap(({ Name = '' }) => view.services.by('name', Name.toLowerCase()))
+  const known = allNotes(
+    view,
+    deployed.map(({ spec }) => spec),
+  )
+  return allNotes(view, services).filter((note) => !known.includes(note))
+}
+
+function allNotes(view: View, services: readonly ServiceSpec[]): readonly string[] {
   const uses = services.flatMap((spec) =>
     declaredDataMounts(spec.TaskTemplate)
       .filter((mount) => !isNonLocal(view, volumeKey(mount)))
@@ -37,16 +51,21 @@ export function volumeNotes(view: View, services: readonly ServiceSpec[]): reado
       .filter((use) => !single.includes(use))
       .map(
         ({ spec, mount }) =>
-          `${volumeKey(mount)}: each replica of ${spec.Name} stays on the node that has its files`,
+          `${nameOf(spec, mount)}: each replica of ${spec.Name} stays on the node that has its files`,
       ),
     ...overlapping.map(
       ({ spec, mount }) =>
-        `${volumeKey(mount)}: ${spec.Name} updates start-first, so its old and new task write to it at the same time`,
+        `${nameOf(spec, mount)}: ${spec.Name} updates start-first, so its old and new task write to it at the same time`,
     ),
     ...single.flatMap(({ spec, mount }) =>
       mount.type === 'bind' ? looseMountNotes(spec, mount.source, services) : [],
     ),
   ]
+}
+
+function nameOf({ TaskTemplate: task }: ServiceSpec, mount: DataMount): string {
+  const target = task?.ContainerSpec?.Mounts?.[mount.index]?.Target
+  return isKeptVolume(mount.source) ? `the volume at ${target}` : volumeKey(mount)
 }
 
 /**

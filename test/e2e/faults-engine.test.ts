@@ -60,7 +60,10 @@ describe('faults of an engine and of what runs on it', { skip: needs('engine') }
     const { ID } = await node.runsOnce(name)
     const failed = await node.ended(ID)
     assert.equal(failed.Status.State, 'failed')
-    assert.match(failed.Status.Err ?? '', /^task: non-zero exit \(137\): dockerexec: unhealthy container \(last check: Health check exceeded timeout \(5s\)/)
+    assert.match(
+      failed.Status.Err ?? '',
+      /^task: non-zero exit \(137\): dockerexec: unhealthy container \(last check: Health check exceeded timeout \(5s\)/,
+    )
     await node.runsOnce(name)
     await node.removed(name)
   })

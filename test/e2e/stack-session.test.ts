@@ -93,7 +93,7 @@ describe('a team deploys its shop', { skip: needs('cli', 'engine') }, () => {
     assert.equal(code, 0, stderr)
     assert.match(
       stdout,
-      /^~ +service +shop_web +Configs: shop_site\.\w+ -> shop_site\.\w+\n +Image: busybox:1 -> busybox:2$/m,
+      /^~ +service +shop_web +config shop_site has changed\n +Image: busybox:1 -> busybox:2$/m,
     )
     assert.match(await docker.ok('service logs --raw shop_web'), /welcome/)
   })

@@ -60,7 +60,7 @@ test('docs/cli.md names every command of skep', async () => {
   )
 })
 
-test("the folder that the README puts on the PATH has skep", () => {
+test('the folder that the README puts on the PATH has skep', () => {
   assert.match(readFileSync('README.md', 'utf8'), /PATH="\$PWD\/bin:\$PATH"/)
   assert.match(execFileSync('bin/skep', ['--help'], { encoding: 'utf8' }), /^Usage: +skep /m)
 })

@@ -5,12 +5,13 @@ import type { Stack } from '../compose/stack/stack.js'
 import { parseDurationMs } from '../../model/duration.js'
 import { errorText } from '../../model/errors.js'
 import { DaemonError, type DaemonClient } from '../../client/daemon-client.js'
+import type { ShippedPaths } from '../change-text.js'
 import { DataFailures } from './data-failures.js'
 import { follow } from './follow.js'
 import { DeployTimeout, isInterruption, OutOfTime } from './timeout.js'
 import type { Expected } from './progress.js'
 import { registryHeaders } from './registry-headers.js'
-import { hasChanges, planText } from './text.js'
+import { hasChanges, newNotes, planText } from './text.js'
 
 /**
  * How many times to try applying a deployment plan. If the swarm is reachable but every attempt fails with a server
@@ -23,8 +24,11 @@ export const defaultTimeout = '10m'
 
 /** The results of preparing a stack. */
 export interface Remarks {
-  /** Messages about the stack's mounts. They are printed with the deployment plan, before those from the daemon. */
+  /** Explanations of mounts and placement, each as `SERVICE: text`. The plan shows those that are new. */
   readonly notes?: readonly string[]
+  /** Risks, which every plan shows while they last. */
+  readonly warnings?: readonly string[]
+  readonly shipped?: ShippedPaths
   /** A sentence for each newer image that is not deployed. They are printed with the plan, and again at the end. */
   readonly withheld?: readonly string[]
   /** The mounts whose data the services may stop using. */
@@ -58,7 +62,7 @@ export async function applyStack(
 ): Promise<number> {
   const timeoutMs = parseDurationMs(options.timeout)
   const path = `/skep/v1/stacks/${encodeURIComponent(name)}`
-  const { notes = [], withheld = [], leaveData = [] } = options
+  const { notes = [], warnings = [], shipped, withheld = [], leaveData = [] } = options
   const query = stackQuery(options.prune, leaveData)
   const post = async (url: string, headers = {}) => {
     const signal = AbortSignal.timeout(responseTimeoutMs)
@@ -68,10 +72,12 @@ export async function applyStack(
   const response = await makePlan()
   const plan = {
     ...response,
-    volumeNotes: [...notes, ...response.volumeNotes],
-    warnings: [...response.warnings, ...withheld],
+    volumeNotes: [...newNotes(notes, response.changes), ...response.volumeNotes],
+    warnings: [...warnings, ...response.warnings, ...withheld],
   }
-  console.log(options.plan && options.format === 'json' ? JSON.stringify(plan, undefined, 2) : planText(plan))
+  console.log(
+    options.plan && options.format === 'json' ? JSON.stringify(plan, undefined, 2) : planText(plan, shipped),
+  )
   if (options.plan) return hasChanges(plan) ? exitCodes.changes : 0
 
   const headers = options.withRegistryAuth ? await registryHeaders(stack.services) : {}
@@ -127,8 +133,8 @@ export async function followService(
     revision,
     mustComplete: false,
   }))
-  const print = format === 'json' ? console.error : console.log
-  return exitCodes[await follow(api, expected[0]?.name ?? id, expected, deadline, print)]
+  const output = format === 'json' ? process.stderr : process.stdout
+  return exitCodes[await follow(api, expected[0]?.name ?? id, expected, deadline, output)]
 }
 
 /**

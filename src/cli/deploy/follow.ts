@@ -4,7 +4,8 @@ import { sitesIn } from '../status/sites.js'
 import { problemLines, warningLine } from '../status/text.js'
 import { logTail } from './log-tail.js'
 import { readTimeoutMs, type DeployTimeout } from './timeout.js'
-import { DeployProgress, type Expected, type Outcome } from './progress.js'
+import { awaitsCertificate, DeployProgress, type Expected, type Outcome } from './progress.js'
+import { ProgressView, type Output } from './progress-view.js'
 
 type Status = Pick<SwarmState, 'services' | 'problems' | 'warnings'>
 
@@ -20,24 +21,30 @@ export async function follow(
   name: string,
   expected: readonly Expected[],
   timeout: DeployTimeout,
-  print = console.log,
+  output: Output = process.stdout,
 ): Promise<Outcome | 'troubled' | 'late'> {
   const progress = new DeployProgress(expected)
+  const view = new ProgressView(output)
+  const warn = (text: string) => {
+    view.keep()
+    console.error(text)
+  }
   do {
     await timeout.pause()
-    const status = await timeout.ask(() => statusOf(api, name))
+    const status = await timeout.ask(() => statusOf(api, name), warn)
     const { lines, outcome, failed } = progress.step(status.services, timeout.nowMs)
-    for (const line of lines) print(line)
+    view.show(lines)
+    const isOver =
+      outcome === 'failed' || (outcome === 'converged' && !status.services.some(awaitsCertificate))
+    if (isOver) view.keep()
     for (const service of failed) {
       for (const line of await logTail(api, service)) console.error(line)
       if (status.services.some(({ serviceName, state }) => serviceName === service && state === 'exited'))
         console.error(oneShotText(service))
     }
-    if (outcome === 'failed') return outcome
-    const isOrdering = sitesIn(status.services).some(({ certificate }) => certificate === 'ordering')
-    if (outcome === 'converged' && !isOrdering) return conclude(name, expected, status, print)
+    if (isOver) return outcome === 'failed' ? outcome : conclude(name, expected, status, output)
   } while (!timeout.isOver)
-  console.error(`${name} has not converged in time; 'skep status ${name}' says why`)
+  warn(`${name} has not converged in time; 'skep status ${name}' says why`)
   return 'late'
 }
 
@@ -55,10 +62,11 @@ function conclude(
   name: string,
   expected: readonly Expected[],
   { services, problems, warnings }: Status,
-  print: (line: string) => void,
+  output: Output,
 ): 'converged' | 'troubled' {
   for (const { serviceName, url, certificate, cause } of sitesIn(services))
-    if (cause !== 'no-proxy' && ['valid', 'off'].includes(certificate)) print(`${serviceName} is at ${url}`)
+    if (cause !== 'no-proxy' && ['valid', 'off'].includes(certificate))
+      output.write(`${serviceName} is at ${url}\n`)
   for (const warning of warnings) console.error(warningLine(warning))
   // The deployment has just seen these services stay up, while the status remembers a failure for a while.
   const isWatched = (service: string) =>

@@ -81,7 +81,11 @@ export async function keepVolumes(
   spec: ServiceSpec,
   volumes: ReadonlyMap<string, ImageVolumes>,
   { spec: before, anonymous, leaveData, isUnchanged }: FormerVolumes,
-): Promise<{ readonly spec: ServiceSpec; readonly notes: readonly string[] }> {
+): Promise<{
+  readonly spec: ServiceSpec
+  readonly notes: readonly string[]
+  readonly warnings: readonly string[]
+}> {
   const { Name: name = '' } = spec
   const keptBefore = keptTargets(before ?? {})
   const found = volumes.get(referenceOf(spec)) ?? { paths: [] }
@@ -93,8 +97,8 @@ export async function keepVolumes(
   if (unnamed.length > 0 && (await isUnchanged())) {
     // This deployment would otherwise leave the running tasks alone. Switching them to named volumes would replace them
     // and lose the data in their anonymous volumes, so only warn.
-    const note = `${name}: its next update loses the data in ${unnamed.join(', ')}. Copy it to a named volume first`
-    return { spec, notes: [note] }
+    const warning = `${name}: its next update loses the data in ${unnamed.join(', ')}. Copy it to a named volume first`
+    return { spec, notes: [], warnings: [warning] }
   }
   if (atRisk.length > 0) {
     const flags = leaveDataFlags(atRisk.map((target) => mountName(spec, target)))
@@ -107,11 +111,13 @@ export async function keepVolumes(
       ? `${name}: each replica keeps its data in ${target} across updates`
       : `${name}: its new tasks start without the data that is in ${target} now. Later updates keep the data there`,
   )
-  if ('failure' in found)
-    notes.push(
-      `${name}: an update may lose data in a VOLUME of its image, which the manager cannot pull: ${found.failure}`,
-    )
-  return { spec: kept, notes }
+  const warnings =
+    'failure' in found
+      ? [
+          `${name}: an update may lose data in a VOLUME of its image, which the manager cannot pull: ${found.failure}`,
+        ]
+      : []
+  return { spec: kept, notes, warnings }
 }
 
 /**

@@ -9,19 +9,25 @@ import { pinReason, withPin } from '../../model/pins.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stack.js'
 
+/** Services after a decision about their nodes, with the notes and warnings of `Remarks`. */
+export interface Placed {
+  readonly services: readonly ServiceSpec[]
+  readonly notes: readonly string[]
+  readonly warnings: readonly string[]
+}
+
 /**
  * Pins services to one node if they assume that everything runs on one host, as in Compose. These are services that use
  * the host network, share a tmpfs volume or mount the Docker socket, and those that a proxy such as Traefik discovers
  * through that socket. Services with their own constraints, or with data on another node, are not pinned.
  * @param deployed the stack's current services. If they are already pinned, they keep their node.
  * @param nodeId the manager that receives the deployment.
- * @returns the specs, and a note about each affected service.
  */
 export function onOneHost(
   services: readonly ServiceSpec[],
   deployed: readonly DeployedService[],
   nodeId: string,
-): { readonly services: readonly ServiceSpec[]; readonly notes: readonly string[] } {
+): Placed {
   const free = services.filter(
     (spec) => spec.Mode?.Replicated !== undefined && constraintsOf(spec).length === 0,
   )
@@ -42,21 +48,25 @@ export function onOneHost(
   // If these services are already running unpinned, for example after `docker stack deploy`, just warn the user.
   // Pinning them now could move them away from their data.
   if (known === undefined && deployedOf(hostBound.filter(isMovable)).length > 0) {
-    const notes = members.map(
+    const warnings = members.map(
       (spec) => `${spec.Name}: may need a placement constraint, because ${reasonOf(spec)}`,
     )
-    return { services, notes }
+    return { services, notes: [], warnings }
   }
 
   return {
     services: services.map((spec) =>
       members.includes(spec) && isMovable(spec) ? withPin(spec, causeOf(spec), [constraint]) : spec,
     ),
-    notes: members.map((spec) =>
-      isMovable(spec)
-        ? `${spec.Name}: stays on the manager that first deployed it, because ${reasonOf(spec)}`
-        : `${spec.Name}: may need the manager, because ${reasonOf(spec)}, but runs on the node that has its data. 'skep volume move' moves a volume`,
-    ),
+    notes: members
+      .filter(isMovable)
+      .map((spec) => `${spec.Name}: stays on the manager that first deployed it, because ${reasonOf(spec)}`),
+    warnings: members
+      .filter((spec) => !isMovable(spec))
+      .map(
+        (spec) =>
+          `${spec.Name}: may need the manager, because ${reasonOf(spec)}, but runs on the node that has its data. 'skep volume move' moves a volume`,
+      ),
   }
 }
 

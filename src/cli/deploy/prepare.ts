@@ -138,8 +138,11 @@ export async function withPreparedStack<T>(
     const stored = services.flatMap((spec) => (usesLocalImage(spec.Labels) ? imageOf(spec) : []))
     // An image with a digest is already deployed.
     for (const image of new Set(stored)) if (!options.plan && !image.includes('@')) await images.store(image)
+    const steps = [hosted, placed, proxied, ...kept]
     const result = await use(stackOf(kept.map(({ spec }) => spec)), {
-      notes: [...hosted.notes, ...placed.notes, ...proxied.notes, ...kept.flatMap(({ notes }) => notes)],
+      notes: steps.flatMap(({ notes }) => notes),
+      warnings: steps.flatMap(({ warnings }) => warnings),
+      shipped: placed.paths,
       withheld,
       leaveData: [...leaveData, ...placed.leaveData],
     })

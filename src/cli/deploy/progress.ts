@@ -1,5 +1,6 @@
 import type { SwarmState } from '../../routes/schema/types.js'
 import { timeText } from '../change-text.js'
+import { sitesIn } from '../status/sites.js'
 
 export type Outcome = 'converged' | 'failed'
 
@@ -12,9 +13,14 @@ export interface Expected {
   readonly mustComplete: boolean
 }
 
+/** The state of one service. */
+export interface ProgressLine {
+  readonly text: string
+  readonly isDone: boolean
+}
+
 export interface ProgressStep {
-  /** A line for each service whose state has changed, or has been open for long. */
-  readonly lines: readonly string[]
+  readonly lines: readonly ProgressLine[]
   readonly outcome?: Outcome
   /** Names of the services whose tasks have failed. */
   readonly failed: readonly string[]
@@ -29,9 +35,6 @@ type Verdict = 'good' | 'open' | 'failed' | 'replaced'
  */
 const failingTimeoutMs = 30_000
 
-/** After this long without a change, the lines of the unfinished services are repeated. */
-const maxSilenceMs = 20_000
-
 const longestState = 'rolled-back'.length
 const settled = ['converged', 'complete', 'stopped']
 const undone = ['rolled-back', 'paused']
@@ -39,8 +42,6 @@ const undone = ['rolled-back', 'paused']
 /** Tracks the services of a deployment until all are stable or one has failed. */
 export class DeployProgress {
   readonly #expected: readonly Expected[]
-  readonly #shown = new Map<string, string>()
-  #shownAtMs = 0
   readonly #failingSince = new Map<string, number>()
 
   constructor(expected: readonly Expected[]) {
@@ -58,13 +59,10 @@ export class DeployProgress {
       const verdict = service === undefined ? 'replaced' : this.#judge(expected, service, nowMs)
       return { name: expected.name, verdict, text: describe(service, verdict) }
     })
-    const isQuiet = nowMs - this.#shownAtMs >= maxSilenceMs
-    const lines = judged.flatMap(({ name, text, verdict }) => {
-      if (this.#shown.get(name) === text && !(isQuiet && verdict === 'open')) return []
-      this.#shown.set(name, text)
-      this.#shownAtMs = nowMs
-      return `${name.padEnd(width)}   ${text}`
-    })
+    const lines = judged.map(({ name, text, verdict }) => ({
+      text: `${name.padEnd(width)}   ${text}`,
+      isDone: verdict === 'good',
+    }))
     const failed = judged.flatMap(({ name, verdict }) => (verdict === 'failed' ? name : []))
     if (judged.every(({ verdict }) => verdict === 'good')) return { lines, failed, outcome: 'converged' }
     const hasFailed = failed.length > 0 || judged.some(({ verdict }) => verdict === 'replaced')
@@ -94,6 +92,11 @@ export class DeployProgress {
   }
 }
 
+/** Whether the first certificate of one of the service's sites is still being ordered. */
+export function awaitsCertificate(service: ServiceState): boolean {
+  return sitesIn([service]).some(({ certificate }) => certificate === 'ordering')
+}
+
 function describe(service: ServiceState | undefined, verdict: Verdict): string {
   if (service === undefined) return 'was removed during this deployment'
   if (verdict === 'replaced')
@@ -102,6 +105,8 @@ function describe(service: ServiceState | undefined, verdict: Verdict): string {
   if (cron !== undefined) return `${'scheduled'.padEnd(longestState)}   next run ${timeText(cron.nextRunAt)}`
   const row = (word: string, count: number, text = '') =>
     [word.padEnd(longestState), `${count} of ${desired}`, text].join('   ').trimEnd()
+  if (verdict === 'good' && awaitsCertificate(service))
+    return row('running', desired, 'waits for its certificate')
   if (verdict === 'good') return row(state === 'failing' ? 'converged' : state, desired)
   if (state === 'converged') return row(stability === 'monitoring' ? 'monitoring' : 'running', running)
   // All replicas are up again, but `running` leaves out those that failed recently, so show `desired` instead.

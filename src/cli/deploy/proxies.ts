@@ -7,7 +7,7 @@ import { withPin } from '../../model/pins.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stack.js'
 import type { DaemonClient } from '../../client/daemon-client.js'
-import { hasDataIn, isDiscoverable, readsSocket } from './one-host.js'
+import { hasDataIn, isDiscoverable, readsSocket, type Placed } from './one-host.js'
 
 /** The swarm around a stack. */
 export interface Surroundings {
@@ -45,14 +45,14 @@ export async function readSurroundings(
  * Pins services to the node of another stack's proxy that discovers them. Never changes another stack.
  * @param deployed the stack's current services.
  * @param managerId the manager that receives the deployment.
- * @returns the specs, and a note about each pinned service and each service that a proxy may not find.
+ * @returns the specs, and a note about each pinned service, and a warning about each one that a proxy may not find.
  */
 export function besideProxies(
   services: readonly ServiceSpec[],
   deployed: readonly DeployedService[],
   managerId: string,
   { services: others, hostnames }: Surroundings,
-): { readonly services: readonly ServiceSpec[]; readonly notes: readonly string[] } {
+): Placed {
   const canPin = (spec: ServiceSpec, home: string) => {
     const elsewhere = deployed.filter(({ nodeId }) => nodeId !== undefined && nodeId !== home)
     const hasRunThere = deployed.some((one) => one.spec.Name === spec.Name && one.nodeId === home)
@@ -72,15 +72,18 @@ export function besideProxies(
     return withPin(spec, 'proxy', [`node.id==${home}`])
   })
 
+  const warnings: string[] = []
   const warnIfApart = (proxy: ServiceSpec, spec: ServiceSpec) => {
     const home = homeOf(proxy, hostnames)
     if (home !== undefined && home === homeOf(spec, hostnames)) return
     const wayOut = wayOutOf(spec, home && hostnames.get(home), others.includes(spec))
-    notes.push(`${proxy.Name} may not find ${spec.Name}, because its socket lists only one node. ${wayOut}`)
+    warnings.push(
+      `${proxy.Name} may not find ${spec.Name}, because its socket lists only one node. ${wayOut}`,
+    )
   }
   for (const spec of pinned) for (const proxy of proxiesOf(spec, others)) warnIfApart(proxy, spec)
   for (const spec of others) for (const proxy of proxiesOf(spec, pinned)) warnIfApart(proxy, spec)
-  return { services: pinned, notes }
+  return { services: pinned, notes, warnings }
 }
 
 /** Tells the user how to bring a service to the node of its proxy. `hostname` is undefined if the proxy may move. */

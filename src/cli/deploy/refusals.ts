@@ -22,8 +22,7 @@ export function withPosition(error: unknown, { model, positions }: Project): unk
       return new ComposeError(error.message, path, positions.at(path))
     }
   }
-  const [, name, reason = ''] =
-    /^service (\S+): (.*)/s.exec(error.message) ?? []
+  const [, name, reason = ''] = /^service (\S+): (.*)/s.exec(error.message) ?? []
   const key = Object.keys(model.services).find((one) => serviceNameOf(model.name, one) === name)
   if (key === undefined) return error
   const isPortTaken = /^port .* is already in use/.test(reason)

@@ -1,8 +1,7 @@
 import { relative } from 'node:path'
 import type { DeployPlan, PlannedChange } from '../../routes/schema/types.js'
 import type { Unused } from '../compose/stack/adapt/index.js'
-import { stackImageLabel } from '../../model/stack.js'
-import { changeText } from '../change-text.js'
+import { changeTexts, withoutHash, type ShippedPaths } from '../change-text.js'
 import { table } from '../table.js'
 
 const signs = { create: '+', update: '~', keep: '=', remove: '-', leave: '-' } as const
@@ -12,14 +11,31 @@ export function hasChanges({ changes }: DeployPlan): boolean {
   return changes.some(({ action }) => action !== 'keep' && action !== 'leave')
 }
 
+const placingField = /\.(Mounts|Placement\.Constraints|Labels\[skep\.files\])$/
+
+/**
+ * Leaves out the notes that an earlier deployment has shown: those of services that keep their mounts and constraints.
+ * @param notes each as `SERVICE: text`.
+ */
+export function newNotes(notes: readonly string[], changes: readonly PlannedChange[]): readonly string[] {
+  const placed = changes.filter(
+    ({ kind, action, changes: fields }) =>
+      kind === 'service' && (action === 'create' || fields.some(({ path }) => placingField.test(path))),
+  )
+  return notes.filter((note) => placed.some(({ name }) => note.startsWith(`${name}: `)))
+}
+
 /** Formats a plan: the changes of each object, then notes and warnings. */
-export function planText({ changes, volumeNotes, warnings, unplaced }: DeployPlan): string {
+export function planText(
+  { changes, volumeNotes, warnings, unplaced }: DeployPlan,
+  shipped?: ShippedPaths,
+): string {
   const waiting = unplaced.flatMap(({ serviceName, nodes }) => [
     `! ${serviceName} fits on no node${nodes.length === 0 ? '' : ':'}`,
     ...nodes.map(({ hostname, reasons }) => `    ${hostname}: ${reasons.join('; ')}`),
   ])
   return [
-    ...table(changeRows(changes)),
+    ...table(changeRows(changes, shipped)),
     ...volumeNotes.map((note) => `* ${note}`),
     ...warnings.map((text) => `! ${text}`),
     ...waiting,
@@ -30,10 +46,14 @@ export function planText({ changes, volumeNotes, warnings, unplaced }: DeployPla
  * Returns table rows with four columns: a diff-style sign, the object's kind, its name, and the change. Each object
  * gets one row, or more if it has several changes.
  */
-export function changeRows(changes: readonly PlannedChange[]): readonly (readonly string[])[] {
+export function changeRows(
+  changes: readonly PlannedChange[],
+  shipped?: ShippedPaths,
+): readonly (readonly string[])[] {
   return changes.flatMap(({ kind, name, action, changes: details, note }) => {
-    // Hide the label that holds the image name, because the image change is already listed.
-    const texts = details.filter(({ path }) => path !== `Labels[${stackImageLabel}]`).map(changeText)
+    // The user knows nothing of the secrets that carry files. The rows of their services name the files instead.
+    if (kind === 'secret' && shipped?.has(withoutHash(name)) === true) return []
+    const texts = changeTexts(details, shipped)
     const remark = note ?? (action === 'leave' ? 'not removed: use --prune' : [])
     const [first = '', ...more] = texts.concat(remark)
     return [[signs[action], kind, name, first], ...more.map((text) => ['', '', '', text])]

@@ -50,14 +50,14 @@ export class DeployTimeout {
    * @throws {OutOfTime} if the deadline expires first.
    * @throws {DaemonError} if the daemon refuses the request.
    */
-  async ask<T>(call: () => Promise<T>): Promise<T> {
+  async ask<T>(call: () => Promise<T>, warn: (text: string) => void = console.error): Promise<T> {
     for (let attempt = 1; ; attempt++) {
       try {
         return await call()
       } catch (error) {
         if (!isInterruption(error)) throw error
         if (this.isOver) throw new OutOfTime(errorText(error), { cause: error })
-        if (attempt === 1) console.error(`! ${errorText(error)}; retrying`)
+        if (attempt === 1) warn(`! ${errorText(error)}; retrying`)
       }
       await this.pause()
     }

@@ -31,11 +31,16 @@ export async function findContainer(
     const hint = similar.length > 0 ? `Did you mean ${similar.join(' or ')}?` : "See 'docker service ls'"
     throw new Error(`no such service: ${wanted}. ${hint}`)
   }
-  const filters = { service: [name], 'desired-state': ['running'], ...(node !== undefined && { node: [node] }) }
+  const filters = {
+    service: [name],
+    'desired-state': ['running'],
+    ...(node !== undefined && { node: [node] }),
+  }
   const tasks = (await listTasks(api, filters))
     .filter(({ Slot }) => index === undefined || Slot === index)
     .sort((a, b) => (a.Slot ?? 0) - (b.Slot ?? 0))
-  const inState = (state: TaskResponse['Status']['State']) => tasks.find(({ Status }) => Status.State === state)
+  const inState = (state: TaskResponse['Status']['State']) =>
+    tasks.find(({ Status }) => Status.State === state)
   const task = inState('running') ?? inState('starting')
   // The name leads to the task's own node, whereas a hostile worker could report the ID of any container.
   if (task !== undefined) return `${name}.${task.Slot ?? task.NodeID}.${task.ID}`

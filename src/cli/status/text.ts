@@ -1,7 +1,7 @@
 import type { Problem, Warning } from '../../manager/problems/problem.js'
 import type { CronState } from '../../routes/schema/cron.js'
 import type { SwarmState } from '../../routes/schema/types.js'
-import { changeText, timeText } from '../change-text.js'
+import { changeTexts, timeText } from '../change-text.js'
 import { table } from '../table.js'
 import { siteLines, sitesIn } from './sites.js'
 
@@ -73,7 +73,7 @@ function lastChangeText({
   cause = 'update',
   changes,
 }: NonNullable<SwarmState['services'][number]['lastChange']>): string {
-  const [first, ...more] = (changes ?? []).map((change) => changeText(change))
+  const [first, ...more] = changeTexts(changes ?? [])
   const what = first === undefined ? '' : `: ${first}${more.length === 0 ? '' : ` and ${more.length} more`}`
   return `${verbs[cause] ?? 'updated'} ${timeText(setAt)}, revision ${revision}${what}`
 }

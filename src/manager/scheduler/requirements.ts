@@ -103,7 +103,11 @@ export function requirementsOf(task: Task, facts: ClusterFacts): Requirements {
     generics: genericsOf(task),
     plugins: requiredPlugins(task, facts),
     constraints,
-    pins: pinTexts(task.serviceAnnotations.labels, constraints, (id) => facts.view.nodes.get(id)?.description?.Hostname ?? id),
+    pins: pinTexts(
+      task.serviceAnnotations.labels,
+      constraints,
+      (id) => facts.view.nodes.get(id)?.description?.Hostname ?? id,
+    ),
     platforms: Placement?.Platforms ?? [],
     features: featuresOf(task),
     overlay: overlayOf(task, facts),

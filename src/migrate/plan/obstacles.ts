@@ -59,9 +59,7 @@ function refusal(what: string, cure: string, check: () => unknown): Found {
     check()
     return []
   } catch (error) {
-    return [
-      { problem: `Skep refuses ${what}: ${withoutRpcPrefix(errorText(error))}`, cure },
-    ]
+    return [{ problem: `Skep refuses ${what}: ${withoutRpcPrefix(errorText(error))}`, cure }]
   }
 }
 

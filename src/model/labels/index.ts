@@ -78,7 +78,8 @@ function refusalOf(name: string, scope: LabelScope, rightScope: LabelScope | und
 
 /** Returns the share of letter pairs that two labels have in common after `skep`, from 0 to 1. */
 function similarity(a: string, b: string): number {
-  const pairsOf = (name: string) => new Set(Array.from(name.slice(4, 100), (_, at) => name.slice(at + 4, at + 6)))
+  const pairsOf = (name: string) =>
+    new Set(Array.from(name.slice(4, 100), (_, at) => name.slice(at + 4, at + 6)))
   const [left, right] = [pairsOf(a), pairsOf(b)]
   return (2 * [...left].filter((pair) => right.has(pair)).length) / (left.size + right.size)
 }

@@ -154,7 +154,7 @@ export const StackPlanSchema = responseStruct(
     changes,
     volumeNotes: list(
       text('A sentence about one volume.'),
-      'How local volumes decide where the services run.',
+      'How local volumes decide where the services run, unless the deployed services have the same note.',
     ),
     unplaced: list(UnplacedServiceSchema, 'New and changed services that fit on no node.'),
     warnings: list(text('A sentence.'), 'What will not work as the stack expects.'),

@@ -69,7 +69,10 @@ async function openNamed(env: Env, known: KnownEngine, awaitsMigration: boolean)
   }
 }
 
-async function findEngine(env: Env, { sockets = [], awaitsMigration }: OpenEngineOptions): Promise<HostEngine | undefined> {
+async function findEngine(
+  env: Env,
+  { sockets = [], awaitsMigration }: OpenEngineOptions,
+): Promise<HostEngine | undefined> {
   for (const path of sockets) {
     try {
       return await DockerEngine.open(env, path, unknownEngine(path), awaitsMigration)

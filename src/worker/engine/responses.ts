@@ -135,7 +135,10 @@ export const containerShape = new Shape(
       StartedAt: Type.String(),
       /** `Log` holds the most recent health check results, oldest first. */
       Health: orNull(
-        Type.Object({ Status: Type.String(), Log: orNull(Type.Array(Type.Object({ End: text, Output: text }))) }),
+        Type.Object({
+          Status: Type.String(),
+          Log: orNull(Type.Array(Type.Object({ End: text, Output: text }))),
+        }),
       ),
     }),
     Config: Type.Object({

@@ -41,9 +41,12 @@ export function exitError(exitCode: number, cause = ''): TaskError | undefined {
 
 /** Tells the user why a task with a protected start is still starting. The agent then repeats the step. */
 export function notHealthyYet(lastCheck = ''): TaskError {
-  return new TaskError(`the container is unhealthy, and keeps running because of ${protectStartLabel}${lastCheck}`, {
-    temporary: true,
-  })
+  return new TaskError(
+    `the container is unhealthy, and keeps running because of ${protectStartLabel}${lastCheck}`,
+    {
+      temporary: true,
+    },
+  )
 }
 
 export function startError(text: string, options: { cause?: unknown; temporary?: boolean } = {}): TaskError {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { chooseImage, imageOf, keepImage, type ImageFacts } from '../../../src/cli/deploy/choose-image.js'
 import { dataWriterOf } from '../../../src/cli/deploy/pin-images.js'
-import { changeText } from '../../../src/cli/change-text.js'
+import { changeTexts } from '../../../src/cli/change-text.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 
 const [a, b] = [`sha256:${'a'.repeat(64)}`, `sha256:${'b'.repeat(64)}`]
@@ -84,7 +84,7 @@ test('a service gets the platform from its Compose file, or else the platforms o
 
 test('a plan shows digests only if the tag is unchanged', () => {
   const text = (after: string) =>
-    changeText({ path: 'TaskTemplate.ContainerSpec.Image', before: `app:1@${a}`, after })
+    changeTexts([{ path: 'TaskTemplate.ContainerSpec.Image', before: `app:1@${a}`, after }]).join()
   assert.equal(text(`app:2@${b}`), 'Image: app:1 -> app:2')
   assert.equal(text(`app:1@${b}`), 'Image: app:1@sha256:aaaaaaaaaaaa -> app:1@sha256:bbbbbbbbbbbb')
 })
@@ -92,7 +92,7 @@ test('a plan shows digests only if the tag is unchanged', () => {
 test('a plan shows platforms as a Compose file names them', () => {
   const after = [{ Architecture: 'amd64', OS: 'linux' }, { OS: 'linux' }]
   assert.equal(
-    changeText({ path: 'TaskTemplate.Placement.Platforms', after }),
+    changeTexts([{ path: 'TaskTemplate.Placement.Platforms', after }]).join(),
     'Placement.Platforms: + linux/amd64, linux/any',
   )
 })

@@ -32,7 +32,10 @@ test('a service that reads the socket shares a node with the services that it di
 
 test('each pinned service records why', () => {
   const { services } = onOneHost(specsOf(socket, 'labels: [a=b]', 'network_mode: host', ''), [], 'here')
-  assert.deepEqual(services.map(({ Labels }) => Labels?.['skep.pinned']), ['socket', 'proxy', 'host-network', undefined])
+  assert.deepEqual(
+    services.map(({ Labels }) => Labels?.['skep.pinned']),
+    ['socket', 'proxy', 'host-network', undefined],
+  )
 })
 
 test("services in the host's network share a node, unless the file places them", () => {
@@ -54,7 +57,7 @@ test('services that already run stay on their nodes', () => {
   ])
   assert.deepEqual(nodesOf(next, first), ['', ''])
   assert.match(
-    onOneHost(next, runningOn('there', first), 'here').notes.join(),
+    onOneHost(next, runningOn('there', first), 'here').warnings.join(),
     /shop_s0: may need a placement constraint/,
   )
 })
@@ -65,8 +68,8 @@ test('no service is constrained to the manager while another node has its data',
   const withProxy = specsOf(db, socket)
   assert.deepEqual(nodesOf(withProxy, first), ['', here])
   assert.deepEqual(nodesOf(withProxy, first, 'here'), [here, here])
-  const { notes } = onOneHost(withProxy, runningOn('there', first), 'here')
-  assert.match(notes.join(), /shop_s0: may need the manager, .* but runs on the node that has its data/)
+  const { warnings } = onOneHost(withProxy, runningOn('there', first), 'here')
+  assert.match(warnings.join(), /shop_s0: may need the manager, .* but runs on the node that has its data/)
   assert.deepEqual(nodesOf(specsOf(db, socket.replace(']', ', "/db:/db"]')), first), ['', ''])
 })
 
@@ -138,12 +141,7 @@ test('a refused label is reported with the line of its key', () => {
 test('a refused service is reported with its line', () => {
   const project = projectOfText('services:\n  a: { image: a }\n  b.c:\n    image: a\n    ports: ["80:80"]')
   const refusal = (name: string, text: string) =>
-    String(
-      withPosition(
-        new DaemonError(400, `service ${name}: ${text}`),
-        project,
-      ),
-    )
+    String(withPosition(new DaemonError(400, `service ${name}: ${text}`), project))
   assert.match(
     refusal('shop_a', 'invalid memory value 1'),
     /compose.yaml:2: services.a: invalid memory value 1$/,

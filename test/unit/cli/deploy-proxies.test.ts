@@ -28,10 +28,10 @@ volumes: { data: }`
 function deploy(own: readonly ServiceSpec[], others: readonly ServiceSpec[], ranOn?: string) {
   const deployed =
     ranOn === undefined ? [] : own.map((spec) => ({ spec, nodeId: ranOn, isRemoved: false, data: [] }))
-  const { services, notes } = besideProxies(own, deployed, 'm1', { services: others, hostnames })
+  const { services, notes, warnings } = besideProxies(own, deployed, 'm1', { services: others, hostnames })
   return {
     nodes: services.map(({ TaskTemplate: task }) => task?.Placement?.Constraints?.join() ?? ''),
-    notes,
+    notes: [...notes, ...warnings.map((text) => `! ${text}`)],
   }
 }
 
@@ -75,14 +75,17 @@ test('a service is never taken from its data or its constraints, and the note na
   assert.deepEqual(deploy(withFolder, proxy, 'm2').nodes, [there])
   for (const { nodes, notes } of [deploy(withVolume, proxy, 'm1'), deploy(withFolder, proxy)]) {
     assert.deepEqual(nodes, [''])
-    assert.match(notes.join(), /^proxy_s0 may not find app_s0, .* first move it to manager-2/)
+    assert.match(notes.join(), /^! proxy_s0 may not find app_s0, .* first move it to manager-2/)
   }
   const { nodes, notes } = deploy(
     stack('app', `${labelled}, ${on('a==b')}`, `${labelled}, ${on(there)}`),
     proxy,
   )
   assert.deepEqual(nodes, ['a==b', there])
-  assert.match(notes.join('\n'), /^proxy_s0 may not find app_s0, .* the constraint node.hostname==manager-2$/)
+  assert.match(
+    notes.join('\n'),
+    /^! proxy_s0 may not find app_s0, .* the constraint node.hostname==manager-2$/,
+  )
 })
 
 test('a proxy that may move gets a warning', () => {
@@ -94,7 +97,7 @@ test('a proxy that may move gets a warning', () => {
 test('the plan of a proxy lists the services of other stacks that it may not find', () => {
   const { notes } = deploy(proxy, stack('app', labelled, `${labelled}, ${on(there)}`, 'image: a'))
   assert.deepEqual(notes, [
-    'proxy_s0 may not find app_s0, because its socket lists only one node. Deploy stack app again with skep deploy',
+    '! proxy_s0 may not find app_s0, because its socket lists only one node. Deploy stack app again with skep deploy',
   ])
 })
 

@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { changeTexts } from '../../../src/cli/change-text.js'
 import { DaemonError } from '../../../src/client/daemon-client.js'
 import { commit, expectedServices } from '../../../src/cli/deploy/apply.js'
 import { follow } from '../../../src/cli/deploy/follow.js'
 import { OutOfTime, DeployTimeout } from '../../../src/cli/deploy/timeout.js'
 import { DeployProgress } from '../../../src/cli/deploy/progress.js'
-import { planText } from '../../../src/cli/deploy/text.js'
+import { ProgressView, type Output } from '../../../src/cli/deploy/progress-view.js'
+import { newNotes, planText } from '../../../src/cli/deploy/text.js'
 import type { DeployPlan, SwarmState } from '../../../src/routes/schema/types.js'
 
 const web = { name: 'shop_web', revision: 2, mustComplete: false }
@@ -31,27 +33,56 @@ function service(state: ServiceState['state'], stability: Stability, more: objec
 const outcomeOf = (...services: ReturnType<typeof service>[]) =>
   new DeployProgress([web]).step(services, 0).outcome
 
-test('each state of a service is printed once, and the service converges when it has stayed up', () => {
-  const progress = new DeployProgress([web])
-  const pending = service('pending', 'starting', { reason: 'no node' })
-  const steps = [pending, pending, service('converged', 'monitoring'), service('converged', 'stable')]
-  assert.deepEqual(
-    steps.map((one) => progress.step([one], 0)).map(({ lines, outcome }) => [lines, outcome]),
-    [
-      [['shop_web   pending       0 of 1   no node'], undefined],
-      [[], undefined],
-      [['shop_web   monitoring    1 of 1'], undefined],
-      [['shop_web   converged     1 of 1'], 'converged'],
-    ],
+/** Follows a deployment through these lists of services, one for each poll. Returns each write to the output. */
+async function writesOf(
+  polls: readonly (readonly ServiceState[] | Error)[],
+  terminal: Omit<Output, 'write'> = {},
+) {
+  const json = responding<unknown>(
+    ...polls.map((services) =>
+      services instanceof Error ? services : { hasLeader: true, services, problems: [], warnings: [] },
+    ),
   )
+  const writes: string[] = []
+  await follow({ json, open: responding<never>(away) }, 'shop', [web], aMinute(), {
+    ...terminal,
+    write: (text) => writes.push(text),
+  })
+  return writes
+}
+
+const pending = [service('pending', 'starting', { reason: 'no node has enough memory' })]
+const converged = [service('converged', 'stable')]
+
+test('without a terminal, each state of a service is printed once, however long it lasts', async () => {
+  const polls = [
+    ...Array.from({ length: 100 }, () => pending),
+    [service('converged', 'monitoring')],
+    converged,
+  ]
+  assert.deepEqual(await writesOf(polls), [
+    'shop_web   pending       0 of 1   no node has enough memory\n',
+    'shop_web   monitoring    1 of 1\n',
+    'shop_web   converged     1 of 1\n',
+  ])
 })
 
-test('the line of a service that takes long is repeated', () => {
-  const progress = new DeployProgress([web])
-  const counts = [0, 19_000, 20_000, 21_000].map(
-    (nowMs) => progress.step([service('pending', 'starting')], nowMs).lines.length,
-  )
-  assert.deepEqual(counts, [1, 0, 1, 0])
+test('a terminal has one line for each service, which is cut while it is live, and never erases a warning', async () => {
+  process.env['TERM'] = 'xterm'
+  const erase = '\x1b[1F\x1b[J'
+  assert.deepEqual(await writesOf([pending, pending, away, converged], { isTTY: true, columns: 43 }), [
+    'shop_web   pending       0 of 1   no node…\n',
+    `${erase}shop_web   pending       0 of 1   no node has enough memory\n`,
+    'shop_web   converged     1 of 1\n',
+    `${erase}shop_web   converged     1 of 1\n`,
+  ])
+})
+
+test('a terminal that is too low shows the unfinished services', () => {
+  let screen = ''
+  const view = new ProgressView({ isTTY: true, rows: 4, write: (text) => (screen += text) }, 'xterm')
+  view.show(['a', 'b', 'c', 'd', 'e'].map((text) => ({ text, isDone: text === 'a' })))
+  assert.equal(screen, 'b\nc\nand 3 more\n')
 })
 
 test('a service that cannot recover fails the deployment at once', () => {
@@ -74,8 +105,8 @@ test('a service that runs again after failures is not shown as failing', () => {
   const progress = new DeployProgress([web])
   const reason = 'shop_web.1 failed: exit 1'
   assert.deepEqual(
-    (['restarting', 'monitoring', 'stable'] as const).flatMap(
-      (stability) => progress.step([service('failing', stability, { reason })], 0).lines,
+    (['restarting', 'monitoring', 'stable'] as const).flatMap((stability) =>
+      progress.step([service('failing', stability, { reason })], 0).lines.map(({ text }) => text),
     ),
     [
       `shop_web   failing       0 of 1   ${reason}`,
@@ -204,4 +235,56 @@ test('a plan has a line for each object and each change', () => {
     '! shop_web fits on no node:',
     '    one: is drained; is full',
   ])
+})
+
+test("a plan and a history show files and volumes by the user's own names and paths", () => {
+  const secrets = (hash: string, other: string) => [
+    { SecretName: `shop_nginx.conf-69dd2b.${hash}`, File: { Name: '/etc/nginx.conf' } },
+    { SecretName: 'shop_same.00000000' },
+    { SecretName: other },
+  ]
+  const at = 'TaskTemplate.ContainerSpec'
+  const changes = [
+    {
+      path: `${at}.Configs`,
+      before: [{ ConfigName: 'shop_site.0783c60a' }],
+      after: [{ ConfigName: 'shop_site.11111111' }],
+    },
+    { path: `${at}.Labels[skep.files]`, after: '["/etc/nginx.conf"]' },
+    { path: `${at}.Mounts`, after: [{ Source: 'shop_web_html-69dd2b.{{.Task.Slot}}', Target: '/html' }] },
+    { path: `${at}.Secrets`, before: secrets('e3dd4eea', 'key1'), after: secrets('22222222', 'key2') },
+  ]
+  const plan: DeployPlan = {
+    basis: '',
+    volumeNotes: [],
+    warnings: [],
+    unplaced: [],
+    changes: [
+      { kind: 'secret', name: 'shop_nginx.conf-69dd2b.22222222', action: 'create', changes: [] },
+      { kind: 'service', name: 'shop_web', action: 'update', changes },
+    ],
+  }
+  assert.deepEqual(planText(plan, new Map([['shop_nginx.conf-69dd2b', './nginx.conf']])).split(/\n +/), [
+    '~   service   shop_web   config shop_site has changed',
+    'Mounts: + /html',
+    './nginx.conf has changed',
+    'secret key1 is removed',
+    'secret key2 is added',
+  ])
+  assert.equal(changeTexts(changes)[2], '/etc/nginx.conf has changed')
+})
+
+test('a note is shown only if its service is new, or gets other mounts or constraints', () => {
+  const updated = (name: string, path: string) =>
+    ({ kind: 'service', name, action: 'update', changes: [{ path: `TaskTemplate.${path}` }] }) as const
+  const changes = [
+    { kind: 'service', name: 'new', action: 'create', changes: [] } as const,
+    { kind: 'service', name: 'same', action: 'keep', changes: [] } as const,
+    updated('edited', 'ContainerSpec.Secrets'),
+    updated('mounts', 'ContainerSpec.Mounts'),
+    updated('ships', 'ContainerSpec.Labels[skep.files]'),
+    updated('pinned', 'Placement.Constraints'),
+  ]
+  const notes = changes.map(({ name }) => `${name}: note`)
+  assert.deepEqual(newNotes(notes, changes), ['new: note', 'mounts: note', 'ships: note', 'pinned: note'])
 })

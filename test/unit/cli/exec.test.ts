@@ -18,15 +18,26 @@ test("in a project's folder, its short names come before the names of other serv
 })
 
 test('the stack of a short name is suggested, but never guessed', async () => {
-  await assert.rejects(find('db', { project: 'other' }), /no such service: db. Did you mean blog_db or shop_db\?/)
+  await assert.rejects(
+    find('db', { project: 'other' }),
+    /no such service: db. Did you mean blog_db or shop_db\?/,
+  )
   await assert.rejects(find('cache', {}), /no such service: cache. See 'docker service ls'/)
 })
 
 test('the first running replica is chosen, and one that is not healthy yet only if no other runs', async () => {
-  const tasks = [task('d', 'running', 10), task('a', 'starting', 1), task('b', 'pending', 2), task('c', 'running', 3)]
+  const tasks = [
+    task('d', 'running', 10),
+    task('a', 'starting', 1),
+    task('b', 'pending', 2),
+    task('c', 'running', 3),
+  ]
   assert.equal(await find('web', {}, tasks), 'web.3.c')
   assert.equal(await find('web', { index: 1 }, tasks), 'web.1.a')
-  await assert.rejects(find('web', { index: 2 }, tasks), /web has no running replica 2: see 'docker service ps web'/)
+  await assert.rejects(
+    find('web', { index: 2 }, tasks),
+    /web has no running replica 2: see 'docker service ps web'/,
+  )
 })
 
 test('the container of a global service is named after its node', async () => {

@@ -60,7 +60,10 @@ test("the engine of the user's Docker context comes first, unless it is skepd it
   const [colima, usual] = ['/home/ann/.colima/default/docker.sock', '/var/run/docker.sock']
   const folder = join(config, 'contexts/meta', createHash('sha256').update('colima').digest('hex'))
   mkdirSync(folder, { recursive: true })
-  writeFileSync(join(folder, 'meta.json'), JSON.stringify({ Endpoints: { docker: { Host: `unix://${colima}` } } }))
+  writeFileSync(
+    join(folder, 'meta.json'),
+    JSON.stringify({ Endpoints: { docker: { Host: `unix://${colima}` } } }),
+  )
   writeFileSync(join(config, 'config.json'), '{"currentContext":"colima"}')
   const said: string[] = []
   const log = { ...new SimulatedEnv().log, warn: (_fields: object, text: string) => void said.push(text) }
@@ -74,7 +77,10 @@ test("the engine of the user's Docker context comes first, unless it is skepd it
   assert.deepEqual(found({}, [colima]), [usual])
   assert.deepEqual(found({}, [], true), [usual])
   assert.deepEqual(found({ DOCKER_HOST: 'tcp://127.0.0.1:2375' }), [usual])
-  assert.deepEqual(found({ DOCKER_CONTEXT: 'default', XDG_RUNTIME_DIR: '/run/user/1' }), [usual, '/run/user/1/docker.sock'])
+  assert.deepEqual(found({ DOCKER_CONTEXT: 'default', XDG_RUNTIME_DIR: '/run/user/1' }), [
+    usual,
+    '/run/user/1/docker.sock',
+  ])
   assert.deepEqual(said, [])
   assert.deepEqual(found({ DOCKER_HOST: 'unix:///stopped.sock' }), [usual])
   assert.deepEqual(found({ DOCKER_CONTEXT: 'gone' }), [usual])

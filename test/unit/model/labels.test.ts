@@ -18,7 +18,11 @@ test('unknown and malformed labels are refused, and a misplaced one is told wher
     code: 'InvalidArgument',
     message: /^unknown label skep\.sim\.exitt\. Did you mean skep\.sim\.exit\? /,
   })
-  for (const [typo, meant] of Object.entries({ chron: 'cron', stiky: 'sticky', cron_timezone: 'cron.timezone' }))
+  for (const [typo, meant] of Object.entries({
+    chron: 'cron',
+    stiky: 'sticky',
+    cron_timezone: 'cron.timezone',
+  }))
     assert.throws(() => checkLabels('service', { [`skep.${typo}`]: '' }), new RegExp(`mean skep.${meant}\\?`))
   assert.throws(() => checkLabels('container', { 'skep.cron': '@daily' }), {
     message: /^skep\.cron is a label of services: move it to deploy\.labels /,

@@ -40,6 +40,8 @@ export interface BindDecision {
   readonly bind: Bind
   /** Explains the decision to the user. Messages show this text after the mount's path. */
   readonly text: string
+  /** True if every deployment must show the text, and not only the first. */
+  readonly isWarning?: boolean
   readonly archive?: SecretSpec
   readonly mount?: Mount
   /** The only node that has the files, if that is known. */

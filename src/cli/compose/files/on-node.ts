@@ -31,6 +31,7 @@ export interface BindLocation {
   readonly isPinned: boolean
   /** Tells the user where the files are. It is printed after the path, as in "./data stays on node-2". */
   readonly text: string
+  readonly isWarning?: boolean
 }
 
 /** Data that a service has written to a path of a node. */
@@ -103,6 +104,7 @@ export async function locate(
       nodeId: isPinned || home !== undefined ? nodeId : undefined,
       isPinned,
       text: `stays on ${where}${isElsewhere ? ': the files on this machine are not used' : ''}`,
+      isWarning: isElsewhere,
     }
   }
   if (!needsConstraint(binds))

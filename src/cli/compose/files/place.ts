@@ -25,8 +25,12 @@ export interface PlacedBinds {
   readonly services: readonly ServiceSpec[]
   /** The secrets that carry the project's bind-mounted files to the nodes, as archives. The services refer to them. */
   readonly secrets: readonly SecretSpec[]
+  /** The path that each of these secrets carries, as the user wrote it, by the secret's name. */
+  readonly paths: ReadonlyMap<string, string>
   /** One sentence for each bind mount, which explains to the user how it is handled. */
   readonly notes: readonly string[]
+  /** Like `notes`, for the mounts that may not have the files that the user expects. */
+  readonly warnings: readonly string[]
   /** The mounts that were writable, and whose very files are now shipped. Replacing them loses no data. */
   readonly leaveData: readonly string[]
 }
@@ -79,11 +83,11 @@ export async function placeBinds(
   const decisions = [...shipped]
   for (const group of overlapping(unshipped)) {
     const onNode = group.map((bind) => ({ ...bind, nodePath: pathsOf(group)(bind.source) }))
-    const { binds: located, nodeId, isPinned, text } = await locate(onNode, written, facts)
+    const { binds: located, nodeId, isPinned, ...remark } = await locate(onNode, written, facts)
     const constraints = isPinned && nodeId !== undefined ? [`node.id==${nodeId}`] : []
     for (const bind of located) {
       const mount = nodeMount(bind, bind.nodePath, group.some(isWritable), deployed)
-      decisions.push({ bind, text, mount, nodeId, constraints })
+      decisions.push({ bind, ...remark, mount, nodeId, constraints })
     }
   }
   const absolute = binds.filter((bind) => bind.written['x-origin'] === undefined)
@@ -92,6 +96,11 @@ export async function placeBinds(
   const devices = await locateDeviceVolumes(project, services, facts)
   const decisionsOf = (service: ServiceSpec) => decisions.filter(({ bind }) => bind.service === service)
   for (const service of services) mustBeOnOneNode(decisionsOf(service))
+  const remarks = (areWarnings: boolean) =>
+    services
+      .flatMap(decisionsOf)
+      .filter(({ isWarning = false }) => isWarning === areWarnings)
+      .map(({ bind, text }) => `${bind.service.Name}: ${bind.name} ${text}`)
   return {
     services: services.map((service) =>
       constrained(applied(service, decisionsOf(service)), [
@@ -102,11 +111,9 @@ export async function placeBinds(
     secrets: [
       ...new Map(shipped.flatMap(({ archive }) => (archive ? [[archive.Name, archive]] : []))).values(),
     ],
-    notes: [
-      ...services.flatMap(decisionsOf).map(({ bind, text }) => `${bind.service.Name}: ${bind.name} ${text}`),
-      ...devices.map(({ note }) => note),
-      ...temporaryFolderNotes(decisions),
-    ],
+    paths: new Map(shipped.map(({ archive, bind }) => [archive?.Name ?? '', bind.name])),
+    notes: [...remarks(false), ...devices.map(({ note }) => note)],
+    warnings: [...remarks(true), ...temporaryFolderWarnings(decisions)],
     leaveData: await shippedData(shipped, facts),
   }
 }
@@ -152,7 +159,7 @@ const temporaryFolders = ['/tmp', '/var/tmp', '/run', '/dev/shm']
 /**
  * Warns about writable bind mounts under temporary folders such as `/tmp`, where CI systems often check out projects.
  */
-function temporaryFolderNotes(decisions: readonly BindDecision[]): readonly string[] {
+function temporaryFolderWarnings(decisions: readonly BindDecision[]): readonly string[] {
   return decisions.flatMap(({ bind, mount: { Source = '', ReadOnly } = {} }) =>
     bind.written['x-origin'] !== undefined &&
     ReadOnly !== true &&
@@ -191,11 +198,11 @@ function ship(
       continue
     }
     sizes.set(archive.Name, size)
-    const text =
-      bind.content.kind === 'missing'
-        ? 'does not exist, so the service gets an empty folder'
-        : 'is shipped with the stack; later changes need a deployment'
-    shipped.push({ bind, archive, text })
+    const isMissing = bind.content.kind === 'missing'
+    const text = isMissing
+      ? 'does not exist, so the service gets an empty folder'
+      : 'is shipped with the stack; later changes need a deployment'
+    shipped.push({ bind, archive, text, isWarning: isMissing })
   }
   return { shipped, unshipped }
 }
@@ -266,6 +273,9 @@ function applied(service: ServiceSpec, decisions: readonly BindDecision[]): Serv
 }
 
 function constrained(service: ServiceSpec, added: readonly string[]): ServiceSpec {
-  const [avoided, required] = [added.filter((text) => text.includes('!=')), added.filter((text) => text.includes('=='))]
+  const [avoided, required] = [
+    added.filter((text) => text.includes('!=')),
+    added.filter((text) => text.includes('==')),
+  ]
   return withPin(withPin(service, 'files', required), 'missing-path', avoided)
 }

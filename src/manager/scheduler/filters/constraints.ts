@@ -12,7 +12,10 @@ export const constraints: Filter = {
   explain: ({ node }, { constraints: requirements, pins }) => {
     const failed = requirements.filter((constraint) => !constraintHolds(constraint, node))
     const isPin = ({ key }: Constraint) => key === 'node.id' && pins.length > 0
-    return [...failed.filter((one) => !isPin(one)).map((one) => mismatch(one, node)), ...(failed.some(isPin) ? pins : [])]
+    return [
+      ...failed.filter((one) => !isPin(one)).map((one) => mismatch(one, node)),
+      ...(failed.some(isPin) ? pins : []),
+    ]
   },
 }
 

@@ -198,7 +198,11 @@ class ServiceView {
     if (this.#requirements.strategy !== 'spread') {
       const [a, b] = [from.active, to.active]
       if (a - b < Math.max(leastTasks, Math.ceil(a * leastPart))) return undefined
-      return { level, amount: a - b, reason: `${nameOf(from)} runs ${counted(a, 'task')}, ${nameOf(to)} runs ${b}` }
+      return {
+        level,
+        amount: a - b,
+        reason: `${nameOf(from)} runs ${counted(a, 'task')}, ${nameOf(to)} runs ${b}`,
+      }
     }
     const [a, b] = [from.reservedShare, to.reservedShare]
     // Skip the move if the nodes' reserved fractions are nearly equal, or if it would leave the target fuller than the

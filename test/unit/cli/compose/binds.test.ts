@@ -148,7 +148,7 @@ for (const [mount, ...expected] of cases) {
       else {
         const before = await placing
         assert.deepEqual(before.services.map(outcome), [desired])
-        assert.equal(before.notes.length, 1)
+        assert.equal([...before.notes, ...before.warnings].length, 1)
         assert.deepEqual(
           (await place([mount], { before, onManager: at === 0 })).services,
           before.services,
@@ -223,7 +223,8 @@ test('a redeployment keeps the volumes that running tasks use', async () => {
   assert.match((await keep({ paths }, { spec: kept })).notes.join(), /^db: each replica keeps its data/)
   assert.deepEqual(await keep({ paths }, { anonymous: paths, isUnchanged: () => Promise.resolve(true) }), {
     spec,
-    notes: ['db: its next update loses the data in /data. Copy it to a named volume first'],
+    notes: [],
+    warnings: ['db: its next update loses the data in /data. Copy it to a named volume first'],
   })
   for (const found of [{ paths }, { paths: [] }])
     await assert.rejects(keep(found, { anonymous: paths }), /an update deletes.* add --leave-data db:\/data$/)
@@ -234,8 +235,7 @@ test('a redeployment keeps the volumes that running tasks use', async () => {
 
 test('the plan warns of data in a temporary folder of the node', async () => {
   const warnings = async (directory: string) => {
-    const { notes } = await place(['./data:/a', './src:/b:ro', '/run/app:/c'], { directory })
-    return notes.filter((note) => note.includes('a reboot may delete'))
+    return (await place(['./data:/a', './src:/b:ro', '/run/app:/c'], { directory })).warnings
   }
   assert.match(
     (await warnings('/tmp/build')).join('\n'),
@@ -255,10 +255,16 @@ test('archives that reach the size limits exactly are shipped', async (t) => {
 })
 
 test('the plan says what happens to each bind mount', async () => {
-  const notes = async (mounts: readonly string[], situation?: Situation) =>
-    (await place(mounts, situation)).notes.map((note) => note.replace(/^\S+ \S+ /, ''))
+  const notes = async (mounts: readonly string[], situation?: Situation) => {
+    const placed = await place(mounts, situation)
+    const subject = /^\S+ \S+ /
+    return [
+      ...placed.notes.map((text) => text.replace(subject, '')),
+      ...placed.warnings.map((text) => text.replace(subject, '! ')),
+    ]
+  }
   const single = {
-    './absent:/a:ro': 'does not exist, so the service gets an empty folder',
+    './absent:/a:ro': '! does not exist, so the service gets an empty folder',
     './src:/a:ro': 'is shipped with the stack; later changes need a deployment',
     './src:/a': 'is on node-1, so the service runs there',
     'bound:/a': 'is on node-1, so the service runs there',
@@ -274,7 +280,7 @@ test('the plan says what happens to each bind mount', async () => {
   const stays = 'stays on the node that has it'
   assert.deepEqual(await notes(['./src:/a'], { before, onManager: true }), [stays])
   assert.deepEqual(await notes(['./src:/a'], { before }), [
-    `${stays}: the files on this machine are not used`,
+    `! ${stays}: the files on this machine are not used`,
   ])
 })
 
@@ -322,6 +328,13 @@ test('a shipped mount becomes a secret, and the other fields of the service stay
     'skep.container-name': 'shop-s0-1',
   })
   assert.match(src?.Name ?? '', /^shop_src-[0-9a-f]{6}$/)
+  assert.deepEqual(
+    [...placed.paths],
+    [
+      [src?.Name, './src'],
+      [conf?.Name, './nginx.conf'],
+    ],
+  )
   assert.deepEqual(src?.Labels, { [stackLabel]: 'shop' })
 })
 
@@ -352,7 +365,9 @@ test('a service without bind mounts is not changed', async () => {
     {
       services,
       secrets: [],
+      paths: new Map(),
       notes: [],
+      warnings: [],
       leaveData: [],
     },
   )
@@ -499,7 +514,10 @@ test('a redeployment keeps only a constraint that Skep wrote', async () => {
 
 test("the plan says that this machine's files are not used if the data is on another node", async () => {
   const before = await place(['./absent:/a'])
-  const note = async (situation: Situation) => (await place(['./absent:/a'], { before, ...situation })).notes
+  const note = async (situation: Situation) => {
+    const { notes, warnings } = await place(['./absent:/a'], { before, ...situation })
+    return [...notes, ...warnings]
+  }
   const stays = 'shop_s0: ./absent stays on the node that has it'
   assert.deepEqual(await note({}), [stays])
   assert.deepEqual(await note({ onManager: true, disk: { absent: folder('rows') } }), [

@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { withKeptVolumes } from '../../../../src/cli/compose/files/kept-volumes.js'
 import { withLocalDataLabels } from '../../../../src/cli/compose/stack/local-data.js'
 import type { Mount, ServiceSpec } from '../../../../src/model/spec/index.js'
 import { volumeNotes } from '../../../../src/routes/stack-volumes.js'
 import { emptyTables } from '../../../../src/store/schema.js'
+import { aService } from '../../../lib/builders.js'
 
 function service(more: ServiceSpec, mount: Mount = {}, MaxReplicas = 0): ServiceSpec {
   const Mounts = [{ Type: 'volume', Source: 'data', ...mount }]
@@ -48,6 +50,17 @@ test('the plan explains how each volume is handled', () => {
     'volume raft: each replica of etcd stays on the node that has its files',
     'volume data: web updates start-first, so its old and new task write to it at the same time',
   ])
+})
+
+test('the plan names an anonymous volume by its path, and repeats no note of the deployed services', () => {
+  const web = withLocalDataLabels(withKeptVolumes({ Name: 'web', Mode: { Replicated: {} } }, ['/html']))
+  const tables = emptyTables()
+  const services = [web, service({ Name: 'db' })]
+  const ofWeb = 'the volume at /html: each replica of web stays on the node that has its files'
+  const ofDb = 'volume data is one set of files: all tasks of db stay on one node'
+  assert.deepEqual(volumeNotes(tables, services), [ofDb, ofWeb])
+  tables.services.set('s', aService({ id: 's', spec: web }))
+  assert.deepEqual(volumeNotes(tables, services), [ofDb])
 })
 
 test('the plan warns of services that share a folder, but may run on different nodes', () => {

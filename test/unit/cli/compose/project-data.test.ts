@@ -61,7 +61,7 @@ class World {
       others: this.others,
       leaveData,
     })
-    this.notes = placed.notes
+    this.notes = [...placed.notes, ...placed.warnings]
     this.leaveData = placed.leaveData
     this.deployed = placed.services.map((spec) => {
       const paths = writableMounts(spec).map(placeOf)

@@ -76,7 +76,10 @@ test('updates and rollbacks stop a task only when its node has the image, and ot
     )
     assert.equal(h.service(id).updateStatus?.state, during)
     const { reason } = serviceState(h.store.view, h.service(id), h.store.clock.nowMs())
-    assert.match(reason, /^2 of 4 .*; waits for its image to reach b \(disk full\)$/)
+    assert.match(
+      reason,
+      /^2 replicas left to (update|roll back); waits for its image to reach b \(disk full\)$/,
+    )
     await h.write((tx) => setPresence(tx, to, 'cachedOn', 'b', true))
     await h.until(after, () => runs(to).length === 4 && h.service(id).updateStatus?.state === after)
   }

@@ -113,7 +113,9 @@ test('a service is updating from the start of an update until all replicas have 
     desired: 3,
   })
   await h.until('one is updated', () => now().reason.startsWith('2 replicas left'))
-  await h.until('the last one starts', () => now().reason.startsWith('the update waits for its new tasks; web.'))
+  await h.until('the last one starts', () =>
+    now().reason.startsWith('the update waits for its new tasks; web.'),
+  )
   assert.equal(now().running, 2)
   await h.until('the last one runs', () => now().reason === 'the update monitors its new tasks')
   assert.equal(now().running, 3)

@@ -372,7 +372,10 @@ test('the error explains a constraint that skep deploy has added, as long as the
     reasonWith('socket', 'node.id==gone'),
     `${usual}: skep deploy keeps it on gone, because it mounts the engine's socket. To move it, give it your own deploy.placement.constraints, and deploy again`,
   )
-  assert.match(reasonWith('missing-path', 'node.id!=n00000'), /keeps it off n00000, because a path .* Create the path/)
+  assert.match(
+    reasonWith('missing-path', 'node.id!=n00000'),
+    /keeps it off n00000, because a path .* Create the path/,
+  )
   assert.equal(reasonWith('socket', 'node.labels.a==b'), usual)
 })
 
