@@ -1,10 +1,10 @@
-// Writes the tests of each rule into docs/rules.md: `node scripts/rules.mjs [--check]`. A test belongs to the rules
-// whose numbers start its name: `6.12 …`, or `2.7, 3.9 …`. Fails if a rule has neither a test nor a difference from
-// Docker, or if a test names an unknown rule. With --check, also fails if the file is out of date.
+// Writes the tests of each rule into docs/contributing/rules.md: `node scripts/rules.mjs [--check]`. A test belongs to
+// the rules whose numbers start its name: `6.12 …`, or `2.7, 3.9 …`. Fails if a rule has neither a test nor a difference
+// from Docker, or if a test names an unknown rule. With --check, also fails if the file is out of date.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 
-const page = 'docs/rules.md'
+const page = 'docs/contributing/rules.md'
 const before = readFileSync(page, 'utf8')
 const tests = new Map()
 const problems = []
@@ -34,7 +34,7 @@ const after = before.replace(
     const byFile = new Map()
     for (const { file, title } of found) byFile.set(file, [...(byFile.get(file) ?? []), escaped(title)])
     const cell = [...byFile].map(
-      ([file, titles]) => `[${file.slice('test/'.length)}](../${file}): ${titles.join('; ')}`,
+      ([file, titles]) => `[${file.slice('test/'.length)}](../../${file}): ${titles.join('; ')}`,
     )
     return `| ${number} | ${rule} | ${difference} | ${cell.join('<br>')} |`
   },

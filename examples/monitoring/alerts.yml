@@ -1,5 +1,5 @@
 # Alerts for a swarm of Skep. Every manager exports what it knows, so the rules take the greatest or the least
-# of what they say. docs/metrics.md has the meaning of each metric.
+# of what they say. docs/monitoring.md lists the metrics.
 groups:
   - name: skep
     rules:

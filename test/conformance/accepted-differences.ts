@@ -3,7 +3,7 @@ import type { Difference } from './compare.js'
 
 /** A deliberate difference between Skep's response and that of the recorded dockerd. The docs list each one. */
 export interface AcceptedDifference {
-  /** A unique name, which also identifies the row in docs/differences.md. */
+  /** A unique name, which also identifies the row in docs/contributing/minor-differences.md. */
   readonly name: string
   readonly reason: string
   /** Matches the names of the steps that show this difference. */

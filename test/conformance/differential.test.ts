@@ -67,8 +67,8 @@ for (const version of dockerVersions) {
   })
 }
 
-test('docs/differences.md has every accepted difference', () => {
-  const page = readFileSync('docs/differences.md', 'utf8')
+test('docs/contributing/minor-differences.md has every accepted difference', () => {
+  const page = readFileSync('docs/contributing/minor-differences.md', 'utf8')
   const namesUnder = (title: string) => {
     const section = page.split(`\n${title}\n`)[1]?.split(/\n##+ /)[0] ?? ''
     return [...section.matchAll(/^\| `([a-z0-9-]+)` \|/gm)].map((match) => match[1] ?? '').sort()

@@ -95,7 +95,7 @@ function compareWith(version: DockerVersion): void {
   }
 }
 
-test('docs/differences.md lists the accepted differences', () => {
-  const page = readFileSync('docs/differences.md', 'utf8')
+test('docs/contributing/minor-differences.md lists the accepted differences', () => {
+  const page = readFileSync('docs/contributing/minor-differences.md', 'utf8')
   for (const [scenario, { name }] of acceptedScenarios) assert.ok(page.includes(`\`${name}\``), scenario)
 })

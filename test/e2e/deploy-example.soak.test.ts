@@ -12,16 +12,16 @@ import { assertShows, commandsOf } from '../lib/page-commands.js'
 const visit = 'wget -qO- -T 20 -t 1 http://10.201.0.2:8080/'
 
 describe(
-  'the example of README.md, from a laptop and without a registry',
+  'the example of docs/deploy.md, from a laptop and without a registry',
   { skip: needs('cli', 'current-docker', 'nftables', 'apt') },
   () => {
     let hosts: Hosts
     let cluster: TestCluster
     let laptop: Laptop
 
-    /** Runs a command of the README, and compares its output. */
+    /** Runs a command of the page, and compares its output. */
     async function follow(part: string, index = 0): Promise<void> {
-      const command = commandsOf('README.md', part)[index]
+      const command = commandsOf('docs/deploy.md', part)[index]
       assert.ok(command)
       const output = await laptop.ok(command.text)
       assertShows(command, output, (text) =>

@@ -44,30 +44,31 @@ const shopFile = `services:
 configs:
   site: { content: hello }`
 
+const changeShop = `docker swarm init
+  echo '${shopFile}' >compose.yaml
+  skep deploy -c compose.yaml shop
+  sed -i s/1.27/1.28/ compose.yaml`
+
 /** Script that prepares a page. Every page begins without a swarm. */
 const before: Readonly<Record<string, string>> = {
   'docs/cli.md': 'docker swarm init',
   'docs/cluster-volumes.md': 'docker swarm init',
   'docs/containers.md': 'docker swarm init',
   'docs/cron.md': 'docker swarm init',
-  'docs/deploy.md': `docker swarm init
-    echo '${shopFile}' >compose.yaml
-    skep deploy -c compose.yaml shop
-    sed -i s/1.27/1.28/ compose.yaml`,
-  'docs/disks.md': 'docker swarm init',
+  'docs/deploy.md': changeShop,
   'docs/hosts.md': addNode2,
   'docs/https.md': 'docker swarm init && docker service create -d --name shop_web busybox',
-  'docs/metrics.md': 'docker swarm init && docker service create -d --name web --replicas 3 busybox',
-  'docs/migrate-by-hand.md': `docker swarm init
+  'docs/migrate.md': `docker swarm init
     echo abc | docker config create site.yml -`,
-  'docs/moving-volumes.md': `${addNode2}
-    docker node update --availability pause node-2`,
+  'docs/monitoring.md': `docker swarm init
+    docker service create -d --name web --replicas 2 --reserve-cpu 0.5 --reserve-memory 256m --limit-memory 512m busybox`,
   'docs/networks.md': 'docker swarm init',
   'docs/placement.md': `${addNode2}
     docker node update --label-add zone=eu node-2
     docker service create -d --name big --constraint node.hostname==node-2 --reserve-memory 6963m busybox
     docker service create -d --name web --constraint node.labels.zone==eu --reserve-memory 4g busybox`,
   'docs/recovery.md': 'docker swarm init && docker service create -d --name web busybox',
+  'docs/routine.md': addNode2,
   'docs/settings.md': 'docker swarm init',
   'docs/simulated.md': 'docker swarm init',
   'docs/status.md': `docker swarm init
@@ -76,11 +77,13 @@ const before: Readonly<Record<string, string>> = {
     rm -f chat.log
     ${process.execPath} -e "http.createServer((_, reply) => reply.end()).listen(8065, () => console.log(1))" >chat.log &
     until [ -s chat.log ]; do sleep 0.1; done`,
-  'docs/updates.md': `docker swarm init && docker service create -d --name web busybox
+  'docs/updates.md': `${changeShop}
+    skep deploy -c compose.yaml shop
+    docker service create -d --name web busybox
     docker service update -d --env-add COLOR=blue web`,
   'docs/users.md': 'docker swarm init',
-  'docs/usage.md': `docker swarm init
-    docker service create -d --name web --replicas 2 --reserve-cpu 0.5 --reserve-memory 256m --limit-memory 512m busybox`,
+  'docs/volumes.md': `${addNode2}
+    docker node update --availability pause node-2`,
   // The witness gets its own network, because it listens on the same port as the manager.
   'docs/witness.md': `docker swarm init --advertise-addr 10.201.0.1
     ip netns add witness
@@ -93,10 +96,12 @@ const before: Readonly<Record<string, string>> = {
 
 /** Text that the test replaces in the commands and outputs of a page: placeholders, other hosts, and sizes. */
 const replaced: Readonly<Record<string, Readonly<Record<string, string>>>> = {
-  'docs/deploy.md': { 'alice@laptop': '…@…', '0783c60a': '…' },
+  'docs/deploy.md': { '0783c60a': '…' },
   'docs/hosts.md': { NODE: 'node-2' },
+  'docs/routine.md': { ' NODE': ' node-2' },
   'docs/simulated.md': { ' 500 ': ' 5 ', '500 nodes': '5 nodes' },
   'docs/status.md': { 'https://chat.example.org': 'http://127.0.0.1:8065' },
+  'docs/updates.md': { 'alice@laptop': '…@…' },
   'docs/witness.md': {
     '$ skep': '$ nsenter --net=/run/netns/witness skep',
     TOKEN: '$(docker swarm join-token -q manager)',
@@ -160,7 +165,6 @@ const notRun: Readonly<Record<string, readonly string[]>> = {
   'e2e/registry': ['docker login', 'docker service ps --no-trunc'],
   'e2e/remote-containers': ['docker exec', 'skep exec'],
   'e2e/dashboard, and never ends': ['skep ui', 'curl --no-buffer'],
-  'npm run sdks': ['export SKEP_URL', 'go run', 'mvn'],
 }
 
 /** Commands that are retried, because the swarm may need a moment to reach the state that they expect. */
@@ -300,7 +304,9 @@ test('the commands in the documentation print what their page shows', { skip }, 
     await reader.stop()
     reader.dispose()
   })
-  const pages = ['README.md', 'CONTRIBUTING.md', ...readdirSync('docs').map((name) => `docs/${name}`)]
+  const pages = ['README.md', 'CONTRIBUTING.md', ...readdirSync('docs').map((name) => `docs/${name}`)].filter(
+    (page) => page.endsWith('.md'),
+  )
   const unused = new Set(Object.values(notRun).flat())
   for (const page of pages) {
     const commands = commandsIn(page, readPage(page)).filter(({ text }) => {

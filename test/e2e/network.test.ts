@@ -293,8 +293,8 @@ suite(
       )
     })
 
-    test('the stack in README.md responds as the page shows', async () => {
-      const [deploy] = commandsOf('README.md', 'docker stack deploy')
+    test('the stack in docs/networks.md responds as the page shows', async () => {
+      const [deploy] = commandsOf('docs/networks.md', 'docker stack deploy')
       const created = await bed.manager.ok(deploy.text.replace(/^docker /, ''))
       // The CLI creates objects of one kind in random order.
       assertShows(deploy, created, (text) => text.split('\n').sort().join('\n'))
@@ -304,7 +304,7 @@ suite(
         )
         return /^(Running .*\n){4}$/.test(states)
       })
-      for (const visit of commandsOf('README.md', ':8000/')) {
+      for (const visit of commandsOf('docs/networks.md', ':8000/')) {
         await eventually('the stack to respond', async () => {
           const response = await bed.hosts.outside.exec(
             'env',

@@ -216,7 +216,7 @@ export function describeStandalone({ orchestrator, engine, role }: StandaloneOpt
       await resolves('box')
     })
 
-    // docs/podman.md lists the limits of Podman.
+    // docs/engines.md lists the limits of Podman.
     if (engine === 'podman') return
 
     test('running and stopped containers connect and disconnect', async () => {

@@ -262,9 +262,9 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     }
   }
 
-  /** Runs a command of docs/hosts.md for node-2. */
-  async function fromPage(part: string, expectedCode = 0, flags = ''): Promise<string> {
-    const line = commandsOf('docs/hosts.md', part)[0].text.replace('NODE', `${flags}node-2`)
+  /** Runs a command of a page for node-2. */
+  async function fromPage(page: string, part: string, expectedCode = 0, flags = ''): Promise<string> {
+    const line = commandsOf(page, part)[0].text.replace('NODE', `${flags}node-2`)
     const [program, ...args] = line.split(' ')
     const node = cluster.node(manager)
     const { code, stdout, stderr } = await (program === 'skep' ? skep(node, args) : node.docker.run(args))
@@ -284,7 +284,8 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
   /** A path that has other files on each host. */
   const uploads = () => join(hosts.host(manager).dir, 'uploads')
 
-  test('"Restart a host" keeps volumes and bind mounts with their services', async () => {
+  test('"Patch day" keeps volumes and bind mounts with their services', async () => {
+    const page = 'docs/routine.md'
     mkdirSync(uploads())
     for (const host of hosts.all.slice(1)) {
       mkdirSync(join(host.dir, 'own'))
@@ -301,31 +302,32 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     }
     await on(manager, 'node update --availability active node-3')
     assert.match(
-      await fromPage('skep drain --wait', 0, '--dry-run '),
+      await fromPage(page, 'skep drain --wait', 0, '--dry-run '),
       /^shop\S+ will wait: volume orders is on node-2\nsite\S+ will move without its data: path \S+ is on node-2\nNothing/,
     )
 
-    await fromPage('skep label')
+    await fromPage(page, 'skep label')
     assert.match(
-      await fromPage('skep drain --wait'),
+      await fromPage(page, 'skep drain --wait'),
       /shop\S+ will wait.*\nsite\S+ will wait[^]*No task runs on node-2/,
     )
     assert.deepEqual([await on(docker, 'ps -q'), await on(podman, 'ps -q')], ['', ''])
     await hosts.host(docker).restartEngine()
-    await fromPage('--availability active')
+    await fromPage(page, '--availability active')
     for (const name of Object.keys(mounts)) assert.equal(await inTask(docker, name, 'ls /d'), name)
     await skep(cluster.node(manager), ['label', '--rm', 'skep.sticky'])
   })
 
   test('"Remove a host" drains the node only after all its data has moved', async () => {
+    const page = 'docs/hosts.md'
     const step = 'skep drain --move-data'
     assert.match(
-      await fromPage(step, 1, '--dry-run '),
+      await fromPage(page, step, 1, '--dry-run '),
       /^orders of shop.1 will move to node-3\n[^]*Cannot move/m,
     )
     assert.notEqual(await containerOf(docker, 'shop'), '')
 
-    const refusal = await fromPage(step, 1)
+    const refusal = await fromPage(page, step, 1)
     assert.match(refusal, /^Moved orders from node-2 to node-3[^]*node-2 still has data of site.1/m)
     assert.equal(await inTask(podman, 'shop', 'ls /d'), 'shop')
     assert.equal(await inTask(docker, 'site', 'ls /d'), 'site')
@@ -335,7 +337,7 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     await hosts.host(podman).exec('cp', '-a', `${hosts.host(docker).dir}/own/.`, uploads())
     await volume(use.replace('NODE', 'node-3'))
     await on(manager, 'service scale -d site=1')
-    assert.match(await fromPage(step), /No task runs on node-2/)
+    assert.match(await fromPage(page, step), /No task runs on node-2/)
     await on(docker, 'swarm leave')
     await eventually('the removal', () => on(manager, 'node rm node-2'))
     assert.equal(await inTask(podman, 'site', 'ls /d'), 'site')

@@ -23,7 +23,7 @@ const only = (scene: Scene, pattern: RegExp): Scene => ({
 /** Sends a first round of probes, so that each sender learns its neighbours' MAC addresses for raw frames. */
 export const warmUp = (scene: Scene) => sendProbes(only(scene, /^(the|task) /))
 
-/** Tests the isolation table in `docs/security.md` on a Skep swarm. */
+/** Tests the isolation table in `docs/contributing/threat-model.md` on a Skep swarm. */
 export function describeIsolation(title: string, options: Omit<BedOptions, 'orchestrator'>): void {
   describe(title, { skip }, () => {
     let bed: IsolationBed

@@ -3,7 +3,7 @@ import { isIPv6 } from 'node:net'
 import { groupBy } from '../../src/env/group-by.js'
 import { hasArrived, type Probe } from './probes.js'
 
-/** The values of a cell in the isolation table of `docs/security.md`, from most closed to most open. */
+/** The values of a cell in the threat model's isolation table, from most closed to most open. */
 const levels = ['no', 'forged', 'NET_RAW', 'yes']
 
 /** The isolation level of each cell, keyed by `sender -> target`. */
@@ -13,7 +13,8 @@ export const cellOf = ({ sender, target }: Pick<Probe, 'sender' | 'target'>): st
   `${sender} -> ${target}`
 
 export function documentedTable(): Table {
-  const text = /^\| Target \|.*?\n\n/ms.exec(readFileSync('docs/security.md', 'utf8'))?.[0] ?? ''
+  const text =
+    /^\| Target \|.*?\n\n/ms.exec(readFileSync('docs/contributing/threat-model.md', 'utf8'))?.[0] ?? ''
   const [[, ...senders] = [], , ...rows] = text
     .trim()
     .split('\n')

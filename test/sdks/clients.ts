@@ -13,44 +13,43 @@ export interface Client {
   /** The client's name, which is also its folder in `test/sdks` and `examples/sdk`. */
   readonly name: string
   readonly needs: readonly Need[]
-  /** The section of the documentation that explains how to generate the client. */
-  readonly guide: { readonly file: string; readonly heading: string }
+  /** The section of the guide that explains how to generate the client. */
+  readonly heading: string
   /** The shell command that runs the test session. */
   readonly session: string
 }
 
-const examples = 'examples/sdk/README.md'
-const otherClients = 'docs/clients.md'
+const guide = 'examples/sdk/README.md'
 
 export const clients: readonly Client[] = [
   {
     name: 'typescript',
     needs: ['packages'],
-    guide: { file: examples, heading: 'TypeScript' },
+    heading: 'TypeScript',
     session: 'node session.js',
   },
   {
     name: 'python',
     needs: ['packages', 'python'],
-    guide: { file: examples, heading: 'Python' },
+    heading: 'Python',
     session: '.venv/bin/python session.py',
   },
   {
     name: 'go',
     needs: ['packages', 'go'],
-    guide: { file: examples, heading: 'Go' },
+    heading: 'Go',
     session: 'go run ./session',
   },
   {
     name: 'ogen',
     needs: ['packages', 'go'],
-    guide: { file: otherClients, heading: 'Go with ogen' },
+    heading: 'Go with ogen',
     session: 'go run .',
   },
   {
     name: 'java',
     needs: ['packages', 'java'],
-    guide: { file: otherClients, heading: 'Java' },
+    heading: 'Java',
     // Maven would wait 15 s for the idle connections of the HTTP client.
     session:
       'mvn --quiet --file skep compile exec:java -Dexec.mainClass=Session -Dexec.cleanupDaemonThreads=false',
@@ -58,13 +57,13 @@ export const clients: readonly Client[] = [
   {
     name: 'rust',
     needs: ['packages', 'java', 'rust'],
-    guide: { file: otherClients, heading: 'Rust' },
+    heading: 'Rust',
     session: 'cargo run --quiet',
   },
 ]
 
 /** Generates a client by following the documentation, then runs its session against a new daemon. */
-export async function tryClient({ name, guide, session }: Client): Promise<void> {
+export async function tryClient({ name, heading, session }: Client): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'skep-sdk-'))
   try {
     for (const programs of [join('examples/sdk', name), join('test/sdks', name)]) {
@@ -74,7 +73,7 @@ export async function tryClient({ name, guide, session }: Client): Promise<void>
       // The examples expect an existing swarm, whereas the sessions create their own.
       const body = { ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1' }
       await skepd.request('POST', '/swarm/init', { body })
-      await run(commandsIn(guide), folder, url)
+      await run(commandsBelow(heading), folder, url)
     })
     await withSkepd((_skepd, url) => run(session, folder, url))
   } finally {
@@ -83,10 +82,10 @@ export async function tryClient({ name, guide, session }: Client): Promise<void>
 }
 
 /** The first block of commands below a heading. */
-function commandsIn({ file, heading }: Client['guide']): string {
-  const [, section] = readFileSync(file, 'utf8').split(`\n## ${heading}\n`)
+function commandsBelow(heading: string): string {
+  const [, section] = readFileSync(guide, 'utf8').split(`\n## ${heading}\n`)
   const commands = section?.split('\n## ')[0]?.match(/^```sh\n(.*?)^```$/ms)?.[1]
-  if (commands === undefined) throw new Error(`${file} has no commands below "${heading}"`)
+  if (commands === undefined) throw new Error(`${guide} has no commands below "${heading}"`)
   return commands
 }
 

@@ -4,7 +4,7 @@ import type { Host } from '../lib/host.js'
 
 /** A process, a file or a listening socket. */
 export interface Surface {
-  /** As `docs/security.md` writes it: `uid 0`, `/run/skep`, `tcp 127.0.0.1:2375` or `unix @name`. */
+  /** As `docs/contributing/threat-model.md` writes it: `uid 0`, `/run/skep`, `tcp 127.0.0.1:2375` or `unix @name`. */
   readonly name: string
   /** The argument for `try.pl`. Absent if the test cannot try it. */
   readonly target?: string

@@ -136,7 +136,7 @@ suite('what Skep has on a host', { skip: needs('cli', 'engine', 'nftables', 'wir
     await skepd?.stop()
   })
 
-  test('docs/security.md lists every uid, file, lock and socket', () => {
+  test('docs/contributing/threat-model.md lists every uid, file, lock and socket', () => {
     const unlisted = surfaces.filter((surface) => entryOf(surface) === undefined)
     assert.deepEqual([...new Set(unlisted.map(({ name }) => name))], [])
   })

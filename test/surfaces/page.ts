@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 
-/** One name in the table "On a host" of `docs/security.md`. */
+/** One name in the table "On a host" of `docs/contributing/threat-model.md`. */
 export interface Entry {
   readonly name: string
   readonly pattern: RegExp
@@ -10,7 +10,9 @@ export interface Entry {
 
 /** In a name, `…` stands for any text without a slash, and a final slash for a folder with all its contents. */
 export function documentedSurfaces(): readonly Entry[] {
-  const table = /^\| Name \| Use \| Other users .*?\n\n/ms.exec(readFileSync('docs/security.md', 'utf8'))
+  const table = /^\| Name \| Use \| Other users .*?\n\n/ms.exec(
+    readFileSync('docs/contributing/threat-model.md', 'utf8'),
+  )
   return (table?.[0] ?? '')
     .trim()
     .split('\n')

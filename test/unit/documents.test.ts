@@ -11,8 +11,11 @@ const pages = [
   'CONTRIBUTING.md',
   'SECURITY.md',
   'ARCHITECTURE.md',
+  'CHANGELOG.md',
   'test/README.md',
+  'bench/README.md',
   ...filesIn('docs', '.md'),
+  ...filesIn('src', '.md'),
 ]
 
 function filesIn(folder: string, ending: string): readonly string[] {
@@ -43,11 +46,10 @@ test('every link in the documentation has a valid target', () => {
   assert.deepEqual(broken, [])
 })
 
-test('docs/README.md lists every page for operators', () => {
+test('docs/README.md lists every page for users', () => {
   const index = readFileSync('docs/README.md', 'utf8')
-  const forDevelopers = ['README.md', 'dependencies.md', 'rules.md']
   const missing = readdirSync('docs').filter((name) => name.endsWith('.md') && !index.includes(`(${name}`))
-  assert.deepEqual(missing, forDevelopers)
+  assert.deepEqual(missing, ['README.md'])
 })
 
 test('docs/cli.md names every command of skep', async () => {

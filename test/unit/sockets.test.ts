@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 
-/** For each call that creates a server or a UDP socket, grouped by file: its rows in docs/sockets.md. */
+/** For each call that creates a server or a UDP socket, grouped by file: its rows in docs/contributing/sockets.md. */
 const rowsByCall: Readonly<Record<string, readonly (readonly string[])[]>> = {
   'src/routes/app.ts': [['API over a unix socket', 'API over TCP']],
   'src/migrate/control-socket.ts': [['migration socket']],
@@ -61,8 +61,8 @@ test('every call that creates a server is listed', () => {
   assert.deepEqual(found.sort(), known.sort())
 })
 
-test('each socket has a row in docs/sockets.md, and each row has a fuzzer', () => {
-  const rows = (read('docs/sockets.md').match(/(?<=^\| ).+?(?= \|)/gm) ?? []).slice(1)
+test('each socket has a row in docs/contributing/sockets.md, and each row has a fuzzer', () => {
+  const rows = (read('docs/contributing/sockets.md').match(/(?<=^\| ).+?(?= \|)/gm) ?? []).slice(1)
   const withoutRow = Object.values(rowsByCall)
     .flat(2)
     .filter((name) => !rows.includes(name))

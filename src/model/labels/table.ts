@@ -41,7 +41,7 @@ const runOption = (flag: string) =>
   ({
     of: ['service'],
     actsOn: 'containers',
-    doc: `[\`docker run --${flag}\`](containers.md#what-swarm-lacks)`,
+    doc: `[\`docker run --${flag}\`](containers.md)`,
   }) as const
 const simulating = (what: string) => ({ ...ofContainer, doc: `[${what}](simulated.md#labels)` })
 
@@ -73,7 +73,7 @@ export const labelTable = {
     ...ofSwarm,
     value: percentOrOff,
     default: '80%',
-    doc: 'The use of its disk above which a node [removes old images](disks.md#old-images)',
+    doc: 'The use of its disk above which a node [removes old images](routine.md#prune)',
   },
   'skep.http.acme': {
     ...ofSwarm,
@@ -95,7 +95,7 @@ export const labelTable = {
   'skep.logs.limit': {
     ...ofSwarm,
     value: sizeOrOff,
-    doc: 'The size of all [log files](disks.md#logs) of one task. Without it, 100m',
+    doc: 'The size of all [log files](routine.md#logs) of one task. Without it, 100m',
   },
   'skep.notify': {
     ...ofSwarm,
@@ -118,17 +118,17 @@ export const labelTable = {
   'skep.affinity': {
     ...ofService,
     value: affinityTerms,
-    doc: '[Services to run beside](placement.md#labels-of-services)',
+    doc: '[Services to run beside](placement.md#keep-services-together-or-apart)',
   },
   'skep.anti-affinity': {
     ...ofService,
     value: affinityTerms,
-    doc: '[Services to keep away from](placement.md#labels-of-services)',
+    doc: '[Services to keep away from](placement.md#keep-services-together-or-apart)',
   },
   'skep.placement.strategy': {
     ...withSwarmDefault,
     value: oneOf(...strategies),
-    doc: '[How nodes are ranked](placement.md#labels-of-services). Without it, as in Docker',
+    doc: '[How nodes are ranked](placement.md#spread-or-pack-tasks). Without it, as in Docker',
   },
   'skep.rebalance': {
     ...withSwarmDefault,
@@ -138,12 +138,12 @@ export const labelTable = {
   'skep.sticky': {
     ...withSwarmDefault,
     value: oneOf('prefer', 'require', 'off'),
-    doc: '[Whether tasks wait for the node with their data](local-data.md). Without it, those with named volumes do',
+    doc: '[Whether tasks wait for the node with their data](volumes.md). Without it, those with named volumes do',
   },
   'skep.volume-copies': {
     ...ofService,
     value: oneOf('one', 'per-node'),
-    doc: '[Whether all tasks with a local volume run on one node](local-data.md)',
+    doc: '[Whether all tasks with a local volume run on one node](volumes.md)',
   },
 
   'skep.container-name': {
@@ -203,7 +203,7 @@ export const labelTable = {
     of: ['service'],
     actsOn: 'containers',
     value: oneOf('discover'),
-    doc: '[The mounted Docker socket serves only what Traefik and Prometheus need](discovery.md)',
+    doc: '[The mounted Docker socket serves only what Traefik and Prometheus need](socket.md#a-safe-socket-for-traefik-and-prometheus)',
   },
   'skep.confined': {
     of: ['service'],

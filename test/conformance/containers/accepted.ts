@@ -1,7 +1,8 @@
 import type { AcceptedDifference } from '../accepted-differences.js'
 
 /**
- * Deliberate differences between Skep's containers and those of dockerd in swarm mode. docs/containers.md lists them.
+ * Deliberate differences between Skep's containers and those of dockerd in swarm mode.
+ * docs/contributing/container-fields.md lists them.
  */
 export const containerDifferences: readonly AcceptedDifference[] = [
   {

@@ -7,7 +7,7 @@ export interface NewerCase {
   readonly template?: TaskSpec
   readonly config?: object
   readonly hostConfig?: object
-  /** dockerd's result, if Skep deliberately differs. docs/containers.md lists these differences. */
+  /** dockerd's result, if Skep deliberately differs. docs/contributing/container-fields.md lists these differences. */
   readonly accepted?: { readonly name: string; readonly docker: string }
 }
 

@@ -1,6 +1,6 @@
 /** A scenario whose slots deliberately end differently on skepd. */
 export interface AcceptedScenario {
-  /** A unique name, which also identifies the row in docs/differences.md. */
+  /** A unique name, which also identifies the row in docs/contributing/minor-differences.md. */
   readonly name: string
   readonly docker: readonly (readonly string[])[]
   readonly skep: readonly (readonly string[])[]

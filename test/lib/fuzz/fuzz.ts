@@ -57,7 +57,7 @@ const spareFiles = 10
 
 /**
  * Defines a test that no attack crashes or blocks the processes behind a socket, or exhausts their memory.
- * @param name the socket's name in docs/sockets.md.
+ * @param name the socket's name in docs/contributing/sockets.md.
  */
 export function fuzz(t: TestContext, name: string, target: Target): Promise<void> {
   const lastSeed = firstSeed + seedCount(1) - 1

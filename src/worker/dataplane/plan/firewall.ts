@@ -9,8 +9,8 @@ import type { PortMapping } from '../local-endpoint.js'
 
 /**
  * Decides what may enter and leave Skep's interfaces in the gateway namespace and in the host's. Each chain lists what
- * is allowed, and refuses the rest. Rules trust interfaces, never source addresses. `docs/security.md` summarizes the
- * result in a table.
+ * is allowed, and refuses the rest. Rules trust interfaces, never source addresses. A table in
+ * `docs/contributing/threat-model.md` summarizes the result.
  */
 
 /** A local container, and its ports that are the targets of published ports. */

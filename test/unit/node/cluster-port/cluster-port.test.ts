@@ -23,9 +23,9 @@ import { looseCall } from '../../../lib/calls.js'
 // one: a silent session, for example, would be closed after five seconds.
 const env: IoEnv = { ...realEnv, after: (ms, fn) => realEnv.after(ms < 5000 ? ms : 10 * ms, fn) }
 
-const lines = readFileSync('docs/security.md', 'utf8').split('\n')
+const lines = readFileSync('docs/contributing/threat-model.md', 'utf8').split('\n')
 
-/** Parses the access table of `docs/security.md`, by route and then by role. */
+/** Parses the access table of `docs/contributing/threat-model.md`, by route and then by role. */
 function readTable(): ReadonlyMap<string, ReadonlyMap<string, string>> {
   const cellsOf = (line: string) => line.split('|').map((cell) => cell.trim().replaceAll('`', ''))
   const start = lines.findIndex((line) => line.startsWith('| Route |'))
@@ -88,7 +88,7 @@ async function opened(peer: ClusterPeer, path: string): Promise<string> {
   return said === CloseCode.NodeRemoved ? 'is told' : String(said)
 }
 
-test('docs/security.md says what each message of a session can do', () => {
+test('docs/contributing/threat-model.md says what each message of a session can do', () => {
   const named = lines.filter((line) => line.startsWith('| `')).flatMap((line) => line.split('|')[1] ?? '')
   for (const type of Object.keys(agentMessageSchemas))
     assert.ok(
@@ -145,7 +145,7 @@ describe('the cluster port', () => {
     return peer
   }
 
-  test('each role can do what docs/security.md says, on every route', async () => {
+  test('each role can do what docs/contributing/threat-model.md says, on every route', async () => {
     const table = readTable()
     assert.deepEqual([...table.keys()].sort(), [...cluster.run.routes].sort())
     const wrong: string[] = []

@@ -31,7 +31,7 @@ interface Row {
   readonly since: string
 }
 
-const page = readFileSync('docs/containers.md', 'utf8')
+const page = readFileSync('docs/contributing/container-fields.md', 'utf8')
 /** The table's rows. They omit the prefix `ContainerSpec.`, because no field name also exists in the task template. */
 const rows: readonly Row[] = [
   ...section('Field by field').matchAll(/^\| (`.*?`) \| (.*?) \| (.*?) \|/gm),
@@ -66,7 +66,7 @@ function rowOf(leaf: string): Row | undefined {
   return rows.filter(({ fields }) => fields.some(covers)).sort((a, b) => longest(b) - longest(a))[0]
 }
 
-/** Returns the fields that a spec sets, named as in docs/containers.md. */
+/** Returns the fields that a spec sets, named as in docs/contributing/container-fields.md. */
 function fieldsIn(value: unknown, path = ''): readonly string[] {
   if (Array.isArray(value)) return value.flatMap((item) => fieldsIn(item, path))
   if (typeof value !== 'object' || value === null) return value === undefined ? [] : [path]
@@ -79,7 +79,7 @@ function fieldsIn(value: unknown, path = ''): readonly string[] {
 const taskSpec: TSchema = TaskSpecSchema
 const leaves = leavesOf(taskSpec)
 
-test('docs/containers.md has a row for each task field, and no other rows', () => {
+test('docs/contributing/container-fields.md has a row for each task field, and no other rows', () => {
   assert.deepEqual(
     leaves.filter((leaf) => rowOf(leaf) === undefined),
     [],
@@ -104,14 +104,14 @@ test('a case covers each field that reaches the container, on a real engine if i
   assert.deepEqual(unseen, [])
 })
 
-test('docs/containers.md has a row for each accepted difference, and no old ones', () => {
+test('docs/contributing/container-fields.md has a row for each accepted difference, and no old ones', () => {
   const named = [...section('Differences').matchAll(/^\| `([a-z0-9-]+)` \|/gm)].map((match) => match[1] ?? '')
   const accepted = [...containerDifferences, ...newerCases.flatMap((one) => one.accepted ?? [])]
   assert.deepEqual(named.toSorted(), accepted.map(({ name }) => name).toSorted())
 })
 
 test('docs/containers.md has the labels that stand for flags of docker run', () => {
-  const named = [...section('What Swarm lacks').matchAll(/^\| `(skep\.[a-z-]+)` \|/gm)].map(
+  const named = [...readFileSync('docs/containers.md', 'utf8').matchAll(/^\| `(skep\.[a-z-]+)` \|/gm)].map(
     (match) => match[1],
   )
   assert.deepEqual(
