@@ -1,6 +1,7 @@
 import { backupLabel } from '../../model/backups.js'
 import { clusterOf } from '../../model/cluster-of.js'
 import { serviceOfUser } from '../../model/local-volumes.js'
+import { shell } from '../../model/shell.js'
 import { isRunning } from '../../model/task-predicates.js'
 import type { View } from '../../store/schema.js'
 import {
@@ -11,7 +12,7 @@ import {
   type BackupPlan,
 } from '../policy/backups.js'
 import { isUnrecorded } from '../policy/stickiness.js'
-import { problemId, shell, type Problem, type ProblemFacts } from './problem.js'
+import { problemId, type Problem, type ProblemFacts } from './problem.js'
 
 /** Finds the backups that have failed, are overdue, cannot run at all, or wait for the end of a rebuild. */
 export function backupProblems({ view, nowMs }: ProblemFacts): readonly Problem[] {

@@ -15,6 +15,7 @@ import {
   type Task,
   type VolumeMove,
 } from '../../model/objects.js'
+import { shell } from '../../model/shell.js'
 import { isRunning } from '../../model/task-predicates.js'
 import { hasEnded } from '../../model/volume-move.js'
 import { backupsOf } from '../policy/backups.js'
@@ -23,7 +24,7 @@ import { copiesOf } from '../policy/local-volumes.js'
 import type { View } from '../../store/schema.js'
 import { unmountedData } from '../policy/service-data.js'
 import { copyUsedBy, dataLeftBy, hostnameOfCopy, stickinessOf } from '../policy/stickiness.js'
-import { nodeArgument, problemId, shell, type Advice, type Problem } from './problem.js'
+import { nodeArgument, problemId, type Advice, type Problem } from './problem.js'
 
 type Copy = Pick<LocalVolume, 'type' | 'source' | 'nodeId' | 'hostname'>
 

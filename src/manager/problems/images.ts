@@ -1,10 +1,11 @@
 import { localDigestOf, minHolders } from '../../model/local-images.js'
 import { hostnameOf, type LocalImage, type Node, type Service } from '../../model/objects.js'
+import { shell } from '../../model/shell.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stack.js'
 import { copyText, holdersOf, isDrained, storesImages } from '../policy/local-images.js'
 import type { View } from '../../store/schema.js'
-import { problemId, shell, type Problem, type Warning } from './problem.js'
+import { problemId, type Problem, type Warning } from './problem.js'
 
 /** Finds an image without a registry that no live node has. A service needs it even while it has no tasks. */
 export function missingImage(view: View, { id, spec }: Service): readonly Problem[] {

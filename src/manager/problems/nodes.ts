@@ -1,6 +1,7 @@
 import { pressureText, type DiskPressure } from '../../model/disk.js'
 import { joinedNetworks } from '../../model/joined-networks.js'
 import { hostnameOf, type Node } from '../../model/objects.js'
+import { shell } from '../../model/shell.js'
 import {
   allowSimulatedCommand,
   allowsSimulatedNodes,
@@ -8,7 +9,7 @@ import {
   isSimulatedNode,
 } from '../../model/simulated-nodes.js'
 import type { View } from '../../store/schema.js'
-import { nodeArgument, problemId, shell, type Advice, type Problem, type ProblemFacts } from './problem.js'
+import { nodeArgument, problemId, type Advice, type Problem, type ProblemFacts } from './problem.js'
 
 export const noLeader: Problem = {
   id: problemId('no-leader'),

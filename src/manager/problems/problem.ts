@@ -72,13 +72,6 @@ export function problemId(...occurrence: readonly (string | number | undefined)[
   return createHash('sha256').update(JSON.stringify(occurrence)).digest('hex').slice(0, 10)
 }
 
-/** A template tag that quotes each value for the shell. */
-export function shell(parts: TemplateStringsArray, ...values: readonly string[]): string {
-  const quote = (word: string) =>
-    /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
-  return String.raw(parts, ...values.map(quote))
-}
-
 /**
  * Returns how a command names a node: by its hostname, or by its ID if another node has that hostname or the hostname
  * could pass for an option. A worker chooses its own hostname.

@@ -1,10 +1,11 @@
 import type { Service } from '../../model/objects.js'
+import { shell } from '../../model/shell.js'
 import { hasPlacementError, isActiveTask } from '../../model/task-predicates.js'
 import { formatTime } from '../../model/time.js'
 import { isSettled, serviceState, stabilityOf, type ServiceState } from '../orchestrator/index.js'
 import { dataFaultAdvice, secondWriterProblems, unreachableDataProblems } from './data.js'
 import { missingImage } from './images.js'
-import { problemId, shell, type Advice, type Problem, type ProblemFacts } from './problem.js'
+import { problemId, type Advice, type Problem, type ProblemFacts } from './problem.js'
 
 /** Finds the problems of one service: its state, its image, its schedule, and its data while it has no tasks. */
 export function serviceProblems(facts: ProblemFacts, service: Service): readonly Problem[] {

@@ -1,4 +1,5 @@
 import { hostnameOf, type HostCertificate, type Service } from '../../model/objects.js'
+import { shell } from '../../model/shell.js'
 import {
   isSamePlace,
   isSite,
@@ -11,7 +12,7 @@ import { servesAsDesired } from '../../model/task-predicates.js'
 import { formatTime } from '../../model/time.js'
 import type { View } from '../../store/schema.js'
 import { certificateInSecret, hasServingProxy } from '../policy/sites.js'
-import { problemId, shell, type Advice, type Problem, type ProblemFacts, type Warning } from './problem.js'
+import { problemId, type Advice, type Problem, type ProblemFacts, type Warning } from './problem.js'
 
 /** A renewal is a problem once it has failed for this part of the certificate's lifetime: a day of 90. */
 const failingShare = 1 / 90
