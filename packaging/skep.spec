@@ -69,6 +69,8 @@ if [ $1 -eq 0 ]; then
   systemctl stop 'skep-*.scope' 'skep-migrate*.service' >/dev/null 2>&1 || :
   # The secrets of tasks. Containers that still run keep theirs.
   umount --lazy /var/lib/skep/task-files >/dev/null 2>&1 || :
+  # The copy of the package that `skep host` has left.
+  rm -rf /var/cache/skep
 fi
 
 %postun

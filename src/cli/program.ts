@@ -15,6 +15,7 @@ const loaders = new Map<string, () => Promise<CommandUnknownOpts>>([
   ['explain', async () => (await import('./explain/command.js')).explainCommand],
   ['grant', async () => (await import('./users/grant.js')).grantCommand],
   ['history', async () => (await import('./history/command.js')).historyCommand],
+  ['host', async () => (await import('./host/command.js')).hostCommand],
   ['http', async () => (await import('./http/command.js')).httpCommand],
   ['label', async () => (await import('./label/command.js')).labelCommand],
   ['migrate', async () => (await import('./migrate/command.js')).migrateCommand],

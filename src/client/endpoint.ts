@@ -1,9 +1,9 @@
 import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { accessSync, constants, existsSync, readFileSync } from 'node:fs'
+import { accessSync, constants, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
-import { dockerSocket, movedDockerSocket } from '../model/docker-socket.js'
+import { dockerSocket, movedDockerSocket, systemSkepdSocket } from '../model/docker-socket.js'
 import { Duplex } from 'node:stream'
 import type { DaemonEndpoint } from '../worker/engine/docker/connection.js'
 
@@ -21,7 +21,7 @@ export function findEndpoint(flag: string | undefined, environment: Environment)
   if (given !== '') return endpointOf(given, tlsOfEnvironment(environment))
   const context = contextName(environment)
   if (context === 'default') return endpointOf(`unix://${usualSocket(environment)}`, undefined)
-  return endpointOfContext(context, configFolder(environment))
+  return endpointOfContext(context, environment)
 }
 
 /** Returns environment variables that point the docker CLI at the same daemon as `findEndpoint`. */
@@ -42,21 +42,27 @@ export function chosenSocket(environment: Environment): string | undefined {
 }
 
 function endpointOf(url: string, tls: TlsFiles): DaemonEndpoint {
-  const { protocol, hostname, port, username, pathname } = parseUrl(url)
+  const { protocol, hostname, port, pathname } = parseUrl(url)
   if (protocol === 'unix:') {
     return { url, options: { socketPath: url.slice('unix://'.length) }, tls: undefined }
   }
   if (protocol === 'ssh:') {
-    const args = ['-o', 'ConnectTimeout=30', '-T']
-    if (username !== '') args.push('-l', username)
-    if (port !== '') args.push('-p', port)
     const host = pathname.length > 1 ? [`--host=unix://${pathname}`] : []
-    args.push('--', hostname, 'docker', ...host, 'system', 'dial-stdio')
+    const args = [...sshArguments(url), 'docker', ...host, 'system', 'dial-stdio']
     return { url, options: { createConnection: () => connectBy('ssh', args) }, tls: undefined }
   }
-  const host = hostname.replace(/^\[|\]$/g, '')
+  const host = withoutBrackets(hostname)
   return { url, options: { host, port: port === '' ? 2375 : Number(port) }, tls }
 }
+
+/** Returns the arguments of `ssh` for an `ssh://` URL. The remote command follows them. */
+export function sshArguments(url: string): readonly string[] {
+  const { hostname, port, username } = parseUrl(url)
+  const login = [...(username === '' ? [] : ['-l', username]), ...(port === '' ? [] : ['-p', port])]
+  return ['-o', 'ConnectTimeout=30', '-T', ...login, '--', withoutBrackets(hostname)]
+}
+
+const withoutBrackets = (hostname: string) => hostname.replace(/^\[|\]$/g, '')
 
 function parseUrl(url: string): URL {
   if (/^(unix|tcp|ssh):\/\//.test(url) && URL.canParse(url)) return new URL(url)
@@ -74,12 +80,33 @@ function connectBy(command: string, args: readonly string[]): Duplex {
 function contextName(environment: Environment): string {
   const named = environment['DOCKER_CONTEXT'] ?? ''
   if (named !== '') return named
-  const path = join(configFolder(environment), 'config.json')
-  if (!existsSync(path)) return 'default'
-  const { currentContext = '' } = JSON.parse(readFileSync(path, 'utf8')) as {
-    readonly currentContext?: string
-  }
+  const { currentContext = '' } = readConfig(environment)
   return currentContext === '' ? 'default' : currentContext
+}
+
+const configFile = (environment: Environment) => join(configFolder(environment), 'config.json')
+
+function readConfig(environment: Environment): { readonly currentContext?: string } {
+  const path = configFile(environment)
+  return existsSync(path) ? (JSON.parse(readFileSync(path, 'utf8')) as object) : {}
+}
+
+function contextFolder(part: 'meta' | 'tls', name: string, environment: Environment): string {
+  return join(configFolder(environment), 'contexts', part, createHash('sha256').update(name).digest('hex'))
+}
+
+export function hasContext(name: string, environment: Environment): boolean {
+  return existsSync(join(contextFolder('meta', name, environment), 'meta.json'))
+}
+
+/** Does what `docker context create` and `docker context use` do, also on a machine without the docker CLI. */
+export function createContext(name: string, url: string, environment: Environment): void {
+  const config = { ...readConfig(environment), currentContext: name }
+  const metadata = { Name: name, Metadata: {}, Endpoints: { docker: { Host: url, SkipTLSVerify: false } } }
+  const folder = contextFolder('meta', name, environment)
+  mkdirSync(folder, { recursive: true })
+  writeFileSync(join(folder, 'meta.json'), JSON.stringify(metadata))
+  writeFileSync(configFile(environment), JSON.stringify(config, undefined, '\t'), { mode: 0o600 })
 }
 
 interface ContextMetadata {
@@ -90,14 +117,13 @@ interface ContextMetadata {
  * Reads a context from the Docker CLI's context store.
  * Source: docker/cli cli/context/store.
  */
-function endpointOfContext(name: string, folder: string): DaemonEndpoint {
-  const id = createHash('sha256').update(name).digest('hex')
-  const metadata = join(folder, 'contexts/meta', id, 'meta.json')
+function endpointOfContext(name: string, environment: Environment): DaemonEndpoint {
+  const metadata = join(contextFolder('meta', name, environment), 'meta.json')
   if (!existsSync(metadata)) throw new Error(`context "${name}" does not exist: see 'docker context ls'`)
   const { Endpoints } = JSON.parse(readFileSync(metadata, 'utf8')) as ContextMetadata
   const host = Endpoints?.docker?.Host ?? ''
   if (host === '') throw new Error(`context "${name}" has no host of a Docker engine`)
-  const tls = join(folder, 'contexts/tls', id, 'docker')
+  const tls = join(contextFolder('tls', name, environment), 'docker')
   return endpointOf(host, existsSync(tls) ? readTls(tls) : undefined)
 }
 
@@ -128,12 +154,11 @@ export function usualSocket(
   mayUse: (path: string) => boolean = isWritable,
 ): string {
   const dataHome = environment['XDG_DATA_HOME'] ?? join(homedir(), '.local/share')
-  const socketOfRoot = '/var/lib/skep/skepd.sock'
-  const own = isRoot ? socketOfRoot : join(dataHome, 'skep/skepd.sock')
+  const own = isRoot ? systemSkepdSocket : join(dataHome, 'skep/skepd.sock')
   // After `skep socket on`, skepd also listens on Docker's socket path. Prefer that path to the system-wide skepd
   // socket, because the user may be in the `docker` group but not in the `skep` group.
   const takenOver = exists(movedDockerSocket) && mayUse(dockerSocket) ? [dockerSocket] : []
-  return [own, ...takenOver, socketOfRoot, dockerSocket].find(exists) ?? own
+  return [own, ...takenOver, systemSkepdSocket, dockerSocket].find(exists) ?? own
 }
 
 function isWritable(path: string): boolean {

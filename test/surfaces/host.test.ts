@@ -22,7 +22,7 @@ const ofDocker =
 
 /** Names that need systemd, a registry or other settings, or that belong to the kernel if it has WireGuard. */
 const notOnThisHost =
-  /^(\/etc\/|\/tmp\/|udp …:(4789|5182.)$|\/run\/(docker.sock|skep-engine|skep\/…\/|wireguard)|DATA_ROOT\/((engine|migration|spawn)\/|pulled))/
+  /^(\/etc\/|\/tmp\/|\/var\/cache\/|udp …:(4789|5182.)$|\/run\/(docker.sock|skep-engine|skep\/…\/|wireguard)|DATA_ROOT\/((engine|migration|spawn)\/|pulled))/
 
 /** Flags of `docker run`, after the Compose files of these programs. The host's paths are below `/host`. */
 const containers = {

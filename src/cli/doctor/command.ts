@@ -21,13 +21,13 @@ something is wrong, how to fix it. Exits with 1 if a check failed.`,
 
 type Finding = Examination['nodes'][number]['findings'][number]
 
-function resultOf({ nodes }: Examination): Finding['result'] {
+export function resultOf({ nodes }: Examination): Finding['result'] {
   const results = new Set(nodes.flatMap(({ findings }) => findings.map(({ result }) => result)))
   return (['fail', 'warn'] as const).find((result) => results.has(result)) ?? 'ok'
 }
 
 /** Formats the results of `skep doctor`, one paragraph per node. With several nodes, it lists only faults. */
-function examinationText({ nodes }: Examination): string {
+export function examinationText({ nodes }: Examination): string {
   const isLong = nodes.length === 1
   const width = Math.max(...nodes.flatMap(({ findings }) => findings.map(({ check }) => check.length)))
   const paragraphs = nodes.map(({ hostname, findings }) => {

@@ -1,10 +1,9 @@
-import { createInterface } from 'node:readline/promises'
-import { Writable } from 'node:stream'
 import { Command, Option } from 'commander'
 import { sleep } from '../../env/env.js'
 import { silentLog } from '../../env/log.js'
 import { systemEnv } from '../../env/system.js'
 import { DaemonClient, DaemonError } from '../../client/daemon-client.js'
+import { ask, confirm } from '../ask.js'
 import { formatOption, repeated } from '../flags.js'
 import { readKeyFile } from '../backup/target.js'
 import {
@@ -56,8 +55,7 @@ terminal, the same command shows the progress again.`,
       report = (await call('/check', request)) as MigrationReport
       print(reportText(report))
       if (check || report.obstacles.length > 0) return conclude(report, format)
-      if (!yes && !/^y(es)?$/i.test(await ask(`\n${goalTexts[goal].question} [y/N] `, 'add --yes')))
-        throw new Error('cancelled; nothing has changed')
+      if (!yes) await confirm(goalTexts[goal].question)
       print('')
     } else if (check) throw new Error('the switch has begun: "skep migrate" shows it')
     if (!continues || !progress.isDone) {
@@ -125,27 +123,5 @@ async function call(path: string, json: object = {}): Promise<unknown> {
       }
       await sleep(env, pollMs)
     }
-  }
-}
-
-/**
- * Prompts the user on the terminal.
- * @param alternative a hint for the error message, which tells the user what to do if there is no terminal.
- * @throws {Error} if there is no terminal, or the user closes the input.
- */
-async function ask(question: string, alternative: string, { isSecret = false } = {}): Promise<string> {
-  if (!process.stdin.isTTY) throw new Error(`there is no terminal to ask on: ${alternative}`)
-  const output = isSecret ? new Writable({ write: (_chunk, _encoding, done) => done() }) : process.stderr
-  const lines = createInterface({ input: process.stdin, output, terminal: true })
-  const closed = new AbortController()
-  lines.once('close', () => closed.abort())
-  if (isSecret) process.stderr.write(question)
-  try {
-    return (await lines.question(question, { signal: closed.signal })).trim()
-  } catch (cause) {
-    throw new Error('cancelled', { cause })
-  } finally {
-    lines.close()
-    if (isSecret) process.stderr.write('\n')
   }
 }

@@ -1,0 +1,30 @@
+import { createInterface } from 'node:readline/promises'
+import { Writable } from 'node:stream'
+
+/**
+ * Prompts the user on the terminal.
+ * @param alternative a hint for the error message, which tells the user what to do if there is no terminal.
+ * @throws {Error} if there is no terminal, or the user closes the input.
+ */
+export async function ask(question: string, alternative: string, { isSecret = false } = {}): Promise<string> {
+  if (!process.stdin.isTTY) throw new Error(`there is no terminal to ask on: ${alternative}`)
+  const output = isSecret ? new Writable({ write: (_chunk, _encoding, done) => done() }) : process.stderr
+  const lines = createInterface({ input: process.stdin, output, terminal: true })
+  const closed = new AbortController()
+  lines.once('close', () => closed.abort())
+  if (isSecret) process.stderr.write(question)
+  try {
+    return (await lines.question(question, { signal: closed.signal })).trim()
+  } catch (cause) {
+    throw new Error('cancelled', { cause })
+  } finally {
+    lines.close()
+    if (isSecret) process.stderr.write('\n')
+  }
+}
+
+/** Asks whether to go on. @throws {Error} unless the user agrees. */
+export async function confirm(question: string): Promise<void> {
+  if (!/^y(es)?$/i.test(await ask(`\n${question} [y/N] `, 'add --yes')))
+    throw new Error('cancelled; nothing has changed')
+}

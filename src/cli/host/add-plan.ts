@@ -1,0 +1,142 @@
+import { isIP } from 'node:net'
+import { systemSkepdSocket } from '../../model/docker-socket.js'
+import type { HostInventory } from './facts.js'
+import { firewallNote } from './firewall.js'
+import { packageFor, type PackageFile } from './packages.js'
+import type { HostPlan, SshStep } from './plan.js'
+import type { NodeInventory } from './swarm.js'
+
+export type AddStep = SshStep &
+  (
+    | { readonly kind: 'docker'; readonly format: HostInventory['format'] }
+    | { readonly kind: 'skep'; readonly file: PackageFile }
+    | { readonly kind: 'socket' | 'promote' }
+    | { readonly kind: 'init' | 'join'; readonly ip: string }
+    | { readonly kind: 'context'; readonly name: string; readonly url: string }
+  )
+
+export interface AddInput {
+  readonly hosts: readonly HostInventory[]
+  /** The nodes of the swarm. If there are none, the first host starts a swarm. */
+  readonly nodes: readonly NodeInventory[]
+  readonly dataPort: number
+  readonly packages: readonly PackageFile[]
+  /** The name of the Docker context to create, if this machine does not know the swarm yet. */
+  readonly newContext: string | undefined
+  /** The address of a new swarm's first host. */
+  readonly advertiseAddr: string | undefined
+  readonly onlyWorkers: boolean
+}
+
+const wantedManagers = 3
+
+const isNode = ({ state }: HostInventory) => state !== '' && state !== 'inactive'
+const isInDockerSwarm = (host: HostInventory) =>
+  !isNode(host) && !['inactive', 'missing', ''].includes(host.engine)
+
+/** Decides what `skep host add` does. Hosts join as workers, so a failed join cannot cost the swarm its quorum. */
+export function planAdd(input: AddInput): HostPlan<AddStep> {
+  const { hosts, nodes, packages, dataPort } = input
+  const newcomers = hosts.filter((host) => !isNode(host) && !isInDockerSwarm(host))
+  const founder = nodes.length === 0 ? newcomers[0] : undefined
+  const ipOf = (host: HostInventory) =>
+    host === founder ? (input.advertiseAddr ?? host.sshAddress) : host.routeAddress
+  const release = nodes.find(({ role }) => role === 'leader')?.release
+  const steps: AddStep[] = []
+  const obstacles: string[] = []
+
+  for (const host of hosts) {
+    const { destination, format } = host
+    const isNew = newcomers.includes(host)
+    const file = host.release === '' ? packageFor(host, packages, release) : undefined
+    const obstacle =
+      hostObstacle(host, nodes) ??
+      (isNew ? joinObstacle(host, ipOf(host), [...nodes, ...hosts]) : undefined) ??
+      (typeof file === 'string' ? file : undefined)
+    if (obstacle !== undefined) obstacles.push(`${destination}: ${obstacle}`)
+    if (isNew && host.engine === 'missing')
+      steps.push({ destination, kind: 'docker', format, text: "install the distribution's Docker" })
+    if (typeof file === 'object')
+      steps.push({ destination, kind: 'skep', file, text: `install ${file.path}` })
+    if (isNew && switchesSocket(host))
+      steps.push({ destination, kind: 'socket', text: "let skepd serve Docker's socket" })
+  }
+
+  const first = founder ?? hosts.find(isNode)
+  if (founder !== undefined) {
+    const ip = ipOf(founder)
+    steps.push({ destination: founder.destination, kind: 'init', ip, text: `start a new swarm at ${ip}` })
+  }
+  if (first !== undefined && input.newContext !== undefined) steps.push(contextStep(first, input.newContext))
+  const joiners = newcomers.filter((host) => host !== founder)
+  const target = (founder ?? nodes.find(({ role }) => role === 'leader'))?.hostname
+  for (const { destination, routeAddress: ip } of joiners)
+    steps.push({ destination, kind: 'join', ip, text: `join the swarm of ${target} as ${ip}` })
+
+  // Two managers are less reliable than one, so promote only if that gives three.
+  const lacking = wantedManagers - Math.max(1, nodes.filter(({ role }) => role !== 'worker').length)
+  const promoted = input.onlyWorkers || joiners.length < lacking ? [] : joiners.slice(0, Math.max(0, lacking))
+  for (const { destination } of promoted)
+    steps.push({ destination, kind: 'promote', text: 'become a manager' })
+
+  const ips = [...nodes.map(({ ip }) => ip), ...newcomers.map(ipOf)].filter((ip) => isIP(ip) !== 0)
+  const migrating = hosts.filter(isInDockerSwarm).map(({ hostname }) => hostname)
+  const notes = [
+    newcomers.length > 0 && firewallNote(hosts, ips, dataPort),
+    lacking > promoted.length &&
+      nodes.length + newcomers.length >= wantedManagers &&
+      'The swarm needs three managers to survive the loss of one. To add one, run "docker node promote NODE".',
+    migrating.length > 0 &&
+      `Docker's own swarm mode runs on ${migrating.join(', ')}, and continues. When all hosts of that swarm have Skep, open port 2378/tcp between them, and run "skep migrate" on one of its managers.`,
+  ]
+  return { steps, notes: notes.filter((note) => note !== false), obstacles }
+}
+
+/** The switch restarts Docker, so a host with containers keeps its socket. */
+const switchesSocket = ({ engine, socket }: HostInventory) => engine === 'missing' || socket === 'free'
+
+function contextStep(host: HostInventory, name: string): AddStep {
+  const { destination } = host
+  // Older docker CLIs refuse a path, so leave it out where that works.
+  const servesSocket = host.socket === 'on' || (!isNode(host) && switchesSocket(host))
+  const url = `ssh://${destination}${servesSocket ? '' : systemSkepdSocket}`
+  return { destination, kind: 'context', name, url, text: `become this machine's Docker context "${name}"` }
+}
+
+function hostObstacle(host: HostInventory, nodes: readonly NodeInventory[]): string | undefined {
+  if (host.uid !== '0') return 'this user is not root. Log in as root@HOST'
+  if (host.init !== 'systemd')
+    return 'it does not run systemd. Install Skep there by hand: see docs/install.md'
+  if (isNode(host)) {
+    if (nodes.some(({ id }) => id === host.nodeId)) return undefined
+    if (host.state === 'locked') return 'it is a locked manager. Run "docker swarm unlock" there'
+    return 'it belongs to another swarm. Name a manager of that swarm first, with a new --context. Or run "docker swarm leave" there'
+  }
+  if (host.engine === '')
+    return 'Docker does not respond. Run "systemctl start docker" there. For Podman, see docs/engines.md'
+  if (host.release !== '' && host.state === '' && host.engine === 'inactive')
+    return 'skepd does not respond. Run "systemctl start skepd" there'
+  return undefined
+}
+
+function joinObstacle(
+  host: HostInventory,
+  ip: string,
+  all: readonly { readonly hostname: string }[],
+): string | undefined {
+  if (all.some((other) => other !== host && other.hostname === host.hostname))
+    return `another host or node is also named ${host.hostname}. Rename it with "hostnamectl set-hostname", or remove the old node`
+  if (isIP(ip) === 0 || /^(127\.|::1$|fe80:)/.test(ip))
+    return "it has no address that the other nodes can reach. Check its route to the manager. For a new swarm's first host, add --advertise-addr"
+  return undefined
+}
+
+/** Returns the address that the next host must reach, given the hosts before it. */
+export function managerIpOf({
+  hosts,
+  nodes,
+  advertiseAddr,
+}: Pick<AddInput, 'hosts' | 'nodes' | 'advertiseAddr'>): string | undefined {
+  if (nodes.length > 0) return nodes.find(({ role }) => role === 'leader')?.ip
+  return advertiseAddr ?? hosts.find((host) => !isInDockerSwarm(host))?.sshAddress
+}

@@ -1,0 +1,142 @@
+import { Type } from 'typebox'
+import { DaemonClient } from '../../client/daemon-client.js'
+import { createContext } from '../../client/endpoint.js'
+import { defaultDataPathPort } from '../../model/cluster-defaults.js'
+import { systemSkepdSocket } from '../../model/docker-socket.js'
+import { errorText } from '../../model/errors.js'
+import { Shape } from '../../model/shape.js'
+import type { NodeSpec } from '../../model/spec/index.js'
+import { joinTimeoutText } from '../../node/membership/refusals.js'
+import type { Examination, NodeResponse, SwarmResponse } from '../../routes/schema/types.js'
+import { examinationText, resultOf } from '../doctor/command.js'
+import { managerIpOf, planAdd, type AddInput, type AddStep } from './add-plan.js'
+import { examineHost, type HostInventory } from './facts.js'
+import { installDocker, installSkep } from './install.js'
+import { approve, printerOf, type PlanOptions } from './plan.js'
+import { SshHost } from './ssh-host.js'
+import { awaitSwarm, examineSwarm, sshLabel } from './swarm.js'
+
+type AddOptions = PlanOptions & Omit<AddInput, 'hosts' | 'nodes' | 'dataPort'>
+
+const nodeIdShape = new Shape(
+  Type.Object({ Swarm: Type.Object({ NodeID: Type.String({ pattern: '^\\w{25}$' }) }) }),
+)
+const installKinds: readonly AddStep['kind'][] = ['docker', 'skep', 'socket']
+
+const clientOf = (destination: string) => new DaemonClient(`ssh://${destination}${systemSkepdSocket}`)
+
+/** One run of `skep host add`. It is safe to interrupt, and to run again. */
+export class HostAdder {
+  readonly #options: AddOptions
+  #manager: DaemonClient | undefined
+  /** The IDs of the nodes that this run has added, by destination. */
+  readonly #nodeIds = new Map<string, string>()
+
+  /** @param manager undefined if this machine knows no swarm. */
+  constructor(manager: DaemonClient | undefined, options: AddOptions) {
+    this.#manager = manager
+    this.#options = options
+  }
+
+  /** @returns the exit code. */
+  async run(destinations: readonly string[]): Promise<number> {
+    const plan = planAdd(await this.#examine(destinations))
+    if (!(await approve(plan, this.#options))) return 0
+    const installs = plan.steps.filter(({ kind }) => installKinds.includes(kind))
+    const results = await Promise.allSettled(
+      destinations.map((one) => this.#perform(installs.filter(({ destination }) => destination === one))),
+    )
+    const failures = results.flatMap((result) =>
+      result.status === 'rejected' ? errorText(result.reason) : [],
+    )
+    if (failures.length > 0) throw new Error(failures.join('\n'))
+    await this.#perform(plan.steps.filter((step) => !installs.includes(step)))
+    if (this.#manager === undefined) return 0
+    const examination = (await this.#manager.json('GET', '/skep/v1/doctor?all=true')) as Examination
+    printerOf(this.#options)(examinationText(examination))
+    return resultOf(examination) === 'fail' ? 1 : 0
+  }
+
+  /** Examines one host at a time, because `ssh` may ask about each one's key. */
+  async #examine(destinations: readonly string[]): Promise<AddInput> {
+    const hosts: HostInventory[] = []
+    let nodes = this.#manager === undefined ? [] : (await examineSwarm(this.#manager)).nodes
+    for (const destination of destinations) {
+      const host = await examineHost(
+        new SshHost(destination),
+        managerIpOf({ ...this.#options, hosts, nodes }),
+      )
+      // An interrupted run, or a colleague, has started the swarm.
+      if (this.#manager === undefined && hosts.length === 0 && host.isManager === 'true') {
+        this.#manager = clientOf(destination)
+        nodes = (await examineSwarm(this.#manager)).nodes
+      }
+      hosts.push(host)
+    }
+    const swarm = (await this.#manager?.json('GET', '/swarm')) as SwarmResponse | undefined
+    return { ...this.#options, hosts, nodes, dataPort: swarm?.DataPathPort || defaultDataPathPort }
+  }
+
+  async #perform(steps: readonly AddStep[]): Promise<void> {
+    for (const step of steps) {
+      const host = new SshHost(step.destination)
+      printerOf(this.#options)(`${step.destination}: ${step.text}`)
+      await host.attempt(() => this.#step(host, step))
+    }
+  }
+
+  async #step(host: SshHost, step: AddStep): Promise<unknown> {
+    if (step.kind === 'docker') return installDocker(host, step.format)
+    if (step.kind === 'skep') return installSkep(host, step.file)
+    if (step.kind === 'socket') return host.run('skep socket on')
+    if (step.kind === 'context') return createContext(step.name, step.url, process.env)
+    const manager = (this.#manager ??= clientOf(host.destination))
+    if (step.kind === 'init' || step.kind === 'join') return this.#enter(manager, host, step.kind, step.ip)
+    return updateNode(manager, this.#nodeIds.get(host.destination) ?? '', (spec) => ({
+      ...spec,
+      Role: 'manager',
+    }))
+  }
+
+  /** Makes the host a node, and records how `ssh` reaches it. */
+  async #enter(manager: DaemonClient, host: SshHost, kind: 'init' | 'join', ip: string): Promise<void> {
+    const addresses = { ListenAddr: ip.includes(':') ? '[::]' : '0.0.0.0', AdvertiseAddr: ip }
+    const others = kind === 'init' ? [] : (await examineSwarm(manager)).nodes
+    if (kind === 'init') await host.api.send('POST', '/swarm/init', { json: addresses })
+    else {
+      const { JoinTokens } = (await manager.json('GET', '/swarm')) as SwarmResponse
+      const managerAddr = others.find(({ role }) => role === 'leader')?.managerAddr
+      const json = { ...addresses, RemoteAddrs: [managerAddr], JoinToken: JoinTokens.Worker }
+      await host.api.send('POST', '/swarm/join', { json }).catch(async (cause: unknown) => {
+        if (errorText(cause) !== joinTimeoutText)
+          throw new Error(`cannot join at ${managerAddr}: ${errorText(cause)}`, { cause })
+        // The host would keep trying, and the next run would not recognize it.
+        await host.api.send('POST', '/swarm/leave')
+        throw new Error(
+          `${managerAddr} does not respond. Open that port for ${ip}, and run this command again`,
+          { cause },
+        )
+      })
+    }
+    const id = (await host.api.read(nodeIdShape, 'GET', '/info')).Swarm.NodeID
+    if (others.some((node) => node.id === id)) throw new Error(`it claims to be the existing node ${id}`)
+    this.#nodeIds.set(host.destination, id)
+    await updateNode(manager, id, (spec) => ({
+      ...spec,
+      Labels: { ...spec.Labels, [sshLabel]: host.destination },
+    }))
+  }
+}
+
+/** Changes a node's spec, and waits until the node is up in its role. */
+async function updateNode(
+  manager: DaemonClient,
+  id: string,
+  change: (spec: NodeSpec) => NodeSpec,
+): Promise<void> {
+  const { Version, Spec } = (await manager.json('GET', `/nodes/${id}`)) as NodeResponse
+  await manager.json('POST', `/nodes/${id}/update?version=${Version.Index}`, { json: change(Spec) })
+  await awaitSwarm(manager, ({ nodes }) =>
+    nodes.find((node) => node.id === id)?.isUp ? undefined : 'the node is not ready',
+  )
+}

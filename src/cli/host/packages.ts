@@ -1,0 +1,72 @@
+import { existsSync, readdirSync, statSync } from 'node:fs'
+import { basename, join } from 'node:path'
+import { packageFolder } from '../../env/package-version.js'
+import { compareVersions } from '../../model/api-version.js'
+import type { HostInventory } from './facts.js'
+
+/** A package that `npm run package` has built. */
+export interface PackageFile extends Pick<HostInventory, 'format' | 'architecture' | 'release'> {
+  readonly path: string
+}
+
+/** Each host keeps its package here, so that a manager has one for the next host. */
+export const packageCache = '/var/cache/skep'
+
+/**
+ * Lists packages. By default, these are the ones that this copy of the source has built, or that this host was
+ * installed from. The current folder does not count, because it may be somebody else's project.
+ * @param given files or folders.
+ * @throws {Error} if one of them does not exist, or has no package.
+ */
+export function findPackages(given: readonly string[] = []): readonly PackageFile[] {
+  const packagesAt = (path: string) =>
+    packagesAmong(statSync(path).isDirectory() ? readdirSync(path).map((name) => join(path, name)) : [path])
+  if (given.length === 0)
+    return [join(packageFolder(), 'build/packages'), packageCache].filter(existsSync).flatMap(packagesAt)
+  return given.flatMap((path) => {
+    const found = packagesAt(path)
+    if (found.length === 0) throw new Error(`${path} has no package with a name such as skep_0.1.0_amd64.deb`)
+    return found
+  })
+}
+
+/** Recognizes packages by their names. */
+export function packagesAmong(paths: readonly string[]): readonly PackageFile[] {
+  const patterns = { deb: /^skep_(\d[\w.~+-]*)_(\w+)\.deb$/, rpm: /^skep-(\d[\w.~+]*)-\d+\.(\w+)\.rpm$/ }
+  return paths.flatMap((path) => {
+    const format = path.endsWith('.deb') ? 'deb' : 'rpm'
+    const [, version, architecture = ''] = patterns[format].exec(basename(path)) ?? []
+    return version === undefined ? [] : { path, format, architecture, release: version.replace('~', '-') }
+  })
+}
+
+/** Negative if `a` is older. `1.0.0-rc.1` is older than `1.0.0`. */
+export function compareReleases(a: string, b: string): number {
+  const [[left = '', leftTag], [right = '', rightTag]] = [a.split(/-(.*)/), b.split(/-(.*)/)]
+  if (left !== right) return compareVersions(left, right)
+  if (leftTag === undefined || rightTag === undefined) return Number(!leftTag) - Number(!rightTag)
+  return leftTag.localeCompare(rightTag, 'en', { numeric: true })
+}
+
+export const newestOf = (files: readonly PackageFile[]): PackageFile | undefined =>
+  files.toSorted((a, b) => compareReleases(b.release, a.release))[0]
+
+/**
+ * Chooses the package for a host.
+ * @param release by default, the newest one that fits.
+ * @returns the package, or the obstacle.
+ */
+export function packageFor(
+  host: HostInventory,
+  files: readonly PackageFile[],
+  release?: string,
+): PackageFile | string {
+  const { format, architecture } = host
+  if (format === '') return 'it has neither apt nor dnf. Install Skep there by hand: see docs/install.md'
+  const fitting = files.filter((file) => file.format === format && file.architecture === architecture)
+  return (
+    newestOf(fitting.filter((file) => file.release === (release ?? file.release))) ??
+    `there is no .${format} of Skep${release === undefined ? '' : ` ${release}`} for ${architecture}. ` +
+      `Build it with "npm run package -- ${format}" on Linux with that architecture, and name it with --package`
+  )
+}

@@ -1,0 +1,43 @@
+import { confirm } from '../ask.js'
+import { table } from '../table.js'
+
+export interface SshStep {
+  readonly destination: string
+  /** What the step does, for people. */
+  readonly text: string
+}
+
+/** What `skep host add` or `skep host upgrade` will do. */
+export interface HostPlan<Step extends SshStep = SshStep> {
+  readonly steps: readonly Step[]
+  readonly notes: readonly string[]
+  /** If there is any, no step runs. */
+  readonly obstacles: readonly string[]
+}
+
+export interface PlanOptions {
+  readonly yes: boolean
+  readonly dryRun: boolean
+  readonly format: 'text' | 'json'
+}
+
+/** Returns the function that prints text for people. With `--format json`, standard output has only the plan. */
+export const printerOf = ({ format }: PlanOptions) => (format === 'json' ? console.error : console.log)
+
+/**
+ * Shows a plan, and asks if it has steps.
+ * @returns false for a dry run.
+ * @throws {Error} if it has obstacles, or the user does not agree.
+ */
+export async function approve(plan: HostPlan, options: PlanOptions): Promise<boolean> {
+  const { steps, notes, obstacles } = plan
+  if (options.format === 'json') console.log(JSON.stringify(plan, undefined, 2))
+  if (obstacles.length > 0) throw new Error(['nothing has changed, because:', ...obstacles].join('\n  '))
+  const print = printerOf(options)
+  const rows = table([['HOST', 'STEP'], ...steps.map(({ destination, text }) => [destination, text])])
+  print([steps.length === 0 ? 'Nothing to change.' : rows.join('\n'), ...notes].join('\n\n'))
+  if (options.dryRun) return false
+  if (steps.length > 0 && !options.yes) await confirm('Continue?')
+  print('')
+  return true
+}

@@ -1,0 +1,84 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { Duplex, PassThrough, Readable } from 'node:stream'
+import { sshArguments } from '../../client/endpoint.js'
+import { systemSkepdSocket } from '../../model/docker-socket.js'
+import { errorText } from '../../model/errors.js'
+import { shell } from '../../model/shell.js'
+import { DockerClient } from '../../worker/engine/client.js'
+import { DaemonConnection, readAll } from '../../worker/engine/docker/connection.js'
+
+const maxReplyBytes = 1024 * 1024
+const maxErrorLength = 2000
+/** Ends a command on a host that never finishes. An installation over a slow link takes minutes. */
+const timeoutMs = 30 * 60_000
+
+/** Whether the text is `[USER@]HOST[:PORT]`, and so is safe in a URL and in a shell. */
+export const isDestination = (text: string): boolean =>
+  /^(\w[\w.-]*@)?(\w[\w.-]*|\[[\da-f:]+\])(:\d{1,5})?$/i.test(text) && URL.canParse(`ssh://${text}`)
+
+/** A host that the user's own `ssh` reaches. The host may be hostile, so its replies have limits. */
+export class SshHost {
+  readonly destination: string
+  /** The API of the host's skepd. Secrets go this way, because all users of a host can read its command lines. */
+  readonly api: DockerClient
+
+  /** @param destination must satisfy `isDestination`. */
+  constructor(destination: string) {
+    this.destination = destination
+    const createConnection = () => this.#start(`exec docker -H unix://${systemSkepdSocket} system dial-stdio`)
+    const endpoint = { url: `ssh://${destination}`, options: { createConnection } }
+    this.api = new DockerClient(new DaemonConnection(endpoint, (cause) => cause))
+  }
+
+  /**
+   * Runs a shell script, which stops at its first failed command.
+   * @returns its standard output, unchecked.
+   * @throws {Error} with the end of its error output.
+   */
+  async run(script: string, input?: Buffer): Promise<string> {
+    return (await readAll(this.#start(script).end(input))).toString()
+  }
+
+  /** Runs `work`, and names this host in its error. The error's text is then safe for a terminal. */
+  async attempt<T>(work: () => Promise<T>): Promise<T> {
+    try {
+      return await work()
+    } catch (cause) {
+      const text = errorText(cause)
+        .replace(/SWMTKN-[\w-]+|SWMKEY-[\w+/-]+/g, '…')
+        .replace(/[^\P{C}\n]/gu, '')
+      throw new Error(`${this.destination}: ${text.slice(0, maxErrorLength).replaceAll('\n', '\n  ')}`, {
+        cause,
+      })
+    }
+  }
+
+  /** Returns the input and output of a script. The output ends with an error if the script fails. */
+  #start(script: string): Duplex {
+    const command = shell`sh -ec ${script}`
+    const login = ['-o', 'ServerAliveInterval=15', ...sshArguments(`ssh://${this.destination}`)]
+    const child = spawn('ssh', [...login, command], { timeout: timeoutMs })
+    let errors = ''
+    child.stderr.on('data', (chunk: Buffer) => (errors = (errors + chunk.toString()).slice(-maxErrorLength)))
+    const closed = once(child, 'close').catch((error: unknown) => (errors = errorText(error)))
+    async function* output(): AsyncGenerator<Buffer> {
+      let bytes = 0
+      for await (const chunk of child.stdout as AsyncIterable<Buffer>) {
+        if ((bytes += chunk.length) > maxReplyBytes) throw new Error('its reply is too long')
+        yield chunk
+      }
+      await closed
+      if (child.exitCode !== 0)
+        throw new Error(errors.trim() || `ssh ended with ${child.signalCode ?? child.exitCode}`)
+    }
+    // A script that fails stops reading. Its own message then says more than the broken pipe.
+    child.stdin.on('error', () => undefined)
+    const writable = new PassThrough()
+    writable.pipe(child.stdin)
+    return Duplex.from({ readable: Readable.from(output(), { objectMode: false }), writable }).once(
+      'close',
+      () => child.kill(),
+    )
+  }
+}

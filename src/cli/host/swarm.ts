@@ -1,0 +1,84 @@
+import { isIP } from 'node:net'
+import type { DaemonClient } from '../../client/daemon-client.js'
+import { sleep } from '../../env/env.js'
+import { silentLog } from '../../env/log.js'
+import { systemEnv } from '../../env/system.js'
+import { errorText } from '../../model/errors.js'
+import { parseHostPort } from '../../node/cluster-port/addresses.js'
+import type { NodeResponse, SwarmState } from '../../routes/schema/types.js'
+
+/** The label of a node that says how `ssh` reaches it. */
+export const sshLabel = 'skep.ssh'
+
+const env = systemEnv(silentLog)
+const pollMs = 500
+const waitTimeoutMs = 180_000
+
+export interface NodeInventory {
+  readonly id: string
+  readonly hostname: string
+  readonly role: 'leader' | 'manager' | 'witness' | 'worker'
+  /** The node is `Ready`. If it is a manager, it is also `Reachable`. */
+  readonly isUp: boolean
+  /** Empty if the node has never connected. */
+  readonly ip: string
+  /** The address of a manager's cluster port. */
+  readonly managerAddr: string | undefined
+  /** The version of its skepd. Empty if unknown. */
+  readonly release: string
+  /** Where `ssh` reaches the node. Unchecked. */
+  readonly destination: string
+}
+
+export interface SwarmInventory {
+  readonly nodes: readonly NodeInventory[]
+  /** The problems of `skep status`. */
+  readonly problems: readonly string[]
+}
+
+/** @throws the errors of `DaemonClient`, also if the daemon is not a manager. */
+export async function examineSwarm(manager: DaemonClient): Promise<SwarmInventory> {
+  const get = (path: string) => manager.json('GET', path, { signal: AbortSignal.timeout(waitTimeoutMs) })
+  const { versions, problems } = (await get('/skep/v1/status')) as SwarmState
+  const nodes = ((await get('/nodes')) as readonly NodeResponse[]).map((node): NodeInventory => {
+    const { ID: id, Spec, Description, Status, ManagerStatus } = node
+    const hostname = Description.Hostname ?? id
+    const managerIp = parseHostPort(ManagerStatus?.Addr ?? '', 0)?.host
+    const ip = [managerIp, Status.Addr].find((text = '') => isIP(text) !== 0) ?? ''
+    return {
+      id,
+      hostname,
+      role: roleOf(node),
+      isUp:
+        Status.State === 'ready' && (Spec.Role === 'worker' || ManagerStatus?.Reachability === 'reachable'),
+      ip,
+      managerAddr: ManagerStatus?.Addr,
+      release: versions.builds.find(({ hostnames }) => hostnames.includes(hostname))?.release ?? '',
+      destination: Spec.Labels?.[sshLabel] ?? `root@${isIP(ip) === 6 ? `[${ip}]` : ip}`,
+    }
+  })
+  return { nodes, problems: problems.map(({ text }) => text) }
+}
+
+function roleOf({ Spec, Description, ManagerStatus }: NodeResponse): NodeInventory['role'] {
+  if (Spec.Role === 'worker') return 'worker'
+  if (Description.Engine?.EngineVersion === 'witness') return 'witness'
+  return ManagerStatus?.Leader === true ? 'leader' : 'manager'
+}
+
+/**
+ * Waits until the swarm lacks nothing. The manager may restart meanwhile.
+ * @param lack says what the swarm still lacks.
+ * @throws {Error} with that text, if it lasts too long.
+ */
+export async function awaitSwarm(
+  manager: DaemonClient,
+  lack: (swarm: SwarmInventory) => string | undefined,
+): Promise<void> {
+  for (const untilMs = env.monotonicMs() + waitTimeoutMs; ; await sleep(env, pollMs)) {
+    const reason = await examineSwarm(manager).then(lack, errorText)
+    if (reason === undefined) return
+    if (env.monotonicMs() > untilMs)
+      throw new Error(`${reason}. See "skep status", and "journalctl -u skepd" there`)
+  }
+}

@@ -1,0 +1,93 @@
+import type { HostInventory } from './facts.js'
+import { compareReleases, packageFor, type PackageFile } from './packages.js'
+import type { HostPlan, SshStep } from './plan.js'
+import { sshLabel, type NodeInventory, type SwarmInventory } from './swarm.js'
+
+export interface UpgradeStep extends SshStep {
+  readonly nodeId: string
+  readonly isManager: boolean
+  readonly file: PackageFile
+}
+
+/** Managers must understand their workers, so they go first. The leader is the last of them, to need only one election. */
+const order: readonly NodeInventory['role'][] = ['manager', 'leader', 'worker']
+
+/** Returns the nodes that run an older release, in the order of their upgrade. */
+export function outdatedNodes({ nodes }: SwarmInventory, release: string): readonly NodeInventory[] {
+  const outdated = nodes
+    .filter((node) => compareReleases(node.release, release) < 0)
+    .toSorted((a, b) => a.hostname.localeCompare(b.hostname, 'en', { numeric: true }))
+  return order.flatMap((role) => outdated.filter((node) => node.role === role))
+}
+
+/**
+ * Decides what `skep host upgrade` does.
+ * @param hosts by node ID, the facts of each outdated node's host, or the reason why there are none.
+ */
+export function planUpgrade(
+  swarm: SwarmInventory,
+  hosts: ReadonlyMap<string, HostInventory | string>,
+  packages: readonly PackageFile[],
+  release: string,
+): HostPlan<UpgradeStep> {
+  const { nodes } = swarm
+  const steps: UpgradeStep[] = []
+  const obstacles = nodes
+    .filter((node) => compareReleases(node.release, release) > 0)
+    .map(
+      (node) =>
+        `${node.hostname} runs ${node.release}, which is newer than ${release}. Name that package with --package`,
+    )
+  for (const node of outdatedNodes(swarm, release)) {
+    const { id: nodeId, hostname, destination, role } = node
+    const file = fileOrObstacle(node, hosts.get(nodeId) ?? 'it was not examined')
+    if (typeof file === 'string') obstacles.push(`${hostname}: ${file}`)
+    else {
+      const text = `upgrade the ${role} ${hostname} from ${node.release} with ${file.path}`
+      steps.push({ destination, nodeId, isManager: role !== 'worker', file, text })
+    }
+  }
+  const trouble = steps.length > 0 ? troubleIn(swarm) : undefined
+  if (trouble !== undefined) obstacles.push(`${trouble}. "skep status" shows the ways out`)
+  const voters = nodes.filter(({ role }) => role !== 'worker')
+  const notes = [
+    steps.length > 0 &&
+      'Containers keep running. To be able to go back, back up the swarm first: see "skep backup --help".',
+    voters.length < 3 &&
+      steps.some(({ isManager }) => isManager) &&
+      'The swarm accepts no changes while a manager restarts.',
+    voters.some(({ role }) => role === 'witness') &&
+      'This command does not upgrade the witness. Do that by hand.',
+  ]
+  return { steps, notes: notes.filter((note) => note !== false), obstacles }
+
+  function fileOrObstacle(
+    { id, hostname, destination }: NodeInventory,
+    host: HostInventory | string,
+  ): PackageFile | string {
+    const advice = `Say how ssh reaches it: docker node update --label-add ${sshLabel}=root@HOST ${id}`
+    // The swarm reports versions by hostname.
+    if (nodes.some((other) => other.id !== id && other.hostname === hostname))
+      return 'another node has the same name. Rename one host, or remove the old node'
+    if (typeof host === 'string') return `${host}. ${advice}`
+    if (host.uid !== '0') return `${destination} is not root. ${advice}`
+    if (host.state === '')
+      return `the docker CLI on ${destination} does not reach skepd. Upgrade it by hand: see docs/install.md`
+    if (host.nodeId !== id) return `${destination} is another host. ${advice}`
+    return packageFor(host, packages, release)
+  }
+}
+
+/** Returns the reason why no further node may restart now. */
+function troubleIn({ nodes, problems }: SwarmInventory): string | undefined {
+  const away = nodes.find(({ role, isUp }) => role !== 'worker' && !isUp)
+  return away === undefined ? problems[0] : `the manager ${away.hostname} is not reachable`
+}
+
+/** Says what the swarm lacks after a step, before the next one may begin. */
+export function lackAfter({ nodeId, file }: UpgradeStep, swarm: SwarmInventory): string | undefined {
+  const node = swarm.nodes.find(({ id }) => id === nodeId)
+  return node?.isUp === true && node.release === file.release
+    ? troubleIn(swarm)
+    : `the node is not back with ${file.release}`
+}

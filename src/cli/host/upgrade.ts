@@ -1,0 +1,57 @@
+import type { DaemonClient } from '../../client/daemon-client.js'
+import { errorText } from '../../model/errors.js'
+import { examineHost, type HostInventory } from './facts.js'
+import { installSkep } from './install.js'
+import { newestOf, type PackageFile } from './packages.js'
+import { approve, printerOf, type PlanOptions } from './plan.js'
+import { isDestination, SshHost } from './ssh-host.js'
+import { awaitSwarm, examineSwarm } from './swarm.js'
+import { lackAfter, outdatedNodes, planUpgrade } from './upgrade-plan.js'
+
+/**
+ * Upgrades the nodes to the newest of the packages, one at a time.
+ * @throws {Error} at the first problem. A second run continues with the nodes that are left.
+ */
+export async function upgradeHosts(
+  manager: DaemonClient,
+  packages: readonly PackageFile[],
+  options: PlanOptions,
+): Promise<void> {
+  const release = newestOf(packages)?.release
+  if (release === undefined)
+    throw new Error('there is no package: run "npm run package", or name one with --package')
+  const swarm = await examineSwarm(manager)
+  const hosts = new Map<string, HostInventory | string>()
+  for (const { id, destination } of outdatedNodes(swarm, release)) {
+    const invalid = 'it has no valid address for ssh'
+    hosts.set(
+      id,
+      isDestination(destination) ? await examineHost(new SshHost(destination)).catch(errorText) : invalid,
+    )
+  }
+  const plan = planUpgrade(swarm, hosts, packages, release)
+  if (!(await approve(plan, options))) return
+  const print = printerOf(options)
+  const { UnlockKey } = (await manager.json('GET', '/swarm/unlockkey')) as { readonly UnlockKey: string }
+  for (const step of plan.steps) {
+    const host = new SshHost(step.destination)
+    print(`${step.destination}: ${step.text}`)
+    await host
+      .attempt(async () => {
+        await installSkep(host, step.file)
+        // With autolock, a manager that restarts waits for the key.
+        if (step.isManager && UnlockKey !== '')
+          await host.api.send('POST', '/swarm/unlock', { json: { UnlockKey } })
+        await awaitSwarm(manager, (now) => lackAfter(step, now))
+      })
+      .catch((cause: unknown) => {
+        throw new Error(
+          `${errorText(cause)}\nThe upgrade has stopped. Fix this host, and run the command again`,
+          { cause },
+        )
+      })
+  }
+  print(
+    `Skep ${release} runs on all nodes${swarm.nodes.some(({ role }) => role === 'witness') ? ' except the witness' : ''}.`,
+  )
+}

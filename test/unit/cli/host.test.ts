@@ -1,0 +1,286 @@
+import assert from 'node:assert/strict'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { describe, test, type TestContext } from 'node:test'
+import { managerIpOf, planAdd, type AddInput } from '../../../src/cli/host/add-plan.js'
+import { parseFacts, type HostInventory } from '../../../src/cli/host/facts.js'
+import { compareReleases, packagesAmong } from '../../../src/cli/host/packages.js'
+import { isDestination, SshHost } from '../../../src/cli/host/ssh-host.js'
+import type { NodeInventory } from '../../../src/cli/host/swarm.js'
+import { lackAfter, planUpgrade } from '../../../src/cli/host/upgrade-plan.js'
+import { createContext, findEndpoint, hasContext } from '../../../src/client/endpoint.js'
+
+const packages = packagesAmong([
+  '/p/skep_1.0.0_amd64.deb',
+  '/p/skep_1.1.0_amd64.deb',
+  '/p/skep_1.1.0~rc.1_amd64.deb',
+  '/p/skep-1.1.0-1.aarch64.rpm',
+  '/p/skep-1.1.0-linux-amd64.tar.gz',
+  '/p/skep_9;reboot_amd64.deb',
+])
+
+/** An empty Debian server. */
+const host = (n: number, facts: Partial<HostInventory> = {}): HostInventory => ({
+  destination: `h${n}`,
+  uid: '0',
+  hostname: `host-${n}`,
+  init: 'systemd',
+  format: 'deb',
+  architecture: 'amd64',
+  release: '',
+  engine: 'missing',
+  socket: 'off',
+  state: '',
+  nodeId: '',
+  isManager: '',
+  sshAddress: `203.0.113.${n}`,
+  routeAddress: `10.0.0.${n}`,
+  firewall: '',
+  ...facts,
+})
+
+/** The host of `node(n)`. */
+const member = (n: number, facts: Partial<HostInventory> = {}) =>
+  host(n, { release: '1.0.0', engine: 'inactive', socket: 'on', state: 'active', nodeId: `id${n}`, ...facts })
+
+const node = (n: number, role: NodeInventory['role'], facts: Partial<NodeInventory> = {}): NodeInventory => ({
+  id: `id${n}`,
+  hostname: `host-${n}`,
+  role,
+  isUp: true,
+  ip: `10.0.0.${n}`,
+  managerAddr: undefined,
+  release: '1.0.0',
+  destination: `h${n}`,
+  ...facts,
+})
+
+function scratch(t: TestContext): string {
+  const folder = mkdtempSync(join(tmpdir(), 'skep-host-'))
+  t.after(() => rmSync(folder, { recursive: true }))
+  return folder
+}
+
+describe('the plan of skep host add', () => {
+  const leader = node(1, 'leader')
+  const plan = (
+    hosts: readonly HostInventory[],
+    nodes: readonly NodeInventory[] = [],
+    more: Partial<AddInput> = {},
+  ) => {
+    const newContext = nodes.length === 0 ? 'skep' : undefined
+    const defaults = { packages, dataPort: 4789, newContext, advertiseAddr: undefined, onlyWorkers: false }
+    const { steps, notes, obstacles } = planAdd({ hosts, nodes, ...defaults, ...more })
+    return {
+      steps,
+      kinds: steps.map(({ kind, destination }) => `${kind} ${destination}`).join(', '),
+      text: [...steps.map(({ text }) => text), ...notes].join('\n'),
+      obstacles: obstacles.join('\n'),
+    }
+  }
+
+  test('three empty servers become three managers, after all have joined', () => {
+    const { kinds, text, obstacles } = plan([host(1), host(2), host(3)])
+    const installs = ['h1', 'h2', 'h3'].map((one) => `docker ${one}, skep ${one}, socket ${one}`).join(', ')
+    assert.equal(kinds, `${installs}, init h1, context h1, join h2, join h3, promote h2, promote h3`)
+    assert.match(text, /skep_1\.1\.0_amd64[^]*swarm at 203\.0\.113\.1\n[^]*of host-1 as 10\.0\.0\.2\n/)
+    assert.doesNotMatch(text, /node promote/)
+    assert.equal(obstacles, '')
+  })
+
+  test('it never makes two managers, or more than three', () => {
+    const promoted = (...args: Parameters<typeof plan>) =>
+      plan(...args).kinds.match(/(?<=promote )\w+/g) ?? []
+    const fresh = [host(4), host(5), host(6)]
+    assert.deepEqual(promoted([host(1), host(2)]), [])
+    assert.deepEqual(promoted(fresh, [leader]), ['h4', 'h5'])
+    assert.deepEqual(promoted(fresh, [leader, node(2, 'manager')]), ['h4'])
+    assert.deepEqual(promoted(fresh, [leader, node(2, 'manager'), node(3, 'witness')]), [])
+    assert.deepEqual(promoted(fresh, [leader, ...[2, 3, 7].map((n) => node(n, 'manager'))]), [])
+    assert.deepEqual(promoted(fresh, [leader], { onlyWorkers: true }), [])
+    assert.deepEqual(promoted([member(2), host(3)], [leader, node(2, 'worker')]), [])
+    assert.match(plan([host(3)], [leader, node(2, 'worker')]).text, /docker node promote/)
+  })
+
+  test('a second run has no steps, and needs no package', () => {
+    const { text, obstacles } = plan([member(1), member(2)], [leader, node(2, 'worker')], { packages: [] })
+    assert.deepEqual([text, obstacles], ['', ''])
+  })
+
+  test('it continues an interrupted run', () => {
+    const installed = host(2, { release: '1.0.0', engine: 'inactive', state: 'inactive', socket: 'free' })
+    assert.equal(
+      plan([member(1), installed], [leader], { newContext: 'skep' }).kinds,
+      'socket h2, context h1, join h2',
+    )
+  })
+
+  test("a host with containers keeps its socket, and the context names skepd's own", () => {
+    const urlOf = (first: HostInventory) => plan([first]).steps.find((step) => step.kind === 'context')?.url
+    const busy = host(1, { engine: 'inactive' })
+    assert.equal(plan([busy]).kinds, 'skep h1, init h1, context h1')
+    assert.equal(urlOf(busy), 'ssh://h1/var/lib/skep/skepd.sock')
+    assert.equal(urlOf(host(1)), 'ssh://h1')
+  })
+
+  test("a host in Docker's swarm mode gets only the package", () => {
+    const { kinds, text } = plan([
+      host(1, { engine: 'active', socket: 'free' }),
+      host(2, { engine: 'locked' }),
+    ])
+    assert.equal(kinds, 'skep h1, skep h2')
+    assert.match(text, /runs on host-1, host-2.*"skep migrate"/)
+    assert.doesNotMatch(text, /ufw/)
+  })
+
+  test("the package fits the host, and has the swarm's version", () => {
+    assert.match(plan([host(2)], [leader]).text, /skep_1\.0\.0_amd64\.deb/)
+    assert.match(plan([host(1, { format: 'rpm', architecture: 'aarch64' })]).text, /1\.1\.0-1\.aarch64\.rpm/)
+  })
+
+  test('the firewall commands name all nodes, and the firewall that is active', () => {
+    const { text } = plan([host(2, { firewall: 'firewalld' })], [leader], { dataPort: 7789 })
+    assert.match(
+      text,
+      /firewalld is active on host-2.*\n {2}for ip in 10\.0\.0\.1 10\.0\.0\.2; do\n[^]*port=7789 /,
+    )
+    assert.doesNotMatch(text, /ufw|4789/)
+    assert.match(plan([host(1)]).text, /If you use ufw/)
+  })
+
+  test('later hosts must reach the address of the leader or of the first host', () => {
+    const hosts = [host(1, { engine: 'active' }), host(2)]
+    assert.equal(managerIpOf({ hosts, nodes: [], advertiseAddr: undefined }), '203.0.113.2')
+    assert.equal(managerIpOf({ hosts, nodes: [], advertiseAddr: '10.0.0.9' }), '10.0.0.9')
+    assert.equal(managerIpOf({ hosts, nodes: [leader], advertiseAddr: '10.0.0.9' }), '10.0.0.1')
+    assert.match(plan([host(1)], [], { advertiseAddr: '10.0.0.9' }).text, /swarm at 10\.0\.0\.9/)
+  })
+
+  test('each obstacle names its host and a way out', () => {
+    const cases: readonly (readonly [HostInventory, RegExp])[] = [
+      [host(2, { uid: '1000' }), /root@HOST/],
+      [host(2, { init: '' }), /systemd/],
+      [host(2, { format: '' }), /neither apt nor dnf/],
+      [host(2, { architecture: 'arm64' }), /no \.deb of Skep 1\.0\.0 for arm64.*--package/],
+      [host(2, { engine: '' }), /systemctl start docker/],
+      [host(2, { engine: 'inactive', release: '1.0.0' }), /systemctl start skepd/],
+      [host(2, { hostname: 'host-1' }), /hostnamectl/],
+      [host(2, { routeAddress: '' }), /no address/],
+      [host(2, { routeAddress: '127.0.0.1' }), /no address/],
+      [member(2), /another swarm/],
+      [member(2, { state: 'locked' }), /swarm unlock/],
+    ]
+    for (const [facts, text] of cases)
+      assert.match(plan([facts], [leader]).obstacles, new RegExp(`^h2: .*${text.source}`))
+    assert.match(plan([host(1), host(1)]).obstacles, /also named host-1/)
+  })
+})
+
+describe('the plan of skep host upgrade', () => {
+  const nodes = [node(1, 'worker'), node(2, 'leader'), node(3, 'manager'), node(4, 'manager')]
+  const plan = (
+    swarm: readonly NodeInventory[],
+    first: HostInventory | string = member(1),
+    problems: string[] = [],
+  ) => {
+    const hosts = new Map([['id1', first], ...[2, 3, 4].map((n) => [`id${n}`, member(n)] as const)])
+    return planUpgrade({ nodes: swarm, problems }, hosts, packages, '1.1.0')
+  }
+  const changed = (at: number, facts: Partial<NodeInventory>) =>
+    nodes.map((one, index) => (index === at ? { ...one, ...facts } : one))
+  const orderOf = (swarm: readonly NodeInventory[]) => plan(swarm).steps.map(({ destination }) => destination)
+
+  test('followers go first, then the leader, then workers', () => {
+    assert.deepEqual(orderOf(nodes), ['h3', 'h4', 'h2', 'h1'])
+    assert.deepEqual(plan(nodes).obstacles, [])
+  })
+
+  test('it leaves out finished nodes and the witness', () => {
+    assert.deepEqual(orderOf(changed(2, { release: '1.1.0' })), ['h4', 'h2', 'h1'])
+    assert.deepEqual(orderOf(changed(2, { role: 'witness' })), ['h4', 'h2', 'h1'])
+    assert.match(plan(changed(2, { role: 'witness' })).notes.join(), /witness/)
+  })
+
+  test('it does not begin unless it can finish', () => {
+    const cases = [
+      [plan(nodes, member(1), ['web has no task']), /web has no task/],
+      [plan(changed(3, { isUp: false })), /manager host-4 is not reachable/],
+      [plan(changed(0, { release: '2.0.0' })), /newer than 1\.1\.0/],
+      [plan(changed(0, { hostname: 'host-2' })), /same name/],
+      [plan(nodes, 'h1: no route'), /no route.*--label-add skep\.ssh=root@HOST id1/],
+      [plan(nodes, member(9)), /h1 is another host/],
+      [plan(nodes, member(1, { uid: '1000' })), /not root/],
+      [plan(nodes, member(1, { state: '' })), /does not reach skepd/],
+      [plan(nodes, member(1, { architecture: 'arm64' })), /no \.deb of Skep 1\.1\.0 for arm64/],
+    ] as const
+    for (const [{ obstacles }, text] of cases) assert.match(obstacles.join(), text)
+  })
+
+  test('a step ends when its node is back with the new version, and the swarm has no problem', () => {
+    const [step] = plan(nodes).steps
+    assert.ok(step)
+    const lack = (facts: Partial<NodeInventory>, problems: string[] = []) =>
+      lackAfter(step, { nodes: changed(2, facts), problems })
+    assert.equal(lack({}), 'the node is not back with 1.1.0')
+    assert.equal(lack({ release: '1.1.0', isUp: false }), 'the node is not back with 1.1.0')
+    assert.equal(lack({ release: '1.1.0' }, ['web has no task']), 'web has no task')
+    assert.equal(lack({ release: '1.1.0' }), undefined)
+  })
+})
+
+test('packages are recognized by their names, and sorted by version', () => {
+  const releases = [...packages.map(({ release }) => release), '1.1.0-rc.10', '1.10.0', '1.1.0-rc.2']
+  assert.equal(
+    releases.toSorted(compareReleases).join(' '),
+    '1.0.0 1.1.0-rc.1 1.1.0-rc.2 1.1.0-rc.10 1.1.0 1.1.0 1.10.0',
+  )
+})
+
+test('a new context becomes the current one, and the other settings stay', (t) => {
+  const environment = { DOCKER_CONFIG: scratch(t) }
+  const file = join(environment.DOCKER_CONFIG, 'config.json')
+  writeFileSync(file, '{ "credsStore": "pass" }')
+  assert.equal(hasContext('skep', environment), false)
+  createContext('skep', 'ssh://root@h1', environment)
+  assert.equal(hasContext('skep', environment), true)
+  assert.equal(findEndpoint(undefined, environment).url, 'ssh://root@h1')
+  assert.match(readFileSync(file, 'utf8'), /credsStore/)
+})
+
+describe('a hostile host', () => {
+  /** Returns a host whose commands run on this machine. */
+  function localHost(t: TestContext): SshHost {
+    const [folder, path] = [scratch(t), process.env['PATH']]
+    writeFileSync(join(folder, 'ssh'), '#!/bin/sh\nfor last; do :; done\neval "exec $last"', { mode: 0o755 })
+    process.env['PATH'] = `${folder}:${path}`
+    t.after(() => void (process.env['PATH'] = path))
+    return new SshHost('h1')
+  }
+
+  test('cannot put a command or an escape sequence into its facts', () => {
+    const reply = (facts: Partial<HostInventory>) =>
+      ['Welcome!', ...Object.entries(host(1, facts)).map(([name, value]) => `${name}=${value}`)].join('\n')
+    assert.deepEqual(parseFacts('h1', reply({ destination: 'other' })), host(1))
+    for (const name of Object.keys(host(1)).filter((key) => key !== 'destination'))
+      for (const value of ['1;reboot', '$(id)', '\u001b[2J', '1'.repeat(300)])
+        assert.throws(() => parseFacts('h1', reply({ [name]: value })), new RegExp(`malformed: /${name} `))
+    assert.throws(() => parseFacts('h1', ''), /malformed/)
+  })
+
+  test('cannot be named so that ssh reads an option', () => {
+    for (const text of ['root@a.example', 'web-1', 'root@[2001:db8::1]:2222'])
+      assert.ok(isDestination(text), text)
+    for (const text of ['-oProxyCommand=x', 'root@-x', 'a b', 'a/b', 'root@', 'a:99999'])
+      assert.ok(!isDestination(text), text)
+  })
+
+  test('cannot flood the command, steer the terminal, or put a token into a log', async (t) => {
+    const one = localHost(t)
+    assert.equal(await one.run(`cat; echo '"$a'`, Buffer.from('in ')), 'in "$a\n')
+    await assert.rejects(one.run('exec yes'), /reply is too long/)
+    const fails = () =>
+      one.run(`printf '\\033[2Jbad SWMTKN-1-abc-def' >&2; false; true`, Buffer.alloc(2 ** 22))
+    await assert.rejects(one.attempt(fails), { message: 'h1: [2Jbad …' })
+  })
+})
