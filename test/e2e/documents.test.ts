@@ -134,6 +134,7 @@ const notRun: Readonly<Record<string, readonly string[]>> = {
     'mkdir /opt/skep',
     'npm install',
   ],
+  'e2e/tutorial': ['skep host'],
   'needs two swarms': ['for file in secrets/*'],
   'needs Docker in swarm mode': [
     'docker service create --detach --name save-secrets',
@@ -305,7 +306,8 @@ test('the commands in the documentation print what their page shows', { skip }, 
     reader.dispose()
   })
   const pages = ['README.md', 'CONTRIBUTING.md', ...readdirSync('docs').map((name) => `docs/${name}`)].filter(
-    (page) => page.endsWith('.md'),
+    // e2e/tutorial runs the tutorial.
+    (page) => page.endsWith('.md') && page !== 'docs/tutorial.md',
   )
   const unused = new Set(Object.values(notRun).flat())
   for (const page of pages) {

@@ -8,7 +8,7 @@ import { removeCgroups } from './cgroups.js'
 import { currentDockerUsr } from './current-docker.js'
 import { DaemonProcess } from './daemon-process.js'
 import { cgroupParent } from './dockerd.js'
-import { eventually } from './eventually.js'
+import { eventually, waitTimeoutMs } from './eventually.js'
 import { online } from './sandbox.js'
 import type { Switch } from './switch.js'
 
@@ -17,6 +17,8 @@ const execute = promisify(execFile)
 export interface DebianOptions {
   /** `bookworm` is Debian 12 with Docker 20.10, and `trixie` is Debian 13. */
   readonly suite?: string
+  /** A new server: it has sshd, but no Docker. Its apt has a mirror with what `skep host add` installs, and ufw. */
+  readonly bare?: boolean
   /** Replaces Debian 13's engine with the current one. */
   readonly currentDocker?: boolean
   /** Connects the system to a switch, as `host-N` with the address 10.201.0.N. By default, it is alone. */
@@ -25,7 +27,8 @@ export interface DebianOptions {
 
 const defaultSuite = process.env['SKEP_TEST_DEBIAN'] ?? 'trixie'
 /** The cached Debian installation. It takes a minute to create, and uses 470 MB. */
-const installed = (suite: string) => join(cacheFolder(), `debian-${suite}`)
+const installed = (suite: string, bare: boolean) =>
+  join(cacheFolder(), `debian-${suite}${bare ? '-bare' : ''}`)
 const enginePrograms = [
   ...['dockerd', 'docker-proxy', 'runc'].map((name) => `sbin/${name}`),
   ...['containerd', 'containerd-shim-runc-v2'].map((name) => `bin/${name}`),
@@ -98,12 +101,12 @@ exec /lib/systemd/systemd
 /** A fresh Debian with Docker, booted in its own namespaces, so that it leaves nothing on the host. Needs `debian`. */
 export class Debian {
   readonly #dir = mkdtempSync(join(tmpdir(), 'skep-debian-'))
-  readonly #suite: string
+  readonly #root: string
   readonly #port: DebianOptions['port']
   #process: DaemonProcess
 
-  private constructor(suite: string, { currentDocker, port }: DebianOptions) {
-    this.#suite = suite
+  private constructor(root: string, { currentDocker, port }: DebianOptions) {
+    this.#root = root
     this.#port = port
     for (const path of currentDocker === true ? enginePrograms : [])
       cpSync(join(currentDockerUsr(), path), join(this.#dir, 'upper/usr', path))
@@ -112,13 +115,13 @@ export class Debian {
 
   #spawn(): DaemonProcess {
     const line = ['--pdeathsig', 'KILL', 'sh', '-euc', isolate, 'sh', cgroupParent(this.#dir), boot]
-    const args = [installed(this.#suite), this.#dir, String(this.#port?.number ?? '')]
+    const args = [this.#root, this.#dir, String(this.#port?.number ?? '')]
     return new DaemonProcess('debian', 'setpriv', [...line, ...args])
   }
 
-  static async boot({ suite = defaultSuite, ...options }: DebianOptions = {}): Promise<Debian> {
-    if (!existsSync(installed(suite))) install(suite)
-    const debian = new Debian(suite, options)
+  static async boot({ suite = defaultSuite, bare = false, ...options }: DebianOptions = {}): Promise<Debian> {
+    if (!existsSync(installed(suite, bare))) install(suite, bare)
+    const debian = new Debian(installed(suite, bare), options)
     try {
       await debian.#booted()
       return debian
@@ -164,12 +167,12 @@ export class Debian {
 
   /**
    * Runs a shell script in the Debian system as root, and returns its output.
-   * @throws with the output if the script fails.
+   * @throws with the output if the script fails or hangs.
    */
   async run(script: string): Promise<string> {
     const environment = ['PATH=/usr/sbin:/usr/bin:/sbin:/bin', 'HOME=/root', 'DEBIAN_FRONTEND=noninteractive']
     const line = ['--target', String(this.#initPid), '--all', 'env', '-i', ...environment, 'sh', '-euc']
-    const { stdout } = await execute('nsenter', [...line, `exec 2>&1\n${script}`])
+    const { stdout } = await execute('nsenter', [...line, `exec 2>&1\n${script}`], { timeout: waitTimeoutMs })
     return stdout
   }
 
@@ -188,13 +191,24 @@ export class Debian {
   }
 }
 
-function install(suite: string): void {
-  const docker = suite === 'bookworm' ? 'docker.io' : 'docker.io,docker-cli'
-  const packages = `systemd,dbus,${docker},iptables,iproute2,nftables,conntrack,procps`
-  const part = mkdtempSync(`${installed(suite)}-`)
-  const done = spawnSync(...online('mmdebstrap', '--variant=apt', `--include=${packages}`, suite, part), {
+/** Downloads packages into the system in $1, and makes them the only source of its apt. Tests have no route outside. */
+const makeMirror = (packages: string) => `
+mkdir -p "$1/srv/mirror/partial"
+chroot "$1" env -u APT_CONFIG apt-get install -qq --download-only --no-install-recommends -o Dir::Cache::archives=/srv/mirror ${packages}
+(cd "$1/srv/mirror" && dpkg-scanpackages . >Packages)
+echo 'deb [trusted=yes] file:/srv/mirror ./' >"$1/etc/apt/sources.list"`
+
+function install(suite: string, bare: boolean): void {
+  const docker = suite === 'bookworm' ? 'docker.io' : 'docker.io docker-cli'
+  const forSkep = `${docker} iptables nftables conntrack`
+  const flags = [
+    `--include=systemd dbus iproute2 procps ${bare ? 'openssh-server' : forSkep}`,
+    ...(bare ? [`--customize-hook=${makeMirror(`${forSkep} apparmor ca-certificates ufw`)}`] : []),
+  ]
+  const part = mkdtempSync(`${installed(suite, bare)}-`)
+  const done = spawnSync(...online('mmdebstrap', '--variant=apt', ...flags, suite, part), {
     encoding: 'utf8',
   })
   if (done.status !== 0) throw new Error(`mmdebstrap: ${done.stderr}`)
-  renameSync(part, installed(suite))
+  renameSync(part, installed(suite, bare))
 }

@@ -44,7 +44,7 @@ export class Pebble {
   }
 
   /** Starts both servers, and makes the hosts use the DNS server. */
-  async start({ all, outside }: Hosts): Promise<void> {
+  async start({ all, outside }: Pick<Hosts, 'all' | 'outside'>): Promise<void> {
     const dnsFlags = ['--no-daemon', '--conf-file=/dev/null', '--no-resolv', '--no-hosts', '--local=/#/']
     this.#dns = outside.spawn('dnsmasq', 'dnsmasq', [
       ...dnsFlags,

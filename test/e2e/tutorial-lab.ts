@@ -1,0 +1,136 @@
+import assert from 'node:assert/strict'
+import { execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
+import { tmpdir, userInfo } from 'node:os'
+import { join, resolve } from 'node:path'
+import { stripVTControlCharacters } from 'node:util'
+import { Bucket } from '../lib/bucket.js'
+import { Debian } from '../lib/debian.js'
+import { waitTimeoutMs } from '../lib/eventually.js'
+import type { Machine } from '../lib/machine.js'
+import { Pebble } from '../lib/pebble.js'
+import { removeFolder } from '../lib/remove-folder.js'
+import { Switch } from '../lib/switch.js'
+
+const sshSettings = 'StrictHostKeyChecking accept-new\nLogLevel ERROR\n'
+
+/** New Debian servers with sshd, and a laptop with a copy of the source. The laptop also plays DNS, CA and S3. */
+export class TutorialLab {
+  readonly hosts: Debian[] = []
+  /** The laptop's home folder. */
+  readonly home = mkdtempSync(join(tmpdir(), 'skep-laptop-'))
+  readonly source = join(this.home, 'skep')
+  readonly pebble = new Pebble(90 * 24 * 3600)
+  readonly bucket = new Bucket()
+  readonly #switch: Switch
+  /** The `export` commands so far. */
+  #exports = ''
+
+  private constructor(at: Switch) {
+    this.#switch = at
+  }
+
+  static async create(): Promise<TutorialLab> {
+    const lab = new TutorialLab(await Switch.create())
+    const { home, source } = lab
+    const copy = `mkdir "$1"; git ls-files -z --cached --others --exclude-standard | xargs -0 cp -P --parents -t "$1"`
+    execFileSync('sh', ['-ec', copy, 'sh', source])
+    // Stands in for `npm ci`, which would compile SQLite for minutes.
+    await lab.laptop.exec(
+      'mount',
+      '--mkdir',
+      '--bind',
+      '--read-only',
+      resolve('node_modules'),
+      join(source, 'node_modules'),
+    )
+    mkdirSync(join(home, '.ssh'))
+    writeFileSync(join(home, '.ssh/config'), sshSettings)
+    execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', join(home, '.ssh/id_ed25519')])
+    // ssh ignores $HOME.
+    await lab.laptop.exec('mount', '--mkdir', '--bind', join(home, '.ssh'), join(userInfo().homedir, '.ssh'))
+    await lab.pebble.start({ all: [], outside: lab.laptop })
+    await lab.bucket.start(lab.laptop)
+    return lab
+  }
+
+  get laptop(): Machine {
+    return this.#switch.machine
+  }
+
+  /** Returns a host by its number, starting at 1. */
+  host(number: number): Debian {
+    const host = this.hosts[number - 1]
+    assert.ok(host, `there is no host ${number}`)
+    return host
+  }
+
+  /** Boots the next host. Root can log in to all hosts from there, too. */
+  async boot(): Promise<Debian> {
+    const host = await Debian.boot({ bare: true, port: { at: this.#switch, number: this.hosts.length + 1 } })
+    this.hosts.push(host)
+    mkdirSync(host.path('root/.ssh'), { recursive: true })
+    const files = { authorized_keys: 'id_ed25519.pub', id_ed25519: 'id_ed25519', config: 'config' }
+    for (const [name, from] of Object.entries(files))
+      writeFileSync(host.path(`root/.ssh/${name}`), readFileSync(join(this.home, '.ssh', from)), {
+        mode: 0o600,
+      })
+    // skepd must trust Pebble's own certificate, as it trusts that of Let's Encrypt.
+    copyFileSync(this.pebble.serverRootFile, host.path('etc/pebble.pem'))
+    await host.run(`echo nameserver ${this.#switch.gateway} >/etc/resolv.conf
+echo force-unsafe-io >/etc/dpkg/dpkg.cfg.d/lab
+mkdir /etc/systemd/system/skepd.service.d
+printf '[Service]\\nEnvironment=NODE_EXTRA_CA_CERTS=/etc/pebble.pem\\n' >/etc/systemd/system/skepd.service.d/pebble.conf`)
+    return host
+  }
+
+  /**
+   * Runs a line in the laptop's copy of the source, and logs its output as it comes.
+   * @param answer if given, the line runs in a terminal, and gets this answer to its question.
+   * @throws unless the line exits with `code` in time.
+   */
+  async run(
+    line: string,
+    { code = 0, answer }: { readonly code?: number; readonly answer?: string | undefined } = {},
+  ): Promise<string> {
+    if (/^export [^;]*$/.test(line)) this.#exports += `${line}; `
+    const env = {
+      PATH: process.env['PATH'],
+      HOME: this.home,
+      SHELL: '/bin/sh',
+      SOURCE_DATE_EPOCH: '1700000000',
+      npm_config_offline: 'true',
+    }
+    const script = `exec 2>&1; cd ${this.source}; ${this.#exports}${line}`
+    const command = answer === undefined ? ['sh', '-c', script] : ['script', '-qec', script, '/dev/null']
+    const limited = this.laptop.wrap('timeout', '--kill-after=5', `${waitTimeoutMs / 1000}`, ...command)
+    console.log(`[${Math.round(process.uptime())} s] $ ${line}`)
+    const child = spawn(...limited, { env, stdio: ['pipe', 'pipe', 'inherit'] })
+    let printed = ''
+    child.stdout.setEncoding('utf8').on('data', (chunk: string) => {
+      printed += chunk
+      process.stdout.write(chunk)
+      if (chunk.includes('[y/N]')) child.stdin.write(`${answer}\n`)
+    })
+    await once(child, 'close')
+    const output = stripVTControlCharacters(printed).replaceAll('\r', '')
+    assert.equal(child.exitCode, code, `${line}\n${output}`)
+    return output
+  }
+
+  /** Returns the end of each host's log of skepd, and what runs there. */
+  async describe(): Promise<string> {
+    const script =
+      'hostname; journalctl --unit skepd --lines 25 --output cat; ps -eo etime,args | cut -c -150 | tail -n 25'
+    return (await Promise.all(this.hosts.map((host) => host.run(script)))).join('\n')
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.hosts.map((host) => host.stop()))
+    await this.laptop.stop()
+    await this.bucket.remove()
+    this.pebble.remove()
+    removeFolder(this.home)
+  }
+}
