@@ -66,18 +66,25 @@ function patterns(sources: readonly string[], texts: readonly string[]): (text: 
     const expressions = sources.flatMap(compile)
     return new Set(texts.filter((text) => expressions.some((one) => one.test(text))))
   }
-  try {
-    const isSimple = sources.every((source) => /^[\w.^$\- ]*$/.test(source))
-    const matching = isSimple
-      ? match()
-      : (runInNewContext('match()', { match }, { timeout: patternTimeoutMs }) as Set<string>)
-    return (text) => matching.has(text)
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw error
-    throw badRequest(
-      `invalid filter '${sources.join("', '")}': it takes too long to match; use a simpler expression`,
-    )
+  const isSimple = sources.every((source) => /^[\w.^$\- ]*$/.test(source))
+  const matching = isSimple ? match() : inLimitedTime(match)
+  if (matching !== undefined) return (text) => matching.has(text)
+  throw badRequest(
+    `invalid filter '${sources.join("', '")}': it takes too long to match; use a simpler expression`,
+  )
+}
+
+/** Returns undefined if `match` uses up its CPU time. V8's timeout also counts the time in which a busy host runs others. */
+function inLimitedTime<T>(match: () => T): T | undefined {
+  const start = process.cpuUsage()
+  while (process.cpuUsage(start).user / 1000 < patternTimeoutMs / 2) {
+    try {
+      return runInNewContext('match()', { match }, { timeout: patternTimeoutMs }) as T
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw error
+    }
   }
+  return undefined
 }
 
 function compile(source: string): readonly RegExp[] {
