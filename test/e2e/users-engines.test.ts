@@ -7,6 +7,7 @@ import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { connect } from 'node:tls'
 import { WebSocket } from 'ws'
+import { stackLabel } from '../../src/model/stack.js'
 import { unpackDebian } from '../lib/debian-packages.js'
 import { eventually } from '../lib/eventually.js'
 import { ImageLab, imageStores } from '../lib/image-lab.js'
@@ -15,7 +16,7 @@ import { condaProgram } from '../lib/packages.js'
 import { skepPath } from '../lib/programs.js'
 import { skep } from '../lib/skep-cli.js'
 import { addUser, callAs, callAsRoot, ok, type UserTls } from '../lib/users.js'
-import { assertNoWayOut, createOtherStack } from '../lib/ways-out.js'
+import { assertNoWayOut, createOtherStack, shopService } from '../lib/ways-out.js'
 import { isSoak } from '../sim/seeds.js'
 
 const clis = {
@@ -217,6 +218,18 @@ test('a deployer on real engines', { skip }, async (t) => {
       assert.equal(stdout.match(/exec shop_web\S+ +ok/g)?.length, 2, stdout)
     },
   )
+
+  await t.test("another stack cannot use a deployer's built image", async () => {
+    const Image = await lab.on(1, 'service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} shop_web')
+    const rival = await addUser(leader.skepd, 'rival', 'deploy', ['blog'])
+    const Labels = { [stackLabel]: 'blog', 'skep.image': 'local' }
+    const spec = shopService('blog_web', { Labels, container: { Image: Image.trim() } })
+    for (const socketPath of relays) {
+      const refusal = await callAs(rival, { socketPath })('POST', '/services/create', spec)
+      assert.match(refusal.text, /not a built image of stack blog/)
+    }
+    await ok(admin, 'POST', '/services/create', spec)
+  })
 
   await t.test('curl works with the files', async () => {
     await succeeds(`skep user add eve --role view --output eve -H ${leader.skepd.host}`)

@@ -163,13 +163,13 @@ export async function assertNoWayOut(admin: ApiCall, deployers: readonly ApiCall
     "an image of the manager's engine": shopService(Name, { Labels: { 'skep.image': 'local' } }),
   }
   for (const [what, spec] of Object.entries(others)) await refused(what, 'POST', await updatePath(), spec)
+  await ok(admin, 'POST', await updatePath(), others['a new stack label'])
+  await ok(admin, 'POST', await updatePath(), clean)
   await ok(deployer, 'DELETE', `/services/${Name}`)
-  await refused(
-    'the short ID of another service',
-    'POST',
-    '/services/create',
-    shopService(other.service.slice(0, 12)),
-  )
+  const impostor = shopService(other.service.slice(0, 12))
+  await refused('the short ID of another service', 'POST', '/services/create', impostor)
+  await refused('the short ID of another service', 'POST', '/skep/v1/stacks/shop', { services: [impostor] })
+  await ok(admin, 'DELETE', `/services/${(await ok(admin, 'POST', '/services/create', impostor)).ID}`)
 
   for (const [what, parts] of Object.entries(networkWays)) {
     const spec = { Name: 'shop_net', Driver: 'overlay', Labels: own, ...parts }

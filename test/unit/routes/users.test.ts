@@ -362,6 +362,7 @@ for (const [role, stacks] of [
           error: `${origin} responded with status 500`,
         },
         acmeKeyPem: 'hunter2',
+        backupTarget: { url: origin, credentials: 'hunter2', key: 'hunter2', image: '' },
         accessCa: { certPem: '', keyPem: 'hunter2' },
       })
       tx.create('clusters', newObject(cluster))
