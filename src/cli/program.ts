@@ -36,6 +36,16 @@ const loaders = new Map<string, () => Promise<CommandUnknownOpts>>([
   ['witness', async () => (await import('./witness/command.js')).witnessCommand],
 ])
 
+/** The replacements for commands of `docker compose` that users also try with `skep`. */
+const replacements = new Map([
+  ['up', 'skep deploy'],
+  ['down', 'docker stack rm STACK'],
+  ['ps', 'docker stack ps STACK'],
+  ['logs', 'docker service logs SERVICE'],
+  ['restart', 'docker service update --force SERVICE'],
+  ['scale', 'docker service scale SERVICE=N'],
+])
+
 /** Turns `help volume move` into `volume move --help`, because commander's `help` ignores unknown and nested names. */
 export function expandHelp(args: readonly string[]): readonly string[] {
   const [first, name, ...rest] = args
@@ -57,6 +67,9 @@ export async function loadProgram(name = ''): Promise<CommandUnknownOpts> {
     .addHelpText('after', '\nRun `skep COMMAND --help` for more.')
     .enablePositionalOptions()
   if (name === '--version') return configure(program)
+  const replacement = replacements.get(name)
+  if (replacement !== undefined)
+    program.showSuggestionAfterError(false).showHelpAfterError(`(Use '${replacement}')`)
   const only = loaders.get(name)
   const chosen = only === undefined ? [...loaders.values()] : [only]
   for (const command of await Promise.all(chosen.map((load) => load()))) program.addCommand(command)

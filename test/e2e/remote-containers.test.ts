@@ -11,6 +11,7 @@ import { growthMb } from '../lib/memory.js'
 import { findProgram, needs } from '../lib/needs.js'
 import { commandsOf } from '../lib/page-commands.js'
 import { skepPath } from '../lib/programs.js'
+import { skep } from '../lib/skep-cli.js'
 import { assertOpensShell } from '../lib/terminal.js'
 
 const megabyte = 1024 * 1024
@@ -65,10 +66,12 @@ test('containers of tasks on other nodes', { skip: needs('cli', 'engine') }, asy
   await t.test('skep exec finds the container, and passes on input, exit code and terminal', async () => {
     const { host } = follower.skepd
     const program = `${process.execPath} ${skepPath}`
-    const line = `echo in | ${program} exec -H ${host} --node node-3 -e A=a -w /bin web sh -c 'cat; echo $A $PWD; exit 7'`
+    const line = `echo in | ${program} exec -H ${host} --node node-3 -e A=a -w /bin web -- sh -c 'cat; echo $A $PWD; exit 7'`
     const piped = new DaemonProcess('sh', 'sh', ['-c', line])
     assert.equal(await piped.exit(), 7, piped.log())
     assert.match(piped.log(), /^in\na \/bin$/m)
+    const misplaced = await skep(follower, ['exec', 'web', '-it', 'sh'])
+    assert.match(misplaced.stderr, /Options come before the service/)
     const [{ text }] = commandsOf('docs/cli.md', 'skep exec')
     await assertOpensShell(text.replace('skep', program), host)
   })

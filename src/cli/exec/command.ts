@@ -31,7 +31,11 @@ one. Needs the docker CLI.`,
   .option('-i', 'Has no effect, as in Docker Compose')
   .addOption(hostOption())
   .passThroughOptions()
-  .action(async (service, command, { host, index, node, env = [], user, workdir, tty }) => {
+  .action(async (service, words, { host, index, node, env = [], user, workdir, tty }) => {
+    // Users of kubectl write `--` before the command.
+    const command = words[0] === '--' ? words.slice(1) : words
+    if (command[0]?.startsWith('-') !== false)
+      throw new Error(`a command must follow ${service}. Options come before the service`)
     const container = await findContainer(new DaemonClient(host), service, {
       project: projectHere(),
       index,

@@ -75,6 +75,7 @@ test('skep migrate collects the hosts to skip', async () => {
 test('a usage error names the command and the mistake, and exits with 1', async () => {
   const cases: readonly (readonly [line: string, text: RegExp])[] = [
     ['stauts', /^skep: unknown command 'stauts'\n\(Did you mean status\?\)\n$/],
+    ['up -d', /^skep: unknown command 'up'\n\(Use 'skep deploy'\)\n$/],
     ['deploy --prun', /^skep deploy: unknown option '--prun'\n\(Did you mean --prune\?\)\n$/],
     ['volume mvoe', /^skep volume: unknown command 'mvoe'\n\(Did you mean move\?\)\n$/],
     ['volume forget', /^skep volume forget: missing required argument 'NAME'\n$/],
