@@ -84,7 +84,7 @@ export interface DataPathEndpoint {
   readonly phase?: 'starting' | 'started'
   /** The task's label `skep.http`. Only in the proxy network. */
   readonly routes?: readonly Route[]
-  /** Set for a task with the label `skep.http.proxy`. Only in the proxy network. */
+  /** Set for a task with the label `skep.http.proxy`. */
   readonly isProxy?: true
 }
 

@@ -191,10 +191,10 @@ export class SiteBed {
 
   /**
    * Sends POSTs through each host without retries, on one kept connection and on new ones.
-   * @returns a function that ends the load. The times of its failures are those of `performance.now` at their start.
+   * @returns a function that ends the load. The times of its failures are those of `performance.now`.
    */
   post(name: string, { hosts = this.hosts, timeoutMs = 60_000 } = {}) {
-    const report = { sent: 0, failures: [] as { readonly atMs: number; readonly text: string }[] }
+    const report = { sent: 0, failures: [] as { atMs: number; endMs: number; text: string }[] }
     const over = new AbortController()
     const clients = hosts.flatMap((host) =>
       [true, false].map(async (keepAlive) => {
@@ -205,7 +205,7 @@ export class SiteBed {
           const atMs = performance.now()
           report.sent++
           await postOnce(agent, name, timeoutMs).catch((error: unknown) => {
-            report.failures.push({ atMs, text: `${host.name}: ${String(error)}` })
+            report.failures.push({ atMs, endMs: performance.now(), text: `${host.name}: ${String(error)}` })
           })
           await wait(keepAlive ? 10 : 200)
         }

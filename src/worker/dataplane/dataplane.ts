@@ -2,9 +2,9 @@ import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
 import { SerialQueue } from '../../env/serial-queue.js'
-import type { DataPathDescription, DataPathNetwork, NetworkTables } from '../../model/data-path.js'
+import type { DataPathDescription, DataPathEndpoint, DataPathNetwork, NetworkTables } from '../../model/data-path.js'
 import { errorText, wrongState } from '../../model/errors.js'
-import { forgetUnaccepted } from './apply/connections.js'
+import { forgetConnections, forgetUnaccepted } from './apply/connections.js'
 import { Firewalld } from './apply/firewalld.js'
 import { findUnderlay, isIpv6Enabled } from './apply/host-addresses.js'
 import type { HostFacts } from './apply/probe.js'
@@ -246,10 +246,13 @@ export class KernelDataPath implements DataPath {
       const behind = [...endpoints.values()].filter(({ nodeId }) => lost.has(nodeId))
       const isOpen = network.ingress ? this.gateway !== undefined : this.#networks.has(id)
       if (behind.length === 0 || !isOpen) continue
-      const addresses = behind.flatMap((endpoint) =>
-        network.ingress ? meshAddresses(network, endpoint, this.#hasIpv6Mesh) : endpoint.addresses,
-      )
-      await forgetUnaccepted(this.#kernel, namespaceOf(network.ingress ? gatewayNetworkId : id), addresses)
+      const addressesOf = (endpoint: DataPathEndpoint) =>
+        network.ingress ? meshAddresses(network, endpoint, this.#hasIpv6Mesh) : endpoint.addresses
+      const name = namespaceOf(network.ingress ? gatewayNetworkId : id)
+      await forgetUnaccepted(this.#kernel, name, behind.flatMap(addressesOf))
+      // Other connections may outlast a short fault. But a browser sends all requests over one, and would hang.
+      const proxies = behind.filter(({ isProxy }) => isProxy === true && network.ingress)
+      await forgetConnections(this.#kernel, name, proxies.flatMap(addressesOf))
     }
   }
 

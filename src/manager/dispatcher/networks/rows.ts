@@ -83,6 +83,7 @@ export function endpointRow(
   node: Node | undefined,
 ): DataPathEndpoint | undefined {
   const { id, nodeId, serviceId, status } = task
+  const { labels } = task.serviceAnnotations
   if (nodeId === undefined || addresses.length === 0 || !mayRun(task)) return undefined
   const isWanted = isDesired(task) && status.isolated !== true && !isOutOfService(node)
   const serving = isWanted && isRunning(task) && status.serving !== false
@@ -95,13 +96,10 @@ export function endpointRow(
     names: task.spec.NetworkAttachmentSpec === undefined ? endpointNames(task, node) : aliases,
     serving,
     ...(isWanted && !serving && { phase: isRunning(task) ? 'started' : 'starting' }),
-    ...(networkId === proxyNetwork.id && inProxyNetwork(task)),
+    ...(isProxy(labels) && { isProxy: true }),
+    // All stacks share the proxy network, so it has no DNS names.
+    ...(networkId === proxyNetwork.id && { names: [], routes: routesOf(labels) }),
   }
-}
-
-/** All stacks share the proxy network, so it has no DNS names. */
-function inProxyNetwork({ serviceAnnotations: { labels } }: Task): Partial<DataPathEndpoint> {
-  return { names: [], routes: routesOf(labels), ...(isProxy(labels) && { isProxy: true }) }
 }
 
 /**

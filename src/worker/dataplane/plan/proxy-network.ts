@@ -1,19 +1,31 @@
+import { groupBy } from '../../../env/group-by.js'
 import type { DataPathEndpoint } from '../../../model/data-path.js'
 import { challengePort } from '../../../model/sites.js'
+import { targetsOf, type Peers } from './balancing.js'
 import { nftChain, nftSet } from './nft.js'
 
 /**
  * Returns the rules of the proxy network, which has only IPv4. They let proxies open connections to the ports in
  * `skep.http` and to each other's challenge port, and refuse all else. The nodes at both ends apply them.
  */
-export function proxyNetworkRules(endpoints: readonly DataPathEndpoint[]): readonly string[] {
+export function proxyNetworkRules(endpoints: readonly DataPathEndpoint[], peers: Peers): readonly string[] {
   const proxies = endpoints.flatMap(({ isProxy, addresses }) => (isProxy === true ? addresses : []))
   const targets = endpoints.flatMap(({ addresses, routes = [] }) =>
     addresses.flatMap((address) => routes.map(({ port }) => `${address} . ${port}`)),
   )
+  const lost = [...groupBy(endpoints, ({ serviceId }) => serviceId).values()].flatMap((tasks) => {
+    const used = new Set(targetsOf(tasks, peers))
+    return tasks.flatMap((task) => (peers.silent.has(task.nodeId) && !used.has(task) ? task.addresses : []))
+  })
   return [
     nftSet('sk_proxies', 'ipv4_addr', [...new Set(proxies)]),
     nftSet('sk_sites', 'ipv4_addr . inet_service', [...new Set(targets)]),
+    nftSet('sk_lost', 'ipv4_addr', [...new Set(lost)]),
+    nftChain('sk_reset-lost', [
+      'type filter hook forward priority 1; policy accept;',
+      // Otherwise, a request to a host without power would wait a quarter of an hour for TCP to give up.
+      'ip daddr @sk_lost meta l4proto tcp reject with tcp reset',
+    ]),
     nftChain('sk_guard-sites', [
       'type filter hook forward priority 0; policy accept;',
       'ct state established,related accept',

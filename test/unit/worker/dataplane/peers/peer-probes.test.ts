@@ -71,6 +71,19 @@ test('a silent peer whose containers are gone is forgotten', async (t) => {
   assert.equal(env.nextDueMs(), undefined, 'nobody is left to ask')
 })
 
+test('a silent peer stays silent when the managers take its containers out of service', (t) => {
+  const { env, dead, changes, probes } = start(t)
+  probes.update(tablesOf(2))
+  dead.add(2)
+  env.advance(3000)
+  const stopped = endpoint('t', [], { nodeId: 'node-2', serving: false })
+  probes.update({ ...networkTables([networkTable({ id: 'web' }, [stopped])]), nodes: tablesOf(2).nodes })
+  assert.deepEqual(changes, [['node-2']])
+  dead.clear()
+  env.advance(1500)
+  assert.deepEqual(changes, [['node-2'], []])
+})
+
 test('with many peers, each is probed less often', async (t) => {
   const { env, asked, probes } = start(t)
   probes.update(tablesOf(1001))
