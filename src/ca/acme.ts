@@ -81,6 +81,8 @@ export interface AcmeOptions {
 export class AcmeClient {
   readonly #options: AcmeOptions
   readonly #key: KeyObject
+  /** The URLs of the challenges that the authority was asked to fetch. */
+  readonly #begun = new Set<string>()
   #urls: Static<typeof shapes.directory.schema> | undefined
   #accountUrl: string | undefined
   #nonce: string | undefined
@@ -113,7 +115,7 @@ export class AcmeClient {
         for (const url of order.authorizations) await this.#authorize(url)
       if (order.status === 'invalid')
         throw new AcmeError(403, order.error ?? { type: '', detail: 'the order has expired' })
-      if (order.status === 'ready') await this.#finalize(order.finalize, csrDer)
+      if (order.status === 'ready') await this.#advance(order.finalize, { csr: csrDer.toString('base64url') })
       await sleep(env, Math.max(backoffMs(pollBackoff, polls), retryAfterMs(env, response)), signal)
     }
   }
@@ -141,13 +143,16 @@ export class AcmeClient {
     if (challenge === undefined)
       throw new AcmeError(403, { type: '', detail: 'it offers no challenge HTTP-01' })
     if (challenge.status === 'invalid') throw new AcmeError(403, challenge.error)
-    if (challenge.status === 'pending') await this.#post(challenge.url, {})
+    // At Let's Encrypt, a challenge stays pending during its validation.
+    if (challenge.status !== 'pending' || this.#begun.has(challenge.url)) return
+    this.#begun.add(challenge.url)
+    await this.#advance(challenge.url, {})
   }
 
-  async #finalize(url: string, csrDer: Buffer): Promise<void> {
-    await this.#post(url, { csr: csrDer.toString('base64url') }).catch((cause: unknown) => {
-      // The request of the previous leader has arrived first.
-      if (!(cause instanceof AcmeError && cause.type === 'orderNotReady')) throw cause
+  /** Asks for the next step of an order. The previous leader may have asked for it already. */
+  async #advance(url: string, payload: object): Promise<void> {
+    await this.#post(url, payload).catch((cause: unknown) => {
+      if (!(cause instanceof AcmeError && ['conflict', 'orderNotReady'].includes(cause.type))) throw cause
     })
   }
 

@@ -1,6 +1,7 @@
 import { Resolver } from 'node:dns/promises'
 import { request as httpRequest, type IncomingMessage } from 'node:http'
 import { request as httpsRequest } from 'node:https'
+import { asError } from './as-error.js'
 
 /** Requests to servers outside the swarm. */
 export interface Web {
@@ -26,6 +27,8 @@ export interface WebResponse {
 
 const maxBodyBytes = 256 * 1024
 const resolverLimits = { timeout: 2000, tries: 2 }
+/** By default, Node.js gives up on an address after 250 ms, which a distant server cannot meet. */
+const connectOptions = { agent: false, autoSelectFamilyAttemptTimeout: 3000 }
 
 export const systemWeb: Web = {
   async addressesOf(name) {
@@ -41,7 +44,9 @@ export const systemWeb: Web = {
   async request({ method, url, headers, body }, signal) {
     const send = url.startsWith('https:') ? httpsRequest : httpRequest
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      send(url, { method, headers, signal, agent: false }, resolve).on('error', reject).end(body)
+      send(url, { method, headers, signal, ...connectOptions }, resolve)
+        .on('error', (error) => reject(withReason(error)))
+        .end(body)
     })
     const chunks: Buffer[] = []
     let length = 0
@@ -56,4 +61,11 @@ export const systemWeb: Web = {
       body: Buffer.concat(chunks).toString(),
     }
   },
+}
+
+/** Node.js hides the reason of an abort, and has no text at all if each address of a name has failed. */
+function withReason(error: Error): Error {
+  if (error instanceof AggregateError)
+    return new Error(error.errors.map((one) => asError(one).message).join(', '), { cause: error })
+  return error.name === 'AbortError' ? asError(error.cause) : error
 }

@@ -196,7 +196,7 @@ export interface TaskStatus {
   readonly serving?: false
   /**
    * Set until the container listens on a port: at once if its image and spec name none, and otherwise after a timeout.
-   * Not in the API.
+   * A site needs all ports of its routes, and a proxy must have loaded its file. Not in the API.
    */
   readonly portless?: true
   /** The indexes of the `Mounts` that keep data on the node's disks. Set from STARTING on. Not in the API. */
@@ -710,7 +710,9 @@ export interface OrderFailure {
   readonly settings: string
   readonly count: number
   readonly refusals: number
+  /** The times of the first, the last and the next attempt, by the leader's wall clock. */
   readonly sinceMs: number
+  readonly atMs: number
   readonly retryAtMs: number
 }
 

@@ -7,11 +7,14 @@ import { challengePath } from '../../src/model/sites.js'
 
 export const swarmAddress = '203.0.113.1'
 const latencyMs = 40
+const validationMs = 1500
 
 interface Order {
   readonly host: string
   readonly thumbprint: string
   status: 'pending' | 'ready' | 'valid' | 'invalid'
+  /** Until then, order and challenge look pending, as at Let's Encrypt. */
+  validatedAtMs?: number
   chainPem?: string
 }
 
@@ -94,8 +97,12 @@ export class FakeAcme implements Web {
     }
     const order = this.orders[id]
     if (order === undefined) return refusal(404, 'malformed')
-    const { host, status } = order
+    const { host, validatedAtMs = 0 } = order
+    const isValidating = this.#env.nowMs() < validatedAtMs
+    const status = isValidating ? 'pending' : order.status
+    if (kind === 'challenge' && isValidating) return refusal(409, 'conflict')
     if (kind === 'challenge' && status === 'pending') {
+      order.validatedAtMs = this.#env.nowMs() + validationMs
       this.events.push({ kind, host, atMs: this.#env.nowMs() })
       order.status =
         !this.blocked.has(host) && this.#thumbprintOf(host) === order.thumbprint ? 'ready' : 'invalid'

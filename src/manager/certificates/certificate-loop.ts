@@ -24,7 +24,7 @@ export function certificateLoop(web: Web): LoopFactory {
       const certificate = view.certificates.get(host)
       if (certificate === undefined && !isWanted) return hosts.forget(host)
       const settings = acmeSettingsOf(existingCluster(view))
-      const { kind, atMs } = nextStep(certificate ?? {}, isWanted, settings)
+      const { kind, atMs } = nextStep(certificate ?? {}, isWanted, settings, env.nowMs())
       if (atMs > env.nowMs()) hosts.addAfter(host, Math.min(atMs - env.nowMs(), maxTimerMs))
       else if (hosts.startedWithin(pacingMs) >= maxStarts) hosts.addAfter(host, pacingMs)
       else if (kind !== 'order' || hasServingProxy(view))

@@ -8,6 +8,8 @@ import type { Cluster, HostCertificate, OrderFailure } from '../../model/objects
 const checkBackoff = { firstMs: 2000, maxMs: 60_000 }
 /** Allows five refusals in the first hour, as Let's Encrypt does for failed validations of one name. */
 const refusalBackoff = { firstMs: 2 * 60_000, maxMs: 6 * 3600_000 }
+/** The longest period of a rate limit at Let's Encrypt. */
+const maxRetryAfterMs = 7 * 24 * 3600_000
 const maxFailureLength = 400
 
 export interface AcmeSettings {
@@ -26,19 +28,22 @@ export function acmeSettingsOf({ spec: { Labels } }: Pick<Cluster, 'spec'>): Acm
 
 type Progress = Pick<HostCertificate, 'issued' | 'failure'>
 
-/** `review` asks the authority whether it wants an earlier renewal. */
+/** `review` asks the authority whether it wants an earlier renewal, and forgets a failed order. */
 interface Step {
   readonly kind: 'order' | 'review' | 'remove'
   readonly atMs: number
 }
 
 /** @param isWanted whether a service needs the certificate. Others are kept, because ordering again counts against limits. */
-export function nextStep({ issued, failure }: Progress, isWanted: boolean, settings: AcmeSettings): Step {
+export function nextStep({ issued, failure }: Progress, isWanted: boolean, settings: AcmeSettings, nowMs: number): Step {
   if (!isWanted) return { kind: 'remove', atMs: Math.max(issued?.notAfterMs ?? 0, failure?.retryAtMs ?? 0) }
   const current = issued?.directory === settings.directory ? issued : undefined
+  // The failed order is no longer needed, for example because the user has returned to the previous authority.
+  if (current !== undefined && failure !== undefined && nowMs < current.renewAtMs) return { kind: 'review', atMs: 0 }
   if (current !== undefined && current.reviewAtMs < current.renewAtMs)
     return { kind: 'review', atMs: current.reviewAtMs }
-  const retryAtMs = failure?.settings === JSON.stringify(settings) ? failure.retryAtMs : 0
+  // A failure in the future comes from a clock that was wrong, and so does its time for a retry.
+  const retryAtMs = failure?.settings === JSON.stringify(settings) && failure.atMs <= nowMs ? failure.retryAtMs : 0
   return { kind: 'order', atMs: Math.max(current?.renewAtMs ?? 0, retryAtMs) }
 }
 
@@ -64,7 +69,8 @@ export function afterFailure(
     settings: JSON.stringify(settings),
     count,
     refusals,
-    sinceMs: last?.sinceMs ?? nowMs,
-    retryAtMs: nowMs + Math.max(delayMs, retryAfterMs),
+    sinceMs: Math.min(last?.sinceMs ?? nowMs, nowMs),
+    atMs: nowMs,
+    retryAtMs: nowMs + Math.max(delayMs, Math.min(retryAfterMs, maxRetryAfterMs)),
   }
 }
