@@ -41,7 +41,7 @@ suite('the open ports of a namespace', { skip: needs('netns') }, () => {
   })
 
   /** Waits for published TCP ports with a clock that skips each pause. */
-  const waitFast = (...ports: number[]) => {
+  const waitFast = (ports: number[] = [], required: number[] = []) => {
     const clock = { nowMs: 0, checksAtMs: [0] }
     const env = systemEnv(silentLog)
     const after = (ms: number, then: () => void) => {
@@ -54,6 +54,7 @@ suite('the open ports of a namespace', { skip: needs('netns') }, () => {
       `/proc/${machine.initPid}/ns/net`,
       ports.map((TargetPort) => ({ TargetPort })),
       abort.signal,
+      required,
     )
     const outcome = Promise.race([
       listening.then(() => 'listening'),
@@ -65,12 +66,14 @@ suite('the open ports of a namespace', { skip: needs('netns') }, () => {
   }
 
   test('need not all be open near the timeout, but one must', async () => {
-    assert.equal((await waitFast(8080)).result, 'portless')
+    assert.equal((await waitFast([8080])).result, 'portless')
     const server = await machine.serve(8080)
-    const { nowMs } = await waitFast(8080, 8443)
+    const { nowMs } = await waitFast([8080, 8443])
+    const { result } = await waitFast([], [8443])
     server.signal('SIGKILL')
     await server.exit()
     assert.ok(nowMs >= 9000 && nowMs < 10_000, `it waited for ${nowMs} ms`)
+    assert.equal(result, 'portless', 'no other port stands in for that of a route')
   })
 
   test('are checked rarely after the timeout, but soon enough for a slow server', async () => {

@@ -132,6 +132,14 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
     await open('/nodes', 'of 8 GiB')
   })
 
+  await t.test('the page says why a site has no certificate', async () => {
+    const spec = { ...specOf('shop'), Labels: { 'skep.http': 'shop.test:80' } }
+    const { ID } = (await call('POST', '/services/create', spec)) as { ID: string }
+    await open(`/services/${ID}`, 'Sites')
+    await page.getByRole('row', { name: /https:\/\/shop\.test.*missing.*no proxy is running/ }).waitFor()
+    await call('DELETE', `/services/${ID}`)
+  })
+
   await t.test('a failed update is undone', async () => {
     const { Version, Spec } = (await call('GET', `/services/${web}`)) as {
       Version: { Index: number }

@@ -130,6 +130,30 @@ describe(
       assert.equal(await bed.curl(host(3), 'http://idle.test'), 'no available server\n')
     })
 
+    test('a deployment fails if its label has the wrong port', async () => {
+      const { code, stdout, stderr } = await bed.deploy('shop', 'shop.test:81', { replicas: 1 })
+      assert.match(stderr, /shop.test is not served: a task does not listen on port 81/)
+      assert.ok(code !== 0 && !stdout.includes(shop), stdout)
+      succeeded(await bed.deploy('shop', 'shop.test:8080', { replicas: 3 }))
+    })
+
+    test('the status names a proxy that hangs, until it has loaded its routes', async () => {
+      const [{ docker } = assert.fail('no proxy')] = await bed.hostsOf('skep-http')
+      const id = (await docker.ok('ps -ql --filter label=com.docker.swarm.service.name=skep-http')).trim()
+      const isNamed = async () => (await bed.skep('status')).stdout.includes('does not load its routes')
+      await docker.ok(`kill -s STOP ${id}`)
+      await bed.docker('service rm idle')
+      await eventually('the problem', isNamed)
+      await docker.ok(`kill -s CONT ${id}`)
+      await eventually('its end', async () => !(await isNamed()))
+    })
+
+    test('skep http on starts a proxy that was scaled to 0', async () => {
+      await bed.docker('service scale -d skep-http=0')
+      succeeded(await bed.turnOn())
+      await bed.serves(shop)
+    })
+
     test("a user's own Traefik gets the routes beside those of its labels", async () => {
       succeeded(await bed.skep('http', 'off'))
       const { Id } = JSON.parse(
@@ -168,17 +192,26 @@ describe(
       assert.ok(victim)
       bed.via = others(victim)[0] ?? victim
       const end = bed.post('shop.test', { hosts: others(victim), timeoutMs: 1000 })
+      // Browsers keep their connections, and wait long. Some of these lead to the victim's proxy.
+      const ends = [1, 2, 3].map(() => bed.post('shop.test', { hosts: others(victim), timeoutMs: 10_000 }))
+      await wait(1000)
       victim.cut('both')
       const lostAtMs = performance.now()
       await victim.reboot()
       // The managers declare the host down, and replace its tasks, within this time.
       await wait(30_000)
-      const { sent, failures } = await end()
-      const lastMs = Math.round(Math.max(lostAtMs, ...failures.map(({ atMs }) => atMs)) - lostAtMs)
-      t.diagnostic(
-        `${failures.length} of ${sent} POSTs failed; the last of them began ${lastMs} ms after the loss`,
+      const [hasty, ...patient] = await Promise.all([end(), ...ends.map((one) => one())])
+      for (const { sent, failures } of [hasty, ...patient]) {
+        const since = (ms: number) => Math.round(ms - lostAtMs)
+        const lines = failures.map(({ atMs, endMs, text }) => `${since(atMs)} to ${since(endMs)} ms: ${text}`)
+        t.diagnostic([`${failures.length} of ${sent} POSTs failed`, ...lines].join('\n'))
+      }
+      const failures = [hasty, ...patient].flatMap((report) => report.failures)
+      assert.ok(hasty.sent > 500)
+      assert.deepEqual(
+        failures.filter(({ atMs, endMs }) => atMs > lostAtMs + 5000 || endMs - atMs > 9000),
+        [],
       )
-      assert.ok(sent > 500 && lastMs < 5000, JSON.stringify(failures.slice(-5)))
     })
   },
 )

@@ -9,6 +9,9 @@ import { ProgressView, type Output } from './progress-view.js'
 
 type Status = Pick<SwarmState, 'services' | 'problems' | 'warnings'>
 
+/** How long a deployment waits for a site or a proxy that runs, but does not listen. It may only be slow. */
+const slowStartMs = 60_000
+
 /**
  * Prints the progress of a deployment's services until all are stable or one has failed. Then it waits for
  * their first certificates, and prints their URLs.
@@ -29,13 +32,19 @@ export async function follow(
     view.keep()
     console.error(text)
   }
+  let patientUntilMs: number | undefined
   do {
     await timeout.pause()
     const status = await timeout.ask(() => statusOf(api, name), warn)
     const { lines, outcome, failed } = progress.step(status.services, timeout.nowMs)
     view.show(lines)
-    const isOver =
-      outcome === 'failed' || (outcome === 'converged' && !status.services.some(awaitsCertificate))
+    const slow = outcome === 'converged' && status.problems.find(({ kind }) => kind === 'not-listening')
+    if (slow && patientUntilMs === undefined) {
+      patientUntilMs = timeout.nowMs + slowStartMs
+      warn(`! ${slow.text}; waiting`)
+    }
+    const isWaiting = (slow && timeout.nowMs < (patientUntilMs ?? 0)) || status.services.some(awaitsCertificate)
+    const isOver = outcome === 'failed' || (outcome === 'converged' && !isWaiting)
     if (isOver) view.keep()
     for (const service of failed) {
       for (const line of await logTail(api, service)) console.error(line)
@@ -65,7 +74,7 @@ function conclude(
   output: Output,
 ): 'converged' | 'troubled' {
   for (const { serviceName, url, certificate, cause } of sitesIn(services))
-    if (cause !== 'no-proxy' && ['valid', 'off'].includes(certificate))
+    if (cause !== 'no-proxy' && cause !== 'port' && ['valid', 'off'].includes(certificate))
       output.write(`${serviceName} is at ${url}\n`)
   for (const warning of warnings) console.error(warningLine(warning))
   // The deployment has just seen these services stay up, while the status remembers a failure for a while.

@@ -7,13 +7,14 @@ export const proxyPorts: readonly number[] = [80, 443]
 
 const entryPoints = ['web', 'websecure']
 const seconds = (count: number) => count * 1000 * nanosPerMs
+const defaultMode = { Replicated: { Replicas: 2 } }
 const rollout = { Parallelism: 1, Order: 'start-first' }
 
 const defaultSpec: ServiceSpec = {
   Name: proxyName,
   // Both replicas may start on one node. They must spread as soon as there is another.
   Labels: { 'skep.http.proxy': 'true', 'skep.placement.strategy': 'spread', 'skep.rebalance': 'auto' },
-  Mode: { Replicated: { Replicas: 2 } },
+  Mode: defaultMode,
   TaskTemplate: {
     ContainerSpec: {
       Image: 'traefik:v3.7.1',
@@ -50,7 +51,7 @@ export interface ProxyOptions {
   readonly trust?: string
 }
 
-/** Returns the spec of the proxy. An existing one keeps everything that the options do not name. */
+/** Returns the spec of the proxy. An existing one keeps everything that the options do not name, except 0 replicas. */
 export function proxySpec({ image, replicas, trust }: ProxyOptions, spec = defaultSpec): ServiceSpec {
   const { Args = [], ...container } = spec.TaskTemplate?.ContainerSpec ?? {}
   const trusting = entryPoints.map((name) => `--entrypoints.${name}.forwardedheaders.trustedips=`)
@@ -63,6 +64,7 @@ export function proxySpec({ image, replicas, trust }: ProxyOptions, spec = defau
   }
   return {
     ...spec,
+    ...(spec.Mode?.Replicated?.Replicas === 0 && { Mode: defaultMode }),
     ...(replicas !== undefined && { Mode: { Replicated: { Replicas: replicas } } }),
     TaskTemplate: { ...spec.TaskTemplate, ContainerSpec },
   }

@@ -37,7 +37,7 @@ export function addNetwork(tx: Tx, { id, spec }: Pick<Network, 'id' | 'spec'>, i
     throw new SwarmError('PermissionDenied', `${name} is a pre-defined network and cannot be created`)
   }
   validateNetworkSpec(spec, isPlugin)
-  if (id === proxyNetwork.id) checkProxyNetwork(spec)
+  if (name.toLowerCase() === proxyNetwork.name) checkProxyNetwork(id, spec)
   const ingress = spec.Ingress === true ? ingressNetwork(tx) : undefined
   if (ingress !== undefined) {
     throw clusterError('AlreadyExists', `ingress network (${ingress.id}) is already present`)

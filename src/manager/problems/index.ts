@@ -12,7 +12,7 @@ import { networkProblems, nodeProblems, noLeader, simulatedNodeProblems } from '
 import { notifyProblems } from './notifications.js'
 import { problemKinds, type Problem, type ProblemFacts, type Warning } from './problem.js'
 import { serviceProblems } from './services.js'
-import { proxyPortProblems, siteProblems } from './sites.js'
+import { proxyProblems, siteProblems } from './sites.js'
 
 export { siteStates } from './sites.js'
 
@@ -51,7 +51,7 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
     ...clusterVolumeProblems(view),
     ...doubtedVolumeProblems(view),
     ...notifyProblems(view),
-    ...proxyPortProblems(view),
+    ...proxyProblems(view),
     ...sites.flatMap(({ problems }) => problems),
     ...services.flatMap((service) => serviceProblems(facts, service)),
   ]

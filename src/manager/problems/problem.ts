@@ -21,6 +21,7 @@ export const problemKinds = [
   'cron-hung',
   'cron-skipped',
   'proxy-port',
+  'not-listening',
   'site',
   'service',
   'notify-failed',

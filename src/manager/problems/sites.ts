@@ -1,4 +1,4 @@
-import { hostnameOf, type HostCertificate, type Service } from '../../model/objects.js'
+import { hostnameOf, type HostCertificate, type Service, type Task } from '../../model/objects.js'
 import { shell } from '../../model/shell.js'
 import {
   isSamePlace,
@@ -11,7 +11,7 @@ import {
 import { servesAsDesired } from '../../model/task-predicates.js'
 import { formatTime } from '../../model/time.js'
 import type { View } from '../../store/schema.js'
-import { certificateInSecret, hasServingProxy } from '../policy/sites.js'
+import { certificateInSecret, hasServingProxy, proxyTasks } from '../policy/sites.js'
 import { problemId, type Advice, type Problem, type ProblemFacts, type Warning } from './problem.js'
 
 /** A renewal is a problem once it has failed for this part of the certificate's lifetime: a day of 90. */
@@ -50,6 +50,8 @@ export function siteStates(
   const serving = view.tasks.by('service', id).filter(servesAsDesired)
   const served = serving.flatMap(({ serviceAnnotations }) => routesOf(serviceAnnotations.labels))
   const hasProxy = hasServingProxy(view)
+  const deaf = serving.find(isDeaf)
+  const ports = [...new Set(routesOf(deaf?.serviceAnnotations.labels).map(({ port }) => port))].join(' or ')
   return routesOf(spec.Labels).map((route) => {
     const { host, path } = route
     const state: CertificateState =
@@ -63,6 +65,9 @@ export function siteStates(
       url: `${tls.mode === 'off' ? 'http' : 'https'}://${host}${path}`,
       tasks: served.filter((one) => isSamePlace(one, route)).length,
       ...state,
+      ...(deaf !== undefined && state.failure?.isUrgent !== true && {
+        failure: { cause: 'port', text: `a task does not listen on port ${ports}`, isUrgent: true },
+      }),
       ...(!hasProxy && {
         certificate: state.certificate === 'ordering' ? 'missing' : state.certificate,
         failure: { cause: 'no-proxy', text: 'no proxy is running', isUrgent: true },
@@ -70,6 +75,9 @@ export function siteStates(
     }
   })
 }
+
+/** Whether a task gets requests, although it lacks a port of its routes or, as a proxy, has not loaded its file. */
+const isDeaf = (task: Task) => servesAsDesired(task) && task.status.portless === true
 
 function issuedState(
   { issued, failure: last }: Pick<HostCertificate, 'issued' | 'failure'>,
@@ -118,7 +126,7 @@ export function siteProblems(
     if (failure === undefined) continue
     const { cause, isUrgent } = failure
     const what =
-      cause === 'no-proxy'
+      cause === 'no-proxy' || cause === 'port'
         ? `${host} is not served`
         : expiresAtMs === undefined
           ? `${host} has no certificate`
@@ -129,7 +137,7 @@ export function siteProblems(
       found.problems.push({
         id,
         topic: problemId('site', host),
-        kind: 'site',
+        kind: cause === 'port' ? 'not-listening' : 'site',
         advice: adviceFor(cause, host, name),
         ...common,
       })
@@ -142,6 +150,10 @@ function adviceFor(cause: (typeof siteFailures)[number], host: string, service: 
   const useSecret = shell`docker service update --label-add skep.http.tls=secret:NAME ${service}`
   const advice = {
     'no-proxy': [{ text: 'Start the proxy, or see why it does not start.', command: 'skep http on' }],
+    port: [
+      { text: 'Put the port of the application into the label skep.http. It must listen on 0.0.0.0, not on localhost.' },
+      { text: 'If it only starts slowly, give it a health check.' },
+    ],
     secret: [
       { text: 'Create a secret with a new certificate and its key, and name it.', command: useSecret },
     ],
@@ -163,8 +175,23 @@ function adviceFor(cause: (typeof siteFailures)[number], host: string, service: 
   return advice[cause]
 }
 
+/** Finds the proxies that do not work, and the nodes that do not lead to them. */
+export function proxyProblems(view: View): readonly Problem[] {
+  const deaf = proxyTasks(view).filter(isDeaf).map(({ id, nodeId = '', serviceAnnotations: { name } }): Problem => ({
+    id: problemId('not-listening', id),
+    kind: 'not-listening',
+    text: `the proxy on ${hostnameOf(view.nodes.get(nodeId) ?? { id: nodeId })} does not load its routes and certificates`,
+    advice: [
+      { text: 'Read its log.', command: shell`docker service logs ${name}` },
+      { text: 'Remove the cause, and replace the proxies.', command: shell`docker service update --force ${name}` },
+    ],
+    services: [name],
+  }))
+  return [...portProblems(view), ...deaf]
+}
+
 /** Finds the nodes on which another program has a port of a proxy, so that their clients reach no site. */
-export function proxyPortProblems(view: View): readonly Problem[] {
+function portProblems(view: View): readonly Problem[] {
   return view.services.by('http', 'proxy').flatMap(({ id, spec, endpoint }) => {
     const ports = (endpoint?.ports ?? []).map(
       ({ PublishedPort, Protocol = 'tcp' }) => ` ${PublishedPort}/${Protocol}`,

@@ -17,7 +17,7 @@ const dnsLabel = /^(?!-)[a-z0-9-]{1,63}(?<!-)$/
 
 export const routes: LabelParser<readonly Route[]> = {
   expected:
-    'HOST[/PATH]:PORT with a host name in lower case, such as shop.example.org:8080 or example.org/api:3000, or several with commas',
+    'HOST[/PATH]:PORT with a host name in lower-case ASCII, such as shop.example.org:8080 or example.org/api:3000, or several with commas',
   parse(text) {
     const items = text.split(',')
     const parsed = items.slice(0, maxRoutes).flatMap((item) => parseRoute(item.trim()) ?? [])

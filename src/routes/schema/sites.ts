@@ -12,7 +12,7 @@ export const SiteStateSchema = responseStruct(
     cause: optional(
       oneOf(
         siteFailures,
-        'What fails. `dns`: the name does not lead to a proxy. `unreachable` and `refused` are about the certificate authority.',
+        'What fails. `port`: a task does not listen on the port in its label. `dns`: the name does not lead to a proxy. `unreachable` and `refused` are about the certificate authority.',
       ),
     ),
     reason: optional(text('Why the route is not served, lacks a certificate, or gets no new one.')),

@@ -99,6 +99,11 @@ export class TaskManager {
     this.#amend({ isolated: true }, this.#status.timestampMs)
   }
 
+  /** Checks again whether a running container is ready for connections, and reports it as portless until it is. */
+  doubtListening(): void {
+    if (this.#status.state === TaskState.Running && !this.#closed) this.#awaitListening()
+  }
+
   /** Accepts a newer version of the task. The desired state never moves backwards. */
   update(task: AssignedTask): void {
     const known = this.#task

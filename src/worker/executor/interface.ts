@@ -114,7 +114,7 @@ export interface Controller {
   /** Starts the container. Resolves when it is running and, if it has a health check, healthy. */
   start(signal: AbortSignal): Promise<void>
   /**
-   * Resolves when the container accepts connections, or immediately if it has a health check. If the container never
+   * Resolves when the container accepts connections, or immediately if it has a health check and no routes. If it never
    * listens, the promise stays pending until `signal` aborts. If this method is not implemented, a running container is
    * assumed to be listening.
    */

@@ -44,7 +44,7 @@ async function writesOf(
     ),
   )
   const writes: string[] = []
-  await follow({ json, open: responding<never>(away) }, 'shop', [web], aMinute(), {
+  await follow({ json, open: responding<never>(away) }, 'shop', [web], minutes(1), {
     ...terminal,
     write: (text) => writes.push(text),
   })
@@ -150,9 +150,9 @@ function responding<T>(...responses: readonly (T | Error)[]): () => Promise<T> {
   }
 }
 
-function aMinute(): DeployTimeout {
+function minutes(count: number): DeployTimeout {
   let nowMs = 0
-  return new DeployTimeout({ nowMs: () => nowMs, sleep: (ms) => Promise.resolve(void (nowMs += ms)) }, 60_000)
+  return new DeployTimeout({ nowMs: () => nowMs, sleep: (ms) => Promise.resolve(void (nowMs += ms)) }, count * 60_000)
 }
 
 const away = new Error('Cannot connect to the daemon')
@@ -165,8 +165,8 @@ test('a deployment keeps waiting through a restart of the daemon, and ignores a 
     { hasLeader: true, services: [service('converged', 'stable')], problems: [], warnings: [] },
   )
   const open = responding<never>(away)
-  assert.equal(await follow({ json, open }, 'shop', [web], aMinute()), 'converged')
-  await assert.rejects(follow({ json: open, open }, 'shop', [web], aMinute()), OutOfTime)
+  assert.equal(await follow({ json, open }, 'shop', [web], minutes(1)), 'converged')
+  await assert.rejects(follow({ json: open, open }, 'shop', [web], minutes(1)), OutOfTime)
 })
 
 test("a deployment needs attention after a problem of its stack, but not after a service's past failure", async () => {
@@ -178,11 +178,23 @@ test("a deployment needs attention after a problem of its stack, but not after a
       problems,
       warnings: [],
     })
-    return follow({ json, open: responding<never>(away) }, 'shop', [web], aMinute())
+    return follow({ json, open: responding<never>(away) }, 'shop', [web], minutes(1))
   }
   assert.equal(await outcomeWith('data-left-behind', 'shop_web'), 'troubled')
   assert.equal(await outcomeWith('service', 'shop_orphan'), 'troubled')
   assert.equal(await outcomeWith('service', 'shop_web'), 'converged')
+})
+
+test('a deployment gives a site a minute to listen', async () => {
+  const problem = { id: '1', kind: 'not-listening', text: '', advice: [], services: ['shop_web'] }
+  const outcomeAfter = (polls: number) => {
+    const services = [service('converged', 'stable')]
+    const json = () =>
+      Promise.resolve({ hasLeader: true, services, problems: polls-- > 0 ? [problem] : [], warnings: [] })
+    return follow({ json, open: responding<never>(away) }, 'shop', [web], minutes(5))
+  }
+  assert.equal(await outcomeAfter(100), 'converged')
+  assert.equal(await outcomeAfter(Infinity), 'troubled')
 })
 
 test('after a lost response, a new plan shows whether the stack was stored', async () => {
@@ -195,7 +207,7 @@ test('after a lost response, a new plan shows whether the stack was stored', asy
   })
   const [before, stored, other] = [planOf('a', 'update'), planOf('b', 'keep'), planOf('c', 'update')]
   const run = (applies: readonly (DeployPlan | Error)[], plans: readonly (DeployPlan | Error)[]) =>
-    commit({ apply: responding(...applies), plan: responding(...plans) }, before, aMinute())
+    commit({ apply: responding(...applies), plan: responding(...plans) }, before, minutes(1))
   const conflict = new DaemonError(409, 'stack shop has changed since the plan was made')
   const fault = new DaemonError(500, 'lost leadership')
   assert.equal(await run([away], [away, stored]), stored.changes)

@@ -2,7 +2,9 @@ import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { thumbprintOf } from '../../../src/ca/acme.js'
 import { certificateLoop } from '../../../src/manager/certificates/certificate-loop.js'
+import { acmeSettingsOf } from '../../../src/manager/certificates/plan.js'
 import { LoopRunner } from '../../../src/manager/loop/loop.js'
+import { sitesOf } from '../../../src/manager/policy/sites.js'
 import { findProblems, siteStates } from '../../../src/manager/problems/index.js'
 import { existingCluster } from '../../../src/model/cluster-of.js'
 import { TaskState } from '../../../src/model/task-state.js'
@@ -40,9 +42,10 @@ async function leader(t: TestContext, lifetimeMs = 90 * day) {
     f,
     acme,
     web,
+    loops,
     run: (ms: number) => runFor(env, ms),
     state: () => siteStates(facts(), f.service(web.id))[0]?.certificate,
-    problems: () => findProblems(facts()).open.flatMap(({ kind, text }) => (kind === 'site' ? text : [])),
+    problems: () => findProblems(facts()).open.flatMap(({ kind, text }) => (['site', 'not-listening'].includes(kind) ? text : [])),
     warnings: () => findProblems(facts()).warnings.map(({ text }) => text),
     setLabels: (Labels: Record<string, string>) =>
       f.write((tx) => tx.update('clusters', 'clusterid', { spec: { ...existingCluster(tx).spec, Labels } })),
@@ -73,7 +76,7 @@ test('one wrong address of a name prevents the order, unless the check is off', 
   )
   assert.equal(acme.orders.length, 0)
   await setLabels({ 'skep.http.check': 'off' })
-  await run(10_000)
+  await run(15_000)
   assert.deepEqual([state(), problems()], ['valid', []])
 })
 
@@ -136,6 +139,75 @@ test('another directory replaces the certificate', async (t) => {
   await setLabels({ 'skep.http.acme': 'https://ca.test/directory' })
   await run(minute)
   assert.equal(f.store.view.certificates.get(host)?.issued?.directory, 'https://ca.test/directory')
+})
+
+test('a failed change of the directory is forgotten when the user takes it back', async (t) => {
+  const { acme, run, problems, warnings, setLabels } = await leader(t)
+  await run(minute)
+  acme.intercept = () => refusal(404, 'malformed')
+  await setLabels({ 'skep.http.acme': 'https://ca.test/typo' })
+  await run(minute)
+  assert.equal(warnings().length, 1)
+  await setLabels({})
+  await run(minute)
+  assert.deepEqual([problems(), warnings(), acme.orders.length], [[], [], 1])
+})
+
+test('a slow validation is asked for once by each leader, and fails no order', async (t) => {
+  const { acme, loops, run, state } = await leader(t)
+  let challenges = 0
+  acme.intercept = (kind) => void (challenges += Number(kind === 'challenge'))
+  while (acme.timesOf('challenge', host).length === 0) await run(20)
+  await loops.stop()
+  loops.start()
+  await run(10_000)
+  assert.deepEqual([state(), challenges, acme.orders.length], ['valid', 2, 1])
+})
+
+test('a failure while the clock was a year ahead does not delay the next attempt', async (t) => {
+  const { f, acme, run, state } = await leader(t)
+  const nowMs = f.env.nowMs.bind(f.env)
+  const clock = t.mock.method(f.env, 'nowMs', () => nowMs() + 365 * day)
+  acme.intercept = () => refusal(503, 'serverInternal')
+  await run(minute)
+  clock.mock.restore()
+  acme.intercept = () => undefined
+  await run(11 * minute)
+  assert.equal(state(), 'valid')
+})
+
+test('a service that is removed during its order finds the certificate when it returns', async (t) => {
+  const { f, acme, web, run } = await leader(t)
+  while (acme.orders.length === 0) await run(20)
+  await f.control.removeService({ id: web.id })
+  await run(minute)
+  await f.addService(web.spec)
+  await run(minute)
+  assert.deepEqual([acme.orders.length, sitesOf(f.store.view).certificates.length], [1, 1])
+})
+
+test('an order from an old backup, which the authority has forgotten, is replaced', async (t) => {
+  const { f, run, state } = await leader(t)
+  const { directory } = acmeSettingsOf(existingCluster(f.store.view))
+  const order = { directory, url: 'https://ca.test/order/7', keyPem: newImportedRoot().keyPem }
+  await f.write((tx) => tx.create('certificates', { id: host, order }))
+  await run(3 * minute)
+  assert.equal(state(), 'valid')
+})
+
+test('a task without its port, and a proxy without its routes, are problems', async (t) => {
+  const { f, web, run, problems } = await leader(t)
+  await run(minute)
+  const status = { state: TaskState.Running, timestampMs: 0, message: '', portless: true } as const
+  const serviceAnnotations = { name: 'web', labels: web.spec.Labels ?? {} }
+  await f.write((tx) => {
+    tx.create('tasks', newObject(aTask({ id: 'w', serviceId: web.id, serviceAnnotations, status })))
+    tx.update('tasks', 'p', { status, nodeId: 'n1' })
+  })
+  assert.deepEqual(problems().sort(), [
+    'shop.test is not served: a task does not listen on port 80',
+    'the proxy on n1 does not load its routes and certificates',
+  ])
 })
 
 test('without a proxy, nothing is ordered', async (t) => {

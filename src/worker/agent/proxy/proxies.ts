@@ -97,6 +97,7 @@ export class Proxies {
     } catch (error) {
       if (this.#closing.aborted) return
       this.#env.log.warn({ err: error }, 'a proxy has not loaded its routes; retrying')
+      for (const manager of started) manager.doubtListening()
       this.#cancelRetry()
       this.#cancelRetry = this.#env.after(timeoutMs, () => void this.#reload())
     }

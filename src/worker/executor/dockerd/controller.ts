@@ -272,14 +272,11 @@ export class DockerController implements Controller {
     // Use the namespace path that we recorded, if any. Podman reports no `SandboxKey` if we created the namespace.
     const own = this.#host.networks.endpoints(this.#task.id)[0]?.sandbox
     const sandbox = own ?? container.NetworkSettings.SandboxKey ?? ''
-    const routed = routesOf(this.#task.serviceAnnotations.labels).map(({ port }) => ({ TargetPort: port }))
-    if (sandbox !== '' && !hasHealthCheck(container))
-      await untilListening(
-        this.#host.env,
-        sandbox,
-        [...(this.#task.endpoint?.ports ?? []), ...routed],
-        signal,
-      )
+    const routed = routesOf(this.#task.serviceAnnotations.labels).map(({ port }) => port)
+    const published = hasHealthCheck(container) ? undefined : (this.#task.endpoint?.ports ?? [])
+    // A health check does not notice a wrong port in a route.
+    if (sandbox !== '' && (published !== undefined || routed.length > 0))
+      await untilListening(this.#host.env, sandbox, published ?? [], signal, routed)
     await this.reloadProxy(signal)
   }
 

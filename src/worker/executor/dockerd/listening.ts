@@ -24,17 +24,20 @@ const isEphemeral = (port: string) => Number(port.split('/')[1]) >= firstEphemer
  * be listed, it stops waiting.
  * @param sandbox path of the container's network namespace. A PID would not work, because the engine may be in another
  * PID namespace.
+ * @param required TCP ports for which no other port can stand in.
  */
 export async function untilListening(
   env: Env,
   sandbox: string,
   ports: readonly PortConfig[],
   signal: AbortSignal,
+  required: readonly number[] = [],
 ): Promise<void> {
   const expected = ports.flatMap(({ Protocol = 'tcp', TargetPort = 0 }) =>
     Protocol === 'sctp' ? [] : `${Protocol === 'udp' ? 'udp' : 'tcp'}/${TargetPort}`,
   )
   const isReady = (open: readonly string[], isLate: boolean) => {
+    if (!required.every((port) => open.includes(`tcp/${port}`))) return false
     if (isLate) return open.some((port) => isTcp(port) || !isEphemeral(port) || expected.includes(port))
     return expected.length > 0 ? expected.every((port) => open.includes(port)) : open.some(isTcp)
   }

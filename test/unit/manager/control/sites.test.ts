@@ -45,6 +45,8 @@ test('a bad label is refused with an example, and changes nothing', async () => 
     'a.test:65536',
     'A.test:80',
     '*.a.test:80',
+    'a.test.:80',
+    'bücher.test:80',
     '-a.test:80',
     'a..test:80',
     '10.0.0.1:80',
@@ -110,6 +112,7 @@ test('only the label joins the proxy network, which stays while it is in use', a
     f.control.createNetwork({ spec: { ...spec, Attachable: true } }),
     /without --attachable/,
   )
+  await assert.rejects(f.control.createNetwork({ spec: { ...spec, Name: 'Skep-HTTP' } }), /docker network create/)
   assert.deepEqual(await f.control.createNetwork({ spec }), { id: proxyNetwork.id })
   await f.addService(site('shop_web', 'a.test:80'))
   await assert.rejects(f.control.removeNetwork({ id: proxyNetwork.id }), /in use by service/)
