@@ -7,8 +7,11 @@ const request = { method: 'GET', url: 'http://ca.test:1/', headers: {} }
 
 test('a request says why each address of a name has failed', async (t) => {
   const addresses = ['127.0.0.1', '127.0.0.2'].map((address) => ({ address, family: 4 }))
-  t.mock.method(dns, 'lookup', (_name: string, _options: object, done: (error: null, all: LookupAddress[]) => void) =>
-    setImmediate(done, null, addresses),
+  t.mock.method(
+    dns,
+    'lookup',
+    (_name: string, _options: object, done: (error: null, all: LookupAddress[]) => void) =>
+      setImmediate(done, null, addresses),
   )
   await assert.rejects(systemWeb.request(request, new AbortController().signal), {
     message: 'connect ECONNREFUSED 127.0.0.1:1, connect ECONNREFUSED 127.0.0.2:1',

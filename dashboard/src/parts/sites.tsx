@@ -27,7 +27,14 @@ const columns: readonly Column<Site>[] = [
     cell: ({ serviceId, serviceName }) => <a href={`/ui/services/${serviceId}`}>{serviceName}</a>,
   },
   { title: 'Tasks', kind: 'number', cell: ({ tasks }) => tasks },
-  { title: 'Certificate', cell: ({ certificate }) => <State mark={marks[certificate]}>{certificate}</State> },
+  {
+    title: 'Certificate',
+    cell: ({ certificate, cause }) => (
+      <State mark={certificate === 'valid' && cause !== undefined ? 'wait' : marks[certificate]}>
+        {certificate}
+      </State>
+    ),
+  },
   { title: 'Expires', cell: ({ expiresAt }) => expiresAt?.slice(0, 10) },
   { title: 'Reason', kind: 'wide', cell: ({ reason }) => <span title={reason}>{reason}</span> },
 ]

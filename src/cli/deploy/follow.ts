@@ -43,7 +43,8 @@ export async function follow(
       patientUntilMs = timeout.nowMs + slowStartMs
       warn(`! ${slow.text}; waiting`)
     }
-    const isWaiting = (slow && timeout.nowMs < (patientUntilMs ?? 0)) || status.services.some(awaitsCertificate)
+    const isWaiting =
+      (slow && timeout.nowMs < (patientUntilMs ?? 0)) || status.services.some(awaitsCertificate)
     const isOver = outcome === 'failed' || (outcome === 'converged' && !isWaiting)
     if (isOver) view.keep()
     for (const service of failed) {

@@ -35,15 +35,22 @@ interface Step {
 }
 
 /** @param isWanted whether a service needs the certificate. Others are kept, because ordering again counts against limits. */
-export function nextStep({ issued, failure }: Progress, isWanted: boolean, settings: AcmeSettings, nowMs: number): Step {
+export function nextStep(
+  { issued, failure }: Progress,
+  isWanted: boolean,
+  settings: AcmeSettings,
+  nowMs: number,
+): Step {
   if (!isWanted) return { kind: 'remove', atMs: Math.max(issued?.notAfterMs ?? 0, failure?.retryAtMs ?? 0) }
   const current = issued?.directory === settings.directory ? issued : undefined
   // The failed order is no longer needed, for example because the user has returned to the previous authority.
-  if (current !== undefined && failure !== undefined && nowMs < current.renewAtMs) return { kind: 'review', atMs: 0 }
+  if (current !== undefined && failure !== undefined && nowMs < current.renewAtMs)
+    return { kind: 'review', atMs: 0 }
   if (current !== undefined && current.reviewAtMs < current.renewAtMs)
     return { kind: 'review', atMs: current.reviewAtMs }
   // A failure in the future comes from a clock that was wrong, and so does its time for a retry.
-  const retryAtMs = failure?.settings === JSON.stringify(settings) && failure.atMs <= nowMs ? failure.retryAtMs : 0
+  const retryAtMs =
+    failure?.settings === JSON.stringify(settings) && failure.atMs <= nowMs ? failure.retryAtMs : 0
   return { kind: 'order', atMs: Math.max(current?.renewAtMs ?? 0, retryAtMs) }
 }
 

@@ -95,7 +95,11 @@ async function review(context: StepContext): Promise<void> {
     window === undefined || window.endMs >= issued.renewAtMs
       ? issued.renewAtMs
       : window.startMs + Math.floor(((window.endMs - window.startMs) * env.randomInt(1000)) / 1000)
-  await save(context, { issued: { ...issued, renewAtMs, reviewAtMs: env.nowMs() + reviewEveryMs }, order: undefined, failure: undefined })
+  await save(context, {
+    issued: { ...issued, renewAtMs, reviewAtMs: env.nowMs() + reviewEveryMs },
+    order: undefined,
+    failure: undefined,
+  })
 }
 
 function remove({ store, host }: StepContext): Promise<void> {

@@ -65,9 +65,10 @@ export function siteStates(
       url: `${tls.mode === 'off' ? 'http' : 'https'}://${host}${path}`,
       tasks: served.filter((one) => isSamePlace(one, route)).length,
       ...state,
-      ...(deaf !== undefined && state.failure?.isUrgent !== true && {
-        failure: { cause: 'port', text: `a task does not listen on port ${ports}`, isUrgent: true },
-      }),
+      ...(deaf !== undefined &&
+        state.failure?.isUrgent !== true && {
+          failure: { cause: 'port', text: `a task does not listen on port ${ports}`, isUrgent: true },
+        }),
       ...(!hasProxy && {
         certificate: state.certificate === 'ordering' ? 'missing' : state.certificate,
         failure: { cause: 'no-proxy', text: 'no proxy is running', isUrgent: true },
@@ -151,7 +152,9 @@ function adviceFor(cause: (typeof siteFailures)[number], host: string, service: 
   const advice = {
     'no-proxy': [{ text: 'Start the proxy, or see why it does not start.', command: 'skep http on' }],
     port: [
-      { text: 'Put the port of the application into the label skep.http. It must listen on 0.0.0.0, not on localhost.' },
+      {
+        text: 'Put the port of the application into the label skep.http. It must listen on 0.0.0.0, not on localhost.',
+      },
       { text: 'If it only starts slowly, give it a health check.' },
     ],
     secret: [
@@ -177,16 +180,21 @@ function adviceFor(cause: (typeof siteFailures)[number], host: string, service: 
 
 /** Finds the proxies that do not work, and the nodes that do not lead to them. */
 export function proxyProblems(view: View): readonly Problem[] {
-  const deaf = proxyTasks(view).filter(isDeaf).map(({ id, nodeId = '', serviceAnnotations: { name } }): Problem => ({
-    id: problemId('not-listening', id),
-    kind: 'not-listening',
-    text: `the proxy on ${hostnameOf(view.nodes.get(nodeId) ?? { id: nodeId })} does not load its routes and certificates`,
-    advice: [
-      { text: 'Read its log.', command: shell`docker service logs ${name}` },
-      { text: 'Remove the cause, and replace the proxies.', command: shell`docker service update --force ${name}` },
-    ],
-    services: [name],
-  }))
+  const deaf = proxyTasks(view)
+    .filter(isDeaf)
+    .map(({ id, nodeId = '', serviceAnnotations: { name } }): Problem => ({
+      id: problemId('not-listening', id),
+      kind: 'not-listening',
+      text: `the proxy on ${hostnameOf(view.nodes.get(nodeId) ?? { id: nodeId })} does not load its routes and certificates`,
+      advice: [
+        { text: 'Read its log.', command: shell`docker service logs ${name}` },
+        {
+          text: 'Remove the cause, and replace the proxies.',
+          command: shell`docker service update --force ${name}`,
+        },
+      ],
+      services: [name],
+    }))
   return [...portProblems(view), ...deaf]
 }
 

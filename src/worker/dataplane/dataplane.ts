@@ -2,7 +2,12 @@ import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
 import { SerialQueue } from '../../env/serial-queue.js'
-import type { DataPathDescription, DataPathEndpoint, DataPathNetwork, NetworkTables } from '../../model/data-path.js'
+import type {
+  DataPathDescription,
+  DataPathEndpoint,
+  DataPathNetwork,
+  NetworkTables,
+} from '../../model/data-path.js'
 import { errorText, wrongState } from '../../model/errors.js'
 import { forgetConnections, forgetUnaccepted } from './apply/connections.js'
 import { Firewalld } from './apply/firewalld.js'

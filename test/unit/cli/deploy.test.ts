@@ -152,7 +152,10 @@ function responding<T>(...responses: readonly (T | Error)[]): () => Promise<T> {
 
 function minutes(count: number): DeployTimeout {
   let nowMs = 0
-  return new DeployTimeout({ nowMs: () => nowMs, sleep: (ms) => Promise.resolve(void (nowMs += ms)) }, count * 60_000)
+  return new DeployTimeout(
+    { nowMs: () => nowMs, sleep: (ms) => Promise.resolve(void (nowMs += ms)) },
+    count * 60_000,
+  )
 }
 
 const away = new Error('Cannot connect to the daemon')

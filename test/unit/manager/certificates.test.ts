@@ -45,7 +45,10 @@ async function leader(t: TestContext, lifetimeMs = 90 * day) {
     loops,
     run: (ms: number) => runFor(env, ms),
     state: () => siteStates(facts(), f.service(web.id))[0]?.certificate,
-    problems: () => findProblems(facts()).open.flatMap(({ kind, text }) => (['site', 'not-listening'].includes(kind) ? text : [])),
+    problems: () =>
+      findProblems(facts()).open.flatMap(({ kind, text }) =>
+        ['site', 'not-listening'].includes(kind) ? text : [],
+      ),
     warnings: () => findProblems(facts()).warnings.map(({ text }) => text),
     setLabels: (Labels: Record<string, string>) =>
       f.write((tx) => tx.update('clusters', 'clusterid', { spec: { ...existingCluster(tx).spec, Labels } })),

@@ -50,8 +50,15 @@ export function admitSite(tx: Tx, id: string): void {
  * Checks the spec of a proxy network that a user creates, for example to encrypt it. A stack cannot own it.
  * @throws {SwarmError} InvalidArgument.
  */
-export function checkProxyNetwork(id: string, { Driver, Attachable, Ingress, Internal, EnableIPv6 }: NetworkSpec): void {
-  if (id !== proxyNetwork.id || Driver !== 'overlay' || [Attachable, Ingress, Internal, EnableIPv6].includes(true))
+export function checkProxyNetwork(
+  id: string,
+  { Driver, Attachable, Ingress, Internal, EnableIPv6 }: NetworkSpec,
+): void {
+  if (
+    id !== proxyNetwork.id ||
+    Driver !== 'overlay' ||
+    [Attachable, Ingress, Internal, EnableIPv6].includes(true)
+  )
     throw badRequest(
       `the network ${proxyNetwork.name} carries the label skep.http: create it with 'docker network create --driver overlay ${proxyNetwork.name}', and without --attachable, --ingress, --internal and --ipv6`,
     )

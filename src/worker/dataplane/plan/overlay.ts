@@ -29,7 +29,10 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
   const between = betweenNodes(input, usable)
   const { nftables, udpDestinations, targets } = overlayRules(input, gateways, usable)
   const isForProxies = network.id === proxyNetwork.id
-  const guards = [sourceGuard, ...(isForProxies ? proxyNetworkRules([...input.endpoints.values()], input) : [])]
+  const guards = [
+    sourceGuard,
+    ...(isForProxies ? proxyNetworkRules([...input.endpoints.values()], input) : []),
+  ]
   const hasListeners = input.local.length > 1 && !isForProxies
   return {
     name: namespaceOf(network.id),

@@ -112,7 +112,10 @@ test('only the label joins the proxy network, which stays while it is in use', a
     f.control.createNetwork({ spec: { ...spec, Attachable: true } }),
     /without --attachable/,
   )
-  await assert.rejects(f.control.createNetwork({ spec: { ...spec, Name: 'Skep-HTTP' } }), /docker network create/)
+  await assert.rejects(
+    f.control.createNetwork({ spec: { ...spec, Name: 'Skep-HTTP' } }),
+    /docker network create/,
+  )
   assert.deepEqual(await f.control.createNetwork({ spec }), { id: proxyNetwork.id })
   await f.addService(site('shop_web', 'a.test:80'))
   await assert.rejects(f.control.removeNetwork({ id: proxyNetwork.id }), /in use by service/)
