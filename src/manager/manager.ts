@@ -41,7 +41,6 @@ import { forwardingControl, gatedControl, serviceSpecIn, type Forward } from './
 import { hasNotReachedLeader, LeaderAccess, noLeaderText } from './leader-access.js'
 import { readLogs, type LogReaderHost } from './log-reader.js'
 import { ManagerMembers, type MemberLog } from './members/manager-members.js'
-import { LeaderLossNotifier } from './notifications/leader-loss.js'
 import { notifyLoop } from './notifications/notify-loop.js'
 import { postNotification } from './notifications/post.js'
 import { acknowledgementLoop } from './problems/acknowledgement-loop.js'
@@ -107,7 +106,6 @@ export class Manager {
   readonly #leader: LeaderAccess
   readonly #relay: LeaderRelay
   readonly #transferLoops: readonly LoopFactory[]
-  readonly #leaderLoss: LeaderLossNotifier
   #hadLeader = false
   /** Node ID of the most recent leader other than this manager. */
   #formerLeaderId: string | undefined
@@ -190,7 +188,6 @@ export class Manager {
     this.access = new AccessControl(env, store.view, controlAs)
     this.caServer = new CaServer(env, store, options.credentials)
     this.#relay = options.leader
-    this.#leaderLoss = new LeaderLossNotifier(env, options.web, () => store.view, options.node.id)
     this.dispatcher = new Dispatcher(env, store, {
       managerId: options.node.id,
       dialLeader: () => options.leader.dialSessions(),
@@ -352,7 +349,6 @@ export class Manager {
     this.#leader.onChange(this.#hadLeader)
     const { leaderId } = this.#raft.leadership
     this.#hadLeader = leaderId !== undefined
-    this.#leaderLoss.onLeadership(this.#hadLeader)
     if (leaderId !== undefined && leaderId !== this.#leaderId) {
       this.#leaderId = leaderId
       this.#leaderChange.abort()
@@ -372,7 +368,6 @@ export class Manager {
   async stop(): Promise<void> {
     this.#stopped.abort()
     this.#leader.stop()
-    this.#leaderLoss.stop()
     await this.#transitions.run(() => this.#stopLeading())
     await this.dispatcher.close()
   }

@@ -1,5 +1,5 @@
 import type { Env } from '../../env/env.js'
-import type { Web } from '../../env/web.js'
+import type { IoEnv } from '../../env/io.js'
 import { WorkQueue } from '../../env/work-queue.js'
 import { clusterOf } from '../../model/cluster-of.js'
 import { hostnameOf } from '../../model/objects.js'
@@ -10,35 +10,44 @@ import { lastsMs, postBackoff, postNotification } from './post.js'
 
 const key = 'leader'
 
+/** The node that posts. It outlives a manager that pauses. */
+interface Speaker {
+  readonly nodeId: string
+  /** Whether the node's last message said that there is no leader. */
+  readonly isAnnounced: () => boolean
+  /** Changes `isAnnounced` at once, and resolves when a restart would keep it. */
+  readonly remember: (isAnnounced: boolean) => Promise<void>
+  /** Says why the manager has paused. Empty if it runs. */
+  readonly pauseReason: () => string
+}
+
 /**
- * Announces the one problem that no leader can: that there is none. Nothing can be stored then, so each manager that
- * is left speaks for itself, and remembers only in memory what it has said.
+ * Announces the one problem that no leader can: that there is none. The store accepts no writes then, so each manager
+ * that is left speaks for itself.
  */
 export class LeaderLossNotifier {
-  readonly #env: Env
-  readonly #web: Web
-  readonly #view: () => View
-  readonly #nodeId: string
+  readonly #env: Pick<IoEnv, 'web'> & Env
+  readonly #node: Speaker
   readonly #queue: WorkQueue
-  #isLost = false
+  #view: View | undefined
+  /** Undefined until the first call of `onLeadership`. */
+  #isLost: boolean | undefined
   #changedAtMs = 0
-  #isAnnounced = false
 
-  constructor(env: Env, web: Web, view: () => View, nodeId: string) {
+  constructor(env: Pick<IoEnv, 'web'> & Env, node: Speaker) {
     this.#env = env
-    this.#web = web
-    this.#view = view
-    this.#nodeId = nodeId
+    this.#node = node
     this.#queue = new WorkQueue(env, () => queueMicrotask(() => this.#announce()), postBackoff)
-    this.onLeadership(false)
   }
 
-  onLeadership(hasLeader: boolean): void {
-    if (this.#isLost !== hasLeader) return
+  /** @param view has the URL. It may belong to a manager that has stopped. */
+  onLeadership(view: View, hasLeader: boolean): void {
+    this.#view = view
+    if (this.#isLost === !hasLeader) return
     this.#isLost = !hasLeader
     this.#changedAtMs = this.#env.nowMs()
     this.#queue.forget(key)
-    if (this.#isLost !== this.#isAnnounced) this.#queue.addAfter(key, lastsMs)
+    if (this.#isLost !== this.#node.isAnnounced()) this.#queue.addAfter(key, lastsMs)
   }
 
   stop(): void {
@@ -46,23 +55,25 @@ export class LeaderLossNotifier {
   }
 
   #announce(): void {
-    const view = this.#view()
-    const [cluster, node] = [clusterOf(view), view.nodes.get(this.#nodeId)]
+    const { nodeId, pauseReason, remember } = this.#node
+    const [cluster, node] = [this.#view && clusterOf(this.#view), this.#view?.nodes.get(nodeId)]
     if (!this.#queue.delete(key) || cluster?.notify === undefined || node === undefined) return
-    const isLost = this.#isLost
+    const isLost = this.#isLost === true
     const notification = {
-      id: problemId(this.#nodeId, this.#changedAtMs),
-      remark: `This is the view of manager ${hostnameOf(node)}.`,
+      id: problemId(nodeId, this.#changedAtMs),
+      remark: `This is the view of manager ${hostnameOf(node)}. ${pauseReason()}`.trim(),
       begun: isLost ? [noLeader] : [],
       ended: isLost ? [] : [noLeader],
     }
     this.#queue.run(key, async () => {
-      await postNotification(this.#env, this.#web, cluster, notification).catch((error: unknown) => {
+      await postNotification(this.#env, this.#env.web, cluster, notification).catch((error: unknown) => {
         this.#env.log.warn({ err: error }, 'could not send a notification; retrying')
         throw error
       })
-      this.#isAnnounced = isLost
       if (this.#isLost !== isLost) this.#queue.addAfter(key, lastsMs)
+      await remember(isLost).catch((error: unknown) =>
+        this.#env.log.warn({ err: error }, 'could not save that a notification was sent'),
+      )
     })
   }
 }

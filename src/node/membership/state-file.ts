@@ -20,6 +20,8 @@ const NodeStateSchema = Type.Object({
   newCluster: Type.Optional(Type.Boolean()),
   /** Set with `newCluster` if the data comes from a backup. */
   isFromBackup: Type.Optional(Type.Boolean()),
+  /** Whether this manager's last notification said that the swarm has no leader. */
+  hasAnnouncedNoLeader: Type.Optional(Type.Boolean()),
   /** The last known list of managers. */
   managers: Type.Optional(
     Type.Array(

@@ -8,6 +8,7 @@ import { newId } from '../../env/id.js'
 import type { IoEnv } from '../../env/io.js'
 import { reserveShares } from '../../env/reserve.js'
 import { SerialQueue } from '../../env/serial-queue.js'
+import type { LeaderLossNotifier } from '../../manager/notifications/leader-loss.js'
 import type { Bootstrap } from '../setup/bootstrap.js'
 import type { ManagerServer, ManagerServerOptions } from '../manager/manager-server.js'
 import type { Membership } from '../membership/membership.js'
@@ -49,6 +50,7 @@ export class ManagerRole {
   #removalServer: ManagerServer | undefined
   #cancelRemoval: () => void = () => undefined
   #server: ManagerServer | undefined
+  #notifier: LeaderLossNotifier | undefined
   #joining: Promise<void> | undefined
   /** True after this manager was removed from the Raft cluster. */
   #isEvicted = false
@@ -169,7 +171,14 @@ export class ManagerRole {
   /** Stops `server` until the disk has room, unless a removal entitles it to more of the reserve. */
   async #pauseServer(server: ManagerServer | undefined): Promise<void> {
     if (server === undefined || server !== this.#server) return
-    const stopped = this.#stopServer()
+    // If the swarm has other managers, they report this one.
+    const { members, view } = server.manager
+    const isAlone = members
+      .list()
+      .every(({ nodeId, isWitness }) => isWitness || nodeId === this.#membership.nodeId)
+    const notifier = isAlone ? this.#notifier : undefined
+    notifier?.onLeadership(view, false)
+    const stopped = this.#stopServer(notifier)
     this.#pause.begin()
     await stopped
     if (server !== this.#removalServer) await this.#startForRemoval()
@@ -202,7 +211,7 @@ export class ManagerRole {
       await this.#startServer(undefined, reserveShare)
     } catch (error) {
       if (!this.#pause.explains(error)) throw error
-      await this.#stopServer()
+      await this.#stopServer(this.#notifier)
       this.#pause.begin()
     }
   }
@@ -245,7 +254,7 @@ export class ManagerRole {
   }
 
   async #startServer(bootstrap?: Bootstrap, reserveShare: number = reserveShares.manager): Promise<void> {
-    const { ManagerServer, Replica } = await import('../manager/manager-code.js')
+    const { LeaderLossNotifier, ManagerServer, Replica } = await import('../manager/manager-code.js')
     const [env, membership, { directory }] = [this.#env, this.#membership, this.#options]
     const { keys, nodeId, managers } = membership
     directory.create()
@@ -276,6 +285,19 @@ export class ManagerRole {
     })
     this.#server = started = server
     this.#pause.end()
+    this.#notifier ??= new LeaderLossNotifier(env, {
+      nodeId,
+      isAnnounced: () => membership.state.hasAnnouncedNoLeader === true,
+      remember: (hasAnnouncedNoLeader) => membership.save({ ...membership.state, hasAnnouncedNoLeader }),
+      pauseReason: () => this.pauseReason,
+    })
+    const { raft, store } = server.replica
+    const report = () => {
+      if (this.#server === server)
+        this.#notifier?.onLeadership(store.view, raft.leadership.leaderId !== undefined)
+    }
+    raft.onLeadershipChange(report)
+    report()
     managers.own = {
       address: server.ownAddress,
       advertiseAddr: () => membership.state.advertiseAddr,
@@ -300,9 +322,12 @@ export class ManagerRole {
     }
   }
 
-  async #stopServer(): Promise<void> {
+  /** @param notifier keeps running if it is given. */
+  async #stopServer(notifier?: LeaderLossNotifier): Promise<void> {
     const server = this.#server
     this.#server = undefined
+    if (notifier === undefined) this.#notifier?.stop()
+    this.#notifier = notifier
     this.#membership.managers.own = undefined
     this.#pause.end()
     this.#cancelRemoval()

@@ -13,11 +13,12 @@ import { pause } from './world.js'
 
 const build = { ...program, clusterVersion: latestClusterVersion }
 
-async function play(cluster: Cluster): Promise<void> {
+/** Starts a swarm of managers that posts to a chat. */
+async function start(cluster: Cluster, managers: number) {
   const { world } = cluster
   const operator = new Operator(cluster, new Invariants(cluster))
   await operator.init(build)
-  for (const role of ['manager', 'manager'] as const) await operator.join(build, role)
+  for (let joined = 1; joined < managers; joined++) await operator.join(build, 'manager')
 
   const chat = { status: 200, lines: [] as string[], ids: [] as string[] }
   cluster.network.web.request = ({ url, body = '' }) => {
@@ -32,6 +33,18 @@ async function play(cluster: Cluster): Promise<void> {
     await pause(world, seconds * 1000)
     return chat.lines.splice(0).map((line) => line.split(' ').slice(0, 4).join(' '))
   }
+  await cluster.call('label', ({ view, control }) => {
+    const { version, spec } = existingCluster(view)
+    const rotation = { rotateWorkerToken: false, rotateManagerToken: false, rotateManagerUnlockKey: false }
+    const Labels = { 'skep.notify': 'https://chat.example.org/hooks/KEY' }
+    return control.updateSwarm({ version, spec: { ...spec, Labels }, ...rotation })
+  })
+  return { chat, heardIn }
+}
+
+async function lastingProblems(cluster: Cluster): Promise<void> {
+  const { world } = cluster
+  const { chat, heardIn } = await start(cluster, 3)
   const leader = () => cluster.leader ?? assert.fail('no leader')
   const problemKinds = () => {
     const { view, clock } = leader().manager ?? assert.fail()
@@ -45,12 +58,6 @@ async function play(cluster: Cluster): Promise<void> {
     })
   const remove = (id: string) => cluster.call(id, ({ control }) => control.removeService({ id }))
 
-  await cluster.call('label', ({ view, control }) => {
-    const { version, spec } = existingCluster(view)
-    const rotation = { rotateWorkerToken: false, rotateManagerToken: false, rotateManagerUnlockKey: false }
-    const Labels = { 'skep.notify': 'https://chat.example.org/hooks/KEY' }
-    return control.updateSwarm({ version, spec: { ...spec, Labels }, ...rotation })
-  })
   await create('brief', '1@1s')
   await create('crashes', '1@2s')
   assert.deepEqual(await heardIn(40), [])
@@ -84,16 +91,33 @@ async function play(cluster: Cluster): Promise<void> {
   assert.ok(chat.ids.length > 2)
   assert.equal(new Set(chat.ids).size, 1)
 
-  const lost = cluster.machines.filter((machine) => machine !== leader())
+  const left = leader()
+  const lost = cluster.machines.filter((machine) => machine !== left)
   for (const machine of lost) machine.kill()
   assert.deepEqual(await heardIn(75), ['Problem: the swarm has'])
-  await Promise.all(lost.map((machine) => machine.start()))
+  left.kill()
+  await Promise.all(cluster.machines.map((machine) => machine.start()))
   assert.deepEqual(await heardIn(85), ['Ended: the swarm has'])
 }
 
-test('the chat hears once of each lasting problem, while leaders and the chat fail', async () => {
-  for (let seed = firstSeed; seed < firstSeed + seedCount(1); seed++) {
-    const { failure } = await simulateHistory(seed, play)
-    assert.equal(failure, undefined, `seed ${seed}: ${failure}`)
-  }
-})
+async function fullDisk(cluster: Cluster): Promise<void> {
+  const { heardIn } = await start(cluster, 1)
+  const { disk, manager } = cluster.leader ?? assert.fail()
+  disk.isFull = true
+  await Promise.allSettled([manager?.control.noteBackup({})])
+  assert.deepEqual(await heardIn(75), ['Problem: the swarm has'])
+  disk.isFull = false
+  assert.deepEqual(await heardIn(75), ['Ended: the swarm has'])
+}
+
+for (const [name, play] of [
+  ['the chat hears once of each lasting problem, while leaders and the chat fail', lastingProblems],
+  ['the chat hears that the only manager has paused for a full disk', fullDisk],
+] as const) {
+  test(name, async () => {
+    for (let seed = firstSeed; seed < firstSeed + seedCount(1); seed++) {
+      const { failure } = await simulateHistory(seed, play)
+      assert.equal(failure, undefined, `seed ${seed}: ${failure}`)
+    }
+  })
+}
