@@ -18,7 +18,7 @@ function statusOf({
 }: BackupState): readonly [Mark, string] {
   if (schedule === '') return ['wait', 'no backup']
   if (lost.length > 0) return ['fail', 'lost with its node']
-  if (problem !== '') return ['fail', problem]
+  if (problem !== '') return ['fail', problem.startsWith('failed') ? 'failed' : 'overdue']
   if (activity !== 'idle') return ['busy', activity]
   return lastSuccessAt === undefined ? ['off', 'scheduled'] : ['ok', 'ok']
 }
@@ -26,22 +26,22 @@ function statusOf({
 const columns: readonly Column<BackupState>[] = [
   { title: 'What', cell: ({ name }) => name },
   { title: 'Data', cell: ({ volumes }) => volumes.join(', ') },
-  { title: 'Node', cell: ({ hostname }) => hostname },
-  { title: 'Schedule (UTC)', cell: ({ schedule }) => schedule },
+  { title: 'Node', kind: 'unbroken', cell: ({ hostname }) => hostname },
+  { title: 'Schedule (UTC)', kind: 'unbroken', cell: ({ schedule }) => schedule },
   {
     title: 'Last success',
     cell: ({ lastSuccessAt: time }) =>
       time === undefined ? 'never' : <time dateTime={time}>{ago(time, now.value)}</time>,
   },
-  { title: 'Size', cell: ({ sizeBytes }) => (sizeBytes === undefined ? '' : bytes(sizeBytes)) },
+  { title: 'Size', kind: 'unbroken', cell: ({ sizeBytes }) => (sizeBytes === undefined ? '' : bytes(sizeBytes)) },
   {
     title: 'Status',
-    kind: 'wide',
     cell: (backup) => {
       const [mark, text] = statusOf(backup)
       return <State mark={mark}>{text}</State>
     },
   },
+  { title: 'Reason', cell: ({ problem }) => problem.slice(problem.indexOf(':') + 1) },
 ]
 
 /** Backups are not in the watch, so the page reads them again with its clock, and when the status changes. */

@@ -4,7 +4,7 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 export interface Column<T> {
   readonly title: string
   readonly cell: (row: T) => ComponentChildren
-  /** The column's CSS class: `number`, `narrow` or `wide`. */
+  /** The column's CSS class: `number`, `unbroken` or `wide`. */
   readonly kind?: string
 }
 
