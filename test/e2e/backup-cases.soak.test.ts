@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { BackupLab, describeData, fillData } from '../lib/backup-lab.js'
@@ -65,6 +65,25 @@ suite('backups on workers with Docker and Podman', { skip }, () => {
     assert.equal(await treeOf(docker, 'data'), tree)
   })
 
+  test('--at chooses an older backup, and the replaced files stay', async () => {
+    const [time = ''] =
+      /\S+Z/.exec((await lab.run('skep backup ls data')).trim().split('\n').at(-1) ?? '') ?? []
+    await lab.inTask('db', 'touch /d/newer')
+    await lab.run('skep backup now db')
+    assert.match(await lab.run('skep volume restore data --at 2020-01-01', 1), /no backup until 2020-01-01/)
+    const [, kept = ''] =
+      /are in volume (\S+)\.$/m.exec(await lab.run(`skep volume restore data --at ${time}`)) ?? []
+    assert.equal(await treeOf(docker, 'data'), tree)
+    assert.ok(existsSync(join(await pathOf(docker, kept), 'newer')))
+    await lab.run('skep backup now db')
+  })
+
+  test("a node's password opens no other repository", async () => {
+    const other = `-r ${lab.bucket.url}/swarm snapshots`
+    await lab.restic('swarm', other)
+    await assert.rejects(lab.restic('services/db', other), /wrong password/)
+  })
+
   test('neither a failed command nor empty data makes a backup', async () => {
     const listed = await lab.run('skep backup ls data')
     await lab.run(`docker service update -d --label-add 'skep.backup.before=echo no dump >&2; exit 3' db`)
@@ -86,7 +105,7 @@ suite('backups on workers with Docker and Podman', { skip }, () => {
     await page.goto(url)
     await page.locator('main', { hasText: 'the backup of db.1 failed' }).waitFor()
     await page.goto(`${origin}/ui/backups`)
-    await page.getByRole('row', { name: /db\.1 .*failed: its data is empty/ }).waitFor()
+    await page.getByRole('row', { name: /db\.1 .*failed its data is empty/ }).waitFor()
     await page.getByRole('row', { name: /cache\.1 .*no backup/ }).waitFor()
     assert.deepEqual(await browser.violations(), [])
     await page.screenshot({ path: 'build/backups.png' })

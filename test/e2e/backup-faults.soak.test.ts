@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { backupSteps } from '../../src/model/objects.js'
+import type { VolumeMoveResponse } from '../../src/routes/schema/local-volumes.js'
 import { BackupLab } from '../lib/backup-lab.js'
 import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
@@ -72,7 +73,10 @@ suite(
           const activity = async () => (await lab.state('db.1', home)).activity
           await lab.cluster.node(home).skepd.request('POST', '/skep/v1/backups/run?name=db')
           // Poll without a pause, because some steps are short.
-          for (let now = ''; backupSteps.findIndex((one) => one === now) < at;) now = await activity()
+          for (let now = ''; backupSteps.findIndex((one) => one === now) < at;) {
+            now = await activity()
+            if (now === 'idle') assert.fail(`the backup has ended early: ${await lab.run('skep backup ls')}`)
+          }
           const startMs = performance.now()
           const repair = await inject(leading)
           await eventually(
@@ -87,6 +91,25 @@ suite(
           await eventually('the end of the run', async () => (await activity()) === 'idle')
         })
       }
+    }
+
+    for (const [victim, inject] of Object.entries(faults)) {
+      test(`a restore outlasts kill -9 of the ${victim}`, async () => {
+        if (victim === 'leader') await moveLeaderAway()
+        const [leading, { skepd }] = [await leader(), lab.cluster.node(home)]
+        await lab.inTask('db', 'touch /d/newer')
+        const started = await skepd.request('POST', '/skep/v1/backups/restore-volumes', {
+          body: { names: ['data'] },
+        })
+        const path = `/skep/v1/volume-moves/${(started.json() as VolumeMoveResponse).id}`
+        const state = async () => ((await skepd.request('GET', path)).json() as VolumeMoveResponse).state
+        await eventually('the copy', async () => (await state()) !== 'checking')
+        const repair = await inject(leading)
+        await repair()
+        await untilAllAreReady()
+        await eventually('the restore', async () => (await state()) === 'done')
+        assert.doesNotMatch(await lab.inTask('db', 'ls /d'), /newer/)
+      })
     }
 
     test('every listed copy was made while the service was stopped', async (t) => {

@@ -12,10 +12,15 @@ import { unpackDebs } from '../lib/packages.js'
 
 const [, database = ''] = /```yaml\n(.*?)```/s.exec(readFileSync('docs/backups.md', 'utf8')) ?? []
 
+/** The application's image inherits this volume, which would count as its data. */
+const noData = '{ type: tmpfs, target: /var/lib/postgresql/data }'
 /** The page's database, and a built application that adds a row for each visit and answers with their number. */
 const composeFile = database
   .replace('    volumes:', '    environment: { POSTGRES_HOST_AUTH_METHOD: trust }\n$&')
-  .replace('services:\n', `$&  web: { build: ., ports: ['8080:80'], stop_signal: SIGKILL }\n`)
+  .replace(
+    'services:\n',
+    `$&  web: { build: ., ports: ['8080:80'], stop_signal: SIGKILL, volumes: [${noData}] }\n`,
+  )
 const page = `#!/bin/sh
 echo
 psql -h db -U postgres -qAt -c 'create table if not exists visits (n serial primary key)' -c 'insert into visits default values' -c 'select count(*) from visits'

@@ -67,7 +67,7 @@ name. NAME can also be the path of a bind mount. Several names of one replica ar
   .action(async (names, { lost = false }, command) => {
     if (lost === names.length > 0) command.error('error: name either volumes or --lost')
     const options = command.optsWithGlobals()
-    process.exitCode = (await (lost ? restoreLost(options) : restore(names, options))) ? 0 : 1
+    process.exitCode = await (lost ? restoreLost(options) : restore(names, options))
   })
 
 volumeCommand

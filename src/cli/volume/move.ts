@@ -29,15 +29,22 @@ interface MoveOptions {
  */
 export async function move(name: string, to: string, { format, ...values }: MoveOptions): Promise<number> {
   const client = new DaemonClient(values.host)
-  let response = values.cancel
+  const response = values.cancel
     ? ((await client.json('POST', `${movesPath}/${encodeURIComponent(name)}/cancel`)) as VolumeMoveResponse)
     : await startMove(client, { name, to, from: values.from, replace: values.replace })
-  const waits = !values.cancel && !values.detach
-  if (waits) {
-    if (format === 'text' && !hasEnded(response)) console.log(outcomeText(response))
-    const show = format === 'text' ? statusLine(process.stdout) : () => undefined
-    response = await watchMove(client, response.id, show)
-  }
+  return followMove(client, response, format, !values.cancel && !values.detach)
+}
+
+/** Prints the progress and the outcome of a move or restore. @returns the exit code. */
+export async function followMove(
+  client: DaemonClient,
+  started: VolumeMoveResponse,
+  format: MoveOptions['format'],
+  waits = true,
+): Promise<number> {
+  if (waits && format === 'text' && !hasEnded(started)) console.log(outcomeText(started))
+  const show = format === 'text' ? statusLine(process.stdout) : () => undefined
+  const response = waits ? await watchMove(client, started.id, show) : started
   const hasFailed = waits && response.state !== 'done'
   if (format === 'json') console.log(JSON.stringify(response, undefined, 2))
   else if (hasFailed) console.error(outcomeText(response))

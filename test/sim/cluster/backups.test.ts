@@ -247,6 +247,18 @@ history('backups follow moves, and restores end under faults', async (shop) => {
   assert.notEqual(shop.home, lost)
 })
 
+history('a slow backup and a slow restore show their progress', async (shop) => {
+  await shop.start([], { 'skep.backup': '@yearly' })
+  await shop.backUp()
+  shop.bucket.isDown = true
+  await shop.request()
+  await shop.until('the backup', () => shop.job?.run?.doneBytes === 4)
+  const id = await shop.restore()
+  await shop.until('the restore', () => shop.view?.volumeMoves.get(id)?.copiedBytes === 5)
+  shop.bucket.isDown = false
+  await shop.settle()
+})
+
 history('schedules run by themselves, and the status notices a backup that hangs', async (shop) => {
   const { cluster, bucket } = shop
   await shop.start([], { 'skep.backup': '0 3 * * *' })

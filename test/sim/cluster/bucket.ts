@@ -62,6 +62,8 @@ export class SimulatedBucket {
           steps--
         ) {
           isTorn ||= writersOf(mounts).length > 0
+          if (verb === 'backup') onOutput?.('{"total_bytes":9,"bytes_done":4}')
+          if (verb === 'restore') onOutput?.('{"total_bytes":9,"bytes_restored":5}')
           await sleep(env, 100, signal)
         }
         if (verb === 'sync') return 0

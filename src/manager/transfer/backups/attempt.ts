@@ -20,7 +20,7 @@ import { withProgress } from './progress.js'
 
 const pollMs = 50
 const beforeTimeoutMs = 3 * 3600_000
-/** The longest wait for built images to reach the leader, and for a stopped replica to run again. */
+/** The longest wait for built images to reach the leader, and for a replica to start. */
 const patienceMs = 120_000
 
 export interface BackupContext {
@@ -133,12 +133,13 @@ export class BackupAttempt {
     // This write succeeds only for the leader that set the holds. So they have lasted for the whole copy.
     await this.#update({ step: 'finishing' }, (tx) => releaseHolds(tx, plan.id))
     // The next replica of the service must not stop before this one is back.
-    await this.#waitAWhile(() => this.#activeTasks(plan).every(isRunning))
+    await this.#waitForReplica(plan)
     return { ...draft, stoppedMs: Math.round(env.monotonicMs() - stoppedAtMs) }
   }
 
   /** A replica that is scaled away needs no preparation, because nothing changes its files. */
   async #runBefore(plan: DataPlan, command: string): Promise<void> {
+    await this.#waitForReplica(plan)
     const isOwn = (task: Task) => task.serviceAnnotations.name === serviceOfUser(plan.id) && isRunning(task)
     const containerId = this.#tasksOn(plan.copies).find(isOwn)?.status.container?.containerId
     if (containerId === undefined && this.#activeTasks(plan).length === 0) return
@@ -201,6 +202,10 @@ export class BackupAttempt {
   #activeTasks({ id, copies }: DataPlan): readonly Task[] {
     const tasks = copies.flatMap((copy) => this.#context.store.view.tasks.by('localVolume', volumeKey(copy)))
     return tasks.filter((task) => userOf(task) === id && isActiveTask(task))
+  }
+
+  #waitForReplica(plan: DataPlan): Promise<void> {
+    return this.#waitAWhile(() => this.#activeTasks(plan).every(isRunning))
   }
 
   async #waitAWhile(condition: () => boolean): Promise<void> {

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { mergePages, Metrics } from '../../../../src/daemon/metrics/index.js'
 import { serviceSeries } from '../../../../src/daemon/metrics/service-series.js'
 import { TaskState } from '../../../../src/model/task-state.js'
-import { aNetwork, aNode, aService, aTask, newObject } from '../../../lib/builders.js'
+import { aCluster, aNetwork, aNode, aService, aTask, newObject } from '../../../lib/builders.js'
 import { instantStore } from '../../../lib/instant-store.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
 import { activeManager, testApp } from '../../routes/fake-backend.js'
@@ -142,6 +142,32 @@ test('a site shows the state of its certificate, the cause of a failure, and the
   assert.deepEqual(text.match(/^skep_site.*/gm), [
     'skep_site_certificate_state{host="a.test",service="web",state="valid",cause="no-proxy"} 1',
     'skep_site_certificate_expiry_timestamp_seconds{host="a.test",service="web"} 4000000000',
+  ])
+})
+
+test('a backup shows its last success, and that it has failed since', async () => {
+  const cluster = aCluster({ backupTarget: { url: '/backups', credentials: '', key: '', image: '' } })
+  const job = {
+    id: '(swarm)',
+    version: 1,
+    createdAtMs: 0,
+    updatedAtMs: 0,
+    scheduledAfterMs: 0,
+    repository: 'swarm',
+    volumes: [],
+    last: { atMs: 3000, bytes: 1 },
+    failure: { error: 'the bucket is full', count: 1 },
+  }
+  const text = await page(({ store }) =>
+    store.restore(2, [
+      { table: 'clusters', object: cluster },
+      { table: 'backups', object: job },
+    ]),
+  )
+  assert.deepEqual(text.match(/^skep_(backup.*"\(swarm|problems.*backup).*/gm), [
+    'skep_backup_last_success_timestamp_seconds{name="(swarm)"} 3',
+    'skep_backup_failing{name="(swarm)"} 1',
+    'skep_problems{kind="backup"} 1',
   ])
 })
 
