@@ -33,7 +33,11 @@ const columns: readonly Column<BackupState>[] = [
     cell: ({ lastSuccessAt: time }) =>
       time === undefined ? 'never' : <time dateTime={time}>{ago(time, now.value)}</time>,
   },
-  { title: 'Size', kind: 'unbroken', cell: ({ sizeBytes }) => (sizeBytes === undefined ? '' : bytes(sizeBytes)) },
+  {
+    title: 'Size',
+    kind: 'unbroken',
+    cell: ({ sizeBytes }) => (sizeBytes === undefined ? '' : bytes(sizeBytes)),
+  },
   {
     title: 'Status',
     cell: (backup) => {
