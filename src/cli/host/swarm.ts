@@ -6,6 +6,7 @@ import { systemEnv } from '../../env/system.js'
 import { errorText } from '../../model/errors.js'
 import { parseHostPort } from '../../node/cluster-port/addresses.js'
 import type { NodeResponse, SwarmState } from '../../routes/schema/types.js'
+import { printable } from '../../store/audit.js'
 
 /** The label of a node that says how `ssh` reaches it. */
 export const sshLabel = 'skep.ssh'
@@ -36,8 +37,11 @@ export interface SwarmInventory {
   readonly problems: readonly string[]
 }
 
-/** @throws the errors of `DaemonClient`, also if the daemon is not a manager. */
-export async function examineSwarm(manager: DaemonClient): Promise<SwarmInventory> {
+/**
+ * Reads the nodes and the problems. Workers choose some of these texts, so it makes them safe for a terminal.
+ * @throws the errors of `DaemonClient`, also if the daemon is not a manager.
+ */
+export async function examineSwarm(manager: Pick<DaemonClient, 'json'>): Promise<SwarmInventory> {
   const get = (path: string) => manager.json('GET', path, { signal: AbortSignal.timeout(waitTimeoutMs) })
   const { versions, problems } = (await get('/skep/v1/status')) as SwarmState
   const nodes = ((await get('/nodes')) as readonly NodeResponse[]).map((node): NodeInventory => {
@@ -47,17 +51,17 @@ export async function examineSwarm(manager: DaemonClient): Promise<SwarmInventor
     const ip = [managerIp, Status.Addr].find((text = '') => isIP(text) !== 0) ?? ''
     return {
       id,
-      hostname,
+      hostname: printable(hostname),
       role: roleOf(node),
       isUp:
         Status.State === 'ready' && (Spec.Role === 'worker' || ManagerStatus?.Reachability === 'reachable'),
       ip,
       managerAddr: ManagerStatus?.Addr,
-      release: versions.builds.find(({ hostnames }) => hostnames.includes(hostname))?.release ?? '',
+      release: printable(versions.builds.find(({ hostnames }) => hostnames.includes(hostname))?.release ?? ''),
       destination: Spec.Labels?.[sshLabel] ?? `root@${isIP(ip) === 6 ? `[${ip}]` : ip}`,
     }
   })
-  return { nodes, problems: problems.map(({ text }) => text) }
+  return { nodes, problems: problems.map(({ text }) => printable(text)) }
 }
 
 function roleOf({ Spec, Description, ManagerStatus }: NodeResponse): NodeInventory['role'] {

@@ -7,7 +7,7 @@ import { managerIpOf, planAdd, type AddInput } from '../../../src/cli/host/add-p
 import { parseFacts, type HostInventory } from '../../../src/cli/host/facts.js'
 import { compareReleases, packagesAmong } from '../../../src/cli/host/packages.js'
 import { isDestination, SshHost } from '../../../src/cli/host/ssh-host.js'
-import type { NodeInventory } from '../../../src/cli/host/swarm.js'
+import { examineSwarm, type NodeInventory } from '../../../src/cli/host/swarm.js'
 import { lackAfter, planUpgrade } from '../../../src/cli/host/upgrade-plan.js'
 import { createContext, findEndpoint, hasContext } from '../../../src/client/endpoint.js'
 
@@ -266,6 +266,15 @@ describe('a hostile host', () => {
       for (const value of ['1;reboot', '$(id)', '\u001b[2J', '1'.repeat(300)])
         assert.throws(() => parseFacts('h1', reply({ [name]: value })), new RegExp(`malformed: /${name} `))
     assert.throws(() => parseFacts('h1', ''), /malformed/)
+  })
+
+  test('cannot add a line to a plan as a worker', async () => {
+    const text = 'a\n\u001b[2J'
+    const status = { versions: { builds: [{ release: text, hostnames: [text] }] }, problems: [{ text }] }
+    const worker = { ID: 'id1', Spec: { Role: 'worker' }, Description: { Hostname: text }, Status: { Addr: text } }
+    const { nodes, problems } = await examineSwarm({ json: (_, path) => Promise.resolve(path === '/nodes' ? [worker] : status) })
+    const texts = nodes.flatMap(({ hostname, release, ip }) => [hostname, release, ip])
+    assert.deepEqual([...texts, ...problems], ['a??[2J', 'a??[2J', '', 'a??[2J'])
   })
 
   test('cannot be named so that ssh reads an option', () => {
