@@ -113,7 +113,9 @@ describe('from empty servers to a running site', { skip }, () => {
 
   step("on a host in Docker's swarm mode, a manager only installs its own package", async () => {
     const host = await lab.boot()
-    await host.run('apt-get update; apt-get install --yes docker.io docker-cli; docker swarm init')
+    await host.run(
+      'apt-get update; apt-get install --yes docker.io; command -v docker || apt-get install --yes docker-cli; docker swarm init',
+    )
     const output = await lab.host(2).run('skep host add --yes root@10.201.0.4')
     assert.match(output, /install \/var\/cache\/skep\/skep_[^]*"skep migrate"/)
     assert.match(await host.run('docker node ls; skep --version'), /Leader[^]*skep version/)

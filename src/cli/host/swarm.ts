@@ -57,7 +57,9 @@ export async function examineSwarm(manager: Pick<DaemonClient, 'json'>): Promise
         Status.State === 'ready' && (Spec.Role === 'worker' || ManagerStatus?.Reachability === 'reachable'),
       ip,
       managerAddr: ManagerStatus?.Addr,
-      release: printable(versions.builds.find(({ hostnames }) => hostnames.includes(hostname))?.release ?? ''),
+      release: printable(
+        versions.builds.find(({ hostnames }) => hostnames.includes(hostname))?.release ?? '',
+      ),
       destination: Spec.Labels?.[sshLabel] ?? `root@${isIP(ip) === 6 ? `[${ip}]` : ip}`,
     }
   })

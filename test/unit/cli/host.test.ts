@@ -271,8 +271,15 @@ describe('a hostile host', () => {
   test('cannot add a line to a plan as a worker', async () => {
     const text = 'a\n\u001b[2J'
     const status = { versions: { builds: [{ release: text, hostnames: [text] }] }, problems: [{ text }] }
-    const worker = { ID: 'id1', Spec: { Role: 'worker' }, Description: { Hostname: text }, Status: { Addr: text } }
-    const { nodes, problems } = await examineSwarm({ json: (_, path) => Promise.resolve(path === '/nodes' ? [worker] : status) })
+    const worker = {
+      ID: 'id1',
+      Spec: { Role: 'worker' },
+      Description: { Hostname: text },
+      Status: { Addr: text },
+    }
+    const { nodes, problems } = await examineSwarm({
+      json: (_, path) => Promise.resolve(path === '/nodes' ? [worker] : status),
+    })
     const texts = nodes.flatMap(({ hostname, release, ip }) => [hostname, release, ip])
     assert.deepEqual([...texts, ...problems], ['a??[2J', 'a??[2J', '', 'a??[2J'])
   })
