@@ -13,6 +13,7 @@ export const imageFlags = {
 } as const
 
 const registryHost = '10.201.0.1:5000'
+const firstDeployments = 3
 const redeployments = 5
 const workers = [2, 3]
 
@@ -21,6 +22,8 @@ interface Sample {
   /** The most that one worker has received on its link, with all other traffic. */
   readonly receivedMb: number
 }
+
+type Round = readonly [skep: Sample, registry: Sample]
 
 /** One way to get a project's image to three nodes. */
 class Contender {
@@ -104,25 +107,30 @@ export async function measureImages(
     for (const contender of [skep, other]) {
       await contender.createProject(1)
       await contender.deploy()
-      await contender.createProject(Number(flags['image-mb']))
     }
-    await lab.on(1, 'stack rm skep registry')
-    for (const node of [1, ...workers])
-      await eventually('the tasks to end', async () => (await lab.on(node, 'ps -aq')) === '')
-    const rounds: (readonly [skep: Sample, registry: Sample])[] = []
+    const first: Round[] = []
+    const later: Round[] = []
     const growth = await growthMb(
       lab.cluster.nodes.map(({ skepd }) => skepd.pid),
       async () => {
-        while (rounds.length <= redeployments) rounds.push([await skep.deploy(), await other.deploy()])
+        while (first.length < firstDeployments) {
+          await lab.on(1, 'stack rm skep registry')
+          for (const node of [1, ...workers])
+            await eventually('the tasks to end', async () => (await lab.on(node, 'ps -aq')) === '')
+          // Another size makes the builder run the step again.
+          for (const contender of [skep, other])
+            await contender.createProject(Number(flags['image-mb']) + first.length)
+          first.push([await skep.deploy(), await other.deploy()])
+        }
+        while (later.length < redeployments) later.push([await skep.deploy(), await other.deploy()])
       },
     )
-    const compare = (name: string, samples: typeof rounds, timesDockerd: number) => {
+    const compare = (name: string, samples: readonly Round[], timesDockerd: number) => {
       const medianMs = (at: 0 | 1) => 1000 * median(samples.map((pair) => pair[at].seconds))
       const figures = { skepd: medianMs(0), dockerd: { registry: medianMs(1) } }
       onRow({ name, unit: 'ms', lessIsBetter: true, goal: { timesDockerd }, ...figures })
     }
-    const later = rounds.slice(1)
-    compare('first deployment, beside a registry', rounds.slice(0, 1), 1 / 1.2)
+    compare('first deployment, beside a registry', first, 1 / 1.2)
     compare('one changed line, beside a registry', later, 1)
     onRow(
       below(2, 'one changed line, most to one node', 'MB', Math.max(...later.map(([own]) => own.receivedMb))),
