@@ -216,8 +216,9 @@ test('the examples of the API work when they are pasted into a shell in their or
     }
     if (id === 'ImageUpload') {
       // The simulated engine takes only images without layers.
-      const files = `echo '{"rootfs":{"diff_ids":[]}}' >config; echo '[{"Config":"config"}]' >manifest.json`
-      return [one.skepd, id, [/docker save .*/, `${files}; tar -cf image.tar config manifest.json`]]
+      const config = `${'0'.repeat(64)}.json`
+      const files = `echo '{"rootfs":{"diff_ids":[]}}' >${config}; echo '[{"Config":"${config}","Layers":[]}]' >manifest.json`
+      return [one.skepd, id, [/docker save .*/, `${files}; tar -cf image.tar ${config} manifest.json`]]
     }
     if (id !== 'SwarmJoin') return [one.skepd, id, ['0.0.0.0:2377', one.clusterAddr]]
     // The join example is the only one that needs values from another machine.
