@@ -18,7 +18,7 @@ FROM ${RUNTIME_IMAGE}
 WORKDIR /opt/skep
 COPY --from=build /opt/skep/node_modules node_modules
 COPY --from=build /opt/skep/dist/bin dist/bin
-COPY package.json LICENSE ./
+COPY package.json LICENSE NOTICE ./
 COPY openapi openapi
 COPY scripts/compose-swarm.mjs scripts/
 RUN mkdir -p /usr/local/bin /var/lib/skep \

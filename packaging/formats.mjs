@@ -42,7 +42,7 @@ export function buildDeb({ root, out, version, architecture }) {
     Package: 'skep',
     Version: ownVersion,
     Architecture: architecture.debian,
-    Maintainer: 'The Skep authors <skep@localhost>',
+    Maintainer: 'The Skep authors',
     'Installed-Size': kib,
     Depends: `passwd, ${libraryPackages(root)}`,
     Recommends: 'conntrack, iproute2, nftables',

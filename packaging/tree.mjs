@@ -43,7 +43,7 @@ export function makeTree(root, { version, date, tarball, runtime }) {
   move(join(skep, 'packaging/systemd/skepd.service'), join(usr, 'lib/systemd/system/skepd.service'))
   move(join(skep, 'packaging/systemd/skepd.json'), join(root, 'etc/skep/skepd.json'))
   rmSync(join(skep, 'packaging'), { recursive: true })
-  const licences = ['LICENSE', runtime.licence, join(skep, 'dist/bin/LICENCES')]
+  const licences = ['NOTICE', 'LICENSE', runtime.licence, join(skep, 'dist/bin/LICENCES')]
   const texts = licences.filter((path) => path !== undefined).map((path) => readFileSync(path, 'utf8'))
   write(join(share, 'doc/skep/copyright'), texts.join('\n'))
   const description = JSON.parse(readFileSync(join(skep, 'package.json'), 'utf8'))

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 
 /**
- * Collects the licences of bundled packages, which must be distributed with their code.
+ * Collects the licences of bundled packages and of the Compose schema, which must be distributed with their code.
  * @param {readonly string[]} files the bundled files, including our own
  * @returns {string} one text, sorted by package name
  */
@@ -13,5 +13,6 @@ export function licencesOf(files) {
     const text = file === undefined ? '' : `\n${readFileSync(`${folder}/${file}`, 'utf8')}`
     return `${name} ${version}: ${license}\n${text}`
   })
-  return texts.join(`\n${'-'.repeat(80)}\n`)
+  const schema = `compose-spec.json: Apache-2.0\n\n${readFileSync('src/cli/compose/compose-spec.LICENSE', 'utf8')}`
+  return [...texts, schema].join(`\n${'-'.repeat(80)}\n`)
 }
