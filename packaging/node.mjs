@@ -2,8 +2,9 @@
 import { execFileSync } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { arch, env, execPath } from 'node:process'
+import { env, execPath } from 'node:process'
 
+const { version, integrity } = JSON.parse(readFileSync('packaging/node.json', 'utf8'))
 const addonFile = 'build/Release/better_sqlite3.node'
 const addonPackage = 'node_modules/better-sqlite3'
 
@@ -20,15 +21,15 @@ export const runningNode = () => ({ node: execPath, addon: join(addonPackage, ad
 /**
  * Downloads the Node.js version in `node.json` from the npm registry. These are the nodejs.org builds, which run on any
  * recent distribution. Distributions' own builds need their own libraries, and many are too old.
+ * @param {string} arch of Node.js. For another one than this machine's, `CC` and `CXX` must name cross compilers.
  * @returns {Runtime}
  */
-export function pinnedNode() {
-  const { version, integrity } = JSON.parse(readFileSync('packaging/node.json', 'utf8'))
+export function pinnedNode(arch = process.arch) {
   const addonVersion = JSON.parse(readFileSync(`${addonPackage}/package.json`, 'utf8')).version
   const folder = resolve(`build/node-${version}-${arch}`)
   const addon = join(folder, `better-sqlite3-${addonVersion}`)
   if (!existsSync(folder)) download(`node-linux-${arch}@${version}`, integrity[arch], folder)
-  if (!existsSync(addon)) compileAddon(folder, addon)
+  if (!existsSync(addon)) compileAddon(folder, addon, arch)
   return {
     node: join(folder, 'bin/node'),
     addon: join(addon, addonFile),
@@ -58,11 +59,12 @@ function download(name, integrity, folder) {
 }
 
 /**
- * Runs the addon's own install script with that Node.js.
+ * Runs the addon's own install script for that Node.js.
  * @param {string} node folder with `bin` and `include`
  * @param {string} folder appears when it is complete
+ * @param {string} arch
  */
-function compileAddon(node, folder) {
+function compileAddon(node, folder, arch) {
   const part = `${folder}.part`
   rmSync(part, { recursive: true, force: true })
   cpSync(addonPackage, part, {
@@ -74,7 +76,7 @@ function compileAddon(node, folder) {
     cwd: part,
     // Standard output lists only the packages.
     stdio: ['ignore', process.stderr, process.stderr],
-    env: { ...env, PATH: `${node}/bin:${env.PATH ?? ''}`, npm_config_nodedir: node },
+    env: { ...env, npm_config_nodedir: node, npm_config_target: version, npm_config_arch: arch },
   })
   renameSync(part, folder)
 }

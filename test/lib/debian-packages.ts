@@ -18,8 +18,10 @@ part=$PWD
 mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' | grep /debian/ | head -n 1)
 keys=/usr/share/keyrings/debian-archive-keyring.gpg
 echo "deb [signed-by=$keys] \${mirror:-http://deb.debian.org/debian} $2 main" >sources.list
+architecture=\${5:-$(dpkg --print-architecture)}
 fetch() {
-  apt-get -q -y -o Dir::State="$part" -o Dir::State::status="$part/status" -o Dir::Cache="$part" \
+  apt-get -q -y -o APT::Architecture="$architecture" -o APT::Architectures="$architecture" \
+    -o Dir::State="$part" -o Dir::State::status="$part/status" -o Dir::Cache="$part" \
     -o Dir::Etc::sourcelist="$part/sources.list" -o Dir::Etc::sourceparts=/dev/null \
     -o Dir::Etc::preferencesparts=/dev/null -o APT::Sandbox::User=root -o APT::Install-Recommends=false \
     -o Acquire::Languages=none -o Acquire::Check-Valid-Until=false "$@"
@@ -42,6 +44,8 @@ export interface DebianPackages {
   readonly packages: readonly string[]
   /** Packages to unpack without their dependencies. */
   readonly alone?: readonly string[]
+  /** Debian's name, such as `arm64`. Default: this machine's. */
+  readonly architecture?: string
 }
 
 /**
@@ -49,10 +53,10 @@ export interface DebianPackages {
  * @returns that folder, which all test processes share and keep.
  * @throws when the packages cannot be fetched.
  */
-export function unpackDebian(name: string, { suite, packages, alone = [] }: DebianPackages): string {
+export function unpackDebian(name: string, { suite, packages, alone = [], architecture = '' }: DebianPackages): string {
   const folder = join(cacheFolder(), `${name}-${suite}`)
   if (existsSync(folder)) return folder
-  const args = [folder, suite, packages.join(' '), alone.join(' ')]
+  const args = [folder, suite, packages.join(' '), alone.join(' '), architecture]
   const done = spawnSync(...online('flock', `${folder}.lock`, 'sh', '-euc', script, 'sh', ...args), {
     encoding: 'utf8',
     env: { ...process.env, LC_ALL: 'C' },

@@ -12,6 +12,7 @@ import { online } from './sandbox.js'
  * `current-tools`: the newest `nft`, `ip`, `iptables` and `conntrack`;
  * `debian`: a Debian of its own, with systemd; `apt`, `conda`: packages of Debian 12 and of conda-forge; `dnsmasq`: a DNS server;
  * `schedstat`: the processor time of a thread; `accounting`: the kernel's records of ended processes;
+ * `nfs`: the kernel's NFS client and server; `arm64`: an emulator and a cross compiler;
  * `musl`, `python`, `go`, `java`, `rust`: their tools.
  */
 export type Need =
@@ -26,6 +27,8 @@ export type Need =
   | 'registry'
   | 'wireguard'
   | 'sctp'
+  | 'nfs'
+  | 'arm64'
   | 'schedstat'
   | 'accounting'
   | 'prometheus'
@@ -85,6 +88,22 @@ function lacking(need: Need): string | undefined {
       return without('docker')
     case 'sctp':
       return existsSync('/proc/net/sctp') ? undefined : 'the kernel module sctp'
+    case 'nfs':
+      return existsSync('/proc/fs/nfsfs') && existsSync('/proc/fs/nfsd')
+        ? without('rpc.nfsd', 'rpc.mountd', 'exportfs', 'mount.nfs')
+        : 'the kernel modules nfs and nfsd'
+    case 'arm64':
+      return process.getuid?.() === 0
+        ? without(
+            'qemu-system-aarch64',
+            'aarch64-linux-gnu-g++',
+            'apt-get',
+            'mkfs.ext4',
+            'depmod',
+            'cpio',
+            'xz',
+          )
+        : 'root'
     case 'schedstat':
       return existsSync('/proc/thread-self/schedstat') ? undefined : '/proc/thread-self/schedstat not found'
     case 'accounting':

@@ -1,0 +1,94 @@
+// A kernel without NFS skips this file. `e2e/arm64` runs it on Debian's kernel.
+import assert from 'node:assert/strict'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { TestCluster } from '../lib/cluster.js'
+import { eventually } from '../lib/eventually.js'
+import { Hosts } from '../lib/hosts.js'
+import { needs } from '../lib/needs.js'
+
+/** Exports the folder $1 with the kernel's server. Its short lease frees the files of a lost client soon. */
+const serve = `
+mount -t tmpfs tmpfs /var/lib/nfs
+mkdir /var/lib/nfs/v4recovery
+touch /var/lib/nfs/etab
+mount -t nfsd nfsd /proc/fs/nfsd
+exportfs -i -o rw,no_root_squash,no_subtree_check,fsid=0 "10.201.0.0/24:$1"
+rpc.mountd --no-nfs-version 3
+rpc.nfsd --no-nfs-version 3 --lease-time 10 --grace-time 10 2
+`
+
+/** Adds its node to a file in each mount, and then serves the files. */
+const program = `
+for folder in /volume /bind; do echo "$NODE" >>$folder/writers-\${folder#/}; done
+exec httpd -f -h /volume
+`
+
+test('a service with its data on an NFS server', { skip: needs('engine', 'nftables', 'nfs') }, async (t) => {
+  const exported = mkdtempSync(join(tmpdir(), 'skep-nfs-'))
+  const hosts = await Hosts.create([{ engine: 'docker' }, { engine: 'docker' }])
+  let cluster: TestCluster | undefined
+  t.after(async () => {
+    for (const { skepd } of cluster?.nodes ?? []) t.diagnostic(skepd.log().slice(-3000))
+    await cluster?.stop()
+    await hosts.stop()
+    rmSync(exported, { recursive: true })
+  })
+  await hosts.outside.exec('sh', '-euc', serve, 'sh', exported)
+  for (const host of hosts.all) await host.exec('mount', '-t', 'nfs4', '10.201.0.254:/', '/mnt')
+  await hosts.startEngines()
+  cluster = await TestCluster.start(2, [], {
+    sites: hosts.all,
+    engines: hosts.all.map(({ socketPath }) => `unix://${socketPath}`),
+    port: 2377,
+  })
+  await cluster.init()
+  await cluster.join(2, 'worker')
+  const { docker } = cluster.node(1)
+  const containersAt = (host: number) => hosts.host(host).docker.ok('ps --quiet --filter name=files')
+  /** Waits until the published port of host 1 shows that the tasks ran on these nodes, in this order. */
+  const assertWriters = async (...nodes: readonly string[]) => {
+    const expected = nodes.map((node) => `${node}\n`).join('')
+    const get = ['busybox', 'wget', '-qO-', 'http://10.201.0.1:8080/writers-volume'] as const
+    await eventually(nodes.join(), async () => (await hosts.outside.exec(...get)) === expected)
+    for (const mount of ['volume', 'bind'])
+      assert.equal(readFileSync(join(exported, `writers-${mount}`), 'utf8'), expected)
+  }
+
+  await t.test('starts, and is reached by its published port and its name', async () => {
+    const options = ['type=nfs4', 'device=:/', 'o=addr=10.201.0.254'].map((one) => `volume-opt=${one}`)
+    await docker.ok('network create --driver overlay shop')
+    await docker.ok('node update --availability pause node-1')
+    const flags = [
+      'service create --quiet --no-resolve-image --name files --network shop --publish 8080:80 --stop-signal KILL',
+      `--env NODE={{.Node.Hostname}} --mount src=files,dst=/volume,${options.join()}`,
+      '--mount type=bind,src=/mnt,dst=/bind busybox sh -c',
+    ]
+    const { code, stderr } = await docker.run([...flags.join(' ').split(' '), program])
+    assert.equal(code, 0, stderr)
+    await docker.ok('node update --availability active node-1')
+    await assertWriters('node-2')
+    const inTask = (line: string) =>
+      containersAt(2).then((id) => hosts.host(2).docker.ok(`exec ${id.trim()} ${line}`))
+    assert.equal(await inTask('wget -qO- http://files/writers-volume'), 'node-2\n')
+    assert.match(await inTask('cat /proc/mounts'), /^\S+ \/volume nfs4 /m)
+  })
+
+  await t.test('fails over with its data when its node is cut off', async () => {
+    hosts.host(2).unplug()
+    await assertWriters('node-2', 'node-1')
+  })
+
+  await t.test('stops its old task when that node returns', async () => {
+    hosts.host(2).plug()
+    await eventually('the old task to stop', async () => (await containersAt(2)) === '')
+    await assertWriters('node-2', 'node-1')
+  })
+
+  await t.test('moves back when its new node is drained', async () => {
+    await docker.ok('node update --availability drain node-1')
+    await assertWriters('node-2', 'node-1', 'node-2')
+  })
+})
