@@ -2,7 +2,7 @@ import { latestClusterVersion } from './cluster-version.js'
 
 /**
  * Builds of different epochs share no data, no backups and no swarm. All lower epochs belong to development builds.
- * Until the first release, raise it if a change would make this build misread what earlier builds wrote or send.
+ * Never raise it, because no swarm could upgrade. Raise `latestClusterVersion` instead.
  */
 export const epoch = 6
 

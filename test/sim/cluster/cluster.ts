@@ -61,8 +61,10 @@ export class Cluster {
     }
   }
 
-  add(build: Build): Machine {
-    const machine = new Machine(this.world, this.network, this.machines.length + 1, build)
+  add(build: Build, place?: Pick<Machine, 'name' | 'address'>): Machine {
+    const number = this.machines.length + 1
+    place ??= { name: `host${number}`, address: `192.168.0.${number}` }
+    const machine = new Machine(this.world, this.network, place, build)
     machine.clockErrorMs = this.#skippedMs
     machine.onEnding = () => this.observe()
     machine.csiPlugin = this.storage?.install(machine)

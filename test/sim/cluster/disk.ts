@@ -51,6 +51,13 @@ export class SimulatedDisk {
     return this.#names.has(path)
   }
 
+  /** Adds a file and its folders. The text of a database comes from `dumpDatabase`. */
+  put(path: string, text: string): void {
+    if (dirname(path) !== '/' && !this.has(dirname(path))) this.put(dirname(path), '')
+    Object.assign(this.#inode(path), { text, synced: text })
+    this.#sync()
+  }
+
   /** Deletes the files in a folder, as a user might. */
   delete(folder: string): void {
     for (const name of this.#names.keys())

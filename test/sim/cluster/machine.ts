@@ -17,8 +17,8 @@ import { SimulatedDisk } from './disk.js'
 import type { SimulatedNetwork } from './network.js'
 import type { Life, World } from './world.js'
 
-const dataRoot = '/data'
-const epochMs = Date.UTC(2026, 0, 1)
+export const dataRoot = '/data'
+export const epochMs = Date.UTC(2026, 0, 1)
 const never = new Promise<never>(() => undefined)
 
 interface Process {
@@ -50,9 +50,9 @@ export class Machine {
   readonly #network: SimulatedNetwork
   #process: Process | undefined
 
-  constructor(world: World, network: SimulatedNetwork, number: number, build: Build) {
-    this.name = `host${number}`
-    this.address = `192.168.0.${number}`
+  constructor(world: World, network: SimulatedNetwork, { name, address }: Pick<Machine, 'name' | 'address'>, build: Build) {
+    this.name = name
+    this.address = address
     this.build = build
     this.#world = world
     this.#network = network
