@@ -178,7 +178,10 @@ export class DockerExecutor implements Executor {
         })
       }),
     )
-    if (nodeId === undefined && !signal.aborted) await this.#tmpfs.unmount()
+    if (nodeId === undefined && !signal.aborted) {
+      await this.#tmpfs.unmount()
+      await this.#host.logLimits.removeProbe()
+    }
     return former.length
   }
 

@@ -76,6 +76,11 @@ export class LogLimits {
     return LogConfig === undefined ? body : { ...body, HostConfig: { ...body.HostConfig, LogConfig } }
   }
 
+  /** Removes the container that shows the defaults. It remains if skepd ends during a probe. */
+  async removeProbe(): Promise<void> {
+    await tolerating([404], this.#api.removeContainer(this.#probeName))
+  }
+
   async #defaults(image: string): Promise<LogDefaults> {
     // The defaults change only when the engine restarts, which breaks its stream of events.
     const { breaks } = this.#events
@@ -88,14 +93,13 @@ export class LogLimits {
 
   /** The container never starts. Its fixed name lets the next attempt remove one that a crash has left. */
   async #probe(Image: string, signal: AbortSignal): Promise<LogDefaults> {
-    const remove = () => tolerating([404], this.#api.removeContainer(this.#probeName))
-    await remove()
+    await this.removeProbe()
     try {
       const body = { Image, Cmd: ['true'], HostConfig: { NetworkMode: 'none' } }
       const id = await this.#api.createContainer(this.#probeName, body, signal)
       return (await this.#api.inspectContainer(id, signal)).HostConfig?.LogConfig ?? {}
     } finally {
-      await remove()
+      await this.removeProbe()
     }
   }
 }
