@@ -62,7 +62,9 @@ test('records the data of a manager and a worker that were killed', { skip }, as
   await Promise.all([pebble.start(hosts), importAppImage(hosts.host(1).socketPath, 'traefik')])
   await pebble.setRecords({ 'shop.test': [hosts.host(1).address] })
   await cluster.init(1, ['--autolock'])
-  await lab.run(`skep http on --email ops@example.org --acme ${pebble.directory} --image traefik --replicas 1`)
+  await lab.run(
+    `skep http on --email ops@example.org --acme ${pebble.directory} --image traefik --replicas 1`,
+  )
   await cluster.join(2, 'worker')
   await useFeatures(lab)
 

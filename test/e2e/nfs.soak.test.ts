@@ -29,21 +29,22 @@ exec httpd -f -h /volume
 test('a service with its data on an NFS server', { skip: needs('engine', 'nftables', 'nfs') }, async (t) => {
   const exported = mkdtempSync(join(tmpdir(), 'skep-nfs-'))
   const hosts = await Hosts.create([{ engine: 'docker' }, { engine: 'docker' }])
-  let cluster: TestCluster | undefined
+  const started: { cluster?: TestCluster } = {}
   t.after(async () => {
-    for (const { skepd } of cluster?.nodes ?? []) t.diagnostic(skepd.log().slice(-3000))
-    await cluster?.stop()
+    for (const { skepd } of started.cluster?.nodes ?? []) t.diagnostic(skepd.log().slice(-3000))
+    await started.cluster?.stop()
     await hosts.stop()
     rmSync(exported, { recursive: true })
   })
   await hosts.outside.exec('sh', '-euc', serve, 'sh', exported)
   for (const host of hosts.all) await host.exec('mount', '-t', 'nfs4', '10.201.0.254:/', '/mnt')
   await hosts.startEngines()
-  cluster = await TestCluster.start(2, [], {
+  const cluster = await TestCluster.start(2, [], {
     sites: hosts.all,
     engines: hosts.all.map(({ socketPath }) => `unix://${socketPath}`),
     port: 2377,
   })
+  started.cluster = cluster
   await cluster.init()
   await cluster.join(2, 'worker')
   const { docker } = cluster.node(1)

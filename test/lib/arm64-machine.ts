@@ -102,13 +102,17 @@ export class Arm64Machine {
     // With `-icount`, the guest's clock follows its instructions, so that it seems slow but never overloaded.
     const machine = '-M virt -cpu cortex-a72 -smp 1 -m 4G -accel tcg,tb-size=1024 -icount shift=0'
     const devices = '-nic none -display none -monitor none -serial chardev:console -no-reboot'
+    const options = {
+      chardev: `stdio,id=console,logfile=${join(cacheFolder(), 'arm64-console.log')}`,
+      kernel: join(folder, 'kernel'),
+      initrd: join(folder, 'initrd'),
+      append: 'console=ttyAMA0 quiet panic=-1 mitigations=off norandmaps',
+      drive: `file=${join(folder, 'disk')},format=raw,if=virtio,snapshot=on`,
+      virtfs: 'local,mount_tag=project,path=.,security_model=none,readonly=on,multidevs=remap',
+    }
     const line = [
       ...`--pdeathsig KILL qemu-system-aarch64 ${machine} ${devices}`.split(' '),
-      ...['-chardev', `stdio,id=console,logfile=${join(cacheFolder(), 'arm64-console.log')}`],
-      ...['-kernel', join(folder, 'kernel'), '-initrd', join(folder, 'initrd')],
-      ...['-append', 'console=ttyAMA0 quiet panic=-1 mitigations=off norandmaps'],
-      ...['-drive', `file=${join(folder, 'disk')},format=raw,if=virtio,snapshot=on`],
-      ...['-virtfs', 'local,mount_tag=project,path=.,security_model=none,readonly=on,multidevs=remap'],
+      ...Object.entries(options).flatMap(([name, value]) => [`-${name}`, value]),
     ]
     this.#qemu = new DaemonProcess('qemu', 'setpriv', line, process.env, 'pipe')
   }

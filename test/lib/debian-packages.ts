@@ -53,7 +53,10 @@ export interface DebianPackages {
  * @returns that folder, which all test processes share and keep.
  * @throws when the packages cannot be fetched.
  */
-export function unpackDebian(name: string, { suite, packages, alone = [], architecture = '' }: DebianPackages): string {
+export function unpackDebian(
+  name: string,
+  { suite, packages, alone = [], architecture = '' }: DebianPackages,
+): string {
   const folder = join(cacheFolder(), `${name}-${suite}`)
   if (existsSync(folder)) return folder
   const args = [folder, suite, packages.join(' '), alone.join(' '), architecture]

@@ -1,5 +1,4 @@
 // The data that the first release of each cluster version wrote. `e2e/freeze` records it.
-import { execFileSync } from 'node:child_process'
 import { readdirSync } from 'node:fs'
 
 const folder = 'test/unit/schema'
@@ -13,10 +12,6 @@ export const recordingOf = (clusterVersion: number): string => `${folder}/versio
 /** The cluster versions that have a recording, and therefore must not change. */
 export const frozenVersions = (): readonly number[] =>
   readdirSync(folder).flatMap((name) => /^version-(\d+)\.tar\.gz$/.exec(name)?.slice(1).map(Number) ?? [])
-
-/** Returns one text file of a recording. */
-export const recordedText = (clusterVersion: number, name: string): string =>
-  execFileSync('tar', ['-xzOf', recordingOf(clusterVersion), `./${name}`], { encoding: 'utf8' })
 
 /** The content of `swarm.json`. */
 export interface RecordedSwarm {

@@ -50,7 +50,12 @@ export class Machine {
   readonly #network: SimulatedNetwork
   #process: Process | undefined
 
-  constructor(world: World, network: SimulatedNetwork, { name, address }: Pick<Machine, 'name' | 'address'>, build: Build) {
+  constructor(
+    world: World,
+    network: SimulatedNetwork,
+    { name, address }: Pick<Machine, 'name' | 'address'>,
+    build: Build,
+  ) {
     this.name = name
     this.address = address
     this.build = build
