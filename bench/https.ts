@@ -9,8 +9,9 @@ import { unpackDebs } from '../test/lib/packages.js'
 import { removeFolder } from '../test/lib/remove-folder.js'
 import { above, quantile, type Row } from './lib/table.js'
 
-const rounds = 5
-const seconds = 3
+/** Many short rounds, because the speed of a shared machine changes within seconds. */
+const rounds = 27
+const seconds = 1
 const ports = { skep: 443, manual: 8443 }
 
 /**
