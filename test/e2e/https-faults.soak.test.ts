@@ -73,10 +73,10 @@ describe(
           await bed.swarm.skepd(leader).kill()
           await eventually('the renewal', () => bed.pebble.counts.certificates === count)
           await bed.swarm.skepd(leader).restart()
-          await eventually(
-            'the new certificate',
-            async () => (await certificate()).serialNumber !== serialNumber,
-          )
+          await eventually('the new certificate at both proxies', async () => {
+            const served = await Promise.all(Array.from({ length: 8 }, certificate))
+            return served.every((one) => one.serialNumber !== serialNumber)
+          })
           assert.deepEqual(bed.pebble.counts, { orders: count, validations: count, certificates: count })
         }
       } finally {
