@@ -92,6 +92,7 @@ export class SimulatedBucket {
         } else if (verb === 'rewrite') {
           snapshots.push({ ...find(args.at(-1)), id, host })
           this.onPublish(find(id))
+          onOutput?.(`saved new snapshot ${id}`)
         } else if (verb === 'snapshots') onOutput?.(JSON.stringify(this.published(path)))
         else if (verb === 'restore' && option('--include') === '/state') {
           env.files.makeFolder('/data/swarm/state')

@@ -14,7 +14,9 @@ import { targetFolder, type RunCommand } from './container.js'
  */
 const [draftHost, publishedHost] = ['unfinished', 'skep']
 const retention = '--keep-within 48h --keep-daily 7 --keep-weekly 4 --keep-monthly 6'
-const exitCodes = { noRepository: 10, locked: 11, wrongPassword: 12 } as const
+const exitCodes = { incomplete: 3, noRepository: 10, locked: 11, wrongPassword: 12 } as const
+/** The error lines of a copy that lacks only files that were deleted meanwhile. */
+const harmless = /: no such file or directory"\},"during":"\w+",|^\{"message_type":"exit_error","code":3,/
 /** restic retries a request for 15 minutes, with growing pauses. Skep gives up at a pause of this many seconds. */
 const patience = { brief: 2, usual: 20 } as const
 
@@ -86,7 +88,7 @@ export class Restic {
   }
 
   /**
-   * Saves a draft. It fails if a file is unreadable.
+   * Saves a draft. It fails if a file is unreadable, unless it is gone.
    * @param paths must be absolute, or restic drops the owner of their roots.
    * @param mayCreate false if the repository must exist, because it has had backups.
    */
@@ -103,8 +105,13 @@ export class Restic {
     return { id: result.snapshot_id ?? '', bytes: result.total_bytes_processed ?? 0 }
   }
 
-  publish(draftId: string): Promise<void> {
-    return this.#restic(['rewrite', '--new-host', publishedHost, draftId])
+  async publish(draftId: string): Promise<void> {
+    let output = ''
+    const onOutput = (line: string) => (output += line)
+    await this.#restic(['rewrite', '--new-host', publishedHost, draftId], { onOutput })
+    // restic exits with 0 even if it cannot load the draft.
+    if (!output.includes('saved new snapshot'))
+      throw new ResticError(`${this.#repository.url} no longer has the copy that restic has just saved`)
   }
 
   /**
@@ -166,12 +173,13 @@ export class Restic {
       const [, minutes, seconds, reason] = /retrying after (\d+m)?([\d.]+)s: (.*)/.exec(line) ?? []
       if (minutes !== undefined || Number(seconds) >= patienceS)
         throw new ResticError(`cannot use ${name}: ${reason}`)
+      if (args[0] === 'backup' && harmless.test(line)) return
       const [, message = line] = /"message":"((?:[^"\\]|\\.)*)"/.exec(line) ?? []
       if (message.trim() !== '') errors = [...errors.slice(-2), message.replaceAll('\\n', ' ').trim()]
     }
     const command = ['restic', '--json', '--cleanup-cache', ...args]
     const exitCode = await this.#run(command, { signal: this.#signal, onError, onOutput })
-    if (exitCode === 0) return
+    if (exitCode === 0 || (exitCode === exitCodes.incomplete && errors.length === 0)) return
     const reasons: Readonly<Record<number, string>> = {
       [exitCodes.wrongPassword]: `the key does not open ${name}: use the key file that created it`,
       [exitCodes.noRepository]: `there is no repository at ${name}: check the URL, or start a new one with 'skep backup target'`,
