@@ -61,6 +61,10 @@ export const backupCalls = {
       volumes: Type.Array(Type.Object({ ...DataName.properties, path: Text })),
       tags: Type.Array(Text),
       mayCreate: Type.Boolean(),
+      /** Set for the first copy of `mode=stop`. */
+      isBase: Type.Boolean(),
+      /** Set for its second copy: the time since the first one was requested. */
+      baseAgeMs: Type.Optional(Type.Number({ minimum: 0 })),
     }),
     reply: Draft,
     limits: long,

@@ -66,7 +66,7 @@ export class SimulatedBucket {
           if (verb === 'restore') onOutput?.('{"total_bytes":9,"bytes_restored":5}')
           await sleep(env, 100, signal)
         }
-        if (verb === 'sync') return 0
+        if (verb === 'sync' || verb === 'sh') return 0
         if (verb === 'init') this.repositories.set(path, { password, snapshots: [] })
         const repository = this.repositories.get(path)
         if (repository === undefined) return exitCodes.noRepository

@@ -116,7 +116,8 @@ export class BackupAttempt {
     }
     if (rules.before !== undefined) await this.#runBefore(plan, rules.before)
     // With `stop`, this copy is only a base for the next one, which then has little to do.
-    const first = await this.#saveCopies(plan, 'copying', this.#signal)
+    const firstAtMs = env.monotonicMs()
+    const first = await this.#saveCopies(plan, this.#signal)
     if (rules.mode === 'live') return first
 
     const stoppedAtMs = env.monotonicMs()
@@ -127,7 +128,7 @@ export class BackupAttempt {
         this.hasStopped = true
         await this.#update({ step: 'stopping', held: copies.map(({ id }) => id) }, (tx) => hold(tx, copies))
         while (this.#tasksOn(copies).length > 0) await sleep(env, pollMs, signal)
-        return this.#saveCopies(plan, 'copying changes', signal)
+        return this.#saveCopies(plan, signal, firstAtMs)
       },
     )
     // This write succeeds only for the leader that set the holds. So they have lasted for the whole copy.
@@ -149,9 +150,14 @@ export class BackupAttempt {
     )
   }
 
-  /** Checks that the node has the data that the replica last wrote, and saves it as a draft. */
-  async #saveCopies({ id, copies, repository }: DataPlan, step: BackupRun['step'], signal: AbortSignal) {
-    const { view } = this.#context.store
+  /**
+   * Checks that the node has the data that the replica last wrote, and saves it as a draft.
+   * @param baseAtMs when the first copy began, in monotonic time, if this is the second one.
+   */
+  async #saveCopies({ id, copies, repository, rules }: DataPlan, signal: AbortSignal, baseAtMs?: number) {
+    const { env, store } = this.#context
+    const { view } = store
+    const step = baseAtMs === undefined ? 'copying' : 'copying changes'
     const { Hostname: hostname = '', Platform: platform = {} } =
       view.nodes.get(this.#nodeId)?.description ?? {}
     const names = copies.map((copy) => volumeOn(copy, { id: this.#nodeId, hostname, platform }))
@@ -177,9 +183,11 @@ export class BackupAttempt {
     const mayCreate = !view.backups
       .unsorted()
       .some((job) => job.repository === repository && (job.last?.atMs ?? 0) > (this.#target.setAtMs ?? 0))
-    const draft = await this.#copy(step, signal, (options) =>
-      this.#callee.call(backupCalls.save, { ...this.#task, volumes, tags, mayCreate }, options),
-    )
+    const args = { ...this.#task, volumes, tags, mayCreate, isBase: rules.mode === 'stop' && step === 'copying' }
+    const draft = await this.#copy(step, signal, (options) => {
+      const age = baseAtMs !== undefined && { baseAgeMs: env.monotonicMs() - baseAtMs }
+      return this.#callee.call(backupCalls.save, { ...args, ...age }, options)
+    })
     if (draft.bytes > 0 || (view.backups.get(id)?.last?.bytes ?? 0) === 0) return draft
     throw new Error('its data is empty, so the last backup with files stays the newest')
   }

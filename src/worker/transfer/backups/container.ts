@@ -42,7 +42,7 @@ const execShape = new Shape(Type.Object({ Running: Type.Boolean(), ExitCode: Typ
 
 /** The container's main process. It ends after two idle minutes, in case skepd has been killed. */
 const idleScript =
-  'while [ $((idle += 1)) -lt 24 ]; do sleep 5; ! pidof restic sync || idle=0; done >/dev/null'
+  'while [ $((idle += 1)) -lt 24 ]; do sleep 5; ! pidof restic sync find || idle=0; done >/dev/null'
 const interruptScript = 'killall -INT restic; while pidof restic; do sleep 0.1; done'
 const sshScript = `cd /root/.ssh && umask 077 && echo "$SSH_KEY" >key && echo "$SSH_HOSTS" >known_hosts &&
   printf '%s\\n' 'IdentityFile ~/.ssh/key' 'BatchMode yes' 'ServerAliveInterval 30' >config`

@@ -135,9 +135,15 @@ export class NodeBackups {
   }
 
   #save(args: BackupArgs<'save'>, signal: AbortSignal) {
-    const mounts = args.volumes.map((volume) => mountOf(volume, volume.path, true))
+    const { isBase, baseAgeMs } = args
+    const sinceMs = baseAgeMs === undefined ? undefined : this.#env.nowMs() - baseAgeMs
+    const mounts = args.volumes.map((volume) => mountOf(volume, volume.path, sinceMs === undefined))
     const paths = args.volumes.map(({ path }) => path)
-    return this.#with(args, mounts, signal, (restic) => restic.save(paths, args.tags, args.mayCreate))
+    return this.#with(args, mounts, signal, async (restic) => {
+      if (isBase) await restic.flush(paths)
+      if (sinceMs !== undefined) await restic.markChanged(paths, sinceMs)
+      return restic.save(paths, args.tags, args.mayCreate)
+    })
   }
 
   async #saveSwarm(args: BackupArgs<'saveSwarm'>, signal: AbortSignal) {

@@ -123,8 +123,24 @@ export class Restic {
     const [parent, pattern] = [posix.dirname(path), posix.basename(path).replace(/[[\]*?\\]/g, '\\$&')]
     const flags = ['--no-lock', '--sparse', '--verify', '--include', `/${pattern}`, '--target', folder]
     const { total_bytes: bytes = 0 } = await this.#copy(['restore', `${id}:${parent}`, ...flags])
-    if (await this.#succeeds('sync', '-f', folder)) return bytes
-    throw new ResticError('cannot flush the restored files: check the disk')
+    await this.flush([folder])
+    return bytes
+  }
+
+  async flush(paths: readonly string[]): Promise<void> {
+    if (!(await this.#succeeds('sync', '-f', ...paths)))
+      throw new ResticError('cannot flush the files: check the disk')
+  }
+
+  /**
+   * Makes the next `save` read all files that were written since `sinceMs`, which must precede a `flush`. restic skips a
+   * file whose times are the same, but only the first write to a page of a memory map changes them.
+   */
+  async markChanged(paths: readonly string[], sinceMs: number): Promise<void> {
+    // `find` may compare whole seconds.
+    const script = `touch -d @${Math.floor(sinceMs / 1000) - 1} /since && find "$@" -type f -newer /since -exec touch -ac {} +`
+    if (!(await this.#succeeds('sh', '-c', script, 'sh', ...paths)))
+      throw new ResticError('cannot mark the files that have changed: check the disk')
   }
 
   /** Checks the repository, and then deletes the drafts and the snapshots that are too old. */
