@@ -110,7 +110,7 @@ export function restoreVolume(
       volumes,
       from: source === undefined ? to : { nodeId: source.nodeId, hostname: hostnameOfCopy(tx, source) },
       to,
-      replace: true,
+      replace: as === '',
       restore: { snapshot, sources, ...(as === '' && { replica, names }) },
     })
   })

@@ -144,6 +144,14 @@ test("a restore neither splits a replica's data nor replaces that of another", a
   assert.equal((await restore(['data', 'wal'])).id, move.id)
 })
 
+test('a restore under another name replaces no files', async () => {
+  const { create, place, restore } = await setUp()
+  await create('shop_db', ['data'])
+  await place('shop_db.1', 'a', ['data'])
+  assert.equal((await restore(['data'], { as: '/srv' })).replace, false)
+  assert.equal((await restore(['data'])).replace, true)
+})
+
 test('a restored folder takes along the subfolders that other services mount', async () => {
   const { create, place, restore } = await setUp()
   await create('shop_db', ['/srv/shop'])

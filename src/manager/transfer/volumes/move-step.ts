@@ -96,11 +96,11 @@ export class MoveStep {
   }
 
   async #checkRestore({ snapshot, sources }: VolumeRestore): Promise<void> {
-    const { id: moveId, from, to } = this.#move
+    const { id: moveId, from, to, replace } = this.#move
     const size = { bytes: snapshot.bytes, inodes: 0 }
     for (const { name, labels } of sources) {
       if (from.nodeId !== to.nodeId) await this.#checkUsersFit(name)
-      await this.#call(to, volumeCalls.checkTarget, { moveId, name, labels, replace: true, size })
+      await this.#call(to, volumeCalls.checkTarget, { moveId, name, labels, replace, size })
     }
     await this.#write((tx) =>
       tx.update('volumeMoves', moveId, { state: 'copying', totalBytes: size.bytes, error: undefined }),

@@ -220,7 +220,7 @@ export class NodeVolumes {
     if (volume === undefined || (await this.#files.isEmpty(volume.Mountpoint))) return undefined
     if (replace) return volume
     throw wrongState(
-      `volume ${name} already exists and has files: add --replace, which keeps them under another name`,
+      `volume ${name} already exists and has files: add --replace, which keeps them under another name. To restore with --as, choose a new name`,
     )
   }
 
