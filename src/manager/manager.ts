@@ -154,7 +154,7 @@ export class Manager {
       imageLoop(options.calleeOf, own.nodeId),
       csiLoop({ ownNodeId: own.nodeId, calleeOf: options.calleeOf }),
       dataConfirmLoop(inspectThrough(env, options.calleeOf)),
-      backupLoop(options.calleeOf, own.nodeId),
+      backupLoop(obstaclesOn, options.calleeOf, own.nodeId),
     ]
     this.events = options.events
     this.images = options.images

@@ -7,6 +7,7 @@ import { existingCluster } from '../../../src/model/cluster-of.js'
 import { latestClusterVersion } from '../../../src/model/cluster-version.js'
 import { backupSteps } from '../../../src/model/objects.js'
 import { stackLabel } from '../../../src/model/stack.js'
+import { isRunning } from '../../../src/model/task-predicates.js'
 import { backupCalls } from '../../../src/wire/calls/backup-calls.js'
 import { firstSeed, isSoak, seedCount } from '../seeds.js'
 import { SimulatedBucket } from './bucket.js'
@@ -38,6 +39,7 @@ class Shop {
   readonly cluster: Cluster
   readonly operator: Operator
   readonly bucket: SimulatedBucket
+  mustStayHome = true
   /** The machine with the database's data, as the finished moves and restores say. */
   #home: Machine | undefined
   readonly #seenMoves = new Set<string>()
@@ -104,7 +106,7 @@ class Shop {
   watch(machine: Machine): void {
     machine.engine.onStart(() => {
       this.#home ??= machine
-      if (this.home !== machine)
+      if (this.mustStayHome && this.home !== machine)
         this.cluster.world.fail(new Error(`the database starts without its data on ${machine.name}`))
     })
   }
@@ -288,6 +290,34 @@ history('schedules run by themselves, and the status notices a backup that hangs
   bucket.isDown = false
   await shop.settle()
   assert.equal(shop.problems(), '')
+})
+
+history('a backup stops no task that could not return, and saves no copy that its task has left', async (shop) => {
+  await shop.start(['worker'], { 'skep.backup': '@yearly' })
+  const { control, view } = shop.cluster.leader?.manager ?? assert.fail()
+  const home = shop.home.membership?.identity.nodeId ?? ''
+  const setAvailability = (Availability: 'active' | 'pause' | 'drain') => {
+    const { id, version, spec } = view.nodes.get(home) ?? assert.fail()
+    return control.updateNode({ id, version, spec: { ...spec, Availability } })
+  }
+  const failure = async () => {
+    await shop.request()
+    await shop.settle()
+    return shop.problems()
+  }
+  await setAvailability('pause')
+  assert.match(await failure(), /could not start again after a stop: its node's availability is pause/)
+  assert.equal(view.tasks.size, 1)
+  await setAvailability('active')
+  await shop.backUp()
+
+  const { version, spec } = existingCluster(view)
+  const keys = { rotateWorkerToken: false, rotateManagerToken: false, rotateManagerUnlockKey: false }
+  await control.updateSwarm({ version, spec: { ...spec, Labels: { 'skep.sticky': 'off' } }, ...keys })
+  shop.mustStayHome = false
+  await setAvailability('drain')
+  await shop.until('the move', () => view.tasks.list().some((task) => isRunning(task) && task.nodeId !== home))
+  assert.match(await failure(), /it runs on another node than its recorded data/)
 })
 
 history('a rebuilt swarm starts nothing and saves nothing until its data is back', async (shop) => {

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { withAnySignal } from '../../../env/any-signal.js'
 import { withDeadline } from '../../../env/deadline.js'
-import { sleep, type Env } from '../../../env/env.js'
+import { sleep } from '../../../env/env.js'
 import { accessTo, replicaTag, snapshotPath } from '../../../model/backups.js'
 import { existingCluster } from '../../../model/cluster-of.js'
 import { faultOf } from '../../../model/data-check.js'
@@ -9,13 +9,14 @@ import { formatDuration, nanosPerMs } from '../../../model/duration.js'
 import { serviceOfUser, userOf, volumeKey, volumeOn } from '../../../model/local-volumes.js'
 import type { BackupRun, BackupTarget, LocalVolume, Task } from '../../../model/objects.js'
 import { isActiveTask, isRunning } from '../../../model/task-predicates.js'
-import type { Store, Tx } from '../../../store/store.js'
+import type { Tx } from '../../../store/store.js'
 import { backupCalls, type Repository } from '../../../wire/calls/backup-calls.js'
 import { volumeCalls } from '../../../wire/calls/volume-calls.js'
-import type { Callee, CalleeOf } from '../../../wire/rpc/index.js'
+import type { Callee } from '../../../wire/rpc/index.js'
 import { imagesToSave, type BackupPlan } from '../../policy/backups.js'
 import { tasksUsing } from '../../policy/local-volumes.js'
 import { activeMoveOf } from '../../policy/volume-moves.js'
+import type { MoverContext } from '../volumes/move-step.js'
 import { withProgress } from './progress.js'
 
 const pollMs = 50
@@ -23,10 +24,7 @@ const beforeTimeoutMs = 3 * 3600_000
 /** The longest wait for built images to reach the leader, and for a replica to start. */
 const patienceMs = 120_000
 
-export interface BackupContext {
-  readonly env: Env
-  readonly store: Store
-  readonly calleeOf: CalleeOf
+export interface BackupContext extends MoverContext {
   readonly ownNodeId: string
 }
 
@@ -114,12 +112,15 @@ export class BackupAttempt {
       if (store.view.nodes.get(copy.nodeId)?.status.state !== 'ready')
         throw new Error(`${location}, which is down`)
     }
+    if (this.#activeTasks(plan).some((task) => isRunning(task) && task.nodeId !== this.#nodeId))
+      throw new Error('it runs on another node than its recorded data: check that skep.sticky is not off')
     if (rules.before !== undefined) await this.#runBefore(plan, rules.before)
     // With `stop`, this copy is only a base for the next one, which then has little to do.
     const firstAtMs = env.monotonicMs()
     const first = await this.#saveCopies(plan, this.#signal)
     if (rules.mode === 'live') return first
 
+    await this.#checkTasksCanReturn(copies)
     const stoppedAtMs = env.monotonicMs()
     const draft = await this.#within(
       rules.maxStopMs,
@@ -136,6 +137,23 @@ export class BackupAttempt {
     // The next replica of the service must not stop before this one is back.
     await this.#waitForReplica(plan)
     return { ...draft, stoppedMs: Math.round(env.monotonicMs() - stoppedAtMs) }
+  }
+
+  /** A missing backup does less harm than a service that stays stopped. */
+  async #checkTasksCanReturn(copies: readonly LocalVolume[]): Promise<void> {
+    const { env, store, obstaclesOn } = this.#context
+    for (const task of this.#tasksOn(copies).filter(isRunning)) {
+      const availability = store.view.nodes.get(this.#nodeId)?.spec.Availability ?? 'active'
+      const { updateStatus, specVersion } = store.view.services.get(task.serviceId) ?? {}
+      const isOutdated = updateStatus?.state.endsWith('paused') === true && task.specVersion !== specVersion
+      const obstacles = [
+        ...(availability === 'active' ? [] : [`its node's availability is ${availability}`]),
+        ...(isOutdated ? ['it would get the spec of a failed update'] : []),
+        ...(await obstaclesOn(env, store.view, task, this.#nodeId, this.#signal)),
+      ]
+      if (obstacles.length > 0)
+        throw new Error(`${userOf(task)} could not start again after a stop: ${obstacles.join('; ')}`)
+    }
   }
 
   /** A replica that is scaled away needs no preparation, because nothing changes its files. */
