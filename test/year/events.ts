@@ -5,6 +5,7 @@ import { cp, rm } from 'node:fs/promises'
 import { skepPath } from '../lib/programs.js'
 import type { Lab, Place } from './lab.js'
 import type { Server } from './server.js'
+import { labelCommand } from './settle.js'
 import { images, scripts, type Service, type Stack } from './stack.js'
 
 /** What the seed has chosen for an event. */
@@ -292,12 +293,9 @@ export type EventName = keyof typeof events
 
 const renamed = (name: string) => (name.endsWith('2') ? name.slice(0, -1) : `${name}2`)
 
-/** The labels stay until the next deployment. */
 async function labelForBackups({ lab, service }: Scene): Promise<void> {
   await lab.ensureBucket()
-  await lab.ok(
-    `docker service update --detach --label-add skep.backup=@yearly --label-add skep.backup.mode=stop ${service.name}`,
-  )
+  await lab.ok(labelCommand(service.name))
 }
 
 function untilStatusFails(lab: Lab): Promise<void> {

@@ -9,6 +9,7 @@ import {
   backupFault,
   backupPlans,
   isRebuilding,
+  replicaData,
   type BackupPlan,
 } from '../policy/backups.js'
 import { isUnrecorded } from '../policy/stickiness.js'
@@ -18,7 +19,7 @@ import { problemId, type Problem, type ProblemFacts } from './problem.js'
 export function backupProblems({ view, nowMs }: ProblemFacts): readonly Problem[] {
   const plans = backupPlans(view)
   if (isRebuilding(view, plans)) return plans.flatMap((plan) => missingRestore(view, plan))
-  return [...idleLabels(view, plans), ...plans.flatMap((plan) => faultOfJob(view, plan, nowMs))]
+  return [...idleLabels(view, plans), ...lapsedBackups(view, plans), ...plans.flatMap((plan) => faultOfJob(view, plan, nowMs))]
 }
 
 function missingRestore(view: View, plan: BackupPlan): readonly Problem[] {
@@ -53,6 +54,29 @@ function faultOfJob(view: View, { id, kind, repository }: BackupPlan, nowMs: num
       services: kind === 'data' ? [serviceOfUser(id)] : [],
     },
   ]
+}
+
+/** Finds the data that once had backups, and has lost its label or, with a new target, all of them. */
+function lapsedBackups(view: View, plans: readonly BackupPlan[]): readonly Problem[] {
+  if (plans.length === 0) return []
+  return replicaData(view).flatMap(({ replica, service: { spec } }): Problem | readonly [] => {
+    const job = view.backups.get(replica)
+    const hasLabel = spec.Labels?.[backupLabel] !== undefined
+    if (job === undefined || job.volumes.length === 0) return []
+    if (hasLabel && (job.last !== undefined || job.dueSinceMs !== undefined)) return []
+    const name = serviceOfUser(replica)
+    const [text, advice] = hasLabel
+      ? [
+          `the new backup target has no backup of ${replica} yet`,
+          { text: 'Make one, or wait for its schedule.', command: shell`skep backup now ${name}` },
+        ]
+      : [
+          `${replica} had backups, but has lost the label ${backupLabel}`,
+          { text: 'Add its labels again. If it has a Compose file, add them there.' },
+        ]
+    const id = problemId('lapsed', replica, job.scheduledAfterMs)
+    return { id, kind: 'backup', text, advice: [advice], services: [name] }
+  })
 }
 
 /** Finds the services whose label promises a backup that nothing will make. */

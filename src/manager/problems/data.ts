@@ -1,3 +1,4 @@
+import { secondOf } from '../../model/data-check.js'
 import {
   commonVolumeKeys,
   dataMountsOf,
@@ -20,7 +21,7 @@ import { isRunning } from '../../model/task-predicates.js'
 import { hasEnded } from '../../model/volume-move.js'
 import { backupsOf } from '../policy/backups.js'
 import { doubtAbout } from '../policy/cluster-volumes.js'
-import { copiesOf } from '../policy/local-volumes.js'
+import { copiesOf, copyOn } from '../policy/local-volumes.js'
 import type { View } from '../../store/schema.js'
 import { unmountedData } from '../policy/service-data.js'
 import { copyUsedBy, dataLeftBy, hostnameOfCopy, stickinessOf } from '../policy/stickiness.js'
@@ -43,7 +44,7 @@ export function leftDataProblems(view: View): readonly Problem[] {
         id: problemId('left', volumeKey(left), nodeId, replica, current?.nodeId),
         kind: 'data-left-behind',
         text,
-        advice: [view.nodes.get(nodeId) === undefined ? rejoin(view, left) : use, forget(view, left)],
+        advice: [view.nodes.get(nodeId) === undefined ? rejoin(view, left) : use, ...restoreBackup(view, left, copyOn(view, left, nodeId)?.oldSinceMs), forget(view, left)],
         services: [name],
       }
     }),
@@ -168,9 +169,11 @@ function rejoin(view: View, { source, hostname }: Copy): Advice {
   }
 }
 
-function restoreBackup(view: View, { source }: Copy): readonly Advice[] {
+/** @param leftAtMs when the replica went on without this copy. Later backups have its new files. */
+function restoreBackup(view: View, { source }: Copy, leftAtMs?: number): readonly Advice[] {
   if (backupsOf(view, source).length === 0) return []
-  return [{ text: 'Restore its last backup.', command: shell`skep volume restore ${source}` }]
+  const at = leftAtMs === undefined ? '' : ` --at ${secondOf(leftAtMs)}`
+  return [{ text: 'Restore its last backup.', command: shell`skep volume restore ${source}` + at }]
 }
 
 function forget(view: View, { source, nodeId, hostname }: Copy): Advice {

@@ -320,6 +320,20 @@ history('a backup stops no task that could not return, and saves no copy that it
   assert.match(await failure(), /it runs on another node than its recorded data/)
 })
 
+history('the status notices data whose backups have lapsed', async (shop) => {
+  await shop.start([], { 'skep.backup': '@yearly' })
+  await shop.backUp()
+  const { control, view } = shop.cluster.leader?.manager ?? assert.fail()
+  await control.setBackupTarget({ target, isEmpty: true })
+  assert.equal(shop.problems(), 'the new backup target has no backup of shop_db.1 yet')
+  await shop.backUp()
+  assert.equal(shop.problems(), '')
+  const [{ id, version, spec } = assert.fail()] = view.services.list()
+  const bare = { ...spec, Labels: { [stackLabel]: 'shop' } }
+  await control.updateService({ id, version, spec: bare, registryAuthFrom: 'spec', rollback: 'none' })
+  assert.equal(shop.problems(), 'shop_db.1 had backups, but has lost the label skep.backup')
+})
+
 history('a rebuilt swarm starts nothing and saves nothing until its data is back', async (shop) => {
   const { cluster, bucket } = shop
   await shop.start(['worker'], { 'skep.backup': '* * * * *', 'skep.sticky': 'prefer' })
