@@ -19,7 +19,11 @@ import { problemId, type Problem, type ProblemFacts } from './problem.js'
 export function backupProblems({ view, nowMs }: ProblemFacts): readonly Problem[] {
   const plans = backupPlans(view)
   if (isRebuilding(view, plans)) return plans.flatMap((plan) => missingRestore(view, plan))
-  return [...idleLabels(view, plans), ...lapsedBackups(view, plans), ...plans.flatMap((plan) => faultOfJob(view, plan, nowMs))]
+  return [
+    ...idleLabels(view, plans),
+    ...lapsedBackups(view, plans),
+    ...plans.flatMap((plan) => faultOfJob(view, plan, nowMs)),
+  ]
 }
 
 function missingRestore(view: View, plan: BackupPlan): readonly Problem[] {

@@ -44,7 +44,11 @@ export function leftDataProblems(view: View): readonly Problem[] {
         id: problemId('left', volumeKey(left), nodeId, replica, current?.nodeId),
         kind: 'data-left-behind',
         text,
-        advice: [view.nodes.get(nodeId) === undefined ? rejoin(view, left) : use, ...restoreBackup(view, left, copyOn(view, left, nodeId)?.oldSinceMs), forget(view, left)],
+        advice: [
+          view.nodes.get(nodeId) === undefined ? rejoin(view, left) : use,
+          ...restoreBackup(view, left, copyOn(view, left, nodeId)?.oldSinceMs),
+          forget(view, left),
+        ],
         services: [name],
       }
     }),

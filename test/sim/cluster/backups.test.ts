@@ -292,33 +292,38 @@ history('schedules run by themselves, and the status notices a backup that hangs
   assert.equal(shop.problems(), '')
 })
 
-history('a backup stops no task that could not return, and saves no copy that its task has left', async (shop) => {
-  await shop.start(['worker'], { 'skep.backup': '@yearly' })
-  const { control, view } = shop.cluster.leader?.manager ?? assert.fail()
-  const home = shop.home.membership?.identity.nodeId ?? ''
-  const setAvailability = (Availability: 'active' | 'pause' | 'drain') => {
-    const { id, version, spec } = view.nodes.get(home) ?? assert.fail()
-    return control.updateNode({ id, version, spec: { ...spec, Availability } })
-  }
-  const failure = async () => {
-    await shop.request()
-    await shop.settle()
-    return shop.problems()
-  }
-  await setAvailability('pause')
-  assert.match(await failure(), /could not start again after a stop: its node's availability is pause/)
-  assert.equal(view.tasks.size, 1)
-  await setAvailability('active')
-  await shop.backUp()
+history(
+  'a backup stops no task that could not return, and saves no copy that its task has left',
+  async (shop) => {
+    await shop.start(['worker'], { 'skep.backup': '@yearly' })
+    const { control, view } = shop.cluster.leader?.manager ?? assert.fail()
+    const home = shop.home.membership?.identity.nodeId ?? ''
+    const setAvailability = (Availability: 'active' | 'pause' | 'drain') => {
+      const { id, version, spec } = view.nodes.get(home) ?? assert.fail()
+      return control.updateNode({ id, version, spec: { ...spec, Availability } })
+    }
+    const failure = async () => {
+      await shop.request()
+      await shop.settle()
+      return shop.problems()
+    }
+    await setAvailability('pause')
+    assert.match(await failure(), /could not start again after a stop: its node's availability is pause/)
+    assert.equal(view.tasks.size, 1)
+    await setAvailability('active')
+    await shop.backUp()
 
-  const { version, spec } = existingCluster(view)
-  const keys = { rotateWorkerToken: false, rotateManagerToken: false, rotateManagerUnlockKey: false }
-  await control.updateSwarm({ version, spec: { ...spec, Labels: { 'skep.sticky': 'off' } }, ...keys })
-  shop.mustStayHome = false
-  await setAvailability('drain')
-  await shop.until('the move', () => view.tasks.list().some((task) => isRunning(task) && task.nodeId !== home))
-  assert.match(await failure(), /it runs on another node than its recorded data/)
-})
+    const { version, spec } = existingCluster(view)
+    const keys = { rotateWorkerToken: false, rotateManagerToken: false, rotateManagerUnlockKey: false }
+    await control.updateSwarm({ version, spec: { ...spec, Labels: { 'skep.sticky': 'off' } }, ...keys })
+    shop.mustStayHome = false
+    await setAvailability('drain')
+    await shop.until('the move', () =>
+      view.tasks.list().some((task) => isRunning(task) && task.nodeId !== home),
+    )
+    assert.match(await failure(), /it runs on another node than its recorded data/)
+  },
+)
 
 history('the status notices data whose backups have lapsed', async (shop) => {
   await shop.start([], { 'skep.backup': '@yearly' })

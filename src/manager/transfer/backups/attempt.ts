@@ -201,7 +201,13 @@ export class BackupAttempt {
     const mayCreate = !view.backups
       .unsorted()
       .some((job) => job.repository === repository && (job.last?.atMs ?? 0) > (this.#target.setAtMs ?? 0))
-    const args = { ...this.#task, volumes, tags, mayCreate, isBase: rules.mode === 'stop' && step === 'copying' }
+    const args = {
+      ...this.#task,
+      volumes,
+      tags,
+      mayCreate,
+      isBase: rules.mode === 'stop' && step === 'copying',
+    }
     const draft = await this.#copy(step, signal, (options) => {
       const age = baseAtMs !== undefined && { baseAgeMs: env.monotonicMs() - baseAtMs }
       return this.#callee.call(backupCalls.save, { ...args, ...age }, options)

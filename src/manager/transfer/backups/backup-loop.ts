@@ -202,6 +202,11 @@ function retire(tx: Tx, id: string): void {
     tx.update('backups', id, { isRequested: undefined, dueSinceMs: undefined, failure: undefined })
 }
 
-export function backupLoop(obstaclesOn: BackupContext['obstaclesOn'], calleeOf: BackupContext['calleeOf'], ownNodeId: string): LoopFactory {
-  return ({ env, store, newQueue }) => new BackupLoop({ env, store, obstaclesOn, calleeOf, ownNodeId }, newQueue())
+export function backupLoop(
+  obstaclesOn: BackupContext['obstaclesOn'],
+  calleeOf: BackupContext['calleeOf'],
+  ownNodeId: string,
+): LoopFactory {
+  return ({ env, store, newQueue }) =>
+    new BackupLoop({ env, store, obstaclesOn, calleeOf, ownNodeId }, newQueue())
 }

@@ -28,7 +28,11 @@ test('a copy may lack a file that was deleted meanwhile, but no other', async ()
   const end =
     '{"message_type":"exit_error","code":3,"message":"Warning: at least one source file could not be read"}'
   const save = (...errors: readonly string[]) =>
-    resticThat(3, ['{"snapshot_id":"1","total_bytes_processed":2}'], [...errors, end, '']).save(['/d'], [], false)
+    resticThat(3, ['{"snapshot_id":"1","total_bytes_processed":2}'], [...errors, end, '']).save(
+      ['/d'],
+      [],
+      false,
+    )
   const gone = error('/d/gone', 'no such file or directory')
   assert.deepEqual(await save(gone), { id: '1', bytes: 2 })
   for (const item of ['/d/file', `/d/${gone}`])
