@@ -1,5 +1,6 @@
+import type { Env } from '../../env/env.js'
 import { isWithin, parseVolumeName, volumeKey } from '../../model/local-volumes.js'
-import type { VolumeMove } from '../../model/objects.js'
+import type { Task, VolumeMove } from '../../model/objects.js'
 import { isActiveTask } from '../../model/task-predicates.js'
 import { hasEnded } from '../../model/volume-move.js'
 import type { Tx, View } from '../../store/store.js'
@@ -7,6 +8,15 @@ import { copyOn, ensureCopy, retireCopy } from './local-volumes.js'
 import { stopTask } from './stop-task.js'
 
 /** Updates the `localVolumes` records at each step of moving volumes from one node to another. */
+
+/** Asks the scheduler why a task cannot run on a node. Returns an empty list if it can. */
+export type ObstaclesOn = (
+  env: Env,
+  view: View,
+  task: Task,
+  nodeId: string,
+  signal: AbortSignal,
+) => Promise<readonly string[]>
 
 export function activeMoveOf(view: View, name: string): VolumeMove | undefined {
   return view.volumeMoves.list().find((move) => !hasEnded(move) && move.volumes.includes(name))

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { withAnySignal } from '../../../env/any-signal.js'
 import { withDeadline } from '../../../env/deadline.js'
-import { sleep } from '../../../env/env.js'
+import { sleep, type Env } from '../../../env/env.js'
 import { accessTo, replicaTag, snapshotPath } from '../../../model/backups.js'
 import { existingCluster } from '../../../model/cluster-of.js'
 import { faultOf } from '../../../model/data-check.js'
@@ -9,14 +9,13 @@ import { formatDuration, nanosPerMs } from '../../../model/duration.js'
 import { serviceOfUser, userOf, volumeKey, volumeOn } from '../../../model/local-volumes.js'
 import type { BackupRun, BackupTarget, LocalVolume, Task } from '../../../model/objects.js'
 import { isActiveTask, isRunning } from '../../../model/task-predicates.js'
-import type { Tx } from '../../../store/store.js'
+import type { Store, Tx } from '../../../store/store.js'
 import { backupCalls, type Repository } from '../../../wire/calls/backup-calls.js'
 import { volumeCalls } from '../../../wire/calls/volume-calls.js'
-import type { Callee } from '../../../wire/rpc/index.js'
+import type { Callee, CalleeOf } from '../../../wire/rpc/index.js'
 import { imagesToSave, type BackupPlan } from '../../policy/backups.js'
 import { tasksUsing } from '../../policy/local-volumes.js'
-import { activeMoveOf } from '../../policy/volume-moves.js'
-import type { MoverContext } from '../volumes/move-step.js'
+import { activeMoveOf, type ObstaclesOn } from '../../policy/volume-moves.js'
 import { withProgress } from './progress.js'
 
 const pollMs = 50
@@ -24,7 +23,11 @@ const beforeTimeoutMs = 3 * 3600_000
 /** The longest wait for built images to reach the leader, and for a replica to start. */
 const patienceMs = 120_000
 
-export interface BackupContext extends MoverContext {
+export interface BackupContext {
+  readonly env: Env
+  readonly store: Store
+  readonly obstaclesOn: ObstaclesOn
+  readonly calleeOf: CalleeOf
   readonly ownNodeId: string
 }
 

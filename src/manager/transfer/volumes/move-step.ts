@@ -11,19 +11,20 @@ import {
   userOf,
   volumeKey,
 } from '../../../model/local-volumes.js'
-import type { CopyProgress, MoveEnd, Task, VolumeMove, VolumeRestore } from '../../../model/objects.js'
+import type { CopyProgress, MoveEnd, VolumeMove, VolumeRestore } from '../../../model/objects.js'
 import { TaskState } from '../../../model/task-state.js'
 import { hasEnded } from '../../../model/volume-move.js'
 import type { Spec } from '../../../model/spec/index.js'
 import { requiredTarget } from '../../policy/backups.js'
 import { copyOn, tasksUsing } from '../../policy/local-volumes.js'
-import type { Store, Tx, View } from '../../../store/store.js'
+import type { Store, Tx } from '../../../store/store.js'
 import {
   abandonMove,
   completeMove,
   holdForRestore,
   holdVolumes,
   releaseVolumes,
+  type ObstaclesOn,
 } from '../../policy/volume-moves.js'
 import type { Call, Callee, CalleeOf, CallOptions } from '../../../wire/rpc/index.js'
 import { backupCalls } from '../../../wire/calls/backup-calls.js'
@@ -36,14 +37,7 @@ const stopPollMs = 100
 export interface MoverContext {
   readonly env: Env
   readonly store: Store
-  /** Asks the scheduler why a task cannot run on a node. Returns an empty list if it can. */
-  readonly obstaclesOn: (
-    env: Env,
-    view: View,
-    task: Task,
-    nodeId: string,
-    signal: AbortSignal,
-  ) => Promise<readonly string[]>
+  readonly obstaclesOn: ObstaclesOn
   readonly calleeOf: CalleeOf
 }
 
