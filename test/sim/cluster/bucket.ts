@@ -25,7 +25,7 @@ const exitCodes = { noRepository: 10, wrongPassword: 12 }
 /** Stands in for restic and its target. It understands the commands that Skep runs, and takes time for each. */
 export class SimulatedBucket {
   readonly repositories = new Map<string, { readonly password: string; snapshots: SimulatedSnapshot[] }>()
-  /** While true, all commands hang. */
+  /** While true, restic hangs. */
   isDown = false
   /** Gets each snapshot that becomes a backup. */
   onPublish: (snapshot: SimulatedSnapshot) => void = () => undefined
@@ -53,6 +53,7 @@ export class SimulatedBucket {
         const [verb = '', ...args] = command.filter(
           (word) => !['restic', '--json', '--cleanup-cache'].includes(word),
         )
+        if (verb === 'sync' || verb === 'sh') return 0
         const option = (name: string) => args[args.indexOf(name) + 1] ?? ''
         const time = formatTime(env.nowMs())
         let isTorn = false
@@ -66,7 +67,6 @@ export class SimulatedBucket {
           if (verb === 'restore') onOutput?.('{"total_bytes":9,"bytes_restored":5}')
           await sleep(env, 100, signal)
         }
-        if (verb === 'sync' || verb === 'sh') return 0
         if (verb === 'init') this.repositories.set(path, { password, snapshots: [] })
         const repository = this.repositories.get(path)
         if (repository === undefined) return exitCodes.noRepository
