@@ -8,6 +8,7 @@ import { byteText } from '../../model/units.js'
 import type { BackupList, BackupSnapshot, BackupState } from '../../routes/schema/backups.js'
 import { timeText } from '../change-text.js'
 import { formatOption, hostOption } from '../flags.js'
+import { expandName } from '../short-names.js'
 import { table } from '../table.js'
 import { readPatiently, statusLine } from '../volume/move.js'
 import { backUpToFile } from './file.js'
@@ -100,11 +101,10 @@ backupCommand
   )
   .argument('[SERVICE|STACK]')
   .option('--check', 'Check the repositories and delete old backups instead, as Skep does each week', false)
-  .action(async (name, { check }) => {
-    const [client, query] = [
-      connect(),
-      new URLSearchParams({ name: name ?? '', check: String(check) }).toString(),
-    ]
+  .action(async (wanted = '', { check }) => {
+    const client = connect()
+    const name = await expandName(client, wanted, { orStack: true })
+    const query = new URLSearchParams({ name, check: String(check) }).toString()
     const { names } = (await client.json('POST', `${backupsPath}/run?${query}`)) as {
       readonly names: readonly string[]
     }

@@ -5,7 +5,7 @@ import { DaemonClient } from '../../client/daemon-client.js'
 import { loadProject, type Project } from '../compose/project.js'
 import { formatOption, hostOption, leaveDataOption, repeated } from '../flags.js'
 import { applyStack, defaultTimeout } from './apply.js'
-import { readIfThere } from './files.js'
+import { readIfThere } from '../files.js'
 import { withPreparedStack } from './prepare.js'
 import { withPosition } from './refusals.js'
 

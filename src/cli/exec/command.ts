@@ -4,11 +4,6 @@ import { constants } from 'node:os'
 import { Command } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
 import { dockerEnvironment } from '../../client/endpoint.js'
-import type { Environment } from '../compose/env-file.js'
-import { locateProject } from '../compose/locate.js'
-import { ComposeError } from '../compose/positions.js'
-import { projectNameOf } from '../compose/project.js'
-import { readIfThere } from '../deploy/files.js'
 import { hostOption, repeated, wholeNumber } from '../flags.js'
 import { findContainer } from './container.js'
 
@@ -36,11 +31,7 @@ one. Needs the docker CLI.`,
     const command = words[0] === '--' ? words.slice(1) : words
     if (command[0]?.startsWith('-') !== false)
       throw new Error(`a command must follow ${service}. Options come before the service`)
-    const container = await findContainer(new DaemonClient(host), service, {
-      project: projectHere(),
-      index,
-      node,
-    })
+    const container = await findContainer(new DaemonClient(host), service, { index, node })
     const flags = [
       '--interactive',
       ...(tty && process.stdin.isTTY && process.stdout.isTTY ? ['--tty'] : []),
@@ -50,17 +41,6 @@ one. Needs the docker CLI.`,
     ]
     process.exitCode = await runDocker(['exec', ...flags, container, ...command], host)
   })
-
-/** Returns the name of the working directory's Compose project. A full service name works without a readable one. */
-function projectHere(): string | undefined {
-  const invocation = { workingDirectory: process.cwd(), files: [], envFiles: [], readFile: readIfThere }
-  try {
-    return projectNameOf(locateProject({ ...invocation, environment: { ...process.env } as Environment }))
-  } catch (error) {
-    if (error instanceof ComposeError) return undefined
-    throw error
-  }
-}
 
 /**
  * Runs the docker CLI against the daemon of `skep`, and returns its exit code. The CLI already handles raw terminals,

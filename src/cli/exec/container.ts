@@ -1,11 +1,9 @@
 import type { DaemonClient } from '../../client/daemon-client.js'
 import type { ServiceResponse, TaskResponse } from '../../routes/schema/types.js'
-import { serviceNameOf } from '../compose/stack/adapt/swarm-names.js'
 import { listTasks } from '../deploy/log-tail.js'
+import { findServiceName } from '../short-names.js'
 
 interface Choice {
-  /** The Compose project whose short names count. They win over the full names of other services. */
-  readonly project?: string | undefined
   /** The slot of the replica. */
   readonly index?: number | undefined
   /** The name or ID of a node. */
@@ -20,17 +18,12 @@ interface Choice {
 export async function findContainer(
   api: Pick<DaemonClient, 'json'>,
   wanted: string,
-  { project, index, node }: Choice,
+  { index, node }: Choice,
 ): Promise<string> {
   // The daemon would also accept the prefix of an ID, and `db` is a valid one.
   const services = (await api.json('GET', '/services')) as readonly ServiceResponse[]
-  const names = services.map(({ Spec }) => Spec.Name ?? '')
-  const name = [serviceNameOf(project ?? '', wanted), wanted].find((one) => names.includes(one))
-  if (name === undefined) {
-    const similar = names.filter((one) => one.endsWith(`_${wanted}`)).sort()
-    const hint = similar.length > 0 ? `Did you mean ${similar.join(' or ')}?` : "See 'docker service ls'"
-    throw new Error(`no such service: ${wanted}. ${hint}`)
-  }
+  const name = findServiceName(services, wanted)
+  if (name === undefined) throw new Error(`no such service: ${wanted}. See 'docker service ls'`)
   const filters = {
     service: [name],
     'desired-state': ['running'],

@@ -2,6 +2,7 @@ import { Command } from 'commander'
 import { DaemonClient, filtersQuery, tolerating } from '../../client/daemon-client.js'
 import type { Explanation, ServiceResponse, TaskResponse } from '../../routes/schema/types.js'
 import { formatOption, hostOption } from '../flags.js'
+import { expandName } from '../short-names.js'
 import { explanationText } from './text.js'
 
 export const explainCommand = new Command('explain')
@@ -16,7 +17,7 @@ each reason to wait. If no task waits, explains the newest one.`,
   .action(async (name, { host, format }) => {
     const api = new DaemonClient(host)
     const explanations = await Promise.all(
-      (await tasksToExplain(api, name)).map(
+      (await tasksToExplain(api, await expandName(api, name))).map(
         async (id) =>
           (await api.json('GET', `/skep/v1/tasks/${encodeURIComponent(id)}/explain`)) as Explanation,
       ),

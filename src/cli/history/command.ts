@@ -6,6 +6,7 @@ import { applyStack, defaultTimeout, followService } from '../deploy/apply.js'
 import { changeRows } from '../deploy/text.js'
 import { formatOption, hostOption, leaveDataOption, wholeNumber } from '../flags.js'
 import { historyText, timeText } from '../change-text.js'
+import { expandName } from '../short-names.js'
 import { table } from '../table.js'
 
 export const historyCommand = new Command('history')
@@ -35,18 +36,19 @@ services, and has the exit codes of 'skep deploy'.`,
       'Text for people, or what /skep/v1/services/ID/history or /skep/v1/stacks/ID/history answers',
     ),
   )
-  .action(async (name, values) => {
+  .action(async (wanted, values) => {
     const { rollback: number, format } = values
     const api = new DaemonClient(values.host)
     const print = (response: unknown, text: string) =>
       console.log(format === 'json' ? JSON.stringify(response, undefined, 2) : text)
 
-    const stack = await findStackHistory(api, name)
+    const stack = await findStackHistory(api, wanted)
     if (stack !== undefined) {
       if (number === undefined) print(stack, stackHistoryText(stack))
-      else process.exitCode = await applyStack(api, name, stackAt(stack, number), { ...values, prune: true })
+      else process.exitCode = await applyStack(api, wanted, stackAt(stack, number), { ...values, prune: true })
       return
     }
+    const name = await expandName(api, wanted)
     const path = `/skep/v1/services/${encodeURIComponent(name)}`
     if (number === undefined) {
       const history = (await api.json('GET', `${path}/history`)) as History

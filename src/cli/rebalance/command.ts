@@ -3,6 +3,7 @@ import { counted } from '../../model/units.js'
 import { DaemonClient } from '../../client/daemon-client.js'
 import type { RebalanceResponse } from '../../routes/schema/types.js'
 import { formatOption, hostOption } from '../flags.js'
+import { expandName } from '../short-names.js'
 import { table } from '../table.js'
 
 export const rebalanceCommand = new Command('rebalance')
@@ -20,10 +21,11 @@ service or on the swarm ('skep label'), this happens by itself.`,
   .addOption(hostOption())
   .addOption(formatOption('Text for people, or what /skep/v1/rebalance answers'))
   .action(async (service, { dryRun, host, format }) => {
+    const api = new DaemonClient(host)
     const query = new URLSearchParams({ dryRun: String(dryRun) })
-    if (service !== undefined) query.set('service', service)
+    if (service !== undefined) query.set('service', await expandName(api, service))
     const path = `/skep/v1/rebalance?${query.toString()}`
-    const response = (await new DaemonClient(host).json('POST', path)) as RebalanceResponse
+    const response = (await api.json('POST', path)) as RebalanceResponse
     console.log(format === 'json' ? JSON.stringify(response, undefined, 2) : rebalanceText(response))
   })
 

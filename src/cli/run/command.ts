@@ -7,6 +7,7 @@ import { DaemonClient, filtersQuery } from '../../client/daemon-client.js'
 import type { StartedRun, SwarmState, TaskResponse } from '../../routes/schema/types.js'
 import { DeployTimeout } from '../deploy/timeout.js'
 import { formatOption, hostOption } from '../flags.js'
+import { expandName } from '../short-names.js'
 import { problemLines } from '../status/text.js'
 import { LogPrinter } from './log-printer.js'
 
@@ -36,8 +37,9 @@ while the job has a problem that 'skep status' lists. Ctrl+C does not stop the r
   .option('--replace', 'Stop a run that is in progress', false)
   .addOption(hostOption())
   .addOption(formatOption('The logs as they are, or the result as JSON with all logs on stderr'))
-  .action(async (name, { detach, replace, host, format }) => {
+  .action(async (wanted, { detach, replace, host, format }) => {
     const api = new DaemonClient(host)
+    const name = await expandName(api, wanted)
     const started = (await api.json(
       'POST',
       `/skep/v1/services/${encodeURIComponent(name)}/run?replace=${replace}`,

@@ -5,6 +5,7 @@ import { DaemonClient } from '../../client/daemon-client.js'
 import type { SwarmState } from '../../routes/schema/types.js'
 import { formatOption, hostOption } from '../flags.js'
 import { isStdoutOpen } from '../output.js'
+import { expandName } from '../short-names.js'
 import { statusText } from './text.js'
 
 const watchIntervalMs = 1000
@@ -31,7 +32,7 @@ every problem with its ways out. The first way out keeps the data. Exits with 0 
       console.log(format === 'json' ? JSON.stringify(problem, undefined, 2) : `Acknowledged: ${problem.text}`)
       return
     }
-    const path = `/skep/v1/status?name=${encodeURIComponent(name)}`
+    const path = `/skep/v1/status?name=${encodeURIComponent(await expandName(api, name, { orStack: true }))}`
     for (let shown = ''; isStdoutOpen(); await wait(watchIntervalMs)) {
       const state = (await api.json('GET', path)) as SwarmState
       const text = format === 'json' ? JSON.stringify(state, undefined, 2) : statusText(state, name !== '')

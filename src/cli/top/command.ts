@@ -4,6 +4,7 @@ import type { Usage } from '../../routes/schema/usage.js'
 import { DaemonClient } from '../../client/daemon-client.js'
 import { formatOption, hostOption, nonEmpty } from '../flags.js'
 import { isStdoutOpen } from '../output.js'
+import { expandName } from '../short-names.js'
 import { usageText } from './text.js'
 
 const watchIntervalMs = 3000
@@ -20,8 +21,9 @@ service, a stack or --node, it shows their tasks. Run it on a manager.`,
   .option('-w, --watch', 'Stay, and show new values every few seconds')
   .addOption(hostOption())
   .addOption(formatOption('Text for people, or what /skep/v1/usage answers'))
-  .action(async (name = '', { node = '', watch, host, format }) => {
+  .action(async (wanted = '', { node = '', watch, host, format }) => {
     const api = new DaemonClient(host)
+    const name = await expandName(api, wanted, { orStack: true })
     const path = `/skep/v1/usage?${new URLSearchParams({ name, node }).toString()}`
     for (; isStdoutOpen(); await wait(watchIntervalMs)) {
       const usage = (await api.json('GET', path)) as Usage

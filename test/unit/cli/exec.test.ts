@@ -5,23 +5,12 @@ import { findContainer } from '../../../src/cli/exec/container.js'
 const task = (ID: string, State: string, Slot?: number) => ({ ID, Slot, NodeID: 'n1', Status: { State } })
 
 function find(name: string, choice: Parameters<typeof findContainer>[2], tasks = [task('t', 'running', 1)]) {
-  const services = ['web', 'shop_web', 'shop_db', 'blog_db', 'shop_a-b'].map((Name) => ({ Spec: { Name } }))
+  const services = [{ Spec: { Name: 'web' } }]
   const json = (_: string, path: string) => Promise.resolve(path === '/services' ? services : tasks)
   return findContainer({ json }, name, choice)
 }
 
-test("in a project's folder, its short names come before the names of other services", async () => {
-  assert.equal(await find('web', { project: 'shop' }), 'shop_web.1.t')
-  assert.equal(await find('a.b', { project: 'shop' }), 'shop_a-b.1.t')
-  assert.equal(await find('blog_db', { project: 'shop' }), 'blog_db.1.t')
-  assert.equal(await find('web', {}), 'web.1.t')
-})
-
-test('the stack of a short name is suggested, but never guessed', async () => {
-  await assert.rejects(
-    find('db', { project: 'other' }),
-    /no such service: db. Did you mean blog_db or shop_db\?/,
-  )
+test('an unknown service is refused', async () => {
   await assert.rejects(find('cache', {}), /no such service: cache. See 'docker service ls'/)
 })
 
