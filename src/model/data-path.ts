@@ -27,6 +27,9 @@ export interface DataPathDescription {
   readonly faults?: readonly DataPathFault[]
 }
 
+/** How often a node looks for faults. It reports a fault until its next search. */
+export const faultSearchMs = 30_000
+
 export interface DataPathFault {
   readonly text: string
   /** The node that cannot be reached. Absent if the fault concerns no other node. */

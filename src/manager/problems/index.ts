@@ -43,7 +43,7 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
   const found = [
     ...nodeProblems(facts),
     ...simulatedNodeProblems(view),
-    ...networkProblems(view),
+    ...networkProblems(facts),
     ...leftDataProblems(view),
     ...unmountedDataProblems(view),
     ...moveProblems(view),

@@ -1,3 +1,4 @@
+import { faultSearchMs } from '../../model/data-path.js'
 import { pressureText, type DiskPressure } from '../../model/disk.js'
 import { joinedNetworks } from '../../model/joined-networks.js'
 import { hostnameOf, type Node } from '../../model/objects.js'
@@ -66,11 +67,14 @@ export function simulatedNodeProblems(view: View): readonly Problem[] {
 }
 
 /** Finds the nodes whose data plane is broken. A node that is down has a problem of its own, which explains the rest. */
-export function networkProblems(view: View): readonly Problem[] {
+export function networkProblems({ view, nowMs }: ProblemFacts): readonly Problem[] {
   const isReady = (id: string) => view.nodes.get(id)?.status.state === 'ready'
+  // After a reboot, the other nodes still report the packets that they lost meanwhile, until their next search ends.
+  const hasJustReturned = (id: string) =>
+    nowMs - (view.nodes.get(id)?.status.sinceMs ?? -Infinity) < 1.5 * faultSearchMs
   return view.nodes.unsorted().flatMap((node): Problem | readonly [] => {
     const { problem, faults = [] } = node.dataPath ?? {}
-    const own = faults.filter(({ peerId }) => peerId === undefined || isReady(peerId))
+    const own = faults.filter(({ peerId }) => peerId === undefined || (isReady(peerId) && !hasJustReturned(peerId)))
     const [first, ...others] = problem !== undefined && usesDataPath(view) ? [{ text: problem }] : own
     if (first === undefined || !isReady(node.id)) return []
     const name = hostnameOf(node)

@@ -103,6 +103,10 @@ test('a broken data plane is a problem, unless a dead peer explains it or no ser
   assert.deepEqual(await texts({ faults }), ['the network of node a is broken: b is silent'])
   for (const id of ['id-a', 'id-b'])
     assert.deepEqual(await texts({ faults }, (tx) => tx.update('nodes', id, { status: down })), [])
+  const returned = (agoMs: number) => (tx: Tx) =>
+    tx.update('nodes', 'id-b', { status: { ...down, state: 'ready', sinceMs: -agoMs } })
+  assert.deepEqual(await texts({ faults }, returned(30_000)), [], 'the report may date from its reboot')
+  assert.equal((await texts({ faults }, returned(minuteMs))).length, 1)
   assert.deepEqual(await texts({ problem: 'no VXLAN' }, (tx) => addDatabase(tx, 0)), [])
   const publish = (tx: Tx) => addDatabase(tx, 0, { EndpointSpec: { Ports: [{ TargetPort: 80 }] } })
   assert.deepEqual(await texts({ problem: 'no VXLAN' }, publish), [

@@ -1,8 +1,7 @@
 import type { Env } from '../../../env/env.js'
-import type { DataPathFault } from '../../../model/data-path.js'
+import { faultSearchMs, type DataPathFault } from '../../../model/data-path.js'
 import { errorText } from '../../../model/errors.js'
 
-const intervalMs = 30_000
 /** A new fault counts only if it is still there after this time. */
 const confirmMs = 5000
 
@@ -20,7 +19,7 @@ export class FaultWatch {
   constructor(env: Env, find: () => Promise<readonly DataPathFault[]>) {
     this.#env = env
     this.#find = find
-    this.#searchAfter(intervalMs)
+    this.#searchAfter(faultSearchMs)
   }
 
   /** The faults of the last search whose node, this one or a peer, had a fault in the search before too. */
@@ -51,6 +50,6 @@ export class FaultWatch {
     ])
     this.#faults = found.filter(({ peerId }) => this.#suspects.some((one) => one.peerId === peerId))
     this.#suspects = found
-    this.#searchAfter(found.length > this.#faults.length ? confirmMs : intervalMs)
+    this.#searchAfter(found.length > this.#faults.length ? confirmMs : faultSearchMs)
   }
 }
