@@ -12,7 +12,7 @@ import {
 } from '../../../model/task-predicates.js'
 import { TaskState, taskStateName } from '../../../model/task-state.js'
 import type { View } from '../../../store/schema.js'
-import { mustComplete } from '../completion.js'
+import { mustComplete } from '../../policy/completion.js'
 import type { NodeOf } from '../node.js'
 import { isUnstable } from '../restart-policy.js'
 import { fillingTasks, newestTask } from '../slot.js'

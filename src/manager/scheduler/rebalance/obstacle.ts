@@ -4,6 +4,7 @@ import { placementOf } from '../../../model/placement.js'
 import { isJob } from '../../../model/service-mode.js'
 import type { TaskSpec } from '../../../model/spec/index.js'
 import { isLive, isRunning } from '../../../model/task-predicates.js'
+import { mustComplete } from '../../policy/completion.js'
 import type { ClusterFacts } from '../cluster-facts.js'
 
 /** The reason why a service is not rebalanced. */
@@ -29,6 +30,7 @@ export function obstacleOf(
   const { Mode, TaskTemplate } = service.spec
   if (Mode?.Global !== undefined) return never('runs on every node')
   if (isJob(service.spec)) return never('is a job')
+  if (mustComplete(facts.view, service)) return never('ends when its work is done')
   const { strategy = facts.defaultStrategy } = placementOf(service.spec.Labels)
   if (strategy === 'binpack') return never('is packed on purpose (binpack)')
   if (strategy === 'random') return never('is placed at random on purpose')

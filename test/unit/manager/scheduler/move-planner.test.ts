@@ -197,6 +197,11 @@ test('an obstacle has a reason, and says whether it is temporary', () => {
   assert.equal(obstacle({}, on('a', 1), update('updating')), 'is not up to date (updating), for now')
   assert.equal(obstacle({}, on('a', 1), update('rollback_completed')), undefined)
   assert.equal(obstacle({}, []), 'has 0 of 1 replicas running, for now')
+  const awaited = { dependsOn: 'migrate', condition: 'completed', required: true, restart: false } as const
+  assert.equal(
+    obstacle({ Name: 'migrate' }, [], { dependsOn: [{ serviceName: 'app', ...awaited }] }),
+    'ends when its work is done',
+  )
   assert.equal(obstacle({}, on('a', 2)), 'is in the middle of a change, for now')
   const starting = { status: { state: TaskState.Starting, timestampMs: 0, message: '' } }
   assert.equal(
