@@ -16,7 +16,11 @@ type Services = readonly Pick<ServiceResponse, 'Spec'>[]
  * @returns the full name, or undefined if there is no such service.
  * @throws {Error} if `wanted` is a short name only in other stacks.
  */
-export function findServiceName(services: Services, wanted: string, project = projectHere): string | undefined {
+export function findServiceName(
+  services: Services,
+  wanted: string,
+  project = projectHere,
+): string | undefined {
   const similar = services.flatMap(({ Spec: { Name = '', Labels } }) =>
     Name === serviceNameOf(Labels?.[stackLabel] ?? '', wanted) ? Name : [],
   )

@@ -45,7 +45,8 @@ services, and has the exit codes of 'skep deploy'.`,
     const stack = await findStackHistory(api, wanted)
     if (stack !== undefined) {
       if (number === undefined) print(stack, stackHistoryText(stack))
-      else process.exitCode = await applyStack(api, wanted, stackAt(stack, number), { ...values, prune: true })
+      else
+        process.exitCode = await applyStack(api, wanted, stackAt(stack, number), { ...values, prune: true })
       return
     }
     const name = await expandName(api, wanted)

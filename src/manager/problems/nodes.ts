@@ -74,7 +74,9 @@ export function networkProblems({ view, nowMs }: ProblemFacts): readonly Problem
     nowMs - (view.nodes.get(id)?.status.sinceMs ?? -Infinity) < 1.5 * faultSearchMs
   return view.nodes.unsorted().flatMap((node): Problem | readonly [] => {
     const { problem, faults = [] } = node.dataPath ?? {}
-    const own = faults.filter(({ peerId }) => peerId === undefined || (isReady(peerId) && !hasJustReturned(peerId)))
+    const own = faults.filter(
+      ({ peerId }) => peerId === undefined || (isReady(peerId) && !hasJustReturned(peerId)),
+    )
     const [first, ...others] = problem !== undefined && usesDataPath(view) ? [{ text: problem }] : own
     if (first === undefined || !isReady(node.id)) return []
     const name = hostnameOf(node)

@@ -23,7 +23,10 @@ test("in a project's folder, its short names come before the names of other serv
 })
 
 test('a full name works without reading the project', () => {
-  assert.equal(findServiceName(services, 'blog_db', () => assert.fail('has read it')), 'blog_db')
+  assert.equal(
+    findServiceName(services, 'blog_db', () => assert.fail('has read it')),
+    'blog_db',
+  )
 })
 
 test('the stack of a short name is suggested, but never guessed', () => {
