@@ -1,15 +1,32 @@
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
+import { frozenVersions, recordingOf } from '../../lib/recorded-swarm.js'
 import { describeSchema, recordingPath } from './describe.js'
 
-test('the schema of the log and the wire is the recorded one', () => {
-  const recorded = readFileSync(recordingPath, 'utf8').trimEnd().split('\n')
-  const current = describeSchema()
+const linesOf = (text: string) => text.trimEnd().split('\n')
+
+function assertSame(recorded: readonly string[], current: readonly string[], advice: string): void {
   const changes = [
     ...recorded.filter((line) => !current.includes(line)).map((line) => `- ${line}`),
     ...current.filter((line) => !recorded.includes(line)).map((line) => `+ ${line}`),
   ]
-  const advice = 'Run "npm run schema". See "A change to the log or the wire" in CONTRIBUTING.md.'
-  assert.ok(changes.length === 0, [...changes, advice].join('\n'))
+  const page = 'See "A change to the log or the wire" in CONTRIBUTING.md.'
+  assert.ok(changes.length === 0, [...changes, `${advice} ${page}`].join('\n'))
+}
+
+test('the schema of the log and the wire is the recorded one', () => {
+  assertSame(linesOf(readFileSync(recordingPath, 'utf8')), describeSchema(), 'Run "npm run schema".')
+})
+
+test('the schema of a frozen cluster version stays as it is', () => {
+  assert.ok(frozenVersions().includes(1))
+  for (const version of frozenVersions()) {
+    assertSame(
+      linesOf(execFileSync('tar', ['-xzOf', recordingOf(version), './schema.txt'], { encoding: 'utf8' })),
+      linesOf(readFileSync(recordingOf(version).replace('.tar.gz', '.txt'), 'utf8')),
+      `Cluster version ${version} is frozen. Raise it, or run "npm run freeze" if no release has it yet.`,
+    )
+  }
 })
