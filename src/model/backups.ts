@@ -1,9 +1,10 @@
 import { createHmac } from 'node:crypto'
 import { posix } from 'node:path'
-import { badRequest } from './errors.js'
+import { badRequest, wrongState } from './errors.js'
 import { readLabel } from './labels/index.js'
 import type { VolumeName } from './local-volumes.js'
 import type { BackupTarget } from './objects.js'
+import { formatTime } from './time.js'
 
 /** The names, settings and secrets of backups. See "Backups" in `src/worker/transfer/DESIGN.md`. */
 
@@ -13,6 +14,9 @@ export const defaultResticImage = 'docker.io/restic/restic:0.18.1'
 export const swarmRepository = 'swarm'
 /** The ID of the job that fills it. No service can have this name. */
 export const swarmJobId = '(swarm)'
+
+/** A time this far in the future comes from a wrong clock. */
+export const maxClockStepMs = 3600_000
 
 /** The backup settings of a service, from its labels. */
 export interface BackupRules {
@@ -59,6 +63,24 @@ export function accessTo({ url, credentials, image, key }: BackupTarget, path: s
 /** Returns where a snapshot has a volume or host path. */
 export function snapshotPath({ type, source }: VolumeName): string {
   return type === 'volume' ? `/volumes/${source}` : `/paths${posix.normalize(source)}`
+}
+
+/**
+ * Chooses the snapshot to restore: the newest until `untilMs`, which is Infinity if the user has named no time.
+ * @param snapshots oldest first.
+ * @throws {SwarmError} FailedPrecondition if no time is named and the newest is dated in the future. Either clock may
+ *   be the wrong one, so only the user can tell which snapshot is the latest.
+ */
+export function chooseSnapshot<T extends { readonly timeMs: number }>(
+  snapshots: readonly T[],
+  untilMs: number,
+  nowMs: number,
+): T | undefined {
+  const found = snapshots.findLast(({ timeMs }) => timeMs <= untilMs)
+  if (found === undefined || untilMs < Infinity || found.timeMs <= nowMs + maxClockStepMs) return found
+  throw wrongState(
+    `the newest backup is dated in the future (${formatTime(found.timeMs)}): check this host's clock, or choose a backup with --at`,
+  )
 }
 
 /** These tags select the snapshots of one job. */

@@ -41,6 +41,11 @@ export function isWithin(path: string, folder: string): boolean {
   return namesOf(folder).every((name, at) => name === names[at])
 }
 
+/** Whether both names are host paths, and the first lies below the second. */
+export function isBelow(name: string, folder: string): boolean {
+  return name.startsWith('/') && folder.startsWith('/') && name !== folder && isWithin(name, folder)
+}
+
 /** Whether the mount source is a template, so that it depends on the task or the node. */
 export function isTemplate({ source }: VolumeName): boolean {
   return source.includes('{{')

@@ -12,6 +12,7 @@ import {
 import { hostnameOfCopy } from '../manager/policy/stickiness.js'
 import {
   accessTo,
+  chooseSnapshot,
   defaultResticImage,
   replicaTag,
   snapshotPath,
@@ -45,7 +46,7 @@ import {
 const path = '/skep/v1/backups'
 
 /** The routes behind `skep backup`, `skep volume restore` and `skep restore --from`. */
-export function backupRoutes(app: FastifyInstance, { backend: { swarm }, events }: RouteContext): void {
+export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, events }: RouteContext): void {
   const ownNode = () => swarm.calleeOf(swarm.status().nodeId ?? '')
 
   /** Lists the snapshots that have all these volumes and paths, oldest first. */
@@ -124,7 +125,7 @@ export function backupRoutes(app: FastifyInstance, { backend: { swarm }, events 
       const { view, control } = await access.manager()
       const nodeId = node && findReadyNode(view, node).id
       const { replica, repository, snapshots } = await snapshotsOf(view, names, body.replica)
-      const found = snapshots.findLast(({ timeMs }) => timeMs <= untilMs)
+      const found = chooseSnapshot(snapshots, untilMs, env.nowMs())
       if (found === undefined)
         throw new SwarmError(
           'NotFound',
@@ -173,6 +174,7 @@ function backupStates({ view, clock }: ManagerReader): readonly BackupState[] {
       name,
       volumes: copies.map(({ source }) => source).toSorted(),
       lost: copies.flatMap((copy) => (isLost(copy) ? copy.source : [])).toSorted(),
+      saved: copies.flatMap(({ source }) => (job?.volumes.includes(source) ? source : [])).toSorted(),
       hostname: copies[0] === undefined ? '' : hostnameOfCopy(view, copies[0]),
       schedule: plan?.schedule ?? '',
       activity: run?.step ?? (isRequested ? 'waiting' : 'idle'),

@@ -87,7 +87,10 @@ suite('backups on workers with Docker and Podman', { skip }, () => {
   test('neither a failed command nor empty data makes a backup', async () => {
     const listed = await lab.run('skep backup ls data')
     await lab.run(`docker service update -d --label-add 'skep.backup.before=echo no dump >&2; exit 3' db`)
-    assert.match(await lab.run('skep backup now db', 1), /skep.backup.before ended with code 3: no dump/)
+    assert.match(
+      await lab.run('skep backup now db', 1),
+      /skep.backup.before ended with code 3: see skepd's log/,
+    )
     await lab.inTask('db', 'rm -r /d/*')
     await lab.run('docker service update -d --label-rm skep.backup.before db')
     await lab.run('skep backup now db', 1)

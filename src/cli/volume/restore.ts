@@ -31,19 +31,22 @@ export async function restoreLost(options: RestoreOptions): Promise<number> {
   for (;;) {
     // Replicas can share a volume, so each restore may shorten the list.
     const { backups } = (await new DaemonClient(options.host).json('GET', backupsPath)) as BackupList
-    const lost = backups.filter((backup) => backup.lost.length > 0)
-    const next = lost.find(({ name, lastSuccessAt }) => lastSuccessAt !== undefined && !tried.has(name))
+    const lost = backups.flatMap(({ name: replica, lost: names, saved }) =>
+      names.map((name) => ({ replica, name, isSaved: saved.includes(name) })),
+    )
+    const next = lost.find(({ replica, isSaved }) => isSaved && !tried.has(replica))?.replica
     if (next === undefined) {
-      for (const { name, lost: names } of lost)
+      for (const { replica, name, isSaved } of lost)
         console.error(
-          `! ${name} still lacks ${names.join(', ')}${tried.has(name) ? '' : ', which has no backup'}: see 'skep status'`,
+          `! ${replica} still lacks ${name}${isSaved ? '' : ', which has no backup'}: see 'skep status'`,
         )
       if (lost.length + tried.size === 0) console.error('No data is lost.')
       return lost.length === 0 ? 0 : 1
     }
-    tried.add(next.name)
-    await restore(next.lost, { ...options, replica: next.name }).catch((error: unknown) =>
-      console.error(`${next.name}: ${errorText(error)}`),
+    tried.add(next)
+    const names = lost.flatMap(({ replica, name, isSaved }) => (replica === next && isSaved ? name : []))
+    await restore(names, { ...options, replica: next }).catch((error: unknown) =>
+      console.error(`${next}: ${errorText(error)}`),
     )
   }
 }

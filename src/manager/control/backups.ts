@@ -3,7 +3,14 @@ import { snapshotPath } from '../../model/backups.js'
 import { existingCluster } from '../../model/cluster-of.js'
 import { nodeMatches, tryParseConstraints } from '../../model/constraint.js'
 import { badRequest, SwarmError, wrongState } from '../../model/errors.js'
-import { isCurrent, isWithin, parseVolumeName, serviceOfUser, volumeKey } from '../../model/local-volumes.js'
+import {
+  isBelow,
+  isCurrent,
+  isPlainVolume,
+  parseVolumeName,
+  serviceOfUser,
+  volumeKey,
+} from '../../model/local-volumes.js'
 import { hostnameOf, type LocalVolume, type Node } from '../../model/objects.js'
 import { stackOf } from '../../model/stack.js'
 import { restoredNamePattern } from '../../model/volume-move.js'
@@ -11,6 +18,7 @@ import type { View } from '../../store/schema.js'
 import {
   backupPlans,
   isRebuilding,
+  mountOf,
   replicaData,
   requestBackup,
   requiredTarget,
@@ -29,10 +37,11 @@ export async function setBackupTarget(
   { target, isEmpty }: Parameters<Control['setBackupTarget']>[0],
 ): Promise<void> {
   await store.update((tx) => {
-    tx.update('clusters', existingCluster(tx).id, {
-      backupTarget: target && { ...target, setAtMs: tx.nowMs },
-    })
-    if (isEmpty) for (const { id } of tx.backups.list()) tx.update('backups', id, { last: undefined })
+    const { id: swarmId, backupTarget: former } = existingCluster(tx)
+    tx.update('clusters', swarmId, { backupTarget: target && { ...target, setAtMs: tx.nowMs } })
+    // The recorded successes belong to the former target, even if this one has older backups.
+    if (isEmpty || (isEmpty === false && target?.url !== former?.url))
+      for (const { id } of tx.backups.list()) tx.update('backups', id, { last: undefined })
     if (target !== undefined) requestBackup(tx, swarmPlan)
   })
 }
@@ -99,11 +108,10 @@ export function restoreVolume(
       .filter((copy) => copy.nodeId === target.id && replaced.some((name) => isBelow(copy.source, name)))
     const volumes = as === '' ? [...new Set([...names, ...below.map((copy) => copy.source)])] : [as]
     for (const name of volumes) mustNotBeMoving(tx, name)
-    const mounts = specOfUser(tx, replica)?.TaskTemplate?.ContainerSpec?.Mounts ?? []
     const sources = copied.map((name) => ({
       name: as || name,
       path: snapshotPath(parseVolumeName(name)),
-      labels: mounts.find(({ Source }) => Source === (as || name))?.VolumeOptions?.Labels ?? {},
+      labels: labelsOfPlainVolume(tx, replica, as || name),
     }))
     return createMove(tx, {
       id: newId(env),
@@ -116,8 +124,19 @@ export function restoreVolume(
   })
 }
 
-function isBelow(name: string, folder: string): boolean {
-  return name.startsWith('/') && folder.startsWith('/') && name !== folder && isWithin(name, folder)
+/**
+ * Returns the labels that a replica's spec gives a volume.
+ * @throws {SwarmError} FailedPrecondition if it also gives driver options. On a new node, a restore would create the
+ *   volume without them, and the engine would then ignore those of the spec.
+ */
+function labelsOfPlainVolume(view: View, replica: string, name: string): Readonly<Record<string, string>> {
+  const [service] = view.services.by('name', serviceOfUser(replica).toLowerCase())
+  const { Labels = {}, DriverConfig } =
+    (service && mountOf(service, replica, parseVolumeName(name)))?.VolumeOptions ?? {}
+  if (isPlainVolume({ Driver: 'local', Options: DriverConfig?.Options ?? {} })) return Labels
+  throw wrongState(
+    `volume ${name} has driver options, so Skep cannot replace it: restore it with --as, copy the files into a volume ${name} with these options, and run 'skep volume use'`,
+  )
 }
 
 /** Refuses to spread a replica's data over several nodes, where its task could not start. */

@@ -323,7 +323,7 @@ export interface Control {
   noteBackup(args: Readonly<Record<string, never>>): Promise<void>
   /**
    * Sets the target of backups, and requests one of the swarm. Without `target`, ends all backups. The caller must have
-   * tried the target. `isEmpty` says that it has none of the earlier backups.
+   * tried the target. `isEmpty` says whether it has no backups. It is undefined if the swarm was just restored from it.
    */
   setBackupTarget(args: { readonly target?: BackupTarget; readonly isEmpty?: boolean }): Promise<void>
   /**

@@ -11,15 +11,20 @@ import { SwarmError, wrongState } from '../../model/errors.js'
 import { localDigestOf } from '../../model/local-images.js'
 import {
   dataMountsOf,
+  isBelow,
   parseVolumeName,
   serviceOfUser,
   slotOfUser,
   volumeKey,
+  type VolumeName,
 } from '../../model/local-volumes.js'
 import type { BackupJob, BackupTarget, LocalImage, LocalVolume, Service } from '../../model/objects.js'
+import type { Mount } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stack.js'
+import { mayRun } from '../../model/task-predicates.js'
 import type { View } from '../../store/schema.js'
 import type { Tx } from '../../store/transaction.js'
+import { copyOn } from './local-volumes.js'
 import { copyUsedBy } from './stickiness.js'
 
 export const swarmPlan = {
@@ -51,7 +56,9 @@ export function replicaData(view: View): readonly ReplicaData[] {
     Array.from(groupBy(copy.users, serviceOfUser)).flatMap(([name, users]) => {
       const [service] = view.services.by('name', name.toLowerCase())
       const [replica = ''] = users.toSorted((a, b) => (slotOfUser(a) ?? 0) - (slotOfUser(b) ?? 0))
-      return service !== undefined && mounts(service, replica, copy) ? { replica, service, copy } : []
+      return service !== undefined && mountOf(service, replica, copy) !== undefined
+        ? { replica, service, copy }
+        : []
     }),
   )
   return Array.from(groupBy(uses, ({ replica }) => replica).values()).flatMap((group) =>
@@ -61,7 +68,8 @@ export function replicaData(view: View): readonly ReplicaData[] {
   )
 }
 
-function mounts({ id, spec }: Service, replica: string, copy: LocalVolume): boolean {
+/** Finds the mount through which a replica writes to a volume or path. */
+export function mountOf({ id, spec }: Service, replica: string, volume: VolumeName): Mount | undefined {
   const serviceAnnotations = { name: spec.Name ?? '', labels: spec.Labels ?? {} }
   const task = {
     spec: spec.TaskTemplate ?? {},
@@ -69,7 +77,33 @@ function mounts({ id, spec }: Service, replica: string, copy: LocalVolume): bool
     serviceId: id,
     serviceAnnotations,
   }
-  return dataMountsOf(task).some((mount) => volumeKey(mount) === volumeKey(copy))
+  const found = dataMountsOf(task).find((mount) => volumeKey(mount) === volumeKey(volume))
+  return found && task.spec.ContainerSpec?.Mounts?.[found.index]
+}
+
+/**
+ * Lists the copies whose tasks must stop for a backup of `copies`: these, and their subfolders that tasks mount.
+ * @throws {SwarmError} FailedPrecondition if a task writes to a subfolder that has no record, so that no hold stops it.
+ */
+export function copiesToHold(
+  view: View,
+  copies: readonly LocalVolume[],
+  nodeId: string,
+): readonly LocalVolume[] {
+  const isSubfolder = ({ source }: VolumeName) => copies.some((copy) => isBelow(source, copy.source))
+  for (const task of view.tasks.by('node', nodeId).filter(mayRun)) {
+    const mount = dataMountsOf(task).find(
+      (one) => isSubfolder(one) && copyOn(view, one, nodeId) === undefined,
+    )
+    if (mount !== undefined)
+      throw wrongState(
+        `Skep cannot stop ${task.serviceAnnotations.name}, which writes to ${mount.source}: make that mount read-only, or use skep.backup.mode=live`,
+      )
+  }
+  const isOwn = ({ id }: LocalVolume) => copies.some((copy) => copy.id === id)
+  return view.localVolumes
+    .list()
+    .filter((copy) => isOwn(copy) || (copy.nodeId === nodeId && isSubfolder(copy)))
 }
 
 /** Lists the jobs that the swarm needs: one for each labelled replica, one for itself, and a check of each repository. */

@@ -71,7 +71,7 @@ function lapsedBackups(view: View, plans: readonly BackupPlan[]): readonly Probl
     const name = serviceOfUser(replica)
     const [text, advice] = hasLabel
       ? [
-          `the new backup target has no backup of ${replica} yet`,
+          `${replica} has had no backup since the target was set`,
           { text: 'Make one, or wait for its schedule.', command: shell`skep backup now ${name}` },
         ]
       : [

@@ -44,6 +44,7 @@ const BackupStateSchema = responseStruct(
     name: example('db.1', text('A replica, `(swarm)`, or `(check of REPOSITORY)`.')),
     volumes: texts('The replica’s volumes and host paths.'),
     lost: texts('Those of `volumes` whose node is gone, or lacks them after a restore of the swarm.'),
+    saved: texts('Those of `volumes` that have had a backup.'),
     hostname: text('The node with the replica’s data. Otherwise empty.'),
     schedule: text('A cron schedule in UTC. Empty if this data has no backup.'),
     activity: oneOf(['idle', 'waiting', ...backupSteps], 'The current step.'),

@@ -325,12 +325,45 @@ history(
   },
 )
 
+history('a backup stops the services that write to a subfolder, or fails', async (shop) => {
+  await shop.start([], { 'skep.backup': '@yearly' })
+  const { control, view } = shop.cluster.leader?.manager ?? assert.fail()
+  const create = async (Name: string, Source: string, Labels: Readonly<Record<string, string>>) => {
+    const ContainerSpec = { Image: 'app:1', Mounts: [{ Type: 'bind', Source, Target: '/data' }] }
+    const Mode = { Replicated: { Replicas: 1 } }
+    await control.createService({ spec: { Name, Labels, Mode, TaskTemplate: { ContainerSpec } } })
+    await shop.settle()
+  }
+  await create('site', '/srv/site', { 'skep.backup': '@yearly', 'skep.backup.mode': 'stop' })
+  await create('uploads', '/srv/site/a/b', {})
+  await create('other', '/srv/sites', {})
+  await control.startBackup({ name: 'site', check: false })
+  await shop.until('the second copy', () => view.backups.get('site.1')?.run?.step === 'copying changes')
+  const running = view.tasks.list().filter(isRunning)
+  assert.deepEqual(running.map((task) => task.serviceAnnotations.name).toSorted(), ['other', 'shop_db'])
+  await shop.settle()
+  assert.equal(shop.problems(), '')
+
+  await create('loose', '/srv/site/c', { 'skep.sticky': 'off' })
+  await control.startBackup({ name: 'site', check: false })
+  await shop.settle()
+  assert.match(shop.problems(), /site.1 failed: Skep cannot stop loose, which writes to \/srv\/site\/c/)
+})
+
 history('the status notices data whose backups have lapsed', async (shop) => {
   await shop.start([], { 'skep.backup': '@yearly' })
   await shop.backUp()
   const { control, view } = shop.cluster.leader?.manager ?? assert.fail()
   await control.setBackupTarget({ target, isEmpty: true })
-  assert.equal(shop.problems(), 'the new backup target has no backup of shop_db.1 yet')
+  assert.equal(shop.problems(), 'shop_db.1 has had no backup since the target was set')
+  await shop.backUp()
+  await control.setBackupTarget({
+    target: { ...target, credentials: 'AWS_SECRET_ACCESS_KEY=new' },
+    isEmpty: false,
+  })
+  assert.equal(shop.problems(), '')
+  await control.setBackupTarget({ target: { ...target, url: 's3:https://s3/earlier' }, isEmpty: false })
+  assert.equal(shop.problems(), 'shop_db.1 has had no backup since the target was set')
   await shop.backUp()
   assert.equal(shop.problems(), '')
   const [{ id, version, spec } = assert.fail()] = view.services.list()

@@ -5,7 +5,7 @@ import { createControl } from '../../../src/manager/control/index.js'
 import { backupPlans, findBackup } from '../../../src/manager/policy/backups.js'
 import { ensureCopy } from '../../../src/manager/policy/local-volumes.js'
 import { leftDataProblems } from '../../../src/manager/problems/data.js'
-import { accessTo, repositoryOf, variablesOf } from '../../../src/model/backups.js'
+import { accessTo, chooseSnapshot, repositoryOf, variablesOf } from '../../../src/model/backups.js'
 import { parseVolumeName } from '../../../src/model/local-volumes.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { stackLabel } from '../../../src/model/stack.js'
@@ -163,6 +163,25 @@ test('a restore under another name replaces no files', async () => {
   await place('shop_db.1', 'a', ['data'])
   assert.equal((await restore(['data'], { as: '/srv' })).replace, false)
   assert.equal((await restore(['data'])).replace, true)
+})
+
+test('a restore does not turn a volume with driver options into a plain one', async () => {
+  const { create, place, restore } = await setUp()
+  const VolumeOptions = { DriverConfig: { Options: { type: 'none', o: 'bind', device: '/srv/db' } } }
+  const Mounts = [{ Type: 'volume', Source: 'data{{.Task.Slot}}', Target: '/data', VolumeOptions }]
+  await create('shop_db', [], { TaskTemplate: { ContainerSpec: { Image: 'app', Mounts } } })
+  await place('shop_db.1', 'a', ['data1'])
+  await assert.rejects(restore(['data1'], { node: 'b' }), /data1 has driver options.*restore it with --as/)
+  assert.deepEqual((await restore(['data1'], { as: 'copy' })).volumes, ['copy'])
+})
+
+test('a snapshot from the future is restored only if the user names a time', () => {
+  const dayMs = 24 * 3600_000
+  const snapshots = [{ timeMs: dayMs }, { timeMs: 9 * dayMs }]
+  assert.throws(() => chooseSnapshot(snapshots, Infinity, 2 * dayMs), /dated in the future.*--at/)
+  assert.equal(chooseSnapshot(snapshots, 2 * dayMs, 2 * dayMs), snapshots[0])
+  assert.equal(chooseSnapshot(snapshots, 9 * dayMs, 2 * dayMs), snapshots[1])
+  assert.equal(chooseSnapshot(snapshots, Infinity, 9 * dayMs - 60_000), snapshots[1])
 })
 
 test('a restored folder takes along the subfolders that other services mount', async () => {

@@ -13,7 +13,7 @@ import type { Store, Tx } from '../../../store/store.js'
 import { backupCalls, type Repository } from '../../../wire/calls/backup-calls.js'
 import { volumeCalls } from '../../../wire/calls/volume-calls.js'
 import type { Callee, CalleeOf } from '../../../wire/rpc/index.js'
-import { imagesToSave, type BackupPlan } from '../../policy/backups.js'
+import { copiesToHold, imagesToSave, type BackupPlan } from '../../policy/backups.js'
 import { tasksUsing } from '../../policy/local-volumes.js'
 import { activeMoveOf, type ObstaclesOn } from '../../policy/volume-moves.js'
 import { withProgress } from './progress.js'
@@ -123,18 +123,21 @@ export class BackupAttempt {
     const first = await this.#saveCopies(plan, this.#signal)
     if (rules.mode === 'live') return first
 
-    await this.#checkTasksCanReturn(copies)
+    const held = copiesToHold(store.view, copies, this.#nodeId)
+    await this.#checkTasksCanReturn(held)
     const stoppedAtMs = env.monotonicMs()
     const draft = await this.#within(
       rules.maxStopMs,
       'the service was stopped for skep.backup.max-stop',
       async (signal) => {
         this.hasStopped = true
-        await this.#update({ step: 'stopping', held: copies.map(({ id }) => id) }, (tx) => hold(tx, copies))
-        while (this.#tasksOn(copies).length > 0) await sleep(env, pollMs, signal)
+        await this.#update({ step: 'stopping', held: held.map(({ id }) => id) }, (tx) => hold(tx, held))
+        while (this.#tasksOn(held).length > 0) await sleep(env, pollMs, signal)
         return this.#saveCopies(plan, signal, firstAtMs)
       },
     )
+    if (this.#tasksOn(copiesToHold(store.view, copies, this.#nodeId)).length > 0)
+      throw new Error('a task started on a subfolder of its data during the copy')
     // This write succeeds only for the leader that set the holds. So they have lasted for the whole copy.
     await this.#update({ step: 'finishing' }, (tx) => releaseHolds(tx, plan.id))
     // The next replica of the service must not stop before this one is back.

@@ -1,6 +1,7 @@
 import { withAnySignal } from '../../../env/any-signal.js'
 import { backoffMs } from '../../../env/backoff.js'
 import type { WorkQueue } from '../../../env/work-queue.js'
+import { maxClockStepMs } from '../../../model/backups.js'
 import { clusterOf, existingCluster } from '../../../model/cluster-of.js'
 import { errorText } from '../../../model/errors.js'
 import type { BackupJob, BackupTarget } from '../../../model/objects.js'
@@ -24,8 +25,6 @@ import { BackupAttempt, releaseHolds, type AttemptResult, type BackupContext } f
 const retryBackoff = { firstMs: 30_000, maxMs: 3600_000 }
 /** The wall clock can step, so the loop does not rely on one long timer. */
 const recheckMs = 10_000
-/** A schedule that was handled this far in the future was handled by a wrong clock. */
-const maxClockStepMs = 3600_000
 
 /** Starts the backup jobs that are due, and records their results. */
 class BackupLoop implements Loop {

@@ -4,7 +4,14 @@ import { aManifest, aMove } from './skep.js'
 
 const target = { url: '/mnt/backups', key: 'SWMKEY-1-7ol7WBUpAjzyqLRBYzBAzHC4wRvCK2tR0mJJ2VUXNXA' }
 const idle = { activity: 'idle', doneBytes: 0, totalBytes: 0, problem: '', lastSuccessAt: at('09:30:12') }
-const ofDatabase = { name: 'db.1', volumes: ['db_data'], lost: [], hostname: 'node-1', schedule: '@daily' }
+const ofDatabase = {
+  name: 'db.1',
+  volumes: ['db_data'],
+  lost: [],
+  saved: ['db_data'],
+  hostname: 'node-1',
+  schedule: '@daily',
+}
 
 export const backupExamples: Examples = {
   BackupTargetSet: { body: target },

@@ -3,7 +3,7 @@ import { withAnySignal } from '../../../env/any-signal.js'
 import { withDeadline } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import type { IoEnv } from '../../../env/io.js'
-import { swarmTag } from '../../../model/backups.js'
+import { chooseSnapshot, swarmTag } from '../../../model/backups.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
 import { parseVolumeName, type VolumeName } from '../../../model/local-volumes.js'
 import { backupCalls, type BackupArgs, type Repository } from '../../../wire/calls/backup-calls.js'
@@ -28,7 +28,7 @@ export interface BackupHost {
 /** The folders of the swarm's snapshot, below `/swarm`. They have the same names in `DATA_ROOT/swarm`. */
 const swarmParts = ['state', 'images/blobs', 'images/held'] as const
 const archiveName = 'state/swarm.backup'
-const shownErrorChars = 500
+const loggedErrorChars = 500
 /** A firewall that drops packets would otherwise keep a user waiting for minutes. */
 const openTimeoutMs = 60_000
 
@@ -92,7 +92,7 @@ export class NodeBackups {
     const archive = join(swarmFolder, archiveName)
     try {
       await this.#with({ repository }, mounts, new AbortController().signal, async (restic) => {
-        const snapshot = (await restic.list()).findLast(({ timeMs }) => timeMs <= atMs)
+        const snapshot = chooseSnapshot(await restic.list(), atMs, this.#env.nowMs())
         if (snapshot === undefined) throw wrongState(`${repository.url} has no such backup of a swarm`)
         for (const name of ['state', 'images'])
           await restic.restore(snapshot.id, `/swarm/${name}`, '/restored')
@@ -124,14 +124,17 @@ export class NodeBackups {
     )
   }
 
-  /** Runs the command of `skep.backup.before`. */
+  /** Runs the command of `skep.backup.before`. Its output may hold secrets, so it stays on this node. */
   async #prepare({ containerId, command }: BackupArgs<'prepare'>, signal: AbortSignal): Promise<null> {
     let errors = ''
-    const onError = (line: string) => (errors = `${errors} ${line}`.slice(-shownErrorChars))
+    const onError = (line: string) => (errors = `${errors} ${line}`.slice(-loggedErrorChars))
     const [api, Cmd] = [new EngineApi(this.#host.engine), ['sh', '-c', command]]
     const exitCode = await execIn(this.#env, api, containerId, { Cmd }, { signal, onError })
     if (exitCode === 0) return null
-    throw wrongState(`the command of skep.backup.before ended with code ${exitCode}: ${errors.trim()}`)
+    this.#env.log.warn({ containerId, stderr: errors.trim() }, 'skep.backup.before failed')
+    throw wrongState(
+      `the command of skep.backup.before ended with code ${exitCode}: see skepd's log on its node`,
+    )
   }
 
   #save(args: BackupArgs<'save'>, signal: AbortSignal) {
