@@ -85,7 +85,12 @@ export interface VirtualIP {
 }
 
 export type UpdateState =
-  'updating' | 'paused' | 'completed' | 'rollback_started' | 'rollback_paused' | 'rollback_completed'
+  | 'updating'
+  | 'paused'
+  | 'completed'
+  | 'rollback_started'
+  | 'rollback_paused'
+  | 'rollback_completed'
 
 export interface UpdateStatus {
   readonly state: UpdateState

@@ -5,7 +5,8 @@ export interface PullEvent {
   readonly id?: string | undefined
   readonly status?: string | undefined
   readonly progressDetail?:
-    { readonly current?: number | undefined; readonly total?: number | undefined } | undefined
+    | { readonly current?: number | undefined; readonly total?: number | undefined }
+    | undefined
 }
 
 /** Adds up the downloads of a pull. The total grows, because an engine names a layer's size when it starts on it. */

@@ -6,7 +6,9 @@ import { checkSupported, UnsupportedStateError } from './unsupported.js'
  * status takes about 150 bytes instead of its whole spec.
  */
 export type Action =
-  { [K in TableName]: TableAction<K> }[TableName] | CreateSharingTask | CreateSharingRevision
+  | { [K in TableName]: TableAction<K> }[TableName]
+  | CreateSharingTask
+  | CreateSharingRevision
 
 export type TableAction<K extends TableName> =
   | { readonly op: 'create'; readonly table: K; readonly object: NewObject<Tables[K]> }

@@ -46,7 +46,8 @@ export const hasArrived = ({ destination, number }: Probe): boolean =>
  * How a probe is sent: through a socket on an interface (`-` lets the kernel choose), or as a raw frame to a next hop.
  */
 type Route = { readonly source: string; readonly isForged: boolean } & (
-  { readonly device: string } | { readonly ifindex: number; readonly mac: string }
+  | { readonly device: string }
+  | { readonly ifindex: number; readonly mac: string }
 )
 
 export const vxlanPort = 4789

@@ -7,7 +7,7 @@ import { findProgram } from './needs.js'
 
 /** Large packages that neither the build nor the programs need. Docker copies `node_modules` several times. */
 const notForBuilds =
-  /^(@?oxlint|@?oxfmt|prettier|@?typescript|@stryker-mutator|@babel|playwright|axe|rxjs|zod|caniuse|better-sqlite3\/(deps|build\/Release\/(obj|sqlite3)))|\.(map|d\.[cm]?ts)$/
+  /^(@?oxlint|@?oxfmt|@?typescript|@stryker-mutator|@babel|playwright|axe|rxjs|zod|caniuse|better-sqlite3\/(deps|build\/Release\/(obj|sqlite3)))|\.(map|d\.[cm]?ts)$/
 
 /** The path at which the Dockerfile expects the build image's preinstalled dependencies. */
 const packagesPath = 'opt/skep/node_modules'

@@ -33,7 +33,8 @@ each reason to wait. If no task waits, explains the newest one.`,
 async function tasksToExplain(api: DaemonClient, name: string): Promise<readonly string[]> {
   const path = encodeURIComponent(name)
   const service = (await tolerating([404], api.json('GET', `/services/${path}`))) as
-    ServiceResponse | undefined
+    | ServiceResponse
+    | undefined
   // An ID prefix can match both a service and a task. The task wins, unless the service matches exactly.
   const isWhole = service !== undefined && [service.ID, service.Spec.Name].includes(name)
   const task = isWhole ? undefined : await tolerating([404], api.json('GET', `/tasks/${path}`))

@@ -1,6 +1,13 @@
 /** A value in a template. Go's nil is undefined, an `int` is a bigint, and a `float64` is a number. */
 export type TemplateValue =
-  string | boolean | bigint | number | undefined | TemplateByte | TemplateMap | TemplateStruct
+  | string
+  | boolean
+  | bigint
+  | number
+  | undefined
+  | TemplateByte
+  | TemplateMap
+  | TemplateStruct
 
 /** One byte of a string, as the `index` function returns it. */
 export interface TemplateByte {

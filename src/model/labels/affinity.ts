@@ -2,7 +2,8 @@ import type { LabelParser } from './parsers.js'
 
 /** Selects services by their exact name or by a label. */
 export type ServiceSelector =
-  { readonly name: string } | { readonly label: string; readonly value: string | undefined }
+  | { readonly name: string }
+  | { readonly label: string; readonly value: string | undefined }
 
 /** Services that a task must, or must not, share a node with. */
 export interface AffinityTerm {

@@ -170,7 +170,8 @@ function openDatabase(
 ): Database {
   const brokenChains = new Set<string | undefined>()
   let group:
-    { readonly writes: Write[]; readonly done: Promise<readonly (SqlFailure | undefined)[]> } | undefined
+    | { readonly writes: Write[]; readonly done: Promise<readonly (SqlFailure | undefined)[]> }
+    | undefined
   let last: Promise<unknown> = Promise.resolve()
   let isClosed = false
   const checkOpen = () => {

@@ -15,7 +15,8 @@ export type DnsTransport = 'udp' | 'tcp'
  * `ping` checks that both the privileged process and the DNS server respond.
  */
 export type MonitorRequest =
-  { readonly type: 'change'; readonly change: DnsChange } | { readonly type: 'ping' }
+  | { readonly type: 'change'; readonly change: DnsChange }
+  | { readonly type: 'ping' }
 
 export interface MonitorStatus {
   /** For each container whose DNS server could not be set up, the error, keyed by network namespace path. */
@@ -24,7 +25,8 @@ export interface MonitorStatus {
 
 /** A request from the privileged DNS process to the DNS server. A `listen` request has the socket attached. */
 export type DnsServerRequest =
-  MonitorRequest | { readonly type: 'listen' | 'close'; readonly sandbox: string }
+  | MonitorRequest
+  | { readonly type: 'listen' | 'close'; readonly sandbox: string }
 
 /** The DNS server's request for a socket to an upstream server. The privileged monitor process picks the address. */
 export interface DialRequest {
