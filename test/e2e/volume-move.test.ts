@@ -209,6 +209,7 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     [docker, podman],
     [podman, docker],
   ] as const) {
+    if (target === podman && !isSoak) continue
     test(`node-${target} dies between the two renames, and restores its volume after a cancel`, async () => {
       const name = `cancelled-${target}`
       for (const node of [source, target]) {

@@ -136,43 +136,44 @@ export function describeIsolation(title: string, options: Omit<BedOptions, 'orch
         await assertTable()
         await Promise.all([assertTable(), ...bed.daemons.map((skepd) => skepd.restart())])
       })
+
+      test('as a control, the same probes arrive without the rules', async () => {
+        await Promise.all(bed.daemons.map((skepd) => skepd.terminate()))
+        for (const host of bed.hosts.all) await removeGuards(host)
+        const probes = guarded.concat(await measure(scene))
+        const groups = [
+          ...groupBy(
+            probes,
+            ({ target, destination, transport }) => `${transport} to ${destination.address}, ${target}`,
+          ),
+          ...groupBy(probes, ({ sender, isForged, transport, destination: { address } }) =>
+            [sender, isForged ? 'forged' : 'true', transport, address.includes(':') ? 'IPv6' : 'IPv4'].join(
+              ' ',
+            ),
+          ),
+        ]
+        assert.deepEqual(
+          groups.flatMap(([name, same]) => (same.some(hasArrived) ? [] : name)),
+          [],
+        )
+        const opened = moreOpen(measuredTable(probes, 'any'), documented).join('\n')
+        for (const cell of [
+          'overlay -> VXLAN frame for an encrypted network',
+          'host -> VXLAN frame for an overlay network',
+          'neighbour -> VXLAN frame for an encrypted network',
+          'neighbour -> port published at 127.0.0.1',
+          'neighbour -> unpublished port at a gateway endpoint',
+          'host -> unpublished port at a mesh address',
+          'host -> another node through the mesh or tunnel',
+          'internal with port -> the LAN',
+        ]) {
+          assert.ok(opened.includes(cell), `${cell} stays closed without the rules`)
+        }
+      })
     }
 
-    test('as a control, the same probes arrive without the rules', async () => {
-      await Promise.all(bed.daemons.map((skepd) => skepd.terminate()))
-      for (const host of bed.hosts.all) await removeGuards(host)
-      const probes = guarded.concat(await measure(scene))
-      const groups = [
-        ...groupBy(
-          probes,
-          ({ target, destination, transport }) => `${transport} to ${destination.address}, ${target}`,
-        ),
-        ...groupBy(probes, ({ sender, isForged, transport, destination: { address } }) =>
-          [sender, isForged ? 'forged' : 'true', transport, address.includes(':') ? 'IPv6' : 'IPv4'].join(
-            ' ',
-          ),
-        ),
-      ]
-      assert.deepEqual(
-        groups.flatMap(([name, same]) => (same.some(hasArrived) ? [] : name)),
-        [],
-      )
-      const opened = moreOpen(measuredTable(probes, 'any'), documented).join('\n')
-      for (const cell of [
-        'overlay -> VXLAN frame for an encrypted network',
-        'host -> VXLAN frame for an overlay network',
-        'neighbour -> VXLAN frame for an encrypted network',
-        'neighbour -> port published at 127.0.0.1',
-        'neighbour -> unpublished port at a gateway endpoint',
-        'host -> unpublished port at a mesh address',
-        'host -> another node through the mesh or tunnel',
-        'internal with port -> the LAN',
-      ]) {
-        assert.ok(opened.includes(cell), `${cell} stays closed without the rules`)
-      }
-    })
-
     test('after nft flush ruleset, 127.0.0.1 and internal networks stay closed', async () => {
+      await Promise.all(bed.daemons.map((skepd) => skepd.terminate()))
       for (const host of bed.hosts.all) host.run('nft flush ruleset')
       const probes = [
         ...(await sendProbes(only(scene, /^the LAN/))),

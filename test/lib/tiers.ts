@@ -32,13 +32,13 @@ const slowPaths = [
   'apps/',
   'isolation/',
   'sdks/',
+  'e2e/backups',
   'e2e/compose',
+  'e2e/documents',
   'e2e/doctor-faults',
   'e2e/network',
   'e2e/standalone',
   'e2e/volume-move',
-  // It uses images that `apps` has built by then.
-  'year/',
 ]
 
 /** A file that calls `needs` is a system test, wherever it is. */
