@@ -249,6 +249,22 @@ history('backups follow moves, and restores end under faults', async (shop) => {
   assert.notEqual(shop.home, lost)
 })
 
+history('empty data never follows a backup with files, also after the target was off', async (shop) => {
+  await shop.start([], { 'skep.backup': '@yearly' })
+  for (const bytes of [0, 0, 1]) {
+    shop.bucket.dataBytes = bytes
+    await shop.backUp()
+  }
+  const { control } = shop.cluster.leader?.manager ?? assert.fail()
+  await control.setBackupTarget({})
+  await control.setBackupTarget({ target, isEmpty: false })
+  shop.bucket.dataBytes = 0
+  await shop.request()
+  await shop.settle()
+  assert.match(shop.problems(), /its data is empty/)
+  assert.equal(shop.bucket.published(repository).length, 3)
+})
+
 history('a slow backup and a slow restore show their progress', async (shop) => {
   await shop.start([], { 'skep.backup': '@yearly' })
   await shop.backUp()

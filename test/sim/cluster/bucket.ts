@@ -13,6 +13,7 @@ export interface SimulatedSnapshot {
   readonly host: string
   readonly paths: readonly string[]
   readonly tags: readonly string[]
+  readonly summary: { readonly total_bytes_processed: number }
   readonly machine: string
   /** Whether a container had the volume during the copy. */
   readonly isTorn: boolean
@@ -27,6 +28,8 @@ export class SimulatedBucket {
   readonly repositories = new Map<string, { readonly password: string; snapshots: SimulatedSnapshot[] }>()
   /** While true, restic hangs. */
   isDown = false
+  /** The size that restic finds in each further copy. */
+  dataBytes = 1
   /** Gets each snapshot that becomes a backup. */
   onPublish: (snapshot: SimulatedSnapshot) => void = () => undefined
   readonly #world: World
@@ -78,17 +81,19 @@ export class SimulatedBucket {
         const host = option(verb === 'rewrite' ? '--new-host' : '--host')
         if (verb === 'backup') {
           const [paths, tags] = [args.filter((word) => word.startsWith('/')), option('--tag').split(',')]
+          const summary = { total_bytes_processed: this.dataBytes }
           snapshots.push({
             id,
             time,
             host,
             paths,
             tags,
+            summary,
             machine: machine.name,
             isTorn,
             archive: env.files.read(archivePath),
           })
-          onOutput?.(JSON.stringify({ snapshot_id: id, total_bytes_processed: 1 }))
+          onOutput?.(JSON.stringify({ snapshot_id: id, ...summary }))
         } else if (verb === 'rewrite') {
           snapshots.push({ ...find(args.at(-1)), id, host })
           this.onPublish(find(id))

@@ -218,7 +218,11 @@ export class BackupAttempt {
       const age = baseAtMs !== undefined && { baseAgeMs: env.monotonicMs() - baseAtMs }
       return this.#callee.call(backupCalls.save, { ...args, ...age }, options)
     })
-    if (draft.bytes > 0 || (view.backups.get(id)?.last?.bytes ?? 0) === 0) return draft
+    if (draft.bytes > 0) return draft
+    // The store forgets its successes when the target changes, so ask the repository.
+    const query = { repository: this.#task.repository, tag: replicaTag(id) }
+    const newest = (await this.#callee.call(backupCalls.list, query, { signal })).at(-1)
+    if ((newest?.bytes ?? 0) === 0) return draft
     throw new Error('its data is empty, so the last backup with files stays the newest')
   }
 
